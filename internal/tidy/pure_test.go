@@ -9,7 +9,7 @@ import (
 // cores are the pure packages: a value in, a value out. Replaying the same inputs
 // must give the same bytes, so they may not reach the machine at all.
 var cores = []string{
-	"internal/layout", "internal/errs", "internal/tokenbucket", "internal/rebuildslots", "internal/space/fit", "internal/formatlevel", "internal/retention", "client/archive/internal/lineage",
+	"internal/layout", "internal/errs", "internal/tokenbucket", "internal/rebuildslots", "internal/topology", "internal/space/fit", "internal/formatlevel", "internal/retention", "client/archive/internal/lineage",
 	"client/archive/internal/versions", "client/archive/internal/follow",
 	"proto/stripe", "proto/frame", "internal/blocksum",
 	"meta/state", "meta/state/internal/catalog", "meta/state/internal/codec", "meta/state/internal/index", "meta/state/table", "meta/state/tenant", "meta/placement", "meta/reconcile", "meta/internal/links/verdict", "meta/internal/objective/feedback", "meta/internal/share/regulate",

@@ -2,7 +2,6 @@ package placement
 
 import (
 	"slices"
-	"strings"
 
 	"strake/internal/layout"
 	"strake/meta/state"
@@ -100,87 +99,4 @@ func Of(view *state.View, up func(layout.ServerID) bool, figures func(layout.Dev
 func (c Cluster) In(tier layout.Tier) Cluster {
 	c.Devices = slices.DeleteFunc(slices.Clone(c.Devices), func(d Device) bool { return d.Tier != tier })
 	return c
-}
-
-// domainLevels are the levels of a domain path; deeper parts count as one.
-const domainLevels = 3
-
-// level names a depth of failure domains, the widest first.
-type level int
-
-const (
-	levelServer level = domainLevels     // the server
-	levelDevice level = domainLevels + 1 // only in a cell of one server
-)
-
-// String names the level for messages.
-func (l level) String() string {
-	return [...]string{"zones", "racks", "hosts", "servers", "devices"}[l]
-}
-
-// counted writes a number of the level's domains.
-func (l level) counted(n int) string {
-	return layout.CountText(n, strings.TrimSuffix(l.String(), "s"), l.String())
-}
-
-// domain is the device's failure domain at a level. Paths are compared as
-// written; one that is too short for the level counts whole.
-func (d *Device) domain(l level) domain {
-	if l == levelDevice {
-		return domain{device: d.ID}
-	}
-	if l == levelServer || d.Domain == "" {
-		return domain{server: d.Server}
-	}
-	end, rest := 0, d.Domain
-	for i := level(0); i <= l; i++ {
-		part, after, more := strings.Cut(rest, "/")
-		end += len(part)
-		if !more || i == l {
-			break
-		}
-		rest = after
-		end++ // for the slash
-		if i+1 == domainLevels-1 {
-			return domain{path: d.Domain}
-		}
-	}
-	return domain{path: d.Domain[:end]}
-}
-
-// domain is a comparable name of one failure domain; one field is set.
-type domain struct {
-	path   string
-	server layout.ServerID
-	device layout.DeviceID
-}
-
-// domains are the failure domains of all devices at one level, numbered.
-type domains struct {
-	of    []int // by device position
-	count int
-}
-
-func (c *Cluster) domainsAt(l level) domains {
-	d := domains{of: make([]int, len(c.Devices))}
-	numbers := make(map[domain]int)
-	for i := range c.Devices {
-		name := c.Devices[i].domain(l)
-		n, ok := numbers[name]
-		if !ok {
-			n = len(numbers)
-			numbers[name] = n
-		}
-		d.of[i] = n
-	}
-	d.count = len(numbers)
-	return d
-}
-
-// levels are those that the cluster may use, the widest first.
-func (c *Cluster) levels() []level {
-	if c.Single {
-		return []level{levelServer, levelDevice}
-	}
-	return []level{0, 1, 2, levelServer}
 }

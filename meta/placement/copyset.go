@@ -22,7 +22,7 @@ func ScatterFor(devices int) int { return min(max(devices/100, DefaultScatter), 
 // permutations gives P for a width of n shards.
 func permutations(scatter, n int) int { return max(1, (scatter+n-2)/max(1, n-1)) }
 
-// copysets are the groups of one width at one level: positions of devices, and
+// copysets are the groups of one width and spacing: positions of devices, and
 // for each group the permutation and where it began there.
 type copysets struct {
 	orders [][]int // permutations of device positions
@@ -35,22 +35,29 @@ type group struct {
 	from    int // where its first member is in that
 }
 
-// cut makes the copysets of width n with distinct domains. Devices that can't
-// take shards just now are part of them, so that the groups stay when devices
-// come back. It gives no groups when there are too few domains.
-func cut(c *Cluster, at domains, n, scatter int) copysets {
+// cut makes the copysets of width n. Devices that can't take shards just now are part of them, so
+// that the groups stay when devices come back. It gives no groups when there are too few domains.
+//
+// Under a cap, a permutation of uneven racks gives more groups, because it uses the devices of small
+// racks repeatedly. Fewer permutations make up for that.
+func cut(c *Cluster, sep separation, n, scatter int) copysets {
 	var sets copysets
-	if at.count < n {
+	if sep.apart.count < n {
 		return sets
 	}
+	usual := permutations(scatter, n) * ((len(c.Devices) + n - 1) / n)
 	for p := range permutations(scatter, n) {
 		order := permute(c, p)
+		groups := partition(order, sep, n)
+		if sep.Most > 0 && p > 0 && len(sets.groups)+len(groups) > usual+usual/5 {
+			break
+		}
 		sets.orders = append(sets.orders, order)
 		places := make([]int, len(order))
 		for place, device := range order {
 			places[device] = place
 		}
-		for _, members := range partition(order, at.of, n) {
+		for _, members := range groups {
 			sets.groups = append(sets.groups, group{members, p, places[members[0]]})
 		}
 	}
@@ -78,57 +85,40 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// partition cuts an order into groups of n with distinct domains: each takes
-// the first devices that are left and fit. What is left over at the end is
-// completed from the head.
-func partition(order []int, of []int, n int) (groups [][]int) {
-	left := slices.Clone(order)
+// partition cuts an order into groups of n: each takes the first devices that are left and fit. What is left over
+// at the end is completed from the head. Under a cap that can be much, so the devices take turns to complete it.
+func partition(order []int, sep separation, n int) (groups [][]int) {
+	left, fillers := slices.Clone(order), slices.Clone(order)
 	for len(left) > 0 {
-		members, read := take(nil, left, of, n)
-		skipped := slices.DeleteFunc(left[:read], func(d int) bool { return slices.Contains(members, d) })
+		members, read := sep.take(nil, left, n)
+		isMember := func(d int) bool { return slices.Contains(members, d) }
+		skipped := slices.DeleteFunc(left[:read], isMember)
 		copy(left[read-len(skipped):], skipped)
 		left = left[read-len(skipped):]
 		if len(members) < n {
-			members, _ = take(members, order, of, n)
+			members, _ = sep.take(members, fillers, n)
+			if sep.Most > 0 {
+				fillers = append(slices.DeleteFunc(fillers, isMember), members...)
+			}
 		}
 		if len(members) < n {
-			return groups // can't be: the level has n domains
+			return groups // can't be: the cluster has room for the spacing
 		}
 		groups = append(groups, members)
 	}
 	return groups
 }
 
-// take adds devices of the list to members until there are n, skipping those
-// whose domain is taken; read is how far it got in the list.
-func take(members, list []int, of []int, n int) (taken []int, read int) {
-	members = slices.Grow(members, n-len(members))
-	for i, d := range list {
-		if len(members) == n {
-			return members, i
-		}
-		if !sharesDomain(members, d, of) {
-			members = append(members, d)
-		}
-	}
-	return members, len(list)
-}
-
-// sharesDomain reports whether a device is in the domain of one of the members.
-func sharesDomain(members []int, device int, of []int) bool {
-	return slices.ContainsFunc(members, func(m int) bool { return of[m] == of[device] })
-}
-
 // repair gives the group with its unusable members replaced by the next usable
 // devices of the permutation, nil when there are too few.
-func (sets *copysets) repair(g group, of []int, usable func(int) bool) []int {
+func (sets *copysets) repair(g group, sep separation, usable func(int) bool) []int {
 	unusable := func(m int) bool { return !usable(m) }
 	if !slices.ContainsFunc(g.members, unusable) {
 		return g.members
 	}
 	fit, order := slices.DeleteFunc(slices.Clone(g.members), unusable), sets.orders[g.order]
 	for i := range order {
-		if d := order[(g.from+i)%len(order)]; usable(d) && !sharesDomain(fit, d, of) {
+		if d := order[(g.from+i)%len(order)]; usable(d) && sep.admits(fit, d) {
 			fit = append(fit, d)
 			if len(fit) == len(g.members) {
 				return fit

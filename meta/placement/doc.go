@@ -9,11 +9,10 @@
 //
 // # Failure domains
 //
-// A server's domain is a path, outermost first: zone/rack/host. Inside it come
-// the server and the device. Shards of a segment take distinct domains of the
-// widest level that has enough of them: zones where there are k+m zones, else
-// racks, and so on down to servers. Only a cell of one server, which is a
-// development cell, goes down to devices. A server without a domain is its own.
+// Package topology has the rule: at most m shards in a zone or else in a rack wherever that is
+// possible, and distinct domains of the widest level that has enough of them. Only a cell of one
+// server, which is a development cell, goes down to devices. No segment is narrowed, refused or
+// put on a slow device for the sake of a rack.
 // Where shards have to share hosts, no host gets more than m of them if the other hosts
 // can take the rest, so that the segment survives the loss of any one host.
 //
@@ -29,7 +28,7 @@
 // any loss of m+1 devices at once loses data. Following A. Cidon et al.,
 // "Copysets: Reducing the Frequency of Data Loss in Cloud Storage" (USENIX ATC
 // 2013), segments are placed on few sets of devices instead: P permutations of
-// all devices are each cut into groups of k+m with distinct domains, and a
+// all devices are each cut into groups of k+m that keep the rule, and a
 // segment takes one group. A device then shares segments with at most about
 // P*(k+m-1) others (its scatter width), which is also how many servers rebuild
 // it in parallel; and only the sets of m+1 devices inside one of P*N/(k+m) groups

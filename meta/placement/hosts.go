@@ -7,9 +7,6 @@ import (
 	"strake/meta/state"
 )
 
-// levelHost is the innermost level of a domain path.
-const levelHost level = domainLevels - 1
-
 // Hosts describes how the devices of a cluster are divided among hosts.
 type Hosts struct {
 	// Of numbers each device's host, from 0.
@@ -22,7 +19,7 @@ type Hosts struct {
 
 // Hosts groups the cluster's devices by host, whether or not they are up.
 func (c *Cluster) Hosts() Hosts {
-	at := c.domainsAt(levelHost)
+	at := domainsAt(c.tree(), levelHost)
 	h := Hosts{Of: make(map[layout.DeviceID]int, len(c.Devices)), Names: make([]string, at.count), servers: make([]int, at.count)}
 	counted := map[layout.ServerID]bool{}
 	for i := range c.Devices {

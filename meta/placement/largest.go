@@ -3,14 +3,16 @@ package placement
 import (
 	"cmp"
 	"slices"
+
+	"strake/internal/topology"
 )
 
 // withLargest returns a group that includes each server which has more free space than the others
 // can match. Such a server needs a shard of every segment: what it misses is of no use once the
 // others are full. Cells of equal servers have none, and keep their copysets.
-func (p *Placer) withLargest(l level, req *Request, usable []bool, group []int) []int {
-	servers, domainOf := p.domains[levelServer], p.domains[l].of
-	if l == levelDevice {
+func (p *Placer) withLargest(sep separation, req *Request, usable []bool, group []int) []int {
+	servers, domainOf := p.domains[levelServer], sep.apart.of
+	if sep.Apart == levelDevice {
 		servers = p.domains[levelDevice]
 	}
 	free := make([]uint64, servers.count)
@@ -27,37 +29,28 @@ func (p *Placer) withLargest(l level, req *Request, usable []bool, group []int) 
 	}
 	freeOf := func(device int) uint64 { return free[servers.of[device]] }
 	group = slices.Clone(group) // it belongs to the copysets
-	for _, server := range unmatched(free, len(group)) {
-		// It replaces the member in its own domain, or else the one whose server has the least free.
+	smallest := func(members []int) int {
+		return slices.Index(group, slices.MinFunc(members, func(a, b int) int { return cmp.Compare(freeOf(a), freeOf(b)) }))
+	}
+	unmatched := topology.Unmatched(free, len(group))
+	for _, server := range unmatched {
+		// It replaces the member in its own domain, or else one that keeps the cap, or else the one whose server has the least free.
 		device := emptiest[server]
 		n := slices.IndexFunc(group, func(member int) bool { return domainOf[member] == domainOf[device] })
+		if n < 0 && sep.atCap(group, device) {
+			neighbors := slices.DeleteFunc(slices.Clone(group), func(member int) bool {
+				return p.tree.Of[sep.Capped][member] != p.tree.Of[sep.Capped][device] || slices.Contains(unmatched, servers.of[member])
+			})
+			if len(neighbors) > 0 {
+				n = smallest(neighbors)
+			}
+		}
 		if n < 0 {
-			n = slices.Index(group, slices.MinFunc(group, func(a, b int) int { return cmp.Compare(freeOf(a), freeOf(b)) }))
+			n = smallest(group)
 		}
 		if freeOf(group[n]) < free[server] {
 			group[n] = device
 		}
 	}
 	return group
-}
-
-// unmatched returns the servers, the largest first, that would still have free space when the
-// others are full, even with a shard of every segment of a width.
-func unmatched(free []uint64, width int) (servers []int) {
-	var rest uint64
-	for _, bytes := range free {
-		rest += bytes
-	}
-	free = slices.Clone(free)
-	for ; width > 1; width-- {
-		largest := slices.Max(free)
-		if largest <= rest/uint64(width) {
-			break
-		}
-		server := slices.Index(free, largest)
-		servers = append(servers, server)
-		rest -= largest
-		free[server] = 0
-	}
-	return servers
 }

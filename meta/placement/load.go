@@ -33,7 +33,7 @@ func (p *Placer) load(req *Request, members []int) (sum int) {
 // repairByLoad replaces a group's unusable members with the least loaded devices. It returns nil if the request has
 // no load, or the group needs no repair. The next device of the permutation may be among the busiest. It would
 // then make the group useless, and the other members would lack their share of the load.
-func (p *Placer) repairByLoad(group []int, l level, req *Request, usable []bool) []int {
+func (p *Placer) repairByLoad(group []int, sep separation, req *Request, usable []bool) []int {
 	unusable := func(i int) bool { return !usable[i] }
 	if len(req.Load) == 0 || !slices.ContainsFunc(group, unusable) {
 		return nil
@@ -45,7 +45,7 @@ func (p *Placer) repairByLoad(group []int, l level, req *Request, usable []bool)
 		}
 	}
 	slices.SortStableFunc(candidates, func(a, b int) int { return cmp.Compare(req.Load[p.c.Devices[a].ID], req.Load[p.c.Devices[b].ID]) })
-	members, _ := take(slices.DeleteFunc(slices.Clone(group), unusable), candidates, p.domains[l].of, len(group))
+	members, _ := sep.take(slices.DeleteFunc(slices.Clone(group), unusable), candidates, len(group))
 	if len(members) < len(group) {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/topology"
 )
 
 // Source gives random numbers; *rand.Rand and *rand.PCG are ones.
@@ -47,23 +48,26 @@ func Place(c Cluster, req Request, rnd Source) ([]layout.DeviceID, layout.Geomet
 // that a batch spreads although the cluster's figures stand still, and keeps
 // the copysets it cut.
 type Placer struct {
-	c       Cluster
-	domains map[level]domains
-	sets    map[setsKey]copysets
-	live    map[liveKey]liveDomains // see liveAt
+	c        Cluster
+	tree     *topology.Tree
+	domains  map[level]domains
+	sets     map[setsKey]copysets
+	live     map[liveKey]liveDomains         // see liveAt
+	spacings map[spacingKey]topology.Spacing // see liveSpacing
 }
 
 type setsKey struct {
-	level      level
+	spacing    topology.Spacing
 	n, scatter int
 }
 
 // New makes a Placer; it takes a copy of the devices.
 func New(c Cluster) *Placer {
 	c.Devices = slices.Clone(c.Devices)
-	p := &Placer{c: c, domains: make(map[level]domains), sets: make(map[setsKey]copysets), live: make(map[liveKey]liveDomains)}
+	p := &Placer{c: c, tree: c.tree(), domains: map[level]domains{}, sets: map[setsKey]copysets{},
+		live: map[liveKey]liveDomains{}, spacings: map[spacingKey]topology.Spacing{}}
 	for _, l := range c.levels() {
-		p.domains[l] = c.domainsAt(l)
+		p.domains[l] = domainsAt(p.tree, l)
 	}
 	return p
 }
@@ -78,6 +82,7 @@ func (p *Placer) Renew(c Cluster) *Placer {
 	}
 	copy(p.c.Devices, c.Devices)
 	clear(p.live)
+	clear(p.spacings)
 	return p
 }
 
@@ -229,17 +234,12 @@ func (p *Placer) sound(req *Request, usable []bool) []bool {
 	return usable // too few for the whole width as it is
 }
 
-// choose looks for the widest segment first, and for each width for the widest
-// level of domains.
+// choose looks for the widest segment first, and only then for its widest spacing.
 func (p *Placer) choose(req *Request, usable []bool, rnd Source) ([]int, layout.Geometry, bool) {
 	for g := req.Geometry; g.K >= 1; g.K-- {
-		for _, l := range p.c.levels() {
-			if p.count(l, usable) < g.Shards() {
-				continue
-			}
-			if members := p.pick(l, g.Shards(), req, usable, rnd); members != nil {
-				return p.spread(members, int(g.M), usable), g, true
-			}
+		if s, ok := p.spacingFor(g, usable); ok {
+			members := p.pick(p.separation(s), g.Shards(), req, usable, rnd)
+			return p.spread(members, int(g.M), usable), g, true
 		}
 	}
 	return nil, req.Geometry, false
@@ -264,25 +264,19 @@ const draws = 4
 
 // pick draws groups, their unusable members replaced by their neighbours, with
 // a chance in proportion to their least member's weight, and takes the one
-// whose fullest member is the emptiest.
-func (p *Placer) pick(l level, n int, req *Request, usable []bool, rnd Source) (best []int) {
-	sets := p.copysets(l, n, req.Scatter)
+// whose fullest member is the emptiest. The usable devices must have room for the spacing.
+func (p *Placer) pick(sep separation, n int, req *Request, usable []bool, rnd Source) (best []int) {
+	sets := p.copysets(sep, n, req.Scatter)
 	whole := make([][]int, 0, len(sets.groups))
 	sums := make([]uint64, 0, len(sets.groups))
 	var sum uint64
 	for _, g := range sets.groups {
-		members := p.repairByLoad(g.members, l, req, usable)
+		members := p.repairByLoad(g.members, sep, req, usable)
 		if members == nil {
-			members = sets.repair(g, p.domains[l].of, func(i int) bool { return usable[i] })
-		}
-		if members == nil {
-			continue
+			members = sets.repair(g, sep, func(i int) bool { return usable[i] })
 		}
 		sum += p.least(members, func(d *Device) uint64 { return d.weight(req.Purpose) })
 		whole, sums = append(whole, members), append(sums, sum)
-	}
-	if sum == 0 {
-		return nil
 	}
 	most := uint64(0)
 	for range req.draws() {
@@ -298,9 +292,12 @@ func (p *Placer) pick(l level, n int, req *Request, usable []bool, rnd Source) (
 				candidates = append(candidates, i)
 			}
 		}
-		return p.even(l, req, candidates, best, most)
+		best = p.even(sep, req, candidates, best, most)
+		if sep.Most == 0 { // Without a cap, the emptiest devices are those of the largest servers.
+			return best
+		}
 	}
-	return p.withLargest(l, req, usable, best)
+	return p.withLargest(sep, req, usable, best)
 }
 
 const (
@@ -312,16 +309,16 @@ const (
 	uneven = 1_000_000_000 / 100
 )
 
-// even gives the candidates of distinct domains with the most room, when one of
+// even gives the candidates that keep the spacing and have the most room, when one of
 // them has much more than the fullest of a group; else the group. It reorders the candidates,
 // which include the group.
-func (p *Placer) even(l level, req *Request, candidates, group []int, least uint64) []int {
+func (p *Placer) even(sep separation, req *Request, candidates, group []int, least uint64) []int {
 	room := func(i int) uint64 { return p.c.Devices[i].room(req.Purpose) }
 	if !slices.ContainsFunc(candidates, func(i int) bool { return room(i) > least+max(uneven, least/4) }) {
 		return group
 	}
 	slices.SortStableFunc(candidates, func(a, b int) int { return cmp.Compare(room(b), room(a)) })
-	members, _ := take(nil, candidates, p.domains[l].of, len(group))
+	members, _ := sep.take(nil, candidates, len(group))
 	return members
 }
 
@@ -338,12 +335,12 @@ func (p *Placer) least(members []int, figure func(*Device) uint64) uint64 {
 	return least
 }
 
-func (p *Placer) copysets(l level, n, scatter int) copysets {
+func (p *Placer) copysets(sep separation, n, scatter int) copysets {
 	scatter = cmp.Or(scatter, ScatterFor(len(p.c.Devices)))
-	key := setsKey{l, n, scatter}
+	key := setsKey{sep.Spacing, n, scatter}
 	sets, ok := p.sets[key]
 	if !ok {
-		sets = cut(&p.c, p.domains[l], n, scatter)
+		sets = cut(&p.c, sep, n, scatter)
 		p.sets[key] = sets
 	}
 	return sets
@@ -371,7 +368,7 @@ func (p *Placer) refuse(req *Request) error {
 	last := levels[len(levels)-1]
 	healthy := p.usable(req, nil, false)
 	if n := p.count(last, healthy); n < need {
-		return errs.New(errs.Frozen, op, "%s can take shards, %d are needed for m=%d (%s)", last.counted(n), need, req.Geometry.M, p.unfit()).
+		return errs.New(errs.Frozen, op, "%s can take shards, %d are needed for m=%d (%s)", counted(last, n), need, req.Geometry.M, p.unfit()).
 			WithHint("bring servers back or add some; writes then resume automatically")
 	}
 	var full []string
@@ -380,7 +377,7 @@ func (p *Placer) refuse(req *Request) error {
 			full = append(full, fmt.Sprintf("device %d on server %d has %s", d.ID, d.Server, layout.SizeText(d.free(req.Purpose))))
 		}
 	}
-	return errs.New(errs.NoSpace, op, "no room for shards of %s on %s: %s", layout.SizeText(uint64(req.ShardLength)), last.counted(need), shorten(full)).
+	return errs.New(errs.NoSpace, op, "no room for shards of %s on %s: %s", layout.SizeText(uint64(req.ShardLength)), counted(last, need), shorten(full)).
 		WithHint("delete data, or add devices")
 }
 

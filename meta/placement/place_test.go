@@ -10,6 +10,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/topology"
 	"strake/meta/state"
 )
 
@@ -62,7 +63,7 @@ func request(rnd *rand.Rand) Request {
 
 // servers counts the servers that could take a shard.
 func fit(c Cluster, req Request, avoid bool) int {
-	seen := map[domain]bool{}
+	seen := map[int]bool{}
 	last := levelServer
 	if c.Single {
 		last = levelDevice
@@ -70,7 +71,7 @@ func fit(c Cluster, req Request, avoid bool) int {
 	for i := range c.Devices {
 		d := &c.Devices[i]
 		if d.takes() && d.free(req.Purpose) >= uint64(req.ShardLength) && !slices.Contains(req.AvoidDevices, d.ID) && !(avoid && slices.Contains(req.AvoidServers, d.Server)) {
-			seen[d.domain(last)] = true
+			seen[domainsAt(c.tree(), last).of[i]] = true
 		}
 	}
 	return len(seen)
@@ -111,20 +112,20 @@ func TestEverySegmentKeepsTheRulesInAnyCluster(t *testing.T) {
 
 func checkMembers(t *testing.T, seed int64, c Cluster, req Request, devices []layout.DeviceID, avoided bool) {
 	t.Helper()
-	widest := true
+	widest, tree := true, c.tree()
 	for _, l := range c.levels() {
-		all, got := map[domain]bool{}, map[domain]bool{}
+		all, got, of := map[int]bool{}, map[int]bool{}, domainsAt(tree, l).of
 		for i := range c.Devices {
 			d := &c.Devices[i]
 			usable := d.takes() && d.free(req.Purpose) >= uint64(req.ShardLength) && !slices.Contains(req.AvoidDevices, d.ID) && !(avoided && slices.Contains(req.AvoidServers, d.Server))
 			if usable {
-				all[d.domain(l)] = true
+				all[of[i]] = true
 			}
 			if slices.Contains(devices, d.ID) {
 				if !usable {
 					t.Fatalf("seed %d: device %+v is not fit", seed, *d)
 				}
-				got[d.domain(l)] = true
+				got[of[i]] = true
 			}
 		}
 		if widest && len(all) >= len(devices) {
@@ -253,9 +254,9 @@ func mixed() Cluster {
 
 func TestAnOutageMovesNoOtherGroup(t *testing.T) {
 	c := cell(48, 1, flat)
-	before := cut(&c, c.domainsAt(levelServer), 6, DefaultScatter)
+	before := cut(&c, New(c).separation(topology.Spacing{Apart: levelServer}), 6, DefaultScatter)
 	c.Devices[7].Up = false
-	if after := cut(&c, c.domainsAt(levelServer), 6, DefaultScatter); !reflect.DeepEqual(before, after) {
+	if after := cut(&c, New(c).separation(topology.Spacing{Apart: levelServer}), 6, DefaultScatter); !reflect.DeepEqual(before, after) {
 		t.Error("a server that went down changed the copysets")
 	}
 }

@@ -11,6 +11,9 @@ import (
 const (
 	// sampleFrom is the least number of devices among which places are sampled.
 	sampleFrom = 512
+	// cappedSampleFrom is the least number of servers, for each shard, among which places under a cap are sampled.
+	// With fewer, the cap could leave the free space to too few servers, which only a full search notices.
+	cappedSampleFrom = 4
 	// evenSample is how many devices are drawn for each shard, to find much emptier ones.
 	// A new device thus gets several times its share of the writes, but not all.
 	evenSample = 4
@@ -20,11 +23,10 @@ const (
 	substituteSample = 8
 )
 
-// liveKey names a level of failure domains, in one tier or in all.
+// liveKey names a level of failure domains in one tier.
 type liveKey struct {
-	level    level
-	tier     layout.Tier
-	allTiers bool
+	level level
+	tier  layout.Tier
 }
 
 // liveDomains are the domains that have a device which takes shards, however full it is.
@@ -42,7 +44,7 @@ func (p *Placer) liveAt(key liveKey) liveDomains {
 	at := p.domains[key.level]
 	live.has = make([]bool, at.count)
 	for i := range p.c.Devices {
-		if d := &p.c.Devices[i]; d.takes() && (key.allTiers || d.Tier == key.tier) && !live.has[at.of[i]] {
+		if d := &p.c.Devices[i]; d.takes() && d.Tier == key.tier && !live.has[at.of[i]] {
 			live.has[at.of[i]] = true
 			live.count++
 		}
@@ -60,24 +62,23 @@ func (p *Placer) sample(req *Request, rnd Source) []int {
 	if !p.samples() || !req.Geometry.Valid() || req.ShardLength <= 0 {
 		return nil
 	}
-	for l := range levelHost + 1 {
-		if p.liveAt(liveKey{level: l, allTiers: true}).count >= req.Geometry.Shards() {
-			return p.sampleAt(l, req, rnd)
-		}
+	sep := p.separation(p.liveSpacing(spacingKey{geometry: req.Geometry, allTiers: true}))
+	if sep.Apart > levelHost || sep.Most > 0 && p.Servers() < cappedSampleFrom*req.Geometry.Shards() {
+		return nil
 	}
-	return nil
+	return p.sampleAt(sep, req, rnd)
 }
 
 // sampleAt is pick with groups that are drawn uniformly. It compares the room of all their
 // members: by the fullest alone, some of thousands of devices would stay far below the mean.
-func (p *Placer) sampleAt(l level, req *Request, rnd Source) (best []int) {
+func (p *Placer) sampleAt(sep separation, req *Request, rnd Source) (best []int) {
 	usable := func(i int) bool {
 		d := &p.c.Devices[i]
 		return req.allows(d, req.AvoidServers, true) && !d.limps()
 	}
-	sets, most := p.copysets(l, req.Geometry.Shards(), req.Scatter), uint64(0)
+	sets, most := p.copysets(sep, req.Geometry.Shards(), req.Scatter), uint64(0)
 	for range req.draws() {
-		members := sets.repair(sets.groups[rnd.Uint64()%uint64(len(sets.groups))], p.domains[l].of, usable)
+		members := sets.repair(sets.groups[rnd.Uint64()%uint64(len(sets.groups))], sep, usable)
 		if members == nil {
 			return nil
 		}
@@ -99,7 +100,7 @@ func (p *Placer) sampleAt(l level, req *Request, rnd Source) (best []int) {
 			candidates = append(candidates, i)
 		}
 	}
-	return p.even(l, req, candidates, best, least)
+	return p.even(sep, req, candidates, best, least)
 }
 
 func (p *Placer) draw(rnd Source) int { return int(rnd.Uint64() % uint64(len(p.c.Devices))) }
@@ -114,7 +115,7 @@ func (p *Placer) sampleSubstitutes(req *Substitution, rnd Source) (fit []int) {
 	if !ok {
 		return nil
 	}
-	of := p.domains[l].of
+	sep := separation{p.liveSpacing(spacingKey{geometry: req.Geometry, tier: req.Tier}), p.domains[l], p.tree}
 	for try := 0; try < substituteTries && len(fit) < substituteSample; try++ {
 		i := p.draw(rnd)
 		if len(req.Only) > 0 {
@@ -123,7 +124,7 @@ func (p *Placer) sampleSubstitutes(req *Substitution, rnd Source) (fit []int) {
 				continue
 			}
 		}
-		if d := &p.c.Devices[i]; !sharesDomain(others, i, of) && req.allows(d) && req.fits(d) && !d.limps() {
+		if d := &p.c.Devices[i]; sep.admits(others, i) && req.allows(d) && req.fits(d) && !d.limps() {
 			fit = append(fit, i)
 		}
 	}

@@ -12,6 +12,8 @@ import (
 type Substitution struct {
 	Others []layout.DeviceID  // where the segment's other shards are
 	Length layout.ShardOffset // bytes that the shard may take
+	// Geometry is the segment's. If it is set, a zone or rack that has m of the other shards is the last choice.
+	Geometry layout.Geometry
 	// AvoidServers and AvoidDevices don't get it, whatever follows.
 	AvoidServers []layout.ServerID
 	AvoidDevices []layout.DeviceID
@@ -55,6 +57,7 @@ func (p *Placer) Substitute(req Substitution, rnd Source) (layout.DeviceID, erro
 			usable = append(usable, i)
 		}
 	}
+	usable = p.belowCap(usable, &req)
 	for _, l := range p.c.levels() {
 		if fit := p.preferred(p.leastCrowded(p.apart(l, usable, req.Others), req.Others)); len(fit) > 0 {
 			return p.reserve(p.lightest(fit, &req, rnd), &req), nil
@@ -68,6 +71,21 @@ func (p *Placer) Substitute(req Substitution, rnd Source) (layout.DeviceID, erro
 	}
 	return 0, errs.New(errs.Frozen, "place shard", "no device is available in a separate failure domain (%s)", p.unfit()).
 		WithHint("bring servers back or add some")
+}
+
+// belowCap keeps the candidates that let the segment survive the loss of a zone, or else of a rack.
+// It keeps all if only slow ones would, or if the cluster's shape protects no segment.
+func (p *Placer) belowCap(candidates []int, req *Substitution) []int {
+	spacing, others := p.liveSpacing(spacingKey{geometry: req.Geometry, tier: req.Tier}), p.positions(req.Others)
+	for l := spacing.Capped; l < levelHost && spacing.Most > 0; l++ {
+		below := slices.DeleteFunc(slices.Clone(candidates), func(i int) bool {
+			return p.c.Devices[i].limps() || p.tree.Sharing(l, others, i) >= spacing.Most
+		})
+		if len(below) > 0 {
+			return below
+		}
+	}
+	return candidates
 }
 
 // allows tells whether a device may get the shard if it has room. AvoidDevices is sorted.

@@ -1,0 +1,144 @@
+package placement
+
+import (
+	"slices"
+
+	"strake/internal/layout"
+	"strake/internal/topology"
+)
+
+// level is a depth of failure domains, the widest first.
+type level = topology.Level
+
+const (
+	levelHost   = topology.Host
+	levelServer = topology.Server
+	levelDevice = topology.Server + 1 // only in a cell of one server
+)
+
+// counted writes a number of a level's domains.
+func counted(l level, n int) string {
+	if l == levelDevice {
+		return layout.CountText(n, "device", "devices")
+	}
+	return l.Counted(n)
+}
+
+// levels are those that the cluster may use, the widest first.
+func (c *Cluster) levels() []level {
+	if c.Single {
+		return []level{levelServer, levelDevice}
+	}
+	return []level{topology.Zone, topology.Rack, levelHost, levelServer}
+}
+
+// tree numbers the failure domains of the devices.
+func (c *Cluster) tree() *topology.Tree {
+	places := make([]topology.Place, len(c.Devices))
+	for i := range c.Devices {
+		places[i] = topology.Place{Server: c.Devices[i].Server, Path: c.Devices[i].Domain}
+	}
+	return topology.New(places)
+}
+
+// domains are the failure domains of all devices at one level, numbered.
+type domains struct {
+	of    []int // by device position
+	count int
+}
+
+func domainsAt(t *topology.Tree, l level) domains {
+	if l != levelDevice {
+		return domains{t.Of[l], len(t.Domains[l])}
+	}
+	of := make([]int, len(t.Of[levelServer]))
+	for i := range of {
+		of[i] = i
+	}
+	return domains{of, len(of)}
+}
+
+// separation applies a spacing to the devices of a cluster.
+type separation struct {
+	topology.Spacing
+	apart domains
+	tree  *topology.Tree
+}
+
+// separation drops a cap that follows from the distinct domains, so that both ways to reach a spacing share their copysets.
+func (p *Placer) separation(s topology.Spacing) separation {
+	if s.Apart == s.Capped {
+		s = topology.Spacing{Apart: s.Apart}
+	}
+	return separation{s, p.domains[s.Apart], p.tree}
+}
+
+// admits reports whether a device may join the members of a segment.
+func (s *separation) admits(members []int, device int) bool {
+	return !sharesDomain(members, device, s.apart.of) && !s.atCap(members, device)
+}
+
+// atCap reports whether the members have all the shards that a device's zone or rack may get.
+func (s *separation) atCap(members []int, device int) bool {
+	return s.Most > 0 && s.tree.Sharing(s.Capped, members, device) >= s.Most
+}
+
+// take adds devices of the list to members until there are n, skipping those that it does not
+// admit. read is how far it got in the list.
+func (s *separation) take(members, list []int, n int) (taken []int, read int) {
+	members = slices.Grow(members, n-len(members))
+	for i, d := range list {
+		if len(members) == n {
+			return members, i
+		}
+		if s.admits(members, d) {
+			members = append(members, d)
+		}
+	}
+	return members, len(list)
+}
+
+// sharesDomain reports whether a device is in the domain of one of the members.
+func sharesDomain(members []int, device int, of []int) bool {
+	return slices.ContainsFunc(members, func(m int) bool { return of[m] == of[device] })
+}
+
+// spacingFor returns the widest spacing that the usable devices allow for a geometry.
+func (p *Placer) spacingFor(g layout.Geometry, usable []bool) (topology.Spacing, bool) {
+	if s, ok := p.tree.Widest(g, usable); ok {
+		return s, true
+	}
+	for _, l := range p.c.levels() {
+		if p.count(l, usable) >= g.Shards() {
+			return topology.Spacing{Apart: l}, true
+		}
+	}
+	return topology.Spacing{}, false
+}
+
+// spacingKey names a geometry, in one tier or in all.
+type spacingKey struct {
+	geometry layout.Geometry
+	tier     layout.Tier
+	allTiers bool
+}
+
+// liveSpacing is spacingFor the devices that take shards, however full they are. If they are too
+// few, its level is levelDevice. It does not change as shards are placed.
+func (p *Placer) liveSpacing(key spacingKey) topology.Spacing {
+	s, known := p.spacings[key]
+	if known {
+		return s
+	}
+	live := make([]bool, len(p.c.Devices))
+	for i := range live {
+		d := &p.c.Devices[i]
+		live[i] = d.takes() && (key.allTiers || d.Tier == key.tier)
+	}
+	s, ok := p.spacingFor(key.geometry, live)
+	if !ok {
+		s.Apart = levelDevice
+	}
+	p.spacings[key] = s
+	return s
+}
