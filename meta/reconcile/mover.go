@@ -105,10 +105,11 @@ func (m *mover) target(s *state.Segment, t *Rebuild, from Fill) *Fill {
 	}
 	from.Holds -= t.Bytes
 	m.suitable = m.suitable[:0]
+	exposes := m.pl.p.racks.exposing(s, from.Device)
 	for _, f := range m.takers {
 		before := f.share()
 		f.Holds += t.Bytes
-		if before < below && f.share() <= from.share() {
+		if before < below && f.share() <= from.share() && !exposes(f.Device) {
 			m.suitable = append(m.suitable, f.Device)
 		}
 	}

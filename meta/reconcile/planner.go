@@ -28,6 +28,12 @@ type Planner struct {
 	// shard only if no other server can take it. Its shards still count as whole.
 	FaultyLink func(layout.ServerID) bool
 
+	// MovesPaused, if set, reports whether shards should stay in zones and racks that have too many of them.
+	MovesPaused func(*state.View) bool
+
+	// Vacate, if set, gets the open segments that have too many shards in a zone or rack. They can move once they are sealed.
+	Vacate func(*state.View, layout.SegmentID)
+
 	limits Limits
 	began  time.Duration // the wall clock at time 0, since the Unix epoch; 0: unknown
 
@@ -58,6 +64,7 @@ type Planner struct {
 
 	spreading spreading
 	tiering   tiering
+	racks     racks
 
 	// Where the next plan goes on in each listing.
 	allocatedAfter   layout.SegmentID
@@ -183,7 +190,7 @@ func (p *Planner) Plan(view *state.View, now time.Duration) []Task {
 	pl.giveBacks()
 	pl.finalizes()
 	pl.rebuild()
-	pl.inSurvey(pl.spread)
+	pl.inSurvey(pl.noteRacks, pl.spread)
 	pl.moveToTiers()
 	pl.inSurvey(pl.rebalance)
 	pl.frees()

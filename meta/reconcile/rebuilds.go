@@ -108,7 +108,10 @@ func (pl *plan) rebuild() {
 }
 
 // builder makes the rebuild tasks of one plan.
-type builder struct{ pl *plan }
+type builder struct {
+	pl      *plan
+	anyRack bool // a rebuilt shard may go to a zone or rack that has m others
+}
 
 // placerNow returns a placer that is no older than the last survey.
 func (b *builder) placerNow() *placement.Placer {
@@ -171,7 +174,21 @@ func (b *builder) task(s *state.Segment, j *judgement) bool {
 	}
 	t.Move = !j.lost.Has(t.Shard)
 	t.Sources = b.pl.sources(s, j, &t)
-	return b.pl.startRebuild(t)
+	return b.pl.startRebuild(t) || !t.Move && !b.anyRack && b.taskInAnyRack(s, j)
+}
+
+// taskInAnyRack rebuilds a shard although the servers of the rack that should get it are busy. Redundancy
+// comes first, and the shard is moved there later.
+func (b *builder) taskInAnyRack(s *state.Segment, j *judgement) bool {
+	v, _ := b.pl.view.Volume(s.Volume)
+	if goal := b.pl.p.racks.goalOf(v.Tier, s.Geometry); goal.Apart == goal.Capped { // No cap has narrowed the choice.
+		return false
+	}
+	started := (&builder{pl: b.pl, anyRack: true}).task(s, j)
+	if started {
+		b.pl.p.tiering.revisit(v.ID)
+	}
+	return started
 }
 
 // choose decides which shard is made, and where: the first that has a place. After two
@@ -230,6 +247,9 @@ func (b *builder) place(t *Rebuild, s *state.Segment, j *judgement) bool {
 // the tier: if the volume's has no place, the other is used until it has.
 func (b *builder) elsewhere(t *Rebuild, s *state.Segment, failures int) (layout.DeviceID, bool) {
 	req := b.substitution(s, t)
+	if b.anyRack {
+		req.Geometry = layout.Geometry{}
+	}
 	if suspects := b.pl.p.tries[t.key()].suspects; len(suspects) > 0 {
 		safer := req
 		safer.AvoidDevices = slices.Concat(req.AvoidDevices, suspects)
@@ -253,7 +273,7 @@ func (b *builder) substitute(req placement.Substitution, t *Rebuild, failures in
 // substitution asks for another device for the task's shard.
 func (b *builder) substitution(s *state.Segment, t *Rebuild) placement.Substitution {
 	volume, _ := b.pl.view.Volume(s.Volume)
-	req := placement.Substitution{Tier: volume.Tier, Length: s.Seal.Shards[s.Geometry.K].Length, AvoidDevices: []layout.DeviceID{t.Old.Device},
+	req := placement.Substitution{Tier: volume.Tier, Geometry: s.Geometry, Length: s.Seal.Shards[s.Geometry.K].Length, AvoidDevices: []layout.DeviceID{t.Old.Device},
 		Load: b.pl.rebuildLoad}
 	servers, _ := b.pl.view.FleetSize()
 	single := servers == 1

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/internal/topology"
 	"strake/meta/state"
 )
 
@@ -126,7 +127,14 @@ func (sp *spreader) nextShared(after layout.DeviceID) layout.DeviceID {
 
 // together reports whether two devices are too close for shards of one segment.
 func (sp *spreader) together(s *state.Segment, a, b seat) bool {
-	return a.server == b.server || a.host == b.host && sp.hosts >= s.Geometry.Shards()
+	return a.server == b.server || a.host == b.host && sp.hosts >= s.Geometry.Shards() && !sp.sharesHostsForRacks(s)
+}
+
+// sharesHostsForRacks reports whether a segment can survive a zone or a rack only with two shards on one host.
+func (sp *spreader) sharesHostsForRacks(s *state.Segment) bool {
+	v, _ := sp.pl.view.Volume(s.Volume)
+	goal := sp.pl.p.racks.goalOf(v.Tier, s.Geometry)
+	return goal.exists && goal.Apart == topology.Server
 }
 
 // crowds reports whether a segment's shard on a device is too close to one on a device with
@@ -160,8 +168,9 @@ func (sp *spreader) move(s *state.Segment, from layout.DeviceID) {
 			held, req.Others = append(held, own), append(req.Others, own.device)
 		}
 	}
+	exposes := pl.p.racks.exposing(s, from)
 	for _, other := range sp.seats {
-		if slices.ContainsFunc(held, func(o seat) bool { return sp.together(s, other, o) }) {
+		if exposes(other.device) || slices.ContainsFunc(held, func(o seat) bool { return sp.together(s, other, o) }) {
 			req.AvoidDevices = append(req.AvoidDevices, other.device)
 		}
 	}

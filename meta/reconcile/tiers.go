@@ -18,7 +18,7 @@ const (
 	tierIdleRetry = 5 * time.Second
 )
 
-// tiering is the search for shards that are outside their volume's tier.
+// tiering is the search for shards that are outside their volume's tier, or too many for their zone or rack.
 type tiering struct {
 	warm    []layout.DeviceID // at the last plan
 	scanAt  time.Duration     // of all volumes
@@ -28,11 +28,12 @@ type tiering struct {
 	after layout.SegmentID  // where it continues in the first of them
 	again []layout.VolumeID // in which it has found shards to move
 	busy  bool              // some of these are moving
+	whole bool              // the current pass is of all volumes
 }
 
 // revisit includes a volume in the next pass.
 func (t *tiering) revisit(id layout.VolumeID) {
-	if !slices.Contains(t.again, id) {
+	if isLast := len(t.again) > 0 && t.again[len(t.again)-1] == id; !isLast && !slices.Contains(t.again, id) {
 		t.again = append(t.again, id)
 	}
 }
@@ -47,17 +48,28 @@ func (pl *plan) moveToTiers() {
 	if !pl.startTierPass() || pl.p.rebuilds.waiting.count() > 0 {
 		return
 	}
-	b := &builder{pl: pl}
+	b, spreads := &builder{pl: pl}, pl.spreadsOverRacks()
 	for left := pl.p.limits.Scan; left > 0 && len(t.queue) > 0; {
 		v, _ := pl.view.Volume(t.queue[0])
 		page, more := pl.view.SegmentsOfVolume(t.queue[0], t.after, left)
 		left -= len(page) + 1
 		for i := range page {
 			s := &page[i]
+			var off, excess layout.Mask
+			if len(t.warm) > 0 {
+				off = pl.view.OffTier(s, v.Tier)
+			}
+			if off == 0 && spreads {
+				excess = pl.p.racks.excess(s, v.Tier)
+			}
 			// A move in flight may have begun for the volume's previous tier.
-			if off := pl.view.OffTier(s, v.Tier); (off != 0 || pl.p.Rebuilds(s.ID)) && (s.Unsealed() || pl.view.Needed(s)) {
+			if (off|excess != 0 || pl.p.Rebuilds(s.ID)) && (s.Unsealed() || pl.view.Needed(s)) {
 				t.revisit(v.ID)
-				if !b.moveToTier(s, off) {
+				// Only a whole pass asks, because a writer that avoids a server may get no better segment.
+				if excess != 0 && s.State == state.Open && t.whole && pl.p.Vacate != nil {
+					pl.p.Vacate(pl.view, s.ID)
+				}
+				if !b.moveIntoPlace(s, off|excess, excess != 0) {
 					return
 				}
 				t.busy = t.busy || pl.p.Rebuilds(s.ID)
@@ -79,15 +91,19 @@ func (pl *plan) startTierPass() bool {
 	t := &pl.p.tiering
 	pl.inSurvey(pl.noteWarm)
 	switch {
-	case len(t.warm) == 0: // no shard has anywhere else to go
+	case len(t.warm) == 0 && !pl.spreadsOverRacks(): // no shard has anywhere else to go
 		*t = tiering{}
 	case len(t.queue) > 0:
 	case pl.now >= t.scanAt:
-		*t = tiering{warm: t.warm, scanAt: pl.now + tierScanEvery, queue: pl.view.VolumeIDs()}
+		*t = tiering{warm: t.warm, scanAt: pl.now + tierScanEvery, queue: pl.view.VolumeIDs(), whole: true}
 	case pl.now >= t.retryAt:
-		t.queue, t.again, t.busy = t.again, nil, false
+		t.queue, t.again, t.busy, t.whole = t.again, nil, false, false
 	}
 	return len(t.queue) > 0
+}
+
+func (pl *plan) spreadsOverRacks() bool {
+	return pl.p.racks.grouped() && (pl.p.MovesPaused == nil || !pl.p.MovesPaused(pl.view))
 }
 
 // noteWarm has all volumes scanned if the warm tier's devices have changed.
@@ -103,9 +119,9 @@ func (pl *plan) noteWarm() {
 	}
 }
 
-// moveToTier starts the move of one of a segment's shards, if the segment is complete and the
-// tier has a place for it. It returns false if the pass must wait for running moves to end.
-func (b *builder) moveToTier(s *state.Segment, shards layout.Mask) bool {
+// moveIntoPlace starts the move of one of a segment's shards, if the segment is complete and the tier has a place for
+// it. With forRacks, that place must be in another zone or rack. It returns false if the pass must wait for running moves to end.
+func (b *builder) moveIntoPlace(s *state.Segment, shards layout.Mask, forRacks bool) bool {
 	pl := b.pl
 	if pl.full(kindRebuild) {
 		return false
@@ -120,7 +136,7 @@ func (b *builder) moveToTier(s *state.Segment, shards layout.Mask) bool {
 		req := b.substitution(s, &t)
 		req.KeepReserve = true
 		device, err := b.placerNow().Substitute(req, rand.NewPCG(uint64(s.ID), uint64(at)<<32+uint64(pl.failures(t))))
-		if err != nil {
+		if err != nil || forRacks && !pl.p.racks.relieves(s, req.Tier, device) {
 			continue // its place may become free when another shard has moved
 		}
 		d, _ := pl.view.Device(device)

@@ -1,0 +1,134 @@
+package reconcile
+
+import (
+	"slices"
+
+	"strake/internal/layout"
+	"strake/internal/topology"
+	"strake/meta/placement"
+	"strake/meta/state"
+)
+
+// racks is what the last survey found of a cell's zones and racks. Its methods say which shards
+// should move so that their segments survive the loss of one; see package topology.
+type racks struct {
+	devices []placement.Device      // that are not dead
+	index   map[layout.DeviceID]int // in devices, and in tree
+	tree    *topology.Tree
+	free    []uint64 // of each device; 0 if it may not get a moved shard now
+	goals   map[goalKey]goal
+}
+
+type goalKey struct {
+	tier     layout.Tier
+	geometry layout.Geometry
+}
+
+type goal struct {
+	topology.Goal
+	exists bool
+}
+
+// noteRacks renews what is known of the racks. It has all volumes scanned if shards may have gained a place.
+func (pl *plan) noteRacks() {
+	r := &pl.p.racks
+	devices := placement.Of(pl.view, func(id layout.ServerID) bool { return !pl.silent(id) && !pl.faultyLink(id) }, pl.p.figuresOf).Devices
+	samePlace := func(a, b placement.Device) bool { return a.ID == b.ID && a.Server == b.Server && a.Domain == b.Domain }
+	if r.tree == nil || !slices.EqualFunc(r.devices, devices, samePlace) {
+		*r = newRacks(devices)
+	}
+	r.devices = devices
+	clear(r.goals)
+	shard := pl.view.Cell().ShardLength
+	for i, d := range devices {
+		var free uint64
+		if d.Up && d.State == state.DeviceUp {
+			free = topology.RoomForMoves(d.Total, d.Free(), shard)
+		}
+		if free > 0 && r.free[i] == 0 && r.grouped() {
+			pl.p.tiering.scanAt = 0
+		}
+		r.free[i] = free
+	}
+}
+
+func newRacks(devices []placement.Device) racks {
+	r := racks{index: make(map[layout.DeviceID]int, len(devices)), free: make([]uint64, len(devices)), goals: map[goalKey]goal{}}
+	places := make([]topology.Place, len(devices))
+	for i, d := range devices {
+		r.index[d.ID], places[i] = i, topology.Place{Server: d.Server, Path: d.Domain}
+	}
+	r.tree = topology.New(places)
+	return r
+}
+
+// grouped reports whether the cell has zones or racks to spread shards over.
+func (r *racks) grouped() bool {
+	return r.tree != nil && (r.tree.Groups(topology.Zone) || r.tree.Groups(topology.Rack))
+}
+
+// goalOf returns the spacing that segments of a geometry can have in a tier now.
+func (r *racks) goalOf(tier layout.Tier, g layout.Geometry) goal {
+	found, known := r.goals[goalKey{tier, g}]
+	if known || !r.grouped() {
+		return found
+	}
+	free := slices.Clone(r.free)
+	for i := range free {
+		if r.devices[i].Tier != tier {
+			free[i] = 0
+		}
+	}
+	found.Goal, found.exists = r.tree.Goal(g, free)
+	r.goals[goalKey{tier, g}] = found
+	return found
+}
+
+// members appends the positions of a segment's devices that are not dead.
+func (r *racks) members(list []int, s *state.Segment) []int {
+	for _, p := range s.Placements {
+		if i, ok := r.index[p.Device]; ok {
+			list = append(list, i)
+		}
+	}
+	return list
+}
+
+// excess returns the shards of a segment of which one should leave its zone or rack.
+func (r *racks) excess(s *state.Segment, tier layout.Tier) (shards layout.Mask) {
+	goal := r.goalOf(tier, s.Geometry)
+	if !goal.exists {
+		return 0
+	}
+	members := r.members(make([]int, 0, layout.MaxData+layout.MaxParity), s)
+	for shard, p := range s.Placements {
+		i, ok := r.index[p.Device]
+		if ok && r.tree.Sharing(goal.Capped, members, i) > goal.Most && !slices.Contains(goal.Needed, r.tree.Of[topology.Server][i]) {
+			shards = shards.With(layout.ShardIndex(shard))
+		}
+	}
+	return shards
+}
+
+// relieves reports whether a device is in a zone or rack that has room for another shard of a segment.
+func (r *racks) relieves(s *state.Segment, tier layout.Tier, to layout.DeviceID) bool {
+	goal := r.goalOf(tier, s.Geometry)
+	i, ok := r.index[to]
+	return ok && r.tree.Sharing(goal.Capped, r.members(nil, s), i) < goal.Most
+}
+
+// exposing returns a function that reports whether the move of a shard to a device would cost its
+// segment the survival of a zone or a rack.
+func (r *racks) exposing(s *state.Segment, from layout.DeviceID) func(to layout.DeviceID) bool {
+	members, m := r.members(nil, s), int(s.Geometry.M)
+	var survived []topology.Level
+	for l := range topology.Host {
+		if r.grouped() && r.tree.Groups(l) && r.tree.Most(l, members) <= m {
+			survived = append(survived, l)
+		}
+	}
+	others := slices.DeleteFunc(members, func(i int) bool { return r.devices[i].ID == from })
+	return func(to layout.DeviceID) bool {
+		return slices.ContainsFunc(survived, func(l topology.Level) bool { return r.tree.Sharing(l, others, r.index[to]) >= m })
+	}
+}
