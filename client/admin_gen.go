@@ -564,6 +564,16 @@ func (c Cell) Reservations(ctx context.Context, job string) ([]Reservation, Capa
 //		// RoomGeometry is the geometry that RoomBytes assumes for the hot tier, such as 4+2. It is empty, and
 //		// the two figures are zero, while the metadata leader runs a release before 0.5.0.
 //		RoomGeometry string
+//		// CanLose has how many domains of a level may be lost now, whichever they are, without making data unreadable.
+//		// Its keys are "server", and those of "zone", "rack" and "host" into which the cell is divided. It is empty
+//		// for a confined caller, without data, while a large cell is being surveyed, and before release 0.6.0.
+//		CanLose map[string]uint32
+//		// CanLoseText says that in words, such as "any 1 rack, or any 2 servers".
+//		CanLoseText string
+//		// MetadataCovered says whether the metadata majority survives the loss of one domain of the widest such
+//		// level, or else of one host: "yes", "no" or "unknown". MetadataCoverText says that in words.
+//		MetadataCovered   string
+//		MetadataCoverText string
 //	}
 type CellStatus = admin.CellStatus
 

@@ -211,6 +211,27 @@ func TestMaintenanceHoldsOffARebuild(t *testing.T) {
 	})
 }
 
+func TestOKToStopPassesOnlyWhatTheCellCanSpare(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newUpkeepCell(t, 6)
+		c.filled("v", 4<<20)
+		c.prints(0, "server ok-to-stop h1", "can stop now")
+		c.prints(0, "server ok-to-stop 1 1 --wait -o json", `"ok": true`)
+		c.prints(1, "server ok-to-stop h1 h2", "no redundancy", "--at-risk")
+		c.prints(0, "server ok-to-stop h1 h2 --at-risk", "2 chunk servers")
+		c.prints(1, "server ok-to-stop z/r/ --at-risk", "6 chunk servers", "unreadable")
+		c.prints(1, "server ok-to-stop 99 --wait", "not known")
+		c.prints(2, "server ok-to-stop nowhere --wait", "nowhere", "strake server ls")
+		c.prints(2, "server ok-to-stop")
+		c.prints(0, "server maintenance h1 --for 10s")
+		c.prints(1, "server ok-to-stop h2", "end the maintenance")
+		c.prints(0, "server ok-to-stop h2 --wait", "can stop now")
+		c.prints(0, "status", "any 2 servers; the metadata service can lose none of its servers")
+		c.prints(0, "rebalance pause", "are paused")
+		c.prints(0, "rebalance resume -o json", `"paused": false`)
+	})
+}
+
 func TestAFurtherFailureEndsTheWaitOfAMaintenance(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newUpkeepCell(t, 6)

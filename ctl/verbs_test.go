@@ -189,7 +189,7 @@ func TestErrorsAsJSONHaveTheirShape(t *testing.T) {
 var verbs = []string{
 	"dev", "meta serve", "meta add", "meta rm", "chunkd serve",
 	"status", "health", "cell ls", "cell show", "cell set", "cell finalize", "server ls", "server drain", "server undrain", "server rm", "server calibrate",
-	"device replace", "rebuild status", "rebalance start", "rebalance status", "rebalance stop", "scrub start", "scrub status",
+	"device replace", "rebuild status", "rebalance start", "rebalance status", "rebalance stop", "rebalance pause", "rebalance resume", "scrub start", "scrub status",
 	"fs create", "fs ls", "fs show", "fs usage", "fs locks", "fs set", "fs upgrade", "fs rm", "fs check", "fs repair",
 	"fs quota set", "fs quota ls", "fs quota rm",
 	"volume create", "volume ls", "volume show", "volume set", "volume resize", "volume rm", "volume undelete",
@@ -202,7 +202,7 @@ var verbs = []string{
 	"ca init", "ca issue", "ca renew", "ca show", "ca token", "ca revoke", "ca revoked", "ca rotate", "login", "server join",
 	"checkpoint ls", "checkpoint rm", "checkpoint hold", "checkpoint release", "checkpoint export", "checkpoint undelete",
 	"access ls", "access rm", "login ls", "login use", "login rm",
-	"device ls", "device drain", "device undrain", "server maintenance", "scrub stop", "volume rename", "tag show", "meta ls",
+	"device ls", "device drain", "device undrain", "server maintenance", "server ok-to-stop", "scrub stop", "volume rename", "tag show", "meta ls",
 	"top", "slo", "explain class", "console",
 	"bench", "bench cluster", "bench report", "bench interference", "bench rebuild", "bench train", "bench checkpoint", "bench kv", "bench replay", "profile", "plan",
 	"events", "explain volume", "volume recover", "meta backup", "meta restore", "meta recover",

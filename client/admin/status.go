@@ -57,6 +57,16 @@ type CellStatus struct {
 	// RoomGeometry is the geometry that RoomBytes assumes for the hot tier, such as 4+2. It is empty, and
 	// the two figures are zero, while the metadata leader runs a release before 0.5.0.
 	RoomGeometry string `json:"room_geometry,omitempty"`
+	// CanLose has how many domains of a level may be lost now, whichever they are, without making data unreadable.
+	// Its keys are "server", and those of "zone", "rack" and "host" into which the cell is divided. It is empty
+	// for a confined caller, without data, while a large cell is being surveyed, and before release 0.6.0.
+	CanLose map[string]uint32 `json:"can_lose,omitempty"`
+	// CanLoseText says that in words, such as "any 1 rack, or any 2 servers".
+	CanLoseText string `json:"can_lose_text,omitempty"`
+	// MetadataCovered says whether the metadata majority survives the loss of one domain of the widest such
+	// level, or else of one host: "yes", "no" or "unknown". MetadataCoverText says that in words.
+	MetadataCovered   string `json:"metadata_covered,omitempty"`
+	MetadataCoverText string `json:"metadata_cover_text,omitempty"`
 }
 
 // MemberStatus is one metadata server.
@@ -116,6 +126,7 @@ func (c *Client) Status(ctx context.Context) (CellStatus, error) {
 		RDMA: rdmaStatusFromPB(r.Rdma), GuaranteedBytes: r.GuaranteedBytes, LiveBytes: r.LiveBytes, OverwriteLimitBytes: r.OverwriteLimitBytes, Overwrites: r.Overwrites,
 		FormatLevel: r.FormatLevel, Finalized: r.Finalized, RollbackTo: r.RollbackTo, FeaturesOff: r.FeaturesOff,
 		DataBytes: r.DataBytes, RoomBytes: r.RoomBytes, RoomGeometry: r.RoomGeometry,
+		CanLose: r.CanLose, CanLoseText: r.CanLoseText, MetadataCovered: r.MetadataCovered, MetadataCoverText: r.MetadataCoverText,
 	}
 	for _, m := range r.Members {
 		s.Members = append(s.Members, MemberStatus{m.Address, m.Leader, m.Voter, m.Reachable, m.Lag})

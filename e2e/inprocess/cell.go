@@ -64,6 +64,8 @@ type Options struct {
 	Metas       int   // 1
 	ShardLength int64 // in bytes; 4 MiB
 	DiskBytes   int64 // of each chunk server; 1 TiB
+	// Racks is the number of racks, over which the chunk servers are spread in turn. Default: 1.
+	Racks int
 	// Seed decides what survives a cut of the power.
 	Seed uint64
 	// Client is what Dial dials with; Addresses are filled in.

@@ -80,8 +80,15 @@ func (c *Cell) AddChunkdIn(tier layout.Tier) *Chunkd {
 // ID is what the metadata service calls the server.
 func (s *Chunkd) ID() layout.ServerID { return s.server.ID() }
 
+func (s *Chunkd) domain() string {
+	if racks := s.cell.o.Racks; racks > 1 {
+		return fmt.Sprintf("zone/rack-%d/host-%d", s.number%racks, s.number)
+	}
+	return fmt.Sprintf("zone/rack/host-%d", s.number)
+}
+
 func (s *Chunkd) start() (err error) {
-	cfg := chunkd.Config{Cell: s.cell.Address, Domain: fmt.Sprintf("zone/rack/host-%d", s.number), Devices: []string{fmt.Sprintf("device-%d", s.number)},
+	cfg := chunkd.Config{Cell: s.cell.Address, Domain: s.domain(), Devices: []string{fmt.Sprintf("device-%d", s.number)},
 		Recoverer: s.cell.o.Recoverer(s.janitor()), Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
 		Tier: s.Tier, Policy: s.Policy, Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
 	cfg.Tuning.ReadCache = s.cell.o.ReadCache

@@ -132,6 +132,8 @@ var methods = map[string]Policy{
 	"Operations/RenameVolume":   {meta, users, OwnVolume, lasting},
 	"Operations/SetGeometry":    {meta, users, OwnVolume | ByRequest, audited},
 	"Operations/SetMaintenance": {meta, admins, Refused, audited},
+	"Operations/MayStop":        {meta, admins, Refused, reading},
+	"Operations/PauseRackMoves": {meta, admins, Refused, audited},
 
 	"Space/GetCellSettings":         {meta, users, Allowed, reading},
 	"Space/GetImportAdmission":      {meta, users, OwnVolume, reading},

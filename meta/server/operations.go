@@ -1,10 +1,8 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -12,7 +10,6 @@ import (
 	"strake/meta/internal/annotation"
 	"strake/meta/internal/archivejobs"
 	"strake/meta/internal/consensus"
-	"strake/meta/internal/maintenance"
 	"strake/meta/internal/space"
 	"strake/meta/internal/standby"
 	"strake/meta/internal/wire"
@@ -124,49 +121,4 @@ func (s *Server) narrow(ctx context.Context, view *state.View, ids []layout.Devi
 		narrowed = append(narrowed, fmt.Sprintf("%s from %v to %v", c.Volume.FullName(), c.Volume.Geometry, c.To))
 	}
 	return narrowed, nil
-}
-
-// SetMaintenance runs one at a time with the changes of devices, because two that are safe alone may not be together.
-func (o operations) SetMaintenance(ctx context.Context, r *opspb.SetMaintenanceRequest) (*opspb.SetMaintenanceReply, error) {
-	if r.GetSeconds() > uint64(maintenance.Longest/time.Second) {
-		return nil, errs.New(errs.InvalidArgument, "", "maintenance lasts at most %s", layout.DurationText(maintenance.Longest)).WithHint("for longer, drain the server")
-	}
-	if err := o.s.changing.Acquire(ctx); err != nil {
-		return nil, errs.As(err, errs.Deadline, "another change of devices is in progress")
-	}
-	defer o.s.changing.Release()
-	view, err := o.s.store.Read(ctx)
-	if err != nil {
-		return nil, err
-	}
-	server, known := view.Server(layout.ServerID(r.GetServer()))
-	if !known {
-		return nil, errs.New(errs.NotFound, "", "server %d is not known", r.GetServer()).WithHint("`strake server ls` lists them")
-	}
-	var w maintenance.Window
-	now := o.s.store.Runtime.Now()
-	if r.GetSeconds() > 0 {
-		w, err = maintenance.Window{UntilUnix: now.Unix() + int64(r.GetSeconds()), AtRisk: r.GetAtRisk()}, o.s.status.MayMaintain(view, &server, r.GetAtRisk())
-	}
-	if err == nil {
-		err = o.s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
-			maintenance.Set(tx, server.ID, w, now)
-			return nil
-		})
-	}
-	if _, was := maintenance.Of(view, server.ID, now); err == nil && (was || w.UntilUnix != 0) {
-		o.s.leader.EventLog.Add("maintenance", fmt.Sprintf("server %d %s", server.ID, cmp.Or(maintenanceText(w), "is no longer in maintenance")))
-	}
-	reply := &opspb.SetMaintenanceReply{UntilUnix: w.UntilUnix}
-	if err == nil && w.UntilUnix != 0 {
-		reply.Warnings = o.s.status.MaintenanceWarnings(view, server.ID)
-	}
-	return reply, err
-}
-
-func maintenanceText(w maintenance.Window) string {
-	if w.UntilUnix == 0 {
-		return ""
-	}
-	return "is in maintenance until " + w.Until().Format(time.RFC3339)
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"strake/internal/identity"
@@ -54,7 +55,8 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 			removed = append(removed, uint64(pin))
 		}
 	}
-	vacate := append(repair.ToVacateOrLeave(view, id, &s.leader.Reports, s.leader.Allocator.ShouldLeave), s.names.ToSeal(view, id)...)
+	vacate := slices.Concat(repair.ToVacateOrLeave(view, id, &s.leader.Reports, s.leader.Allocator.ShouldLeave),
+		s.names.ToSeal(view, id), s.leader.Vacating.Of(view, id))
 	return &pb.KeepSessionReply{RemovedPins: removed, Events: events, Members: s.store.MemberAddresses(), Vacate: wire.SegmentIDsOut(vacate),
 		QosChanges: view.VolumeQoSChanges(), Objectives: clients.Objectives(view)}, nil
 }

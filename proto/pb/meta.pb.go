@@ -571,8 +571,14 @@ type StatusReply struct {
 	DataBytes             uint64                 `protobuf:"varint,110,opt,name=data_bytes,json=dataBytes,proto3" json:"data_bytes,omitempty"`                                // what is stored, without parity and garbage
 	RoomBytes             uint64                 `protobuf:"varint,111,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`                                // how much more fits, without parity
 	RoomGeometry          string                 `protobuf:"bytes,112,opt,name=room_geometry,json=roomGeometry,proto3" json:"room_geometry,omitempty"`                        // what room_bytes assumes of the hot tier, such as 4+2; empty before release 0.5.0
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// How many domains of each named level may be lost now: zone, rack, host, server. Empty before release 0.6.0,
+	// for a tenant, in a cell without data, and while a large cell is being surveyed.
+	CanLose           map[string]uint32 `protobuf:"bytes,120,rep,name=can_lose,json=canLose,proto3" json:"can_lose,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	CanLoseText       string            `protobuf:"bytes,121,opt,name=can_lose_text,json=canLoseText,proto3" json:"can_lose_text,omitempty"`                   // the same for people
+	MetadataCovered   string            `protobuf:"bytes,122,opt,name=metadata_covered,json=metadataCovered,proto3" json:"metadata_covered,omitempty"`         // whether the metadata majority survives the widest of those: yes, no or unknown
+	MetadataCoverText string            `protobuf:"bytes,123,opt,name=metadata_cover_text,json=metadataCoverText,proto3" json:"metadata_cover_text,omitempty"` // the same for people
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *StatusReply) Reset() {
@@ -825,6 +831,34 @@ func (x *StatusReply) GetRoomBytes() uint64 {
 func (x *StatusReply) GetRoomGeometry() string {
 	if x != nil {
 		return x.RoomGeometry
+	}
+	return ""
+}
+
+func (x *StatusReply) GetCanLose() map[string]uint32 {
+	if x != nil {
+		return x.CanLose
+	}
+	return nil
+}
+
+func (x *StatusReply) GetCanLoseText() string {
+	if x != nil {
+		return x.CanLoseText
+	}
+	return ""
+}
+
+func (x *StatusReply) GetMetadataCovered() string {
+	if x != nil {
+		return x.MetadataCovered
+	}
+	return ""
+}
+
+func (x *StatusReply) GetMetadataCoverText() string {
+	if x != nil {
+		return x.MetadataCoverText
 	}
 	return ""
 }
@@ -11847,7 +11881,7 @@ type CreateSnapshotsRequest_Item struct {
 
 func (x *CreateSnapshotsRequest_Item) Reset() {
 	*x = CreateSnapshotsRequest_Item{}
-	mi := &file_meta_proto_msgTypes[158]
+	mi := &file_meta_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11859,7 +11893,7 @@ func (x *CreateSnapshotsRequest_Item) String() string {
 func (*CreateSnapshotsRequest_Item) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[158]
+	mi := &file_meta_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11939,7 +11973,8 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"data_bytes\x18\b \x01(\x04R\tdataBytes\x12\x1d\n" +
 	"\n" +
-	"room_bytes\x18\t \x01(\x04R\troomBytes\"\xf8\b\n" +
+	"room_bytes\x18\t \x01(\x04R\troomBytes\"\xf3\n" +
+	"\n" +
 	"\vStatusReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12+\n" +
 	"\amembers\x18\x02 \x03(\v2\x11.strake.v1.MemberR\amembers\x12\x1d\n" +
@@ -11983,7 +12018,14 @@ const file_meta_proto_rawDesc = "" +
 	"data_bytes\x18n \x01(\x04R\tdataBytes\x12\x1d\n" +
 	"\n" +
 	"room_bytes\x18o \x01(\x04R\troomBytes\x12#\n" +
-	"\rroom_geometry\x18p \x01(\tR\froomGeometry\"\x80\x01\n" +
+	"\rroom_geometry\x18p \x01(\tR\froomGeometry\x12>\n" +
+	"\bcan_lose\x18x \x03(\v2#.strake.v1.StatusReply.CanLoseEntryR\acanLose\x12\"\n" +
+	"\rcan_lose_text\x18y \x01(\tR\vcanLoseText\x12)\n" +
+	"\x10metadata_covered\x18z \x01(\tR\x0fmetadataCovered\x12.\n" +
+	"\x13metadata_cover_text\x18{ \x01(\tR\x11metadataCoverText\x1a:\n" +
+	"\fCanLoseEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\x80\x01\n" +
 	"\x06Member\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\bR\x06leader\x12\x14\n" +
@@ -13017,7 +13059,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 159)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 160)
 var file_meta_proto_goTypes = []any{
 	(SessionEvent_Kind)(0),              // 0: strake.v1.SessionEvent.Kind
 	(RebalanceRequest_Change)(0),        // 1: strake.v1.RebalanceRequest.Change
@@ -13180,274 +13222,276 @@ var file_meta_proto_goTypes = []any{
 	(*ListReservationsReply)(nil),       // 158: strake.v1.ListReservationsReply
 	(*FlattenVolumeRequest)(nil),        // 159: strake.v1.FlattenVolumeRequest
 	(*FlattenVolumeReply)(nil),          // 160: strake.v1.FlattenVolumeReply
-	(*CreateSnapshotsRequest_Item)(nil), // 161: strake.v1.CreateSnapshotsRequest.Item
-	(*ErrorDetail)(nil),                 // 162: strake.v1.ErrorDetail
-	(*objectivepb.Objective)(nil),       // 163: strake.objective.v1.Objective
-	(*objectivepb.CallCount)(nil),       // 164: strake.objective.v1.CallCount
-	(*Geometry)(nil),                    // 165: strake.v1.Geometry
-	(*Seal)(nil),                        // 166: strake.v1.Seal
-	(*ShardRef)(nil),                    // 167: strake.v1.ShardRef
-	(*ShardSeal)(nil),                   // 168: strake.v1.ShardSeal
+	nil,                                 // 161: strake.v1.StatusReply.CanLoseEntry
+	(*CreateSnapshotsRequest_Item)(nil), // 162: strake.v1.CreateSnapshotsRequest.Item
+	(*ErrorDetail)(nil),                 // 163: strake.v1.ErrorDetail
+	(*objectivepb.Objective)(nil),       // 164: strake.objective.v1.Objective
+	(*objectivepb.CallCount)(nil),       // 165: strake.objective.v1.CallCount
+	(*Geometry)(nil),                    // 166: strake.v1.Geometry
+	(*Seal)(nil),                        // 167: strake.v1.Seal
+	(*ShardRef)(nil),                    // 168: strake.v1.ShardRef
+	(*ShardSeal)(nil),                   // 169: strake.v1.ShardSeal
 }
 var file_meta_proto_depIdxs = []int32{
 	8,   // 0: strake.v1.StatusReply.members:type_name -> strake.v1.Member
 	6,   // 1: strake.v1.StatusReply.tiers:type_name -> strake.v1.TierStatus
 	26,  // 2: strake.v1.StatusReply.rdma:type_name -> strake.v1.RdmaStatus
-	38,  // 3: strake.v1.Device.capacity:type_name -> strake.v1.DeviceCapacity
-	14,  // 4: strake.v1.Device.file_system:type_name -> strake.v1.FileSystem
-	13,  // 5: strake.v1.Server.devices:type_name -> strake.v1.Device
-	24,  // 6: strake.v1.Server.transport:type_name -> strake.v1.Transport
-	18,  // 7: strake.v1.CheckDevicesRequest.devices:type_name -> strake.v1.FoundDevice
-	20,  // 8: strake.v1.CheckDevicesReply.devices:type_name -> strake.v1.DeviceVerdict
-	162, // 9: strake.v1.DeviceVerdict.refusal:type_name -> strake.v1.ErrorDetail
-	13,  // 10: strake.v1.RegisterServerRequest.devices:type_name -> strake.v1.Device
-	13,  // 11: strake.v1.RegisterServerReply.devices:type_name -> strake.v1.Device
-	13,  // 12: strake.v1.HeartbeatRequest.devices:type_name -> strake.v1.Device
-	32,  // 13: strake.v1.HeartbeatRequest.demands:type_name -> strake.v1.ClassDemand
-	38,  // 14: strake.v1.HeartbeatRequest.capacities:type_name -> strake.v1.DeviceCapacity
-	28,  // 15: strake.v1.HeartbeatRequest.latencies:type_name -> strake.v1.DeviceLatency
-	15,  // 16: strake.v1.HeartbeatRequest.unused:type_name -> strake.v1.UnusedDevice
-	36,  // 17: strake.v1.HeartbeatRequest.job_demands:type_name -> strake.v1.JobDemand
-	27,  // 18: strake.v1.HeartbeatRequest.tenant_rates:type_name -> strake.v1.TenantRate
-	24,  // 19: strake.v1.HeartbeatRequest.transport:type_name -> strake.v1.Transport
-	25,  // 20: strake.v1.Transport.no_rdma:type_name -> strake.v1.RdmaCause
-	25,  // 21: strake.v1.Transport.fallbacks:type_name -> strake.v1.RdmaCause
-	31,  // 22: strake.v1.TenantRate.served:type_name -> strake.v1.Rate
-	39,  // 23: strake.v1.HeartbeatReply.classes:type_name -> strake.v1.QosClass
-	34,  // 24: strake.v1.HeartbeatReply.shares:type_name -> strake.v1.ClassShare
-	30,  // 25: strake.v1.HeartbeatReply.refused:type_name -> strake.v1.RefusedDevice
-	35,  // 26: strake.v1.HeartbeatReply.jobs:type_name -> strake.v1.JobKey
-	37,  // 27: strake.v1.HeartbeatReply.job_shares:type_name -> strake.v1.JobShare
-	33,  // 28: strake.v1.HeartbeatReply.flow_limits:type_name -> strake.v1.FlowLimit
-	31,  // 29: strake.v1.ClassDemand.wanted:type_name -> strake.v1.Rate
-	31,  // 30: strake.v1.ClassDemand.served:type_name -> strake.v1.Rate
-	31,  // 31: strake.v1.FlowLimit.limit:type_name -> strake.v1.Rate
-	31,  // 32: strake.v1.ClassShare.reservation:type_name -> strake.v1.Rate
-	31,  // 33: strake.v1.ClassShare.limit:type_name -> strake.v1.Rate
-	35,  // 34: strake.v1.JobDemand.key:type_name -> strake.v1.JobKey
-	31,  // 35: strake.v1.JobDemand.wanted:type_name -> strake.v1.Rate
-	31,  // 36: strake.v1.JobDemand.served:type_name -> strake.v1.Rate
-	35,  // 37: strake.v1.JobShare.key:type_name -> strake.v1.JobKey
-	31,  // 38: strake.v1.JobShare.reservation:type_name -> strake.v1.Rate
-	31,  // 39: strake.v1.DeviceCapacity.rate:type_name -> strake.v1.Rate
-	31,  // 40: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
-	31,  // 41: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
-	16,  // 42: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
-	163, // 43: strake.v1.OpenSessionReply.objectives:type_name -> strake.objective.v1.Objective
-	45,  // 44: strake.v1.KeepSessionRequest.stalls:type_name -> strake.v1.JobStall
-	164, // 45: strake.v1.KeepSessionRequest.calls:type_name -> strake.objective.v1.CallCount
-	0,   // 46: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
-	46,  // 47: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
-	163, // 48: strake.v1.KeepSessionReply.objectives:type_name -> strake.objective.v1.Objective
-	45,  // 49: strake.v1.CloseSessionRequest.stalls:type_name -> strake.v1.JobStall
-	164, // 50: strake.v1.CloseSessionRequest.calls:type_name -> strake.objective.v1.CallCount
-	165, // 51: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
-	51,  // 52: strake.v1.Volume.losses:type_name -> strake.v1.Loss
-	31,  // 53: strake.v1.Volume.limit:type_name -> strake.v1.Rate
-	165, // 54: strake.v1.Volume.weakest:type_name -> strake.v1.Geometry
-	165, // 55: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
-	50,  // 56: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
-	50,  // 57: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
-	50,  // 58: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
-	50,  // 59: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
-	50,  // 60: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
-	161, // 61: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
-	64,  // 62: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	64,  // 63: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	64,  // 64: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	64,  // 65: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
-	93,  // 66: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
-	64,  // 67: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	50,  // 68: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
-	50,  // 69: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
-	64,  // 70: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
-	64,  // 71: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
-	165, // 72: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
-	87,  // 73: strake.v1.Segment.placements:type_name -> strake.v1.Placement
-	166, // 74: strake.v1.Segment.seal:type_name -> strake.v1.Seal
-	50,  // 75: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
-	90,  // 76: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
-	91,  // 77: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
-	88,  // 78: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
-	89,  // 79: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
-	94,  // 80: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
-	88,  // 81: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
-	93,  // 82: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
-	88,  // 83: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
-	89,  // 84: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	166, // 85: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
-	166, // 86: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
-	90,  // 87: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
-	166, // 88: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
-	106, // 89: strake.v1.RecordRootRequest.compaction:type_name -> strake.v1.Compaction
-	166, // 90: strake.v1.Compaction.shared:type_name -> strake.v1.Seal
-	166, // 91: strake.v1.Compaction.unshared:type_name -> strake.v1.Seal
-	166, // 92: strake.v1.Compaction.pages:type_name -> strake.v1.Seal
-	107, // 93: strake.v1.Compaction.snapshots:type_name -> strake.v1.SnapshotMap
-	88,  // 94: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
-	89,  // 95: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	88,  // 96: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
-	89,  // 97: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	167, // 98: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
-	115, // 99: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
-	116, // 100: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
-	167, // 101: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
-	167, // 102: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
-	167, // 103: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
-	167, // 104: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
-	121, // 105: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
-	167, // 106: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
-	168, // 107: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
-	121, // 108: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
-	50,  // 109: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
-	126, // 110: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
-	127, // 111: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
-	1,   // 112: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
-	136, // 113: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
-	2,   // 114: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
-	143, // 115: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
-	39,  // 116: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
-	39,  // 117: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
-	39,  // 118: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
-	31,  // 119: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
-	31,  // 120: strake.v1.Reservation.served:type_name -> strake.v1.Rate
-	31,  // 121: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
-	31,  // 122: strake.v1.Reservation.checkpoint_delivered:type_name -> strake.v1.Rate
-	150, // 123: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
-	150, // 124: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
-	31,  // 125: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
-	31,  // 126: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
-	31,  // 127: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
-	38,  // 128: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
-	150, // 129: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
-	150, // 130: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
-	31,  // 131: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
-	38,  // 132: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
-	31,  // 133: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
-	50,  // 134: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
-	3,   // 135: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
-	5,   // 136: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
-	9,   // 137: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
-	11,  // 138: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
-	17,  // 139: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
-	21,  // 140: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
-	23,  // 141: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
-	40,  // 142: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
-	42,  // 143: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
-	44,  // 144: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
-	48,  // 145: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
-	52,  // 146: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
-	54,  // 147: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
-	56,  // 148: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
-	58,  // 149: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
-	60,  // 150: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
-	62,  // 151: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
-	65,  // 152: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
-	67,  // 153: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
-	69,  // 154: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
-	71,  // 155: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
-	73,  // 156: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
-	75,  // 157: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
-	77,  // 158: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
-	79,  // 159: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
-	81,  // 160: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
-	159, // 161: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
-	83,  // 162: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
-	85,  // 163: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
-	92,  // 164: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
-	95,  // 165: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
-	97,  // 166: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
-	99,  // 167: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
-	101, // 168: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
-	103, // 169: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
-	105, // 170: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
-	109, // 171: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
-	111, // 172: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
-	113, // 173: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
-	117, // 174: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
-	119, // 175: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
-	122, // 176: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
-	132, // 177: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
-	134, // 178: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
-	137, // 179: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	139, // 180: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	137, // 181: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	139, // 182: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
-	141, // 183: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	144, // 184: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	146, // 185: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	148, // 186: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	151, // 187: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	153, // 188: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	155, // 189: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	157, // 190: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	124, // 191: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	128, // 192: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	130, // 193: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 194: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	7,   // 195: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	10,  // 196: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	12,  // 197: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	19,  // 198: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
-	22,  // 199: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	29,  // 200: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	41,  // 201: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	43,  // 202: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	47,  // 203: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	49,  // 204: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	53,  // 205: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	55,  // 206: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	57,  // 207: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	59,  // 208: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	61,  // 209: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	63,  // 210: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	66,  // 211: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	68,  // 212: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	70,  // 213: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	72,  // 214: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	74,  // 215: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	76,  // 216: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	78,  // 217: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	80,  // 218: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	82,  // 219: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	160, // 220: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	84,  // 221: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	86,  // 222: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	93,  // 223: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	96,  // 224: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	98,  // 225: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	100, // 226: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	102, // 227: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	104, // 228: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	108, // 229: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	110, // 230: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	112, // 231: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	114, // 232: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	118, // 233: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	120, // 234: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	123, // 235: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
-	133, // 236: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	135, // 237: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	138, // 238: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	140, // 239: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	138, // 240: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	140, // 241: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
-	142, // 242: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	145, // 243: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	147, // 244: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	149, // 245: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	152, // 246: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	154, // 247: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	156, // 248: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	158, // 249: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	125, // 250: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	129, // 251: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	131, // 252: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	194, // [194:253] is the sub-list for method output_type
-	135, // [135:194] is the sub-list for method input_type
-	135, // [135:135] is the sub-list for extension type_name
-	135, // [135:135] is the sub-list for extension extendee
-	0,   // [0:135] is the sub-list for field type_name
+	161, // 3: strake.v1.StatusReply.can_lose:type_name -> strake.v1.StatusReply.CanLoseEntry
+	38,  // 4: strake.v1.Device.capacity:type_name -> strake.v1.DeviceCapacity
+	14,  // 5: strake.v1.Device.file_system:type_name -> strake.v1.FileSystem
+	13,  // 6: strake.v1.Server.devices:type_name -> strake.v1.Device
+	24,  // 7: strake.v1.Server.transport:type_name -> strake.v1.Transport
+	18,  // 8: strake.v1.CheckDevicesRequest.devices:type_name -> strake.v1.FoundDevice
+	20,  // 9: strake.v1.CheckDevicesReply.devices:type_name -> strake.v1.DeviceVerdict
+	163, // 10: strake.v1.DeviceVerdict.refusal:type_name -> strake.v1.ErrorDetail
+	13,  // 11: strake.v1.RegisterServerRequest.devices:type_name -> strake.v1.Device
+	13,  // 12: strake.v1.RegisterServerReply.devices:type_name -> strake.v1.Device
+	13,  // 13: strake.v1.HeartbeatRequest.devices:type_name -> strake.v1.Device
+	32,  // 14: strake.v1.HeartbeatRequest.demands:type_name -> strake.v1.ClassDemand
+	38,  // 15: strake.v1.HeartbeatRequest.capacities:type_name -> strake.v1.DeviceCapacity
+	28,  // 16: strake.v1.HeartbeatRequest.latencies:type_name -> strake.v1.DeviceLatency
+	15,  // 17: strake.v1.HeartbeatRequest.unused:type_name -> strake.v1.UnusedDevice
+	36,  // 18: strake.v1.HeartbeatRequest.job_demands:type_name -> strake.v1.JobDemand
+	27,  // 19: strake.v1.HeartbeatRequest.tenant_rates:type_name -> strake.v1.TenantRate
+	24,  // 20: strake.v1.HeartbeatRequest.transport:type_name -> strake.v1.Transport
+	25,  // 21: strake.v1.Transport.no_rdma:type_name -> strake.v1.RdmaCause
+	25,  // 22: strake.v1.Transport.fallbacks:type_name -> strake.v1.RdmaCause
+	31,  // 23: strake.v1.TenantRate.served:type_name -> strake.v1.Rate
+	39,  // 24: strake.v1.HeartbeatReply.classes:type_name -> strake.v1.QosClass
+	34,  // 25: strake.v1.HeartbeatReply.shares:type_name -> strake.v1.ClassShare
+	30,  // 26: strake.v1.HeartbeatReply.refused:type_name -> strake.v1.RefusedDevice
+	35,  // 27: strake.v1.HeartbeatReply.jobs:type_name -> strake.v1.JobKey
+	37,  // 28: strake.v1.HeartbeatReply.job_shares:type_name -> strake.v1.JobShare
+	33,  // 29: strake.v1.HeartbeatReply.flow_limits:type_name -> strake.v1.FlowLimit
+	31,  // 30: strake.v1.ClassDemand.wanted:type_name -> strake.v1.Rate
+	31,  // 31: strake.v1.ClassDemand.served:type_name -> strake.v1.Rate
+	31,  // 32: strake.v1.FlowLimit.limit:type_name -> strake.v1.Rate
+	31,  // 33: strake.v1.ClassShare.reservation:type_name -> strake.v1.Rate
+	31,  // 34: strake.v1.ClassShare.limit:type_name -> strake.v1.Rate
+	35,  // 35: strake.v1.JobDemand.key:type_name -> strake.v1.JobKey
+	31,  // 36: strake.v1.JobDemand.wanted:type_name -> strake.v1.Rate
+	31,  // 37: strake.v1.JobDemand.served:type_name -> strake.v1.Rate
+	35,  // 38: strake.v1.JobShare.key:type_name -> strake.v1.JobKey
+	31,  // 39: strake.v1.JobShare.reservation:type_name -> strake.v1.Rate
+	31,  // 40: strake.v1.DeviceCapacity.rate:type_name -> strake.v1.Rate
+	31,  // 41: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
+	31,  // 42: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
+	16,  // 43: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
+	164, // 44: strake.v1.OpenSessionReply.objectives:type_name -> strake.objective.v1.Objective
+	45,  // 45: strake.v1.KeepSessionRequest.stalls:type_name -> strake.v1.JobStall
+	165, // 46: strake.v1.KeepSessionRequest.calls:type_name -> strake.objective.v1.CallCount
+	0,   // 47: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
+	46,  // 48: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
+	164, // 49: strake.v1.KeepSessionReply.objectives:type_name -> strake.objective.v1.Objective
+	45,  // 50: strake.v1.CloseSessionRequest.stalls:type_name -> strake.v1.JobStall
+	165, // 51: strake.v1.CloseSessionRequest.calls:type_name -> strake.objective.v1.CallCount
+	166, // 52: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
+	51,  // 53: strake.v1.Volume.losses:type_name -> strake.v1.Loss
+	31,  // 54: strake.v1.Volume.limit:type_name -> strake.v1.Rate
+	166, // 55: strake.v1.Volume.weakest:type_name -> strake.v1.Geometry
+	166, // 56: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
+	50,  // 57: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 58: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 59: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
+	50,  // 60: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 61: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
+	162, // 62: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
+	64,  // 63: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	64,  // 64: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	64,  // 65: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	64,  // 66: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
+	93,  // 67: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
+	64,  // 68: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	50,  // 69: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 70: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
+	64,  // 71: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
+	64,  // 72: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
+	166, // 73: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
+	87,  // 74: strake.v1.Segment.placements:type_name -> strake.v1.Placement
+	167, // 75: strake.v1.Segment.seal:type_name -> strake.v1.Seal
+	50,  // 76: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
+	90,  // 77: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
+	91,  // 78: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
+	88,  // 79: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
+	89,  // 80: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
+	94,  // 81: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
+	88,  // 82: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
+	93,  // 83: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
+	88,  // 84: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
+	89,  // 85: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	167, // 86: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
+	167, // 87: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
+	90,  // 88: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
+	167, // 89: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
+	106, // 90: strake.v1.RecordRootRequest.compaction:type_name -> strake.v1.Compaction
+	167, // 91: strake.v1.Compaction.shared:type_name -> strake.v1.Seal
+	167, // 92: strake.v1.Compaction.unshared:type_name -> strake.v1.Seal
+	167, // 93: strake.v1.Compaction.pages:type_name -> strake.v1.Seal
+	107, // 94: strake.v1.Compaction.snapshots:type_name -> strake.v1.SnapshotMap
+	88,  // 95: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
+	89,  // 96: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	88,  // 97: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
+	89,  // 98: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	168, // 99: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
+	115, // 100: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
+	116, // 101: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
+	168, // 102: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
+	168, // 103: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
+	168, // 104: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
+	168, // 105: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
+	121, // 106: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
+	168, // 107: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
+	169, // 108: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
+	121, // 109: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
+	50,  // 110: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
+	126, // 111: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
+	127, // 112: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
+	1,   // 113: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
+	136, // 114: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
+	2,   // 115: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
+	143, // 116: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
+	39,  // 117: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
+	39,  // 118: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
+	39,  // 119: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
+	31,  // 120: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
+	31,  // 121: strake.v1.Reservation.served:type_name -> strake.v1.Rate
+	31,  // 122: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
+	31,  // 123: strake.v1.Reservation.checkpoint_delivered:type_name -> strake.v1.Rate
+	150, // 124: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
+	150, // 125: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
+	31,  // 126: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
+	31,  // 127: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
+	31,  // 128: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
+	38,  // 129: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
+	150, // 130: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
+	150, // 131: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
+	31,  // 132: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
+	38,  // 133: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
+	31,  // 134: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
+	50,  // 135: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
+	3,   // 136: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
+	5,   // 137: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
+	9,   // 138: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
+	11,  // 139: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
+	17,  // 140: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
+	21,  // 141: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
+	23,  // 142: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
+	40,  // 143: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
+	42,  // 144: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
+	44,  // 145: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
+	48,  // 146: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
+	52,  // 147: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
+	54,  // 148: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
+	56,  // 149: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
+	58,  // 150: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
+	60,  // 151: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
+	62,  // 152: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
+	65,  // 153: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
+	67,  // 154: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
+	69,  // 155: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
+	71,  // 156: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
+	73,  // 157: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
+	75,  // 158: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
+	77,  // 159: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
+	79,  // 160: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
+	81,  // 161: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
+	159, // 162: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
+	83,  // 163: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
+	85,  // 164: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
+	92,  // 165: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
+	95,  // 166: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
+	97,  // 167: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
+	99,  // 168: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
+	101, // 169: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
+	103, // 170: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
+	105, // 171: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
+	109, // 172: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
+	111, // 173: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
+	113, // 174: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
+	117, // 175: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
+	119, // 176: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
+	122, // 177: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
+	132, // 178: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
+	134, // 179: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
+	137, // 180: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	139, // 181: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
+	137, // 182: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	139, // 183: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	141, // 184: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	144, // 185: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	146, // 186: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	148, // 187: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	151, // 188: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	153, // 189: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	155, // 190: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	157, // 191: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	124, // 192: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	128, // 193: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	130, // 194: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 195: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	7,   // 196: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	10,  // 197: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	12,  // 198: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	19,  // 199: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
+	22,  // 200: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	29,  // 201: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	41,  // 202: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	43,  // 203: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	47,  // 204: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	49,  // 205: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	53,  // 206: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	55,  // 207: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	57,  // 208: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	59,  // 209: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	61,  // 210: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	63,  // 211: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	66,  // 212: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	68,  // 213: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	70,  // 214: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	72,  // 215: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	74,  // 216: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	76,  // 217: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	78,  // 218: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	80,  // 219: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	82,  // 220: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	160, // 221: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	84,  // 222: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	86,  // 223: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	93,  // 224: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	96,  // 225: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	98,  // 226: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	100, // 227: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	102, // 228: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	104, // 229: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	108, // 230: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	110, // 231: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	112, // 232: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	114, // 233: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	118, // 234: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	120, // 235: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	123, // 236: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
+	133, // 237: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	135, // 238: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	138, // 239: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	140, // 240: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	138, // 241: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	140, // 242: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	142, // 243: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	145, // 244: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	147, // 245: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	149, // 246: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	152, // 247: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	154, // 248: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	156, // 249: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	158, // 250: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	125, // 251: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	129, // 252: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	131, // 253: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	195, // [195:254] is the sub-list for method output_type
+	136, // [136:195] is the sub-list for method input_type
+	136, // [136:136] is the sub-list for extension type_name
+	136, // [136:136] is the sub-list for extension extendee
+	0,   // [0:136] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -13462,7 +13506,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   159,
+			NumMessages:   160,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

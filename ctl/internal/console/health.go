@@ -10,7 +10,7 @@ import (
 	"strake/internal/errs"
 )
 
-// shownFindings is how many findings the overview shows without being asked.
+// shownFindings is how many problems the overview shows without being asked. It shows all warnings.
 const shownFindings = 3
 
 // health is the cell's state in words.
@@ -18,6 +18,7 @@ type health struct {
 	Label, Tone string
 	Summary     string
 	NextStep    string
+	CanLose     string
 	Findings    []finding // the worst first
 	More        []finding // folded away
 }
@@ -69,9 +70,9 @@ func healthOf(s client.CellStatus) health {
 	if h.Tone != "good" {
 		h.NextStep = nextStep(s, problems)
 	}
-	all := append(problems, findings("plain", s.Warnings)...)
-	h.Findings = head(all, min(shownFindings, len(problems)))
-	h.More = all[len(h.Findings):]
+	h.CanLose = statustext.CanLose(s)
+	shown := min(shownFindings, len(problems))
+	h.Findings, h.More = slices.Concat(problems[:shown], findings("plain", s.Warnings)), problems[shown:]
 	return h
 }
 

@@ -44,3 +44,11 @@ func lackOfServers(s client.CellStatus) string {
 	}
 	return " until the cell has a second chunk server or device"
 }
+
+// CanLose says which failures the data and the metadata survive now. It returns "" if the status does not say.
+func CanLose(s client.CellStatus) string {
+	if s.MetadataCoverText == "" {
+		return s.CanLoseText
+	}
+	return s.CanLoseText + "; " + s.MetadataCoverText
+}

@@ -676,6 +676,190 @@ func (x *SetMaintenanceReply) GetWarnings() []string {
 	return nil
 }
 
+type MayStopRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Servers       []uint64               `protobuf:"varint,1,rep,packed,name=servers,proto3" json:"servers,omitempty"`
+	AtRisk        bool                   `protobuf:"varint,2,opt,name=at_risk,json=atRisk,proto3" json:"at_risk,omitempty"` // even if some data then has no redundancy
+	Machines      bool                   `protobuf:"varint,3,opt,name=machines,proto3" json:"machines,omitempty"`           // their machines may stop too, with any metadata servers on them
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MayStopRequest) Reset() {
+	*x = MayStopRequest{}
+	mi := &file_operations_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MayStopRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MayStopRequest) ProtoMessage() {}
+
+func (x *MayStopRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_operations_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MayStopRequest.ProtoReflect.Descriptor instead.
+func (*MayStopRequest) Descriptor() ([]byte, []int) {
+	return file_operations_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *MayStopRequest) GetServers() []uint64 {
+	if x != nil {
+		return x.Servers
+	}
+	return nil
+}
+
+func (x *MayStopRequest) GetAtRisk() bool {
+	if x != nil {
+		return x.AtRisk
+	}
+	return false
+}
+
+func (x *MayStopRequest) GetMachines() bool {
+	if x != nil {
+		return x.Machines
+	}
+	return false
+}
+
+type MayStopReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Warnings      []string               `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MayStopReply) Reset() {
+	*x = MayStopReply{}
+	mi := &file_operations_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MayStopReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MayStopReply) ProtoMessage() {}
+
+func (x *MayStopReply) ProtoReflect() protoreflect.Message {
+	mi := &file_operations_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MayStopReply.ProtoReflect.Descriptor instead.
+func (*MayStopReply) Descriptor() ([]byte, []int) {
+	return file_operations_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *MayStopReply) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+type PauseRackMovesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Paused        bool                   `protobuf:"varint,1,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseRackMovesRequest) Reset() {
+	*x = PauseRackMovesRequest{}
+	mi := &file_operations_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseRackMovesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseRackMovesRequest) ProtoMessage() {}
+
+func (x *PauseRackMovesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_operations_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseRackMovesRequest.ProtoReflect.Descriptor instead.
+func (*PauseRackMovesRequest) Descriptor() ([]byte, []int) {
+	return file_operations_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *PauseRackMovesRequest) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+type PauseRackMovesReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseRackMovesReply) Reset() {
+	*x = PauseRackMovesReply{}
+	mi := &file_operations_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseRackMovesReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseRackMovesReply) ProtoMessage() {}
+
+func (x *PauseRackMovesReply) ProtoReflect() protoreflect.Message {
+	mi := &file_operations_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseRackMovesReply.ProtoReflect.Descriptor instead.
+func (*PauseRackMovesReply) Descriptor() ([]byte, []int) {
+	return file_operations_proto_rawDescGZIP(), []int{14}
+}
+
 type FinalizeCellRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	DryRun        bool                   `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -686,7 +870,7 @@ type FinalizeCellRequest struct {
 
 func (x *FinalizeCellRequest) Reset() {
 	*x = FinalizeCellRequest{}
-	mi := &file_operations_proto_msgTypes[11]
+	mi := &file_operations_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -698,7 +882,7 @@ func (x *FinalizeCellRequest) String() string {
 func (*FinalizeCellRequest) ProtoMessage() {}
 
 func (x *FinalizeCellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_operations_proto_msgTypes[11]
+	mi := &file_operations_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -711,7 +895,7 @@ func (x *FinalizeCellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeCellRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeCellRequest) Descriptor() ([]byte, []int) {
-	return file_operations_proto_rawDescGZIP(), []int{11}
+	return file_operations_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FinalizeCellRequest) GetDryRun() bool {
@@ -741,7 +925,7 @@ type FinalizeCellReply struct {
 
 func (x *FinalizeCellReply) Reset() {
 	*x = FinalizeCellReply{}
-	mi := &file_operations_proto_msgTypes[12]
+	mi := &file_operations_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -753,7 +937,7 @@ func (x *FinalizeCellReply) String() string {
 func (*FinalizeCellReply) ProtoMessage() {}
 
 func (x *FinalizeCellReply) ProtoReflect() protoreflect.Message {
-	mi := &file_operations_proto_msgTypes[12]
+	mi := &file_operations_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -766,7 +950,7 @@ func (x *FinalizeCellReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeCellReply.ProtoReflect.Descriptor instead.
 func (*FinalizeCellReply) Descriptor() ([]byte, []int) {
-	return file_operations_proto_rawDescGZIP(), []int{12}
+	return file_operations_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FinalizeCellReply) GetPreviousLevel() uint32 {
@@ -849,7 +1033,16 @@ const file_operations_proto_rawDesc = "" +
 	"\x13SetMaintenanceReply\x12\x1d\n" +
 	"\n" +
 	"until_unix\x18\x01 \x01(\x03R\tuntilUnix\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"O\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"_\n" +
+	"\x0eMayStopRequest\x12\x18\n" +
+	"\aservers\x18\x01 \x03(\x04R\aservers\x12\x17\n" +
+	"\aat_risk\x18\x02 \x01(\bR\x06atRisk\x12\x1a\n" +
+	"\bmachines\x18\x03 \x01(\bR\bmachines\"*\n" +
+	"\fMayStopReply\x12\x1a\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"/\n" +
+	"\x15PauseRackMovesRequest\x12\x16\n" +
+	"\x06paused\x18\x01 \x01(\bR\x06paused\"\x15\n" +
+	"\x13PauseRackMovesReply\"O\n" +
 	"\x13FinalizeCellRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\x12\x1f\n" +
 	"\vskip_absent\x18\x02 \x01(\bR\n" +
@@ -862,12 +1055,14 @@ const file_operations_proto_rawDesc = "" +
 	"\x06Access\x12N\n" +
 	"\n" +
 	"ListAccess\x12 .strake.ops.v1.ListAccessRequest\x1a\x1e.strake.ops.v1.ListAccessReply\x12]\n" +
-	"\x0fCancelJoinToken\x12%.strake.ops.v1.CancelJoinTokenRequest\x1a#.strake.ops.v1.CancelJoinTokenReply2\xe7\x02\n" +
+	"\x0fCancelJoinToken\x12%.strake.ops.v1.CancelJoinTokenRequest\x1a#.strake.ops.v1.CancelJoinTokenReply2\x8a\x04\n" +
 	"\n" +
 	"Operations\x12T\n" +
 	"\fRenameVolume\x12\".strake.ops.v1.RenameVolumeRequest\x1a .strake.ops.v1.RenameVolumeReply\x12Q\n" +
 	"\vSetGeometry\x12!.strake.ops.v1.SetGeometryRequest\x1a\x1f.strake.ops.v1.SetGeometryReply\x12Z\n" +
-	"\x0eSetMaintenance\x12$.strake.ops.v1.SetMaintenanceRequest\x1a\".strake.ops.v1.SetMaintenanceReply\x12T\n" +
+	"\x0eSetMaintenance\x12$.strake.ops.v1.SetMaintenanceRequest\x1a\".strake.ops.v1.SetMaintenanceReply\x12E\n" +
+	"\aMayStop\x12\x1d.strake.ops.v1.MayStopRequest\x1a\x1b.strake.ops.v1.MayStopReply\x12Z\n" +
+	"\x0ePauseRackMoves\x12$.strake.ops.v1.PauseRackMovesRequest\x1a\".strake.ops.v1.PauseRackMovesReply\x12T\n" +
 	"\fFinalizeCell\x12\".strake.ops.v1.FinalizeCellRequest\x1a .strake.ops.v1.FinalizeCellReplyB\x1aZ\x18strake/internal/pb/opspbb\x06proto3"
 
 var (
@@ -882,7 +1077,7 @@ func file_operations_proto_rawDescGZIP() []byte {
 	return file_operations_proto_rawDescData
 }
 
-var file_operations_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_operations_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_operations_proto_goTypes = []any{
 	(*ListAccessRequest)(nil),      // 0: strake.ops.v1.ListAccessRequest
 	(*ListAccessReply)(nil),        // 1: strake.ops.v1.ListAccessReply
@@ -895,8 +1090,12 @@ var file_operations_proto_goTypes = []any{
 	(*SetGeometryReply)(nil),       // 8: strake.ops.v1.SetGeometryReply
 	(*SetMaintenanceRequest)(nil),  // 9: strake.ops.v1.SetMaintenanceRequest
 	(*SetMaintenanceReply)(nil),    // 10: strake.ops.v1.SetMaintenanceReply
-	(*FinalizeCellRequest)(nil),    // 11: strake.ops.v1.FinalizeCellRequest
-	(*FinalizeCellReply)(nil),      // 12: strake.ops.v1.FinalizeCellReply
+	(*MayStopRequest)(nil),         // 11: strake.ops.v1.MayStopRequest
+	(*MayStopReply)(nil),           // 12: strake.ops.v1.MayStopReply
+	(*PauseRackMovesRequest)(nil),  // 13: strake.ops.v1.PauseRackMovesRequest
+	(*PauseRackMovesReply)(nil),    // 14: strake.ops.v1.PauseRackMovesReply
+	(*FinalizeCellRequest)(nil),    // 15: strake.ops.v1.FinalizeCellRequest
+	(*FinalizeCellReply)(nil),      // 16: strake.ops.v1.FinalizeCellReply
 }
 var file_operations_proto_depIdxs = []int32{
 	2,  // 0: strake.ops.v1.ListAccessReply.grants:type_name -> strake.ops.v1.Grant
@@ -905,15 +1104,19 @@ var file_operations_proto_depIdxs = []int32{
 	5,  // 3: strake.ops.v1.Operations.RenameVolume:input_type -> strake.ops.v1.RenameVolumeRequest
 	7,  // 4: strake.ops.v1.Operations.SetGeometry:input_type -> strake.ops.v1.SetGeometryRequest
 	9,  // 5: strake.ops.v1.Operations.SetMaintenance:input_type -> strake.ops.v1.SetMaintenanceRequest
-	11, // 6: strake.ops.v1.Operations.FinalizeCell:input_type -> strake.ops.v1.FinalizeCellRequest
-	1,  // 7: strake.ops.v1.Access.ListAccess:output_type -> strake.ops.v1.ListAccessReply
-	4,  // 8: strake.ops.v1.Access.CancelJoinToken:output_type -> strake.ops.v1.CancelJoinTokenReply
-	6,  // 9: strake.ops.v1.Operations.RenameVolume:output_type -> strake.ops.v1.RenameVolumeReply
-	8,  // 10: strake.ops.v1.Operations.SetGeometry:output_type -> strake.ops.v1.SetGeometryReply
-	10, // 11: strake.ops.v1.Operations.SetMaintenance:output_type -> strake.ops.v1.SetMaintenanceReply
-	12, // 12: strake.ops.v1.Operations.FinalizeCell:output_type -> strake.ops.v1.FinalizeCellReply
-	7,  // [7:13] is the sub-list for method output_type
-	1,  // [1:7] is the sub-list for method input_type
+	11, // 6: strake.ops.v1.Operations.MayStop:input_type -> strake.ops.v1.MayStopRequest
+	13, // 7: strake.ops.v1.Operations.PauseRackMoves:input_type -> strake.ops.v1.PauseRackMovesRequest
+	15, // 8: strake.ops.v1.Operations.FinalizeCell:input_type -> strake.ops.v1.FinalizeCellRequest
+	1,  // 9: strake.ops.v1.Access.ListAccess:output_type -> strake.ops.v1.ListAccessReply
+	4,  // 10: strake.ops.v1.Access.CancelJoinToken:output_type -> strake.ops.v1.CancelJoinTokenReply
+	6,  // 11: strake.ops.v1.Operations.RenameVolume:output_type -> strake.ops.v1.RenameVolumeReply
+	8,  // 12: strake.ops.v1.Operations.SetGeometry:output_type -> strake.ops.v1.SetGeometryReply
+	10, // 13: strake.ops.v1.Operations.SetMaintenance:output_type -> strake.ops.v1.SetMaintenanceReply
+	12, // 14: strake.ops.v1.Operations.MayStop:output_type -> strake.ops.v1.MayStopReply
+	14, // 15: strake.ops.v1.Operations.PauseRackMoves:output_type -> strake.ops.v1.PauseRackMovesReply
+	16, // 16: strake.ops.v1.Operations.FinalizeCell:output_type -> strake.ops.v1.FinalizeCellReply
+	9,  // [9:17] is the sub-list for method output_type
+	1,  // [1:9] is the sub-list for method input_type
 	1,  // [1:1] is the sub-list for extension type_name
 	1,  // [1:1] is the sub-list for extension extendee
 	0,  // [0:1] is the sub-list for field type_name
@@ -930,7 +1133,7 @@ func file_operations_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_operations_proto_rawDesc), len(file_operations_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

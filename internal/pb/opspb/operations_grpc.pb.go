@@ -166,6 +166,8 @@ const (
 	Operations_RenameVolume_FullMethodName   = "/strake.ops.v1.Operations/RenameVolume"
 	Operations_SetGeometry_FullMethodName    = "/strake.ops.v1.Operations/SetGeometry"
 	Operations_SetMaintenance_FullMethodName = "/strake.ops.v1.Operations/SetMaintenance"
+	Operations_MayStop_FullMethodName        = "/strake.ops.v1.Operations/MayStop"
+	Operations_PauseRackMoves_FullMethodName = "/strake.ops.v1.Operations/PauseRackMoves"
 	Operations_FinalizeCell_FullMethodName   = "/strake.ops.v1.Operations/FinalizeCell"
 )
 
@@ -177,6 +179,10 @@ type OperationsClient interface {
 	// SetGeometry may be repeated. Garbage collection then rewrites the volume.
 	SetGeometry(ctx context.Context, in *SetGeometryRequest, opts ...grpc.CallOption) (*SetGeometryReply, error)
 	SetMaintenance(ctx context.Context, in *SetMaintenanceRequest, opts ...grpc.CallOption) (*SetMaintenanceReply, error)
+	// MayStop fails unless some chunk servers can stop now. It changes nothing.
+	MayStop(ctx context.Context, in *MayStopRequest, opts ...grpc.CallOption) (*MayStopReply, error)
+	// PauseRackMoves pauses or resumes the moves that spread segments over zones and racks.
+	PauseRackMoves(ctx context.Context, in *PauseRackMovesRequest, opts ...grpc.CallOption) (*PauseRackMovesReply, error)
 	// FinalizeCell raises the cell to the newest format level. It may be repeated.
 	FinalizeCell(ctx context.Context, in *FinalizeCellRequest, opts ...grpc.CallOption) (*FinalizeCellReply, error)
 }
@@ -219,6 +225,26 @@ func (c *operationsClient) SetMaintenance(ctx context.Context, in *SetMaintenanc
 	return out, nil
 }
 
+func (c *operationsClient) MayStop(ctx context.Context, in *MayStopRequest, opts ...grpc.CallOption) (*MayStopReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MayStopReply)
+	err := c.cc.Invoke(ctx, Operations_MayStop_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *operationsClient) PauseRackMoves(ctx context.Context, in *PauseRackMovesRequest, opts ...grpc.CallOption) (*PauseRackMovesReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PauseRackMovesReply)
+	err := c.cc.Invoke(ctx, Operations_PauseRackMoves_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *operationsClient) FinalizeCell(ctx context.Context, in *FinalizeCellRequest, opts ...grpc.CallOption) (*FinalizeCellReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(FinalizeCellReply)
@@ -237,6 +263,10 @@ type OperationsServer interface {
 	// SetGeometry may be repeated. Garbage collection then rewrites the volume.
 	SetGeometry(context.Context, *SetGeometryRequest) (*SetGeometryReply, error)
 	SetMaintenance(context.Context, *SetMaintenanceRequest) (*SetMaintenanceReply, error)
+	// MayStop fails unless some chunk servers can stop now. It changes nothing.
+	MayStop(context.Context, *MayStopRequest) (*MayStopReply, error)
+	// PauseRackMoves pauses or resumes the moves that spread segments over zones and racks.
+	PauseRackMoves(context.Context, *PauseRackMovesRequest) (*PauseRackMovesReply, error)
 	// FinalizeCell raises the cell to the newest format level. It may be repeated.
 	FinalizeCell(context.Context, *FinalizeCellRequest) (*FinalizeCellReply, error)
 	mustEmbedUnimplementedOperationsServer()
@@ -257,6 +287,12 @@ func (UnimplementedOperationsServer) SetGeometry(context.Context, *SetGeometryRe
 }
 func (UnimplementedOperationsServer) SetMaintenance(context.Context, *SetMaintenanceRequest) (*SetMaintenanceReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetMaintenance not implemented")
+}
+func (UnimplementedOperationsServer) MayStop(context.Context, *MayStopRequest) (*MayStopReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method MayStop not implemented")
+}
+func (UnimplementedOperationsServer) PauseRackMoves(context.Context, *PauseRackMovesRequest) (*PauseRackMovesReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method PauseRackMoves not implemented")
 }
 func (UnimplementedOperationsServer) FinalizeCell(context.Context, *FinalizeCellRequest) (*FinalizeCellReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method FinalizeCell not implemented")
@@ -336,6 +372,42 @@ func _Operations_SetMaintenance_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Operations_MayStop_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MayStopRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(OperationsServer).MayStop(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Operations_MayStop_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(OperationsServer).MayStop(ctx, req.(*MayStopRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Operations_PauseRackMoves_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PauseRackMovesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(OperationsServer).PauseRackMoves(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Operations_PauseRackMoves_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(OperationsServer).PauseRackMoves(ctx, req.(*PauseRackMovesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Operations_FinalizeCell_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(FinalizeCellRequest)
 	if err := dec(in); err != nil {
@@ -372,6 +444,14 @@ var Operations_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetMaintenance",
 			Handler:    _Operations_SetMaintenance_Handler,
+		},
+		{
+			MethodName: "MayStop",
+			Handler:    _Operations_MayStop_Handler,
+		},
+		{
+			MethodName: "PauseRackMoves",
+			Handler:    _Operations_PauseRackMoves_Handler,
 		},
 		{
 			MethodName: "FinalizeCell",

@@ -172,6 +172,22 @@ func (l *Liveness) Up(id layout.ServerID) bool {
 	return heard && !stopped && l.rt.Now().Sub(at) < l.silence
 }
 
+// newsPoll is how often AwaitNews looks.
+const newsPoll = 20 * time.Millisecond
+
+// AwaitNews waits until each of some servers has been heard since the call, or is no longer up.
+func (l *Liveness) AwaitNews(ctx context.Context, servers []layout.ServerID) error {
+	began := l.rt.Now()
+	for _, id := range servers {
+		for l.Up(id) && l.Silence(id) >= l.rt.Now().Sub(began) {
+			if err := l.rt.Sleep(ctx, newsPoll); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // awaited reports whether a server has not been heard in this term, and still has time.
 func (l *Liveness) awaited(id layout.ServerID) bool {
 	l.mu.Lock()

@@ -22,6 +22,7 @@ import (
 	"strake/meta/internal/objective"
 	"strake/meta/internal/oldreaders"
 	"strake/meta/internal/plan"
+	"strake/meta/internal/rackmoves"
 	"strake/meta/internal/repair"
 	"strake/meta/internal/session"
 	"strake/meta/internal/share"
@@ -64,6 +65,7 @@ type Leader struct {
 	OldReaders *oldreaders.Registry
 	Allocator  *alloc.Allocator
 	Reports    repair.Reports
+	Vacating   rackmoves.Vacating
 	Shards     *repair.Shards
 	Orphans    *repair.Orphans
 	Rebuilder  *repair.Rebuilder
@@ -135,6 +137,7 @@ func (l *Leader) Lead(ctx context.Context, term uint64) {
 		p.Repackable = l.Space.Repackable
 		p.KeepsMap = oldreaders.Keep
 		p.FaultyLink = l.Links.Faulty
+		p.MovesPaused, p.Vacate = rackmoves.Paused, l.Vacating.Add
 	})
 	l.Alive.Begin()
 	l.Space.Begin()

@@ -15,8 +15,8 @@ type cellMetrics struct {
 	s   *Reporter
 	all []*prometheus.Desc
 
-	leader, health, conditions, segments, badShards   *prometheus.Desc
-	servers, members, devices, slow, bytes, relocated *prometheus.Desc
+	leader, health, conditions, segments, badShards, canLose *prometheus.Desc
+	servers, members, devices, slow, bytes, relocated        *prometheus.Desc
 }
 
 func newCellMetrics(s *Reporter) *cellMetrics {
@@ -31,6 +31,7 @@ func newCellMetrics(s *Reporter) *cellMetrics {
 	m.conditions = desc("cell_conditions", "Problems and warnings that strake status lists, by kind.", "level", "kind")
 	m.segments = desc("cell_segments", "Segments with missing shards: degraded (any, including the other two states), at_risk (no redundancy left), lost (unreadable).", "state")
 	m.badShards = desc("cell_bad_shards", "Shards that clients or scrubs found missing or corrupt and that are not repaired yet.")
+	m.canLose = desc("cell_can_lose", "How many failure domains of a level may be lost now, whichever they are, without making data unreadable.", "level")
 	m.servers = desc("cell_chunk_servers", "Chunk servers, by state.", "state")
 	m.members = desc("cell_metadata_servers", "Metadata servers, by whether the leader can reach them.", "state")
 	m.devices = desc("cell_devices", "Devices, by state. Those of a server that is down are down; replaced ones are not counted.", "state")
@@ -73,6 +74,9 @@ func (m *cellMetrics) collect(ch chan<- prometheus.Metric, view *state.View, lea
 			slow = 1
 		}
 		gauge(m.slow, slow, fmt.Sprint(d.ID), fmt.Sprint(d.Server), d.Path)
+	}
+	for level, n := range r.CanLose {
+		gauge(m.canLose, uint64(n), level)
 	}
 	gauge(m.badShards, uint64(m.s.Reports.Count()))
 	gauge(m.servers, uint64(r.ServersUp), "up")

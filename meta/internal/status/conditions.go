@@ -46,6 +46,7 @@ const (
 	kindNoRDMA             = "no_rdma"
 	kindRDMAFallback       = "rdma_fallback"
 	kindConnectionLimit    = "connection_limit"
+	kindDomainLoss         = "domain_loss"
 	kindSingleHost         = "single_host"
 	kindSharedFileSystem   = "shared_file_system"
 	kindUntestedFileSystem = "untested_file_system"
@@ -58,7 +59,7 @@ var (
 		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
 	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
 		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindConnectionLimit, kindOutageBlocksWrites, kindStandbyBehind, kindUpgradeUnfinished,
-		kindNamesUnreachable, kindStoreUnreachable}
+		kindNamesUnreachable, kindStoreUnreachable, kindDomainLoss}
 )
 
 // conditions collects what is wrong with a cell, for status and for the metrics.

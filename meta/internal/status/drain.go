@@ -62,37 +62,6 @@ func (rp *Reporter) Narrowing(view *state.View, ids []layout.DeviceID) (list []N
 	return list, rp.checkDrainRoom(view, ids, narrowed)
 }
 
-// MayMaintain refuses a server whose absence, with that of the others in maintenance, would make data unreadable.
-// Unless atRisk is set, it also refuses if data would have no redundancy.
-func (rp *Reporter) MayMaintain(view *state.View, server *state.Server, atRisk bool) error {
-	away, others := slices.Clone(server.Devices), ""
-	for id := range maintenance.All(view, rp.Store.Runtime.Now()) {
-		if other, _ := view.Server(id); id != server.ID {
-			away, others = append(away, other.Devices...), "end the maintenance of the others, "
-		}
-	}
-	beyond := func(spare int) []string {
-		return volumesOn(view, server.Devices, func(seg *state.Segment) bool {
-			_, missing := rp.missing(view, seg, away)
-			return missing > int(seg.Geometry.M)-spare
-		})
-	}
-	hint := others + "bring back what is down, or wait for the rebuild (strake rebuild status)"
-	if list := beyond(0); len(list) > 0 {
-		return errs.New(errs.Conflict, "", "%s would be unreadable while the server is down", names(view, list)).WithHint("%s", hint)
-	}
-	if list := beyond(1); len(list) > 0 && !atRisk {
-		hint += "; or "
-		singleParity := func(seg *state.Segment) bool { return seg.Geometry.M == 1 }
-		if others == "" && len(volumesOn(view, server.Devices, singleParity)) > 0 {
-			hint = "give volumes with one parity shard another with `strake volume set --k K --m 2`, "
-		}
-		return errs.New(errs.Conflict, "", "%s would have no redundancy while the server is down", names(view, list)).
-			WithHint("%sdrain the server, or accept the risk with --at-risk", hint)
-	}
-	return nil
-}
-
 // maintenanceNote says what a server's maintenance means for its rebuild, or returns "".
 func (rp *Reporter) maintenanceNote(view *state.View, id layout.ServerID) string {
 	w, in := maintenance.Of(view, id, rp.Store.Runtime.Now())

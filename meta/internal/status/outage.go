@@ -7,7 +7,6 @@ import (
 
 	"strake/internal/layout"
 	"strake/internal/space/fit"
-	"strake/meta/internal/maintenance"
 	"strake/meta/placement"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -130,35 +129,6 @@ func (rp *Reporter) checkOutage(view *state.View, r *pb.StatusReply, c *conditio
 		}
 	}
 	r.Overwrites = strings.Join(texts, "; ")
-}
-
-// MaintenanceWarnings says which writes may wait while a server is away, with those that are down or
-// in maintenance already.
-func (rp *Reporter) MaintenanceWarnings(view *state.View, server layout.ServerID) (list []string) {
-	away := []layout.ServerID{server}
-	for id := range maintenance.All(view, rp.Store.Runtime.Now()) {
-		away = append(away, id)
-	}
-	cluster, now := rp.allUp(view), placement.Of(view, rp.Alive.Present, rp.Alive.Usage)
-	for _, tier := range layout.Tiers {
-		whole := rp.tierOf(view, cluster, tier)
-		inTier := slices.ContainsFunc(whole.Devices, func(d fit.Device) bool { return d.Server == server })
-		if !inTier || len(geometries(view, tier)) == 0 {
-			continue
-		}
-		left := rp.tierOf(view, now, tier).Without(away...)
-		o := rp.outageOf(view, tier, whole, left)
-		for _, g := range o.stopped {
-			list = append(list, fmt.Sprintf("writes to %v volumes will wait until the server returns: they need %d servers\nadd a server first", g, g.M+1))
-		}
-		if o.past() {
-			list = append(list, fmt.Sprintf("writes may run out of space and wait until the server returns: %s is %d %% full, and without the server overwrites continue only up to %d %%%s\n"+
-				"keep the maintenance short, pause the writers, or add a server first", tierName(view, tier), percent(o.live, o.total), percent(o.limit, o.total), o.beside()))
-		} else if len(o.stopped) == 0 && !rp.Space.Tier(view, tier).Without(away...).Fits() {
-			list = append(list, "volumes with reserved space may wait for room until the server returns\nkeep the maintenance short, or add a server first")
-		}
-	}
-	return list
 }
 
 // tierName names a tier in a sentence. In a cell of hot devices, the hot tier is the cell.

@@ -10,6 +10,7 @@ import (
 // overview is what the checks of a single volume need to know of all devices.
 type overview struct {
 	hosts     placement.Hosts
+	shape     *shape
 	tiers     [len(layout.Tiers)]tierOverview
 	tiered    bool
 	placement conditions // that affect where new data of any volume goes
@@ -29,7 +30,7 @@ type tierOverview struct {
 func (rp *Reporter) overview(view *state.View) *overview {
 	return rp.summary.Get(view, rp.Store.Runtime.Now(), func() *overview {
 		cluster := placement.Of(view, rp.Alive.Present, rp.Alive.Usage)
-		o := &overview{hosts: cluster.Hosts(), tiered: view.Tiered()}
+		o := &overview{hosts: cluster.Hosts(), shape: shapeOf(cluster), tiered: view.Tiered()}
 		for _, tier := range layout.Tiers {
 			t, own := &o.tiers[tier], cluster.In(tier)
 			placer := placement.New(own)

@@ -31,6 +31,7 @@ type Reporter struct {
 	NameServers NameServers      // may be nil
 	Upgrade     *upgrade.Service // may be nil
 	surveyor    surveyor
+	survivals   survivalCache
 	summary     fleet.Summary[*overview]
 }
 
@@ -99,6 +100,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 	rp.checkBlocked(view, c)
 	rp.checkEmergencies(view, c)
 	rp.checkHosts(view, o, c)
+	rp.checkSurvival(view, o, r, c)
 	rp.checkFileSystems(view, c)
 	rp.checkCrowded(c)
 	if n := rp.Reports.Count(); n > 0 {

@@ -11,14 +11,37 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
+	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/leaderlink"
+	"strake/internal/pb/opspb"
 )
 
 func (a *app) rebalanceCommand() *cobra.Command {
 	return cli.Group("rebalance", "move sealed segments from full devices to empty ones",
 		a.rebalanceVerb("start", "move shards in the background until devices are evenly filled", client.StartRebalance),
 		a.rebalanceVerb("status", "show device fill, the data left to move and the time left", 0),
-		a.rebalanceVerb("stop", "stop scheduling new moves", client.StopRebalance))
+		a.rebalanceVerb("stop", "stop scheduling new moves", client.StopRebalance),
+		a.rackMovesVerb("pause", "pause the moves that spread segments over zones and racks", true),
+		a.rackMovesVerb("resume", "resume those moves", false))
+}
+
+func (a *app) rackMovesVerb(verb, short string, paused bool) *cobra.Command {
+	return &cobra.Command{
+		Use: verb, Short: short, Args: cli.ExactArgs(0), Example: "  strake rebalance " + verb,
+		Long: `The cell moves shards by itself if a segment could survive the loss of a zone or rack, but does not as
+it lies. "pause" stops that until "resume", also across restarts. New segments are still placed well,
+and rebuilds, drains, tier moves and a rebalance that you have started go on.`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
+				_, err := opspb.NewOperationsClient(leaderlink.Of(cell)).PauseRackMoves(ctx, &opspb.PauseRackMovesRequest{Paused: paused})
+				if err != nil {
+					return errs.Wrap(err, "%s the moves between zones and racks", verb)
+				}
+				return a.Print(map[string]bool{"paused": paused}, func(w io.Writer) { fmt.Fprintf(w, "the moves between zones and racks are %sd\n", verb) })
+			})
+		},
+	}
 }
 
 func (a *app) rebalanceVerb(verb, short string, change client.RebalanceChange) *cobra.Command {

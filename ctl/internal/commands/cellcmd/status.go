@@ -153,6 +153,7 @@ func statusText(w io.Writer, s shownStatus) {
 		{"volumes", strconv.FormatUint(s.Volumes, 10)},
 		{"segments", fmt.Sprintf("%d: %d degraded, %d at risk, %d lost", s.Segments, s.SegmentsDegraded, s.SegmentsAtRisk, s.SegmentsLost)},
 		{"space", space + " (raw, with parity)"}, {"guaranteed", guaranteed},
+		{"can lose", statustext.CanLose(s.CellStatus)},
 		{"resilience", resilienceText(s.CellStatus)},
 		{"standby", standbyText(s.Standby)},
 		{"formats", formatsText(s.CellStatus)},
@@ -185,7 +186,7 @@ func tierTable(w io.Writer, s client.CellStatus) {
 }
 
 func (a *app) serverCommand() *cobra.Command {
-	return cli.Group("server", "chunk servers", a.serverList(), cacmd.JoinCommand(a.App), a.drain("server"), a.undrain("server"), a.serverMaintenance(), a.serverRemove(), qoscmd.CalibrateCommand(a.App))
+	return cli.Group("server", "chunk servers", a.serverList(), cacmd.JoinCommand(a.App), a.drain("server"), a.undrain("server"), a.serverMaintenance(), a.serverOKToStop(), a.serverRemove(), qoscmd.CalibrateCommand(a.App))
 }
 
 func (a *app) serverList() *cobra.Command {

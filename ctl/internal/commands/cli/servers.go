@@ -42,6 +42,29 @@ func ServerID(ctx context.Context, cell *client.Cell, text string) (uint64, erro
 	})
 }
 
+// ServersIn returns the server with an ID, or all those on a host or in a failure domain. It does not check an ID.
+func ServersIn(ctx context.Context, cell *client.Cell, text string) (ids []uint64, isID bool, err error) {
+	text = strings.TrimSpace(text)
+	if id, err := ParseID("server", text); err == nil {
+		return []uint64{id}, true, nil
+	}
+	list, err := cell.Servers(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	domain := "/" + strings.ToLower(strings.Trim(text, "/")) + "/"
+	for i := range list {
+		if s := &list[i]; answersTo(s, text) || s.Domain != "" && strings.Contains("/"+strings.ToLower(s.Domain)+"/", domain) {
+			ids = append(ids, s.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil, false, Usage(errs.New(errs.NotFound, "", "no chunk server is on a host or in a failure domain named %q", text).
+			WithHint("`strake server ls` lists their IDs, addresses and domains"))
+	}
+	return ids, false, nil
+}
+
 // DeviceID returns the device with an ID, or SERVER:PATH. It does not check an ID.
 func DeviceID(ctx context.Context, cell *client.Cell, text string) (uint64, error) {
 	return findOne(ctx, cell, "device", text, func(s *client.ServerInfo, name string) (ids []uint64) {

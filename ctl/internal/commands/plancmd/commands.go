@@ -31,6 +31,7 @@ const (
 // options are the command's flags.
 type options struct {
 	servers, devices, k, m int
+	racks                  int
 	deviceSize             cli.Size
 	read, write            cli.Size
 	linkGbps, nodeGbps     float64
@@ -59,6 +60,7 @@ docs/reference/sizing.md states the model.`,
 				return err
 			}
 			r := reportOf(o.cell(), capacity.Nodes{Count: o.nodes, LinkRate: o.nodeGbps * 1e9 / 8})
+			r.addRacks(o.racks)
 			r.showStreams = cmd.Flags().Changed("nodes") || cmd.Flags().Changed("node-link-gbps")
 			return a.Print(r, r.text)
 		},
@@ -66,6 +68,7 @@ docs/reference/sizing.md states the model.`,
 	f := c.Flags()
 	f.IntVar(&o.servers, "servers", 0, "number of chunk servers (required)")
 	f.IntVar(&o.devices, "devices", 0, "devices in each server (required)")
+	f.IntVar(&o.racks, "racks", 1, "number of racks, over which the servers are spread evenly")
 	f.Var(&o.deviceSize, "device-size", "size of each device, such as 7.68TB (required)")
 	f.Var(&o.read, "read-bandwidth", "bytes per second that one device reads")
 	f.Var(&o.write, "write-bandwidth", "bytes per second that one device writes, sustained")
@@ -91,6 +94,8 @@ func (o *options) check() error {
 		return cli.Usagef("--k must be 1 to %d, and --m 1 to %d", layout.MaxData, layout.MaxParity)
 	case o.servers < o.k+o.m || o.servers > maxServers:
 		return cli.Usagef("--servers must be %d to %d for geometry %d+%d; choose another with --k and --m", o.k+o.m, maxServers, o.k, o.m)
+	case o.racks < 1 || o.racks > o.servers:
+		return cli.Usagef("--racks must be 1 to the number of servers")
 	case o.devices < 1 || o.devices > state.MaxServerDevices:
 		return cli.Usagef("--devices must be 1 to %d: it counts the devices of one server", state.MaxServerDevices)
 	case o.deviceSize < minDeviceBytes || o.deviceSize > maxDeviceBytes:

@@ -91,6 +91,15 @@ func TestTheHardwareGuideHasTheFiguresOfItsCommands(t *testing.T) {
 	}
 }
 
+func TestWhatTheCellCanLoseFollowsItsRacks(t *testing.T) {
+	for racks, want := range map[string]string{"1": "any 2 servers", "2": "any 2 servers", "3": "any 1 rack, or any 2 servers", "6": "any 2 racks", "12": "any 2 racks"} {
+		r := planJSON(t, hardware+" --racks "+racks)
+		if warns := strings.Contains(strings.Join(r.Warnings, ""), "one rack"); r.CanLoseText != want || warns != (racks == "2") {
+			t.Errorf("%s racks: %q with the warnings %q, want %q", racks, r.CanLoseText, r.Warnings, want)
+		}
+	}
+}
+
 func TestWarnings(t *testing.T) {
 	for args, want := range map[string]string{
 		"--servers 6 --devices 1 --device-size 1T":                          "takes 7 servers",
@@ -108,7 +117,7 @@ func TestImpossibleCellsAreUsageErrors(t *testing.T) {
 	if _, bad, code := plan(); code != 2 || !strings.Contains(bad, "required") {
 		t.Errorf("no flags: exit %d: %s", code, bad)
 	}
-	for _, flag := range []string{"--servers=5", "--servers=-1", "--servers=100001", "--devices=65", "--device-size=7680", "--device-size=8Tb",
+	for _, flag := range []string{"--servers=5", "--servers=-1", "--servers=100001", "--devices=65", "--racks=0", "--racks=13", "--device-size=7680", "--device-size=8Tb",
 		"--read-bandwidth=6", "--link-gbps=NaN", "--link-gbps=0", "--k=260", "--m=0", "--shard-length=100MiB", "--fill=0.7", "--fill=96",
 		"--nodes=0", "--node-link-gbps=NaN", "--afr=NaN", "--afr=0", "--rebuild-share=0.1", "--rebuild-share=101", "--rebuild-after=-1s"} {
 		name, _, _ := strings.Cut(flag, "=")

@@ -38,6 +38,8 @@ type report struct {
 	LossAged         capacity.Loss       `json:"loss_aged"`
 	Segments         float64             `json:"segments"`
 	MetadataBytes    float64             `json:"metadata_bytes"`
+	CanLose          map[string]uint32   `json:"can_lose"` // as in strake status
+	CanLoseText      string              `json:"can_lose_text"`
 	Warnings         []string            `json:"warnings"`
 }
 
@@ -94,6 +96,7 @@ func (r *report) text(w io.Writer) {
 		{"cell", fmt.Sprintf("%d servers, each with %d x %s and %.4g Gb/s; %v; %.4g%% full", c.Servers, c.Devices, size(c.DeviceBytes), c.LinkRate*8/1e9, c.Geometry, 100*c.Fill)},
 		{"raw space", size(r.RawBytes)},
 		{"usable space", fmt.Sprintf("%s; plan for %s, which leaves room for a rebuild", size(r.UsableBytes), size(r.RecommendedBytes))},
+		{"can lose", r.CanLoseText},
 		{"a server down", r.overwriteText()},
 		{"read", throughputText(r.Read)},
 		{"write", throughputText(r.Write)},

@@ -1,0 +1,126 @@
+package inprocess
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"strake/client"
+	"strake/internal/errs"
+	"strake/internal/leaderlink"
+	"strake/internal/pb/opspb"
+)
+
+const threeRacks = "any 1 rack, or any 2 servers"
+
+func inRack(c *Cell, rack int) (servers []*Chunkd) {
+	for i := rack; i < len(c.Chunkds); i += c.o.Racks {
+		servers = append(servers, c.Chunkds[i])
+	}
+	return servers
+}
+
+// comesToLose waits until status says what the cell can lose, and has a warning with some words, or none of racks.
+func comesToLose(t *testing.T, c *Cell, cell *client.Cell, text, warning string) {
+	t.Helper()
+	c.Eventually("the cell can lose "+text, func() error {
+		s, err := cell.Status(t.Context())
+		warns := anyContains(s.Warnings, "loss of one rack")
+		if err != nil || s.CanLoseText != text || warns != (warning != "") || warns && !anyContains(s.Warnings, warning) {
+			return fmt.Errorf("it can lose %q, and warns of %q (%v)", s.CanLoseText, s.Warnings, err)
+		}
+		return nil
+	})
+}
+
+func TestACellOfThreeRacksLosesEachInTurnWhileItIsWritten(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const part = 6 * mib
+		c := start(t, Options{Chunkds: 9, Racks: 3})
+		cell, v := volume(t, c, 4*part, 4, 2)
+		want := pattern(1, 4*part)
+		write(t, v, want[:part], 0)
+		for rack := range 3 {
+			flush(t, v)
+			comesToLose(t, c, cell, threeRacks, "")
+			for _, s := range inRack(c, rack) {
+				s.Kill()
+			}
+			written := (rack + 1) * part
+			write(t, v, want[written:written+part], int64(written))
+			holds(t, v, want[:written+part], 0)
+			comesToLose(t, c, cell, "no server", "once the servers and devices that are down")
+			for _, s := range inRack(c, rack) {
+				s.Restart()
+			}
+		}
+		comesToLose(t, c, cell, threeRacks, "")
+		closed(t, v)
+		holds(t, open(t, c.Dial(), "v", client.OpenOptions{}), want, 0)
+	})
+}
+
+func TestDataFromAnOutageStaysWhereItIsWhileTheMovesArePaused(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 9, Racks: 3})
+		cell, v := volume(t, c, 8*mib, 4, 2)
+		pause := func(paused bool) {
+			if _, err := opspb.NewOperationsClient(leaderlink.Of(cell)).PauseRackMoves(t.Context(), &opspb.PauseRackMovesRequest{Paused: paused}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		pause(true)
+		for _, s := range inRack(c, 0) {
+			s.Kill()
+		}
+		write(t, v, pattern(1, 8*mib), 0)
+		closed(t, v)
+		for _, s := range inRack(c, 0) {
+			s.Restart()
+		}
+		time.Sleep(time.Minute)
+		comesToLose(t, c, cell, "any 2 servers", "strake rebalance resume")
+		pause(false)
+		comesToLose(t, c, cell, threeRacks, "")
+	})
+}
+
+func TestStatusSaysWhyTwoRacksAreTooFew(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 8, Racks: 2})
+		cell, v := volume(t, c, mib, 4, 2)
+		write(t, v, pattern(1, mib), 0)
+		comesToLose(t, c, cell, "any 2 servers", "use 3 racks with at least 2 servers each, or a geometry of --k 2 --m 2")
+		if s, err := cell.Status(t.Context()); err != nil || s.Health != "healthy" || s.CanLose["rack"] != 0 || s.CanLose["server"] != 2 {
+			t.Errorf("%+v (%v)", s, err)
+		}
+	})
+}
+
+// The volume's only data is in an open segment, and the leader still counts the killed server as up.
+func TestNoServerMayStopRightAfterAnotherWasKilled(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{})
+		cell, v := volume(t, c, mib, 4, 2)
+		write(t, v, pattern(1, 4096), 0)
+		mayStop := func(atRisk bool, servers ...*Chunkd) error {
+			request := &opspb.MayStopRequest{AtRisk: atRisk}
+			for _, s := range servers {
+				request.Servers = append(request.Servers, uint64(s.ID()))
+			}
+			_, err := opspb.NewOperationsClient(leaderlink.Of(cell)).MayStop(t.Context(), request)
+			return err
+		}
+		if err := errors.Join(mayStop(false, c.Chunkds[0]), mayStop(true, c.Chunkds[:2]...)); err != nil {
+			t.Fatal(err)
+		}
+		if err := mayStop(true, c.Chunkds[:3]...); !errors.Is(err, errs.Conflict) {
+			t.Errorf("three of six servers: %v", err)
+		}
+		c.Chunkds[1].Kill()
+		if err := mayStop(false, c.Chunkds[0]); !errors.Is(err, errs.Conflict) {
+			t.Errorf("right after a kill: %v", err)
+		}
+	})
+}

@@ -1,0 +1,119 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/pb/opspb"
+	"strake/meta/internal/consensus"
+	"strake/meta/internal/maintenance"
+	"strake/meta/internal/rackmoves"
+	"strake/meta/internal/status"
+	"strake/meta/state"
+)
+
+// SetMaintenance runs one at a time with the changes of devices, because two that are safe alone may not be together.
+func (o operations) SetMaintenance(ctx context.Context, r *opspb.SetMaintenanceRequest) (*opspb.SetMaintenanceReply, error) {
+	if r.GetSeconds() > uint64(maintenance.Longest/time.Second) {
+		return nil, errs.New(errs.InvalidArgument, "", "maintenance lasts at most %s", layout.DurationText(maintenance.Longest)).WithHint("for longer, drain the server")
+	}
+	if err := o.s.changing.Acquire(ctx); err != nil {
+		return nil, errs.As(err, errs.Deadline, "another change of devices is in progress")
+	}
+	defer o.s.changing.Release()
+	view, servers, err := o.freshView(ctx, r.GetServer())
+	if err != nil {
+		return nil, err
+	}
+	server := servers[0]
+	var w maintenance.Window
+	now := o.s.store.Runtime.Now()
+	if r.GetSeconds() > 0 {
+		w, err = maintenance.Window{UntilUnix: now.Unix() + int64(r.GetSeconds()), AtRisk: r.GetAtRisk()}, o.s.status.MayStop(view, servers, r.GetAtRisk())
+	}
+	if err == nil {
+		err = o.s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+			maintenance.Set(tx, server, w, now)
+			return nil
+		})
+	}
+	if _, was := maintenance.Of(view, server, now); err == nil && (was || w.UntilUnix != 0) {
+		o.s.leader.EventLog.Add("maintenance", fmt.Sprintf("server %d %s", server, cmp.Or(maintenanceText(w), "is no longer in maintenance")))
+	}
+	reply := &opspb.SetMaintenanceReply{UntilUnix: w.UntilUnix}
+	if err == nil && w.UntilUnix != 0 {
+		reply.Warnings = o.s.status.StopWarnings(view, servers)
+	}
+	return reply, err
+}
+
+func maintenanceText(w maintenance.Window) string {
+	if w.UntilUnix == 0 {
+		return ""
+	}
+	return "is in maintenance until " + w.Until().Format(time.RFC3339)
+}
+
+// MayStop reserves nothing, so two callers can both be told that they may.
+func (o operations) MayStop(ctx context.Context, r *opspb.MayStopRequest) (*opspb.MayStopReply, error) {
+	view, servers, err := o.freshView(ctx, r.GetServers()...)
+	if err == nil {
+		err = o.s.status.MayStop(view, servers, r.GetAtRisk())
+	}
+	if err != nil {
+		return nil, err
+	}
+	reply := &opspb.MayStopReply{Warnings: o.s.status.StopWarnings(view, servers)}
+	if r.GetMachines() {
+		warnings, err := status.MayStopMachines(view, servers, o.s.store.CheckedMembers(ctx))
+		reply.Warnings = append(reply.Warnings, warnings...)
+		return reply, err
+	}
+	return reply, nil
+}
+
+// freshView returns the state once each chunk server that counts as up has shown that it still is. A server that
+// was killed would otherwise count for some seconds more. It checks that some servers exist.
+func (o operations) freshView(ctx context.Context, ids ...uint64) (view *state.View, servers []layout.ServerID, err error) {
+	var all []layout.ServerID
+	for _, s := range o.s.store.View().Servers() {
+		all = append(all, s.ID)
+	}
+	if err := o.s.leader.Alive.AwaitNews(ctx, all); err != nil {
+		return nil, nil, errs.As(err, errs.Deadline, "wait for the chunk servers' heartbeats")
+	}
+	view, err = o.s.store.Read(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, id := range ids {
+		if _, known := view.Server(layout.ServerID(id)); !known {
+			return nil, nil, errs.New(errs.NotFound, "", "server %d is not known", id).WithHint("`strake server ls` lists them")
+		}
+		servers = append(servers, layout.ServerID(id))
+	}
+	return view, servers, nil
+}
+
+func (o operations) PauseRackMoves(ctx context.Context, r *opspb.PauseRackMovesRequest) (*opspb.PauseRackMovesReply, error) {
+	var changed bool
+	err := o.s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		changed = rackmoves.Paused(tx.View) != r.GetPaused()
+		rackmoves.SetPaused(tx, r.GetPaused())
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	o.s.leader.Planner.TierChanged()
+	if changed && r.GetPaused() {
+		o.s.leader.EventLog.Add("rack-moves", "the moves between zones and racks are paused")
+	} else if changed {
+		o.s.leader.EventLog.Add("rack-moves", "the moves between zones and racks are resumed")
+	}
+	return &opspb.PauseRackMovesReply{}, nil
+}
