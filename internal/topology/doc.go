@@ -14,5 +14,5 @@
 //
 // Capacity comes before the cap. Where the racks differ in size, the cap fills the small ones first. Once some
 // servers have more free space than the others can match, each segment must use them, or that space would be of
-// no use at full width; see [Unmatched].
+// no use at full width; see [Unmatched]. Nor does the cap fill a device that is [Overfull].
 package topology

@@ -48,15 +48,6 @@ type Goal struct {
 	Needed []int
 }
 
-// RoomForMoves returns a device's free bytes outside its reserve, or 0 if they are too few for a shard.
-func RoomForMoves(total, free uint64, shard layout.ShardOffset) uint64 {
-	kept := layout.ForData.Kept(total)
-	if free < kept+uint64(shard) {
-		return 0
-	}
-	return free - kept
-}
-
 // Goal is Widest for places with so many free bytes, of which 0 makes one unusable. It returns false if the cap
 // would leave free space that no segment of this width could use.
 func (t *Tree) Goal(g layout.Geometry, free []uint64) (Goal, bool) {
@@ -75,25 +66,4 @@ func (t *Tree) Goal(g layout.Geometry, free []uint64) (Goal, bool) {
 		places = append(places, slices.Index(t.Of[Server], server))
 	}
 	return goal, t.Most(spacing.Capped, places) <= spacing.Most
-}
-
-// Unmatched returns the servers, the largest first, that would still have free space when the
-// others are full, even with a shard of every segment of a width.
-func Unmatched(free []uint64, width int) (servers []int) {
-	var rest uint64
-	for _, bytes := range free {
-		rest += bytes
-	}
-	free = slices.Clone(free)
-	for ; width > 1; width-- {
-		largest := slices.Max(free)
-		if largest <= rest/uint64(width) {
-			break
-		}
-		server := slices.Index(free, largest)
-		servers = append(servers, server)
-		rest -= largest
-		free[server] = 0
-	}
-	return servers
 }

@@ -116,6 +116,32 @@ func (p *Placer) spacingFor(g layout.Geometry, usable []bool) (topology.Spacing,
 	return topology.Spacing{}, false
 }
 
+// overfull marks the devices that get no shard for the sake of a cap, among those that a function selects.
+func (p *Placer) overfull(shard layout.ShardOffset, counts func(*Device) bool) []bool {
+	spaces := make([]topology.Space, len(p.c.Devices))
+	for i := range spaces {
+		if d := &p.c.Devices[i]; counts(d) {
+			spaces[i] = topology.Space{Total: d.Total, Taken: d.Used + d.Reserved, Other: d.Other}
+		}
+	}
+	return topology.Overfull(spaces, shard)
+}
+
+// spareOverfull takes the overfull devices out of the usable ones, if a cap would fill them and the others are enough.
+func (p *Placer) spareOverfull(req *Request, usable []bool) []bool {
+	if s, ok := p.tree.Widest(req.Geometry, usable); !ok || s.Apart == s.Capped {
+		return usable
+	}
+	overfull := p.overfull(req.ShardLength, (*Device).takes)
+	return p.without(req, usable, func(i int) bool { return overfull[i] })
+}
+
+// nearlyFull reports whether a device may be overfull, without a look at the others.
+func (p *Placer) nearlyFull(i int, shard layout.ShardOffset) bool {
+	d := &p.c.Devices[i]
+	return layout.Warn(d.Total-min(d.Total, d.Other), d.Used+d.Reserved+uint64(shard))
+}
+
 // spacingKey names a geometry, in one tier or in all.
 type spacingKey struct {
 	geometry layout.Geometry

@@ -97,7 +97,7 @@ func (p *Placer) Place(req Request, rnd Source) ([]layout.DeviceID, layout.Geome
 	}
 	for _, avoid := range req.avoidance() {
 		if usable := p.sound(&req, p.usable(&req, avoid, true)); usable != nil {
-			if members, g, ok := p.choose(&req, usable, rnd); ok {
+			if members, g, ok := p.choose(&req, p.spareOverfull(&req, usable), rnd); ok {
 				return p.settle(members, &req, rnd), g, nil
 			}
 		}
@@ -216,12 +216,17 @@ func (req *Request) tooLong(d *Device) bool {
 	return !req.Hopeful && d.free(req.Purpose) < uint64(req.ShardLength)
 }
 
-// sound takes those that limp out of the usable devices, unless the segment would
-// get narrower, or its shards nearer to each other, for want of them.
+// sound takes the slow devices out of the usable ones, if the segment can do without them.
 func (p *Placer) sound(req *Request, usable []bool) []bool {
+	return p.without(req, usable, func(i int) bool { return p.c.Devices[i].limps() })
+}
+
+// without takes some devices out of the usable ones, unless the segment would
+// get narrower, or its shards nearer to each other, for want of them.
+func (p *Placer) without(req *Request, usable []bool, unwanted func(device int) bool) []bool {
 	fit := slices.Clone(usable)
 	for i := range fit {
-		fit[i] = fit[i] && !p.c.Devices[i].limps()
+		fit[i] = fit[i] && !unwanted(i)
 	}
 	for _, l := range p.c.levels() {
 		if n := req.Geometry.Shards(); p.count(l, usable) >= n {

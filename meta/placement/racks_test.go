@@ -155,3 +155,18 @@ func TestALargeServerIsInEverySegmentWithoutBreakingTheCap(t *testing.T) {
 		}
 	}
 }
+
+func TestASmallRackRaisesNoAlarmWhileTheCellHasMuchRoom(t *testing.T) {
+	const shard = 1 << 33
+	p, rnd := New(inRacks(2, 8, 8, 2)), rand.New(rand.NewSource(1))
+	for range len(p.c.Devices) * (1 << 40 / shard) / 6 / 2 { // This fills half of the cell.
+		if _, _, err := p.Place(Request{Geometry: fourPlusTwo, ShardLength: shard}, rnd); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, d := range p.c.Devices {
+		if layout.Warn(d.Total, d.Reserved) {
+			t.Errorf("device %d in %s is %d %% full", d.ID, d.Domain, 100*d.Reserved/d.Total)
+		}
+	}
+}

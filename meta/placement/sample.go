@@ -66,7 +66,11 @@ func (p *Placer) sample(req *Request, rnd Source) []int {
 	if sep.Apart > levelHost || sep.Most > 0 && p.Servers() < cappedSampleFrom*req.Geometry.Shards() {
 		return nil
 	}
-	return p.sampleAt(sep, req, rnd)
+	members := p.sampleAt(sep, req, rnd)
+	if sep.Most > 0 && slices.ContainsFunc(members, func(i int) bool { return p.nearlyFull(i, req.ShardLength) }) {
+		return nil
+	}
+	return members
 }
 
 // sampleAt is pick with groups that are drawn uniformly. It compares the room of all their
@@ -116,6 +120,7 @@ func (p *Placer) sampleSubstitutes(req *Substitution, rnd Source) (fit []int) {
 		return nil
 	}
 	sep := separation{p.liveSpacing(spacingKey{geometry: req.Geometry, tier: req.Tier}), p.domains[l], p.tree}
+	isCapped := sep.Most > 0 && sep.Apart != sep.Capped
 	for try := 0; try < substituteTries && len(fit) < substituteSample; try++ {
 		i := p.draw(rnd)
 		if len(req.Only) > 0 {
@@ -123,6 +128,9 @@ func (p *Placer) sampleSubstitutes(req *Substitution, rnd Source) (fit []int) {
 			if !ok {
 				continue
 			}
+		}
+		if isCapped && p.nearlyFull(i, req.Length) {
+			continue
 		}
 		if d := &p.c.Devices[i]; sep.admits(others, i) && req.allows(d) && req.fits(d) && !d.limps() {
 			fit = append(fit, i)

@@ -74,12 +74,16 @@ func (p *Placer) Substitute(req Substitution, rnd Source) (layout.DeviceID, erro
 }
 
 // belowCap keeps the candidates that let the segment survive the loss of a zone, or else of a rack.
-// It keeps all if only slow ones would, or if the cluster's shape protects no segment.
+// It keeps all if only slow or overfull ones would, or if the cluster's shape protects no segment.
 func (p *Placer) belowCap(candidates []int, req *Substitution) []int {
 	spacing, others := p.liveSpacing(spacingKey{geometry: req.Geometry, tier: req.Tier}), p.positions(req.Others)
-	for l := spacing.Capped; l < levelHost && spacing.Most > 0; l++ {
+	if spacing.Most == 0 {
+		return candidates
+	}
+	overfull := p.overfull(req.Length, func(d *Device) bool { return d.takes() && d.Tier == req.Tier })
+	for l := spacing.Capped; l < levelHost; l++ {
 		below := slices.DeleteFunc(slices.Clone(candidates), func(i int) bool {
-			return p.c.Devices[i].limps() || p.tree.Sharing(l, others, i) >= spacing.Most
+			return p.c.Devices[i].limps() || overfull[i] && spacing.Apart != spacing.Capped || p.tree.Sharing(l, others, i) >= spacing.Most
 		})
 		if len(below) > 0 {
 			return below

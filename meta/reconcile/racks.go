@@ -15,7 +15,7 @@ type racks struct {
 	devices []placement.Device      // that are not dead
 	index   map[layout.DeviceID]int // in devices, and in tree
 	tree    *topology.Tree
-	free    []uint64 // of each device; 0 if it may not get a moved shard now
+	room    [len(layout.Tiers)][]uint64 // of each device; 0 if it may not get a moved shard of that tier now
 	goals   map[goalKey]goal
 }
 
@@ -39,21 +39,30 @@ func (pl *plan) noteRacks() {
 	}
 	r.devices = devices
 	clear(r.goals)
-	shard := pl.view.Cell().ShardLength
-	for i, d := range devices {
-		var free uint64
-		if d.Up && d.State == state.DeviceUp {
-			free = topology.RoomForMoves(d.Total, d.Free(), shard)
+	if !r.grouped() {
+		return
+	}
+	for _, tier := range layout.Tiers {
+		spaces := make([]topology.Space, len(devices))
+		for i, d := range devices {
+			if d.Tier == tier && d.Up && d.State == state.DeviceUp {
+				spaces[i] = topology.Space{Total: d.Total, Taken: d.Used + d.Reserved, Other: d.Other}
+			}
 		}
-		if free > 0 && r.free[i] == 0 && r.grouped() {
-			pl.p.tiering.scanAt = 0
+		for i, room := range topology.RoomForMoves(spaces, pl.view.Cell().ShardLength) {
+			if room > 0 && r.room[tier][i] == 0 {
+				pl.p.tiering.scanAt = 0
+			}
+			r.room[tier][i] = room
 		}
-		r.free[i] = free
 	}
 }
 
 func newRacks(devices []placement.Device) racks {
-	r := racks{index: make(map[layout.DeviceID]int, len(devices)), free: make([]uint64, len(devices)), goals: map[goalKey]goal{}}
+	r := racks{index: make(map[layout.DeviceID]int, len(devices)), goals: map[goalKey]goal{}}
+	for tier := range r.room {
+		r.room[tier] = make([]uint64, len(devices))
+	}
 	places := make([]topology.Place, len(devices))
 	for i, d := range devices {
 		r.index[d.ID], places[i] = i, topology.Place{Server: d.Server, Path: d.Domain}
@@ -73,13 +82,7 @@ func (r *racks) goalOf(tier layout.Tier, g layout.Geometry) goal {
 	if known || !r.grouped() {
 		return found
 	}
-	free := slices.Clone(r.free)
-	for i := range free {
-		if r.devices[i].Tier != tier {
-			free[i] = 0
-		}
-	}
-	found.Goal, found.exists = r.tree.Goal(g, free)
+	found.Goal, found.exists = r.tree.Goal(g, r.room[tier])
 	r.goals[goalKey{tier, g}] = found
 	return found
 }
@@ -114,7 +117,7 @@ func (r *racks) excess(s *state.Segment, tier layout.Tier) (shards layout.Mask) 
 func (r *racks) relieves(s *state.Segment, tier layout.Tier, to layout.DeviceID) bool {
 	goal := r.goalOf(tier, s.Geometry)
 	i, ok := r.index[to]
-	return ok && r.tree.Sharing(goal.Capped, r.members(nil, s), i) < goal.Most
+	return ok && r.room[tier][i] > 0 && r.tree.Sharing(goal.Capped, r.members(nil, s), i) < goal.Most
 }
 
 // exposing returns a function that reports whether the move of a shard to a device would cost its

@@ -97,13 +97,13 @@ func isHealthy(d *placement.Device) bool { return d.Up && d.State == state.Devic
 
 // hasRoomToMove reports whether the planner would move such segments into place.
 func (s *shape) hasRoomToMove(view *state.View, key crowdedKey) bool {
-	free := make([]uint64, len(s.devices))
+	spaces := make([]topology.Space, len(s.devices))
 	for i := range s.devices {
 		if d := &s.devices[i]; d.Tier == key.tier && isHealthy(d) {
-			free[i] = topology.RoomForMoves(d.Total, d.Free(), view.Cell().ShardLength)
+			spaces[i] = topology.Space{Total: d.Total, Taken: d.Used + d.Reserved, Other: d.Other}
 		}
 	}
-	goal, exists := s.tree.Goal(key.geometry, free)
+	goal, exists := s.tree.Goal(key.geometry, topology.RoomForMoves(spaces, view.Cell().ShardLength))
 	return exists && goal.Capped <= key.level || !s.tree.Groups(key.level)
 }
 

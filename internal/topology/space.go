@@ -1,0 +1,67 @@
+package topology
+
+import (
+	"slices"
+
+	"strake/internal/layout"
+)
+
+// muchFuller is by how many percentage points a device must exceed the mean to be Overfull.
+const muchFuller = 10
+
+// Space has the bytes of a device. The zero value is a device that may get no shard.
+type Space struct {
+	Total uint64
+	Taken uint64 // stored or promised
+	Other uint64 // not strake's
+}
+
+func (s Space) capacity() uint64 { return s.Total - min(s.Total, s.Other) }
+
+// Overfull marks the devices that another shard would bring to the level of an alarm, although the others have
+// much more room. Those of a small rack get there first, and then no longer take shards for the sake of a cap.
+func Overfull(devices []Space, shard layout.ShardOffset) []bool {
+	var taken, capacity float64
+	for _, d := range devices {
+		taken, capacity = taken+float64(d.Taken), capacity+float64(d.capacity())
+	}
+	marks := make([]bool, len(devices))
+	for i, d := range devices {
+		isFuller := float64(d.Taken) > (taken/capacity+muchFuller/100.0)*float64(d.capacity())
+		marks[i] = isFuller && layout.Warn(d.capacity(), d.Taken+uint64(shard))
+	}
+	return marks
+}
+
+// RoomForMoves returns each device's free bytes outside its reserve, or 0 if it should not get a moved shard.
+func RoomForMoves(devices []Space, shard layout.ShardOffset) []uint64 {
+	room := make([]uint64, len(devices))
+	for i, overfull := range Overfull(devices, shard) {
+		d := devices[i]
+		if used := d.Taken + layout.ForData.Kept(d.Total); !overfull && d.capacity() >= used+uint64(shard) {
+			room[i] = d.capacity() - used
+		}
+	}
+	return room
+}
+
+// Unmatched returns the servers, the largest first, that would still have free space when the
+// others are full, even with a shard of every segment of a width.
+func Unmatched(free []uint64, width int) (servers []int) {
+	var rest uint64
+	for _, bytes := range free {
+		rest += bytes
+	}
+	free = slices.Clone(free)
+	for ; width > 1; width-- {
+		largest := slices.Max(free)
+		if largest <= rest/uint64(width) {
+			break
+		}
+		server := slices.Index(free, largest)
+		servers = append(servers, server)
+		rest -= largest
+		free[server] = 0
+	}
+	return servers
+}
