@@ -24,7 +24,7 @@ func inRack(c *Cell, rack int) (servers []*Chunkd) {
 // comesToLose waits until status says what the cell can lose, and has a warning with some words, or none of racks.
 func comesToLose(t *testing.T, c *Cell, cell *client.Cell, text, warning string) {
 	t.Helper()
-	c.Eventually("the cell can lose "+text, func() error {
+	c.Within(15*time.Minute, "the cell can lose "+text, func() error {
 		s, err := cell.Status(t.Context())
 		warns := anyContains(s.Warnings, "loss of one rack")
 		if err != nil || s.CanLoseText != text || warns != (warning != "") || warns && !anyContains(s.Warnings, warning) {

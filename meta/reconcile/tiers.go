@@ -16,6 +16,9 @@ const (
 	tierRetry = 250 * time.Millisecond
 	// tierIdleRetry is that pause after a pass in which nothing could move.
 	tierIdleRetry = 5 * time.Second
+	// vacateRetry is how soon all volumes are scanned again after a writer was asked to leave a segment. It may still
+	// have avoided the servers that have just returned, and its new segments are then no better.
+	vacateRetry = 30 * time.Second
 )
 
 // tiering is the search for shards that are outside their volume's tier, or too many for their zone or rack.
@@ -65,9 +68,9 @@ func (pl *plan) moveToTiers() {
 			// A move in flight may have begun for the volume's previous tier.
 			if (off|excess != 0 || pl.p.Rebuilds(s.ID)) && (s.Unsealed() || pl.view.Needed(s)) {
 				t.revisit(v.ID)
-				// Only a whole pass asks, because a writer that avoids a server may get no better segment.
 				if excess != 0 && s.State == state.Open && t.whole && pl.p.Vacate != nil {
 					pl.p.Vacate(pl.view, s.ID)
+					t.scanAt = min(t.scanAt, pl.now+vacateRetry)
 				}
 				if !b.moveIntoPlace(s, off|excess, excess != 0) {
 					return
