@@ -13,10 +13,10 @@ import (
 )
 
 // settings has one row while the moves are paused, and none otherwise.
-const (
-	settings table.Table[setting] = "rack-moves"
-	row                           = "cell"
-)
+const settings table.Table[setting] = "rack-moves"
+
+// row is the key of that row.
+const row = "cell"
 
 type setting struct {
 	Paused bool `cbor:"1,keyasint,omitempty" since:"10"`
