@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Close hands leadership on where it can, stops raft and closes the directory.
-// After a failure it does not wait long for goroutines that hang in the disk.
+// Close transfers leadership if it can, stops raft and closes the directory. After a failure it waits only briefly
+// for goroutines that are blocked on the disk.
 func (r *Replica) Close() error {
 	r.mu.Lock()
 	if r.closing {
@@ -33,13 +33,13 @@ func (r *Replica) Close() error {
 	case err := <-done:
 		return err
 	case <-time.After(abandonAfter):
-		return nil // the disk hangs, and the process is about to end
+		return nil // the disk is hung, and the process is about to exit
 	}
 }
 
 func (r *Replica) stop(rf *raft.Raft) error {
-	r.wg.Wait() // controllers first: they propose
-	r.settle()
+	r.wg.Wait() // stop the controllers first, because they propose commands
+	r.awaitPending()
 	failed := r.disk.guard.failure() != nil
 	if !failed && rf.State() == raft.Leader && len(rf.GetConfiguration().Configuration().Servers) > 1 {
 		if err := rf.LeadershipTransfer().Error(); err != nil {
@@ -52,13 +52,13 @@ func (r *Replica) stop(rf *raft.Raft) error {
 	return errors.Join(err, r.disk.close())
 }
 
-// settle waits for the answers that raft owes: it forgets what is under way when it
-// stops. After a failure it owes none.
-func (r *Replica) settle() {
-	settled := make(chan struct{})
-	go func() { defer close(settled); r.asked.Wait() }()
+// awaitPending waits for outstanding raft requests to complete, because raft drops in-flight requests when it stops. After
+// a failure it does not wait.
+func (r *Replica) awaitPending() {
+	done := make(chan struct{})
+	go func() { defer close(done); r.pending.Wait() }()
 	select {
-	case <-settled:
+	case <-done:
 	case <-r.disk.guard.broken:
 	}
 }

@@ -18,16 +18,16 @@ var crashOptions = Options{
 	ID: "a:1", Timing: Timing{LogFile: 32 << 10, Watchdog: time.Minute}, Fatal: func(error) {}, Logger: loggerOr(nil),
 }
 
-// promised is what a disk acknowledged.
-type promised struct {
-	entries  map[uint64]string // that must be there
-	term     uint64            // at least
-	snapshot uint64            // the newest covers at least so many entries
+// ackedWrites records the writes that a disk acknowledged.
+type ackedWrites struct {
+	entries  map[uint64]string // entries that must survive
+	term     uint64            // lower bound for the stored term
+	snapshot uint64            // lower bound for the last index of the newest snapshot
 }
 
-// script does to a disk what raft does, until the first error, and notes what
-// was acknowledged. What is being deleted is no longer promised.
-func script(d *disk, p *promised) error {
+// script performs raft's disk operations until the first error and records what was acknowledged. An entry is no
+// longer expected to survive once its deletion has started.
+func script(d *disk, p *ackedWrites) error {
 	term := uint64(1)
 	last := uint64(0)
 	store := func(n int) error {
@@ -93,8 +93,8 @@ func script(d *disk, p *promised) error {
 	return nil
 }
 
-// verify opens what a crash left and looks for what was promised.
-func verify(t *testing.T, fs vfs.FS, p *promised) {
+// verify opens the directory after a crash and checks that every acknowledged write survived.
+func verify(t *testing.T, fs vfs.FS, p *ackedWrites) {
 	t.Helper()
 	opts := crashOptions
 	opts.FS = fs
@@ -110,7 +110,7 @@ func verify(t *testing.T, fs vfs.FS, p *promised) {
 		}
 	}
 	if p.term == formTerm && len(p.entries) == 0 && !d.state && !d.lost {
-		return // the making of the group was cut short, and can be repeated
+		return // the bootstrap was interrupted and can be repeated
 	}
 	if term, err := d.guard.GetUint64([]byte("CurrentTerm")); err != nil || term < p.term {
 		t.Fatalf("term %d, %v, want %d", term, err, p.term)
@@ -126,11 +126,11 @@ func verify(t *testing.T, fs vfs.FS, p *promised) {
 	}
 }
 
-// run runs the script on a disk of which call n finds the power cut.
-func run(mem *memfs.FS, prepare func(*vfs.Fault)) (*promised, int64, error) {
+// run runs the script on a disk with the faults that prepare injects. It also returns the number of disk calls.
+func run(mem *memfs.FS, prepare func(*vfs.Fault)) (*ackedWrites, int64, error) {
 	fault := vfs.NewFault(mem)
 	prepare(fault)
-	p := &promised{entries: map[uint64]string{}}
+	p := &ackedWrites{entries: map[uint64]string{}}
 	opts := crashOptions
 	opts.FS = fault
 	d, err := openDisk(opts)
@@ -141,8 +141,7 @@ func run(mem *memfs.FS, prepare func(*vfs.Fault)) (*promised, int64, error) {
 	return p, fault.Ops(), err
 }
 
-// everyCall runs do for each call of the script, or for some when the test
-// shall be short.
+// everyCall runs do for each disk call of the script, or for a sample of them under -short.
 func everyCall(t *testing.T, do func(n int64)) {
 	t.Helper()
 	mem := memfs.New(memfs.Options{})
@@ -160,7 +159,7 @@ func everyCall(t *testing.T, do func(n int64)) {
 	}
 }
 
-func TestWhatWasAcknowledgedOutlivesAnErrorOfAnyCall(t *testing.T) {
+func TestAcknowledgedWritesSurviveAnErrorAtAnyCall(t *testing.T) {
 	everyCall(t, func(n int64) {
 		mem := memfs.New(memfs.Options{})
 		p, _, _ := run(mem, func(f *vfs.Fault) { f.FailAt(n, syscall.EIO) })
@@ -168,7 +167,7 @@ func TestWhatWasAcknowledgedOutlivesAnErrorOfAnyCall(t *testing.T) {
 	})
 }
 
-func TestWhatWasAcknowledgedOutlivesAPowerCutAtAnyCall(t *testing.T) {
+func TestAcknowledgedWritesSurviveAPowerCutAtAnyCall(t *testing.T) {
 	everyCall(t, func(n int64) {
 		mem := memfs.New(memfs.Options{})
 		p, _, _ := run(mem, func(f *vfs.Fault) { f.CutAt(n) })

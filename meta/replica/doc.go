@@ -1,49 +1,46 @@
-// Package replica keeps a state machine the same on all metadata servers: it is
-// the shell round hashicorp/raft. It owns a member's directory (log, snapshots,
-// marker), its raft connections and its leadership; it knows nothing of what
-// the commands mean (see Machine), of gRPC, or of when a cell forms.
+// Package replica replicates a state machine across the metadata servers, as a shell around hashicorp/raft. It owns a
+// member's directory (log, snapshots, marker), its raft connections and its leadership. It knows nothing about the
+// meaning of commands (see Machine), about gRPC, or about when a cell forms.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
 // # Invariants
 //
-//	I1  After the first failed, hanging or corrupt log operation nothing is
-//	    acknowledged any more and the process is told to end (guard).
-//	I2  Every entry that is read was written under this index and term, bit
-//	    for bit (envelope).
-//	I3  A directory that was ever a member's says so (marker): written after
-//	    the first raft state and before that state's acknowledgement. A member
-//	    that lost its state takes part only after it was removed and added again.
-//	I4  What Propose acknowledged is in the state of every later leader before
-//	    its Lead begins; Read sees all that was acknowledged before the call.
-//	I5  No command is skipped: one that can't be applied ends the process.
+//	I1  After the first log operation that fails, hangs or finds corruption, nothing more is acknowledged and the
+//	    process is told to exit (see guard).
+//	I2  Every entry that is read is identical to the one written at that index and term (see envelope.go).
+//	I3  A directory that ever belonged to a member has a marker. The marker is written after the first raft state
+//	    and before that state is acknowledged. A member that lost its state takes part again only after it has
+//	    been removed and re-added.
+//	I4  Every command that Propose acknowledged is in the state of each later leader before its Lead begins. Read
+//	    sees everything that was acknowledged before the call.
+//	I5  No command is skipped. A command that can't be applied terminates the process.
 //
 // # The log store
 //
-// The log is our own (logstore): files of records with a CRC, one sync for a batch. It
-// took the place of raft-wal 0.4.0, which needed four remedies: it does not check what
-// it reads, never closes its BoltDB file, gives entries that were truncated, and can't
-// read a file again that lost its last entries; raft-boltdb's file is mapped into
-// memory and was seen broken after power cuts. Everything goes through vfs, so that
-// power cuts and faults can be tested, and all of the log is read at each start.
+// Package logstore implements the log as files of checksummed records, with one sync per batch. The existing stores
+// do not fit. raft-wal 0.4.0 does not verify what it reads, never closes its BoltDB file, returns entries that were
+// truncated, and can't reopen a file that lost its last entries. raft-boltdb maps its file into memory, and that file
+// was found corrupt after power cuts. All I/O goes through vfs, so that power cuts and faults can be tested. The
+// whole log is read at each start.
 //
-//	log/       the log's files, and meta: the list of them, term and vote
-//	snapshots/ INDEX-TERM.snap, the newest two
-//	member     whose directory this is
-//	lock       held while a process has the directory
+//	log/         the log files, and the file meta, which holds their list, the term and the vote
+//	snapshots/   INDEX-TERM.snap, the newest two
+//	member       the marker, which names the member that owns the directory
+//	lock         held while a process uses the directory
 //
 // # Goroutines
 //
-// raft has its own: the main loop, the state machine's, snapshots, and two for
-// each follower; they end with Shutdown, and the connections that they read
-// from are closed by the listener's owner (see mux). watch is the replica's one
-// permanent goroutine: it follows leadership, and while this server leads it
-// owns the goroutine that first waits for the barrier and then runs Lead and
-// promote. Losing leadership cancels their context and waits for them before
-// the next term can begin, so no two Leads of one process overlap. Read's rounds
-// run on a goroutine that lives while somebody waits. Each question to raft has one that
-// waits for the answer. Close stops watch and the rounds, waits for the answers (raft
-// forgets what is under way when it stops), hands leadership on, and stops raft, in
-// this order; after a failure it waits for no answer, and when the disk hangs it gives
-// up after two seconds, because the process is about to end.
+// raft runs its own goroutines: the main loop, one for the state machine, one for snapshots, and two for each
+// follower. They exit on Shutdown. The listener's owner closes the connections that they read from (see mux).
+//
+// The replica runs two permanent goroutines. advanceIncarnations updates the marker periodically, and watch follows
+// leadership changes. While this server leads, watch owns a goroutine that waits for the barrier and then runs Lead
+// and promote. When leadership is lost, watch cancels their context and waits for them before the next term can
+// begin, so two calls of Lead never overlap in one process. Read's rounds run on a goroutine that exists only while
+// callers are waiting. Each request to raft has a goroutine that waits for the response.
+//
+// Close first stops watch and the rounds. It then waits for the outstanding responses, because raft drops in-flight
+// requests when it stops. Finally it transfers leadership and stops raft. After a failure it does not wait for
+// responses. If the disk hangs, it returns after two seconds, because the process is about to exit.
 package replica

@@ -9,14 +9,14 @@ import (
 	"strake/internal/errs"
 )
 
-// An entry goes to the log with an envelope before its extensions:
+// Each entry is stored with an envelope in front of its extensions:
 //
 //	0        4        12       20     21
 //	| crc32c | term   | index  | type | the entry's own extensions ... |
 //
-// The CRC covers all of it but itself, then the entry's data. The log store checks
-// its files; the envelope checks, end to end, what raft gets of it: an entry that is
-// read in another's place is found too. The data is not copied.
+// The CRC covers the rest of the envelope, the extensions and then the entry's data. The log store verifies its own
+// files. The envelope adds an end-to-end check of what raft receives, which also detects an entry that is read at the
+// wrong index. The data is not copied.
 const envelopeLength = 21
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -34,7 +34,7 @@ func seal(entry *raft.Log) *raft.Log {
 	return &sealed
 }
 
-// unseal checks an entry that was read at an index and takes its envelope off.
+// unseal verifies an entry that was read at index and removes its envelope.
 func unseal(entry *raft.Log, index uint64) error {
 	e := entry.Extensions
 	switch {
@@ -62,7 +62,7 @@ func corruptEntry(index uint64, what string) error {
 	return errs.New(errs.Corrupt, "", "log entry %d: %s", index, what)
 }
 
-// A stable value is kept with a CRC of its key and itself before it.
+// sealValue prefixes a stable store value with a CRC of its key and the value.
 func sealValue(key, value []byte) []byte {
 	b := make([]byte, 4, 4+len(value))
 	b = append(b, value...)

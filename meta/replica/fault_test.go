@@ -13,14 +13,14 @@ import (
 	"strake/internal/vfs/memfs"
 )
 
-// faultTiming makes a member of one elect itself at once.
+// faultTiming makes the only member of a group elect itself immediately.
 var faultTiming = Timing{Heartbeat: 20 * time.Millisecond, Commit: time.Millisecond, RPC: time.Second, Watchdog: time.Minute,
 	SnapshotInterval: time.Hour, TrailingLogs: 4, LogFile: 16 << 10}
 
-// life runs a whole member on a disk: it forms a group of one, or goes on; takes
-// commands, snapshots in between, and is closed. It gives what was acknowledged, and
-// whether the process was told to end.
-func life(t *testing.T, fs vfs.FS, name string) (acknowledged []string, ended bool) {
+// runMember runs a member from start to close. The member bootstraps a group of one or resumes from its state, and
+// then commits commands with snapshots in between. runMember returns the acknowledged commands and whether the
+// process was told to exit.
+func runMember(t *testing.T, fs vfs.FS, name string) (acknowledged []string, exited bool) {
 	m := newMember(t)
 	m.fs, m.timing = fs, faultTiming
 	if err := m.open(); err != nil {
@@ -52,7 +52,7 @@ func life(t *testing.T, fs vfs.FS, name string) (acknowledged []string, ended bo
 		}
 		acknowledged = append(acknowledged, command)
 		if i%10 == 9 {
-			_ = m.raft.Snapshot().Error() // one that fails costs nothing but a longer log
+			_ = m.raft.Snapshot().Error() // a failed snapshot only leaves a longer log
 		}
 	}
 	if leads && len(acknowledged) < 24 {
@@ -61,16 +61,16 @@ func life(t *testing.T, fs vfs.FS, name string) (acknowledged []string, ended bo
 	return acknowledged, len(m.fatal) > 0
 }
 
-// TestAMemberWhoseDiskFailsAtAnyCallEndsAndLosesNothing: the n-th call of the disk
-// fails, for every n of a member's life: no command that was acknowledged is lost, no
-// call hangs, no goroutine stays (see TestMain), and a member that can't write ends.
-func TestAMemberWhoseDiskFailsAtAnyCallEndsAndLosesNothing(t *testing.T) {
+// TestAMemberWhoseDiskFailsAtAnyCallExitsAndLosesNothing fails the n-th disk call, for every call of a member's run.
+// No acknowledged command may be lost, no call may hang, no goroutine may leak (see TestMain), and a member that
+// can't write must exit.
+func TestAMemberWhoseDiskFailsAtAnyCallExitsAndLosesNothing(t *testing.T) {
 	whole := vfs.NewFault(memfs.New(memfs.Options{}))
 	t.Run("without", func(t *testing.T) { // returns when its parallel subtest has ended
 		t.Run("faults", func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				if acknowledged, ended := life(t, whole, "a"); len(acknowledged) != 24 || ended {
-					t.Fatalf("%d acknowledged, ended %v", len(acknowledged), ended)
+				if acknowledged, exited := runMember(t, whole, "a"); len(acknowledged) != 24 || exited {
+					t.Fatalf("%d acknowledged, ended %v", len(acknowledged), exited)
 				}
 			})
 		})
@@ -79,7 +79,7 @@ func TestAMemberWhoseDiskFailsAtAnyCallEndsAndLosesNothing(t *testing.T) {
 	if testing.Short() {
 		step = 11
 	}
-	var ends atomic.Int64
+	var exits atomic.Int64
 	t.Run("call", func(t *testing.T) {
 		for n := int64(1); n <= calls; n += step {
 			t.Run(fmt.Sprint(n), func(t *testing.T) {
@@ -87,23 +87,23 @@ func TestAMemberWhoseDiskFailsAtAnyCallEndsAndLosesNothing(t *testing.T) {
 					mem := memfs.New(memfs.Options{})
 					fault := vfs.NewFault(mem)
 					fault.FailAt(n, syscall.EIO)
-					acknowledged, ended := life(t, fault, "a")
-					if ended {
-						ends.Add(1)
+					acknowledged, exited := runMember(t, fault, "a")
+					if exited {
+						exits.Add(1)
 					}
-					afterwards(t, mem.Crash(nil, 0), acknowledged)
+					verifyRestart(t, mem.Crash(nil, 0), acknowledged)
 				})
 			})
 		}
 	})
-	if ends.Load() == 0 {
+	if exits.Load() == 0 {
 		t.Errorf("none of %d faults ended a member", calls)
 	}
 }
 
-// afterwards starts a member on what a crash left and wants all that was acknowledged,
-// in its order.
-func afterwards(t *testing.T, fs vfs.FS, acknowledged []string) {
+// verifyRestart starts a member on the disk that a crash left, and checks that it has all acknowledged
+// commands in order.
+func verifyRestart(t *testing.T, fs vfs.FS, acknowledged []string) {
 	t.Helper()
 	m := newMember(t)
 	m.fs, m.timing = fs, faultTiming
@@ -118,7 +118,7 @@ func afterwards(t *testing.T, fs vfs.FS, acknowledged []string) {
 		if len(acknowledged) > 0 || m.Wiped() {
 			t.Fatalf("%d commands were acknowledged, wiped %v, and there is no state", len(acknowledged), m.Wiped())
 		}
-		members = []string{m.addr} // the group was not made: it can be made now
+		members = []string{m.addr} // the bootstrap did not complete, so repeat it
 	}
 	if err := m.Start(members); err != nil {
 		t.Fatal(err)

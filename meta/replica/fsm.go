@@ -10,46 +10,43 @@ import (
 	"strake/internal/errs"
 )
 
-// Machine is the state machine behind the log. Apply, Snapshot and Restore are
-// called by one goroutine at a time; what Snapshot returned is written by
-// another one while Apply goes on.
+// Machine is the state machine behind the log. Apply, Snapshot and Restore are called by one goroutine at a time.
+// Another goroutine writes out the result of Snapshot while Apply continues.
 type Machine interface {
-	// Apply carries out the command at an index of the log; at is when the leader
-	// wrote it there, by its clock, for display only. The result goes to
-	// the proposer. An error says that this program can't apply the command (it
-	// is of a newer version, or damaged): the process ends, for to go on without
-	// it would be another state. A refusal is a result, not an error.
+	// Apply executes the command at a log index and returns the result for the proposer. at is the leader's clock
+	// time when it appended the entry, and is for display only. An error means that this program can't apply the
+	// command, because it is corrupt or from a newer version. The process then exits, since skipping the command
+	// would make the state diverge. A rejected command is a result, not an error.
 	Apply(index uint64, at time.Time, command []byte) (result any, err error)
-	// Snapshot gives the state as it is now; it must be quick.
+	// Snapshot returns the current state. It must be fast.
 	Snapshot() (io.WriterTo, error)
-	// Restore replaces the state. An error of kind Version says that a newer program
-	// wrote what it reads, and ends the process too; others end a start, and are the
-	// leader's to deal with later.
+	// Restore replaces the state. An error of kind Version means that a newer program wrote the snapshot, and
+	// terminates the process. Other errors make startup fail. After startup they are left to the leader to handle.
 	Restore(r io.Reader) error
 }
 
-// fsm is a Machine in raft's terms.
+// fsm adapts a Machine to raft.FSM.
 type fsm struct {
-	machine  Machine
-	fail     func(error)
-	running  atomic.Bool   // the start is over
-	halted   atomic.Bool   // an entry could not be applied: nothing after it may be
-	restored atomic.Uint64 // snapshots taken over since the start
-	refusal  atomic.Value  // why Restore refused last: an error in a refusal; raft does not pass it on
+	machine     Machine
+	fail        func(error)
+	running     atomic.Bool   // startup has finished
+	halted      atomic.Bool   // an entry could not be applied, so no later entry may be
+	restored    atomic.Uint64 // number of snapshots restored since startup
+	lastRestore atomic.Value  // restoreResult of the last Restore; raft does not pass the error on
 }
 
-type refusal struct{ err error }
+type restoreResult struct{ err error }
 
-// refused gives the error of the last Restore; nil when it went well.
-func (f *fsm) refused() error {
-	r, _ := f.refusal.Load().(refusal)
+// restoreError returns the error of the last Restore, or nil if it succeeded.
+func (f *fsm) restoreError() error {
+	r, _ := f.lastRestore.Load().(restoreResult)
 	return r.err
 }
 
 var _ raft.FSM = (*fsm)(nil)
 
-// Apply implements raft.FSM. raft's goroutine goes on after a failure, to answer those
-// who wait; they look at the failure first.
+// Apply implements raft.FSM. After a failure raft's goroutine keeps running so that waiting callers get a response.
+// They check for the failure before they use it.
 func (f *fsm) Apply(entry *raft.Log) any {
 	if f.halted.Load() {
 		return nil
@@ -64,7 +61,7 @@ func (f *fsm) Apply(entry *raft.Log) any {
 
 // Snapshot implements raft.FSM.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	if f.halted.Load() { // raft would take it for all entries that it handed over
+	if f.halted.Load() { // raft would assume that the snapshot covers every entry it passed to Apply
 		return nil, errs.New(errs.Unavailable, "create a snapshot", "cannot apply a log entry; shutting down")
 	}
 	s, err := f.machine.Snapshot()
@@ -79,7 +76,7 @@ func (f *fsm) Restore(body io.ReadCloser) error {
 	defer body.Close()
 	f.restored.Add(1)
 	err := f.machine.Restore(body)
-	f.refusal.Store(refusal{err})
+	f.lastRestore.Store(restoreResult{err})
 	if f.running.Load() && errs.KindOf(err) == errs.Version {
 		f.fail(unreadable(err, errs.Version, "install the leader's snapshot"))
 	}

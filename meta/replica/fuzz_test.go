@@ -9,7 +9,7 @@ import (
 	"strake/internal/vfs/memfs"
 )
 
-// flip gives b with one bit changed, nil where there is none.
+// flip returns a copy of b with one bit flipped, or nil if b is empty.
 func flip(b []byte, bit uint) []byte {
 	if len(b) == 0 {
 		return nil
@@ -59,7 +59,7 @@ func FuzzSnapshotFile(f *testing.F) {
 	})
 }
 
-// readSnapshot tells whether bytes are taken for a snapshot.
+// readSnapshot reports whether b is accepted as a snapshot file.
 func readSnapshot(t *testing.T, b []byte) bool {
 	t.Helper()
 	fs := memfs.New(memfs.Options{})

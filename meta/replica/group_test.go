@@ -14,7 +14,7 @@ import (
 	"strake/internal/errs"
 )
 
-func TestOneMemberLeadsAndKeepsItsStateOverRestarts(t *testing.T) {
+func TestOneMemberLeadsAndKeepsItsStateAcrossRestarts(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := newMember(t)
 		m.start(m.addr)
@@ -54,7 +54,7 @@ func TestALeaderThatStopsIsReplacedAndNothingIsLost(t *testing.T) {
 	})
 }
 
-// TestReplicationIsNotPipelined: see rpcsInFlight for what became of those who tried.
+// See rpcsInFlight for why pipelining must stay off.
 func TestReplicationIsNotPipelined(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := group(t, 3)
@@ -89,7 +89,7 @@ func TestAFollowerRefusesAndNamesTheLeader(t *testing.T) {
 	})
 }
 
-func TestAFarBehindFollowerTakesASnapshot(t *testing.T) {
+func TestALaggingFollowerInstallsASnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := make([]*member, 3)
 		var addrs []string
@@ -120,7 +120,7 @@ func TestAFarBehindFollowerTakesASnapshot(t *testing.T) {
 		}
 		members[2].stop()
 		members[2].start()
-		eventually(t, "whoever leads takes a command", func() bool { // the leader may have lost touch meanwhile
+		eventually(t, "whoever leads takes a command", func() bool { // the leader may have changed meanwhile
 			_, err := leaderOf(t, members...).Propose(t.Context(), []byte("last"))
 			if err != nil && errs.KindOf(err) != errs.NotLeader {
 				t.Fatal(err)
@@ -179,7 +179,7 @@ func TestAWipedMemberRejoinsAsNew(t *testing.T) {
 	})
 }
 
-func TestReplayGivesASurvivorsSnapshotAndLog(t *testing.T) {
+func TestReplayLoadsASurvivorsSnapshotAndLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := group(t, 3)
 		leader := leaderOf(t, members...)
@@ -200,7 +200,7 @@ func TestReplayGivesASurvivorsSnapshotAndLog(t *testing.T) {
 	})
 }
 
-func TestARemovedMemberEnds(t *testing.T) {
+func TestARemovedMemberExits(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := group(t, 3)
 		leader := leaderOf(t, members...)

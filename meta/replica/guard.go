@@ -11,29 +11,28 @@ import (
 	"strake/internal/iotimeout"
 )
 
-// store is what raft keeps its log, term and vote in.
+// store holds raft's log, term and vote.
 type store interface {
 	raft.LogStore
 	raft.StableStore
 }
 
-// guard is the store that raft sees. It seals and checks entries and values, and
-// makes the first failure final: raft itself would step down and go on with a
-// log whose last write is lost, and the kernel may report the next fsync as a
-// success. After a failure, a hang or a corrupt entry no write is acknowledged
-// any more, and fatal is called, once, on a goroutine of its own.
+// guard is the store that raft sees. It adds checksums to entries and values, verifies them, and makes the first
+// failure permanent. Left alone, raft would step down and continue with a log whose last write is lost, and the
+// kernel may report the next fsync as successful. After a failure, a hang or a corrupt entry, guard acknowledges no
+// more writes and calls fatal once, on a new goroutine.
 type guard struct {
-	below   store
-	limit   time.Duration // how long a write may take
-	fatal   func(error)
-	born    func() error  // called after the first write; makes the marker durable
-	running atomic.Bool   // raft's goroutines read, not ours
-	broken  chan struct{} // closed with the first failure
+	below        store
+	limit        time.Duration // timeout for one write
+	fatal        func(error)
+	onFirstWrite func() error  // called after the first write; makes the marker durable
+	running      atomic.Bool   // raft has started, so calls come from its goroutines
+	broken       chan struct{} // closed on the first failure
 
-	mu     sync.Mutex
-	failed error // guarded by mu: the first failure
-	isBorn bool  // guarded by mu: there is, or was, raft state here
-	formed bool  // guarded by mu: the log holds, or held, a command
+	mu       sync.Mutex
+	failed   error // guarded by mu: the first failure
+	hadState bool  // guarded by mu: the directory holds, or held, raft state
+	formed   bool  // guarded by mu: the log holds, or held, a command
 }
 
 var (
@@ -42,18 +41,18 @@ var (
 	_ raft.MonotonicLogStore = (*guard)(nil)
 )
 
-func newGuard(below store, limit time.Duration, fatal func(error), born func() error) *guard {
-	return &guard{below: below, limit: limit, fatal: fatal, born: born, broken: make(chan struct{})}
+func newGuard(below store, limit time.Duration, fatal func(error), onFirstWrite func() error) *guard {
+	return &guard{below: below, limit: limit, fatal: fatal, onFirstWrite: onFirstWrite, broken: make(chan struct{})}
 }
 
-// failure is the latched error, or nil.
+// failure returns the latched error, or nil.
 func (g *guard) failure() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.failed
 }
 
-// fail latches the first error and tells the process to end.
+// fail latches the first error and tells the process to exit.
 func (g *guard) fail(err error) {
 	g.mu.Lock()
 	first := g.failed == nil
@@ -67,8 +66,7 @@ func (g *guard) fail(err error) {
 	}
 }
 
-// write runs one write under the watchdog. A write that ends after the watchdog
-// barked is not acknowledged.
+// write runs one write under the watchdog. A write that finishes after the watchdog has fired is not acknowledged.
 func (g *guard) write(what string, do func() error) error {
 	if err := g.failure(); err != nil {
 		return err
@@ -89,22 +87,21 @@ func (g *guard) write(what string, do func() error) error {
 	return g.failure()
 }
 
-// mark makes the marker durable after the first write and before its
-// acknowledgement. The order is on purpose: a crash in between leaves state
-// without a marker, which the next start mends; the other way round a server
-// that never was a member would look wiped.
+// mark makes the marker durable after the first write and before that write is acknowledged. The order matters. A
+// crash in between leaves state without a marker, which the next start repairs. In the opposite order, a server that
+// was never a member would look wiped.
 func (g *guard) mark() error {
 	g.mu.Lock()
-	done := g.isBorn
-	g.isBorn = true
+	done := g.hadState
+	g.hadState = true
 	g.mu.Unlock()
-	if done || g.born == nil {
+	if done || g.onFirstWrite == nil {
 		return nil
 	}
-	return g.born()
+	return g.onFirstWrite()
 }
 
-// note remembers that a command was seen.
+// note records that the log holds a command, if entry is one.
 func (g *guard) note(entry *raft.Log) {
 	if entry.Type != raft.LogCommand {
 		return
@@ -114,9 +111,9 @@ func (g *guard) note(entry *raft.Log) {
 	g.formed = true
 }
 
-// history tells whether there ever was raft state here, and a command in it.
-func (g *guard) history() (born, formed bool) {
+// history reports whether the directory ever held raft state, and whether that state included a command.
+func (g *guard) history() (hadState, formed bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.isBorn, g.formed
+	return g.hadState, g.formed
 }

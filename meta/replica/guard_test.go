@@ -14,12 +14,12 @@ import (
 	"strake/internal/iotimeout/freezetest"
 )
 
-// faulty is a store in memory whose writes fail or hang when told.
+// faulty is an in-memory store whose writes can be made to fail or hang.
 type faulty struct {
 	*raft.InmemStore
 	mu     sync.Mutex
-	err    error         // guarded by mu: of the next writes
-	hang   chan struct{} // guarded by mu: writes wait for its close
+	err    error         // guarded by mu: returned by subsequent writes
+	hang   chan struct{} // guarded by mu: writes block until it is closed
 	writes int           // guarded by mu
 }
 
@@ -75,7 +75,7 @@ func entry(index uint64, data string) *raft.Log {
 	return &raft.Log{Index: index, Term: 3, Type: raft.LogCommand, Data: []byte(data)}
 }
 
-func TestTheFirstFailedWriteIsFinal(t *testing.T) {
+func TestTheFirstWriteFailureIsPermanent(t *testing.T) {
 	boom := errors.New("boom")
 	writes := map[string]func(*guard) error{
 		"StoreLogs":   func(g *guard) error { return g.StoreLogs([]*raft.Log{entry(1, "a")}) },
@@ -113,7 +113,7 @@ func TestTheFirstFailedWriteIsFinal(t *testing.T) {
 	}
 }
 
-func TestAWriteThatHangsEndsTheServerAndIsNotAcknowledged(t *testing.T) {
+func TestAHungWriteStopsTheServerAndIsNotAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		below, fatal := newFaulty(), make(chan error, 1)
 		g := newGuard(below, 5*time.Second, func(err error) { fatal <- err }, nil)
@@ -132,7 +132,7 @@ func TestAWriteThatHangsEndsTheServerAndIsNotAcknowledged(t *testing.T) {
 	})
 }
 
-func TestACorruptEntryIsFoundAtItsRead(t *testing.T) {
+func TestACorruptEntryIsDetectedOnRead(t *testing.T) {
 	damages := map[string]func(*raft.Log){
 		"data":            func(l *raft.Log) { l.Data[0] ^= 1 },
 		"data cut":        func(l *raft.Log) { l.Data = l.Data[:1] },
@@ -170,7 +170,7 @@ func TestACorruptEntryIsFoundAtItsRead(t *testing.T) {
 	}
 }
 
-func TestACorruptVoteIsFoundAtItsRead(t *testing.T) {
+func TestACorruptVoteIsDetectedOnRead(t *testing.T) {
 	below, fatal := newFaulty(), make(chan error, 1)
 	g := newGuard(below, time.Minute, func(err error) { fatal <- err }, nil)
 	if err := g.SetUint64([]byte("term"), 4); err != nil {
@@ -187,7 +187,7 @@ func TestACorruptVoteIsFoundAtItsRead(t *testing.T) {
 	<-fatal
 }
 
-func TestALeaderWhoseLogFailsEndsAndAcknowledgesNothing(t *testing.T) {
+func TestALeaderWhoseLogFailsExitsAndAcknowledgesNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var below *breakable
 		m := newMember(t)
@@ -218,7 +218,7 @@ func TestALeaderWhoseLogFailsEndsAndAcknowledgesNothing(t *testing.T) {
 	})
 }
 
-func TestAFollowerWhoseEntryRottedEndsWithoutAPanic(t *testing.T) {
+func TestAFollowerWithACorruptEntryExitsWithoutAPanic(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := group(t, 3)
 		leader := leaderOf(t, members...)
@@ -228,7 +228,7 @@ func TestAFollowerWhoseEntryRottedEndsWithoutAPanic(t *testing.T) {
 				continue
 			}
 			m.stop()
-			m.wrap = func(s store) store { return &breakable{store: s, rotten: "b"} }
+			m.wrap = func(s store) store { return &breakable{store: s, corrupt: "b"} }
 			m.start()
 			leader.propose("b")
 			if err := <-m.fatal; errs.KindOf(err) != errs.Corrupt {
@@ -239,11 +239,10 @@ func TestAFollowerWhoseEntryRottedEndsWithoutAPanic(t *testing.T) {
 	})
 }
 
-// breakable is a store whose writes fail when told, and which gives a changed
-// entry for one.
+// breakable is a store whose writes can be made to fail, and which corrupts one chosen entry when it is read.
 type breakable struct {
 	store
-	rotten string
+	corrupt string
 
 	mu  sync.Mutex
 	err error // guarded by mu
@@ -267,13 +266,13 @@ func (b *breakable) StoreLogs(l []*raft.Log) error {
 
 func (b *breakable) GetLog(i uint64, l *raft.Log) error {
 	err := b.store.GetLog(i, l)
-	if err == nil && b.rotten != "" && string(l.Data) == b.rotten {
+	if err == nil && b.corrupt != "" && string(l.Data) == b.corrupt {
 		l.Data = []byte("rot")
 	}
 	return err
 }
 
-func TestAPauseOfTheProcessIsNoFailureOfTheDisk(t *testing.T) {
+func TestAProcessPauseIsNotADiskFailure(t *testing.T) {
 	const limit = time.Second
 	g := newGuard(newFaulty(), limit, func(error) {}, nil)
 	err := g.write("write the log", func() error {

@@ -10,7 +10,7 @@ import (
 	"strake/internal/errs"
 )
 
-// The store that raft sees, over guard.
+// This file implements raft's store interfaces on guard.
 
 // StoreLog implements raft.LogStore.
 func (g *guard) StoreLog(entry *raft.Log) error { return g.StoreLogs([]*raft.Log{entry}) }
@@ -30,8 +30,8 @@ func (g *guard) DeleteRange(first, last uint64) error {
 	return g.write("truncate the log", func() error { return g.below.DeleteRange(first, last) })
 }
 
-// Set implements raft.StableStore. raft panics when it can't write a term; as in
-// checked, its goroutine ends here instead.
+// Set implements raft.StableStore. raft panics when it can't write a term, so on failure Set exits raft's goroutine
+// instead, as checked does.
 func (g *guard) Set(key, value []byte) error {
 	err := g.write("write term and vote", func() error { return g.below.Set(key, sealValue(key, value)) })
 	if err != nil && g.running.Load() {
@@ -40,8 +40,8 @@ func (g *guard) Set(key, value []byte) error {
 	return err
 }
 
-// SetUint64 implements raft.StableStore. raft writes term 0 when it starts with
-// nothing; that is no state yet, and must not make the directory a member's.
+// SetUint64 implements raft.StableStore. raft writes term 0 when it starts on an empty directory. That does not count
+// as state, and must not mark the directory as a member's.
 func (g *guard) SetUint64(key []byte, value uint64) error {
 	if old, err := g.GetUint64(key); err == nil && old == value && value == 0 {
 		return nil
@@ -49,7 +49,7 @@ func (g *guard) SetUint64(key []byte, value uint64) error {
 	return g.Set(key, binary.LittleEndian.AppendUint64(nil, value))
 }
 
-// Get implements raft.StableStore; a missing key gives nil.
+// Get implements raft.StableStore. It returns nil for a missing key.
 func (g *guard) Get(key []byte) ([]byte, error) {
 	b, err := g.below.Get(key)
 	if err != nil {
@@ -59,7 +59,7 @@ func (g *guard) Get(key []byte) ([]byte, error) {
 	return value, g.checked(err)
 }
 
-// GetUint64 implements raft.StableStore; a missing key gives 0.
+// GetUint64 implements raft.StableStore. It returns 0 for a missing key.
 func (g *guard) GetUint64(key []byte) (uint64, error) {
 	b, err := g.Get(key)
 	if err != nil || b == nil {
@@ -83,9 +83,8 @@ func (g *guard) GetLog(index uint64, entry *raft.Log) error {
 	return g.checked(err)
 }
 
-// checked makes a failed read final. raft panics when it can't read an entry
-// that it must apply; its goroutine ends here instead, so that the typed error
-// that fatal got is the last word of the process.
+// checked latches a read error. raft panics when it can't read an entry that it must apply. checked exits raft's
+// goroutine instead, so that the process ends with the typed error that was passed to fatal.
 func (g *guard) checked(err error) error {
 	if err == nil {
 		return nil
@@ -103,6 +102,6 @@ func (g *guard) FirstIndex() (uint64, error) { return g.below.FirstIndex() }
 // LastIndex implements raft.LogStore.
 func (g *guard) LastIndex() (uint64, error) { return g.below.LastIndex() }
 
-// IsMonotonic implements raft.MonotonicLogStore: the log takes no gaps, so raft
-// must empty it when a snapshot is installed.
+// IsMonotonic implements raft.MonotonicLogStore. The log allows no gaps, so raft must empty it when a
+// snapshot is installed.
 func (g *guard) IsMonotonic() bool { return true }

@@ -75,7 +75,7 @@ const poison = "poison"
 type list struct {
 	mu       sync.Mutex
 	commands []string // guarded by mu
-	newer    bool     // snapshots are of a newer version
+	newer    bool     // Restore rejects snapshots as written by a newer version
 }
 
 func (l *list) Apply(_ uint64, _ time.Time, c []byte) (any, error) {
@@ -125,10 +125,10 @@ type member struct {
 	timing  Timing
 	wrap    func(store) store
 	fatal   chan error
-	leading chan struct{} // one for each Lead
+	leading chan struct{} // receives a value for each call of Lead
 }
 
-// newMember gives a member with a directory and an address, not yet open.
+// newMember returns an unopened member with a directory and an address.
 func newMember(t *testing.T) *member {
 	t.Helper()
 	return &member{t: t, fs: memfs.New(memfs.Options{}), addr: address(t), timing: quick}
@@ -150,7 +150,7 @@ func (m *member) options() Options {
 	}
 }
 
-// open opens the directory; the member is closed with the test.
+// open opens the directory. The member is closed when the test ends.
 func (m *member) open() error {
 	opts := m.options()
 	var l net.Listener
@@ -170,7 +170,7 @@ func (m *member) open() error {
 	return nil
 }
 
-// start opens and starts.
+// start opens and starts the member.
 func (m *member) start(members ...string) {
 	m.t.Helper()
 	if err := m.open(); err != nil {
@@ -214,7 +214,7 @@ func group(t *testing.T, n int) []*member {
 	return members
 }
 
-// leaderOf waits for the member that leads.
+// leaderOf waits until one of the members leads, and returns it.
 func leaderOf(t *testing.T, members ...*member) *member {
 	t.Helper()
 	var leader *member
@@ -252,7 +252,7 @@ func (w testWriter) Write(p []byte) (int, error) {
 
 func asError(err error, e **errs.Error) bool { return errors.As(err, e) }
 
-// benchmark runs calls of 64 callers at one member on the real file system.
+// benchmark calls do from 32 goroutines per CPU, on a single member that uses the real file system.
 func benchmark(b *testing.B, do func(*member, context.Context) error) {
 	fs, err := vfs.NewOS(b.TempDir())
 	if err != nil {

@@ -9,15 +9,14 @@ import (
 	"strake/internal/errs"
 )
 
-// loopAlarm is how many snapshots a follower may take over within loopWindow
-// before it says that it goes round in circles.
+// A follower that installs loopAlarm snapshots within loopWindow logs that it is stuck in a loop.
 const (
 	loopAlarm  = 5
 	loopWindow = 10 * time.Minute
 )
 
-// watch follows raft's leadership and state. The channel keeps only the newest
-// word, so two terms may look like one: each true ends what ran before.
+// watch follows raft's leadership and state. The leadership channel keeps only the latest value, so the loss between
+// two terms may be missed. Each value therefore stops whatever the previous term started.
 func (r *Replica) watch() {
 	states := make(chan raft.Observation, 16)
 	observer := raft.NewObserver(states, false, func(o *raft.Observation) bool {
@@ -45,7 +44,7 @@ func (r *Replica) watch() {
 			r.resign()
 		case <-states:
 		case <-ticker.C:
-			alarm.look(r)
+			alarm.check(r)
 		}
 		if r.raft.State() == raft.Shutdown && r.running() {
 			r.disk.guard.fail(errs.New(errs.Closed, "", "%s was removed from the cell", r.id).
@@ -61,8 +60,7 @@ func (r *Replica) running() bool {
 	return !r.closing
 }
 
-// lead begins a term of leadership; the function that it returns ends it and
-// waits until everything that ran in it has returned.
+// lead begins a term of leadership. The returned function ends the term and waits for everything that ran in it.
 func (r *Replica) lead() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -93,8 +91,8 @@ func (r *Replica) lead() (stop func()) {
 	}
 }
 
-// catchUp waits until all that earlier leaders committed is applied. After a failure
-// raft's answer does not say that it is.
+// catchUp waits until everything that earlier leaders committed has been applied. After a failure, a successful
+// barrier does not prove that, so catchUp returns false.
 func (r *Replica) catchUp(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		err := r.await(func() raft.Future { return r.raft.Barrier(0) })
@@ -115,8 +113,8 @@ func (r *Replica) catchUp(ctx context.Context) bool {
 	return false
 }
 
-// leading gives the term in which this server leads and has caught up, or
-// NotLeader; Unavailable after a failure, as its state may lack what is in the log.
+// leading returns the term in which this server leads and has caught up, or a NotLeader error. After a failure it
+// returns Unavailable, because the state may lack entries that are in the log.
 func (r *Replica) leading() (uint64, error) {
 	rf, err := r.started()
 	if err != nil {
@@ -132,17 +130,16 @@ func (r *Replica) leading() (uint64, error) {
 	return term, nil
 }
 
-// Leading tells whether this server leads and has caught up: nil, or NotLeader
-// with the leader's address, or Unavailable before Start. It proves nothing
-// about this moment; see Read.
+// Leading returns nil if this server leads and has caught up. Otherwise it returns NotLeader with the leader's
+// address, or Unavailable before Start. The answer may be stale; see Read.
 func (r *Replica) Leading() error {
 	_, err := r.leading()
 	return err
 }
 
-// Follows tells whether this server knows the leader and has applied all that it knows
-// to be committed; else why not. A server that does not may cost the others their
-// majority when the next one is stopped.
+// Follows returns nil if this server knows the leader and has applied the entries that it knows to be committed, to
+// within promoteLag. Otherwise it returns the reason. While a server is in that state, stopping another one may cost
+// the group its majority.
 func (r *Replica) Follows() error {
 	rf, err := r.started()
 	if err != nil {
@@ -157,7 +154,7 @@ func (r *Replica) Follows() error {
 	return nil
 }
 
-// Leader is the leader's address, empty when unknown.
+// Leader returns the leader's address, or "" if it is unknown.
 func (r *Replica) Leader() string {
 	rf, err := r.started()
 	if err != nil {
@@ -167,13 +164,13 @@ func (r *Replica) Leader() string {
 	return string(addr)
 }
 
-// loopWatch finds a follower that takes one snapshot after another.
+// loopWatch detects a follower that installs one snapshot after another.
 type loopWatch struct {
 	since time.Time
 	count uint64
 }
 
-func (l *loopWatch) look(r *Replica) {
+func (l *loopWatch) check(r *Replica) {
 	if time.Since(l.since) > loopWindow {
 		l.since, l.count = time.Now(), r.fsm.restored.Load()
 	}

@@ -6,22 +6,21 @@ import (
 	"strake/internal/errs"
 )
 
-// Raft is safe only as long as no member forgets what it voted for and what it
-// acknowledged. An old copy of a member's directory that is put back has forgotten,
-// and looks healthy. So each directory has a number, and a life that grows at each
-// start and every lifeEvery while the member runs, durably. The cell records both;
-// a member that comes with a life that is on record already, or with a lower one,
-// runs on a copy. (A copy that is younger than lifeEvery is not known by this.)
+// Raft is safe only as long as no member forgets its votes or the entries that it acknowledged. A member that runs on
+// an old copy of its directory has forgotten them, yet looks healthy. To detect this, each directory has an ID and a
+// durable incarnation number (its Life), which grows at each start and every incarnationInterval while the member
+// runs. The cell records both. A member that starts with an incarnation at or below the recorded one is running on a
+// copy. A copy that is younger than incarnationInterval is not detected.
 
-// lifeEvery is how often a member that runs makes its directory older.
-const lifeEvery = 20 * time.Second
+// incarnationInterval is how often a running member increments its incarnation.
+const incarnationInterval = 20 * time.Second
 
-// Life tells which directory this is, and its life; zeros before it is a member's.
-func (r *Replica) Life() (directory, life uint64) { return r.disk.life() }
+// Life returns the directory's ID and incarnation. Both are zero until the directory belongs to a member.
+func (r *Replica) Life() (directory, incarnation uint64) { return r.disk.incarnation() }
 
-// age makes the directory older now and then.
-func (r *Replica) age() {
-	ticker := time.NewTicker(lifeEvery)
+// advanceIncarnations increments the directory's incarnation periodically.
+func (r *Replica) advanceIncarnations() {
+	ticker := time.NewTicker(incarnationInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -29,7 +28,7 @@ func (r *Replica) age() {
 			return
 		case <-ticker.C:
 		}
-		if err := r.disk.live(); err != nil {
+		if err := r.disk.nextIncarnation(); err != nil {
 			r.disk.guard.fail(errs.Wrap(err, "mark the directory").(*errs.Error).
 				WithHint("check the disk of this server's directory, then start it again"))
 			return
@@ -37,12 +36,12 @@ func (r *Replica) age() {
 	}
 }
 
-// Copied is the error of a member whose directory is an old copy.
+// Copied returns the error for a member whose directory is an old copy.
 func (r *Replica) Copied(recorded uint64) error {
-	_, life := r.Life()
-	return errs.New(errs.Corrupt, "join the cell", "the directory is an old copy: the cell saw it at age %d, this is age %d; it is missing votes and entries that it acknowledged", recorded, life).
+	_, incarnation := r.Life()
+	return errs.New(errs.Corrupt, "join the cell", "the directory is an old copy: the cell saw it at age %d, this is age %d; it is missing votes and entries that it acknowledged", recorded, incarnation).
 		WithHint("%s", rejoinHint)
 }
 
-// Known are the members that the directory listed when it was opened, by address.
+// Known returns the addresses of the members that the directory listed when it was opened.
 func (r *Replica) Known() []string { return r.disk.known }

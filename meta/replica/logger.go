@@ -12,35 +12,33 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// hclogger passes what raft logs on to slog. raft's Info is this service's
-// Debug: an operator acts on leadership and membership, which replica logs
-// itself.
+// hclogger forwards raft's log messages to slog. raft's Info level maps to Debug, because operators act on leadership
+// and membership changes, and this package logs those itself.
 type hclogger struct {
-	hclog.Logger // a null logger, for the methods that nobody calls
+	hclog.Logger // a null logger that supplies the unused methods
 	to           *slog.Logger
 	name         string
-	said         *quiet
+	limiter      *logLimiter
 }
 
 func hclogOf(to *slog.Logger) hclog.Logger {
-	return &hclogger{Logger: hclog.NewNullLogger(), to: to, name: "raft", said: &quiet{at: map[string]time.Time{}}}
+	return &hclogger{Logger: hclog.NewNullLogger(), to: to, name: "raft", limiter: &logLimiter{at: map[string]time.Time{}}}
 }
 
-// sayAgain is how long an equal warning is not repeated: raft repeats some with
-// each failed heartbeat to a server that is down.
-const sayAgain = 30 * time.Second
+// repeatInterval is how long repeats of a warning are suppressed. raft repeats some warnings on every failed
+// heartbeat to a server that is down.
+const repeatInterval = 30 * time.Second
 
-// quiet remembers when each warning was last given. Messages are constants, so
-// their number is bounded.
-type quiet struct {
+// logLimiter records when each warning was last logged. Messages are constants, so their number is bounded.
+type logLimiter struct {
 	mu sync.Mutex
 	at map[string]time.Time // guarded by mu
 }
 
-func (q *quiet) again(msg string) bool {
+func (q *logLimiter) allow(msg string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if at, ok := q.at[msg]; ok && time.Since(at) < sayAgain {
+	if at, ok := q.at[msg]; ok && time.Since(at) < repeatInterval {
 		return false
 	}
 	q.at[msg] = time.Now()
@@ -58,9 +56,9 @@ func (l *hclogger) Log(level hclog.Level, msg string, args ...any) {
 		return
 	}
 	if strings.HasPrefix(msg, "failed to decode incoming command") {
-		to = slog.LevelDebug // a connection that ended
+		to = slog.LevelDebug // the connection was closed
 	}
-	if to > slog.LevelDebug && !l.said.again(msg) {
+	if to > slog.LevelDebug && !l.limiter.allow(msg) {
 		to = slog.LevelDebug
 	}
 	if l.to.Enabled(context.Background(), to) {
@@ -75,7 +73,7 @@ func (l *hclogger) Warn(msg string, args ...any)   { l.Log(hclog.Warn, msg, args
 func (l *hclogger) Error(msg string, args ...any)  { l.Log(hclog.Error, msg, args...) }
 func (l *hclogger) Named(name string) hclog.Logger { return l.ResetNamed(l.name + "." + name) }
 func (l *hclogger) With(args ...any) hclog.Logger {
-	return &hclogger{l.Logger, l.to.With(args...), l.name, l.said}
+	return &hclogger{l.Logger, l.to.With(args...), l.name, l.limiter}
 }
 func (l *hclogger) Name() string { return l.name }
 func (l *hclogger) StandardLogger(*hclog.StandardLoggerOptions) *log.Logger {
@@ -84,5 +82,5 @@ func (l *hclogger) StandardLogger(*hclog.StandardLoggerOptions) *log.Logger {
 
 // ResetNamed implements hclog.Logger.
 func (l *hclogger) ResetNamed(name string) hclog.Logger {
-	return &hclogger{l.Logger, l.to, name, l.said}
+	return &hclogger{l.Logger, l.to, name, l.limiter}
 }

@@ -11,14 +11,14 @@ import (
 
 const markerFile = "member"
 
-// marker says whose directory this is. It is written with the first raft state
-// and never removed, so that a directory that lost its state is known from one
-// that never had any: a member that forgot its votes must not vote again.
+// marker records which member owns the directory. It is written with the first raft state and never removed. This
+// distinguishes a directory that lost its state from one that never had any, which matters because a member that
+// forgot its votes must not vote again.
 type marker struct {
-	Member    string // the raft id; empty: never a member
+	Member    string // the raft id; empty if the directory never belonged to a member
 	Cell      uint64 // 0 while the cell has not formed
-	Directory uint64 // drawn when the marker is first written
-	Life      uint64 // grows at each start, and now and then while the member runs
+	Directory uint64 // random ID, chosen when the marker is first written
+	Life      uint64 // incarnation; grows at each start and periodically while the member runs
 }
 
 func readMarker(fs vfs.FS) (marker, error) {
@@ -33,9 +33,8 @@ func readMarker(fs vfs.FS) (marker, error) {
 	return m, nil
 }
 
-// decodeSmall reads the body of a small file, whose checksum is right. A field that
-// is not known was written by a newer program, and would be lost with the next change
-// of the file. Error: Version.
+// decodeSmall decodes the body of a small file whose checksum has been verified. It rejects unknown fields, because a
+// newer program wrote them and the next update of the file would lose them. Error: Version.
 func decodeSmall(body []byte, to any) error {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()

@@ -8,9 +8,8 @@ import (
 	"strake/meta/replica/smallfile"
 )
 
-// TestSmallFilesOfANewerProgramAreRefused: what it says beyond what is known here
-// must not get lost when the file is written again.
-func TestSmallFilesOfANewerProgramAreRefused(t *testing.T) {
+// Fields that this program does not know must not be lost when a file is rewritten, so such a file is refused.
+func TestSmallFilesFromANewerVersionAreRefused(t *testing.T) {
 	for _, body := range []string{`{"Member":"1","Votes":3}`, `{"Member":"1"}{}`, `[]`} {
 		fs := memfs.New(memfs.Options{})
 		if err := smallfile.Write(fs, markerFile, []byte(body)); err != nil {

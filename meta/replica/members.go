@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// promoteLag is how many entries a new member may be behind to get a vote.
+	// promoteLag is how many entries a new member may lag behind and still be promoted to voter.
 	promoteLag = 64
-	// memberPoll is how often membership is looked at while waiting.
+	// memberPoll is the interval at which membership is polled.
 	memberPoll = 50 * time.Millisecond
-	// answerWait is how long a removal waits for those that stay: several heartbeats.
-	answerWait = time.Second
+	// quorumTimeout is how long a removal waits for the remaining members to respond. It spans several heartbeats.
+	quorumTimeout = time.Second
 )
 
 // Member is one server of the group.
@@ -24,7 +24,7 @@ type Member struct {
 	Address   string
 	Leader    bool
 	Voter     bool
-	Reachable bool   // it answered lately; known by the leader only
+	Reachable bool   // it responded recently; known by the leader only
 	Lag       uint64 // entries behind the leader; known by the leader only
 }
 
@@ -50,9 +50,8 @@ func (r *Replica) Members() []Member {
 	return list
 }
 
-// AddMember adds a server without a vote and waits until it caught up and got
-// one. When ctx ends first the server stays a member and gets its vote later.
-// An equal repeat is a success.
+// AddMember adds a server as a non-voter and waits until it has caught up and been promoted. If ctx ends first, the
+// server stays a member and is promoted later. AddMember is idempotent.
 func (r *Replica) AddMember(ctx context.Context, addr string) error {
 	if _, err := r.leading(); err != nil {
 		return err
@@ -83,8 +82,8 @@ func (r *Replica) AddMember(ctx context.Context, addr string) error {
 	}
 }
 
-// RemoveMember removes a server. Error: NotFound, Conflict for the last voter, and for
-// one without which no majority answers.
+// RemoveMember removes a server. Errors: NotFound; Conflict if it is the last voter, or if no majority would be
+// reachable without it.
 func (r *Replica) RemoveMember(_ context.Context, addr string) error {
 	term, err := r.leading()
 	if err != nil {
@@ -105,7 +104,7 @@ func (r *Replica) RemoveMember(_ context.Context, addr string) error {
 		return errs.New(errs.Conflict, "remove member "+addr, "it is the only voting member").
 			WithHint("add another member first")
 	}
-	if err := r.spared(addr, term); err != nil {
+	if err := r.awaitQuorumWithout(addr, term); err != nil {
 		return err
 	}
 	if err := r.removeServer(raft.ServerID(addr)); err != nil {
@@ -115,7 +114,7 @@ func (r *Replica) RemoveMember(_ context.Context, addr string) error {
 	return nil
 }
 
-// removeServer commits a removal. A leader that has removed itself keeps the place in r.verifying for good.
+// removeServer commits a removal. A leader that has removed itself never releases r.verifying.
 func (r *Replica) removeServer(id raft.ServerID) error {
 	remove := func() raft.Future { return r.raft.RemoveServer(id, 0, 0) }
 	if id != r.id {
@@ -131,17 +130,17 @@ func (r *Replica) removeServer(id raft.ServerID) error {
 	return err
 }
 
-// spared waits until a majority of the other voters answers. A removal counts from the moment
-// at which it is written: without such a majority nothing would be committed any more, nor
-// could it be taken back.
-func (r *Replica) spared(addr string, term uint64) error {
+// awaitQuorumWithout waits until a majority of the voters other than addr has responded. A removal
+// takes effect as soon as it is written to the log. Without such a majority nothing more could be
+// committed, and the removal could not be undone.
+func (r *Replica) awaitQuorumWithout(addr string, term uint64) error {
 	others := r.raft.GetConfiguration().Configuration()
 	others.Servers = slices.DeleteFunc(slices.Clone(others.Servers), func(s raft.Server) bool { return string(s.Address) == addr })
 	for round, begun := r.peers.begin(), time.Now(); !r.peers.confirm(r.id, others, round, term); time.Sleep(memberPoll) {
 		if _, err := r.leading(); err != nil {
 			return err
 		}
-		if time.Since(begun) > answerWait {
+		if time.Since(begun) > quorumTimeout {
 			return errs.New(errs.Conflict, "remove member "+addr, "too few other members are reachable: without it the cell would have no majority").
 				WithHint("bring back the members that `strake status` lists as unreachable, or remove them first")
 		}
@@ -158,7 +157,7 @@ func (r *Replica) member(addr string) (Member, bool) {
 	return Member{}, false
 }
 
-// promote gives caught-up members their vote while this server leads.
+// promote turns caught-up members into voters while this server leads.
 func (r *Replica) promote(ctx context.Context) {
 	ticker := time.NewTicker(memberPoll)
 	defer ticker.Stop()

@@ -11,17 +11,16 @@ import (
 	"strake/internal/vfs/memfs"
 )
 
-// newerMeans checks that an error says that a newer program wrote, and that nobody is
-// told to empty a directory.
-func newerMeans(t *testing.T, what string, err error) {
+// checkVersionError checks that err blames a newer program, and that its hint does not advise emptying the directory.
+func checkVersionError(t *testing.T, what string, err error) {
 	t.Helper()
 	if errs.KindOf(err) != errs.Version || errs.HintOf(err) != newerHint {
 		t.Errorf("%s: kind %v, hint %q: %v", what, errs.KindOf(err), errs.HintOf(err), err)
 	}
 }
 
-// TestACommandOfANewerProgramEndsAnOlderOneWithTheRightAdvice: also at each later start.
-func TestACommandOfANewerProgramEndsAnOlderOneWithTheRightAdvice(t *testing.T) {
+// The same error must also stop every later start.
+func TestACommandFromANewerVersionStopsTheServerWithTheRightHint(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := newMember(t)
 		if err := m.open(); err != nil {
@@ -34,22 +33,21 @@ func TestACommandOfANewerProgramEndsAnOlderOneWithTheRightAdvice(t *testing.T) {
 		if _, err := m.Propose(t.Context(), []byte(poison)); err == nil {
 			t.Error("a command that can't be applied was")
 		}
-		newerMeans(t, "the command", <-m.fatal)
+		checkVersionError(t, "the command", <-m.fatal)
 		m.stop()
 		if err := m.open(); err != nil {
 			t.Fatal(err)
 		}
 		if err := m.Start(nil); err != nil {
-			newerMeans(t, "the next start", err)
+			checkVersionError(t, "the next start", err)
 			return
 		}
-		newerMeans(t, "the next life", <-m.fatal)
+		checkVersionError(t, "the next life", <-m.fatal)
 	})
 }
 
-// TestASnapshotOfANewerProgramIsNotCalledDamaged starts on one that the machine does
-// not know.
-func TestASnapshotOfANewerProgramIsNotCalledDamaged(t *testing.T) {
+// TestASnapshotFromANewerVersionIsNotReportedAsCorrupt starts a member on a snapshot whose version the Machine rejects.
+func TestASnapshotFromANewerVersionIsNotReportedAsCorrupt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := newMember(t)
 		if err := m.open(); err != nil {
@@ -70,13 +68,13 @@ func TestASnapshotOfANewerProgramIsNotCalledDamaged(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.list.newer = true
-		newerMeans(t, "the start", m.Start(nil))
+		checkVersionError(t, "the start", m.Start(nil))
 	})
 }
 
-// TestTheFileOfASnapshotHasAVersion: another magic, another version of raft's
-// description, a field in it that is not known.
-func TestTheFileOfASnapshotHasAVersion(t *testing.T) {
+// TestSnapshotFilesAreVersioned covers a different magic, a different version of raft's metadata, and an unknown
+// field in that metadata.
+func TestSnapshotFilesAreVersioned(t *testing.T) {
 	write := func(magic, meta string) vfs.FS {
 		fs := memfs.New(memfs.Options{})
 		if err := fs.MkdirAll(snapDir); err != nil {
@@ -113,14 +111,13 @@ func TestTheFileOfASnapshotHasAVersion(t *testing.T) {
 			t.Errorf("%s: got %v, %v; want %v", c.name, errs.KindOf(err), err, c.want)
 		}
 		if c.want == errs.Version {
-			newerMeans(t, c.name, err)
+			checkVersionError(t, c.name, err)
 		}
 	}
 }
 
-// TestAMemberIsReadyOnceItGoesWithTheOthers: one that starts alone has its snapshot's
-// state, and is not.
-func TestAMemberIsReadyOnceItGoesWithTheOthers(t *testing.T) {
+// A member that starts alone has the state of its snapshot, but is not ready.
+func TestAMemberIsReadyOnceItFollowsALeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := group(t, 3)
 		alone := members[0]

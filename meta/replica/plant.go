@@ -8,15 +8,14 @@ import (
 	"strake/internal/errs"
 )
 
-// Plant makes an empty directory that of a group's only member, with a state that
-// covers the log up to index. opts needs ID, FS, Machine and Logger. After an error
-// the directory must be emptied.
+// Plant initializes an empty directory for the only member of a group, with a state that covers the log up to index.
+// opts needs ID, FS, Machine and Logger. After an error the caller must empty the directory.
 func Plant(opts Options, index uint64, state io.WriterTo) (err error) {
 	const firstTerm = 1
 	opts.Timing = opts.Timing.withDefaults()
 	opts.Logger = loggerOr(opts.Logger)
 	opts.Fatal = func(error) {}
-	used := func(name string) bool { return name != "lost+found" } // which a fresh file system has
+	used := func(name string) bool { return name != "lost+found" } // a fresh file system has this entry
 	if names, err := opts.FS.List("."); err != nil || slices.ContainsFunc(names, used) {
 		return errors.Join(err, errs.New(errs.Conflict, "initialize the directory", "it is not empty").WithHint("use an empty directory"))
 	}

@@ -9,19 +9,18 @@ import (
 	"strake/internal/errs"
 )
 
-// maxProposals bounds the proposals under way at once.
+// maxProposals limits the number of proposals in flight.
 const maxProposals = 4096
 
 // MaxCommand bounds one command, in bytes.
 const MaxCommand = 1 << 20
 
-// Propose puts a command to the log and gives what Apply gave. raft batches
-// concurrent proposals into one write.
+// Propose appends a command to the log and returns the result of Apply. raft batches concurrent
+// proposals into one write.
 //
-// Errors: NotLeader, with the leader's address; Overloaded; Deadline or Canceled
-// when ctx ends first, and Unavailable when leadership was lost: in both cases
-// the command may still be carried out, and the caller repeats it under the
-// same id.
+// Errors: NotLeader, with the leader's address; Overloaded; Deadline or Canceled if ctx ends first;
+// Unavailable if leadership was lost. In the last two cases the command may still be applied, and the
+// caller retries it with the same id.
 func (r *Replica) Propose(ctx context.Context, command []byte) (any, error) {
 	if len(command) > MaxCommand {
 		return nil, errs.New(errs.TooLarge, "propose", "the command has %d bytes, at most %d are allowed", len(command), MaxCommand)
@@ -43,7 +42,7 @@ func (r *Replica) Propose(ctx context.Context, command []byte) (any, error) {
 		err    error
 	}
 	answers := make(chan answer, 1)
-	if !r.ask(func() {
+	if !r.spawnRequest(func() {
 		defer func() { <-r.proposals }()
 		f := rf.Apply(command, 0)
 		if err := f.Error(); err != nil {
@@ -57,7 +56,7 @@ func (r *Replica) Propose(ctx context.Context, command []byte) (any, error) {
 	}
 	select {
 	case a := <-answers:
-		if err := r.disk.guard.failure(); err != nil { // raft answers also for a command that could not be applied
+		if err := r.disk.guard.failure(); err != nil { // raft also responds if the command could not be applied
 			return nil, errs.As(err, errs.Unavailable, "propose: the outcome is unknown")
 		}
 		return a.result, r.typed(a.err, "propose")
@@ -74,7 +73,7 @@ func (r *Replica) await(future func() raft.Future) error {
 		return err
 	}
 	answers := make(chan error, 1)
-	if !r.ask(func() { answers <- future().Error() }) {
+	if !r.spawnRequest(func() { answers <- future().Error() }) {
 		return raft.ErrRaftShutdown
 	}
 	select {
@@ -85,7 +84,7 @@ func (r *Replica) await(future func() raft.Future) error {
 	}
 }
 
-// typed gives raft's errors their kinds.
+// typed assigns an error kind to an error from raft.
 func (r *Replica) typed(err error, op string) error {
 	switch {
 	case err == nil:
@@ -102,7 +101,7 @@ func (r *Replica) typed(err error, op string) error {
 	return errs.As(err, errs.Unavailable, "%s", op)
 }
 
-// notLeader is the refusal that points to the leader.
+// notLeader returns a NotLeader error that names the current leader.
 func (r *Replica) notLeader(op string) error {
 	e := errs.New(errs.NotLeader, op, "%s is not the leader", r.id)
 	e.Leader = r.Leader()

@@ -12,19 +12,16 @@ import (
 // confirmTries bounds how often one round asks raft for a heartbeat.
 const confirmTries = 16
 
-// Read returns when whatever was acknowledged anywhere before the call is in
-// this server's state; the caller then reads the state. It writes nothing.
+// Read returns once this server's state includes everything that was acknowledged anywhere before the call. The
+// caller then reads the state. Read writes nothing.
 //
-// It holds for two reasons. A leader that passed its barrier has applied all
-// that earlier leaders acknowledged, and what it acknowledges itself it has
-// applied before. And no other leader can have acknowledged anything before the
-// call, because afterwards a majority answered requests of this leader's term
-// that were sent after the call. raft's own VerifyLeader counts an answer to a
-// request that was sent before the call, which a process that was stopped for a
-// second finds in its socket when it goes on; it serves here only to have
-// heartbeats sent at once.
+// The guarantee has two parts. First, a leader that has passed its barrier has applied everything that earlier
+// leaders acknowledged, and it applies its own commands before it acknowledges them. Second, no newer leader can have
+// acknowledged anything before the call, because a majority accepted requests of this leader's term that were sent
+// after the call. raft's VerifyLeader is not enough for that. It also counts responses to earlier requests, which a
+// process finds in its socket when it resumes after a pause. Read uses it only to trigger heartbeats immediately.
 //
-// Calls that arrive while a round is under way share the next one.
+// Calls that arrive while a round is running share the next round.
 func (r *Replica) Read(ctx context.Context) error {
 	if _, err := r.leading(); err != nil {
 		return err
@@ -62,7 +59,7 @@ func (r *Replica) verifyLeader() error {
 	return r.await(func() raft.Future { return r.raft.VerifyLeader() })
 }
 
-// beginVerifying takes the place in r.verifying, unless the replica stops first.
+// beginVerifying acquires r.verifying, unless the replica stops first.
 func (r *Replica) beginVerifying() error {
 	select {
 	case r.verifying <- struct{}{}:
@@ -76,11 +73,11 @@ func (r *Replica) beginVerifying() error {
 
 func (r *Replica) endVerifying() { <-r.verifying }
 
-// rounds gathers callers into rounds that run one after another.
+// rounds batches callers into rounds that run one at a time.
 type rounds struct {
 	mu      sync.Mutex
-	next    *round // guarded by mu: gathers callers
-	running bool   // guarded by mu: a goroutine works off rounds
+	next    *round // guarded by mu: the round that new callers join
+	running bool   // guarded by mu: a goroutine is running rounds
 }
 
 type round struct {
@@ -111,7 +108,7 @@ func (q *rounds) join(ctx context.Context, spawn func(func()) bool, run func() e
 	}
 }
 
-// work runs rounds until nobody waits.
+// work runs rounds until no caller is waiting.
 func (q *rounds) work(run func() error) {
 	for {
 		q.mu.Lock()

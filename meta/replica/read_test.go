@@ -3,7 +3,9 @@ package replica
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -11,7 +13,7 @@ import (
 	"strake/internal/errs"
 )
 
-func TestOnlyAnswersToLaterRequestsConfirmALeader(t *testing.T) {
+func TestOnlyResponsesToLaterRequestsConfirmALeader(t *testing.T) {
 	voters := configurationOf([]string{"a", "b", "c"})
 	yes := &raft.AppendEntriesResponse{Term: 4, Success: true}
 	p := newPeers()
@@ -35,49 +37,65 @@ func TestOnlyAnswersToLaterRequestsConfirmALeader(t *testing.T) {
 	}
 }
 
-func TestAServerThatWasAddedAnewHasNoPast(t *testing.T) {
+func TestResponsesFromBeforeAServerWasAddedAgainAreIgnored(t *testing.T) {
 	p := newPeers()
 	old := time.Now()
 	p.answered("b", old, 0, 4, &raft.AppendEntriesResponse{LastLog: 90})
 	p.forget("b")
-	p.answered("b", old, 0, 4, &raft.AppendEntriesResponse{LastLog: 90}) // of its earlier life
+	p.answered("b", old, 0, 4, &raft.AppendEntriesResponse{LastLog: 90}) // a response from its previous incarnation
 	if k, ok := p.of("b"); ok {
 		t.Fatalf("known as %+v", k)
 	}
 }
 
+// Callers that arrive during a round must not use its result, because it began before their calls.
+// They must all share the next round.
 func TestCallersShareRoundsThatBeginAfterThem(t *testing.T) {
-	var q rounds
-	var wg sync.WaitGroup
-	spawn := func(f func()) bool { wg.Go(f); return true }
-	gate, begun, runs := make(chan struct{}), make(chan struct{}, 8), 0
-	run := func() error {
-		runs++
-		begun <- struct{}{}
-		<-gate
-		return nil
-	}
-	var callers sync.WaitGroup
-	join := func() { callers.Go(func() { q.join(t.Context(), spawn, run) }) }
-	join()
-	<-begun // the first round runs; the next callers must not share it
-	for range 5 {
-		join()
-	}
-	eventually(t, "the second round gathers", func() bool {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		return q.next != nil
+	synctest.Test(t, func(t *testing.T) {
+		const later = 5
+		var q rounds
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		finish := make(chan struct{}) // each value lets one round finish
+		defer close(finish)           // unblocks any remaining rounds if the test fails
+
+		var started, returned atomic.Int32
+		spawn := func(f func()) bool { wg.Go(f); return true }
+		run := func() error {
+			started.Add(1)
+			<-finish
+			return nil
+		}
+		call := func() {
+			if err := q.join(t.Context(), spawn, run); err != nil {
+				t.Errorf("join: %v", err)
+			}
+			returned.Add(1)
+		}
+		// expect checks the counters once every other goroutine has blocked or exited.
+		expect := func(when string, wantStarted, wantReturned int32) {
+			t.Helper()
+			synctest.Wait()
+			if s, r := started.Load(), returned.Load(); s != wantStarted || r != wantReturned {
+				t.Fatalf("%s: %d rounds started and %d callers returned, want %d and %d",
+					when, s, r, wantStarted, wantReturned)
+			}
+		}
+
+		wg.Go(call)
+		expect("after the first call", 1, 0)
+		for range later {
+			wg.Go(call)
+		}
+		expect("after the later calls", 1, 0)
+		finish <- struct{}{}
+		expect("after the first round", 2, 1)
+		finish <- struct{}{}
+		expect("after the second round", 2, 1+later)
 	})
-	close(gate)
-	callers.Wait()
-	wg.Wait()
-	if runs < 2 || runs > 6 {
-		t.Fatalf("%d rounds", runs)
-	}
 }
 
-func TestALeaderWithoutAMajorityReadsNothing(t *testing.T) {
+func TestALeaderWithoutAMajorityRefusesReads(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := group(t, 3)
 		leader := leaderOf(t, members...)
@@ -95,7 +113,7 @@ func TestALeaderWithoutAMajorityReadsNothing(t *testing.T) {
 	})
 }
 
-func TestACommandThatCantBeAppliedEndsTheServer(t *testing.T) {
+func TestACommandThatCantBeAppliedStopsTheServer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := newMember(t)
 		m.start(m.addr)

@@ -8,16 +8,16 @@ import (
 	"strake/internal/errs"
 )
 
-// Replayed tells how far a member had come. Of two the one with the higher term, and then
-// with the higher index, knows more.
+// Replayed describes how far a member's log reached. Of two members, the one with the higher term is more up to date.
+// If the terms are equal, the higher index decides.
 type Replayed struct {
-	Term, Index uint64   // of its last entry
-	Members     []string // the group, as it knew it
+	Term, Index uint64   // term and index of its last entry
+	Members     []string // the group's members, as this member knew them
 }
 
-// Replay gives opts.Machine all that a stopped member's directory holds. That includes
-// entries not known to be committed: lost members may have acknowledged them. The member can
-// start again afterwards. opts needs FS, Machine and Logger. Error: Busy, while it runs.
+// Replay loads everything in a stopped member's directory into opts.Machine. That includes entries not known to be
+// committed, because lost members may have acknowledged them. The member can start again afterwards. opts needs FS,
+// Machine and Logger. Error: Busy if the member is running.
 func Replay(opts Options) (r Replayed, err error) {
 	m, err := readMarker(opts.FS)
 	if err != nil {
@@ -47,7 +47,7 @@ func Replay(opts Options) (r Replayed, err error) {
 	return r, err
 }
 
-// restoreNewest gives a machine the newest snapshot, if there is one, and tells its last entry.
+// restoreNewest restores the newest snapshot, if there is one, and returns the term and index of its last entry.
 func (s *snapshots) restoreNewest(to Machine) (term, index uint64, err error) {
 	list, err := s.List()
 	if err != nil || len(list) == 0 {

@@ -14,27 +14,25 @@ import (
 	"strake/internal/vfs"
 )
 
-// Options are what a Replica needs. All fields but Lead, Resign, Logger and Timing must
-// be set.
+// Options configures a Replica. All fields except Lead, Resign, Logger and Timing must be set.
 type Options struct {
 	ID       string // the address that this server advertises, its name in raft
 	FS       vfs.FS // its own directory
 	Machine  Machine
-	Listener net.Listener // of raft's connections
+	Listener net.Listener // accepts raft connections
 	Dial     func(ctx context.Context, addr string) (net.Conn, error)
-	// Lead runs while this server leads: it begins when all that earlier leaders
-	// acknowledged was applied, and must return soon after ctx ends.
+	// Lead runs while this server leads. It is called once everything that earlier leaders acknowledged has been
+	// applied, and must return soon after ctx ends.
 	Lead func(ctx context.Context, term uint64)
-	// Resign makes this server give up the leadership whenever it delivers a value.
+	// Resign makes this server step down as leader whenever it delivers a value.
 	Resign <-chan struct{}
-	// Fatal is told, once, that this server can't go on: its log failed, hangs
-	// or is damaged, a command can't be applied, or it was removed from the
-	// cell. The process must end. It is called on a goroutine of its own.
+	// Fatal is called once, on a new goroutine, when this server can't continue: its log has failed, hangs or is
+	// corrupt, a command can't be applied, or the server was removed from the cell. The process must then exit.
 	Fatal  func(error)
 	Logger *slog.Logger
 	Timing Timing
 
-	wrapStore func(store) store // for tests: puts faults below the guard
+	wrapStore func(store) store // for tests: injects faults below the guard
 }
 
 // Replica is one member of the group. Safe for concurrent use.
@@ -47,9 +45,9 @@ type Replica struct {
 
 	peers     *peers
 	reads     rounds
-	proposals chan struct{} // a place for each proposal under way
-	// verifying has one place, which a check of leadership or the leader's own removal takes. raft stops by itself
-	// after that removal, and never answers a check that is still queued.
+	proposals chan struct{} // semaphore with one slot for each proposal in flight
+	// verifying is a semaphore with one slot, held during a leadership check or the leader's own removal. raft shuts
+	// itself down after that removal, and never responds to a check that is still queued.
 	verifying chan struct{}
 	readyTerm atomic.Uint64 // the term in which this server leads and has caught up; else 0
 
@@ -57,15 +55,14 @@ type Replica struct {
 	raft    *raft.Raft     // guarded by mu until Start; nil before
 	net     *transport     // guarded by mu until Start
 	closing bool           // guarded by mu
-	closed  chan struct{}  // closed with closing
-	wg      sync.WaitGroup // every goroutine but those asked; Add under mu while not closing
-	asked   sync.WaitGroup // goroutines to which raft owes an answer; Add under mu while not closing
+	closed  chan struct{}  // closed when closing is set
+	wg      sync.WaitGroup // all goroutines not counted in pending; Add under mu while not closing
+	pending sync.WaitGroup // goroutines that wait for a raft response; Add under mu while not closing
 }
 
-// Open opens a member's directory and checks everything in it. It takes part in
-// nothing before Start. Errors: Busy when another process has the directory;
-// Corrupt when the log or the newest snapshot is damaged, with a hint how to
-// rejoin; InvalidArgument when it is another member's.
+// Open opens a member's directory and verifies everything in it. The replica does not take part in the group until
+// Start. Errors: Busy if another process holds the directory; Corrupt, with a hint on how to rejoin, if the log or
+// the newest snapshot is damaged; InvalidArgument if the directory belongs to another member.
 func Open(opts Options) (*Replica, error) {
 	opts.Timing = opts.Timing.withDefaults()
 	opts.Logger = loggerOr(opts.Logger)
@@ -88,30 +85,28 @@ func Open(opts Options) (*Replica, error) {
 	return r, nil
 }
 
-// HasState tells whether the directory held raft state when it was opened.
+// HasState reports whether the directory held raft state when it was opened.
 func (r *Replica) HasState() bool { return r.disk.state }
 
-// Wiped tells whether the directory was a member's and lost its state. Such a
-// server may start only after it was removed from the cell and added again: it
-// no longer knows what it voted for and what it acknowledged.
+// Wiped reports whether the directory belonged to a member and has lost its state. Such a server no
+// longer knows its votes or the entries that it acknowledged, so it may start only after it has been
+// removed from the cell and added again.
 func (r *Replica) Wiped() bool { return r.disk.lost }
 
-// Empty tells whether this directory never held raft state, up to now.
+// Empty reports whether this directory has never held raft state.
 func (r *Replica) Empty() bool {
-	born, _ := r.disk.guard.history()
-	return !born
+	hadState, _ := r.disk.guard.history()
+	return !hadState
 }
 
-// Formed tells whether a command was ever seen here: then the group may have
-// acknowledged something.
+// Formed reports whether this member has ever stored a command. If so, the group may have acknowledged something.
 func (r *Replica) Formed() bool {
 	_, formed := r.disk.guard.history()
 	return formed
 }
 
-// Start joins the group: with the state on disk, or empty, to be filled by the
-// leader. With members it first makes the group of them; for that the directory
-// must be empty.
+// Start joins the group with the state on disk. If there is none, the leader supplies it. If members is not empty,
+// Start first bootstraps a group of those members, which requires an empty directory.
 func (r *Replica) Start(members []string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -138,18 +133,18 @@ func (r *Replica) Start(members []string) error {
 	rf, err := r.newRaft(config)
 	if err != nil {
 		r.net.Close()
-		return unreadable(errors.Join(r.fsm.refused(), err), errs.Corrupt, "start from the log")
+		return unreadable(errors.Join(r.fsm.restoreError(), err), errs.Corrupt, "start from the log")
 	}
 	r.disk.guard.running.Store(true)
 	r.fsm.running.Store(true)
 	r.raft = rf
 	r.wg.Go(r.watch)
-	r.wg.Go(r.age)
+	r.wg.Go(r.advanceIncarnations)
 	return nil
 }
 
-// newRaft makes raft. It panics when it can't read an entry of the log; the error that
-// the guard saw says more.
+// newRaft creates the raft instance. raft panics when it can't read a log entry. newRaft recovers from that and
+// returns the guard's error, which is more informative.
 func (r *Replica) newRaft(config *raft.Config) (rf *raft.Raft, err error) {
 	defer func() {
 		p := recover()
@@ -171,10 +166,10 @@ func configurationOf(members []string) raft.Configuration {
 	return c
 }
 
-// SetCell makes the marker name the cell. Called when FormCell was applied.
+// SetCell records the cell in the marker. It is called after FormCell has been applied.
 func (r *Replica) SetCell(cell uint64) error { return r.disk.mark(r.opts.ID, cell) }
 
-// Cell is the cell that the marker names, unless the directory had lost its state; 0: none.
+// Cell returns the cell that the marker names. It returns 0 if there is none or if the directory lost its state.
 func (r *Replica) Cell() uint64 {
 	if r.disk.lost {
 		return 0
@@ -184,7 +179,7 @@ func (r *Replica) Cell() uint64 {
 	return r.disk.marker.Cell
 }
 
-// started gives raft, or Unavailable before Start.
+// started returns the raft instance, or Unavailable before Start.
 func (r *Replica) started() (*raft.Raft, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -194,11 +189,12 @@ func (r *Replica) started() (*raft.Raft, error) {
 	return r.raft, nil
 }
 
-// spawn runs a goroutine that Close waits for; false when closing.
+// spawn starts a goroutine that Close waits for. It returns false if the replica is closing.
 func (r *Replica) spawn(f func()) bool { return r.run(&r.wg, f) }
 
-// ask runs a goroutine that asks raft and waits for the answer; false when closing.
-func (r *Replica) ask(f func()) bool { return r.run(&r.asked, f) }
+// spawnRequest starts a goroutine that sends raft a request and waits for the response. It returns false if the
+// replica is closing.
+func (r *Replica) spawnRequest(f func()) bool { return r.run(&r.pending, f) }
 
 func (r *Replica) run(group *sync.WaitGroup, f func()) bool {
 	r.mu.Lock()

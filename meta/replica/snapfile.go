@@ -20,18 +20,17 @@ import (
 //	| magic  | meta len | crc32c of     | meta (JSON) | body ... | crc32c of |
 //	|        |          | len and meta  |             |          | the body  |
 //
-// The body ends 4 bytes before the end of the file. The file is written under a
-// temporary name, synced, and renamed; one that has its final name is whole.
-// The description is raft's, whose version it carries; a field that is not known is
-// one of another version. Another layout gets another magic, that begins alike.
+// The body ends 4 bytes before the end of the file. The file is written under a temporary name, synced and renamed,
+// so a file with its final name is complete. The metadata is raft's and carries raft's snapshot version. An unknown
+// field in it indicates a different version. A new layout must use a new magic with the same prefix.
 const (
 	snapMetaVersion = 1
 
 	snapMagic   = "strksnap"
-	snapFamily  = "strk" // what the magic of every version begins with
+	snapFamily  = "strk" // the prefix of every version's magic
 	snapFixed   = 16
 	snapTrailer = 4
-	// maxSnapMeta bounds the description, in bytes.
+	// maxSnapMeta bounds the metadata, in bytes.
 	maxSnapMeta = 1 << 20
 )
 
@@ -82,12 +81,12 @@ func decodeSnapHeader(file vfs.File) (*snapFile, []byte, error) {
 	return &snapFile{file: file, body: start, bodyLength: size - start - snapTrailer}, meta, nil
 }
 
-// readSnapMeta reads the description in a snapshot's file. Error: Version.
+// readSnapMeta decodes the metadata of a snapshot file. Error: Version.
 func readSnapMeta(b []byte, meta *raft.SnapshotMeta) error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	switch err := d.Decode(meta); {
-	case err != nil: // the checksum was right
+	case err != nil: // the checksum matched, so this is not corruption
 		return errs.As(err, errs.Version, "its description")
 	case meta.Version != snapMetaVersion:
 		return errs.New(errs.Version, "", "unsupported description version %d (this program reads %d)", meta.Version, snapMetaVersion)
@@ -123,14 +122,14 @@ type snapBody struct {
 // Close closes the file.
 func (b *snapBody) Close() error { return b.file.Close() }
 
-// sink takes a snapshot's body. Used by one goroutine.
+// sink receives a snapshot's body. It is used by one goroutine.
 type sink struct {
 	store  *snapshots
 	id     string
 	file   vfs.File
 	buffer *directWriter
 	crc    uint32
-	failed error // the first write that failed: the snapshot must not count
+	failed error // the first write error; if set, the snapshot must not be published
 	ended  bool
 }
 
@@ -149,7 +148,7 @@ func (k *sink) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Close makes the snapshot durable and lets it count.
+// Close makes the snapshot durable and publishes it.
 func (k *sink) Close() error {
 	if k.ended {
 		return k.failed
@@ -187,11 +186,11 @@ func (k *sink) Cancel() error {
 	return errors.Join(k.file.Close(), k.store.fs.Remove(snapDir+"/"+k.id+snapTemp))
 }
 
-// directWriter appends to a file past the page cache. Cached, a large snapshot would cost more
-// CPU time than encoding it, and the log's syncs would wait behind its writeback.
+// directWriter appends to a file, bypassing the page cache. Caching a large snapshot would cost more CPU time than
+// encoding it, and the log's syncs would wait for its writeback.
 type directWriter struct {
 	f      vfs.File
-	off    int64  // of buffer in the file
+	off    int64  // file offset of buffer
 	buffer []byte // aligned; written when it is full
 }
 

@@ -18,7 +18,7 @@ import (
 const (
 	snapSuffix = ".snap"
 	snapTemp   = ".tmp"
-	snapKeep   = 2 // snapshots kept; the older one may still be on its way to a follower
+	snapKeep   = 2 // snapshots to keep; the older one may still be in transit to a follower
 	snapBuffer = 256 << 10
 	snapWrite  = 1 << 20 // bytes of one write to a snapshot file
 )
@@ -29,7 +29,7 @@ type snapshots struct {
 	fs  vfs.FS
 	log *slog.Logger
 
-	readers atomic.Int32 // files that are open for reading, or about to be
+	readers atomic.Int32 // files that are open for reading or about to be opened
 }
 
 var _ raft.SnapshotStore = (*snapshots)(nil)
@@ -62,7 +62,7 @@ func openSnapshots(fs vfs.FS, log *slog.Logger) (*snapshots, error) {
 	return s, body.Close()
 }
 
-// newestIndex is the last entry that the newest snapshot covers; 0 for none.
+// newestIndex returns the last index that the newest snapshot covers, or 0 if there is no snapshot.
 func (s *snapshots) newestIndex() (uint64, error) {
 	list, err := s.List()
 	if err != nil || len(list) == 0 {
@@ -71,7 +71,7 @@ func (s *snapshots) newestIndex() (uint64, error) {
 	return list[0].Index, nil
 }
 
-// newestMembers is newestIndex, with the members of that time.
+// newestMembers is like newestIndex, but also returns the members recorded in the snapshot.
 func (s *snapshots) newestMembers() (index uint64, members []string, err error) {
 	list, err := s.List()
 	if err != nil || len(list) == 0 {
@@ -134,8 +134,7 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	return list, nil
 }
 
-// Open implements raft.SnapshotStore. It checks the whole file before it gives
-// the first byte.
+// Open implements raft.SnapshotStore. It verifies the whole file before it returns.
 func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, f, err := s.openFile(id)
 	if err != nil {
@@ -167,7 +166,7 @@ func (s *snapshots) openFile(id string) (*raft.SnapshotMeta, *snapFile, error) {
 	return &meta, f, nil
 }
 
-// finish makes a written snapshot count and removes old ones.
+// finish publishes a written snapshot and removes old ones.
 func (s *snapshots) finish(id string) error {
 	if err := s.fs.Rename(snapDir+"/"+id+snapTemp, snapDir+"/"+id+snapSuffix); err != nil {
 		return err

@@ -23,7 +23,7 @@ type stable struct {
 	name string
 
 	mu   sync.Mutex // held across the write: the file has one writer at a time
-	kept stableBody // guarded by mu; what the file holds
+	kept stableBody // guarded by mu: the file's content
 }
 
 type stableBody struct {
@@ -62,7 +62,7 @@ func (s *stable) SetFiles(first []uint64) error {
 	return s.replace(stableBody{Files: slices.Clone(first), Stable: s.kept.Stable})
 }
 
-// Get implements raft.StableStore; a missing key gives nil.
+// Get implements raft.StableStore. It returns nil for a missing key.
 func (s *stable) Get(key []byte) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,7 +86,7 @@ func (s *stable) SetUint64(key []byte, value uint64) error {
 	return s.Set(key, binary.LittleEndian.AppendUint64(nil, value))
 }
 
-// GetUint64 implements raft.StableStore; a missing key gives 0.
+// GetUint64 implements raft.StableStore. It returns 0 for a missing key.
 func (s *stable) GetUint64(key []byte) (uint64, error) {
 	b, err := s.Get(key)
 	if err != nil || len(b) != 8 {
@@ -95,8 +95,7 @@ func (s *stable) GetUint64(key []byte) (uint64, error) {
 	return binary.LittleEndian.Uint64(b), nil
 }
 
-// replace writes a new body; memory follows only when the disk has it. Called with mu
-// held.
+// replace writes a new body, and updates the copy in memory only once the write is durable. The caller holds mu.
 func (s *stable) replace(next stableBody) error {
 	body, err := json.Marshal(next)
 	if err != nil {
@@ -109,7 +108,7 @@ func (s *stable) replace(next stableBody) error {
 	return nil
 }
 
-// logAndVotes is all that raft keeps but its snapshots.
+// logAndVotes holds all of raft's persistent state except the snapshots.
 type logAndVotes struct {
 	*logstore.Store
 	*stable

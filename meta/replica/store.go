@@ -26,11 +26,11 @@ const (
 // rejoinHint says what to do with a server whose directory can't be read.
 const rejoinHint = "this server's state is damaged; keep the directory. If the other metadata servers have a quorum, rejoin as new: strake meta rm THIS-SERVER, move its directory aside, start it again, strake meta add THIS-SERVER. Otherwise see: strake meta restore --help"
 
-// newerHint says what to do where a newer program has written.
+// newerHint says what to do with data that a newer program wrote.
 const newerHint = "nothing is damaged, but this program is older than the one that wrote it: start that one, or a later one"
 
-// unreadable gives the error of a directory that can't be read its advice, by its kind:
-// Version keeps its own, and whatever it was before, all else is kind.
+// unreadable adds a hint to an error from reading the directory. A Version error keeps its kind and gets newerHint.
+// Any other error is given the specified kind and rejoinHint.
 func unreadable(err error, kind errs.Kind, op string) error {
 	if errs.KindOf(err) == errs.Version {
 		return errs.Wrap(err, "%s", op).(*errs.Error).WithHint("%s", newerHint)
@@ -38,7 +38,7 @@ func unreadable(err error, kind errs.Kind, op string) error {
 	return errs.As(err, kind, "%s", op).(*errs.Error).WithHint("%s", rejoinHint)
 }
 
-// disk is all that one member keeps: the log, snapshots and the marker.
+// disk is a member's persistent state: the log, the snapshots and the marker.
 type disk struct {
 	id      string
 	fs      vfs.FS
@@ -48,9 +48,9 @@ type disk struct {
 	snaps   *snapshots
 	state   bool     // there was raft state when it was opened
 	lost    bool     // there was a marker, but no state
-	known   []string // members by the newest configuration, when it was opened
+	known   []string // members in the newest configuration when it was opened
 
-	mu     sync.Mutex // held across the marker's write: it has one writer at a time
+	mu     sync.Mutex // held while the marker is written, so that it has one writer at a time
 	marker marker     // guarded by mu
 }
 
@@ -105,11 +105,11 @@ func (d *disk) openLog(opts Options) error {
 		below = opts.wrapStore(below)
 	}
 	d.guard = newGuard(below, opts.Timing.Watchdog, opts.Fatal, func() error { return d.mark(opts.ID, 0) })
-	d.guard.isBorn = d.marker.Member != ""
+	d.guard.hadState = d.marker.Member != ""
 	return nil
 }
 
-// check reads every entry of the log and sees that log and snapshot join.
+// check reads every log entry and verifies that there is no gap between the snapshot and the log.
 func (d *disk) check() error {
 	has, err := raft.HasExistingState(d.guard, d.guard, d.snaps)
 	if err != nil {
@@ -141,12 +141,12 @@ func (d *disk) check() error {
 		return errs.New(errs.Corrupt, "read the log", "it starts at entry %d and the newest snapshot ends at %d", first, covered).
 			WithHint("%s", rejoinHint)
 	}
-	if has { // a crash may have come between the first state and the marker
+	if has { // a crash may have occurred after the first state was written but before the marker was
 		if err := d.mark(d.id, 0); err != nil {
 			return err
 		}
-		d.guard.isBorn = true
-		if err := d.live(); err != nil {
+		d.guard.hadState = true
+		if err := d.nextIncarnation(); err != nil {
 			return err
 		}
 	}
@@ -190,12 +190,12 @@ func (d *disk) dropSuperseded() error {
 	return d.guard.DeleteRange(first, last)
 }
 
-// formTerm is the term in which raft makes a group; the first leader has the next.
+// formTerm is the term in which raft bootstraps a group. The first leader has the next term.
 const formTerm = 1
 
-// halfFormed tells whether the making of a group was cut short before it was in the
-// log, and takes back what there is of it. Such a directory has promised nothing: no
-// vote and no entry are of that term. Left as it is, it would wait for a leader for ever.
+// halfFormed reports whether a bootstrap was interrupted before it reached the log, and if so rolls it
+// back. That is safe because the directory holds no vote and no entry of that term. Without the
+// rollback the member would wait for a leader forever.
 func (d *disk) halfFormed() (bool, error) {
 	key := []byte("CurrentTerm")
 	term, err := d.guard.GetUint64(key)
@@ -211,7 +211,7 @@ func (d *disk) halfFormed() (bool, error) {
 	if voted, err := d.guard.GetUint64([]byte("LastVoteTerm")); err != nil || voted > 0 {
 		return false, err
 	}
-	d.guard.isBorn = false
+	d.guard.hadState = false
 	return true, d.guard.below.Set(key, sealValue(key, make([]byte, 8)))
 }
 
@@ -222,7 +222,7 @@ func addressesOf(c raft.Configuration) (list []string) {
 	return list
 }
 
-// mark makes the marker say that this directory is a member's.
+// mark records in the marker that this directory belongs to a member.
 func (d *disk) mark(member string, cell uint64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -231,8 +231,8 @@ func (d *disk) mark(member string, cell uint64) error {
 	return d.replace(m)
 }
 
-// live makes the directory older, so that a copy of it is known later on.
-func (d *disk) live() error {
+// nextIncarnation increments the directory's incarnation, so that an older copy can be detected later.
+func (d *disk) nextIncarnation() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	m := d.marker
@@ -240,7 +240,7 @@ func (d *disk) live() error {
 	return d.replace(m)
 }
 
-// replace writes the marker when it changed. Called with mu held.
+// replace writes the marker if it has changed. The caller holds mu.
 func (d *disk) replace(m marker) error {
 	if m == d.marker {
 		return nil
@@ -255,8 +255,8 @@ func (d *disk) replace(m marker) error {
 	return nil
 }
 
-// life tells which directory this is and how old.
-func (d *disk) life() (directory, life uint64) {
+// incarnation returns the directory's ID and incarnation.
+func (d *disk) incarnation() (directory, incarnation uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.marker.Directory, d.marker.Life
@@ -273,7 +273,7 @@ func (d *disk) close() error {
 	return err
 }
 
-// loggerOr gives a logger that drops everything where none was given.
+// loggerOr returns l, or a logger that discards everything if l is nil.
 func loggerOr(l *slog.Logger) *slog.Logger {
 	if l == nil {
 		return slog.New(slog.DiscardHandler)

@@ -10,24 +10,23 @@ import (
 const (
 	connsPerPeer = 3               // idle connections kept to one other server
 	abandonAfter = 2 * time.Second // how long Close waits for a server whose disk failed
-	// One request to a follower is under way at a time: raft's pipelining is off. With it,
-	// a follower that refused entries while two requests were under way left its
-	// replication waiting, until the process ended, for somebody to take the second
-	// answer: it got no entries, though heartbeats, and Close waited with it (raft 1.8.0:
-	// pipelineDecode returns, and netPipeline.AppendEntries waits for decodeResponses).
+	// rpcsInFlight allows one request at a time to each follower, which turns off raft's pipelining. With pipelining,
+	// if a follower rejects entries while two requests are in flight, replication to it blocks forever because
+	// nothing consumes the second response. The follower then receives heartbeats but no entries, and Close blocks
+	// too. (In raft 1.8.0, pipelineDecode returns while netPipeline.AppendEntries waits for decodeResponses.)
 	rpcsInFlight = 1
-	maxBatch     = 256 // entries of one write or one request
+	maxBatch     = 256 // maximum entries in one write or request
 )
 
-// Timing holds raft's times and bounds; zero fields take the defaults.
+// Timing holds raft's timeouts and limits. Zero fields take the defaults shown.
 type Timing struct {
-	Heartbeat         time.Duration // 1 s: without a leader's word for so long, a follower stands for election
+	Heartbeat         time.Duration // 1 s: a follower that hears no leader for this long starts an election
 	Commit            time.Duration // 50 ms
 	RPC               time.Duration // 10 s: for one request; grows with a snapshot's size
 	Watchdog          time.Duration // 5 s: for one write of the log
-	SnapshotInterval  time.Duration // 30 s: how often the log's length is looked at
-	SnapshotThreshold uint64        // 65536 entries since the last snapshot make the next
-	TrailingLogs      uint64        // 32768 entries stay behind a snapshot for slow followers
+	SnapshotInterval  time.Duration // 30 s: how often the log's length is checked
+	SnapshotThreshold uint64        // 65536: entries since the last snapshot that trigger the next
+	TrailingLogs      uint64        // 32768: entries kept after a snapshot for slow followers
 	LogFile           int           // 16 MiB: bytes of one file of the log
 }
 

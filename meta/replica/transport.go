@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// stream lets raft's transport listen and dial. A server's address is the one
-// that it advertises, a name that stays; it is resolved at each dial.
+// stream lets raft's transport listen and dial. A server's address is the stable name that it advertises, which is
+// resolved at each dial.
 type stream struct {
 	net.Listener
 	id   string
@@ -27,7 +27,7 @@ func (s *stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 	return s.dial(ctx, string(addr))
 }
 
-// Addr gives the advertised address.
+// Addr returns the advertised address.
 func (s *stream) Addr() net.Addr { return advertised(s.id) }
 
 type advertised string
@@ -35,14 +35,14 @@ type advertised string
 func (advertised) Network() string  { return "tcp" }
 func (a advertised) String() string { return string(a) }
 
-// transport is raft's network transport; it notes what followers answer.
+// transport wraps raft's network transport and records the followers' responses.
 type transport struct {
 	*raft.NetworkTransport
 	peers      *peers
 	mutedUntil atomic.Pointer[time.Time] // see Replica.resign
 }
 
-// AppendEntries implements raft.Transport. Heartbeats come this way.
+// AppendEntries implements raft.Transport. Heartbeats are also sent through it.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if t.muted() {
 		return errResigned
@@ -55,7 +55,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	return err
 }
 
-// peers is what the leader knows of its followers by their answers.
+// peers holds what the leader has learned about its followers from their responses.
 type peers struct {
 	mu    sync.Mutex
 	now   uint64                 // guarded by mu: the number of the newest read round
@@ -63,16 +63,16 @@ type peers struct {
 }
 
 type peer struct {
-	last  uint64    // the last entry of its log
-	at    time.Time // of its last answer; zero when there was none
-	since time.Time // answers to requests that were sent earlier do not count
-	round uint64    // the newest round that was begun before a request that it granted
-	term  uint64    // of that request
+	last  uint64    // the last index of its log
+	at    time.Time // time of its last response; zero if there was none
+	since time.Time // responses to requests sent before this time are ignored
+	round uint64    // the newest round that began before a request that it accepted
+	term  uint64    // the term of that request
 }
 
 func newPeers() *peers { return &peers{known: map[raft.ServerID]peer{}} }
 
-// round is the number of the newest round.
+// round returns the number of the newest round.
 func (p *peers) round() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,16 +87,14 @@ func (p *peers) begin() uint64 {
 	return p.now
 }
 
-// forget begins a server's record anew: the next server of this name may be
-// another one, with an empty log.
+// forget resets a server's record, because the next server with this name may be a different one with an empty log.
 func (p *peers) forget(id raft.ServerID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.known[id] = peer{since: time.Now()}
 }
 
-// answered notes an answer to a request of a term that was sent at begun, after
-// round began.
+// answered records the response to a request of the given term. The request was sent at begun, after round began.
 func (p *peers) answered(id raft.ServerID, begun time.Time, round, term uint64, resp *raft.AppendEntriesResponse) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -111,7 +109,7 @@ func (p *peers) answered(id raft.ServerID, begun time.Time, round, term uint64, 
 	p.known[id] = k
 }
 
-// of tells what is known of a server.
+// of returns the record of a server, and whether the server has responded.
 func (p *peers) of(id raft.ServerID) (peer, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -119,8 +117,8 @@ func (p *peers) of(id raft.ServerID) (peer, bool) {
 	return k, ok && !k.at.IsZero()
 }
 
-// confirm tells whether a majority of the voters, the leader among them, granted
-// a request of the term that was sent after round began.
+// confirm reports whether a majority of the voters, counting the leader, accepted a request of the given term that
+// was sent after round began.
 func (p *peers) confirm(self raft.ServerID, members raft.Configuration, round, term uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,15 +15,15 @@ import (
 
 const suffix = ".log"
 
-// logFile is one file of the log. Guarded by Store.mu, but for end and offsets, which
-// who changes the log reads without it.
+// logFile is one file of the log. It is guarded by Store.mu, except that the goroutine that modifies the log reads
+// end and offsets without that lock.
 type logFile struct {
 	f       vfs.File
 	name    string
 	first   uint64  // index of its first entry
-	offsets []int64 // of its records
-	end     int64   // behind the last record
-	size    int64   // of the file
+	offsets []int64 // offsets of its records
+	end     int64   // offset just past the last record
+	size    int64   // file size in bytes
 }
 
 func nameOf(first uint64) string { return fmt.Sprintf("%016x%s", first, suffix) }
@@ -34,7 +34,7 @@ func firstOf(name string) (uint64, bool) {
 	return first, ok && err == nil && len(hex) == 16
 }
 
-// next is the index behind its last entry.
+// next returns the index that follows the file's last entry.
 func (l *logFile) next() uint64 { return l.first + uint64(len(l.offsets)) }
 
 // read reads one entry and checks it.
@@ -61,8 +61,8 @@ func (l *logFile) read(index uint64, to *raft.Log) error {
 	return nil
 }
 
-// scan reads a whole file and notes its records. The newest one may end in a torn
-// batch (L3), which torn tells; any other must not.
+// scan reads a whole file and records the offsets of its records. Only the newest file may end in a torn batch (L3),
+// which the result torn reports.
 func (l *logFile) scan(newest bool) (torn bool, err error) {
 	if l.size, err = l.f.Size(); err != nil {
 		return false, err
@@ -74,7 +74,7 @@ func (l *logFile) scan(newest bool) (torn bool, err error) {
 	l.end = fileHeader
 	if err := checkHeader(b, l.first); err != nil {
 		l.end = 0
-		return l.ends(b, newest, err)
+		return l.checkTail(b, newest, err)
 	}
 	for {
 		e, _, size, err := decodeRecord(b[l.end:])
@@ -82,15 +82,16 @@ func (l *logFile) scan(newest bool) (torn bool, err error) {
 			err = errs.New(errs.Corrupt, "", "entry %d stands in the place of %d", e.Index, l.next())
 		}
 		if err != nil || size == 0 {
-			return l.ends(b, newest, err)
+			return l.checkTail(b, newest, err)
 		}
 		l.offsets = append(l.offsets, l.end)
 		l.end += size
 	}
 }
 
-// ends judges where the records end, with the error that ended them.
-func (l *logFile) ends(b []byte, newest bool, err error) (torn bool, _ error) {
+// checkTail decides whether the bytes after the last valid record are unused space, a torn batch or an error. err is
+// the error that stopped the scan, if any.
+func (l *logFile) checkTail(b []byte, newest bool, err error) (torn bool, _ error) {
 	rest := b[min(l.end, int64(len(b))):]
 	if err == nil && isZero(rest) {
 		return false, nil
@@ -98,7 +99,7 @@ func (l *logFile) ends(b []byte, newest bool, err error) (torn bool, _ error) {
 	if err == nil {
 		err = errs.New(errs.Corrupt, "", "something follows its last record at %d", l.end)
 	}
-	if !newest || errs.KindOf(err) == errs.Version || proves(b, l.end) {
+	if !newest || errs.KindOf(err) == errs.Version || hasLaterBatch(b, l.end) {
 		return false, errs.Wrap(err, "read %s", l.name)
 	}
 	return true, nil
@@ -113,7 +114,7 @@ func isZero(b []byte) bool {
 	return true
 }
 
-// cut takes what stands behind an offset away, durably; the length stays.
+// cut durably discards everything from an offset onwards. The file keeps its length.
 func (l *logFile) cut(end int64) error {
 	if err := l.f.Truncate(end); err != nil {
 		return err

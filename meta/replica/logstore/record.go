@@ -14,10 +14,10 @@ import (
 const Version = 1
 
 const (
-	magic      = "strklog" // and the digit of the version
+	magic      = "strklog" // followed by the version digit
 	fileHeader = 16
-	// recordFixed is a record's length without extensions and data, bodyFixed the part
-	// of it that length counts.
+	// recordFixed is the size of a record without extensions and data. bodyFixed is the part of it that
+	// the length field counts.
 	recordFixed = 41
 	bodyFixed   = recordFixed - 12
 	align       = 8
@@ -27,7 +27,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// recordSize is how much room an entry takes in a file.
+// recordSize returns the number of bytes that an entry takes in a file.
 func recordSize(e *raft.Log) int64 {
 	return roundUp(recordFixed + int64(len(e.Extensions)) + int64(len(e.Data)))
 }
@@ -62,8 +62,8 @@ func recordCRC(r []byte) uint32 {
 	return crc32.Update(crc32.Checksum(r[:4], castagnoli), castagnoli, r[8:])
 }
 
-// decodeRecord reads the record that b begins with. size is what it takes in the file;
-// the entry's bytes are b's. Error: Corrupt; size 0 and no error where no record is.
+// decodeRecord decodes the record at the start of b. size is the number of bytes that it takes in the file, and the
+// entry's slices alias b. If there is no record, it returns size 0 and no error. Error: Corrupt.
 func decodeRecord(b []byte) (e raft.Log, batch, size int64, err error) {
 	if len(b) < 4 || binary.LittleEndian.Uint32(b) == 0 {
 		return e, 0, 0, nil
@@ -93,10 +93,10 @@ func decodeRecord(b []byte) (e raft.Log, batch, size int64, err error) {
 	return e, int64(binary.LittleEndian.Uint32(r[8:])), roundUp(12 + length), nil
 }
 
-// proves tells whether a file has a whole record of a batch that began behind an
-// offset: then what stood at the offset was durable.
-func proves(file []byte, end int64) bool {
-	end = max(end, fileHeader) // the header goes with the first batch
+// hasLaterBatch reports whether a file holds a complete record of a batch that began after the offset end. If so, the
+// data at end was durable.
+func hasLaterBatch(file []byte, end int64) bool {
+	end = max(end, fileHeader) // the header is written with the first batch
 	for at := roundUp(end + 1); at+recordFixed <= int64(len(file)); at += align {
 		batch := int64(binary.LittleEndian.Uint32(file[at+8:]))
 		if batch <= end || batch > at {
@@ -113,8 +113,8 @@ func encodeHeader(first uint64) []byte {
 	return binary.LittleEndian.AppendUint64(append([]byte(magic), '0'+Version), first)
 }
 
-// checkHeader tells whether a file begins as one of this version whose first entry has
-// this index. Errors: Version for one that a program of another version wrote, Corrupt.
+// checkHeader verifies that b starts with a header of this version for the given first index. Errors: Version if a
+// program of another version wrote the file, Corrupt.
 func checkHeader(b []byte, first uint64) error {
 	switch {
 	case len(b) < fileHeader || string(b[:len(magic)]) != magic || binary.LittleEndian.Uint64(b[8:]) != first:

@@ -10,11 +10,11 @@ import (
 	"strake/internal/vfs"
 )
 
-// Catalogue keeps the list of the log's files, by the index of their first entries.
+// Catalogue stores the list of log files, each identified by the index of its first entry.
 type Catalogue interface {
-	// Files gives the list as it was set last.
+	// Files returns the list that was last set.
 	Files() []uint64
-	// SetFiles replaces the list, durably and as a whole.
+	// SetFiles replaces the list durably and atomically.
 	SetFiles(first []uint64) error
 }
 
@@ -22,20 +22,20 @@ type Catalogue interface {
 type Store struct {
 	fs     vfs.FS
 	dir    string
-	length int64 // of a new file, in bytes
+	length int64 // size of a new file, in bytes
 	list   Catalogue
 
 	write sync.Mutex // held while the log is changed
 
-	mu    sync.RWMutex // held for reading across reads of files, so that none is closed meanwhile
-	first uint64       // guarded by mu: of the log; 0 when it is empty
+	mu    sync.RWMutex // read-locked during file reads, so that no file is closed meanwhile
+	first uint64       // guarded by mu: first index of the log; 0 when it is empty
 	files []*logFile   // guarded by mu: oldest first, none of them empty
 }
 
 var _ raft.LogStore = (*Store)(nil)
 
-// Open opens the log in a directory, which exists, and reads all of it. length is that
-// of a new file, in bytes. Error: Corrupt.
+// Open opens the log in an existing directory and reads all of it. length is the size of a new file, in
+// bytes. Error: Corrupt.
 func Open(fs vfs.FS, dir string, length int, list Catalogue) (*Store, error) {
 	s := &Store{fs: fs, dir: dir, length: int64(length), list: list}
 	if err := s.load(); err != nil {
@@ -92,9 +92,9 @@ func (s *Store) loadFile(first uint64, newest bool) error {
 	return nil
 }
 
-// keep makes a list of files the log's, and removes others: their content does not
-// count any more from the first line on.
-func (s *Store) keep(files []*logFile, gone ...*logFile) error {
+// replaceFiles makes files the log's list of files, and removes the files in gone. Their content is obsolete as soon
+// as the catalogue has been updated.
+func (s *Store) replaceFiles(files []*logFile, gone ...*logFile) error {
 	first := make([]uint64, len(files))
 	for i, l := range files {
 		first[i] = l.first
@@ -135,7 +135,7 @@ func (s *Store) LastIndex() (uint64, error) {
 	return s.last(), nil
 }
 
-// last is the last entry's index. Called with mu or write held.
+// last returns the index of the last entry. The caller holds mu or write.
 func (s *Store) last() uint64 {
 	if len(s.files) == 0 {
 		return 0
@@ -165,8 +165,8 @@ func (s *Store) GetLog(index uint64, to *raft.Log) error {
 // StoreLog implements raft.LogStore.
 func (s *Store) StoreLog(e *raft.Log) error { return s.StoreLogs([]*raft.Log{e}) }
 
-// StoreLogs implements raft.LogStore: the entries follow the last one, or begin an
-// empty log anywhere. One batch, one sync.
+// StoreLogs implements raft.LogStore. The entries must follow the last one, but may start at any index if the log is
+// empty. They are written as one batch with one sync.
 func (s *Store) StoreLogs(entries []*raft.Log) error {
 	s.write.Lock()
 	defer s.write.Unlock()
@@ -189,7 +189,7 @@ func (s *Store) StoreLogs(entries []*raft.Log) error {
 	return s.begin(entries, need)
 }
 
-// begin writes a batch into a new file. Its name is durable before the batch counts.
+// begin writes a batch to a new file. The file's name is durable before the batch is acknowledged.
 func (s *Store) begin(entries []*raft.Log, need int64) error {
 	first := entries[0].Index
 	f, err := s.fs.Create(s.dir + "/" + nameOf(first))
@@ -208,8 +208,7 @@ func (s *Store) begin(entries []*raft.Log, need int64) error {
 	return nil
 }
 
-// append writes a batch behind the last record of a file, or behind its header, which
-// goes with it.
+// append writes a batch after the last record of a file. For a new file it writes the header together with the batch.
 func (s *Store) append(l *logFile, entries []*raft.Log, header []byte) error {
 	b, at := header, l.end
 	batch := at + int64(len(header))
@@ -229,7 +228,7 @@ func (s *Store) append(l *logFile, entries []*raft.Log, header []byte) error {
 			return err
 		}
 		l.offsets, l.end = offsets, at+int64(len(b))
-		return s.keep(append(slices.Clone(s.files), l))
+		return s.replaceFiles(append(slices.Clone(s.files), l))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -237,9 +236,9 @@ func (s *Store) append(l *logFile, entries []*raft.Log, header []byte) error {
 	return nil
 }
 
-// DeleteRange implements raft.LogStore: entries go from the end or from the beginning.
-// When the beginning goes, whole files are removed; the entries of the oldest one that
-// are cut off come back with a restart, which raft does not mind.
+// DeleteRange implements raft.LogStore. The range must be a suffix or a prefix of the log. Deleting a
+// prefix removes only whole files, so the deleted entries of the oldest remaining file reappear after a
+// restart. raft tolerates that.
 func (s *Store) DeleteRange(from, to uint64) error {
 	s.write.Lock()
 	defer s.write.Unlock()
@@ -255,14 +254,14 @@ func (s *Store) DeleteRange(from, to uint64) error {
 	return errs.New(errs.Internal, "", "entries %d to %d lie in the middle of the log", from, to)
 }
 
-// dropEnd takes the entries from an index on away.
+// dropEnd deletes the entries at and after an index.
 func (s *Store) dropEnd(from uint64) error {
 	n := len(s.files)
 	for n > 0 && (s.files[n-1].first >= from || s.first >= from) {
 		n--
 	}
 	if n < len(s.files) {
-		if err := s.keep(s.files[:n], s.files[n:]...); err != nil {
+		if err := s.replaceFiles(s.files[:n], s.files[n:]...); err != nil {
 			return err
 		}
 	}
@@ -271,20 +270,20 @@ func (s *Store) dropEnd(from uint64) error {
 	}
 	l := s.files[n-1]
 	s.mu.Lock()
-	defer s.mu.Unlock() // held across the cut: nobody may read what is being cut off
+	defer s.mu.Unlock() // held across the truncation, so that no reader sees the truncated range
 	end := l.offsets[from-l.first]
 	l.offsets, l.end = l.offsets[:from-l.first], end
 	return l.cut(end)
 }
 
-// dropBeginning takes the entries before an index away; one at least is left.
+// dropBeginning deletes the entries before an index. At least one entry remains.
 func (s *Store) dropBeginning(first uint64) error {
 	n := 0
 	for s.files[n].next() <= first {
 		n++
 	}
 	if n > 0 {
-		if err := s.keep(s.files[n:], s.files[:n]...); err != nil {
+		if err := s.replaceFiles(s.files[n:], s.files[:n]...); err != nil {
 			return err
 		}
 	}

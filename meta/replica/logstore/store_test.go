@@ -75,12 +75,12 @@ func entry(index, term uint64, n int) *raft.Log {
 	return &raft.Log{Index: index, Term: term, Type: raft.LogCommand, Data: bytes.Repeat([]byte{byte(index), byte(term)}, n)}
 }
 
-// model is what the log must hold: entries by index, from first to last.
+// model describes the entries that the log must hold, by index from first to last.
 type model struct {
 	first, last uint64
 	terms       map[uint64]uint64
 	sizes       map[uint64]int
-	deleting    bool // a removal is under way: its entries may be gone or there
+	deleting    bool // a deletion is in flight, so its entries may or may not be present
 }
 
 func (m *model) check(t testing.TB, s *Store, mayBegin bool) {
@@ -106,11 +106,11 @@ func (m *model) check(t testing.TB, s *Store, mayBegin bool) {
 	}
 }
 
-// step changes store and model alike, at random; the model follows what was acknowledged.
+// step applies a random change to the store, and to the model if the store acknowledged it.
 func (m *model) step(s *Store, r *rand.Rand) error {
 	m.deleting = true
 	switch n := r.IntN(10); {
-	case n == 0 && m.last > 0: // the end goes
+	case n == 0 && m.last > 0: // delete a suffix
 		from := m.first + r.Uint64N(m.last-m.first+1)
 		err := s.DeleteRange(from, m.last)
 		if err == nil {
@@ -119,7 +119,7 @@ func (m *model) step(s *Store, r *rand.Rand) error {
 			}
 		}
 		return err
-	case n == 1 && m.last > m.first: // the beginning goes
+	case n == 1 && m.last > m.first: // delete a prefix
 		to := m.first + r.Uint64N(m.last-m.first)
 		err := s.DeleteRange(m.first, to)
 		if err == nil {
@@ -149,7 +149,7 @@ func (m *model) step(s *Store, r *rand.Rand) error {
 
 func newModel() *model { return &model{terms: map[uint64]uint64{}, sizes: map[uint64]int{}} }
 
-func TestRandomHistoriesReadBackOverRestarts(t *testing.T) {
+func TestRandomHistoriesReadBackAcrossRestarts(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		fs, m := memfs.New(memfs.Options{}), newModel()
@@ -165,7 +165,7 @@ func TestRandomHistoriesReadBackOverRestarts(t *testing.T) {
 				}
 				s = open(t, fs)
 				m.check(t, s, true)
-				if m.last > 0 { // what was cut off in the oldest file is back
+				if m.last > 0 { // the deleted entries of the oldest file have reappeared
 					m.first = s.first
 				}
 			}
@@ -174,10 +174,9 @@ func TestRandomHistoriesReadBackOverRestarts(t *testing.T) {
 	}
 }
 
-// TestNothingAcknowledgedIsLostByACutOrAnErrorOfAnyCall: the n-th call of the disk fails,
-// or is the last, for every n of a history; afterwards everything acknowledged is there,
-// and of the batch under way all or nothing that matters: a prefix.
-func TestNothingAcknowledgedIsLostByACutOrAnErrorOfAnyCall(t *testing.T) {
+// TestAcknowledgedEntriesSurviveAPowerCutOrErrorAtAnyCall injects an error or a power cut at the n-th disk call, for
+// every call of a history. Every acknowledged entry must survive. Any prefix of the batch in flight may survive too.
+func TestAcknowledgedEntriesSurviveAPowerCutOrErrorAtAnyCall(t *testing.T) {
 	history := func(fs vfs.FS) *model {
 		r, m := rand.New(rand.NewPCG(7, 7)), newModel()
 		if fs.MkdirAll("log") != nil || fs.SyncDir(".") != nil {
@@ -218,8 +217,8 @@ func TestNothingAcknowledgedIsLostByACutOrAnErrorOfAnyCall(t *testing.T) {
 	}
 }
 
-// verifyAfter wants what the model holds, but for what a change under way may have
-// taken: the end or the beginning.
+// verifyAfter checks that the log holds the model's entries, except for a prefix or suffix that a
+// deletion in flight may have removed.
 func verifyAfter(t *testing.T, what string, fs vfs.FS, m *model) {
 	t.Helper()
 	s, err := openLog(fs)
@@ -241,7 +240,7 @@ func verifyAfter(t *testing.T, what string, fs vfs.FS, m *model) {
 	}
 }
 
-func TestRotIsNoTornBatch(t *testing.T) {
+func TestCorruptionIsNotMistakenForATornBatch(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	s := open(t, fs)
 	for i := uint64(1); i <= 4; i++ {
@@ -252,7 +251,7 @@ func TestRotIsNoTornBatch(t *testing.T) {
 	name := "log/" + s.files[0].name
 	offsets := append([]int64(nil), s.files[0].offsets...)
 	s.Close()
-	for i := range 3 { // the last entry could be a torn batch, those before can't
+	for i := range 3 { // only the last entry could be a torn batch
 		f, err := fs.Open(name)
 		if err != nil {
 			t.Fatal(err)
@@ -277,7 +276,7 @@ func TestRotIsNoTornBatch(t *testing.T) {
 	}
 }
 
-func TestAFileThatIsMissingIsNoticed(t *testing.T) {
+func TestAMissingFileIsDetected(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	s := open(t, fs)
 	for i := uint64(1); i <= 60; i++ {
@@ -298,7 +297,7 @@ func TestAFileThatIsMissingIsNoticed(t *testing.T) {
 	}
 }
 
-func TestReadersMayReadWhileTheBeginningGoes(t *testing.T) {
+func TestReadsSucceedWhileAPrefixIsDeleted(t *testing.T) {
 	s := open(t, memfs.New(memfs.Options{}))
 	defer s.Close()
 	var readers sync.WaitGroup
@@ -333,7 +332,7 @@ func TestReadersMayReadWhileTheBeginningGoes(t *testing.T) {
 	readers.Wait()
 }
 
-// frozen is a file of version 1: entries 5 and 6 in two batches.
+// frozen is a version 1 file that holds entries 5 and 6 in two batches.
 const frozen = "testdata/log.v1"
 
 func frozenBytes() []byte {
@@ -369,8 +368,8 @@ func TestAFileOfVersion1IsRead(t *testing.T) {
 	}
 }
 
-// The newest file of a newer program is refused, and left as it is: it is no torn
-// batch, whose entries nobody acknowledged.
+// If a newer program wrote the newest file, Open must refuse the file and leave it unchanged. It must not mistake the
+// file for a torn, unacknowledged batch.
 func TestAFileOfAnotherVersionIsRefused(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	fs.MkdirAll("log")
@@ -378,10 +377,10 @@ func TestAFileOfAnotherVersionIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	alien := bytes.Clone(frozenBytes())
-	alien[len(magic)]++
-	alien = alien[:fileHeader+8]
-	f.WriteAt(append(alien, make([]byte, 64)...), 0)
+	newer := bytes.Clone(frozenBytes())
+	newer[len(magic)]++
+	newer = newer[:fileHeader+8]
+	f.WriteAt(append(newer, make([]byte, 64)...), 0)
 	f.Close()
 	if err := (&catalogue{fs: fs}).SetFiles([]uint64{5}); err != nil {
 		t.Fatal(err)

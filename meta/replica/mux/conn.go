@@ -7,17 +7,17 @@ import (
 	"strake/internal/network"
 )
 
-// sortedConn is a connection whose first byte was read ahead.
-type sortedConn struct {
+// peekedConn is a connection whose first byte was read ahead.
+type peekedConn struct {
 	net.Conn
 	mux     *Mux
 	first   byte
-	unread  bool // first was not given to the reader yet; the reader's alone
-	toAdmit int  // bytes to read before the peer is admitted; the reader's alone
+	unread  bool // first has not been returned yet; used only by the reader
+	toAdmit int  // bytes to read before the peer is admitted; used only by the reader
 }
 
-// Read gives the first byte, then what follows.
-func (c *sortedConn) Read(p []byte) (int, error) {
+// Read returns the first byte, then the rest of the stream.
+func (c *peekedConn) Read(p []byte) (int, error) {
 	if !c.unread || len(p) == 0 {
 		n, err := c.Conn.Read(p)
 		if c.toAdmit > 0 {
@@ -32,55 +32,55 @@ func (c *sortedConn) Read(p []byte) (int, error) {
 	return 1, nil
 }
 
-// NetConn returns the connection below, which knows the peer.
-func (c *sortedConn) NetConn() net.Conn { return c.Conn }
+// NetConn returns the underlying connection, which identifies the peer.
+func (c *peekedConn) NetConn() net.Conn { return c.Conn }
 
 // Close closes the connection.
-func (c *sortedConn) Close() error {
+func (c *peekedConn) Close() error {
 	c.mux.forget(c.Conn)
 	return c.Conn.Close()
 }
 
-// half is the listener of one protocol.
-type half struct {
+// subListener is the listener for one protocol.
+type subListener struct {
 	mux    *Mux
-	conns  chan net.Conn // hand-off from sort to Accept
+	conns  chan net.Conn // hand-off from route to Accept
 	closed chan struct{}
 	once   sync.Once
 }
 
-func newHalf(m *Mux) *half {
-	return &half{mux: m, conns: make(chan net.Conn), closed: make(chan struct{})}
+func newSubListener(m *Mux) *subListener {
+	return &subListener{mux: m, conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
-// offer waits for an Accept, or closes conn when nobody will come.
-func (h *half) offer(conn net.Conn) {
+// offer hands conn to Accept, or closes it if the listener is closed first.
+func (l *subListener) offer(conn net.Conn) {
 	select {
-	case h.conns <- conn:
-	case <-h.closed:
+	case l.conns <- conn:
+	case <-l.closed:
 		conn.Close()
-	case <-h.mux.closed:
+	case <-l.mux.closed:
 		conn.Close()
 	}
 }
 
 // Accept implements net.Listener.
-func (h *half) Accept() (net.Conn, error) {
+func (l *subListener) Accept() (net.Conn, error) {
 	select {
-	case c := <-h.conns:
+	case c := <-l.conns:
 		return c, nil
-	case <-h.closed:
+	case <-l.closed:
 		return nil, net.ErrClosed
-	case <-h.mux.closed:
+	case <-l.mux.closed:
 		return nil, net.ErrClosed
 	}
 }
 
-// Close ends this half; the port stays open for the other.
-func (h *half) Close() error {
-	h.once.Do(func() { close(h.closed) })
+// Close closes this listener. The port stays open for the other protocol.
+func (l *subListener) Close() error {
+	l.once.Do(func() { close(l.closed) })
 	return nil
 }
 
-// Addr is the shared port.
-func (h *half) Addr() net.Addr { return h.mux.below.Addr() }
+// Addr returns the shared address.
+func (l *subListener) Addr() net.Addr { return l.mux.below.Addr() }

@@ -2,16 +2,14 @@
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// A raft connection begins with an RPC number, 0 to 4; a gRPC connection begins
-// with the HTTP/2 preface, whose first byte is 'P'. Mux reads that one byte and
-// hands the connection to the listener that understands it; what begins with
-// any other byte is closed. So the address list is all that an operator
-// configures. TLS ends below Mux, which lets only metadata servers speak raft.
+// A raft connection begins with an RPC number from 0 to 4. A gRPC connection begins with the HTTP/2 preface, whose
+// first byte is 'P'. Mux reads that byte and hands the connection to the matching listener. It closes connections
+// that begin with any other byte. An operator therefore configures only one list of addresses. TLS is terminated
+// below Mux, and Mux accepts raft connections only from metadata servers.
 //
-// One goroutine accepts, and one for each connection that has not sent its
-// first byte yet; network.Policy.ListenFor limits those. Close ends them all
-// and closes every raft connection that was handed out: raft's transport does
-// not end its readers by itself.
+// One goroutine accepts connections. Each connection also has a goroutine until it sends its first byte, and
+// network.Policy.ListenFor limits their number. Close stops them all. It also closes every raft connection that was
+// handed out, because raft's transport does not stop its own readers.
 package mux
 
 import (
@@ -26,44 +24,44 @@ import (
 const (
 	// lastRaftByte is the highest RPC number of raft's network transport.
 	lastRaftByte = 4
-	// raftHeaderBytes is less than any raft request. A peer without TLS is admitted when it
-	// has sent as much.
+	// raftHeaderBytes is smaller than any raft request. A peer without TLS is admitted once it has sent
+	// this many bytes.
 	raftHeaderBytes = 64
 	// prefaceByte begins the HTTP/2 preface.
 	prefaceByte = 'P'
-	// acceptPause is the wait after an accept that failed for want of descriptors.
+	// acceptPause is the delay after a failed accept, as when file descriptors run out.
 	acceptPause = 10 * time.Millisecond
 )
 
-// Mux sorts the connections of one listener.
+// Mux routes the connections of one listener by protocol.
 type Mux struct {
 	below      net.Listener
 	policy     network.Policy
-	raft, grpc *half
+	raft, grpc *subListener
 	closed     chan struct{}
 	wg         sync.WaitGroup
 
 	mu    sync.Mutex
-	conns map[net.Conn]struct{} // guarded by mu: unsorted and raft connections
+	conns map[net.Conn]struct{} // guarded by mu: raft connections and those not yet routed
 	done  bool                  // guarded by mu
 }
 
 // New is NewWithPolicy for a listener without TLS.
 func New(below net.Listener) *Mux { return NewWithPolicy(below, network.Policy{}) }
 
-// NewWithPolicy starts sorting the connections of a listener, which it owns from now on.
+// NewWithPolicy takes ownership of a listener and starts routing its connections.
 func NewWithPolicy(below net.Listener, policy network.Policy) *Mux {
 	m := &Mux{below: below, policy: policy, closed: make(chan struct{}), conns: map[net.Conn]struct{}{}}
-	m.raft, m.grpc = newHalf(m), newHalf(m)
+	m.raft, m.grpc = newSubListener(m), newSubListener(m)
 	m.wg.Add(1)
 	go m.accept()
 	return m
 }
 
-// Raft is the listener of raft's connections.
+// Raft returns the listener for raft connections.
 func (m *Mux) Raft() net.Listener { return m.raft }
 
-// GRPC is the listener of gRPC's connections.
+// GRPC returns the listener for gRPC connections.
 func (m *Mux) GRPC() net.Listener { return m.grpc }
 
 // Close closes the listener and every connection that is not gRPC's, and waits
@@ -101,11 +99,11 @@ func (m *Mux) accept() {
 			conn.Close()
 			return
 		}
-		go m.sort(conn)
+		go m.route(conn)
 	}
 }
 
-// adopt makes Close responsible for conn and for the goroutine that sorts it.
+// adopt makes Close responsible for conn and for the goroutine that routes it.
 func (m *Mux) adopt(conn net.Conn) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -123,20 +121,20 @@ func (m *Mux) forget(conn net.Conn) {
 	delete(m.conns, conn)
 }
 
-// sort reads the first byte and hands conn on.
-func (m *Mux) sort(conn net.Conn) {
+// route reads the first byte and hands conn to the matching listener.
+func (m *Mux) route(conn net.Conn) {
 	defer m.wg.Done()
 	var first [1]byte
 	_, err := conn.Read(first[:])
-	sorted := &sortedConn{Conn: conn, mux: m, first: first[0], unread: true}
-	peer, _ := m.policy.Peer(conn) // one that is refused has no role
+	peeked := &peekedConn{Conn: conn, mux: m, first: first[0], unread: true}
+	peer, _ := m.policy.Peer(conn) // a rejected peer has no role
 	switch {
 	case err == nil && first[0] <= lastRaftByte && peer.Is(identity.Meta):
-		sorted.toAdmit = raftHeaderBytes
-		m.raft.offer(sorted)
+		peeked.toAdmit = raftHeaderBytes
+		m.raft.offer(peeked)
 	case err == nil && first[0] == prefaceByte:
 		m.forget(conn)
-		m.grpc.offer(sorted)
+		m.grpc.offer(peeked)
 	default:
 		m.forget(conn)
 		conn.Close()

@@ -36,7 +36,7 @@ func dial(t *testing.T, m *Mux, text string) net.Conn {
 	return c
 }
 
-func TestTheFirstByteDecides(t *testing.T) {
+func TestTheFirstByteSelectsTheListener(t *testing.T) {
 	m := start(t)
 	for text, l := range map[string]net.Listener{"\x00abc": m.Raft(), "\x04abc": m.Raft(), "PRI * HTTP/2.0": m.GRPC()} {
 		dial(t, m, text)
@@ -60,7 +60,7 @@ func TestAnyOtherByteIsClosed(t *testing.T) {
 	}
 }
 
-func TestCloseEndsSilentAndRaftConnections(t *testing.T) {
+func TestCloseClosesIdleAndRaftConnections(t *testing.T) {
 	m := start(t)
 	silent := dial(t, m, "")
 	raft := dial(t, m, "\x00")
@@ -83,7 +83,7 @@ func TestCloseEndsSilentAndRaftConnections(t *testing.T) {
 	}
 }
 
-func TestOneHalfClosesAlone(t *testing.T) {
+func TestClosingOneListenerLeavesTheOtherOpen(t *testing.T) {
 	m := start(t)
 	m.Raft().Close()
 	dial(t, m, "P")

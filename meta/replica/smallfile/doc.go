@@ -1,12 +1,12 @@
-// Package smallfile keeps one small value in a file that is replaced as a whole: what
-// is read is what was written last, or what was written before that, or an error.
+// Package smallfile stores one small value in a file that is replaced atomically. A read returns the value that was
+// written last, the one before it, or an error.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
 //	0        8        12       16
 //	| magic  | crc32c | length | body ... |
 //
-// The CRC covers length and body. The new file is written and synced beside the old
-// one and renamed over it, so that a crash leaves one of the two. A file has one
-// writer at a time; its owner sees to that. Frozen.
+// The CRC covers the length and the body. The new file is written and synced beside the old one and
+// then renamed over it, so a crash leaves one of the two. The caller must ensure that a file has one
+// writer at a time. The format is frozen.
 package smallfile

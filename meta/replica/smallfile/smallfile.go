@@ -12,7 +12,7 @@ import (
 	"strake/internal/vfs"
 )
 
-// The format, see the package comment.
+// See the package comment for the format.
 const (
 	magic  = "strkmeta"
 	header = 16
@@ -44,7 +44,7 @@ func decode(b []byte) ([]byte, error) {
 	return b[header:], nil
 }
 
-// Read reads a small file; a missing one gives nil. Error: Corrupt.
+// Read reads a small file. It returns nil if the file is missing. Error: Corrupt.
 func Read(fsys vfs.FS, name string) ([]byte, error) {
 	f, err := fsys.OpenRead(name)
 	if errors.Is(err, fs.ErrNotExist) {

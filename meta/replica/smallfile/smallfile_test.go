@@ -28,7 +28,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// flip gives b with one bit changed.
+// flip returns a copy of b with one bit flipped.
 func flip(b []byte, bit uint) []byte {
 	c := bytes.Clone(b)
 	c[bit/8%uint(len(b))] ^= 1 << (bit % 8)
@@ -45,7 +45,7 @@ func TestTheFormatIsFrozen(t *testing.T) {
 	}
 }
 
-func TestAValueIsReplacedAsAWhole(t *testing.T) {
+func TestWriteReplacesTheWholeValue(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	if b, err := Read(fs, "f"); b != nil || err != nil {
 		t.Fatalf("a file that is not there: %q, %v", b, err)
