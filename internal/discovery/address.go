@@ -20,21 +20,21 @@ const (
 	hostLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
 )
 
-// Address says where etcd is and which cell is meant, as
+// Address identifies an etcd cluster and a cell in it. Its URL form is
 // `etcd://HOST[:PORT][,...][/CELL][?ca=FILE&cert=FILE&key=FILE&user=NAME&password-file=FILE]`.
 type Address struct {
 	Hosts []string // HOST:PORT, at least one
-	Cell  string   // empty: none in particular
+	Cell  string   // empty if the URL names no cell
 
-	CA, Cert, Key string // files; TLS is spoken when any is set
+	CA, Cert, Key string // file names; TLS is used when any is set
 	User          string
-	PasswordFile  string // holds the user's password; a trailing newline does not count
+	PasswordFile  string // holds the user's password; a trailing newline is ignored
 
 	// Policy dials etcd. It is not part of the URL.
 	Policy network.Policy
 }
 
-// IsURL tells whether an address of a cell is one for Parse.
+// IsURL reports whether a cell address is an etcd URL, which Parse accepts.
 func IsURL(s string) bool { return strings.HasPrefix(s, scheme) }
 
 // Parse reads an etcd URL. Error: InvalidArgument.
@@ -69,7 +69,7 @@ func Parse(s string) (Address, error) {
 	return a, a.options(s, query)
 }
 
-// hostPort reads HOST, HOST:PORT, [IPv6] or [IPv6]:PORT and gives it with a port.
+// hostPort parses HOST, HOST:PORT, [IPv6] or [IPv6]:PORT, and returns it with a port.
 func hostPort(s string) (string, bool) {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
@@ -88,12 +88,12 @@ func hostPort(s string) (string, bool) {
 	return net.JoinHostPort(host, port), true
 }
 
-// isName tells whether a host can be a name: letters, digits, dots and dashes.
+// isName reports whether host consists only of letters, digits, dots, dashes and underscores.
 func isName(host string) bool {
 	return host != "" && !strings.ContainsFunc(host, func(r rune) bool { return !strings.ContainsRune(hostLetters, r) })
 }
 
-// options reads what stands behind the question mark.
+// options parses the URL's query string.
 func (a *Address) options(s, query string) error {
 	values, err := url.ParseQuery(query)
 	if err != nil {
@@ -121,7 +121,7 @@ func refuse(s, format string, args ...any) error {
 		WithHint("use etcd://HOST:PORT[,HOST:PORT...]/CELL; if etcd requires credentials, append ?ca=FILE&cert=FILE&key=FILE or ?user=NAME&password-file=FILE")
 }
 
-// String gives the URL; Parse reads it back.
+// String returns the URL in a form that Parse accepts.
 func (a Address) String() string {
 	values := url.Values{}
 	for name, value := range map[string]string{"ca": a.CA, "cert": a.Cert, "key": a.Key, "user": a.User, "password-file": a.PasswordFile} {
@@ -136,13 +136,13 @@ func (a Address) String() string {
 	return s
 }
 
-// Of gives the address of a cell in the same fleet.
+// Of returns the address of another cell in the same fleet.
 func (a Address) Of(cell string) Address {
 	a.Cell = cell
 	return a
 }
 
-// named refuses an address without a cell.
+// named returns an error if the address names no cell.
 func (a Address) named() error {
 	if a.Cell == "" {
 		return refuse(a.String(), "the cell name is missing")
@@ -150,7 +150,7 @@ func (a Address) named() error {
 	return nil
 }
 
-// password reads the user's password, empty when there is no user.
+// password reads the user's password. It returns "" if there is no user.
 func (a Address) password() (string, error) {
 	if a.PasswordFile == "" {
 		return "", nil

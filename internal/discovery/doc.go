@@ -1,27 +1,25 @@
 // Package discovery finds cells through etcd: `etcd://HOST:PORT[,HOST:PORT...]/CELL`.
 //
-// A Registrar lists a metadata server there for as long as it runs and settles
-// who forms a new cell; a Follower tells which metadata servers a cell has and
-// follows changes; Cells is the fleet's directory. Under the prefix /strake:
+// A Registrar keeps a metadata server registered in etcd while it runs, and determines which servers form a new cell.
+// A Follower watches the list of a cell's metadata servers. Cells lists the cells of the fleet. All keys are under
+// the prefix /strake:
 //
 //	/strake/cells/CELL/meta/HOST:PORT  a metadata server, an endpoint of etcd's gRPC naming, under its lease
 //	/strake/cells/CELL/founders        the addresses that form the cell, sorted, comma-separated; written once
 //	/strake/cells/CELL/id              the cell's id, 16 hex digits; written once
 //
-// D1. etcd is asked where a cell is, never what is true of it. Who is a member,
-// who leads and what a volume holds, the cell's own log says. So losing etcd, or
-// all of its content, stops nothing that runs: a Follower keeps the last
-// addresses that it knew, a Registrar lists its server again.
+// D1. etcd is used only to locate a cell. The cell's own log is the authority on membership, leadership and the
+// content of volumes. Losing etcd or all of its data therefore stops nothing that is running: a Follower keeps the
+// last addresses that it knew, and a Registrar registers its server again.
 //
-// D2. The founders of a cell are settled by one transaction: the first server
-// that sees as many as are wanted writes their list, the others take it as it is.
-// The list only stands in for a list of peers that a person gives: the cell then
-// forms by the rules of package meta, which refuse to form it twice even when
-// etcd lost its content.
+// D2. One transaction decides the founders of a cell. The first server that sees the required number of
+// servers writes the list, and the others accept it unchanged. The list only replaces the list of peers
+// that an operator would supply. The cell then forms by the rules of package meta, which refuse to form
+// it twice even if etcd has lost its data.
 //
-// D3. A name belongs to the first cell that took it. A metadata server of another
-// cell is not listed under it and says so.
+// D3. A name belongs to the first cell that claimed it. A metadata server of another cell is not registered under
+// that name, and logs the conflict.
 //
-// Each Registrar and each Follower has one goroutine, which its Close waits for,
-// and one etcd client; etcd's own goroutines end with that.
+// Each Registrar and each Follower has one goroutine, which its Close waits for, and one etcd client. The client's
+// own goroutines exit when it is closed.
 package discovery

@@ -22,16 +22,16 @@ const (
 	callTimeout = 3 * time.Second
 	// connectTimeout bounds the lookup of etcd's name and the TCP connection to it.
 	connectTimeout = time.Second
-	// firstPause and lastPause are the waits after failures; each is twice the one
-	// before. The longest is short because servers and etcd may start together.
+	// firstPause and lastPause are the shortest and longest delay after a failure. The delay doubles each time. The
+	// longest is short because the servers and etcd may start together.
 	firstPause = 200 * time.Millisecond
 	lastPause  = time.Second
 
 	prefix = "/strake/cells/"
 )
 
-// reconnect is how a lost etcd is dialled again. gRPC's own bounds would leave two
-// minutes between the later attempts, and a second between the first.
+// reconnect is the backoff for reconnecting to etcd. gRPC's defaults would wait one second between the first
+// attempts, and two minutes between later ones.
 var reconnect = grpc.ConnectParams{
 	Backoff:           backoff.Config{BaseDelay: firstPause / 2, Multiplier: 1.6, Jitter: 0.2, MaxDelay: lastPause},
 	MinConnectTimeout: callTimeout,
@@ -49,8 +49,7 @@ func endpointsOf(cell string) string { return prefix + cell + "/meta" }
 func foundersOf(cell string) string  { return prefix + cell + "/founders" }
 func idOf(cell string) string        { return prefix + cell + "/id" }
 
-// config is how a client of etcd is made. Error: InvalidArgument, for files that
-// can't be read.
+// config returns the configuration of an etcd client. Error: InvalidArgument if a file can't be read.
 func config(a Address) (cfg clientv3.Config, err error) {
 	password, err := a.password()
 	if err != nil {
@@ -75,18 +74,18 @@ func config(a Address) (cfg clientv3.Config, err error) {
 	return cfg, nil
 }
 
-// open makes a client. Where there is a password it is shown at once, for which
-// etcd must answer within callTimeout; else the client connects when it is used.
+// open creates a client. With a password, the client authenticates immediately, and etcd must respond within
+// callTimeout. Otherwise it connects on first use.
 func open(cfg clientv3.Config) (*clientv3.Client, error) {
 	c, err := clientv3.New(cfg)
 	return c, failed(err, "connect to etcd")
 }
 
-// handle opens a client when it is wanted first. Safe for concurrent use.
+// handle opens a client on first use. It is safe for concurrent use.
 type handle struct {
 	cfg clientv3.Config
 
-	mu     sync.Mutex       // held while a client is opened, so that there is one
+	mu     sync.Mutex       // held while the client is opened, so that only one is created
 	client *clientv3.Client // guarded by mu
 	closed bool             // guarded by mu
 }
@@ -107,7 +106,7 @@ func (h *handle) get() (*clientv3.Client, error) {
 	return c, err
 }
 
-// close ends the client and whatever waits for it.
+// close closes the client, which ends any calls that are blocked on it.
 func (h *handle) close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -117,7 +116,7 @@ func (h *handle) close() {
 	}
 }
 
-// failed gives an error of etcd its kind: Unavailable but for refusals.
+// failed assigns a kind to an error from etcd. The default is Unavailable.
 func failed(err error, op string) error {
 	if err == nil {
 		return nil

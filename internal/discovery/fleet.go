@@ -13,14 +13,14 @@ import (
 	"strake/internal/layout"
 )
 
-// maxKeys bounds what one look at the directory reads.
+// maxKeys limits the number of keys that Cells reads.
 const maxKeys = 16384
 
 // Cell is an entry of the fleet's directory.
 type Cell struct {
 	Name      string
 	ID        uint64   // 0: it has not formed yet
-	Addresses []string // of the metadata servers that run, sorted
+	Addresses []string // of the running metadata servers, sorted
 }
 
 // Cells lists the fleet's cells by name. Errors: Unavailable, PermissionDenied,
@@ -57,7 +57,7 @@ func Cells(ctx context.Context, a Address) ([]Cell, error) {
 	return list, nil
 }
 
-// note adds one key to the directory; keys that mean nothing are left out.
+// note adds one key to the directory. It ignores keys that it does not recognize.
 func note(byName map[string]*Cell, key, value string) {
 	name, field, _ := strings.Cut(key, "/")
 	address, isServer := strings.CutPrefix(field, "meta/")
@@ -80,10 +80,10 @@ func note(byName map[string]*Cell, key, value string) {
 	}
 }
 
-// formatID writes a cell's id as etcd keeps it: 16 hexadecimal digits.
+// formatID formats a cell's id as it is stored in etcd: 16 hexadecimal digits.
 func formatID(id uint64) string { return fmt.Sprintf("%016x", id) }
 
-// parseID reads what formatID wrote, and nothing else.
+// parseID parses an id. It accepts only the exact output of formatID.
 func parseID(s string) (id uint64, ok bool) {
 	id, err := strconv.ParseUint(s, 16, 64)
 	return id, err == nil && formatID(id) == s

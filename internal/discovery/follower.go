@@ -16,21 +16,20 @@ import (
 	"strake/internal/task"
 )
 
-// renewEvery is the least time between two rounds of ResolveNow.
+// renewEvery is the minimum time between two lookups that ResolveNow triggers.
 const renewEvery = 2 * time.Second
 
-// Follower knows the metadata servers of a cell, by etcd's gRPC resolver. Safe
-// for concurrent use.
+// Follower tracks the metadata servers of a cell through etcd's gRPC resolver. It is safe for concurrent use.
 type Follower struct {
 	addr Address
 	etcd handle
 	stop context.CancelFunc
 	done sync.WaitGroup
-	kick chan struct{} // of room for one
+	kick chan struct{} // capacity 1
 
 	mu      sync.Mutex
-	list    []string      // guarded by mu: sorted; the last that was not empty
-	changed chan struct{} // guarded by mu: closed and made anew when list changes
+	list    []string      // guarded by mu: the last non-empty list, sorted
+	changed chan struct{} // guarded by mu: closed and replaced when list changes
 	why     error         // guarded by mu: why the list is empty
 }
 
@@ -50,8 +49,8 @@ func Follow(a Address) (*Follower, error) {
 	return f, nil
 }
 
-// run keeps a resolver. etcd's ends silently when its watch breaks, so another
-// takes its place when ResolveNow asks.
+// run keeps a resolver running. etcd's resolver stops silently when its watch breaks, so run replaces it whenever
+// ResolveNow is called.
 func (f *Follower) run(ctx context.Context) {
 	for wait := firstPause; ctx.Err() == nil; {
 		r, err := f.resolver(ctx)
@@ -72,7 +71,7 @@ func (f *Follower) run(ctx context.Context) {
 	}
 }
 
-// resolver starts a resolver of etcd's, which tells this Follower.
+// resolver starts an etcd resolver that reports to this Follower.
 func (f *Follower) resolver(ctx context.Context) (grpcresolver.Resolver, error) {
 	client, err := f.etcd.get()
 	if err != nil {
@@ -90,7 +89,7 @@ func (f *Follower) resolver(ctx context.Context) (grpcresolver.Resolver, error) 
 	return r, failed(err, "watch the cell in etcd")
 }
 
-// look finds out whether etcd answers and knows the cell.
+// look checks that etcd responds and lists a metadata server of the cell.
 func (f *Follower) look(ctx context.Context, client *clientv3.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -105,9 +104,9 @@ func (f *Follower) look(ctx context.Context, client *clientv3.Client) error {
 	return nil
 }
 
-// sink takes what a resolver finds.
+// sink receives a resolver's updates.
 type sink struct {
-	grpcresolver.ClientConn // none: the methods below are all that etcd's resolver may call
+	grpcresolver.ClientConn // nil: etcd's resolver may call only the methods below
 	f                       *Follower
 }
 
@@ -132,8 +131,8 @@ func (s sink) ReportError(err error) { s.f.fail(failed(err, "watch the cell in e
 // ParseServiceConfig implements resolver.ClientConn.
 func (s sink) ParseServiceConfig(string) *serviceconfig.ParseResult { return nil }
 
-// set takes a new list. An empty one is not taken: servers that etcd lost sight
-// of may well be there, and whoever has their addresses can find out.
+// set stores a new list. It ignores an empty one, because servers that etcd no longer lists may still be running, and
+// a caller with their addresses can find that out.
 func (f *Follower) set(list []string) {
 	slices.Sort(list)
 	list = slices.Compact(list)
@@ -153,9 +152,8 @@ func (f *Follower) fail(err error) {
 	f.why = err
 }
 
-// Addresses gives the cell's metadata servers, sorted; waits for the first time.
-// When ctx ends before, the error is Unavailable, PermissionDenied or what else
-// keeps them from being known.
+// Addresses returns the cell's metadata servers, sorted. It waits until the first list is known. If ctx ends first,
+// it returns the error that prevents the lookup, such as Unavailable or PermissionDenied.
 func (f *Follower) Addresses(ctx context.Context) ([]string, error) {
 	for {
 		f.mu.Lock()
@@ -180,23 +178,21 @@ func (f *Follower) Addresses(ctx context.Context) ([]string, error) {
 	}
 }
 
-// Known gives the last addresses that were known, without waiting: none before
-// Addresses gave some.
+// Known returns the last known addresses without waiting, or nil if there are none yet.
 func (f *Follower) Known() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.list
 }
 
-// Remember gives it the addresses that were good before, to be tried until etcd answers.
+// Remember supplies addresses that worked earlier, to be tried until etcd responds.
 func (f *Follower) Remember(list []string) {
 	if len(f.Known()) == 0 {
 		f.set(slices.Clone(list))
 	}
 }
 
-// ResolveNow is called by who found none of the addresses any good: the list is
-// asked for again, soon.
+// ResolveNow asks for the list to be looked up again soon. Callers use it when none of the addresses works.
 func (f *Follower) ResolveNow() {
 	select {
 	case f.kick <- struct{}{}:
@@ -204,7 +200,7 @@ func (f *Follower) ResolveNow() {
 	}
 }
 
-// Close ends it and waits for its goroutine.
+// Close stops the Follower and waits for its goroutine.
 func (f *Follower) Close() {
 	f.stop()
 	f.etcd.close() // before the wait: a resolver may be waiting for etcd

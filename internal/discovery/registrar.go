@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	// leaseSeconds is how long a server stays listed that died.
+	// leaseSeconds is how long a dead server stays registered.
 	leaseSeconds = 10
-	// foundersPause is the wait between two looks at who is there.
+	// foundersPause is the interval at which Founders polls the registered servers.
 	foundersPause = 300 * time.Millisecond
-	// maxServers bounds what is read of one cell's servers.
+	// maxServers limits how many of a cell's servers are read.
 	maxServers = 64
 )
 
-// Registrar lists one metadata server in etcd while it runs.
+// Registrar keeps one metadata server registered in etcd while it runs.
 type Registrar struct {
 	etcd handle
 	cell string
@@ -36,13 +36,13 @@ type Registrar struct {
 	done sync.WaitGroup
 
 	mu    sync.Mutex
-	lease clientv3.LeaseID // guarded by mu: the one it is listed under, 0 when it is not
+	lease clientv3.LeaseID // guarded by mu: the lease of the registration; 0 if not registered
 	id    uint64           // guarded by mu: the cell's id, 0 as long as it is not known
 	known chan struct{}    // closed when id is known
 }
 
-// Register lists the server that advertises self. It returns at once and goes on
-// trying until Close. Error: InvalidArgument.
+// Register registers the server that advertises the address self. It returns immediately and keeps trying until
+// Close. Error: InvalidArgument.
 func Register(a Address, self string, log *slog.Logger) (*Registrar, error) {
 	if err := a.named(); err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func Register(a Address, self string, log *slog.Logger) (*Registrar, error) {
 	return r, nil
 }
 
-// run lists the server, again and again.
+// run registers the server, and does so again whenever the registration is lost.
 func (r *Registrar) run(ctx context.Context) {
 	silent := false
 	for wait := firstPause; ctx.Err() == nil; wait = min(2*wait, lastPause) {
@@ -77,8 +77,8 @@ func (r *Registrar) run(ctx context.Context) {
 	}
 }
 
-// list lists the server and keeps its lease until that is lost; listed is called
-// when it stands.
+// list registers the server and renews its lease until the lease is lost. It calls listed once the
+// registration has succeeded.
 func (r *Registrar) list(ctx context.Context, listed func()) error {
 	client, err := r.etcd.get()
 	if err != nil {
@@ -155,7 +155,7 @@ func (r *Registrar) claim(ctx context.Context, client *clientv3.Client) (claimed
 	return true, nil
 }
 
-// once writes a key unless it is there, and gives what it holds then.
+// once writes a key unless it exists, and returns the key's resulting value.
 func once(ctx context.Context, client *clientv3.Client, key, value string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -167,9 +167,9 @@ func once(ctx context.Context, client *clientv3.Client, key, value string) (stri
 	return string(reply.Responses[0].GetResponseRange().Kvs[0].Value), nil
 }
 
-// Founders gives the servers that form the cell, sorted: n of those that were
-// listed first, this one not necessarily among them. It waits until so many are
-// there, or ctx ends; waiting is told why. Error: Canceled.
+// Founders returns the servers that form the cell, sorted. They are the first n that registered, and
+// need not include this one. It blocks until that many have registered or ctx ends, and calls waiting
+// with the reason meanwhile. Error: Canceled.
 func (r *Registrar) Founders(ctx context.Context, n int, waiting func(why string)) ([]string, error) {
 	for {
 		list, err := r.founders(ctx, n)
@@ -187,7 +187,7 @@ func (r *Registrar) Founders(ctx context.Context, n int, waiting func(why string
 	}
 }
 
-// founders looks once; an empty list means not enough servers.
+// founders makes one attempt. An empty list means that too few servers have registered.
 func (r *Registrar) founders(ctx context.Context, n int) ([]string, error) {
 	client, err := r.etcd.get()
 	if err != nil {
@@ -220,8 +220,7 @@ func (r *Registrar) founders(ctx context.Context, n int) ([]string, error) {
 	return strings.Split(taken, ","), nil
 }
 
-// SetCell tells the id of the cell that the server is a member of; the first
-// call counts.
+// SetCell sets the id of the server's cell. Only the first call has an effect.
 func (r *Registrar) SetCell(id uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -243,7 +242,7 @@ func (r *Registrar) setLease(id clientv3.LeaseID) {
 	r.lease = id
 }
 
-// unlist gives the lease back, and the entry with it.
+// unlist revokes the lease, which deletes the registration.
 func (r *Registrar) unlist(ctx context.Context, client *clientv3.Client) {
 	r.mu.Lock()
 	lease := r.lease
@@ -254,11 +253,10 @@ func (r *Registrar) unlist(ctx context.Context, client *clientv3.Client) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	_, _ = client.Revoke(ctx, lease) // else it runs out
+	_, _ = client.Revoke(ctx, lease) // if this fails, the lease expires
 }
 
-// Close takes the server off the list and waits for the goroutine. A second Close
-// does nothing.
+// Close unregisters the server and waits for the goroutine. A second Close does nothing.
 func (r *Registrar) Close() {
 	r.stop()
 	r.done.Wait()

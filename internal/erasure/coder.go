@@ -7,8 +7,8 @@ import (
 	"strake/internal/layout"
 )
 
-// maxPrograms bounds the kept programs of one coder. Writers need k² at most
-// (widths and rotations); readers a few per failed device.
+// maxPrograms limits the programs that one coder caches. Writers need at most k² (widths times rotations), and
+// readers a few per failed device.
 const maxPrograms = 4096
 
 // Coder encodes and decodes stripes of one geometry. Safe for concurrent use.
@@ -20,7 +20,7 @@ type Coder struct {
 	programs map[pattern]*program // guarded by mu; at most maxPrograms
 }
 
-// For makes a coder. Error: InvalidArgument for a geometry out of range.
+// For creates a coder. Error: InvalidArgument for a geometry out of range.
 func For(g layout.Geometry) (*Coder, error) {
 	if !g.Valid() {
 		return nil, errs.New(errs.InvalidArgument, "create erasure coder", "geometry %v exceeds the maximum of %d+%d", g, layout.MaxData, layout.MaxParity)
@@ -32,12 +32,12 @@ func For(g layout.Geometry) (*Coder, error) {
 	return &Coder{geometry: g, rows: rows, programs: map[pattern]*program{}}, nil
 }
 
-// Geometry is what the coder was made for.
+// Geometry returns the coder's geometry.
 func (c *Coder) Geometry() layout.Geometry { return c.geometry }
 
-// Encode fills the parity units of a stripe. units are by shard: a nil data
-// unit reads as zeros, every parity unit is a buffer to fill. All have the same
-// length: whole units, or the same range of each. Error: InvalidArgument.
+// Encode fills the parity units of a stripe. units is indexed by shard. A nil data unit reads as zeros, and every
+// parity unit is a buffer to fill. All have the same length, and are either whole units or the same range of each.
+// Error: InvalidArgument.
 func (c *Coder) Encode(units [][]byte) error {
 	if err := c.checkCount(units); err != nil {
 		return err
@@ -55,12 +55,11 @@ func (c *Coder) Encode(units [][]byte) error {
 	return p.run(units)
 }
 
-// Reconstruct computes the units in want from those in have. units are by
-// shard; those in want are buffers to fill, others than have and want are not
-// looked at. Data units in zero are known to be zeros and need no bytes. All
-// have the same length: whole units, or the same range of each. As many units
-// of have are read as the stripe has data units outside zero; data first.
-// Errors: Unavailable when have is too small, InvalidArgument.
+// Reconstruct computes the units in want from those in have. units is indexed by shard. Those in want are buffers to
+// fill, and those in neither have nor want are ignored. Data units in zero are known to be zeros and need no buffer.
+// All have the same length, and are either whole units or the same range of each. Reconstruct reads as many units of
+// have as the stripe has data units outside zero, and prefers data to parity. Errors: Unavailable when have is too
+// small, InvalidArgument.
 func (c *Coder) Reconstruct(units [][]byte, have, zero, want layout.Mask) error {
 	if err := c.checkCount(units); err != nil {
 		return err
@@ -114,7 +113,7 @@ func (c *Coder) checkCount(units [][]byte) error {
 	return nil
 }
 
-// program gives the program of a pattern, made on first use.
+// program returns the program for a pattern, and creates it on first use.
 func (c *Coder) program(at pattern) (*program, error) {
 	c.mu.RLock()
 	p := c.programs[at]

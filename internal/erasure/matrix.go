@@ -8,8 +8,8 @@ import (
 	"strake/internal/layout"
 )
 
-// matrixOf gives the k+m rows of the code. The library builds the matrix but
-// does not show it; encoding the k unit vectors reads it out.
+// matrixOf returns the k+m rows of the code. The library builds the matrix but does not expose it, so matrixOf
+// recovers it by encoding the k unit vectors.
 func matrixOf(g layout.Geometry) ([][]byte, error) {
 	encoder, err := reedsolomon.New(int(g.K), int(g.M), reedsolomon.WithMaxGoroutines(1), reedsolomon.WithInversionCache(false))
 	if err != nil {
@@ -25,11 +25,11 @@ func matrixOf(g layout.Geometry) ([][]byte, error) {
 	return rows, encoder.Encode(rows)
 }
 
-// errSingular can't happen: every square part of the parity rows is invertible.
+// errSingular should never occur, because every square submatrix of the parity rows is invertible.
 var errSingular = errors.New("the decoding matrix is singular")
 
-// invert gives the inverse of a square matrix by Gauss-Jordan elimination. It
-// works on a; rows are at most four coefficients long.
+// invert returns the inverse of a square matrix, by Gauss-Jordan elimination. It overwrites a. Rows
+// have at most four coefficients.
 func invert(a [][]byte) ([][]byte, error) {
 	var field reedsolomon.LowLevel
 	inverse := identity(len(a))
@@ -62,7 +62,7 @@ func pivot(a, b [][]byte, c int) error {
 	return errSingular
 }
 
-// combine gives row x matrix.
+// combine returns the product row x matrix.
 func combine(row []byte, matrix [][]byte, width int) []byte {
 	var field reedsolomon.LowLevel
 	sum := make([]byte, width)

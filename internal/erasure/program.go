@@ -15,16 +15,15 @@ type pattern struct {
 	data, inputs, outputs layout.Mask
 }
 
-// program computes outputs as sums of inputs. Immutable, but for its pool.
+// program computes outputs as linear combinations of inputs. It is immutable except for its pool.
 type program struct {
 	inputs, outputs layout.Mask
-	rows            [][]byte            // per output its coefficients over the inputs
+	rows            [][]byte            // for each output, its coefficients over the inputs
 	kernel          reedsolomon.Encoder // inputs to outputs; nil for fewer than two inputs
 	scratch         sync.Pool           // *[][]byte: inputs then outputs
 }
 
-// newProgram makes the program of a pattern whose inputs are as many as its
-// data units.
+// newProgram builds the program for a pattern, which must have as many inputs as data units.
 func newProgram(code [][]byte, at pattern) (*program, error) {
 	p := &program{inputs: at.inputs, outputs: at.outputs}
 	n := at.inputs.Count() + at.outputs.Count()
@@ -49,13 +48,12 @@ func newProgram(code [][]byte, at pattern) (*program, error) {
 	return p, err
 }
 
-// dataFromInputs gives one row per data unit: its coefficients over the inputs.
-// The lost data units solve as many parity equations as they are:
-// M·lost = parity + N·known, so that lost = M⁻¹·parity + M⁻¹·N·known.
+// dataFromInputs returns one row per data unit, with its coefficients over the inputs. There is one parity equation
+// for each lost data unit: M·lost = parity + N·known, so lost = M⁻¹·parity + M⁻¹·N·known.
 func dataFromInputs(code [][]byte, at pattern) ([][]byte, error) {
 	known, lost, parity := at.inputs&at.data, at.data&^at.inputs, at.inputs&^at.data
 	var m [][]byte    // parity equations over the lost units
-	var side [][]byte // what each equation's other side is, over the inputs
+	var side [][]byte // the right-hand side of each equation, over the inputs
 	for p := parity; p != 0; p &= p - 1 {
 		s, _ := p.Nth(0)
 		m = append(m, pick(code[s], lost))
@@ -82,7 +80,7 @@ func dataFromInputs(code [][]byte, at pattern) ([][]byte, error) {
 	return rows, nil
 }
 
-// pick gives the coefficients of the members of a set.
+// pick returns the coefficients of the members of a set.
 func pick(row []byte, set layout.Mask) []byte {
 	var out []byte
 	for ; set != 0; set &= set - 1 {
@@ -125,8 +123,8 @@ func (p *program) gather(into, units [][]byte) error {
 	return nil
 }
 
-// scale is the way for one input or none, the commonest stripe of all: it needs
-// no tables and allocates nothing.
+// scale handles programs with one input or none, which is the most common kind of stripe. It needs no
+// tables and allocates nothing.
 func (p *program) scale(units [][]byte) {
 	var field reedsolomon.LowLevel
 	inputs := p.inputs.Count()

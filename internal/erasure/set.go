@@ -13,7 +13,7 @@ type Set struct {
 	coders map[layout.Geometry]*Coder // guarded by mu; bounded by the 64 geometries
 }
 
-// For gives the coder of a geometry, made on first use. Error: InvalidArgument.
+// For returns the coder for a geometry, and creates it on first use. Error: InvalidArgument.
 func (s *Set) For(g layout.Geometry) (*Coder, error) {
 	s.mu.RLock()
 	c := s.coders[g]

@@ -12,7 +12,7 @@ import (
 type Error struct {
 	Op      string // what was being done, with identity and place: `read shard 7/3 at 8192`
 	Kind    Kind
-	Message string // what was refused and why; may be empty when Cause tells
+	Message string // what was refused and why; may be empty if Cause explains it
 	Hint    string // what to do; may be empty
 	Leader  string // with NotLeader: the leader's address, empty when unknown
 	Cause   error
@@ -20,7 +20,7 @@ type Error struct {
 	reason Reason // set by Reason.Mark; usually empty
 }
 
-// New makes a typed error. The message says what was refused and why.
+// New creates a typed error. The message says what was refused and why.
 func New(kind Kind, op, format string, args ...any) *Error {
 	return &Error{Op: op, Kind: kind, Message: fmt.Sprintf(format, args...)}
 }
@@ -40,7 +40,7 @@ func Wrap(err error, op string, args ...any) error {
 	return &Error{Op: fmt.Sprintf(op, args...), Kind: KindOf(err), Hint: HintOf(err), Cause: err}
 }
 
-// As gives err a kind, whatever it was before, and keeps its hint.
+// As wraps err with the given kind, which overrides its own, and keeps its hint.
 func As(err error, kind Kind, op string, args ...any) error {
 	if err == nil {
 		return nil
@@ -48,8 +48,8 @@ func As(err error, kind Kind, op string, args ...any) error {
 	return &Error{Op: fmt.Sprintf(op, args...), Kind: kind, Hint: HintOf(err), Cause: err}
 }
 
-// Error gives `op: message: cause`. An operation that the cause begins with again,
-// as when both ends of a connection name it, stands there once.
+// Error returns `op: message: cause`. If the cause repeats the operation, as when both ends of a connection name it,
+// the operation appears only once.
 func (e *Error) Error() string {
 	s := e.Op
 	add := func(t string) {
@@ -75,8 +75,8 @@ func (e *Error) Error() string {
 	return s
 }
 
-// once leaves out the less exact of an operation and the one that the cause begins
-// with, when one says the other: `open volume x` and `open volume: there is none`.
+// once removes a duplicate operation. If op and the operation at the start of cause are equal, or one is a prefix of
+// the other, it keeps the more specific: `open volume x` and `open volume: there is none` keep the former.
 func once(op, cause string) (string, string) {
 	inner, rest, found := strings.Cut(cause, ": ")
 	switch {
@@ -90,7 +90,7 @@ func once(op, cause string) (string, string) {
 	return op, cause
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
 // Is matches the error's own kind and reason, and the error of package io/fs that means the same.
@@ -116,11 +116,11 @@ func (e *Error) Is(target error) bool {
 	return false
 }
 
-// KindOf gives the kind of the outermost typed error in err's chain; Internal
-// for an error without one, OK for nil.
+// KindOf returns the kind of the outermost typed error in err's chain. It returns Internal for an error
+// without one, and OK for nil.
 func KindOf(err error) Kind {
 	if err == nil {
-		return OK // without the allocations below: hot paths ask this of each call
+		return OK // avoids the allocations below, because hot paths call this for every result
 	}
 	var e *Error
 	var k Kind
@@ -137,7 +137,7 @@ func KindOf(err error) Kind {
 	return Internal
 }
 
-// HintOf gives the first hint in err's tree, in the order in which errors.As looks.
+// HintOf returns the first hint in err's tree, in the order in which errors.As searches it.
 func HintOf(err error) string {
 	for err != nil {
 		if e, ok := err.(*Error); ok && e.Hint != "" {

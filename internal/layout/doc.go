@@ -6,9 +6,8 @@
 // byte offsets, block numbers and counts are separate types, so that mixing
 // them does not compile.
 //
-// How a segment is laid out. A segment is a row of k+m shards. Stripes are
-// appended one after another; each takes one row of `Unit` bytes at the same
-// offset in every shard that takes part:
+// A segment is a row of k+m shards. Stripes are appended one after another. Each takes one row of `Unit` bytes, at
+// the same offset in every shard that takes part:
 //
 //	            shard 0   shard 1   shard 2   shard 3 | shard 4   shard 5
 //	            data      data      data      data    | parity    parity

@@ -16,15 +16,15 @@ type Geometry struct {
 // Shards is k+m.
 func (g Geometry) Shards() int { return int(g.K) + int(g.M) }
 
-// String gives "k+m".
+// String returns "k+m".
 func (g Geometry) String() string { return fmt.Sprintf("%d+%d", g.K, g.M) }
 
-// Valid tells whether both figures are in range.
+// Valid reports whether K and M are in range.
 func (g Geometry) Valid() bool {
 	return g.K >= 1 && g.K <= MaxData && g.M >= 1 && g.M <= MaxParity
 }
 
-// IsParity tells whether shard s holds parity.
+// IsParity reports whether shard s holds parity.
 func (g Geometry) IsParity(s ShardIndex) bool { return uint8(s) >= g.K }
 
 // ParityMask has the bit of every parity shard set.
@@ -36,7 +36,7 @@ func (g Geometry) DataMask() Mask { return 1<<g.K - 1 }
 // Mask is a set of shards of one segment; bit i stands for shard i.
 type Mask uint32
 
-// Has tells whether s is in the set.
+// Has reports whether s is in the set.
 func (m Mask) Has(s ShardIndex) bool { return m>>s&1 == 1 }
 
 // With adds s to the set.
@@ -48,8 +48,8 @@ func (m Mask) Without(s ShardIndex) Mask { return m &^ (1 << s) }
 // Count is the number of shards in the set.
 func (m Mask) Count() int { return bits.OnesCount32(uint32(m)) }
 
-// Nth gives the n-th shard of the set in ascending order, counted from 0.
-// ok is false when the set has no more than n members.
+// Nth returns the n-th shard of the set in ascending order, counted from 0. ok is false when the set
+// has no more than n members.
 func (m Mask) Nth(n int) (s ShardIndex, ok bool) {
 	for ; m != 0; m &= m - 1 {
 		if n == 0 {
@@ -63,19 +63,17 @@ func (m Mask) Nth(n int) (s ShardIndex, ok bool) {
 // Rank counts the members below s.
 func (m Mask) Rank(s ShardIndex) int { return (m & (1<<s - 1)).Count() }
 
-// Shape is how one stripe lies in its segment: which data shards take part and
-// how many bytes each participant holds. A stripe without payload (discard,
-// write-zeroes) has Unit 0 and one data shard.
+// Shape describes the layout of one stripe in its segment: which data shards take part and how many bytes each
+// participant holds. A stripe without payload (discard, write-zeroes) has Unit 0 and one data shard.
 type Shape struct {
 	Unit uint32 // bytes per participant; a multiple of BlockSize
 	Data Mask   // data shards that hold bytes; never empty
 }
 
-// ShapeFor sizes a stripe of n payload blocks (0 <= n <= k x MaxUnit/BlockSize
-// for a stripe that the builder cuts; more for one that moved to a narrower
-// segment). The unit is the payload over k, rounded up to whole blocks; only
-// as many data shards take part as hold bytes. They start at seq mod k, so
-// that narrow stripes spread.
+// ShapeFor returns the shape of a stripe of n payload blocks. A stripe from the builder has 0 <= n <= k x
+// MaxUnit/BlockSize, but one that moved to a narrower segment may have more. The unit is the payload divided by k,
+// rounded up to whole blocks. Only the data shards that hold bytes take part. They start at seq mod k, which spreads
+// narrow stripes over the shards.
 func (g Geometry) ShapeFor(n BlockCount, seq Seq) Shape {
 	k := BlockCount(g.K)
 	unitBlocks := (n + k - 1) / k
@@ -98,24 +96,24 @@ func (g Geometry) Participants(s Shape) Mask { return s.Data | g.ParityMask() }
 // UnitBlocks is the unit in blocks.
 func (s Shape) UnitBlocks() BlockCount { return BlockCount(s.Unit / BlockSize) }
 
-// DataBytes is what the data units take together, the padding of the last included.
+// DataBytes returns the total size of the data units, including the padding of the last.
 func (s Shape) DataBytes() uint64 { return uint64(s.Unit) * uint64(s.Data.Count()) }
 
-// Locate gives the data shard that holds payload block i of a stripe and the
-// block's index in that shard's unit. Payload fills the data shards of the
-// mask in ascending order. i must be below UnitBlocks x Data.Count().
+// Locate returns the data shard that holds payload block i of a stripe, and the block's index in that shard's unit.
+// Payload fills the data shards of the mask in ascending order. i must be below UnitBlocks x Data.Count().
 func (s Shape) Locate(i BlockCount) (shard ShardIndex, blockInUnit BlockCount) {
 	shard, _ = s.Data.Nth(int(i / s.UnitBlocks()))
 	return shard, i % s.UnitBlocks()
 }
 
-// Replaces reports whether a segment must be rewritten after its volume's geometry was changed to g. One that is
-// only narrower need not, unless it is from before the change: servers may have been missing.
+// Replaces reports whether a segment must be rewritten after its volume's geometry was changed to g. A segment that
+// differs only by a smaller K may have been narrowed because servers were missing. It is rewritten only if it dates
+// from before the change.
 func (g Geometry) Replaces(segment Geometry, before bool) bool {
 	return segment != g && (before || segment.M != g.M || segment.K > g.K)
 }
 
-// DefaultGeometry returns the geometry of a new volume on so many servers, unless another is chosen.
+// DefaultGeometry returns the default geometry of a new volume in a cell with the given number of servers.
 func DefaultGeometry(servers int) Geometry {
 	for _, g := range []Geometry{{K: 4, M: 2}, {K: 2, M: 2}, {K: 2, M: 1}} {
 		if g.Shards() <= servers {

@@ -1,20 +1,19 @@
 package layout
 
-// Held says what the snapshots of a branch hold of its log.
+// Held describes the part of a branch's log that its snapshots retain.
 type Held struct {
-	Newest Seq // of the newest snapshot; 0: there is none
-	// Outlived is the seq of the newest snapshot that was removed as the oldest that
-	// there was; 0: none is known. All that stand are newer.
+	Newest Seq // seq of the newest snapshot; 0 if there is none
+	// Outlived is the seq of the newest snapshot that was the oldest on the branch when it was removed, or 0 if none
+	// is known. All remaining snapshots are newer.
 	Outlived Seq
 }
 
-// Holds tells whether a snapshot needs a data segment that begins at a seq, as long as
-// the head names it.
+// Holds reports whether a snapshot needs the data segment that begins at the seq first, assuming that the head still
+// refers to the segment.
 func (h Held) Holds(first Seq) bool { return first <= h.Newest }
 
-// Rolls tells, of a segment that is held, whether the snapshots that hold it are likely
-// to go by themselves. Where snapshots are taken and removed in turn the newest always
-// holds what is old: were that left alone, no block of it would come back before all
-// have been overwritten. A snapshot that is meant to last stays the oldest, and nothing
-// at or before it rolls.
+// Rolls reports whether a segment is held by snapshots that are likely to be rotated out. Under rotation, the newest
+// snapshot always holds the old segments. If those were never cleaned, none of the space in a segment would be
+// reclaimed until all of its blocks had been overwritten. A snapshot that is meant to last remains the oldest, which
+// keeps Outlived from advancing past it.
 func (h Held) Rolls(first Seq) bool { return h.Holds(first) && first <= h.Outlived }

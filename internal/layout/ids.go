@@ -2,10 +2,10 @@ package layout
 
 import "fmt"
 
-// Identifiers are 64-bit, handed out by the metadata service, start at 1 and
-// are never used again. Zero means "none".
+// Identifiers are 64-bit numbers that the metadata service assigns. They start at 1 and are never
+// reused. Zero means "none".
 type (
-	// CellID names a cell; it is random, drawn when the cell forms.
+	// CellID names a cell. It is chosen at random when the cell forms.
 	CellID uint64
 	// VolumeID names a volume.
 	VolumeID uint64
@@ -15,7 +15,7 @@ type (
 	ServerID uint64
 	// DeviceID names a device.
 	DeviceID uint64
-	// SessionID names a client's standing with the metadata service.
+	// SessionID names a client's session with the metadata service.
 	SessionID uint64
 	// TenantID names a tenant; 1 is the tenant "default".
 	TenantID uint32
@@ -28,11 +28,11 @@ type (
 	Epoch uint64
 	// Seq is a volume-wide stripe number without gaps, starting at 1.
 	Seq uint64
-	// Incarnation is one life of a device's store; strictly rising.
+	// Incarnation numbers the runs of a device's store. It is strictly increasing.
 	Incarnation uint64
 	// Generation is one placement of one shard, starting at 1.
 	Generation uint32
-	// SnapshotID names a snapshot of a volume, tags among them, in a cell.
+	// SnapshotID names a snapshot or tag, cell-wide.
 	SnapshotID uint64
 	// RootNumber numbers a volume's map checkpoints, starting at 1.
 	RootNumber uint64
@@ -48,10 +48,10 @@ type ShardKey struct {
 	Shard   ShardIndex
 }
 
-// String gives "segment/shard".
+// String returns "segment/shard".
 func (k ShardKey) String() string { return fmt.Sprintf("%d/%d", k.Segment, k.Shard) }
 
-// String gives the canonical 8-4-4-4-12 form.
+// String returns the canonical 8-4-4-4-12 form.
 func (u UUID) String() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", u[0:4], u[4:6], u[6:8], u[8:10], u[10:16])
 }
@@ -69,7 +69,7 @@ const (
 	ClassBackground Class = 4
 )
 
-// String gives the class's name, or "class-N" for one that is not built in.
+// String returns the class's name, or "class-N" for one that is not built in.
 func (c Class) String() string {
 	names := [...]string{"default", "inference", "training", "checkpoint", "background"}
 	if int(c) < len(names) {

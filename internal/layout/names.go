@@ -16,7 +16,7 @@ type VolumeName struct {
 	Tenant, Volume, Snapshot string
 }
 
-// String gives the canonical form; the tenant "default" is left out.
+// String returns the canonical form, which omits the tenant "default".
 func (n VolumeName) String() string { return n.In("") }
 
 // In is String for a caller who is confined to the tenant own. Such a caller's names without a
@@ -36,15 +36,14 @@ func (n VolumeName) In(own string) string {
 const (
 	DefaultTenant   = "default"
 	DefaultTenantID = TenantID(1)
-	// UrgentTenantID is nobody's: rebuilds of data that may be lost soon and tail copies go
-	// by it, in the class background, so that schedulers tell them from other work there.
+	// UrgentTenantID belongs to no real tenant. Tail copies and rebuilds of data at risk use it in the background
+	// class, so that schedulers can distinguish them from other background work.
 	UrgentTenantID = TenantID(1<<32 - 1)
 )
 
-// TenantOf gives the number that schedulers keep a tenant's work apart by. It follows
-// from the name (FNV-1a), so that every client gives the same; two tenants may have
-// one number, one in four thousand million times, and then share as one. 0 and
-// UrgentTenantID, which are nobody's, and the number of DefaultTenant are left out.
+// TenantOf returns the number by which schedulers separate a tenant's work. It is a hash of the name (FNV-1a), so
+// every client computes the same one. Two tenants collide with a probability of one in four billion, and are then
+// scheduled as one. The hash never yields 0, UrgentTenantID or DefaultTenantID.
 func TenantOf(name string) TenantID {
 	if name == "" || name == DefaultTenant {
 		return DefaultTenantID
@@ -54,17 +53,17 @@ func TenantOf(name string) TenantID {
 	return TenantID(h.Sum32()%(1<<32-3)) + DefaultTenantID + 1
 }
 
-// DigestDigits is how long a tag's content digest is in hexadecimal: longer than any
-// name, so that `volume@digest` names a tag too.
+// DigestDigits is the length of a tag's content digest in hexadecimal. It is longer than any name, so `volume@digest`
+// names a tag unambiguously.
 const DigestDigits = 64
 
-// IsDigest tells whether the snapshot part of a name is a content digest.
+// IsDigest reports whether the snapshot part of a name is a content digest.
 func IsDigest(s string) bool {
 	return len(s) == DigestDigits && strings.Trim(s, "0123456789abcdef") == ""
 }
 
-// ParseVolumeName parses `[tenant/]volume[@snapshot]`; in place of a snapshot's name
-// may stand a tag's content digest. The error says which part was refused and why.
+// ParseVolumeName parses `[tenant/]volume[@snapshot]`. A tag's content digest may replace the snapshot's name. The
+// error says which part was refused and why.
 func ParseVolumeName(s string) (VolumeName, error) { return ParseVolumeNameIn("", s) }
 
 // ParseVolumeNameIn is ParseVolumeName for a caller who is confined to the tenant own, if that is not empty.

@@ -2,20 +2,20 @@ package layout
 
 import "strings"
 
-// jobOwner begins the owner of a session that a chunk server has for one job.
+// jobOwner is the prefix of the owner of a session that a chunk server opens for one job.
 const jobOwner = "a chunk server's "
 
 // NameServerJob is the job that serves a file system's names.
 const NameServerJob = "name server"
 
-// JobOwner names a chunk server's job on a volume to people. It has no pid: that of a
-// writer tells what to stop, and a chunk server is not to be stopped for its job.
+// JobOwner returns the human-readable session owner for a chunk server's job on a volume. It includes no pid. A
+// writer's pid shows an operator which process to stop, but a chunk server should not be stopped because of a job.
 func JobOwner(job, host string) string { return jobOwner + job + " on " + host }
 
-// IsJob tells whether a session's owner is such a job, which ends by itself.
+// IsJob reports whether a session's owner is a chunk server's job, which ends by itself.
 func IsJob(owner string) bool { return strings.HasPrefix(owner, jobOwner) }
 
-// recoveryOwner begins the owner of a session in which a client recovers a volume.
+// recoveryOwner is the prefix of the owner of a session in which a client recovers a volume.
 const recoveryOwner = "a recovery for "
 
 // RecoveryOwner names the session in which a client recovers a volume that it does not write.

@@ -1,21 +1,20 @@
 package layout
 
-// Purpose says what room on a device is wanted for. Of each device a part, the
-// reserve, is kept from clients' data, so that a full cell can still delete, discard
-// and rebuild; a purpose says how far into it one may go. Numbers are frozen: they
-// cross the wire.
+// Purpose says what space on a device is needed for. Part of each device, the reserve, is withheld from client data
+// so that a full cell can still delete, discard and rebuild. The purpose determines how much of the reserve an
+// allocation may use. The numbers are part of the wire format and are frozen.
 type Purpose uint8
 
-// Purposes, the most modest first.
+// Purposes, in order of increasing access to the reserve.
 const (
-	ForData   Purpose = 0 // what clients write
-	ForUpkeep Purpose = 1 // what moves or is made again: rebuild, rebalance, cleaning
-	ForNeed   Purpose = 2 // what must go on: map pages, discards, stripes that move, tails of logs
+	ForData   Purpose = 0 // client writes
+	ForUpkeep Purpose = 1 // maintenance: rebuild, rebalance, cleaning
+	ForNeed   Purpose = 2 // essential writes: map pages, discards, relocated stripes, log tails
 )
 
-// Kept is how many bytes must stay free of a device of so many bytes when room was
-// taken for the purpose: a twentieth for data, half of that for upkeep, which so
-// never fills the reserve, and a hundredth, for the device's own index, in any case.
+// Kept returns how many bytes of a device of the given size must remain free after an allocation for this purpose.
+// That is 5% for data, and 2.5% for maintenance, which therefore never fills the reserve. The last 1% always stays
+// free for the device's own index.
 func (p Purpose) Kept(total uint64) uint64 {
 	switch p {
 	case ForUpkeep:
@@ -26,5 +25,5 @@ func (p Purpose) Kept(total uint64) uint64 {
 	return total / 20
 }
 
-// Warn tells whether shards take more than 85 of 100 of what there is for them.
+// Warn reports whether shards take more than 85% of the space available to them.
 func Warn(room, taken uint64) bool { return taken > room/20*17 }

@@ -2,7 +2,7 @@ package layout
 
 import "fmt"
 
-// SizeText writes a number of bytes as people read it: `1.5 GiB`.
+// SizeText formats a number of bytes for display: `1.5 GiB`.
 func SizeText(n uint64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"}
 	v, i := float64(n), 0
@@ -16,7 +16,7 @@ func SizeText(n uint64) string {
 	return fmt.Sprintf("%.1f %s", v, units[i])
 }
 
-// BitRateText writes bytes a second as the speed of a network: `100 Gbit/s`.
+// BitRateText formats bytes per second as a network speed: `100 Gbit/s`.
 func BitRateText(bytes int64) string {
 	megabits := float64(bytes) * 8 / 1e6
 	if megabits < 1000 {
@@ -25,7 +25,7 @@ func BitRateText(bytes int64) string {
 	return fmt.Sprintf("%.4g Gbit/s", megabits/1000)
 }
 
-// CountText writes a number with the words that agree with it: `1 shard is`, `2 shards are`.
+// CountText formats a number with the singular or plural words: `1 shard is`, `2 shards are`.
 func CountText[N ~int | ~uint32 | ~uint64](n N, one, many string) string {
 	if n == 1 {
 		return "1 " + one

@@ -44,10 +44,10 @@ const (
 // MaxEmergency bounds the time for which the emergency reserve is released.
 const MaxEmergency = 24 * time.Hour
 
-// Blocks gives the number of blocks that n bytes need, rounded up.
+// Blocks returns the number of blocks that n bytes need, rounded up.
 func Blocks(n int64) BlockCount { return BlockCount((n + BlockSize - 1) / BlockSize) }
 
-// Bytes gives the bytes in c blocks.
+// Bytes returns the number of bytes in c blocks.
 func (c BlockCount) Bytes() int64 { return int64(c) * BlockSize }
 
 // Range is a run of blocks of a volume.
@@ -59,5 +59,5 @@ type Range struct {
 // End is the first block after the range.
 func (r Range) End() BlockNumber { return r.Start + BlockNumber(r.Count) }
 
-// Overlaps tells whether two ranges share a block.
+// Overlaps reports whether two ranges share a block.
 func (r Range) Overlaps(o Range) bool { return r.Start < o.End() && o.Start < r.End() }

@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// Certificate writes a key and a certificate into a folder, for an hour. It signs
-// itself, serves both ends, and is good for 127.0.0.1 and the names.
+// Certificate writes a key and a self-signed certificate to a directory. The certificate is valid for an hour, for
+// both clients and servers, and for 127.0.0.1 and the given names.
 func Certificate(dir string, names ...string) (cert, key string, err error) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -36,7 +36,7 @@ func Certificate(dir string, names ...string) (cert, key string, err error) {
 		return "", "", err
 	}
 	cert, key = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	// Read by whoever a container runs as; it lies in a folder of the test.
+	// The files are world-readable because a container may run as any user. The directory belongs to the test.
 	return cert, key, errors.Join(
 		os.WriteFile(cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o644),
 		os.WriteFile(key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: bytes}), 0o644))

@@ -1,5 +1,5 @@
-// Package etcdtest runs a real etcd for tests: the server of etcd's own module
-// (deploy/etcd), built once into Go's cache, as a process on loopback.
+// Package etcdtest runs a real etcd for tests, as a process on loopback. The server comes from a separate module
+// (deploy/etcd) and is built once into Go's build cache.
 package etcdtest
 
 import (
@@ -21,16 +21,16 @@ import (
 )
 
 const (
-	// Ports lie below the range of outgoing connections.
+	// These ports are below the ephemeral port range.
 	firstPort = 16000
 	lastPort  = 30000
-	// readyTimeout bounds a start.
+	// readyTimeout bounds the wait for etcd to start.
 	readyTimeout = 30 * time.Second
 )
 
-// Etcd is one server. Its methods are for one goroutine, the test's.
+// Etcd is one etcd server. Its methods must be called from the test's goroutine.
 type Etcd struct {
-	Host string // HOST:PORT of its clients
+	Host string // the HOST:PORT that clients connect to
 
 	t      testing.TB
 	binary string
@@ -41,8 +41,8 @@ type Etcd struct {
 	log    bytes.Buffer
 }
 
-// Start starts an etcd that ends with the test. args are added to its command
-// line; scheme is http or https, as its clients come. It skips the test under -short.
+// Start starts an etcd that is killed when the test ends. args are added to its command line, and scheme is the one
+// that clients use, http or https. It skips the test under -short.
 func Start(t testing.TB, scheme string, args ...string) *Etcd {
 	t.Helper()
 	skiptest.Long(t, "the first run downloads and builds etcd")
@@ -65,10 +65,10 @@ func Start(t testing.TB, scheme string, args ...string) *Etcd {
 	return e
 }
 
-// Binary builds the server, unless Go's cache has it, and gives its path.
+// Binary builds the server, unless it is in Go's build cache, and returns its path.
 func Binary(ctx context.Context) (string, error) { return build(ctx, "server") }
 
-// Etcdctl does the same with etcd's own client, which is its image's health check.
+// Etcdctl is like Binary for etcd's command-line client, which the etcd image uses as its health check.
 func Etcdctl(ctx context.Context) (string, error) { return build(ctx, "etcdctl") }
 
 func build(ctx context.Context, tool string) (string, error) {
@@ -89,7 +89,7 @@ func build(ctx context.Context, tool string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-// moduleRoot is the folder of strake's go.mod, from here upwards.
+// moduleRoot returns the directory of strake's go.mod. It searches upwards from the working directory.
 func moduleRoot() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -103,7 +103,7 @@ func moduleRoot() (string, error) {
 	return "", errors.New("no deploy/etcd above the working directory")
 }
 
-// Restart starts it, or starts it again, and waits until it answers.
+// Restart starts or restarts the server, and waits until it accepts connections.
 func (e *Etcd) Restart() {
 	e.t.Helper()
 	cmd := exec.Command(e.binary, append([]string{"--data-dir", e.dir}, e.args...)...)
@@ -129,23 +129,23 @@ func (e *Etcd) Restart() {
 	}
 }
 
-// Kill ends it at once.
+// Kill kills the server immediately.
 func (e *Etcd) Kill() {
 	_ = e.cmd.Process.Kill()
 	<-e.ended
 }
 
-// Pause and Resume stop it from running and let it go on, its connections open.
+// Pause and Resume suspend and continue the process. Its connections stay open.
 func (e *Etcd) Pause()  { _ = e.cmd.Process.Signal(syscall.SIGSTOP) }
 func (e *Etcd) Resume() { _ = e.cmd.Process.Signal(syscall.SIGCONT) }
 
-// Forget takes all that a killed etcd knew.
+// Forget discards all data of a killed etcd.
 func (e *Etcd) Forget() { e.dir = e.t.TempDir() }
 
-// URL is the address of a cell in it.
+// URL returns the address of a cell in this etcd.
 func (e *Etcd) URL(cell string) string { return "etcd://" + e.Host + "/" + cell }
 
-// freeHost gives a free address on loopback.
+// freeHost returns a free address on loopback.
 func freeHost(t testing.TB) string {
 	t.Helper()
 	for range 1000 {

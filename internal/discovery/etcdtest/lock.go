@@ -7,9 +7,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Lock makes an etcd that nobody has locked yet ask for passwords from now on, and
-// adds a user who may read and write what is below a prefix and nothing else. The
-// password of etcd's own root is drawn and forgotten.
+// Lock enables authentication on an etcd that does not have it yet, and adds a user who may read and write only the
+// keys under prefix. etcd's root user gets a random password, which is discarded.
 func Lock(ctx context.Context, cfg clientv3.Config, prefix, user, password string) error {
 	c, err := clientv3.New(cfg)
 	if err != nil {
