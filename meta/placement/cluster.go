@@ -11,19 +11,19 @@ import (
 type Device struct {
 	ID     layout.DeviceID
 	Server layout.ServerID
-	Domain string // its server's: zone/rack/host, outermost first
+	Domain string // its server's zone/rack/host, outermost first
 	Total  uint64
 	Used   uint64
-	// Reserved is what is promised beyond Used, and Other what the disk holds beside
-	// both, as far as is known.
+	// Reserved is the space that is promised beyond Used. Other is the space that other data is known
+	// to take on the disk.
 	Reserved, Other uint64
 	Busy            uint16 // load in thousandths, 0 to 1000
 	State           state.DeviceState
-	Up              bool // its server serves
+	Up              bool // its server is up
 	Tier            layout.Tier
 }
 
-// takes tells whether the device may get shards at all: one that limps only where
+// takes reports whether the device may get shards at all. A slow device may, but is used only when
 // there are too few others.
 func (d *Device) takes() bool {
 	return d.Up && (d.State == state.DeviceUp || d.State == state.DeviceLimping)
@@ -31,27 +31,27 @@ func (d *Device) takes() bool {
 
 func (d *Device) limps() bool { return d.State == state.DeviceLimping }
 
-// free is what may still be put there for a purpose.
+// free returns the bytes that are still available for a purpose.
 func (d *Device) free(p layout.Purpose) uint64 {
 	gone := d.Used + d.Reserved + d.Other + p.Kept(d.Total)
 	return d.Total - min(d.Total, gone)
 }
 
-// Free is what is left of the device, the reserve included.
+// Free returns the device's free bytes, including the reserve.
 func (d *Device) Free() uint64 { return d.Total - min(d.Total, d.Used+d.Reserved+d.Other) }
 
-// weight is free MiB times idleness; at least 1, because it is asked of usable
-// devices. It has 34 bits at most, so a sum over all groups does not overflow.
+// weight returns the free MiB times the idleness. It is at least 1, because only usable devices are weighed. It has
+// at most 34 bits, so a sum over all groups does not overflow.
 func (d *Device) weight(p layout.Purpose) uint64 {
 	return max(1, min(d.free(p)>>20, 1<<34)*d.idle()/1000)
 }
 
-// room is the free part of the device in millionths, times idleness.
+// room returns the free fraction of the device in millionths, times the idleness.
 func (d *Device) room(p layout.Purpose) uint64 {
 	return (d.free(p) >> 10) * 1000 / max(1, d.Total>>20) * d.idle()
 }
 
-// idle is 1000 less the load; a busy device keeps a twentieth of its chance.
+// idle returns 1000 minus the load. It is at least 50, so a busy device keeps a twentieth of its weight.
 func (d *Device) idle() uint64 { return 1000 - uint64(min(d.Busy, 950)) }
 
 // Cluster is every device that is not dead, in id order.
@@ -61,14 +61,14 @@ type Cluster struct {
 	Single bool
 }
 
-// Figures are a device's newest figures, which the leader has from heartbeats.
+// Figures holds a device's latest usage statistics, which the leader gets from heartbeats.
 type Figures struct {
 	Used, Reserved, Other uint64
 	Busy                  uint16
 }
 
-// Of makes the cluster of a view. up tells whether a server is heard; figures
-// gives what the leader knows beyond the record, and may be nil.
+// Of builds the cluster from a view. up reports whether a server is sending heartbeats. figures returns usage
+// statistics that are newer than the replicated record, and may be nil.
 func Of(view *state.View, up func(layout.ServerID) bool, figures func(layout.DeviceID) (Figures, bool)) Cluster {
 	servers := view.Servers()
 	byID := make(map[layout.ServerID]*state.Server, len(servers))

@@ -7,23 +7,23 @@ import (
 	"strake/internal/layout"
 )
 
-// DefaultScatter is the least scatter width: how many others a device shares
-// segments with, and so how many help to rebuild it.
+// DefaultScatter is the minimum scatter width. That is the number of other devices with which a device shares
+// segments, and therefore the number that take part in rebuilding it.
 const DefaultScatter = 24
 
 // maxScatter limits ScatterFor.
 const maxScatter = 128
 
-// ScatterFor is the scatter width of a cluster of so many devices: a hundredth of them, from
-// DefaultScatter to 128. A device is rebuilt from that many others, so with a fixed width a
-// large cell would rebuild no faster than a small one.
+// ScatterFor returns the scatter width for a cluster with the given number of devices: 1% of them, clamped between
+// DefaultScatter and 128. A device is rebuilt from that many others, so with a fixed width a large cell would rebuild
+// no faster than a small one.
 func ScatterFor(devices int) int { return min(max(devices/100, DefaultScatter), maxScatter) }
 
-// permutations gives P for a width of n shards.
+// permutations returns P, the number of permutations, for segments of n shards.
 func permutations(scatter, n int) int { return max(1, (scatter+n-2)/max(1, n-1)) }
 
-// copysets are the groups of one width and spacing: positions of devices, and
-// for each group the permutation and where it began there.
+// copysets holds the groups for one width and spacing. A group lists device positions, and records the permutation
+// that it came from and where it starts in it.
 type copysets struct {
 	orders [][]int // permutations of device positions
 	groups []group
@@ -32,11 +32,11 @@ type copysets struct {
 type group struct {
 	members []int
 	order   int // which permutation
-	from    int // where its first member is in that
+	from    int // index of its first member in that permutation
 }
 
-// cut makes the copysets of width n. Devices that can't take shards just now are part of them, so
-// that the groups stay when devices come back. It gives no groups when there are too few domains.
+// cut builds the copysets of width n. They include devices that can't take shards now, so that the groups are
+// unchanged when those devices return. It returns no groups if there are too few domains.
 //
 // Under a cap, a permutation of uneven racks gives more groups, because it uses the devices of small
 // racks repeatedly. Fewer permutations make up for that.
@@ -77,7 +77,7 @@ func permute(c *Cluster, p int) []int {
 	return order
 }
 
-// mix is the finisher of splitmix64: every input bit moves every output bit.
+// mix is the finalizer of splitmix64. Every input bit affects every output bit.
 func mix(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
@@ -85,8 +85,9 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// partition cuts an order into groups of n: each takes the first devices that are left and fit. What is left over
-// at the end is completed from the head. Under a cap that can be much, so the devices take turns to complete it.
+// partition splits a permutation into groups of n. Each group takes the first remaining devices that fit. Incomplete
+// groups at the end are filled from the start of the permutation. Under a cap there can be many of those, so the
+// devices that fill them are rotated.
 func partition(order []int, sep separation, n int) (groups [][]int) {
 	left, fillers := slices.Clone(order), slices.Clone(order)
 	for len(left) > 0 {
@@ -102,15 +103,15 @@ func partition(order []int, sep separation, n int) (groups [][]int) {
 			}
 		}
 		if len(members) < n {
-			return groups // can't be: the cluster has room for the spacing
+			return groups // unreachable, because the cluster allows the spacing
 		}
 		groups = append(groups, members)
 	}
 	return groups
 }
 
-// repair gives the group with its unusable members replaced by the next usable
-// devices of the permutation, nil when there are too few.
+// repair returns the group with its unusable members replaced by the next usable devices of the permutation, or nil
+// if there are too few.
 func (sets *copysets) repair(g group, sep separation, usable func(int) bool) []int {
 	unusable := func(m int) bool { return !usable(m) }
 	if !slices.ContainsFunc(g.members, unusable) {
@@ -128,8 +129,8 @@ func (sets *copysets) repair(g group, sep separation, usable func(int) bool) []i
 	return nil
 }
 
-// ScatterBound is the most devices that one device shares segments with in a
-// cluster of which every device takes shards. A scatter of 0 means DefaultScatter.
+// ScatterBound returns the maximum number of devices with which one device shares segments, in a cluster where every
+// device takes shards. A scatter of 0 means DefaultScatter.
 func ScatterBound(g layout.Geometry, scatter int) int {
 	if scatter == 0 {
 		scatter = DefaultScatter

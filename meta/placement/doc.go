@@ -2,10 +2,9 @@
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// It owns the rules: distinct failure domains, weights by free space and load,
-// bounded scatter, narrowing, and the growth of segments. It owns no state and
-// no randomness: a cluster and a source go in, devices come out, and the same
-// cluster and the same numbers give the same devices.
+// It owns the rules: distinct failure domains, weights by free space and load, bounded scatter, narrowing, and the
+// growth of segments. It has no state or randomness of its own. The caller passes in a cluster and a random source,
+// and the same inputs always yield the same devices.
 //
 // # Failure domains
 //
@@ -18,9 +17,9 @@
 //
 // # Narrowing
 //
-// When too few servers can take shards, k narrows one by one; m never does, so
-// every stripe still has m+1 participants on m+1 servers. Fewer than m+1 is
-// refused: Frozen where servers are missing, NoSpace where space is.
+// When too few servers can take shards, k is reduced one step at a time. m is never reduced, so every stripe still
+// has m+1 participants on m+1 servers. With fewer than m+1 servers the request fails: with Frozen if servers are
+// missing, and with NoSpace if space is.
 //
 // # Copysets
 //
@@ -35,17 +34,14 @@
 // lose data together. P is chosen so that the scatter width is about Scatter,
 // which by default grows with the cell: see ScatterFor.
 //
-// The permutations come from hashes of device ids, not from the random source:
-// all leaders cut alike, and a device that comes or goes changes only the
-// groups after it. What is left at a permutation's end is completed from its
-// head, so a device is in one group of a permutation, or in two. A
-// member that can't take shards now is replaced by the next in the permutation
-// that can, so an outage widens the scatter only by neighbours.
+// The permutations come from hashes of device ids, not from the random source. All leaders therefore build the same
+// groups, and adding or removing a device changes only the groups after it. The last group of a permutation is filled
+// from its start, so a device is in one or two groups of each permutation. A member that can't take shards now is
+// replaced by the next device in the permutation that can, so an outage adds only neighbours to the scatter.
 //
-// Among groups the choice is random, weighted by the least weight of a member,
-// free bytes times idleness: a full or busy device slows its groups down. Of a
-// few groups drawn so, the emptiest takes the segment, and the cluster levels
-// itself.
+// Groups are drawn at random. A device's weight is its free bytes times its idleness, and a group has the lowest
+// weight of its members, so a full or busy device makes its groups less likely. The emptiest of a few drawn groups
+// takes the segment, which evens out the cluster over time.
 //
 // # Large cells
 //

@@ -16,7 +16,7 @@ const (
 	levelDevice = topology.Server + 1 // only in a cell of one server
 )
 
-// counted writes a number of a level's domains.
+// counted formats a number of domains of a level.
 func counted(l level, n int) string {
 	if l == levelDevice {
 		return layout.CountText(n, "device", "devices")
@@ -83,8 +83,8 @@ func (s *separation) atCap(members []int, device int) bool {
 	return s.Most > 0 && s.tree.Sharing(s.Capped, members, device) >= s.Most
 }
 
-// take adds devices of the list to members until there are n, skipping those that it does not
-// admit. read is how far it got in the list.
+// take adds devices from the list to members until there are n, and skips those that would violate the spacing. read
+// is the number of list entries that it consumed.
 func (s *separation) take(members, list []int, n int) (taken []int, read int) {
 	members = slices.Grow(members, n-len(members))
 	for i, d := range list {
@@ -136,7 +136,7 @@ func (p *Placer) spareOverfull(req *Request, usable []bool) []bool {
 	return p.without(req, usable, func(i int) bool { return overfull[i] })
 }
 
-// nearlyFull reports whether a device may be overfull, without a look at the others.
+// nearlyFull reports whether a device may be overfull, without comparing it with the others.
 func (p *Placer) nearlyFull(i int, shard layout.ShardOffset) bool {
 	d := &p.c.Devices[i]
 	return layout.Warn(d.Total-min(d.Total, d.Other), d.Used+d.Reserved+uint64(shard))
@@ -149,8 +149,8 @@ type spacingKey struct {
 	allTiers bool
 }
 
-// liveSpacing is spacingFor the devices that take shards, however full they are. If they are too
-// few, its level is levelDevice. It does not change as shards are placed.
+// liveSpacing returns the result of spacingFor for the devices that take shards, however full they are. If they are
+// too few, its level is levelDevice. It does not change as shards are placed.
 func (p *Placer) liveSpacing(key spacingKey) topology.Spacing {
 	s, known := p.spacings[key]
 	if known {

@@ -11,42 +11,41 @@ import (
 	"strake/internal/topology"
 )
 
-// Source gives random numbers; *rand.Rand and *rand.PCG are ones.
+// Source supplies random numbers. *rand.Rand and *rand.PCG implement it.
 type Source interface{ Uint64() uint64 }
 
 // Request asks for one segment.
 type Request struct {
-	Geometry    layout.Geometry    // wanted
+	Geometry    layout.Geometry    // the desired geometry
 	ShardLength layout.ShardOffset // bytes on each device
-	// AvoidServers get no shard while enough others are left for m+1 shards: a
-	// narrower segment is better than one on a server that limps. Where too few are
-	// left, the first half of the list is avoided still, and so on: what failed last
-	// stands first, and creating a shard on a server that hangs takes seconds.
+	// AvoidServers get no shard as long as enough others remain for m+1 shards, because a narrower
+	// segment is better than one on a slow server. If too few remain, only the first half of the list
+	// is avoided, then the first quarter, and so on. The most recent failures come first in the list,
+	// because creating a shard on a hung server takes seconds.
 	AvoidServers []layout.ServerID
-	// AvoidDevices get no shard, whatever follows: creating one there failed.
+	// AvoidDevices never get a shard, because creating one on them has failed.
 	AvoidDevices []layout.DeviceID
-	// Refused devices had no room for a shard of so many bytes, whatever their figures
-	// say: they get shorter ones only.
+	// Refused maps each device to a shard length that it refused for lack of space. It gets only shorter shards,
+	// whatever its usage statistics say.
 	Refused map[layout.DeviceID]layout.ShardOffset
-	Purpose layout.Purpose // how far into the reserve it may go
-	// Hopeful requests try devices whatever room they have by their figures: these may
-	// be as old as a heartbeat, and chunk servers know better.
+	Purpose layout.Purpose // determines how much of the reserve may be used
+	// Hopeful ignores the devices' reported free space. That may be one heartbeat old, and the chunk
+	// servers know the current value.
 	Hopeful bool
-	Scatter int // least scatter width; 0: by ScatterFor
+	Scatter int // minimum scatter width; 0: use ScatterFor
 	// Load counts, by device, the shards of the segments that will be in use together with this one.
 	// Among the groups that are drawn, the one with the least of it is preferred to the emptiest.
 	Load map[layout.DeviceID]int
 }
 
-// Place chooses the devices of one segment, k+m by shard, and its geometry. It
-// makes a Placer for one call.
+// Place chooses the k+m devices of one segment, indexed by shard, and its geometry. It creates a Placer
+// for this one call.
 func Place(c Cluster, req Request, rnd Source) ([]layout.DeviceID, layout.Geometry, error) {
 	return New(c).Place(req, rnd)
 }
 
-// Placer places several segments in one cluster. It counts what it placed, so
-// that a batch spreads although the cluster's figures stand still, and keeps
-// the copysets it cut.
+// Placer places several segments in one cluster. It accounts for the segments that it has placed, so that a batch
+// spreads out although the cluster's usage statistics do not change. It also caches the copysets.
 type Placer struct {
 	c        Cluster
 	tree     *topology.Tree
@@ -61,7 +60,7 @@ type setsKey struct {
 	n, scatter int
 }
 
-// New makes a Placer; it takes a copy of the devices.
+// New returns a Placer with its own copy of the devices.
 func New(c Cluster) *Placer {
 	c.Devices = slices.Clone(c.Devices)
 	p := &Placer{c: c, tree: c.tree(), domains: map[level]domains{}, sets: map[setsKey]copysets{},
@@ -105,12 +104,10 @@ func (p *Placer) Place(req Request, rnd Source) ([]layout.DeviceID, layout.Geome
 	return nil, req.Geometry, p.refuse(&req)
 }
 
-// PlaceShorter is Place that makes do with shorter shards where long ones find no
-// room: half as long each time, down to the first segment's length and never below
-// atLeast. So a cell is filled up, and not refused while each device has room for
-// less than one long shard. Shorter shards are better than fewer data shards, so
-// the widest segment that any length gives is taken, and of these the longest. It
-// sets req.ShardLength.
+// PlaceShorter is like Place, but falls back to shorter shards when long ones do not fit. It halves the length
+// repeatedly, down to the first segment's length and never below atLeast. This lets a cell fill up even when no
+// device has room for one long shard. Shorter shards are better than fewer data shards, so it picks the widest
+// geometry that any length allows, and then the longest shards for that geometry. It sets req.ShardLength.
 func (p *Placer) PlaceShorter(req *Request, atLeast layout.ShardOffset, rnd Source) ([]layout.DeviceID, layout.Geometry, error) {
 	if members := p.sample(req, rnd); members != nil {
 		return p.settle(members, req, rnd), req.Geometry, nil
@@ -132,21 +129,20 @@ func (p *Placer) PlaceShorter(req *Request, atLeast layout.ShardOffset, rnd Sour
 	return p.Place(best, rnd)
 }
 
-// Room is how many servers, of a cell of one server how many devices, have room for
-// a first segment's shard.
+// Room returns the number of servers that have room for a shard of a first segment. In a cell of one
+// server it counts devices.
 func (p *Placer) Room(purpose layout.Purpose) int {
 	levels := p.c.levels()
 	usable := p.usable(&Request{ShardLength: layout.FirstShardLength, Purpose: purpose}, nil, true)
 	return p.count(levels[len(levels)-1], usable)
 }
 
-// spareShare is the part of the cell's free space that one volume's segments may
-// hold ahead of need: an eighth.
+// spareShare limits the segments that one volume may allocate in advance to an eighth of the cell's free space.
 const spareShare = 8
 
-// Spares tells whether a volume whose segments hold so many bytes may have more ahead
-// of need: else a writer that is fast for its cell would hold ten seconds of writing,
-// which is all there is, and others would be refused.
+// Spares reports whether a volume whose segments hold the given number of bytes may allocate more in advance. Without
+// this limit, a fast writer in a small cell would reserve ten seconds of writes, which may be all the free space, and
+// other writers would be refused.
 func (p *Placer) Spares(held uint64) bool {
 	var free uint64
 	for i := range p.c.Devices {
@@ -160,13 +156,13 @@ func (p *Placer) Spares(held uint64) bool {
 	return false
 }
 
-// Servers is how many servers there are, of a cell of one server how many devices.
+// Servers returns the number of servers, or the number of devices in a cell of one server.
 func (p *Placer) Servers() int {
 	levels := p.c.levels()
 	return p.domains[levels[len(levels)-1]].count
 }
 
-// widest is how many data shards a request could get; 0: it would be refused.
+// widest returns the number of data shards that a request could get, or 0 if it would be refused.
 func (p *Placer) widest(req *Request) int {
 	levels := p.c.levels()
 	for _, avoid := range req.avoidance() {
@@ -179,8 +175,8 @@ func (p *Placer) widest(req *Request) int {
 	return 0
 }
 
-// avoidance gives the servers to avoid at first, and those to avoid where that leaves
-// too few; nobody in the end.
+// avoidance returns the lists of servers to avoid, in the order in which to try them. Each is half as long as the one
+// before, and the last is empty.
 func (req *Request) avoidance() (lists [][]layout.ServerID) {
 	n := len(req.AvoidServers)
 	for ; n > 0; n /= 2 {
@@ -203,12 +199,12 @@ func (p *Placer) usable(req *Request, avoid []layout.ServerID, space bool) []boo
 	return usable
 }
 
-// allows tells whether a device may take a shard of the request. Without space, a full one may.
+// allows reports whether a device may take a shard of the request. If space is false, free space is not checked.
 func (req *Request) allows(d *Device, avoid []layout.ServerID, space bool) bool {
 	return d.takes() && !slices.Contains(req.AvoidDevices, d.ID) && !slices.Contains(avoid, d.Server) && !(space && req.tooLong(d))
 }
 
-// tooLong tells whether the request's shards are longer than what a device has room for.
+// tooLong reports whether the request's shards do not fit on a device.
 func (req *Request) tooLong(d *Device) bool {
 	if refused, ok := req.Refused[d.ID]; ok && req.ShardLength >= refused {
 		return true
@@ -216,13 +212,13 @@ func (req *Request) tooLong(d *Device) bool {
 	return !req.Hopeful && d.free(req.Purpose) < uint64(req.ShardLength)
 }
 
-// sound takes the slow devices out of the usable ones, if the segment can do without them.
+// sound removes the slow devices from the usable ones, if the segment can do without them.
 func (p *Placer) sound(req *Request, usable []bool) []bool {
 	return p.without(req, usable, func(i int) bool { return p.c.Devices[i].limps() })
 }
 
-// without takes some devices out of the usable ones, unless the segment would
-// get narrower, or its shards nearer to each other, for want of them.
+// without removes the unwanted devices from the usable ones, unless that would narrow the segment or force its shards
+// into closer failure domains.
 func (p *Placer) without(req *Request, usable []bool, unwanted func(device int) bool) []bool {
 	fit := slices.Clone(usable)
 	for i := range fit {
@@ -236,7 +232,7 @@ func (p *Placer) without(req *Request, usable []bool, unwanted func(device int) 
 			return usable
 		}
 	}
-	return usable // too few for the whole width as it is
+	return usable // there are already too few for the full width
 }
 
 // choose looks for the widest segment first, and only then for its widest spacing.
@@ -250,7 +246,7 @@ func (p *Placer) choose(req *Request, usable []bool, rnd Source) ([]int, layout.
 	return nil, req.Geometry, false
 }
 
-// count is how many domains of a level have a usable device.
+// count returns how many domains of a level have a usable device.
 func (p *Placer) count(l level, usable []bool) (n int) {
 	at := p.domains[l]
 	seen := make([]bool, at.count)
@@ -263,13 +259,13 @@ func (p *Placer) count(l level, usable []bool) (n int) {
 	return n
 }
 
-// draws is how many groups are drawn for a segment; the emptiest gets it.
-// Drawing one alone would leave the spread of chance in the fill of devices.
+// draws is how many groups are drawn for a segment. The emptiest one gets it. With a single draw, random variation
+// would fill the devices unevenly.
 const draws = 4
 
-// pick draws groups, their unusable members replaced by their neighbours, with
-// a chance in proportion to their least member's weight, and takes the one
-// whose fullest member is the emptiest. The usable devices must have room for the spacing.
+// pick draws a few groups and returns the one whose fullest member is the emptiest. Unusable members are first
+// replaced by their neighbours. A group is drawn with a probability proportional to its lowest member weight. The
+// usable devices must allow the spacing.
 func (p *Placer) pick(sep separation, n int, req *Request, usable []bool, rnd Source) (best []int) {
 	sets := p.copysets(sep, n, req.Scatter)
 	whole := make([][]int, 0, len(sets.groups))
@@ -306,17 +302,15 @@ func (p *Placer) pick(sep separation, n int, req *Request, usable []bool, rnd So
 }
 
 const (
-	// evenBelow is the room of a device, by Device.room, below which a cell is
-	// filled evenly: once too few devices have room for a segment, what the others
-	// have is of no use.
+	// evenBelow is the value of Device.room below which placement fills the devices evenly. Once too few devices have
+	// room for a segment, the free space on the others is unusable.
 	evenBelow = 1_000_000_000 / 2
-	// uneven is the least difference in room for which the copysets are left then.
+	// uneven is the minimum difference in room for which placement then ignores the copysets.
 	uneven = 1_000_000_000 / 100
 )
 
-// even gives the candidates that keep the spacing and have the most room, when one of
-// them has much more than the fullest of a group; else the group. It reorders the candidates,
-// which include the group.
+// even returns the emptiest candidates that satisfy the spacing, if any candidate has much more room than the group's
+// fullest member. Otherwise it returns the group. It reorders the candidates, which include the group.
 func (p *Placer) even(sep separation, req *Request, candidates, group []int, least uint64) []int {
 	room := func(i int) uint64 { return p.c.Devices[i].room(req.Purpose) }
 	if !slices.ContainsFunc(candidates, func(i int) bool { return room(i) > least+max(uneven, least/4) }) {
@@ -331,7 +325,7 @@ func (p *Placer) leastRoom(members []int, req *Request) uint64 {
 	return p.least(members, func(d *Device) uint64 { return d.room(req.Purpose) })
 }
 
-// least is the smallest figure of a group's members.
+// least returns the minimum of figure over a group's members.
 func (p *Placer) least(members []int, figure func(*Device) uint64) uint64 {
 	least := ^uint64(0)
 	for _, m := range members {
@@ -351,8 +345,8 @@ func (p *Placer) copysets(sep separation, n, scatter int) copysets {
 	return sets
 }
 
-// settle counts the segment and gives its devices in random order, so that
-// parity spreads over the members.
+// settle accounts for the segment's space and returns its devices in random order, so that parity
+// spreads over the members.
 func (p *Placer) settle(members []int, req *Request, rnd Source) []layout.DeviceID {
 	out := make([]layout.DeviceID, len(members))
 	for i, m := range members {
@@ -366,7 +360,7 @@ func (p *Placer) settle(members []int, req *Request, rnd Source) []layout.Device
 	return out
 }
 
-// refuse tells what is missing: servers, or space on which devices.
+// refuse returns an error that says whether servers or space are missing, and on which devices.
 func (p *Placer) refuse(req *Request) error {
 	op, need := "place segment", int(req.Geometry.M)+1
 	levels := p.c.levels()

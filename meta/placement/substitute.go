@@ -8,13 +8,13 @@ import (
 	"strake/internal/space/backpressure"
 )
 
-// Substitution asks for a device for one shard of a segment that exists.
+// Substitution asks for a device for one shard of an existing segment.
 type Substitution struct {
 	Others []layout.DeviceID  // where the segment's other shards are
 	Length layout.ShardOffset // bytes that the shard may take
 	// Geometry is the segment's. If it is set, a zone or rack that has m of the other shards is the last choice.
 	Geometry layout.Geometry
-	// AvoidServers and AvoidDevices don't get it, whatever follows.
+	// AvoidServers and AvoidDevices never get the shard.
 	AvoidServers []layout.ServerID
 	AvoidDevices []layout.DeviceID
 	// Only, unless it is empty, lists the devices that may get it.
@@ -23,18 +23,17 @@ type Substitution struct {
 	Tier layout.Tier
 	// KeepReserve refuses a device on which it would take space that is kept for rebuilds.
 	KeepReserve bool
-	// Keep is where the shard is, when it only moves: the others stay apart from it
-	// at the widest level at which they are now. 0: it is lost.
+	// Keep is the shard's current device if the shard is only being moved, and 0 if it is lost. A move keeps the
+	// shards in distinct domains of the widest level at which they are now.
 	Keep layout.DeviceID
-	// Load is how much work a server has already; of several devices the one on
-	// the least loaded server gets the shard. Nil: all alike.
+	// Load returns how much work a server already has. Of several devices, the one on the least loaded server gets
+	// the shard. If Load is nil, all servers count as equal.
 	Load func(layout.ServerID) int
 }
 
-// Substitute chooses a device that keeps the segment in distinct failure
-// domains: of the widest level in which the other shards are apart and a device
-// is left. Rebuild may use half of the reserve. A device that limps gets the shard
-// only where no other can. The error is Frozen or NoSpace.
+// Substitute chooses a device that keeps the segment's shards in distinct failure domains. It uses the widest level
+// at which the other shards are distinct and a device is available. A rebuild may use half of the reserve. A slow
+// device gets the shard only if no other can. The error is Frozen or NoSpace.
 func (p *Placer) Substitute(req Substitution, rnd Source) (layout.DeviceID, error) {
 	req.AvoidDevices = slices.Sorted(slices.Values(req.AvoidDevices)) // it may name most of the cell
 	if fit := p.sampleSubstitutes(&req, rnd); fit != nil {
@@ -92,13 +91,13 @@ func (p *Placer) belowCap(candidates []int, req *Substitution) []int {
 	return candidates
 }
 
-// allows tells whether a device may get the shard if it has room. AvoidDevices is sorted.
+// allows reports whether a device may get the shard if it has room. AvoidDevices must be sorted.
 func (req *Substitution) allows(d *Device) bool {
 	_, avoided := slices.BinarySearch(req.AvoidDevices, d.ID)
 	return !avoided && d.takes() && d.Tier == req.Tier && !slices.Contains(req.AvoidServers, d.Server) && !slices.Contains(req.Others, d.ID)
 }
 
-// fits tells whether a device has room for the shard.
+// fits reports whether a device has room for the shard.
 func (req *Substitution) fits(d *Device) bool {
 	if req.KeepReserve {
 		return d.free(layout.ForData) >= uint64(req.Length)
@@ -107,13 +106,13 @@ func (req *Substitution) fits(d *Device) bool {
 	return d.free(layout.ForUpkeep) >= uint64(req.Length)+forIndexes
 }
 
-// reserve counts the shard on a device.
+// reserve accounts for the shard's space on a device.
 func (p *Placer) reserve(i int, req *Substitution) layout.DeviceID {
 	p.c.Devices[i].Reserved += uint64(req.Length)
 	return p.c.Devices[i].ID
 }
 
-// preferred leaves out those that limp, unless all do.
+// preferred omits the slow devices, unless all are slow.
 func (p *Placer) preferred(fit []int) []int {
 	limps := func(i int) bool { return p.c.Devices[i].limps() }
 	if sound := slices.DeleteFunc(slices.Clone(fit), limps); len(sound) > 0 {
@@ -122,8 +121,8 @@ func (p *Placer) preferred(fit []int) []int {
 	return fit
 }
 
-// apart gives the devices whose domain at a level holds none of others, nil when
-// others share one there themselves.
+// apart returns the usable devices whose domain at a level holds none of the others. It returns nil if two of the
+// others already share a domain at that level.
 func (p *Placer) apart(l level, usable []int, others []layout.DeviceID) (fit []int) {
 	at := p.domains[l]
 	taken := make(map[int]bool, len(others))
@@ -141,7 +140,7 @@ func (p *Placer) apart(l level, usable []int, others []layout.DeviceID) (fit []i
 	return fit
 }
 
-// apartAt tells whether devices are in distinct domains of a level.
+// apartAt reports whether devices are in distinct domains of a level.
 func (p *Placer) apartAt(l level, ids []layout.DeviceID) bool {
 	taken := make(map[int]bool, len(ids))
 	for _, i := range p.positions(ids) {
