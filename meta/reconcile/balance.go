@@ -9,31 +9,31 @@ import (
 )
 
 const (
-	// BalanceGoal is how far, in thousandths of a device, the fullest and the
-	// emptiest may be apart when a rebalance is done.
+	// BalanceGoal is the largest difference between the fullest and the emptiest device at the end of a rebalance, in
+	// thousandths of a device's capacity.
 	BalanceGoal = 50
-	// balanceMoves bounds the moves under way from one device.
+	// balanceMoves limits the moves in flight from one device.
 	balanceMoves = 2
 )
 
-// balancing is the rebalance under way: what devices hold by their last
-// heartbeats and what was moved since, and where the look for segments goes on.
+// balancing is the state of a running rebalance: the bytes on each device according to its last heartbeat and the
+// moves since, and where the scan for segments resumes.
 type balancing struct {
 	holds  map[layout.DeviceID]uint64 // bytes stored
-	moving map[layout.DeviceID]int64  // bytes of moves under way: to it, less those from it
-	leaves map[layout.DeviceID]int    // moves under way from it
+	moving map[layout.DeviceID]int64  // net bytes that moves in flight add to the device
+	leaves map[layout.DeviceID]int    // number of moves in flight from the device
 	after  map[layout.DeviceID]layout.SegmentID
-	vain   map[layout.DeviceID]bool // gone through as a whole, and nothing could go
+	vain   map[layout.DeviceID]bool // scanned completely without finding a movable segment
 }
 
 func newBalancing() balancing {
 	return balancing{map[layout.DeviceID]uint64{}, map[layout.DeviceID]int64{}, map[layout.DeviceID]int{}, map[layout.DeviceID]layout.SegmentID{}, map[layout.DeviceID]bool{}}
 }
 
-// Holds notes how many bytes a device says that it stores.
+// Holds records the number of bytes that a device reports as stored.
 func (p *Planner) Holds(id layout.DeviceID, bytes uint64) { p.balance.holds[id] = bytes }
 
-// Moves counts the moves of a rebalance under way.
+// Moves returns the number of rebalance moves in flight.
 func (p *Planner) Moves() (n int) {
 	for _, moves := range p.balance.leaves {
 		n += moves
@@ -41,7 +41,7 @@ func (p *Planner) Moves() (n int) {
 	return n
 }
 
-// Moving is how many bytes these may hold.
+// Moving returns the number of bytes that the moves in flight may transfer.
 func (p *Planner) Moving() (bytes uint64) {
 	for _, n := range p.balance.moving {
 		bytes += uint64(max(0, n))
@@ -55,14 +55,14 @@ type Fill struct {
 	Server layout.ServerID
 	Tier   layout.Tier
 	Total  uint64 // bytes, above 0
-	Holds  int64  // bytes stored, as if all moves under way were done
+	Holds  int64  // bytes stored, as if all moves in flight had finished
 }
 
 // share is the fill in thousandths, rounded down.
 func (f Fill) share() int64 { return f.Holds / max(1, int64(f.Total)/1000) }
 
-// Fills lists the devices that a rebalance evens out, the fullest first: those
-// that take shards and whose figures are known.
+// Fills lists the devices that a rebalance evens out, fullest first. They are those that take shards
+// and whose usage is known.
 func (p *Planner) Fills(view *state.View) (list []Fill) {
 	for d := range view.AllDevices() {
 		server, _ := view.Server(d.Server)
@@ -78,8 +78,8 @@ func (p *Planner) Fills(view *state.View) (list []Fill) {
 // Balance is what a rebalance has to do.
 type Balance struct {
 	Spread int64  // between the fullest device and the emptiest, in thousandths
-	Mean   int64  // of all together, in thousandths
-	Bytes  uint64 // that must move at least
+	Mean   int64  // the overall fill, in thousandths
+	Bytes  uint64 // the minimum that must move
 }
 
 // BalanceOf judges how even devices are, given the fullest first. Each tier is balanced by
@@ -123,9 +123,9 @@ func balanceOfTier(fills []Fill) (b Balance) {
 	return b
 }
 
-// rebalance moves sealed segments from full devices to empty ones while that is
-// wished, and nothing is lost, drained or awaited. It ends itself when devices are even, or
-// when no segment of a full device can go anywhere.
+// rebalance moves sealed segments from full devices to empty ones while a rebalance is requested. It pauses while
+// shards are lost or draining, or a device is awaited. It ends the rebalance when the devices are even, or when no
+// segment of a full device can move.
 func (pl *plan) rebalance() {
 	b, began := &pl.p.balance, pl.view.Cell().Rebalancing
 	if began == 0 {
@@ -163,9 +163,8 @@ func (pl *plan) rebalance() {
 	}
 }
 
-// awaitsDevice tells whether a device that is to hold shards is away and not given up, or
-// has not told this leader its fill yet. Without it the others may look even, or as if
-// nothing could move.
+// awaitsDevice reports whether a device that should hold shards is unreachable but not dead, or has not reported its
+// usage to this leader yet. Without that device, the others may wrongly appear even or impossible to balance.
 func (pl *plan) awaitsDevice() bool {
 	return slices.ContainsFunc(pl.view.Devices(), func(d state.Device) bool {
 		_, known := pl.p.balance.holds[d.ID]
@@ -173,14 +172,14 @@ func (pl *plan) awaitsDevice() bool {
 	})
 }
 
-// begin counts a move that is handed out.
+// begin accounts for a move that has been issued.
 func (b *balancing) begin(t *Rebuild) {
 	b.moving[t.Device] += t.Bytes
 	b.moving[t.Old.Device] -= t.Bytes
 	b.leaves[t.Old.Device]++
 }
 
-// done takes that back; what really moved counts until the next heartbeats say so.
+// done reverses begin. The bytes of a successful move are accounted for until heartbeats report them.
 func (b *balancing) done(t *Rebuild, ok bool) {
 	for device, bytes := range map[layout.DeviceID]int64{t.Device: t.Bytes, t.Old.Device: -t.Bytes} {
 		if ok {
@@ -191,7 +190,7 @@ func (b *balancing) done(t *Rebuild, ok bool) {
 			delete(b.moving, device)
 		}
 	}
-	clear(b.vain) // a target may have a hand free now
+	clear(b.vain) // a target may have a free slot now
 	b.leaves[t.Old.Device]--
 	if b.leaves[t.Old.Device] == 0 {
 		delete(b.leaves, t.Old.Device)

@@ -10,61 +10,62 @@ import (
 	"strake/meta/state"
 )
 
-// garbageShare is the part of what a volume stores that, once it is garbage, makes a
-// janitor clean it; the janitor judges for itself how far.
+// garbageShare sets the fraction of a volume's stored bytes that must be garbage before a chunk server is asked to
+// clean it. The cleaning job decides how much to collect.
 const garbageShare = 10 // a tenth
 
 // shortFactor is how many times less garbage is worth collecting while space is short.
 const shortFactor = 8
 
-// catchUpRetry is how long after a cleaning that left a clone behind its origin, or segments of a former
-// geometry, the next is due.
-// What stopped it, such as an unreachable server, may end without changing the clone's state.
+// catchUpRetry is the delay before the next cleaning, if the last one left a clone behind its origin or left segments
+// of a former geometry. The obstacle, such as an unreachable server, may go away without changing the clone's state.
 const catchUpRetry = time.Minute
 
-// rewriteRetry replaces catchUpRetry after a cleaning that rewrote some segments of a former geometry. In a
-// nearly full cell a janitor stops when it has outrun the heartbeats, which report the room that it has freed.
+// rewriteRetry replaces catchUpRetry after a cleaning that rewrote some segments of a former geometry. In a nearly
+// full cell a cleaning job stops when it has outrun the heartbeats that report the space that it has freed.
 const rewriteRetry = 3 * time.Second
 
-// cleaning is what is known of volumes that janitors clean.
+// cleaning tracks the volumes that chunk servers clean.
 type cleaning struct {
-	idle   sightings[layout.VolumeID]       // that want it and have no writer
+	idle   sightings[layout.VolumeID]       // volumes that need cleaning and have no writer
 	ended  map[layout.VolumeID]bool         // cleaned since the last plan
-	left   map[layout.VolumeID]cleanState   // as their last cleaning left them: nothing more is to be had
-	began  map[layout.VolumeID]compactState // when their cleaning was first planned
+	left   map[layout.VolumeID]cleanState   // their state after the last cleaning, which reclaimed all it could
+	began  map[layout.VolumeID]compactState // their state when their cleaning was first planned
 	former map[layout.VolumeID]uint64       // their FormerBytes at that time
 	// repackable has the volumes with narrow or small segments that could be repacked now.
 	repackable map[layout.VolumeID]repackState
-	// Where the next plan goes on, and which of the three lists have ended since idle.passed.
+	// after is where the next plan resumes in each of the three lists. passed says which of them have ended since the
+	// last call of idle.passed.
 	after  [3]state.Volume
 	passed [3]bool
-	// outlived are the seqs of the newest snapshots that were removed in this term as
-	// the oldest of their branches. What is not known here is not cleaned: a leader that
-	// is new knows with the next removal.
+	// outlived has, for each branch, the seq of the newest snapshot that was removed in this term while
+	// it was the branch's oldest. Data that is not covered here is not cleaned. A new leader learns the
+	// seq from the next removal.
 	outlived map[layout.VolumeID]state.Outlived
-	// weighed are branches of removed snapshots that were left as they are, for now.
+	// weighed has the clones of removed snapshots that were evaluated for flattening, with the inputs
+	// of that decision.
 	weighed map[layout.VolumeID]stand
 }
 
-// cleanState tells whether anything changed that cleaning depends on.
+// cleanState holds the inputs of a cleaning, so that a change to any of them can be detected.
 type cleanState struct {
 	root       layout.RootNumber
 	last       layout.Seq
-	held       layout.Held // a snapshot more holds back more, one less may not
+	held       layout.Held // adding a snapshot only retains more, but removing one may free space
 	flattening bool
 	geometry   layout.Geometry
-	evacuate   int  // lost segments
+	evacuate   int  // number of lost segments
 	short      bool // it was collected as far as a shortage of space requires
 	compact    compactState
 	at         time.Duration
 	former     uint64 // FormerBytes when the cleaning was first planned
 }
 
-// compactState is what the compaction of a branch depends on. Other branches and readers change it
-// while a janitor works, so it counts as of when that began.
+// compactState holds the inputs of a branch's compaction. Other branches and readers change them while a job runs, so
+// they are recorded as of the job's start.
 type compactState struct {
-	movable int               // snapshots
-	newest  layout.SnapshotID // of those
+	movable int               // number of snapshots that can be compacted
+	newest  layout.SnapshotID // the newest of those
 	cloned  layout.SegmentID  // changes when a snapshot with clones, or the branch's origin, gets a new map
 	release string            // of the server that cleans it; older ones do not compact
 }
@@ -89,8 +90,8 @@ func newCleaning() cleaning {
 		outlived: map[layout.VolumeID]state.Outlived{}, weighed: map[layout.VolumeID]stand{}}
 }
 
-// SnapshotRemoved notes that a snapshot was removed, which hides one that something
-// stands on. view is the state since.
+// SnapshotRemoved records that a snapshot was removed. A snapshot that others depend on is only hidden. view is the
+// state after the removal.
 func (p *Planner) SnapshotRemoved(view *state.View, f *state.Frozen) {
 	if !view.Oldest(f) {
 		return
@@ -114,24 +115,23 @@ func (p *Planner) SnapshotOpened(view *state.View, id layout.SnapshotID, now tim
 	}
 }
 
-// noteChange has a volume cleaned once more if its compactState changes during a cleaning. The
-// state may change back, and the janitor would not know.
+// noteChange schedules another cleaning if a volume's compactState changes during one. The state may change back, so
+// a later comparison would miss the change.
 func (pl *plan) noteChange(v *state.Volume) {
 	if began, ok := pl.p.cleaning.began[v.ID]; ok && began.movable >= 0 && began != pl.compactState(v) {
 		pl.p.cleaning.began[v.ID] = compactState{movable: -1}
 	}
 }
 
-// Held says what snapshots hold of a volume.
+// Held returns the part of a volume's log that its snapshots retain.
 func (p *Planner) Held(view *state.View, id layout.VolumeID) layout.Held {
 	return view.HeldOf(id, p.cleaning.outlived[id])
 }
 
-// cleans hands volumes to janitors that hold garbage, or are to be flattened, while
-// nobody writes them: a writer cleans its own volume. One that was cleaned is left
-// alone until it is written again or a snapshot of it goes: what the last cleaning
-// left can't be had. So is one whose writer was gone before its first root: its janitor
-// counts.
+// cleans asks chunk servers to clean volumes that hold garbage or are to be flattened. It skips volumes with a
+// writer, because a writer cleans its own volume. A cleaned volume is skipped until it is written again or one of its
+// snapshots is removed, because the remaining garbage cannot be reclaimed before then. A volume whose writer left
+// before its first root is also cleaned, and the job measures its garbage.
 func (pl *plan) cleans() {
 	up := pl.upServers()
 	if len(up) == 0 {
@@ -162,7 +162,7 @@ func (pl *plan) cleans() {
 			continue
 		}
 		t := Clean{Volume: v.ID, Reason: reason}
-		t.Server = up[(uint64(v.ID)+uint64(pl.failures(t)))%uint64(len(up))] // another one after a failure
+		t.Server = up[(uint64(v.ID)+uint64(pl.failures(t)))%uint64(len(up))] // try another server after a failure
 		pl.add(t)
 		if _, ok := c.began[v.ID]; !ok {
 			c.began[v.ID], c.former[v.ID] = pl.compactState(v), v.FormerBytes
@@ -269,7 +269,7 @@ func (p *Planner) WillClean(view *state.View, v *state.Volume) bool {
 	return pl.failures(Clean{Volume: v.ID}) == 0 && (p.cleaning.ended[v.ID] || pl.wantsCleaning(v) != "")
 }
 
-// wantsCleaning says why a janitor should look after a volume; empty: it should not.
+// wantsCleaning returns the reason why a chunk server should clean a volume, or "" if there is none.
 func (pl *plan) wantsCleaning(v *state.Volume) string {
 	if !atRest(v) {
 		return ""
@@ -286,7 +286,7 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 	flattening, lost := v.Flattening && !v.Removed, !v.Removed && pl.mayBeReadable(v)
 	scattered := !v.Removed && !short && pl.scattered(v)
 	reshaping := v.FormerSegments > 0 && (!v.Purged || pl.compactState(v).movable > 0)
-	if v.Purged { // only its snapshots know
+	if v.Purged { // its garbage depends only on its snapshots
 		dirty = v.StoredBytes >= least && pl.compactState(v).movable > 0
 		uncounted = dirty
 	} else if v.Removed { // it is about to go anyway

@@ -7,24 +7,24 @@ import (
 	"strake/meta/state"
 )
 
-// flattenShare is how much of what a branch would copy must come back for it to be
-// flattened unasked: a quarter.
+// flattenShare sets the gain that an automatic flatten requires. It must free more than it copies, by at least a
+// quarter of the copied bytes.
 const flattenShare = 4
 
-// stand is what the weighing of a branch against its origin depends on.
+// stand holds the inputs of the decision whether to flatten a branch.
 type stand struct {
 	origin    layout.SnapshotID
 	root      layout.RootNumber
-	snapshots int  // of the origin's family: others may need the same
-	branches  int  // that stand on the origin
-	released  int  // hidden snapshots that would go with the origin, including itself
+	snapshots int  // in the origin's family; other snapshots may need the same data
+	branches  int  // branches that were cloned from the origin
+	released  int  // hidden snapshots that would be deleted with the origin, including itself
 	neighbors int  // snapshots on the branch of the last of those, which an eviction changes
 	lasting   bool // see hasLastingTag
 }
 
-// flattens has the branches flattened that stand on a snapshot which people removed,
-// once what only the snapshot holds is worth the copies: what a rollback left behind,
-// and what the branches have overwritten since. Nothing else gives it back.
+// flattens flattens the branches whose origin is a removed snapshot, once the data that only this snapshot holds
+// outweighs the copies. That data is what a rollback left behind, and what the branches have overwritten since.
+// Nothing else reclaims it.
 //
 // The branches' snapshots keep the origin beside the copies until they are removed. So while a
 // tag is not expected to go, the copies must be small compared with the origin.
@@ -110,7 +110,7 @@ func (pl *plan) snapshotsOn(branch layout.VolumeID) (n int) {
 	return n
 }
 
-// copies is what the flattening of a branch stores anew, in bytes on all shards.
+// copies returns the bytes that flattening a branch would write, summed over all shards.
 func copies(v *state.Volume) uint64 {
 	if v.Purged || v.Flat != 0 {
 		return 0

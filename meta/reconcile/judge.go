@@ -5,16 +5,16 @@ import (
 	"strake/meta/state"
 )
 
-// Urgent tells whether a segment is to be made whole faster than others: it can lose
-// no more shard, or two are missing.
+// Urgent reports whether a segment must be rebuilt faster than others, because it cannot lose another shard or at
+// least two are missing.
 func Urgent(g layout.Geometry, spare int) bool { return spare <= 0 || int(g.M)-spare >= 2 }
 
-// judgement is what is wrong with a segment.
+// judgement describes the health of a segment's shards.
 type judgement struct {
-	lost     layout.Mask // must be made again
-	moving   layout.Mask // whole, on devices that are being drained
-	readable layout.Mask // whole, and can be read now
-	doubtful layout.Mask // marked lost, and can be read now
+	lost     layout.Mask // must be rebuilt
+	moving   layout.Mask // intact, on devices that are being drained
+	readable layout.Mask // intact and reachable
+	doubtful layout.Mask // marked lost, but reachable
 	spare    int
 }
 
@@ -31,7 +31,7 @@ func (j *judgement) danger() int {
 	return min(max(j.spare, 0), dangers-2)
 }
 
-// judge tells whether a segment needs anything.
+// judge evaluates a segment, and reports whether any of its shards must be rebuilt or moved.
 func (pl *plan) judge(s *state.Segment) (j judgement, needs bool) {
 	if s.State != state.Finalized || !pl.view.Needed(s) {
 		return j, false
@@ -61,7 +61,7 @@ func (pl *plan) judge(s *state.Segment) (j judgement, needs bool) {
 	return j, j.lost|j.moving != 0
 }
 
-// needsRebuild tells whether a segment has a shard that is lost, or must move.
+// needsRebuild reports whether a segment has a shard that is lost or must move.
 func (pl *plan) needsRebuild(id layout.SegmentID) (needs bool) {
 	if s, ok := pl.view.Segment(id); ok {
 		_, needs = pl.judge(&s)
@@ -69,7 +69,7 @@ func (pl *plan) needsRebuild(id layout.SegmentID) (needs bool) {
 	return needs
 }
 
-// answers tells whether shards on a device can be read now.
+// answers reports whether shards on a device can be read now.
 func (pl *plan) answers(d *state.Device) bool {
 	server, _ := pl.view.Server(d.Server)
 	return d.State != state.DeviceDead && d.State != state.DeviceDown && server.Up && !pl.silent(server.ID)

@@ -7,23 +7,23 @@ import (
 	"strake/meta/state"
 )
 
-// rebuilds is what waits for rebuild: found by going through the segments with
-// lost shards, again and again, and handed out by danger.
+// rebuilds tracks the segments that need a rebuild. Repeated passes over the segments with lost shards find them, and
+// their tasks are issued in order of danger.
 type rebuilds struct {
 	waiting waiting
 
-	// Devices that answered at the last plan, and those that ceased to since: their
-	// segments are in more danger now, and are looked at before the pass goes on.
+	// answered has the devices that were reachable at the last plan, and ceased those that have become unreachable
+	// since. The segments on those are now in more danger, and are examined before the pass continues.
 	answered map[layout.DeviceID]bool
 	ceased   []layout.DeviceID
-	seen     layout.SegmentID // where the look at the first of these goes on
+	seen     layout.SegmentID // where the scan of ceased[0] resumes
 
 	emptying []layout.DeviceID        // dead or draining, and not empty, at the last survey
-	listings []listing                // what the pass under way has yet to read, in turn
+	listings []listing                // listings that the current pass has yet to read, round-robin
 	listed   map[layout.DeviceID]bool // the devices that are part of that pass
 
-	pass Progress // what the pass under way met
-	last Progress // what the last whole pass met
+	pass Progress // totals of the current pass
+	last Progress // totals of the last complete pass
 }
 
 // listing is a position in the segments on a device, or in the damaged ones if device is 0.
@@ -32,7 +32,7 @@ type listing struct {
 	after  layout.SegmentID
 }
 
-// turn is how many segments are read of one listing before the next.
+// turn is how many segments are read from one listing before the scan moves to the next.
 const turn = 32
 
 func (l listing) next(view *state.View, most int) (page []state.Segment, more bool) {
@@ -46,8 +46,8 @@ func newRebuilds(most int) rebuilds {
 	return rebuilds{waiting: newWaiting(most), answered: map[layout.DeviceID]bool{}}
 }
 
-// scanCeased looks at the segments on devices that ceased to answer, by at most Scan
-// records: those that had lost a shard before go ahead of the others.
+// scanCeased examines up to Scan segments on devices that have become unreachable. Those that had already lost a
+// shard move ahead in the queue.
 func (pl *plan) scanCeased() {
 	r := &pl.p.rebuilds
 	for left := pl.p.limits.Scan; left > 0 && len(r.ceased) > 0; {
@@ -65,8 +65,8 @@ func (pl *plan) scanCeased() {
 	}
 }
 
-// noteCeased notes which devices answer. While nothing waits for rebuild nobody's place
-// in the line changes with them.
+// noteCeased records which devices are reachable. While the rebuild queue is empty, an unreachable device changes no
+// priorities and is not added to ceased.
 func (pl *plan) noteCeased() {
 	r := &pl.p.rebuilds
 	before := r.answered
@@ -79,8 +79,8 @@ func (pl *plan) noteCeased() {
 	}
 }
 
-// scanLost goes on in the listings by at most Scan records. The listings take turns, so that
-// all devices of a server are rebuilt at once: each has other devices to be read from.
+// scanLost reads up to Scan more records from the listings. It reads them round-robin so that all devices of a server
+// are rebuilt in parallel, since each is rebuilt from different source devices.
 func (pl *plan) scanLost() {
 	r := &pl.p.rebuilds
 	if len(r.listings) == 0 {
@@ -124,7 +124,7 @@ func (pl *plan) noteEmptying() {
 	}
 }
 
-// enqueue gives a segment its place among those that wait, unless it can't be rebuilt now.
+// enqueue adds a segment to the rebuild queue, unless it can't be rebuilt now.
 func (pl *plan) enqueue(s *state.Segment, j *judgement) {
 	if !pl.waits(key{kindRebuild, uint64(s.ID)}) && j.possible(s) {
 		pl.p.rebuilds.waiting.put(s.ID, j.danger())

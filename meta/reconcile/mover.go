@@ -11,18 +11,18 @@ import (
 // moverPage is how many segments of a device are read at once. Most of them can move.
 const moverPage = 4
 
-// mover makes the moves of a rebalance in one plan.
+// mover creates the rebalance moves of one plan.
 type mover struct {
 	builder
 	goal   Balance // of the tier whose devices are being emptied
 	takers []Fill  // its devices below the mean whose servers can start another move
-	scan   int     // records that may be read yet
+	scan   int     // records that may still be read
 	waits  bool    // a segment waits after a failed move, or a server is busy
 
 	suitable []layout.DeviceID // reused by target
 }
 
-// aim turns to the devices of a tier.
+// aim selects the tier whose devices are balanced next.
 func (m *mover) aim(fills []Fill) {
 	m.goal = balanceOfTier(fills)
 	m.takers = slices.DeleteFunc(slices.Clone(fills), func(f Fill) bool { return f.share() >= m.goal.Mean || m.pl.faultyLink(f.Server) || m.busy(f.Server) })
@@ -41,7 +41,7 @@ func (m *mover) canStart(from layout.DeviceID) bool {
 	return m.pl.p.balance.leaves[from] < balanceMoves && !m.pl.full(kindRebuild) && (len(m.takers) > 0 || !m.waits)
 }
 
-// empty hands out moves from a device. It continues in its segments where the last plan ended.
+// empty issues moves from a device. It resumes the scan of its segments where the last plan stopped.
 func (m *mover) empty(from Fill) {
 	b := &m.pl.p.balance
 	for m.scan > 0 && m.canStart(from.Device) {
@@ -64,7 +64,7 @@ func (m *mover) empty(from Fill) {
 	}
 }
 
-// move hands out the move of a segment's shard from a device, to one that stays emptier.
+// move issues the move of a segment's shard from a device to one that will still be emptier afterwards.
 func (m *mover) move(s *state.Segment, from *Fill) bool {
 	pl := m.pl
 	j, needs := pl.judge(s)
@@ -96,12 +96,13 @@ func (m *mover) move(s *state.Segment, from *Fill) bool {
 	return true
 }
 
-// target chooses among the takers where a shard goes: below the mean, emptier than its device even
-// afterwards, and no nearer to the segment's other shards than it is now. It returns nil if none suits.
+// target chooses a shard's new device among the takers. It must be below the mean, still be emptier
+// than the source after the move, and be no closer to the segment's other shards in failure domains.
+// target returns nil if none suits.
 func (m *mover) target(s *state.Segment, t *Rebuild, from Fill) *Fill {
 	below := m.goal.Mean
 	if from.share() <= m.goal.Mean+BalanceGoal/2 {
-		below -= BalanceGoal / 2 // this device is full enough to give, but only to those that lack much
+		below -= BalanceGoal / 2 // the source is near the mean, so move only to devices that are well below it
 	}
 	from.Holds -= t.Bytes
 	m.suitable = m.suitable[:0]

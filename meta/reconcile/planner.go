@@ -9,7 +9,7 @@ import (
 	"strake/meta/state"
 )
 
-// Planner is one leader's judgement over its term.
+// Planner makes one leader's decisions during its term.
 type Planner struct {
 	// ShortOfSpace, if set, reports whether a volume competes for scarce space. Its garbage is
 	// then collected at once, however little there is.
@@ -38,7 +38,7 @@ type Planner struct {
 	began  time.Duration // the wall clock at time 0, since the Unix epoch; 0: unknown
 
 	heard     map[layout.ServerID]pulse
-	firstSeen map[layout.ServerID]time.Duration // servers not heard in this term
+	firstSeen map[layout.ServerID]time.Duration // when each server without a heartbeat in this term was first seen
 	kept      map[layout.SessionID]time.Duration
 	figures   map[layout.DeviceID]placement.Figures
 
@@ -49,15 +49,15 @@ type Planner struct {
 	tries    map[key]try // tasks in flight, and those that failed lately
 	inFlight [kinds]int
 
-	// Since when there has been what a plan waits for.
+	// These record since when each object has been waiting for its task.
 	allocated sightings[layout.SegmentID]
 	orphaned  sightings[layout.VolumeID]
 	removed   sightings[layout.VolumeID]
 	gone      sightings[layout.DeviceID]
 
 	rebuilds    rebuilds
-	slots       *rebuildslots.Table // of the rebuilds that are handed out and not done
-	urgentSlots *rebuildslots.Table // of the urgent ones among these
+	slots       *rebuildslots.Table // slots of the rebuilds in flight
+	urgentSlots *rebuildslots.Table // slots of the urgent rebuilds in flight
 	balance     balancing
 	cleaning    cleaning
 	losses      map[layout.VolumeID]Loss
@@ -66,7 +66,7 @@ type Planner struct {
 	tiering   tiering
 	racks     racks
 
-	// Where the next plan goes on in each listing.
+	// Where the next plan resumes in each listing.
 	allocatedAfter   layout.SegmentID
 	unfinalizedAfter layout.SegmentID
 	deletableAfter   layout.SegmentID
@@ -77,29 +77,29 @@ type Planner struct {
 	undigestedAfter  layout.SnapshotID
 }
 
-// pulse is what was heard of a server.
+// pulse summarizes a server's heartbeats.
 type pulse struct {
 	last   time.Duration
-	steady time.Duration // since then without a silence of DownAfter
+	steady time.Duration // since when there has been no gap longer than DownAfter
 }
 
 // try is a task's history.
 type try struct {
 	running  bool
-	recalled bool // the one that runs, or else the last: see Recall
+	recalled bool // the current or last attempt was recalled; see Recall
 	failures int
 	ended    time.Duration // when the last one failed or was recalled
 
-	// Of rebuilds: shards that are complete but for rows beyond parity, and whether the
-	// task that runs has left its shard so. See Incomplete.
+	// These are for rebuilds. incomplete has the shards that are complete except for rows with more losses than
+	// parity. holes says that the running task has left its shard in that state. See Incomplete.
 	incomplete layout.Mask
 	holes      bool
-	// suspects are the devices that those shards have left. One that has damaged a shard should not get
-	// another of the segment before the first is whole: the one device could then cost it two.
+	// suspects are the devices that the incomplete shards were on before. A device that has damaged one shard should
+	// not get another of the segment until the first is complete, because it could then cost the segment two shards.
 	suspects []layout.DeviceID
 }
 
-// New makes the Planner of a term that begins.
+// New returns the Planner for a new term.
 func New(limits Limits) *Planner {
 	return &Planner{limits: limits,
 		heard:       make(map[layout.ServerID]pulse),
@@ -118,7 +118,7 @@ func New(limits Limits) *Planner {
 		cleaning:    newCleaning()}
 }
 
-// Heard notes a server's sign of life.
+// Heard records a server's heartbeat.
 func (p *Planner) Heard(id layout.ServerID, now time.Duration) {
 	h, ok := p.heard[id]
 	if !ok || now-h.last > p.limits.DownAfter {
@@ -128,8 +128,8 @@ func (p *Planner) Heard(id layout.ServerID, now time.Duration) {
 	p.heard[id] = h
 }
 
-// Figures notes how full a device says that it is. The record is coarse, and knows nothing
-// of what the disk holds beside shards: by it alone rebuilds would go to full devices.
+// Figures records the usage that a device reports. The replicated record is coarse and omits data other than shards,
+// so relying on it alone would send rebuilds to full devices.
 func (p *Planner) Figures(id layout.DeviceID, f placement.Figures) { p.figures[id] = f }
 
 func (p *Planner) figuresOf(id layout.DeviceID) (placement.Figures, bool) {
@@ -140,8 +140,8 @@ func (p *Planner) figuresOf(id layout.DeviceID) (placement.Figures, bool) {
 // Kept notes that a session was renewed.
 func (p *Planner) Kept(id layout.SessionID, now time.Duration) { p.kept[id] = now }
 
-// Done says how a task of a plan ended; now is when. Every task that was handed
-// out must be reported, also one that the shell gave up.
+// Done reports the outcome of a task that ended at now. Every task that was issued must be reported, even one that
+// the caller abandoned.
 func (p *Planner) Done(t Task, ok bool, now time.Duration) {
 	k := t.key()
 	was := p.tries[k]
@@ -178,9 +178,9 @@ func (p *Planner) Done(t Task, ok bool, now time.Duration) {
 	p.tries[k] = was
 }
 
-// Plan gives the tasks that should be begun now. The order is that of urgency:
-// who is there, what is lost without a writer, what takes space, the rest.
-// In a large cell, the steps that read all devices, sessions or volumes run only in a survey.
+// Plan returns the tasks to start now, most urgent first: the liveness of servers and sessions, then
+// recovery and repair, then the reclaiming of space. In a large cell, the steps that read all devices,
+// sessions or volumes run only in a survey.
 func (p *Planner) Plan(view *state.View, now time.Duration) []Task {
 	pl := &plan{p: p, view: view, now: now, surveys: p.survey.Due(view, now)}
 	p.stale = p.stale || pl.surveys
@@ -209,7 +209,7 @@ func (pl *plan) inSurvey(steps ...func()) {
 	}
 }
 
-// plan is one plan in the making.
+// plan is a plan under construction.
 type plan struct {
 	p     *Planner
 	view  *state.View
@@ -220,7 +220,7 @@ type plan struct {
 	up      []layout.ServerID // see upServers
 }
 
-// full tells whether the plan, or the kind, has no room for another task.
+// full reports whether the plan, or the kind of task, has reached its limit.
 func (pl *plan) full(k kind) bool {
 	servers, _ := pl.view.FleetSize()
 	return pl.complete() || pl.p.inFlight[k] >= pl.p.limits.maxInFlight(k, servers)
@@ -232,14 +232,13 @@ func (pl *plan) complete() bool {
 	return len(pl.tasks) >= pl.p.limits.Plan*scale(servers)
 }
 
-// waits tells whether a task is running, or waits after a failure.
+// waits reports whether a task is running, or is backing off after a failure.
 func (pl *plan) waits(k key) bool {
 	was := pl.p.tries[k]
 	return was.running || was.failures > 0 && !was.recalled && pl.now-was.ended < pl.p.backoff(was.failures)
 }
 
-// add hands a task out unless it is running, waits after a failure, or there
-// is no room for it.
+// add issues a task unless it is running, is backing off after a failure, or would exceed a limit.
 func (pl *plan) add(t Task) {
 	if k := t.key(); !pl.waits(k) && !pl.full(k.kind) {
 		pl.handOut(t)
@@ -256,7 +255,7 @@ func (pl *plan) handOut(t Task) {
 	pl.tasks = append(pl.tasks, t)
 }
 
-// failures is how often the task failed in a row.
+// failures returns the number of consecutive failures of a task.
 func (pl *plan) failures(t Task) int { return pl.p.tries[t.key()].failures }
 
 func (p *Planner) backoff(failures int) time.Duration {
@@ -267,16 +266,16 @@ func (p *Planner) backoff(failures int) time.Duration {
 	return min(wait, p.limits.MaxBackoff)
 }
 
-// forget drops the history of failures that nobody asked for again: what they
-// were about is settled. A rebuild may wait in line for longer, and without its failures
-// would try the same again for ever. The order in which a map is gone through does not matter.
+// forget drops the failure history of tasks that have not been retried for a long time, because they are no longer
+// needed. A rebuild that is still needed keeps its history. It may be queued for longer, and would otherwise repeat
+// the same failing choice forever. The order of map iteration does not affect the result.
 func (pl *plan) forget() {
 	p := pl.p
 	for k, t := range p.tries {
 		switch {
 		case t.running || pl.now-t.ended <= 10*p.limits.MaxBackoff:
 		case k.kind == kindRebuild && pl.needsRebuild(layout.SegmentID(k.id)):
-			t.ended = pl.now - p.limits.MaxBackoff // looked at again much later, and no wait begins
+			t.ended = pl.now - p.limits.MaxBackoff // defers the next check without starting a new backoff
 			p.tries[k] = t
 		default:
 			delete(p.tries, k)

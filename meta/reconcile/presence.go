@@ -6,14 +6,13 @@ import (
 	"strake/internal/layout"
 )
 
-// servers judges who is there. A server that was marked down without having
-// restarted comes back after steady heartbeats; one that restarts comes back
-// by registering.
+// servers marks servers up or down. A server that was marked down without having restarted is marked up after steady
+// heartbeats. One that restarts is marked up when it registers.
 func (pl *plan) servers() {
 	for _, s := range pl.view.Servers() {
 		h, heard := pl.p.heard[s.ID]
 		silent := pl.now - h.last
-		if !heard { // not in this term yet
+		if !heard { // no heartbeat in this term yet
 			silent = pl.now - first(pl.p.firstSeen, s.ID, pl.now)
 		}
 		switch {
@@ -25,7 +24,7 @@ func (pl *plan) servers() {
 	}
 }
 
-// sessions judges who was silent too long. Notes of sessions that are over go.
+// sessions expires the sessions that were not renewed in time, and forgets those that have ended.
 func (pl *plan) sessions() {
 	open := make(map[layout.SessionID]bool)
 	for _, s := range pl.view.Sessions() {
@@ -34,14 +33,14 @@ func (pl *plan) sessions() {
 			pl.add(ExpireSession{Session: s.ID, Silent: silent})
 		}
 	}
-	for id := range pl.p.kept { // which one goes first does not matter
+	for id := range pl.p.kept { // the order of deletion does not matter
 		if !open[id] {
 			delete(pl.p.kept, id)
 		}
 	}
 }
 
-// first gives the time noted for id, and notes now where there is none.
+// first returns the time recorded for id. If there is none, it records now.
 func first[K comparable](times map[K]time.Duration, id K, now time.Duration) time.Duration {
 	at, ok := times[id]
 	if !ok {
@@ -51,8 +50,8 @@ func first[K comparable](times map[K]time.Duration, id K, now time.Duration) tim
 	return at
 }
 
-// sightings are since when each of a listing is there. What a whole pass of
-// the listing did not meet is forgotten.
+// sightings records when each item of a listing was first seen. An item that a complete pass over the listing does
+// not see is forgotten.
 type sightings[K ~uint64] struct {
 	since, met map[K]time.Duration
 }
@@ -61,7 +60,7 @@ func newSightings[K ~uint64]() sightings[K] {
 	return sightings[K]{map[K]time.Duration{}, map[K]time.Duration{}}
 }
 
-// see notes that id is there and tells for how long it has been.
+// see records that id is present, and returns how long it has been.
 func (s *sightings[K]) see(id K, now time.Duration) time.Duration {
 	at := first(s.since, id, now)
 	s.met[id] = at

@@ -5,31 +5,31 @@ import (
 	"strake/meta/state"
 )
 
-// Progress is how much waits for rebuild, by the last look at everything.
+// Progress is the outstanding rebuild work, as of the last complete pass.
 type Progress struct {
-	Shards    int    // lost
-	Bytes     uint64 // that these hold
+	Shards    int    // lost shards
+	Bytes     uint64 // bytes in the lost shards
 	Moving    int    // shards on devices that are being drained
 	MoveBytes uint64
-	AtRisk    int // segments that can lose no more shard
-	Lacking   int // segments that can't be rebuilt: fewer than k shards are at hand
+	AtRisk    int // segments that cannot lose another shard
+	Lacking   int // segments that can't be rebuilt because fewer than k shards are reachable
 	Homeless  int // segments with a lost shard for which no device is left
 }
 
-// Progress tells what the last look at everything met, or the one under way where that
-// has met more already. Running counts the tasks handed out.
+// Progress returns the totals of the last complete pass, or those of the current pass where they are already higher.
+// running is the number of rebuild tasks in flight.
 func (p *Planner) Progress() (met Progress, running int) {
 	return p.rebuilds.last.most(&p.rebuilds.pass), p.inFlight[kindRebuild]
 }
 
-// most takes the larger of each figure.
+// most returns the maximum of each field.
 func (a Progress) most(b *Progress) Progress {
 	return Progress{Shards: max(a.Shards, b.Shards), Bytes: max(a.Bytes, b.Bytes), Moving: max(a.Moving, b.Moving), MoveBytes: max(a.MoveBytes, b.MoveBytes),
 		AtRisk: max(a.AtRisk, b.AtRisk), Lacking: max(a.Lacking, b.Lacking), Homeless: max(a.Homeless, b.Homeless)}
 }
 
-// meet counts a segment that was met. One with several lost shards is met as
-// often as there are listings that it stands in; it is counted in the first.
+// meet adds a segment to the totals of the current pass. A segment with several lost shards may appear in several
+// listings, and is counted only in the first.
 func (pl *plan) meet(s *state.Segment, j *judgement, listing layout.DeviceID) {
 	r := &pl.p.rebuilds
 	if pl.firstListing(s) != listing {
@@ -53,7 +53,7 @@ func (pl *plan) meet(s *state.Segment, j *judgement, listing layout.DeviceID) {
 	}
 }
 
-// firstListing is the listing in which a segment is met first.
+// firstListing returns the first listing in which a segment appears.
 func (pl *plan) firstListing(s *state.Segment) (first layout.DeviceID) {
 	if s.Lost != 0 {
 		return 0

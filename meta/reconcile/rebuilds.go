@@ -12,22 +12,21 @@ import (
 )
 
 const (
-	// dangers are the degrees of danger of a segment that waits for rebuild: by
-	// the shards it can still lose, and last those that only move.
+	// dangers is the number of priority levels in the rebuild queue. Segments are ordered by how many more shards
+	// they can lose. Those whose shards only move come last.
 	dangers = layout.MaxParity + 2
-	// misses bounds the segments of one degree that a plan tries in vain.
+	// misses limits how many segments of one level a plan tries without starting a task.
 	misses = 64
 )
 
-// Rebuilds tells whether a task about the segment is handed out.
+// Rebuilds reports whether a rebuild or move of the segment is in flight.
 func (p *Planner) Rebuilds(id layout.SegmentID) bool {
 	return p.tries[key{kindRebuild, uint64(id)}].running
 }
 
-// Recall tells whether a rebuild that is handed out is to be ended, because its segment
-// has turned urgent since, or its target is down: one that hangs would hold the segment
-// until the call's time is over. That end is no failure, and undoes none: after Done the
-// segment waits with the others in its danger.
+// Recall reports whether a rebuild in flight should be canceled, because its segment has become urgent or its target
+// is down. A hung rebuild would otherwise block the segment until the call times out. The cancellation neither counts
+// as a failure nor resets earlier ones. After Done, the segment is queued again at its level of danger.
 func (p *Planner) Recall(view *state.View, t Rebuild, now time.Duration) bool {
 	pl := plan{p: p, view: view, now: now}
 	if view.Serves(t.Device) && !pl.turnedUrgent(&t) {
@@ -60,8 +59,8 @@ func (p *Planner) Incomplete(t Rebuild) {
 	p.tries[t.key()] = was
 }
 
-// rebuildFailed sorts a failure: a shard that has just become as complete as it can be is
-// progress, and the next one need not wait.
+// rebuildFailed classifies a failure. If the shard has just become as complete as it can be, that is progress, and
+// the next shard need not back off.
 func (t *try) rebuildFailed(shard layout.ShardIndex) {
 	switch {
 	case !t.holes:
@@ -71,8 +70,8 @@ func (t *try) rebuildFailed(shard layout.ShardIndex) {
 	}
 }
 
-// giveUps declares devices dead that were gone for too long: with their server,
-// or alone. A server that is heard again but not up yet is not gone.
+// giveUps declares devices dead that have been down for too long, alone or with their server. A server that sends
+// heartbeats again does not count as down, even if it is not marked up yet.
 func (pl *plan) giveUps() {
 	for d := range pl.view.AllDevices() {
 		server, _ := pl.view.Server(d.Server)
@@ -87,8 +86,7 @@ func (pl *plan) giveUps() {
 	pl.p.gone.passed()
 }
 
-// Gone tells for how long a device has been on its way to being given up, and how long
-// that still takes.
+// Gone returns how long a device has been down, and how much time remains until it is declared dead.
 func (p *Planner) Gone(id layout.DeviceID, now time.Duration) (gone, left time.Duration) {
 	if since, ok := p.gone.since[id]; ok {
 		gone = now - since
@@ -96,7 +94,7 @@ func (p *Planner) Gone(id layout.DeviceID, now time.Duration) (gone, left time.D
 	return gone, max(0, p.limits.RebuildAfter-gone)
 }
 
-// rebuild looks on for segments with lost shards, then hands tasks out.
+// rebuild continues the scan for segments with lost shards, then issues tasks.
 func (pl *plan) rebuild() {
 	pl.inSurvey(pl.noteCeased)
 	pl.scanCeased()
@@ -107,7 +105,7 @@ func (pl *plan) rebuild() {
 	}
 }
 
-// builder makes the rebuild tasks of one plan.
+// builder creates the rebuild tasks of one plan.
 type builder struct {
 	pl      *plan
 	anyRack bool // a rebuilt shard may go to a zone or rack that has m others
@@ -129,7 +127,7 @@ func (b *builder) placerNow() *placement.Placer {
 	return p.placer
 }
 
-// serve hands out tasks for one degree of danger, as long as there is room.
+// serve issues tasks for one level of danger until a limit is reached.
 func (b *builder) serve(danger int) {
 	missed, waiting := 0, &b.pl.p.rebuilds.waiting
 	waiting.each(danger, func(id layout.SegmentID) bool {
@@ -149,7 +147,7 @@ func (b *builder) serve(danger int) {
 	})
 }
 
-// waits tells whether a segment still waits, and why.
+// waits returns a segment and its health, and whether it still belongs in the queue.
 func (b *builder) waits(id layout.SegmentID) (s state.Segment, j judgement, ok bool) {
 	s, ok = b.pl.view.Segment(id)
 	if !ok || b.pl.waits(key{kindRebuild, uint64(id)}) {
@@ -159,7 +157,7 @@ func (b *builder) waits(id layout.SegmentID) (s state.Segment, j judgement, ok b
 	return s, j, ok && j.possible(&s)
 }
 
-// task hands out the task for a segment. False: it must wait for a free slot.
+// task issues the task for a segment. It returns false if the segment must wait for a free slot.
 func (b *builder) task(s *state.Segment, j *judgement) bool {
 	t := Rebuild{Segment: s.ID, Spare: j.spare, Urgent: j.urgent(s)}
 	if !b.pl.takesRebuild(t.Urgent) {
@@ -191,9 +189,9 @@ func (b *builder) taskInAnyRack(s *state.Segment, j *judgement) bool {
 	return started
 }
 
-// choose decides which shard is made, and where: the first that has a place. After two
-// failures it begins with the next, whose repair may be what this one lacks. Shards that
-// cannot be completed hold up neither the other lost ones nor a drain.
+// choose decides which shard to rebuild and where. It takes the first shard that can be placed. After two failures it
+// starts with the next shard, whose repair may be what this one needs. Shards that cannot be completed delay neither
+// the other lost ones nor a drain.
 func (b *builder) choose(t *Rebuild, s *state.Segment, j *judgement) bool {
 	was := b.pl.p.tries[t.key()]
 	all := cmp.Or(j.lost&^was.incomplete, j.moving) | j.lost
@@ -213,10 +211,9 @@ func (b *builder) choose(t *Rebuild, s *state.Segment, j *judgement) bool {
 	return false
 }
 
-// place decides where a shard is made again. A shard marked lost on a device
-// that lives is repaired there; if that fails it goes elsewhere, or, where there is
-// no other place, stays at home under a new generation: its device may have lost
-// all trace of the old one.
+// place decides where a shard is rebuilt. A shard that is marked lost on a working device is repaired in place. If
+// that fails, it is rebuilt on another device. If there is none, it stays on its device under a new generation,
+// because the device may have lost all trace of the old one.
 func (b *builder) place(t *Rebuild, s *state.Segment, j *judgement) bool {
 	failures := b.pl.failures(*t)
 	home := j.doubtful.Has(t.Shard)
@@ -242,9 +239,9 @@ func (b *builder) place(t *Rebuild, s *state.Segment, j *judgement) bool {
 	return true
 }
 
-// elsewhere chooses another device. The draw follows from what it is for, so
-// that equal histories give equal plans; a failure draws anew. Redundancy comes before
-// the tier: if the volume's has no place, the other is used until it has.
+// elsewhere chooses another device. The random seed derives from the segment, the shard and the failure count, so
+// equal histories produce equal plans and a retry makes a new choice. Redundancy matters more than the tier: if the
+// volume's tier has no suitable device, the other tier is used until it has one.
 func (b *builder) elsewhere(t *Rebuild, s *state.Segment, failures int) (layout.DeviceID, bool) {
 	req := b.substitution(s, t)
 	if b.anyRack {
@@ -293,13 +290,13 @@ func (b *builder) substitution(s *state.Segment, t *Rebuild) placement.Substitut
 	return req
 }
 
-// sources are the shards that can be read, whole ones first.
+// sources returns the shards that can be read, intact ones first.
 func (pl *plan) sources(s *state.Segment, j *judgement, t *Rebuild) (list []Source) {
 	for _, from := range []layout.Mask{j.readable, j.doubtful} {
 		for m := from; m != 0; m &= m - 1 {
 			i, _ := m.Nth(0)
 			if t.Device == t.Old.Device && i == t.Shard {
-				continue // it is repaired, or makes way for what is made of the others
+				continue // this shard is being repaired, or replaced by one rebuilt from the others
 			}
 			d, _ := pl.view.Device(s.Placements[i].Device)
 			list = append(list, Source{Doubtful: j.doubtful.Has(i), Shard: Shard{Index: i, Server: d.Server, Placement: s.Placements[i]}})

@@ -7,9 +7,8 @@ import (
 	"strake/meta/state"
 )
 
-// giveBacks drops segments whose shards were not created in time. If their
-// creation ends well after all, OpenSegments is refused, and nobody was told
-// of them.
+// giveBacks drops segments whose shards were not created in time. If the creation succeeds later, OpenSegments is
+// refused, so no writer ever learns of them.
 func (pl *plan) giveBacks() {
 	page, more := pl.view.Allocated(pl.p.allocatedAfter, pl.p.limits.Scan)
 	for _, s := range page {
@@ -24,13 +23,12 @@ func (pl *plan) giveBacks() {
 	}
 }
 
-// finalizes brings seals to shards, once all servers of a segment are up or
-// given up. A segment that has lost a shard waits for nobody else, for until it is
-// finalized it can't be rebuilt: shards out of reach are then marked lost. Fewer
-// than k shards prove nothing: then it waits for servers to come back.
+// finalizes sends seals to shards once every device of a segment is up or dead. A segment that has lost a shard does
+// not wait for its other devices, because it can't be rebuilt until it is finalized. Its unreachable shards are then
+// marked lost. A segment with fewer than k reachable shards can't be verified, and waits for servers to return.
 func (pl *plan) finalizes() {
 	if pl.full(kindFinalize) {
-		return // go on from the same place
+		return // resume from the same position
 	}
 	page, more := pl.view.Unfinalized(pl.p.unfinalizedAfter, pl.p.limits.Scan)
 	for _, s := range page {
@@ -39,7 +37,7 @@ func (pl *plan) finalizes() {
 		}
 		pl.p.unfinalizedAfter = s.ID
 		if !pl.view.Needed(&s) {
-			continue // of a volume that was purged
+			continue // its volume was purged
 		}
 		if shards, all := pl.shards(&s); (all || pl.endangered(&s)) && len(shards) >= int(s.Geometry.K) {
 			pl.add(Finalize{Segment: s.ID, Shards: shards})
@@ -50,8 +48,8 @@ func (pl *plan) finalizes() {
 	}
 }
 
-// deletes removes the shards of segments that nothing names any more: those
-// that were dropped or retired, then those of purged volumes.
+// deletes removes the shards of unreferenced segments: first those that were dropped or retired, then
+// those of purged volumes.
 func (pl *plan) deletes() {
 	page, more := pl.view.Deletable(pl.p.deletableAfter, pl.p.limits.Scan)
 	for _, s := range page {
@@ -67,7 +65,7 @@ func (pl *plan) deletes() {
 	}
 }
 
-// deletePurged goes on in the purged volumes, one page of one volume a plan.
+// deletePurged continues the scan of the purged volumes, with one page of one volume per plan.
 func (pl *plan) deletePurged() {
 	volumes, _ := pl.view.Purged(pl.p.purgedAfter, 1)
 	if len(volumes) == 0 {
@@ -81,7 +79,7 @@ func (pl *plan) deletePurged() {
 			return
 		}
 		pl.p.purgedSegment = s.ID
-		if !pl.view.Needed(&s) { // else a snapshot stays that branches stand on
+		if !pl.view.Needed(&s) { // otherwise a snapshot that other branches depend on still needs it
 			pl.delete(&s)
 		}
 	}
@@ -90,8 +88,7 @@ func (pl *plan) deletePurged() {
 	}
 }
 
-// frees looks for retired segments that snapshots needed which are gone, one
-// step of each volume a plan.
+// frees looks for retired segments that only removed snapshots needed. It issues one step for each volume per plan.
 func (pl *plan) frees() {
 	page, _ := pl.view.Freeing(0, pl.p.limits.InFlight)
 	for _, v := range page {
@@ -99,24 +96,23 @@ func (pl *plan) frees() {
 	}
 }
 
-// delete has a segment deleted where its shards can be asked now. For a server that is
-// down it waits a moment, since it is mostly back soon; one that was away for longer
-// finds its shard to be a leftover when it comes back. Else one server that is down
-// would keep all space of a cell of k+m servers from coming back.
+// delete issues the deletion of a segment's reachable shards. It waits briefly for a server that is down, since most
+// return soon. A server that returns later removes its shard as an orphan. Otherwise, one unavailable server would
+// block all reclaiming of space in a cell of k+m servers.
 func (pl *plan) delete(s *state.Segment) {
 	shards, all := pl.shards(s)
 	if !all && !pl.othersGone(s, shards) {
 		return
 	}
 	t := Delete{Segment: s.ID, Shards: shards}
-	if pl.failures(t) > 0 { // A faulty link must not keep the space from coming back either.
+	if pl.failures(t) > 0 { // A faulty link must not block the reclaiming of space either.
 		t.Shards = slices.DeleteFunc(shards, func(sh Shard) bool { return pl.faultyLink(sh.Server) })
 	}
 	pl.add(t)
 }
 
-// othersGone tells whether all of a segment's devices but those of some shards have
-// been gone for DeleteAfter, or for good. Writers that are short of space cannot wait that long.
+// othersGone reports whether all of a segment's devices, except those of the given shards, are dead or have been down
+// for DeleteAfter. That wait is skipped for a volume that is short of space.
 func (pl *plan) othersGone(s *state.Segment, but []Shard) bool {
 	after := pl.p.limits.DeleteAfter
 	if v, _ := pl.view.Volume(s.Volume); pl.p.short(&v) {
@@ -135,7 +131,7 @@ func (pl *plan) othersGone(s *state.Segment, but []Shard) bool {
 	return true
 }
 
-// endangered tells whether a shard of the segment is gone for good.
+// endangered reports whether a shard of the segment is on a dead device.
 func (pl *plan) endangered(s *state.Segment) bool {
 	return slices.ContainsFunc(s.Placements, func(p state.Placement) bool {
 		d, _ := pl.view.Device(p.Device)
@@ -143,9 +139,9 @@ func (pl *plan) endangered(s *state.Segment) bool {
 	})
 }
 
-// shards are where a segment's shards must be asked; dead devices have none. Those marked
-// lost are asked too: most of their bytes may be good, and without them fewer than k may
-// be left. all is false when one can't be asked now.
+// shards returns the reachable shards of a segment, and skips those on dead devices. It includes shards that are
+// marked lost, because most of their bytes may be good and fewer than k may remain without them. all is false if a
+// shard is unreachable on a device that is not dead.
 func (pl *plan) shards(s *state.Segment) (shards []Shard, all bool) {
 	all = true
 	for i, place := range s.Placements {

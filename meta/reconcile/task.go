@@ -10,7 +10,7 @@ import (
 // Task is one thing for the leader to do: one of the structs below, by value.
 type Task interface{ key() key }
 
-// key tells tasks apart: a kind and what it is about.
+// key identifies a task by its kind and its subject.
 type key struct {
 	kind kind
 	id   uint64
@@ -36,99 +36,97 @@ const (
 	kinds
 )
 
-// MarkServer wants state.SetServerState, for the life of the server that was
-// judged.
+// MarkServer asks the leader to propose state.SetServerState for the incarnation of the server that was evaluated.
 type MarkServer struct {
 	Server     layout.ServerID
 	Up         bool
 	Registered uint64
-	Silent     time.Duration // with Up false: for how long
+	Silent     time.Duration // if Up is false, the time since its last heartbeat
 }
 
-// ExpireSession wants state.ExpireSession.
+// ExpireSession asks the leader to propose state.ExpireSession.
 type ExpireSession struct {
 	Session layout.SessionID
 	Silent  time.Duration
 }
 
-// GiveBack wants state.DropSegments for a segment whose shards were not
-// created in time: the leader that began it is gone, or stuck.
+// GiveBack asks the leader to propose state.DropSegments for a segment whose shards were not created in time. The
+// leader that began the allocation is gone or stuck.
 type GiveBack struct{ Segment layout.SegmentID }
 
-// Recover wants a server's janitor to recover a volume that lost its writer.
+// Recover asks a chunk server to recover a volume that lost its writer.
 type Recover struct {
 	Volume layout.VolumeID
-	Server layout.ServerID // whose janitor is asked; up by the state
+	Server layout.ServerID // runs the job; it is up in the replicated state
 	Reason string
 }
 
-// Delete wants the segment's shards deleted, then state.MarkDeleted. Shards
-// are those that must confirm; shards on dead devices are gone as it is.
+// Delete asks the leader to delete the segment's shards and then propose state.MarkDeleted. Shards lists those whose
+// deletion must be confirmed. Shards on dead devices are already gone.
 type Delete struct {
 	Segment layout.SegmentID
 	Shards  []Shard
 }
 
-// Finalize wants the seal brought to the shards, then state.MarkFinalized.
+// Finalize asks the leader to send the seal to the shards and then propose state.MarkFinalized.
 type Finalize struct {
 	Segment layout.SegmentID
 	Shards  []Shard
 }
 
-// Purge wants state.PurgeVolume.
+// Purge asks the leader to propose state.PurgeVolume.
 type Purge struct{ Volume layout.VolumeID }
 
-// Free wants state.FreeSegments.
+// Free asks the leader to propose state.FreeSegments.
 type Free struct{ Volume layout.VolumeID }
 
-// Digest wants a server's janitor to compute a tag's content digest.
+// Digest asks a chunk server to compute a tag's content digest.
 type Digest struct {
 	Snapshot layout.SnapshotID
-	Server   layout.ServerID // whose janitor is asked; up by the state
+	Server   layout.ServerID // runs the job; it is up in the replicated state
 }
 
-// Clean wants a server's janitor to clean, or to flatten, a volume that nobody writes.
+// Clean asks a chunk server to clean or flatten a volume that has no writer.
 type Clean struct {
 	Volume layout.VolumeID
-	Server layout.ServerID // whose janitor is asked; up by the state
+	Server layout.ServerID // runs the job; it is up in the replicated state
 	Reason string
 }
 
-// Flatten wants state.FlattenVolume.
+// Flatten asks the leader to propose state.FlattenVolume.
 type Flatten struct{ Volume layout.VolumeID }
 
-// GiveUp wants state.ChangeDevices with GiveUpDevice, for the life of the server
-// that was judged.
+// GiveUp asks the leader to declare a device dead, by proposing state.ChangeDevices with GiveUpDevice for the
+// incarnation of the server that was evaluated.
 type GiveUp struct {
 	Device     layout.DeviceID
 	Registered uint64
 	Gone       time.Duration
 }
 
-// EndRebalance wants state.Rebalance, to end the one that began at a log index.
+// EndRebalance asks the leader to propose state.Rebalance, to end the rebalance that began at the log index Began.
 type EndRebalance struct {
 	Began uint64
 	Why   string
 }
 
-// Rebuild wants one shard of a finalized segment made again by a server: on
-// another device, then state.ReplaceShard, then the old shard deleted; or, in
-// place, its bytes put right, then state.MarkSound.
+// Rebuild asks a chunk server to rebuild one shard of a finalized segment. After a rebuild on another
+// device, the leader proposes state.ReplaceShard and then deletes the old shard. After a repair in
+// place, it proposes state.MarkSound.
 type Rebuild struct {
 	Segment layout.SegmentID
 	Shard   layout.ShardIndex
-	Old     state.Placement // as the state has it
+	Old     state.Placement // the placement in the replicated state
 	InPlace bool
-	Device  layout.DeviceID // where it will be; in place: where it is
-	Server  layout.ServerID // that device's, who does the work
-	Spare   int             // shards that the segment can lose now; below 0: it lacks some
+	Device  layout.DeviceID // the target; with InPlace, the current device
+	Server  layout.ServerID // the target's server, which does the work
+	Spare   int             // shards that the segment can still lose; negative if too few are left
 	Urgent  bool            // a shard is lost, and the segment is in danger: see Urgent
-	Move    bool            // nothing is lost, the device is being drained, or gives to emptier ones
-	Balance bool            // the latter
-	Bytes   int64           // with Balance: that the shard may hold
-	// Sources are where bytes can be read: first shards that are whole, the old
-	// copy among them where it is, then those marked lost, of which a part may
-	// be good.
+	Move    bool            // the shard is not lost; it moves for a drain or a rebalance
+	Balance bool            // the move is for a rebalance
+	Bytes   int64           // with Balance: the most bytes that the shard may hold
+	// Sources lists the shards that can be read. Intact shards come first, including the old copy if it is intact.
+	// Shards that are marked lost follow, because parts of them may be good.
 	Sources []Source
 }
 
@@ -138,7 +136,7 @@ type Source struct {
 	Doubtful bool // marked lost
 }
 
-// Shard is where one shard of a task lies.
+// Shard is the location of one shard of a task.
 type Shard struct {
 	Index     layout.ShardIndex
 	Server    layout.ServerID

@@ -8,8 +8,8 @@ import (
 	"strake/meta/state"
 )
 
-// recoveries hands volumes that lost their writer to janitors, one at a time
-// each. A writer that comes back within RecoverAfter recovers by itself.
+// recoveries asks chunk servers to recover the volumes that lost their writer, with one job at a time per volume. A
+// writer that returns within RecoverAfter recovers the volume itself.
 func (pl *plan) recoveries() {
 	page, more := pl.view.Unrecovered(pl.p.orphanedAfter, pl.p.limits.Scan)
 	for _, v := range page {
@@ -19,7 +19,7 @@ func (pl *plan) recoveries() {
 			continue
 		}
 		t := Recover{Volume: v.ID, Reason: reason(&v)}
-		t.Server = up[(uint64(v.ID)+uint64(pl.failures(t)))%uint64(len(up))] // another one after a failure
+		t.Server = up[(uint64(v.ID)+uint64(pl.failures(t)))%uint64(len(up))] // try another server after a failure
 		pl.add(t)
 	}
 	if !more {
@@ -35,7 +35,7 @@ func reason(v *state.Volume) string {
 	return fmt.Sprintf("%s without a writer", layout.CountText(v.Unsealed, "unsealed segment", "unsealed segments"))
 }
 
-// upServers are the servers that can be asked, in id order.
+// upServers returns the servers that can be given jobs, in id order.
 func (pl *plan) upServers() []layout.ServerID {
 	if pl.up != nil {
 		return pl.up
@@ -53,13 +53,13 @@ func (pl *plan) faultyLink(id layout.ServerID) bool {
 	return pl.p.FaultyLink != nil && pl.p.FaultyLink(id)
 }
 
-// silent tells whether a server that is up by the state is about to be marked down.
+// silent reports whether a server has missed its heartbeats for longer than DownAfter, even if it is still marked up.
 func (pl *plan) silent(id layout.ServerID) bool {
 	h, heard := pl.p.heard[id]
 	return heard && pl.now-h.last > pl.p.limits.DownAfter
 }
 
-// heard tells whether a server was heard lately, whatever the state says.
+// heard reports whether a server sent a heartbeat recently, even if it is marked down.
 func (pl *plan) heard(id layout.ServerID) bool {
 	h, heard := pl.p.heard[id]
 	return heard && pl.now-h.last <= pl.p.limits.DownAfter
@@ -88,7 +88,7 @@ func (pl *plan) expired(v *state.Volume) bool {
 	return seen >= keep || v.RemovedAtUnix != 0 && pl.p.began != 0 && seen >= keep/clockSettles && pl.p.began+pl.now-removed >= keep
 }
 
-// purges ends removed volumes whose time is over.
+// purges purges the removed volumes whose retention has expired.
 func (pl *plan) purges() {
 	page, more := pl.view.RemovedVolumes("", pl.p.removedAfter, pl.p.limits.Scan)
 	for _, v := range page {
@@ -103,8 +103,8 @@ func (pl *plan) purges() {
 	}
 }
 
-// digests hands tags without a digest to janitors. One that can't be read waits for its
-// next try, and those after it have their turn.
+// digests asks chunk servers to compute the missing digests of tags. A tag that can't be read backs off, and does not
+// block those after it.
 func (pl *plan) digests() {
 	page := pl.view.Undigested(pl.p.undigestedAfter, pl.p.limits.Scan)
 	for _, f := range page {
@@ -114,7 +114,7 @@ func (pl *plan) digests() {
 		}
 		pl.p.undigestedAfter = f.ID
 		t := Digest{Snapshot: f.ID}
-		t.Server = up[(uint64(f.ID)+uint64(pl.failures(t)))%uint64(len(up))] // another one after a failure
+		t.Server = up[(uint64(f.ID)+uint64(pl.failures(t)))%uint64(len(up))] // try another server after a failure
 		pl.add(t)
 	}
 	if len(page) < pl.p.limits.Scan {

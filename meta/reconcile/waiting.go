@@ -6,13 +6,13 @@ import (
 	"strake/internal/layout"
 )
 
-// waiting is what waits for rebuild, by danger; within one degree first come first
-// served. It has a bound: in a full one the last of the least endangered makes way for
-// a segment in more danger, and is found again when the listings are gone through anew.
+// waiting is the rebuild queue. It is ordered by danger, and first in, first out within one level. It is bounded.
+// When it is full, a segment in more danger evicts the last of the least endangered, which the next pass over the
+// listings finds again.
 type waiting struct {
 	most   int
-	places map[layout.SegmentID]*list.Element // each in the line of its waiter's danger
-	lines  [dangers]list.List                 // of waiter
+	places map[layout.SegmentID]*list.Element // each segment's element in lines
+	lines  [dangers]list.List                 // a list of waiter for each level of danger
 }
 
 type waiter struct {
@@ -26,8 +26,8 @@ func newWaiting(most int) waiting {
 
 func (w *waiting) count() int { return len(w.places) }
 
-// put gives a segment its place by danger. One that waits already keeps its place, or,
-// when its danger is another now, goes to the end of the right line.
+// put queues a segment at a level of danger. A segment that is already queued at that level keeps its position. If
+// its level has changed, it moves to the end of the new level.
 func (w *waiting) put(id layout.SegmentID, danger int) {
 	if at, ok := w.places[id]; ok {
 		if at.Value.(waiter).danger == danger {
@@ -41,7 +41,7 @@ func (w *waiting) put(id layout.SegmentID, danger int) {
 	w.places[id] = w.lines[danger].PushBack(waiter{id, danger})
 }
 
-// makeWay drops one segment in less danger than that, if there is any.
+// makeWay evicts one segment in less danger than the given level, and reports whether there was one.
 func (w *waiting) makeWay(danger int) bool {
 	for least := dangers - 1; least > danger; least-- {
 		if last := w.lines[least].Back(); last != nil {
@@ -59,8 +59,8 @@ func (w *waiting) drop(id layout.SegmentID) {
 	}
 }
 
-// each visits the segments of one degree of danger, in their order, until visit is
-// false. It may put and drop the one that it is given.
+// each visits the segments of one level in order, until visit returns false. visit may put or drop the
+// segment that it is given.
 func (w *waiting) each(danger int, visit func(layout.SegmentID) bool) {
 	for at := w.lines[danger].Front(); at != nil; {
 		next := at.Next()
