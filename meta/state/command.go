@@ -151,7 +151,7 @@ type OpenSession struct {
 	Janitor bool `cbor:"3,keyasint,omitempty"`
 	// Tenant is the tenant that the client is confined to, if any.
 	Tenant string `cbor:"4,keyasint,omitempty" since:"9"`
-	// ReadOnly is set for a client with read-only access, which may use no other sessions than such.
+	// ReadOnly is set for a client with read-only access, which may use only read-only sessions.
 	ReadOnly bool `cbor:"5,keyasint,omitempty" since:"10"`
 }
 
@@ -229,10 +229,10 @@ type AcquireLease struct {
 	Resume    bool       `cbor:"6,keyasint,omitempty" since:"8"`
 	ResumeSeq layout.Seq `cbor:"7,keyasint,omitempty" since:"8"`
 
-	// Hidden leases a purged branch, such as a rollback leaves, to compact its snapshots. The
-	// holder finds an empty head, and cannot write data to it.
+	// Hidden leases a purged branch, such as one that a rollback leaves behind, to compact its snapshots. The holder
+	// finds an empty head, and cannot write data to it.
 	Hidden bool `cbor:"8,keyasint,omitempty" since:"10"`
-	// Files is set by the nodes and the name server of a file system, which alone write its data volumes.
+	// Files is set by the nodes and the name server of a file system, which are the only writers of its data volumes.
 	Files bool `cbor:"9,keyasint,omitempty" since:"10"`
 }
 
@@ -332,7 +332,7 @@ type ReplaceShard struct {
 	Shard      layout.ShardIndex `cbor:"3,keyasint,omitempty"`
 	Generation layout.Generation `cbor:"4,keyasint"` // the expected current generation
 	Device     layout.DeviceID   `cbor:"5,keyasint"` // the new device
-	// Incomplete: the new shard lacks blocks that could not be decoded, and is marked lost.
+	// Incomplete means that the new shard lacks blocks that could not be decoded, and is marked lost.
 	Incomplete bool `cbor:"6,keyasint,omitempty" since:"8"`
 }
 
@@ -393,12 +393,12 @@ type RemoveServer struct {
 // so it skips every ID and epoch that may have been issued in that time.
 type RestoreCell struct {
 	ID CommandID `cbor:"1,keyasint,omitempty"`
-	// AtUnixMs alone distinguishes this restore from earlier ones that the backup does not record.
+	// AtUnixMs is all that distinguishes this restore from earlier ones that the backup does not record.
 	AtUnixMs uint64 `cbor:"2,keyasint,omitempty" since:"6"`
 }
 
-// RecordMember records a running metadata server's data directory, and how many times that has been opened. A
-// Life of 0 removes the record.
+// RecordMember records the ID and incarnation (Life) of a running metadata server's data directory. A Life of 0
+// removes the record.
 type RecordMember struct {
 	ID     CommandID `cbor:"1,keyasint,omitempty"`
 	Member Member    `cbor:"2,keyasint"`

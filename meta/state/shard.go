@@ -33,8 +33,7 @@ func (c ReplaceShard) check() error {
 	return nil
 }
 
-// apply compares and sets one shard's placement. The old shard may be deleted
-// only after this succeeded.
+// apply does a compare-and-swap on one shard's placement. The old shard may be deleted only after it has succeeded.
 func (c ReplaceShard) apply(t *machine, r *Result) error {
 	op := "replace shard " + layout.ShardKey{Segment: c.Segment, Shard: c.Shard}.String()
 	s, err := t.Named(op, c.Segment)

@@ -24,7 +24,7 @@ type Cell struct {
 type Member struct {
 	Address   string `cbor:"1,keyasint"`
 	Directory uint64 `cbor:"2,keyasint"` // random ID, chosen at first use
-	Life      uint64 `cbor:"3,keyasint"` // how many times the directory has been opened
+	Life      uint64 `cbor:"3,keyasint"` // incarnation; grows at each start and periodically
 }
 
 // Gap is the range (After, Last] of segment IDs that may have been issued between a backup and its restore.
@@ -192,18 +192,18 @@ type Volume struct {
 	Freeing   bool             `cbor:"21,keyasint,omitempty"`
 	FreeAgain bool             `cbor:"22,keyasint,omitempty"`
 	FreeAfter layout.SegmentID `cbor:"23,keyasint,omitempty"`
-	// Flattening: a user wants it to become independent of its origin.
+	// Flattening means that a user wants the volume to become independent of its origin.
 	Flattening bool `cbor:"24,keyasint,omitempty"`
-	// BadParity are its segments in which a deep scrub found wrong parity; some may be gone.
+	// BadParity lists the segments in which a deep scrub found wrong parity. Some may have been deleted since.
 	BadParity []layout.SegmentID `cbor:"31,keyasint,omitempty" since:"8"`
 
 	Writer Resumable   `cbor:"30,keyasint,omitempty" since:"8"`
 	Tier   layout.Tier `cbor:"50,keyasint,omitempty" since:"9"` // where its shards belong
 
-	// Behind: the origin has a new map, and the branch or its snapshots may still refer to
-	// segments that only the old one did.
+	// Behind means that the origin has a new map, and that the branch or its snapshots may still refer to segments
+	// that only the old map used.
 	Behind bool `cbor:"51,keyasint,omitempty" since:"10"`
-	// KeptUntil is the highest Retired that a compaction gave a segment which it kept for clones.
+	// KeptUntil is the highest Retired value that a compaction has assigned to a segment that it kept for clones.
 	KeptUntil layout.Seq `cbor:"52,keyasint,omitempty" since:"10"`
 
 	LimitBytes int64 `cbor:"53,keyasint,omitempty" since:"10"` // per second, of all clients together; 0: none
@@ -218,7 +218,7 @@ type Volume struct {
 	ReshapedAt layout.SegmentID `cbor:"58,keyasint,omitempty" since:"10"`
 
 	FormerSegments uint64 `cbor:"-"` // segments that have a former geometry
-	FormerBytes    uint64 `cbor:"-"` // in those that are sealed
+	FormerBytes    uint64 `cbor:"-"` // bytes in those that are sealed
 	NarrowSegments uint64 `cbor:"-"` // data segments with fewer shards than Geometry
 	Segments       uint64 `cbor:"-"` // segments that are neither dropped nor deleted
 	Unsealed       uint64 `cbor:"-"` // of these, allocated or open
@@ -267,8 +267,8 @@ type Placement struct {
 type Segment struct {
 	ID          layout.SegmentID
 	Volume      layout.VolumeID
-	Epoch       layout.Epoch // that allocated it
-	Command     CommandID    // that allocated it
+	Epoch       layout.Epoch // the epoch that allocated it
+	Command     CommandID    // the command that allocated it
 	Geometry    layout.Geometry
 	ShardLength layout.ShardOffset
 	Map         bool // holds pages of the extent map

@@ -36,7 +36,7 @@ type Frozen struct {
 	Name   string            `cbor:"4,keyasint"`
 	Kind   SnapshotKind      `cbor:"5,keyasint,omitempty"`
 
-	Seq       layout.Seq   `cbor:"6,keyasint,omitempty"` // flushed
+	Seq       layout.Seq   `cbor:"6,keyasint,omitempty"` // all stripes up to it are flushed
 	Epoch     layout.Epoch `cbor:"7,keyasint,omitempty"` // of the volume when it was taken
 	Root      Root         `cbor:"8,keyasint"`           // the newest with covers <= Seq
 	Cuts      []Cut        `cbor:"9,keyasint,omitempty"` // those between Root.Covers and Seq
@@ -51,8 +51,8 @@ type Frozen struct {
 	// Digest is a tag's content digest, or nil until it is computed. Blocks counts the nonzero blocks.
 	Digest []byte `cbor:"16,keyasint,omitempty"`
 	Blocks uint64 `cbor:"17,keyasint,omitempty"`
-	// DigestV2 and BlocksV2 are the same over the data instead of its checksums. They are
-	// recorded together with Digest or never, so a tag's digest does not change once shown.
+	// DigestV2 and BlocksV2 are like Digest and Blocks, but are computed from the data instead of its checksums. They
+	// are recorded together with Digest or never, so a tag's digest does not change once shown.
 	DigestV2 []byte `cbor:"18,keyasint,omitempty" since:"8"`
 	BlocksV2 uint64 `cbor:"19,keyasint,omitempty" since:"8"`
 	// Evicted says where the data is while it is not on flash. EvictionEpoch rises whenever the
@@ -88,9 +88,9 @@ func (t *Tables) InUse(id layout.SnapshotID) bool {
 // maxDependents bounds the maps that must follow when one snapshot is compacted.
 const maxDependents = 256
 
-// Dependents counts the branches that descend from a snapshot, and their snapshots. movable
-// means that the snapshot may get a new map: no reader has it or one of those open, and each of
-// the branches has caught up with its origin and has tokens for the copies.
+// Dependents counts the branches that descend from a snapshot, and their snapshots. movable means that the snapshot
+// may get a new map. That requires that no reader has the snapshot or a descendant open, and that each branch has
+// caught up with its origin and has tokens for the copies.
 func (v *View) Dependents(f *Frozen) (n int, movable bool) {
 	var visit func(f *Frozen) bool
 	visit = func(f *Frozen) bool {

@@ -66,8 +66,8 @@ func (v *View) Frees(f *Frozen) (now, later uint64) {
 	return now, v.uncleaned(vol, of, f.Seq)
 }
 
-// heldBelow returns what the hidden snapshots hold that would go with f. The last snapshot of a branch without a head is all that
-// keeps that branch's origin.
+// heldBelow returns the bytes held by the hidden snapshots that would be deleted with f. In a branch without a head,
+// only the last snapshot keeps the branch's origin alive.
 func (v *View) heldBelow(f *Frozen) uint64 {
 	branch, ok := v.t.Volumes.Get(f.Volume)
 	if !ok || !branch.Purged || v.t.newestExcept(f.Volume, f.ID) != nil {

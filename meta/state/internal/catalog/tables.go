@@ -82,7 +82,7 @@ type LastIDs struct {
 	Reservation ReservationID `cbor:"20,keyasint,omitempty"`
 	Class       layout.Class  `cbor:"21,keyasint,omitempty" since:"3"` // of the last class added; wraps around
 
-	VolumeQoS uint64 `cbor:"22,keyasint,omitempty" since:"10"` // of the last change of a volume's class or limit
+	VolumeQoS uint64 `cbor:"22,keyasint,omitempty" since:"10"` // numbers the changes of any volume's class or limit
 }
 
 func New() *Tables {

@@ -45,7 +45,7 @@ type restorer struct {
 	t       *catalog.Tables
 	r       io.Reader
 	version uint32
-	newest  uint32 // version that this program reads
+	newest  uint32 // the newest version that this program reads
 	section byte
 	counts  [sections]uint64
 	buf     []byte

@@ -22,7 +22,7 @@ type run struct {
 }
 
 const (
-	// fullRun is the length of gaps, in bytes, from which a run is not extended but split.
+	// fullRun is the length of gaps, in bytes, at which a run is split instead of extended.
 	fullRun = 120
 	// degree keeps the tree's nodes small, because the first change after a Copy copies a path.
 	degree = 12
@@ -140,7 +140,7 @@ func (x Set) First(owner uint64) uint64 {
 	return lowest
 }
 
-// Count says how many members the owner has.
+// Count returns the number of the owner's members.
 func (x Set) Count(owner uint64) (n int) {
 	x.runs.Ascend(run{owner: owner}, func(r run) bool {
 		return r.owner == owner && r.each(func(uint64) bool { n++; return true })
@@ -188,7 +188,7 @@ func (x Set) pairs() iter.Seq2[uint64, uint64] {
 	}
 }
 
-// each calls fn with the members in order; false when fn stopped it.
+// each calls fn with the members in order. It returns false if fn stopped the iteration.
 func (r run) each(fn func(uint64) bool) bool {
 	for member, at := r.first, 0; fn(member); {
 		if at == len(r.gaps) {
