@@ -17,27 +17,25 @@ import (
 	"strake/meta/state"
 )
 
-// formable tells whether so many servers may form a cell: of an even number as many
-// may be lost as of one less, and of more than five each adds a write and little else.
+// formable reports whether n servers may form a cell. An even number tolerates no more failures than one server
+// fewer, and each server beyond five adds a write for little benefit.
 func formable(n int) bool { return n == 1 || n == 3 || n == 5 }
 
 // Config says how a metadata server runs.
 type Config struct {
 	// Listen is the HOST:PORT for everything: the API and raft.
 	Listen string
-	// Advertise is the HOST:PORT by which the others reach this server, its name
-	// for ever; empty: what it listens on.
+	// Advertise is the HOST:PORT at which the others reach this server, and is its permanent name. If it is empty,
+	// the listen address is used.
 	Advertise string
-	// Dir is the server's own directory; it is made when it is missing.
+	// Dir is the server's own directory. It is created if it is missing.
 	Dir string
-	// Peers are the advertised addresses of the servers that form the cell, the
-	// same list on each of them; empty: this one alone. Once the cell has
-	// formed, its own record of its members counts. A server that is not among
-	// its Peers forms no cell, and waits until theirs adds it.
+	// Peers are the advertised addresses of the servers that form the cell. Each of them must have the same list. If
+	// it is empty, this server forms the cell alone. Once the cell has formed, its own record of its members applies
+	// instead. A server that is not in its own Peers forms no cell, and waits until their cell adds it.
 	Peers []string
-	// Directory is an etcd URL (see discovery.Address): the server is listed there,
-	// and where no Peers are given, the first Bootstrap servers that are listed form
-	// the cell. Empty: no etcd.
+	// Directory is an etcd URL (see discovery.Address), or empty to run without etcd. The server registers there. If
+	// no Peers are given, the first Bootstrap servers to register form the cell.
 	Directory string
 	Bootstrap int
 
@@ -51,23 +49,23 @@ type Config struct {
 
 	Policy      network.Policy
 	Logger      *slog.Logger
-	Version     string        // of the program, for people
-	ShardLength int64         // of a cell that forms, in bytes; 0: layout.DefaultShardLength
+	Version     string        // of the program, for display
+	ShardLength int64         // for a new cell, in bytes; 0: layout.DefaultShardLength
 	SessionTTL  time.Duration // 0: 6 s
-	// RebuildAfter is how long a chunk server may be gone before its shards are
-	// made again elsewhere; 0: 10 min.
+	// RebuildAfter is how long a chunk server may be down before its shards are rebuilt elsewhere. 0
+	// means 10 minutes.
 	RebuildAfter time.Duration
 
 	// Ready, if set, is called by Run once the server has opened its directory and listens. The cell
 	// need not have a leader by then.
 	Ready func()
 
-	// FS stands in for Dir where it is set; Timing and Raft shorten times. For tests.
+	// FS, Timing and Raft are for tests. FS, if set, replaces Dir. Timing and Raft shorten the timeouts.
 	FS     vfs.FS
 	Timing server.Timing
 	Raft   replica.Timing
-	// reads is the version of the state that this server says it reads, since that of a
-	// command; nil: what state says. For tests.
+	// reads returns the state version that this server claims to read, and since returns the version that a command
+	// needs. Only tests set them. If they are nil, the values of package state apply.
 	reads func() uint32
 	since func(state.Command) uint32
 }
@@ -75,7 +73,7 @@ type Config struct {
 // Check returns the error with which Start would refuse the configuration. It opens no directory
 // and no port.
 func (c Config) Check() error {
-	bound := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1} // stands for the address that a name or port 0 gives
+	bound := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1} // placeholder for the address that Listen resolves to
 	if host, port, _ := net.SplitHostPort(c.Listen); host == "" || net.ParseIP(host).IsUnspecified() {
 		bound.IP = net.IPv4zero
 		bound.Port, _ = strconv.Atoi(port)
@@ -84,8 +82,7 @@ func (c Config) Check() error {
 	return err
 }
 
-// check refuses what can't work and fills in what was left out. bound is the
-// address that the server listens on.
+// check validates the configuration and fills in the defaults. bound is the address that the server listens on.
 func (c Config) check(bound net.Addr) (Config, error) {
 	if c.Advertise == "" {
 		c.Advertise = c.Listen // the name as it was given, not what it resolved to
@@ -136,7 +133,7 @@ func (c Config) check(bound net.Addr) (Config, error) {
 	return c, nil
 }
 
-// checkReachable refuses what can't be a server's name.
+// checkReachable returns an error if other servers could not reach a server at address.
 func checkReachable(address string) error {
 	host, port, err := net.SplitHostPort(address)
 	if ip := net.ParseIP(host); err != nil || port == "" || port == "0" || host == "" || ip != nil && ip.IsUnspecified() {
@@ -146,7 +143,7 @@ func checkReachable(address string) error {
 	return nil
 }
 
-// open gives the file system of the server's directory.
+// open returns the file system of the server's directory.
 func (c Config) open() (vfs.FS, error) {
 	if c.FS != nil {
 		return c.FS, nil

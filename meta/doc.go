@@ -2,33 +2,29 @@
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// It owns how a process becomes a member (form.go decides, join.go looks round
-// and carries out) and how it starts and stops. The parts below it each have one
-// duty: state is the machine, placement and reconcile decide, replica keeps the
-// machine the same everywhere, server is the API, and internal/leader runs the
-// leader's controllers.
+// It owns how a process becomes a member (form.go decides, join.go queries the peers and acts) and how it starts and
+// stops. Each package below it has one job: state is the state machine, placement and reconcile make decisions,
+// replica replicates the state machine, server is the API, and internal/leader runs the leader's controllers.
 //
 // # One port
 //
-// A server has one address for everything: mux sorts raft's connections from
-// gRPC's by their first byte. It is known to all by the address that it
-// advertises, a name that stays and is resolved at each dial. The same command
-// starts each server: `strake meta serve --listen A --peers A,B,C --dir D`.
+// A server has one address for everything. mux separates raft connections from gRPC connections by their first byte.
+// Other processes know the server by its advertised address, a stable name that is resolved at each dial. The same
+// command starts each server: `strake meta serve --listen A --peers A,B,C --dir D`.
 //
 // # How a server becomes a member
 //
-//	state on disk                 it starts and goes on; the list of peers is not used
-//	no state, marker              wiped: it never forms; it starts when the cell lists it without a vote
-//	no state, others know a cell  the same: it may have been a member on another disk
-//	no state, all empty, same list   the first in order makes the group; the others start and wait
-//	anything else                 it waits, and says for what
+//	state on disk                    it resumes; the list of peers does not decide membership
+//	no state, but a marker           it was wiped: it never forms a cell, and starts once listed as a non-voter
+//	no state, a peer knows a cell    the same, because it may have been a member on another disk
+//	no state, all empty, same list   the first in sorted order bootstraps the group; the others start and wait
+//	anything else                    it waits, and logs the reason
 //
 // The first leader proposes FormCell with a random cell id.
 //
 // # Goroutines
 //
-// The gRPC server, join (until the replica started), and those of mux and
-// replica. A failure that ends the server (see replica, I1 and I5) arrives in
-// the channel of Fatal; Run returns it and the process exits, for only main does.
-// Close ends them in order: join, controllers, leadership, raft, gRPC, port.
+// The server runs the gRPC server, join (until the replica has started), and the goroutines of mux and replica. A
+// fatal failure (see replica, I1 and I5) is delivered on the channel that Fatal returns. Run returns it so that main
+// can exit. Close stops things in this order: join, controllers, leadership, raft, gRPC, port.
 package meta

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// peerView is what one metadata server said of itself, or that it said nothing.
+// peerView is what one metadata server reported about itself, or the reason why it did not respond.
 type peerView struct {
 	address string
-	silent  string // why there is no answer; empty when there is one
+	silent  string // why it did not respond; empty if it did
 	id      string
 	empty   bool
 	wiped   bool
@@ -20,22 +20,21 @@ type peerView struct {
 type step int
 
 const (
-	stepWait step = iota // look again
-	stepForm             // make the group and start
-	stepJoin             // start empty: the group is being made
-	stepAsk              // a cell exists: start only when it says that this server is new
+	stepWait step = iota // query the peers again
+	stepForm             // bootstrap the group and start
+	stepJoin             // start empty, because the group is being bootstrapped
+	stepAsk              // a cell exists: start only once it lists this server as a new member
 )
 
-// decide says what a server without raft state does, and why. A cell forms once:
-// when all listed servers answer, are empty, and list the same servers. The
-// first of them in order makes the group; the others start and wait for it.
+// decide returns the next step for a server without raft state, and the reason. A cell forms only once, when all
+// listed servers respond, are empty, and have the same list of peers. The first of them in sorted order bootstraps
+// the group. The others start and wait for it.
 //
-// A server that lost its state must not start under its old name, for it no
-// longer knows what it voted for and acknowledged. What it acknowledged, a
-// majority stored; so while less than a majority is lost, one of the others
-// holds a command and says so. That is why all must answer, and why one that
-// holds raft state but no command (the group is being made, or no leader was
-// elected yet) does not count as a cell.
+// A server that lost its state must not start under its old name, because it no longer knows its votes
+// or the entries that it acknowledged. Every committed command is stored on a majority, so unless a
+// majority is lost, one of the other servers holds a command and reports it. That is why all servers
+// must respond. It is also why a server with raft state but no command does not count as a cell: its
+// group is still being bootstrapped, or has not elected a leader yet.
 func decide(self peerView, others []peerView) (step, string) {
 	if self.wiped {
 		return stepAsk, "this server's directory belonged to a member and has lost its state"

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// joinPause is the wait between two looks at the peers.
+	// joinPause is the interval at which the peers are polled.
 	joinPause = 200 * time.Millisecond
-	// peekTimeout bounds one look at one peer.
+	// peekTimeout bounds one query of one peer.
 	peekTimeout = 2 * time.Second
 )
 
-// join starts the replica once that is safe. It ends then, or with ctx.
+// join starts the replica as soon as that is safe. It returns then, or when ctx ends.
 func (s *Server) join(ctx context.Context) {
 	if s.findPeers(ctx) != nil {
 		return // ctx ended
@@ -51,9 +51,9 @@ func (s *Server) join(ctx context.Context) {
 	}
 }
 
-// rejoin starts a server that has state, unless the others say that its directory
-// is an old copy. It does not wait for those that say nothing: when a whole cell
-// starts, nobody knows more than what is on disk.
+// rejoin starts a server that has state, unless the other servers report that its directory is an old
+// copy. It does not wait for unresponsive servers, because when a whole cell restarts, no server knows
+// more than what is on its disk.
 func (s *Server) rejoin(ctx context.Context) {
 	s.waitFor("asking the other metadata servers whether this directory is an old copy")
 	directory, life := s.replica.Life()
@@ -61,7 +61,7 @@ func (s *Server) rejoin(ctx context.Context) {
 	slices.Sort(others)
 	for _, p := range s.askAll(ctx, slices.Compact(others)) {
 		if p.GetKnownDirectory() == directory && p.GetKnownLife() >= life {
-			// Each start ages the directory, so without the fence enough attempts would get it in.
+			// Each start increments the incarnation, so without the fence repeated attempts would eventually succeed.
 			s.fail(errors.Join(s.replica.Copied(p.GetKnownLife()), writeFence(s.fs, "it is an old copy, and lacks votes and entries that this server acknowledged")))
 			return
 		}
@@ -76,7 +76,7 @@ func (s *Server) rejoin(ctx context.Context) {
 	}
 }
 
-// askAll gives what those of the addresses say that answer.
+// askAll queries the addresses, and returns the replies of those that respond.
 func (s *Server) askAll(ctx context.Context, addresses []string) (said []*pb.PeekReply) {
 	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
 	defer cancel()
@@ -117,7 +117,7 @@ func viewOf(address string, p *pb.PeekReply, err error) peerView {
 	}
 }
 
-// lookAround asks all other peers at once what they are.
+// lookAround queries the state of all other peers concurrently.
 func (s *Server) lookAround(ctx context.Context) []peerView {
 	others := slices.DeleteFunc(slices.Clone(s.founders()), func(a string) bool { return a == s.cfg.Advertise })
 	views := make(chan peerView, len(others))
@@ -139,7 +139,7 @@ func (s *Server) look(ctx context.Context, addr string) peerView {
 	return viewOf(addr, p, err)
 }
 
-// ping asks a server what it is.
+// ping queries a server's state.
 func (s *Server) ping(ctx context.Context, addr string) (*pb.PeekReply, error) {
 	conn, err := s.pool.Get(addr)
 	if err != nil {
@@ -149,8 +149,8 @@ func (s *Server) ping(ctx context.Context, addr string) (*pb.PeekReply, error) {
 	return p, pb.FromStatus(err)
 }
 
-// ask asks the cell that exists whether it has this server as a new member: one
-// without a vote, added after the state was lost.
+// ask asks the existing cell whether it lists this server as a new member, that is, as a non-voter that was added
+// after the state was lost.
 func (s *Server) ask(ctx context.Context, why string) (step, string) {
 	self := s.cfg.Advertise
 	add := "; to let it join: strake meta add " + self

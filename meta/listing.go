@@ -8,11 +8,11 @@ import (
 	"strake/internal/errs"
 )
 
-// knownPause is the wait between two looks whether the cell's id is known.
+// knownPause is the interval at which the state is polled for the cell's id.
 const knownPause = 200 * time.Millisecond
 
-// list lists the server in etcd, where that is wanted. The name there gets the
-// cell's id as soon as that is known.
+// list registers the server in etcd, if that is configured. It records the cell's id there as soon as
+// the id is known.
 func (s *Server) list(ctx context.Context) error {
 	if s.cfg.Directory == "" {
 		return nil
@@ -40,8 +40,7 @@ func (s *Server) list(ctx context.Context) error {
 	return nil
 }
 
-// findPeers learns from etcd who forms the cell, unless that was given. Error:
-// Canceled.
+// findPeers looks up in etcd which servers form the cell, unless they were configured. Error: Canceled.
 func (s *Server) findPeers(ctx context.Context) error {
 	if len(s.founders()) > 0 {
 		return nil
@@ -56,7 +55,7 @@ func (s *Server) findPeers(ctx context.Context) error {
 	return nil
 }
 
-// founders are the servers that form the cell; none while etcd has not told.
+// founders returns the servers that form the cell, or nil until etcd has supplied them.
 func (s *Server) founders() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -214,7 +214,8 @@ func (s *survivorSearch) probe(ctx context.Context, address string) error {
 	return nil
 }
 
-// tryConnect opens a connection and closes it again. A gRPC call would not tell a refused connection from other failures.
+// tryConnect opens a connection and closes it again. A gRPC call would not distinguish a refused
+// connection from other failures.
 func (s *survivorSearch) tryConnect(ctx context.Context, address string) error {
 	conn, err := s.policy.DialControl(ctx, address)
 	if err != nil {

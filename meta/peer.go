@@ -12,10 +12,10 @@ import (
 	"strake/proto/rpc"
 )
 
-// dialPeer connects raft to a member, unless its address has passed to a server of another
-// cell. Raft names no cell, and takes entries for the same whose index and term are: it
-// would make one state of two, and count the stranger's vote. The question comes second, so
-// that a server which started in between is not the one that was connected to.
+// dialPeer connects raft to a member, unless a server of another cell now has that address. Raft messages name no
+// cell, and raft treats entries with the same index and term as equal, so it would merge two states and count the
+// foreign server's vote. The check comes after the dial, so that a server which starts between the two cannot be the
+// one at the other end of the connection.
 func (s *Server) dialPeer(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := s.cfg.Policy.DialServer(ctx, addr, identity.Meta)
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *Server) dialPeer(ctx context.Context, addr string) (net.Conn, error) {
 	return conn, nil
 }
 
-// checkPeer asks over a connection of its own: one that failed lately would fail at once.
+// checkPeer queries the peer over a new connection, because a pooled one that failed recently would fail immediately.
 func (s *Server) checkPeer(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
 	defer cancel()
@@ -37,7 +37,7 @@ func (s *Server) checkPeer(ctx context.Context, addr string) error {
 	if own := s.cell(); own != 0 && p.GetCell() != 0 && p.GetCell() != own {
 		return errs.New(errs.WrongCell, "", "the server at %s belongs to cell %x, this is cell %x", addr, p.GetCell(), own)
 	}
-	if !p.GetFormed() && slices.Equal(p.GetPeers(), []string{addr}) { // it has forgotten its votes, and takes itself for a majority
+	if !p.GetFormed() && slices.Equal(p.GetPeers(), []string{addr}) { // it has lost its votes and acts as a majority of one
 		return errs.New(errs.WrongCell, "", "the server at %s is empty and has no peers: it forms a cell of its own", addr)
 	}
 	if err != nil {

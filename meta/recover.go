@@ -11,10 +11,10 @@ import (
 	"strake/meta/server"
 )
 
-// Recover is Restore from the directory of a stopped metadata server, which r.File names:
-// for when most of them are lost for ever, or all addresses changed at once. The others may
-// have gone on without this one, so its state counts for no more than a backup's.
-// The old directory is fenced: it can be recovered again, but not served.
+// Recover is like Restore, but reads the directory of a stopped metadata server, which r.File names.
+// Use it when a majority of the servers is permanently lost, or when all addresses changed at once. The
+// others may have continued without this server, so its state is treated like a backup. The old
+// directory is fenced: it can be recovered again, but not served.
 func Recover(ctx context.Context, cfg Config, r Restoration) (backup.About, error) {
 	const op = "recover the metadata"
 	machine := server.NewMachine(nil)
@@ -34,7 +34,7 @@ func Recover(ctx context.Context, cfg Config, r Restoration) (backup.About, erro
 	return about, errs.Wrap(err, "the metadata was recovered into %s, but %s must never be served again", cfg.Dir, r.File)
 }
 
-// replay gives a machine the state of a server's directory.
+// replay loads the state in a server's directory into machine.
 func replay(cfg Config, dir string, machine *server.Machine) (last replica.Replayed, err error) {
 	fs, err := vfs.NewOS(dir)
 	if err != nil {
@@ -44,7 +44,7 @@ func replay(cfg Config, dir string, machine *server.Machine) (last replica.Repla
 	switch {
 	case errs.KindOf(err) == errs.Busy:
 		return last, errs.New(errs.Conflict, "", "its server is running").WithHint("if a majority of the metadata servers is permanently lost, stop the remaining ones")
-	case errs.KindOf(err) == errs.Corrupt: // whose own advice is to empty it
+	case errs.KindOf(err) == errs.Corrupt: // replace its hint, which advises rejoining with an empty directory
 		return last, errs.New(errs.Corrupt, "", "%v", err).WithHint("use another server's directory, or a backup")
 	case err == nil && machine.View().Cell().ID == 0:
 		return last, errs.New(errs.InvalidArgument, "", "it holds no cell")

@@ -22,21 +22,20 @@ type Restoration struct {
 	// From, if set, supplies the backup in place of File. Only the backup is read from
 	// it, so it may be a pipe or a block device.
 	From io.Reader
-	// Cell is where the cell's metadata servers may be, beside those that the backup
-	// names: addresses, or an etcd URL; empty: nowhere else.
+	// Cell lists further places where the cell's metadata servers may be, besides those that the backup names. It
+	// holds addresses or an etcd URL, and may be empty.
 	Cell string
-	// Gone are addresses that need not answer, because what was there is lost for
-	// ever; AnyChunkServer is all chunk servers.
+	// Gone lists the addresses that need not respond, because their servers are permanently lost. AnyChunkServer
+	// stands for all chunk servers.
 	Gone []string
-	Yes  bool // do it
+	Yes  bool // confirms the restore
 }
 
-// Restore makes cfg.Dir, which must be new or empty, the directory of a cell's only
-// metadata server, cfg.Advertise, out of a backup. It is refused unless the cell is
-// known to be gone: a metadata server that refuses connections is, one that says
-// nothing is when Gone names it. The backup's chunk servers are asked for others.
-// Without Yes it only tells what would be forgotten. Errors: Conflict, Corrupt,
-// InvalidArgument.
+// Restore initializes cfg.Dir from a backup, as the directory of the cell's only metadata server, cfg.Advertise. The
+// directory must be new or empty. Restore fails unless the old cell is known to be gone. A metadata server counts as
+// gone if it refuses connections, or if it does not respond and is listed in Gone. The backup's chunk servers are
+// asked for further metadata servers. Without Yes, Restore only reports what would be lost. Errors: Conflict,
+// Corrupt, InvalidArgument.
 func Restore(ctx context.Context, cfg Config, r Restoration) (backup.About, error) {
 	const op = "restore the metadata"
 	about, snapshot, done, err := r.openBackup()
@@ -52,7 +51,7 @@ func Restore(ctx context.Context, cfg Config, r Restoration) (backup.About, erro
 	return about, errs.Wrap(r.plant(ctx, cfg, about, machine, since), op)
 }
 
-// plant begins a cell that is gone anew, from a state that knows nothing since some moment.
+// plant restarts a lost cell from an older state. since describes the point after which changes are lost.
 func (r Restoration) plant(ctx context.Context, cfg Config, about backup.About, machine *server.Machine, since string) error {
 	if err := checkReachable(cfg.Advertise); err != nil {
 		return err
@@ -99,7 +98,7 @@ func (r Restoration) openBackup() (about backup.About, snapshot io.Reader, done 
 	return about, snapshot, func() { f.Close() }, nil
 }
 
-// restored is the state of a backup.
+// restored loads the state in a backup.
 func restored(about backup.About, snapshot io.Reader) (*server.Machine, error) {
 	machine := server.NewMachine(nil)
 	if err := machine.Restore(snapshot); err != nil {

@@ -26,7 +26,7 @@ import (
 	"strake/proto/rpc"
 )
 
-// graceful bounds how long Close waits for calls under way.
+// graceful bounds how long Close waits for calls in flight.
 const graceful = time.Second
 
 // Server is a running metadata server.
@@ -45,20 +45,19 @@ type Server struct {
 
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup // join and the gRPC server
-	fatal   chan error     // holds the first reason to end
+	fatal   chan error     // holds the first fatal error
 	closing atomic.Bool    // Close was called
 	closed  chan struct{}  // closed when it has finished
-	fenced  sync.Once      // superseded
+	fenced  sync.Once      // makes superseded act only once
 
 	mu     sync.Mutex
 	asking bool     // guarded by mu: it does not know yet whether its directory is an old copy
 	why    string   // guarded by mu: why this server is in no cell yet
-	peers  []string // guarded by mu: who forms the cell; none before etcd told
+	peers  []string // guarded by mu: the servers that form the cell; empty until they are known
 }
 
-// Run runs a metadata server until ctx ends or the server can't go on; the
-// error is nil only in the first case. The process must end then: after a
-// failure of the log something may still hang in the disk.
+// Run runs a metadata server until ctx ends or the server can't continue. The error is nil only in the first case.
+// The process must exit afterwards, because after a log failure a goroutine may still be blocked on the disk.
 func Run(ctx context.Context, cfg Config) error {
 	s, err := Start(ctx, cfg)
 	if err != nil {
@@ -132,7 +131,7 @@ func (s *Server) build(fs vfs.FS) (err error) {
 func (s *Server) run() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
-	s.setAsking(s.replica.HasState()) // before anybody can ask this one
+	s.setAsking(s.replica.HasState()) // before any peer can query this server
 	s.wg.Go(func() { s.api.WriteRefusals(ctx) })
 	s.wg.Go(func() { s.api.KeepCredentials(ctx) })
 	if s.cfg.Metrics != "" {
@@ -155,8 +154,7 @@ func (s *Server) run() error {
 	return nil
 }
 
-// happened passes what commands changed on to the API, and makes the marker
-// name the cell.
+// happened passes the events of an applied command to the API, and records the cell's id in the marker.
 func (s *Server) happened(at time.Time, events []state.Event) {
 	for _, e := range events {
 		if formed, ok := e.(state.CellFormed); ok {
@@ -171,13 +169,13 @@ func (s *Server) happened(at time.Time, events []state.Event) {
 // Addr is the address that the server listens on.
 func (s *Server) Addr() net.Addr { return s.mux.GRPC().Addr() }
 
-// Figures gives the server's metrics, for a process that has an endpoint of its own.
+// Figures returns the server's metrics, for a process that has its own metrics endpoint.
 func (s *Server) Figures() prometheus.Collector { return s.api.Figures() }
 
-// Fatal gives the reason when the server can't go on.
+// Fatal returns a channel that delivers the error if the server can't continue.
 func (s *Server) Fatal() <-chan error { return s.fatal }
 
-// fail says, once, that the server can't go on.
+// fail reports a fatal error. It drops the error if one is already pending.
 func (s *Server) fail(err error) {
 	select {
 	case s.fatal <- err:
@@ -185,7 +183,7 @@ func (s *Server) fail(err error) {
 	}
 }
 
-// peek says what this server is, and what it knows of the one that asks.
+// peek returns this server's state, and its record of the member that asks.
 func (s *Server) peek(r *pb.PeekRequest) *pb.PeekReply {
 	record := s.machine.View().Cell()
 	cell, known := s.cell(), record.Member(r.GetMember())
@@ -199,12 +197,12 @@ func (s *Server) peek(r *pb.PeekRequest) *pb.PeekReply {
 	}
 }
 
-// cell is this server's cell, also before its log is applied; 0: it is not known.
+// cell returns this server's cell, even before its log has been applied, or 0 if it is unknown.
 func (s *Server) cell() uint64 { return cmp.Or(uint64(s.machine.View().Cell().ID), s.replica.Cell()) }
 
-// life tells which directory this is and its life, once the others were asked about
-// it. Told before, the leader would record a life that the others then name to this
-// very server as one that they have seen.
+// life returns the directory's ID and incarnation, or zeros until the other servers have been asked about the
+// directory. If it reported them earlier, the leader would record the incarnation, and the others would then report
+// it back to this server as one that they have already seen.
 func (s *Server) life() (directory, life uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -227,7 +225,7 @@ func (s *Server) waiting() string {
 	return s.why
 }
 
-// waitFor notes why this server is in no cell yet.
+// waitFor records why this server is not in a cell yet.
 func (s *Server) waitFor(why string) {
 	s.mu.Lock()
 	changed := s.why != why
@@ -238,8 +236,8 @@ func (s *Server) waitFor(why string) {
 	}
 }
 
-// Close stops the server: controllers first, then leadership is handed on, then
-// calls under way get a second to end.
+// Close stops the server. It stops the controllers, transfers leadership, and then gives calls in
+// flight one second to finish.
 func (s *Server) Close() error {
 	if s.closing.Swap(true) {
 		<-s.closed

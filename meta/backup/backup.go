@@ -24,10 +24,10 @@ const (
 	notABackup = "give a file written by strake meta backup; decompress it first if it is compressed"
 )
 
-// About says what a backup is of.
+// About describes the content of a backup.
 type About struct {
 	Cell    uint64   `json:"cell"`
-	Applied uint64   `json:"applied"` // the log's last entry in it
+	Applied uint64   `json:"applied"` // index of the last log entry that it includes
 	Members []string `json:"members"` // the metadata servers, by address
 	AtUnix  uint64   `json:"at_unix"` // for display only
 }
@@ -58,7 +58,7 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return w.to.Write(p)
 }
 
-// Close ends the backup with its sum.
+// Close ends the backup with its checksum.
 func (w *Writer) Close() error {
 	if _, err := w.to.Write(w.sum.Sum(nil)); err != nil {
 		return err
@@ -66,8 +66,7 @@ func (w *Writer) Close() error {
 	return w.to.Flush()
 }
 
-// Open checks a backup of size bytes and gives its description and snapshot.
-// Errors: Corrupt, Version.
+// Open verifies a backup of size bytes and returns its description and snapshot. Errors: Corrupt, Version.
 func Open(from io.ReaderAt, size int64) (About, io.Reader, error) {
 	about, start, err := head(from, size)
 	if err != nil {

@@ -9,6 +9,6 @@
 //	0        8         12       16       n = 16+length        end-32
 //	| magic  | version | length | about ... | snapshot ...    | SHA-256 |
 //
-// About is JSON. The sum covers everything before it. A backup that was cut short,
-// or of which a bit has flipped, is refused as a whole before any of it is used.
+// About is JSON. The checksum covers everything before it. A truncated or corrupt backup is refused
+// before any of it is used.
 package backup

@@ -11,8 +11,8 @@ import (
 // Limits are the thresholds of a Judge.
 type Limits struct {
 	Slow       time.Duration // 10 ms: a shorter probe is never slow
-	Times      int           // 6: a slow device takes more than so many times the others' median
-	SoundTimes int           // 3: a fast one takes at most so many times, or half of Slow
+	Times      int           // 6: a slow device takes more than this multiple of the others' median
+	SoundTimes int           // 3: a fast one takes at most this multiple, or half of Slow
 	Witnesses  int           // 2: how many must agree
 	Fresh      time.Duration // 15 s: how long a report or a probe counts
 	OwnStreak  int           // 3: slow probes in a row that make a server a witness
@@ -54,7 +54,7 @@ type Measure struct {
 type Verdict struct {
 	Device layout.DeviceID
 	Limps  bool
-	Why    string // for people
+	Why    string // human-readable
 }
 
 // maxReports bounds the reports on one device.
@@ -64,7 +64,7 @@ const maxReports = 16
 type Judge struct {
 	limits  Limits
 	devices map[layout.DeviceID]*record
-	order   []layout.DeviceID // of the last look, ascending
+	order   []layout.DeviceID // the devices of the last Look, ascending
 }
 
 // record is the evidence on one device.
@@ -78,12 +78,12 @@ type record struct {
 	fast       int // fast probes in a row
 	slowText   string
 	history    history
-	stalls     string // from history, if a probe since the last Look has found that
+	stalls     string // set from history if a probe since the last Look revealed stalls
 
 	limps      bool
 	why        string
 	cleanSince time.Duration // while it is slow: when the last evidence against it came
-	hold       time.Duration // how long that must last
+	hold       time.Duration // how long it must go without such evidence
 	upAt       time.Duration // when it last recovered
 }
 
@@ -92,7 +92,7 @@ type report struct {
 	at time.Duration
 }
 
-// New makes a judge without evidence.
+// New returns a Judge that has no evidence yet.
 func New(l Limits) *Judge { return &Judge{limits: l, devices: map[layout.DeviceID]*record{}} }
 
 // Say records a session's report. It ignores a device that Look has not seen.
@@ -181,7 +181,7 @@ func (j *Judge) compare(m Measure, others []*record) (text string, slow, fast bo
 	return text, slow, fast && !slow
 }
 
-// medianOf is the lower median of what two or more others measured.
+// medianOf returns the lower median of the other devices' measurements. It needs at least two.
 func medianOf(others []*record, of func(Measure) time.Duration) (time.Duration, bool) {
 	var list []time.Duration
 	for _, o := range others {
@@ -217,7 +217,7 @@ func (j *Judge) Limps(id layout.DeviceID) (limps bool, why string) {
 	return false, ""
 }
 
-// Knows reports whether Look has seen the device in this term. Until then, the replicated state counts.
+// Knows reports whether Look has seen the device in this term. Until then, the replicated state decides.
 func (j *Judge) Knows(id layout.DeviceID) bool { return j.devices[id] != nil }
 
 // Suspected reports whether a device should be probed more often.

@@ -42,7 +42,7 @@ func (j *Judge) track(devices []Device, now time.Duration) {
 		if r == nil {
 			r = &record{reports: map[uint64]report{}, upAt: -j.limits.Forget}
 			j.devices[d.ID] = r
-			if d.Limps { // by the last leader's judgement
+			if d.Limps { // the previous leader marked it slow
 				r.limps, r.cleanSince, r.hold, r.why = true, now, j.limits.Hold, "it was marked slow when this leader took over"
 			}
 		}

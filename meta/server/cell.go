@@ -47,7 +47,7 @@ func (s *Server) RemoveMember(ctx context.Context, r *pb.RemoveMemberRequest) (*
 	if err := checkAddress(r.GetAddress()); err != nil {
 		return nil, err
 	}
-	reply := s.issuer.MemberAccess(ctx, r.GetAddress()) // first: it may be this server that goes
+	reply := s.issuer.MemberAccess(ctx, r.GetAddress()) // first, because this server may be the one that is removed
 	return reply, s.opts.Replica.RemoveMember(ctx, r.GetAddress())
 }
 

@@ -21,7 +21,7 @@ type Machine struct {
 	st *state.State // guarded by mu
 }
 
-// NewMachine makes an empty machine. happened may be nil.
+// NewMachine returns an empty Machine. happened may be nil.
 func NewMachine(happened func(time.Time, []state.Event)) *Machine {
 	if happened == nil {
 		happened = func(time.Time, []state.Event) {}

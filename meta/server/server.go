@@ -67,7 +67,7 @@ type Options struct {
 	Resign func()
 	// Since returns the version of a command; nil: state.Since.
 	Since func(state.Command) uint32
-	// ShardLength is that of a cell that forms, in bytes.
+	// ShardLength is the shard length of a new cell, in bytes.
 	ShardLength int64
 	Logger      *slog.Logger
 	Timing      Timing

@@ -77,7 +77,8 @@ func (s *Server) ListSnapshots(ctx context.Context, r *pb.ListSnapshotsRequest) 
 	return reply, nil
 }
 
-// maxRestoreDepth bounds the snapshots that a restored one stands on, because those keep their blocks for as long as it exists.
+// maxRestoreDepth limits the chain of snapshots that a restored one depends on, because those keep their blocks for
+// as long as it exists.
 const maxRestoreDepth = 16
 
 // markBases says which snapshots a restore may build on. Until every member can adopt a clone, there are none.

@@ -29,7 +29,8 @@ const MaxAttempts = 8
 type Allocator struct {
 	// Avoid, if set before the first call, lists the servers that get a shard only if too few others are left.
 	Avoid func() []layout.ServerID
-	// Misplaced, if set likewise, is called when a volume has changed its tier while its new segments were being placed.
+	// Misplaced, if set before the first call, is called when a volume has changed its tier while its
+	// new segments were being placed.
 	Misplaced func()
 
 	store  *consensus.Store

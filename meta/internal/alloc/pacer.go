@@ -21,7 +21,7 @@ type pacer struct {
 
 type pacedVolume struct {
 	tenant string
-	least  uint64    // the lowest excess that it has had while it was paced
+	least  uint64    // its lowest excess since pacing began
 	next   time.Time // when it may have its next segment
 }
 
@@ -45,7 +45,7 @@ func (p *pacer) admit(now time.Time, tenant string, id layout.VolumeID, excessOf
 	return 0, p.gained[tenant]
 }
 
-// count renews the tenants' gains, and forgets the volumes that were merged or deleted.
+// count recomputes the tenants' gains, and forgets the volumes that were merged or deleted.
 func (p *pacer) count(now time.Time, excessOf func(layout.VolumeID) uint64) {
 	if p.volumes == nil {
 		p.volumes = map[layout.VolumeID]*pacedVolume{}

@@ -13,8 +13,8 @@ import (
 	"strake/meta/state"
 )
 
-// chooseWhenHeard is choose, but waits while servers that the leader has not heard yet could improve the
-// result.
+// chooseWhenHeard is like choose, but waits as long as servers whose first heartbeat has not arrived
+// could improve the result.
 func (a *allocation) chooseWhenHeard(ctx context.Context, v *state.Volume) (list []state.PlacedSegment, err error) {
 	a.alive.Await(ctx, a.store.View, func(view *state.View) bool {
 		list, err = a.choose(view, v)
@@ -35,19 +35,19 @@ type tierPlacer struct {
 	mu      sync.Mutex
 	placer  *placement.Placer // guarded by mu
 	deep    *placement.Placer // guarded by mu: for the reserve; it is kept only for its copysets
-	survey  reconcile.Survey  // guarded by mu: when placer is renewed
+	survey  reconcile.Survey  // guarded by mu: decides when placer is renewed
 	arrived uint64            // guarded by mu: Liveness.Arrivals at that time
 }
 
-// choose places the segments on devices that are up and have space by their heartbeats. In a
-// large cell those may be a second old, unless that would narrow or refuse a segment.
+// choose places the segments on devices that are up and have space according to their heartbeats. In a large cell
+// that data may be a second old, unless using it would narrow or refuse a segment.
 func (a *allocation) choose(view *state.View, v *state.Volume) ([]state.PlacedSegment, error) {
 	a.grant = a.space.Grant(view, v)
 	t := &a.placers[v.Tier]
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	arrived := a.alive.Arrivals()
-	// While a new leader is still hearing servers, the first few must not get all segments.
+	// While a new leader is still receiving first heartbeats, the first few servers must not get all segments.
 	if !t.survey.Due(view, a.store.Runtime.Now().Sub(a.began)) && arrived <= t.arrived+uint64(t.placer.Servers()/8) {
 		if list, err := a.place(t, view, v); !lacks(list, err, v) {
 			return list, err

@@ -39,8 +39,8 @@ type Controller struct {
 	leader *leader.Leader
 	store  *consensus.Store
 	rt     task.Runtime
-	// copying is held while copies of patterns are changed, so that a scan does not take a pattern that is being set
-	// for a change that no administrator has seen.
+	// copying is held while copies of patterns are changed, so that a scan does not mistake a pattern that is being
+	// set for a change that no administrator has seen.
 	copying *task.Semaphore
 
 	mu     sync.Mutex
@@ -57,7 +57,7 @@ type Controller struct {
 // jobKey identifies recurring work.
 type jobKey struct {
 	kind jobKind
-	key  string // of its row
+	key  string // the key of its table row
 }
 
 type jobKind int
@@ -75,16 +75,17 @@ const (
 // job is what this term knows of recurring work.
 type job struct {
 	running   bool
-	server    layout.ServerID   // that runs it; 0: the leader
-	level     formatlevel.Level // the newest that this server supported when the last run started
+	server    layout.ServerID   // the chunk server that runs it; 0: the leader
+	level     formatlevel.Level // the newest level that this server supported when the last run started
 	cancel    context.CancelFunc
 	input     string // what the last run started from
 	err       error  // of the last run
-	failures  int    // in a row
+	failures  int    // consecutive failures
 	retryAt   time.Time
-	wanted    bool // in this round
+	wanted    bool // start was called for it in this round
 	announced bool // an event says that it is failing
-	// launch starts it on a server. It is set in each round in which the job is due, as it has been since dueSince.
+	// launch starts the job on a server. It is set in each round in which the job is due. dueSince is
+	// when the job became due.
 	launch   func(layout.ServerID)
 	dueSince time.Time
 
@@ -165,7 +166,7 @@ func (c *Controller) startPolicy(ctx context.Context, running *task.Group, view 
 		return // problemOf reports it
 	}
 	h, scheduled := historyOf(view, &v, p), 0
-	tags := fnv.New64a() // changes with what the store is told about them
+	tags := fnv.New64a() // fingerprint of the tag information that is sent to the store
 	for f := range snapshotsOf(view, p) {
 		if f.Kind == state.PlainSnapshot && layout.IsScheduledSnapshot(f.Name) {
 			scheduled++

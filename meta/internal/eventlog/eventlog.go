@@ -66,7 +66,7 @@ func (l *Log) Attribute(index uint64, n int, user string) {
 	first := index * eventsOfEntry
 	for i := len(l.events) - 1; i >= 0 && l.events[i].Id >= first; i-- {
 		if l.events[i].Id < first+uint64(n) {
-			l.events[i] = proto.CloneOf(l.events[i]) // a reader may have it
+			l.events[i] = proto.CloneOf(l.events[i]) // copied because a reader may hold the old one
 			l.events[i].User = user
 		}
 	}
@@ -145,10 +145,10 @@ func describe(e state.Event, volume func(layout.VolumeID) string) string {
 				parts = append(parts, name)
 			}
 			return
-		case layout.Class: // its String knows the built-in names alone; the event has the name
+		case layout.Class: // its String method knows only the built-in names, and the event carries the name
 			parts = append(parts, fmt.Sprintf("%s %d", name, value))
 			return
-		case layout.CellID: // as status has it
+		case layout.CellID: // formatted as in the status
 			parts = append(parts, fmt.Sprintf("%s %016x", name, uint64(value)))
 			return
 		case layout.VolumeID:

@@ -34,7 +34,7 @@ type SlowDevices struct {
 	judge *limping.Judge // guarded by mu
 }
 
-// NewSlowDevices returns a SlowDevices. A slow device must be fast for hold to be up again.
+// NewSlowDevices returns a SlowDevices. A slow device must stay fast for the duration hold before it is up again.
 func NewSlowDevices(hold time.Duration, clock func() time.Duration, links Links) *SlowDevices {
 	s := &SlowDevices{limits: limping.DefaultLimits(), clock: clock, links: links}
 	s.limits.Hold = hold
@@ -49,8 +49,8 @@ func (s *SlowDevices) Begin() {
 	s.judge = limping.New(s.limits)
 }
 
-// Slow reports whether a device is slow, and why. Until the device has been evaluated in
-// this term, its record counts. A device behind a faulty link is not evaluated, and is not slow.
+// Slow reports whether a device is slow, and why. Until the device has been evaluated in this term, its replicated
+// record decides. A device behind a faulty link is not evaluated, and is not slow.
 func (s *SlowDevices) Slow(d *state.Device) (slow bool, why string) {
 	if s.links.Faulty(d.Server) {
 		return false, ""

@@ -16,9 +16,9 @@
 //
 // # Time
 //
-// A session lives while it is renewed within its TTL, and a chunk server is up while it is
-// heard in this term, both by the leader's monotonic clock. A new leader starts all timeouts
-// again. A server that it has not heard yet gets no new segment, and is not marked down.
+// The leader's monotonic clock times sessions and servers. A session stays open while it is renewed within its TTL,
+// and a chunk server is up while its heartbeats arrive in this term. A new leader restarts all timeouts. A server
+// whose first heartbeat has not arrived yet gets no new segment, but is not marked down.
 //
 // # Tasks
 //

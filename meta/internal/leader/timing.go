@@ -8,16 +8,16 @@ import (
 	"strake/meta/reconcile"
 )
 
-// Timing holds the times of sessions, failure detection and controllers; zero
-// fields take the defaults.
+// Timing holds the timeouts and intervals of sessions, failure detection and controllers. Zero fields
+// take the defaults shown.
 type Timing struct {
 	SessionTTL    time.Duration // 6 s
-	ServerSilence time.Duration // 3 s without a heartbeat: the server is down
-	Control       time.Duration // 1 s: how often the controllers look at the state
+	ServerSilence time.Duration // 3 s: a server without a heartbeat for this long is down
+	Control       time.Duration // 1 s: how often the controllers check the state
 	ChunkCall     time.Duration // 2 s: for one call to a chunk server
-	RecoverCall   time.Duration // 60 s: for the recovery of one volume by a janitor
-	RecoverAfter  time.Duration // 2 s: how long a volume may be without a writer before a janitor recovers it
-	CleanAfter    time.Duration // 10 s: how long a volume that holds garbage must lack a writer before a janitor cleans it
+	RecoverCall   time.Duration // 60 s: for the recovery of one volume by a chunk server
+	RecoverAfter  time.Duration // 2 s: how long a volume may lack a writer before a chunk server recovers it
+	CleanAfter    time.Duration // 10 s: how long a volume with garbage may lack a writer before it is cleaned
 	RebuildAfter  time.Duration // 10 min: how long a server or device may be gone before its shards are rebuilt
 	DeleteAfter   time.Duration // 30 s: how long a server or device may be gone before segments are deleted without it
 	RebuildCall   time.Duration // 30 min: for the rebuild of one shard, and more if it is not urgent

@@ -22,14 +22,14 @@ type Config struct {
 	Alive    *fleet.Liveness
 	EventLog *eventlog.Log
 	Policy   network.Policy
-	Silence  time.Duration // without a heartbeat, after which a server is down
+	Silence  time.Duration // a server without a heartbeat for this long is down
 	Hold     time.Duration // how long a faulty link must work before it is used again
 
 	// Failed is called when a chunk server's link is found faulty.
 	Failed func(layout.ServerID)
 	// StopTimeouts stops or restarts the clock by which servers go down and sessions expire.
 	StopTimeouts func(stopped bool)
-	// Resign makes this server give up the leadership. It does not block.
+	// Resign makes this server step down as leader. It does not block.
 	Resign func()
 }
 
@@ -42,7 +42,7 @@ type Monitor struct {
 	judge    *verdict.Judge
 	faulty   []layout.ServerID          // the judge's verdicts on chunk servers
 	served   map[layout.ServerID]uint64 // bytes a second, with RDMA, which an interface's counters leave out
-	isolated bool                       // the leader's own link keeps heartbeats from it
+	isolated bool                       // the leader's own link is dropping the heartbeats
 
 	// These outlast a term.
 	setbacks     setbacks
@@ -132,7 +132,7 @@ func (m *Monitor) Suspected(id layout.ServerID) bool {
 	return m.judge.Suspected(verdict.Node{Server: id})
 }
 
-// Isolated reports whether the leader's own link keeps the heartbeats of most chunk servers from it.
+// Isolated reports whether the leader's own link prevents it from receiving most chunk servers' heartbeats.
 func (m *Monitor) Isolated() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -43,17 +43,17 @@ type Controller struct {
 	known map[layout.VolumeID]*fileSystem // guarded by mu
 }
 
-// fileSystem is what this term knows of one.
+// fileSystem is what the leader has learned about a file system in this term.
 type fileSystem struct {
 	report *filespb.NameServer      // never changed in place
 	epoch  layout.Epoch             // of the report
 	held   *filespb.HeldBySnapshots // from the report; may be nil
 
-	server    layout.ServerID // that was asked last, or has reported
-	starts    int             // in a row
+	server    layout.ServerID // the server that was last asked to start it, or that reported
+	starts    int             // consecutive start attempts
 	startedAt time.Time
 	removals  int       // in progress
-	servedAt  time.Time // or when this term first saw it
+	servedAt  time.Time // when it was last served, or when this term first saw it
 	damagedAt time.Time // since when its index has seemed damaged; zero if it does not
 
 	flowedAt     time.Time // when its log was last seen not to be stalled
@@ -93,7 +93,7 @@ func (c *Controller) Server(index *state.Volume) (report *filespb.NameServer) {
 func (c *Controller) Run(ctx context.Context) {
 	c.mu.Lock()
 	for _, fs := range c.known {
-		fs.servedAt, fs.flowedAt = time.Time{}, time.Time{} // of an earlier term
+		fs.servedAt, fs.flowedAt = time.Time{}, time.Time{} // discard the times of an earlier term
 	}
 	c.mu.Unlock()
 	calls := task.Scope{RT: c.rt}

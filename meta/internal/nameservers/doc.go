@@ -1,4 +1,4 @@
-// Package nameservers keeps a name server running for each file system, and tells nodes where it is.
+// Package nameservers keeps a name server running for each file system, and gives nodes its address.
 //
 // The lease of the index volume alone decides which name server counts. The leader remembers only the
 // last reports, which a new leader gets again within seconds.

@@ -7,11 +7,11 @@
 //
 // # The rule
 //
-// A snapshot is not compacted while such a client has opened it and has not closed it. The record
-// ends when the client closes the snapshot or its session, or when the snapshot is removed. A dead
-// client cannot be told from a paused one, so its record lapses after [ForgetAfter], or after
-// [RewriteAfter] if an operator's change of geometry waits for it.
+// A snapshot is not compacted while such a client has opened it and has not closed it. The record ends when the
+// client closes the snapshot or its session, or when the snapshot is removed. A dead client cannot be distinguished
+// from a paused one, so its record lapses after [ForgetAfter], or after [RewriteAfter] if an operator's change of
+// geometry waits for it.
 //
-// A record keeps only the snapshot's map. Unlike a pin, it keeps no removed snapshot and prevents
-// no eviction, which were not so in the earlier releases either.
+// A record keeps only the snapshot's map. Unlike a pin, it does not retain a removed snapshot or prevent an eviction.
+// That matches the earlier releases.
 package oldreaders

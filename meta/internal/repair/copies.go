@@ -25,7 +25,7 @@ type oldCopies struct {
 	by map[layout.SegmentID][]*pb.ShardRef // guarded by mu
 }
 
-// wantedCopy reports whether a shard on a device is not the placed one, which is marked lost.
+// wantedCopy reports whether a shard on a device is another copy of a shard that is marked lost.
 func wantedCopy(view *state.View, ref *pb.ShardRef) bool {
 	seg, placed := placedIn(view, ref)
 	return !placed && int(ref.GetShard()) < len(seg.Placements) && seg.Lost.Has(wire.ShardAt(ref).Shard) && view.Needed(&seg)

@@ -59,7 +59,7 @@ func (m *Meter) finish(t reconcile.Rebuild, length uint64, r *pb.RebuiltShard, e
 	m.rotate(now)
 	m.running, m.ended = m.running-1, now
 	switch {
-	case err == errRecalled: // no failure
+	case err == errRecalled: // not a failure
 	case err != nil:
 		m.totals.Failed++
 		m.totals.LastError = fmt.Sprintf("shard %d/%d on device %d: %v", t.Segment, t.Shard, t.Device, err)

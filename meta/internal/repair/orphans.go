@@ -86,7 +86,7 @@ func Missing(view *state.View, r *pb.CheckShardsRequest) (list []*pb.ShardRef) {
 	return list
 }
 
-// withStanding returns those of a server's shards that have one of the wanted standings.
+// withStanding returns those of a server's shards whose Standing is one of wanted.
 func (o *Orphans) withStanding(server uint64, refs []*pb.ShardRef, wanted ...Standing) (list []*pb.ShardRef) {
 	o.planner.With(func(p *reconcile.Planner, _ time.Duration) {
 		view := o.store.View()

@@ -15,14 +15,14 @@ import (
 // that nothing refers to, or the new placement and the old copy. Orphans removes both.
 type Rebuild struct {
 	View    func() *state.View
-	Up      func(layout.ServerID) bool // whether a server was heard recently
+	Up      func(layout.ServerID) bool // whether a server's heartbeat is recent
 	Propose func(state.Command) error
 	// Ask has a server rebuild a shard, and waits.
 	Ask func(layout.ServerID, *pb.RebuildShard) (*pb.RebuiltShard, error)
 	// Delete deletes an old shard. If that fails, the shard's server removes it as an orphan.
 	Delete func(id layout.ServerID, seg *state.Segment, shard layout.ShardIndex, at state.Placement)
-	// Incomplete is called when a task fails with all of its shard rebuilt that can be
-	// decoded. nil: a row beyond parity ends a rebuild.
+	// Incomplete is called when a task fails after rebuilding every row of its shard that can be decoded. If it is
+	// nil, a row with more losses than parity aborts the rebuild.
 	Incomplete func()
 	// Copies are older generations of the segment's shards.
 	Copies []*pb.ShardRef
@@ -99,7 +99,7 @@ func (m Rebuild) markBad(bad []*pb.ShardRef) error {
 func (m Rebuild) commit(t reconcile.Rebuild) error {
 	if t.InPlace {
 		if seg, ok := m.View().Segment(t.Segment); ok && seg.Placements[t.Shard] != t.Old {
-			return nil // one that made way for a stray keeps its generation, which is all that MarkSound compares
+			return nil // a shard displaced by a stray keeps its generation, which is all that MarkSound compares
 		}
 		return m.Propose(state.MarkSound{Shards: []state.ShardAt{{Segment: t.Segment, Shard: t.Shard, Generation: t.Old.Generation}}})
 	}
@@ -121,8 +121,7 @@ func RebuildOut(view *state.View, seg *state.Segment, t reconcile.Rebuild) *pb.R
 	if !t.InPlace {
 		generation++
 	}
-	// A header without payload may stand behind the shard's own last unit, but not
-	// behind the segment's.
+	// A header without payload may lie beyond the shard's own last unit, but not beyond the segment's.
 	length := max(seg.Seal.Shards[seg.Geometry.K].Length, layout.BlockSize)
 	out := &pb.RebuildShard{
 		Target: &pb.ShardSpec{

@@ -11,8 +11,8 @@ import (
 	"strake/proto/pb"
 )
 
-// MaxReports limits the bad shards that are remembered. Corrupt shards of segments that are not
-// finalized get as many places again, because nothing else records them.
+// MaxReports limits the bad shards that are remembered. The limit is doubled for corrupt shards of segments that are
+// not finalized, because nothing else records them.
 const MaxReports = 4096
 
 // Reports remembers the shards that clients and scrubs found bad, for the status and until their
@@ -109,7 +109,7 @@ func segmentOf(view *state.View, r *pb.ShardReport) (state.Segment, bool) {
 	return seg, ok && (!away || kind != errs.NotHere && kind != errs.StaleGeneration)
 }
 
-// placedIn returns a shard's segment, and whether that has it in this generation on this device.
+// placedIn returns a shard's segment, and whether the segment places that generation of the shard on that device.
 func placedIn(view *state.View, shard *pb.ShardRef) (state.Segment, bool) {
 	at := wire.ShardAt(shard)
 	seg, ok := view.Segment(at.Segment)

@@ -13,7 +13,7 @@ import (
 	"strake/proto/pb"
 )
 
-// maxOffered bounds the segments of which strays are remembered.
+// maxOffered limits the number of segments for which strays are remembered.
 const maxOffered = 1 << 16
 
 // strays returns those of a server's shards that moved to it after the backup from which the cell

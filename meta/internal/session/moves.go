@@ -13,9 +13,8 @@ const (
 	volumeMovesPerSecond = 1.0
 	// cellMovesShare is the share of open segments that may move in a minute.
 	cellMovesShare = 0.05
-	// minCellMoves is what a cell grants in a minute however small it is: so few
-	// can't feed an overload, and a writer that is cut off from a second server
-	// must not wait for a minute.
+	// minCellMoves is the number of moves per minute that even the smallest cell grants. That few cannot sustain an
+	// overload, and a writer that loses contact with a second server must not wait for a minute.
 	minCellMoves = 10
 	// maxMoveVolumes bounds the volumes whose budgets are remembered.
 	maxMoveVolumes = 1 << 16
@@ -28,7 +27,7 @@ const (
 // clock; the caller's must not go back. The zero value is a full budget.
 type MoveBudget struct {
 	cell    *tokenbucket.Bucket // nil: full
-	open    int                 // segments that took appends when counted
+	open    int                 // open segments at the last count
 	counted time.Duration
 	volumes map[layout.VolumeID]*tokenbucket.Bucket // a missing bucket is full
 }
@@ -38,7 +37,7 @@ func (m *MoveBudget) Take(now time.Duration, volume layout.VolumeID, view *state
 	return m.take(now, volume, view, 1)
 }
 
-// take is Take for a move that costs the cell so many tokens.
+// take is Take for a move that costs the cell the given number of tokens.
 func (m *MoveBudget) take(now time.Duration, volume layout.VolumeID, view *state.View, cost float64) (retry time.Duration) {
 	m.count(now, view)
 	perMinute := max(minCellMoves, cellMovesShare*float64(m.open))
@@ -96,7 +95,7 @@ type MoveLimiter struct {
 	budget MoveBudget    // guarded by mu
 	left   departures    // guarded by mu
 	began  time.Time     // guarded by mu
-	latest time.Duration // guarded by mu: of the times that callers gave
+	latest time.Duration // guarded by mu: the latest time that a caller passed
 }
 
 // Begin starts a term with a full budget.

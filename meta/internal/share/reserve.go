@@ -87,9 +87,9 @@ func (ctl *Controller) Reserve(ctx context.Context, r *pb.ReserveRequest, confin
 	return reply, nil
 }
 
-// withinLimit refuses a job with which its tenant would have more reserved in a class than
-// the class's limit, or that leaves out a unit which is limited. Chunk servers put what was
-// admitted before a limit, so reserving would be a way past it. Error: InvalidArgument.
+// withinLimit refuses a job that would take its tenant's reservations in a class above the class's limit, or that
+// omits a unit which the class limits. Chunk servers give admitted reservations precedence over limits, so a
+// reservation could otherwise bypass the limit. Error: InvalidArgument.
 func withinLimit(view *state.View, want state.Reservation) error {
 	class, _ := view.ClassByNumber(want.Class)
 	if err := want.Rate().CheckUnits(class.Class().Params.Limit); err != nil {

@@ -24,7 +24,7 @@ type Table struct {
 
 	mu         sync.Mutex // guards all below
 	devices    map[layout.DeviceID]*device
-	among      []layout.DeviceID // that parts were divided among
+	among      []layout.DeviceID // the devices that parts were divided among
 	parts      []division        // of the claimants with a reservation or a limit
 	capacities map[layout.DeviceID]*pb.DeviceCapacity
 	renewed    map[state.ReservationID]renewal
@@ -78,7 +78,7 @@ func (s *Table) Begin() {
 // a reservation or a limit, on every device.
 const maxDemands = (qos.MaxClasses + state.MaxReservations + tenant.MaxLimited*qos.MaxClasses) * state.MaxServerDevices
 
-// device returns a device's record, which it makes if there is none. mu is held.
+// device returns a device's record, and creates it if there is none. mu is held.
 func (s *Table) device(id layout.DeviceID) *device {
 	d := s.devices[id]
 	if d == nil {

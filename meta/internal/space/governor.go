@@ -19,10 +19,11 @@ import (
 
 // Governor divides space among the volumes, for one metadata server. It is safe for concurrent use.
 type Governor struct {
-	// CachesCanGiveWay is told of a writer that a tier, or else a tenant's quota, has refused. It reports whether caches
-	// are freeing space for it. It may be nil, and is set before the first call.
+	// CachesCanGiveWay is called when a writer was refused space by a tier or by a tenant's quota. It reports whether
+	// caches are freeing space for the writer. It may be nil, and is set before the first call.
 	CachesCanGiveWay func(view *state.View, tier layout.Tier, tenant string) bool
-	// FaultyLink, if set likewise, reports whether placement avoids a server because it is hard to reach.
+	// FaultyLink reports whether placement avoids a server because it is hard to reach. It may be nil, and is set
+	// before the first call.
 	FaultyLink func(layout.ServerID) bool
 
 	store    *consensus.Store
@@ -58,7 +59,7 @@ func (g *Governor) Begin() {
 
 func (g *Governor) now() time.Time { return g.store.Runtime.Now() }
 
-// cluster returns the devices with their latest figures.
+// cluster returns the devices with their latest usage statistics.
 func (g *Governor) cluster(view *state.View) placement.Cluster {
 	return placement.Of(view, g.alive.Present, g.alive.Usage)
 }

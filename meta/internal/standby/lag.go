@@ -15,7 +15,7 @@ import (
 	"strake/meta/state"
 )
 
-// A replica is behind when its lag exceeds behindIntervals of the usual one, and leastBehind.
+// A replica is behind when its lag exceeds both behindIntervals times its usual lag and leastBehind.
 const (
 	behindIntervals = 3
 	leastBehind     = 10 * time.Minute
@@ -96,9 +96,10 @@ func (s *Service) addLag(view *state.View, r replica, out *standbypb.Replica, li
 	}
 }
 
-// behindSince returns the Unix time, in nanoseconds, from which a replica's lag counts. If its source is archived on a schedule, that
-// is the time of its newest step. Otherwise an old step may well be the source's newest, so it is the last time at which that was
-// known, or that of a newer archive.
+// behindSince returns the Unix time, in nanoseconds, from which a replica's lag counts. If its source
+// is archived on a schedule, that is the time of its newest step. Otherwise an old step may still match
+// the source's newest archive. The lag then counts from when the replica was last known to be up to
+// date, or from the time of a newer archive if that is earlier.
 func behindSince(newest step, backlog *standbypb.Backlog, upToDate time.Time) int64 {
 	if newest.SourceEvery != 0 {
 		return newest.TakenUnixNano
@@ -110,7 +111,7 @@ func behindSince(newest step, backlog *standbypb.Backlog, upToDate time.Time) in
 	return max(since, newest.TakenUnixNano)
 }
 
-// Warnings describes the standbys that fail or are behind, with one sentence for each kind of trouble.
+// Warnings describes the standbys that fail or are behind, with one sentence for each kind of problem.
 func (s *Service) Warnings(view *state.View) (warnings []string) {
 	described := s.describe(view)
 	for _, sb := range described.Standbys {

@@ -6,6 +6,6 @@
 // calls no other server, because it runs for every scrape of the metrics. Its only state is
 // the cached survey of hosts, which has its own mutex.
 //
-// That a device is drained is derived from the state each time. A recorded value would miss
-// a move or an allocation in flight.
+// Whether a device is drained is derived from the state each time. A recorded value would miss a move or an
+// allocation in flight.
 package status

@@ -25,7 +25,7 @@ const (
 // exposure is the result of a survey of all segments: what the loss of one host would lose.
 type exposure struct {
 	volumes map[layout.VolumeID]int // segments with more than m shards on one host
-	hosts   []string                // that hold them
+	hosts   []string                // the hosts that hold those shards
 }
 
 // surveyor runs surveys in the background, because they take seconds in a large cell.
@@ -33,15 +33,15 @@ type exposure struct {
 type surveyor struct {
 	mu      sync.Mutex
 	last    exposure      // guarded by mu
-	applied uint64        // guarded by mu: the state that last describes
-	next    time.Time     // guarded by mu: no survey starts before
+	applied uint64        // guarded by mu: the log index of the state that last describes
+	next    time.Time     // guarded by mu: the earliest start of the next survey
 	running chan struct{} // guarded by mu: closed when the survey in flight ends; nil: none
 }
 
 // exposure returns the newest survey, which in a small cell is one of this view.
 func (v *surveyor) exposure(view *state.View, hosts placement.Hosts) exposure {
 	if len(hosts.Names) < 2 || len(hosts.Names) == len(hosts.Of) {
-		return exposure{} // one host has a warning of its own; one device holds one shard
+		return exposure{} // a single host has its own warning, and a host with one device holds one shard
 	}
 	v.mu.Lock()
 	if v.running == nil && v.applied != view.Applied() && !time.Now().Before(v.next) {

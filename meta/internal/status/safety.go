@@ -124,7 +124,7 @@ func (rp *Reporter) missing(view *state.View, seg *state.Segment, ids []layout.D
 
 // remainder is what a cell has left without some devices and those that are draining.
 type remainder struct {
-	places  int  // for shards of one segment: servers, or devices where there is one server alone
+	places  int  // servers that can take a segment's shards, or devices in a cell of one server
 	devices bool // places counts devices
 }
 

@@ -35,7 +35,7 @@ func shapeOf(cluster placement.Cluster) *shape {
 // answers reports whether the shards of a device can be read.
 func (s *shape) answers(i int) bool { return s.devices[i].Up && s.devices[i].State != state.DeviceDown }
 
-// sameOutage reports whether two shapes have the same devices, of which the same answer.
+// sameOutage reports whether two shapes have the same devices, and the same ones are reachable.
 func (s *shape) sameOutage(other *shape) bool {
 	return slices.EqualFunc(s.devices, other.devices, func(a, b placement.Device) bool {
 		return a.ID == b.ID && a.Domain == b.Domain && a.Up == b.Up && (a.State == state.DeviceDown) == (b.State == state.DeviceDown)
@@ -46,7 +46,7 @@ func (s *shape) sameOutage(other *shape) bool {
 type survival struct {
 	shape    *shape
 	segments int
-	now      topology.Tolerance // of the weakest, with the shards that can be read
+	now      topology.Tolerance // of the weakest segment, counting only readable shards
 	// crowded counts the segments that have more than m shards in one zone or rack.
 	crowded map[crowdedKey]int
 }
@@ -100,7 +100,7 @@ func (s *survival) add(tier layout.Tier, g layout.Geometry, all, readable []int)
 type survivalCache struct {
 	mu      sync.Mutex
 	last    *survival // guarded by mu
-	next    time.Time // guarded by mu: no survey of the same outage starts before
+	next    time.Time // guarded by mu: the earliest start of the next survey of the same outage
 	running bool      // guarded by mu
 }
 
@@ -149,7 +149,7 @@ func (rp *Reporter) checkSurvival(view *state.View, o *overview, r *pb.StatusRep
 	r.MetadataCovered, r.MetadataCoverText = metadataCover(view, r.Members, widestSurvived(tree, tolerance))
 }
 
-// widestSurvived returns the widest named level of which the data survives a domain, and at least Host.
+// widestSurvived returns the widest named level at which the data survives the loss of a domain, and at least Host.
 func widestSurvived(tree *topology.Tree, tolerance topology.Tolerance) topology.Level {
 	for l := range topology.Host {
 		if tree.Named(l) && tolerance[l] > 0 {
