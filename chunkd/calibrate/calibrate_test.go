@@ -15,7 +15,7 @@ import (
 	"strake/internal/vfs/memfs"
 )
 
-// shaped is a file on an emulated device, in the time of a synctest bubble.
+// shaped is a file on an emulated device that runs on the fake clock of a synctest bubble.
 type shaped struct {
 	vfs.File
 	size int64
@@ -57,9 +57,9 @@ func emulated(t *testing.T, spec string, scheduler sched.Scheduler) Device {
 	}}
 }
 
-// TestTheFigureIsTheDevicesOwn measures emulated devices, of which the figures are
-// known, with every scheduler, within the time that was given.
-func TestTheFigureIsTheDevicesOwn(t *testing.T) {
+// TestRunMeasuresTheDevicesRates measures emulated devices with known rates under each scheduler. It also checks
+// that the measurement ends in time.
+func TestRunMeasuresTheDevicesRates(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct {
 		spec                           string
@@ -73,7 +73,7 @@ func TestTheFigureIsTheDevicesOwn(t *testing.T) {
 			"order of arrival": func() sched.Scheduler { return sched.NewFIFO(0, 0) },
 		} {
 			synctest.Test(t, func(t *testing.T) {
-				begun := time.Now()
+				start := time.Now()
 				r, err := Run(t.Context(), emulated(t, c.spec, scheduler()), 8*time.Second)
 				if err != nil {
 					t.Fatal(err)
@@ -87,7 +87,7 @@ func TestTheFigureIsTheDevicesOwn(t *testing.T) {
 				near("bytes written", r.WriteBytes, c.write)
 				near("reads", r.ReadOps, min(c.readOps, c.read/4096))
 				near("writes", r.WriteOps, min(c.writeOps, c.write/4096))
-				if took := time.Since(begun); took > 10*time.Second || r.Took > took {
+				if took := time.Since(start); took > 10*time.Second || r.Took > took {
 					t.Errorf("%s: it took %v, by its own word %v", c.spec, took, r.Took)
 				}
 				if rate := r.Rate(); rate.Bytes != min(r.ReadBytes, r.WriteBytes) || rate.Ops != min(r.ReadOps, r.WriteOps) {
@@ -98,9 +98,9 @@ func TestTheFigureIsTheDevicesOwn(t *testing.T) {
 	}
 }
 
-// TestWhatOthersDoCountsAsDone measures a device that serves somebody meanwhile, who
-// goes first: the figure is the device's all the same.
-func TestWhatOthersDoCountsAsDone(t *testing.T) {
+// TestConcurrentIOCountsTowardsTheResult measures a device while it serves foreground writes, which have priority.
+// The result must still be the device's full rate.
+func TestConcurrentIOCountsTowardsTheResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		scheduler := sched.NewQoS(mclock.Options{})
 		d := emulated(t, "read=60MiB,write=40MiB,iops=4000,latency=100us", scheduler)
@@ -127,17 +127,17 @@ func TestWhatOthersDoCountsAsDone(t *testing.T) {
 	})
 }
 
-// TestAMeasurementEndsWithItsCaller cancels one, and fails another's device.
-func TestAMeasurementEndsWithItsCaller(t *testing.T) {
+// TestRunStopsOnCancellationOrError cancels one measurement, and makes the device fail in another.
+func TestRunStopsOnCancellationOrError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		d := emulated(t, "read=1MiB,write=1MiB,iops=400,latency=1ms", sched.NewQoS(mclock.Options{}))
-		begun := time.Now()
+		start := time.Now()
 		if _, err := Run(ctx, d, 8*time.Second); errs.KindOf(err) != errs.Deadline {
 			t.Errorf("it ended with %v", err)
 		}
-		if took := time.Since(begun); took > 8*time.Second {
+		if took := time.Since(start); took > 8*time.Second {
 			t.Errorf("it took %v after it was canceled", took)
 		}
 		broken := errors.New("broken")

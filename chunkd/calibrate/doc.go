@@ -3,14 +3,13 @@
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// It owns the procedure and its bounds; not the device, whose scheduler gives each
-// piece its turn as background work, so that whatever the device serves meanwhile
-// goes first; nor the figure, which its caller keeps. What others moved meanwhile
-// counts as done: the device did it.
+// The package owns the procedure and its bounds. It does not own the device or store the result. The device's
+// scheduler dispatches each I/O as background work, so foreground requests have priority. I/O that other users
+// complete during the measurement counts towards the result, because the device performed it.
 //
-// Four phases take a quarter of the time each, or less when the file has been read
-// once, because a second reading would measure the page cache. Pieces are as many at
-// a time as keep a device busy, and no phase begins one after its end.
+// There are four phases, and each takes up to a fifth of the time. A read phase ends early once it has read its
+// part of the file, because a second pass would measure the page cache. Enough I/Os are in flight to keep a device
+// busy, and a phase starts no I/O after its time is up.
 //
 // Run is safe for concurrent use on different devices.
 package calibrate

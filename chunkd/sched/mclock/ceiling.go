@@ -91,7 +91,7 @@ func (f *flow) eligibleAt() time.Duration {
 func (c *Core) WritesSlowed(now time.Duration) bool { return now < c.slowedUntil }
 
 func (c *Core) noteSlowed(now time.Duration, f *flow, r *Request) {
-	if r.Write && now < f.heldUntil && (c.quick || c.ceilingOf(f.key) > 0) {
+	if r.Write && now < f.heldUntil && (c.hasTarget || c.ceilingOf(f.key) > 0) {
 		c.slowedUntil = now + heldFor
 	}
 }

@@ -10,48 +10,48 @@ import (
 )
 
 const (
-	// step is what a device of a cell takes for a quantum: 62.5 MiB a second.
+	// step is how long a device in a cell takes to serve a quantum, which makes 62.5 MiB a second.
 	step = 4 * ms
 	// heartbeat is how often a server reports to the leader by default.
 	heartbeat = 500 * ms
-	// window is the time over which promises are judged.
+	// window is the period over which reservations and limits are checked.
 	window = 10 * time.Second
 )
 
-// job is one tenant's random reads in a closed loop, and what it was promised.
+// job describes one tenant's random reads in a closed loop, and its reservation or limit.
 type job struct {
-	devices, hot   int // the hot ones get 90 % of the reads; 0: all get the same
-	clients, depth int // depth is the reads under way, of all clients together
-	idle           int // of the clients
-	quanta         int // of one read, which take their turns one after the other
+	devices, hot   int // the hot devices get 90 % of the reads; if hot is 0, the load is uniform
+	clients, depth int // depth is the number of reads in flight, over all clients
+	idle           int // the number of idle clients
+	quanta         int // the number of quanta per read, which are dispatched one after the other
 
 	rate     int64 // bytes a second in the whole cell
-	reserved bool  // rate is a reservation, beside a rival who takes all else; or a limit, alone
+	reserved bool  // rate is a reservation that competes with a greedy rival; otherwise it is a limit, with no rival
 }
 
-// read is one of a job's.
+// read is one read of a job.
 type read struct{ client, device, left int }
 
-// rule keeps a promise over all devices of a cell.
-type rule interface {
+// policy enforces a reservation or limit across all devices of a cell.
+type policy interface {
 	// send queues a read's next quantum.
 	send(now time.Duration, r *read)
-	// serve runs each device for a step and gives the reads that had a turn.
+	// serve runs each device for a step and returns the reads that were served.
 	serve(now time.Duration) []*read
 }
 
-// cell runs a job under a rule in virtual time.
+// cell runs a job under a policy in virtual time.
 type cell struct {
 	job
-	rule  rule
-	rnd   *rand.Rand
-	now   time.Duration
-	first int // of the hot devices
+	policy policy
+	rnd    *rand.Rand
+	now    time.Duration
+	first  int // the index of the first hot device
 }
 
-// newCell gives a cell that has had a window to settle.
-func newCell(j job, by rule) *cell {
-	c := &cell{job: j, rule: by, rnd: rand.New(rand.NewPCG(1, 1))}
+// newCell returns a cell that has warmed up for one window.
+func newCell(j job, by policy) *cell {
+	c := &cell{job: j, policy: by, rnd: rand.New(rand.NewPCG(1, 1))}
 	for i := range j.depth {
 		c.next(&read{client: i % (j.clients - j.idle)})
 	}
@@ -59,18 +59,18 @@ func newCell(j job, by rule) *cell {
 	return c
 }
 
-// run goes on for a time and gives the part of its rate that the job got.
-func (c *cell) run(how time.Duration) float64 {
+// run advances the simulation by a duration and returns the fraction of its rate that the job received.
+func (c *cell) run(duration time.Duration) float64 {
 	got := 0.0
-	for range how / step {
-		served := c.rule.serve(c.now)
+	for range duration / step {
+		served := c.policy.serve(c.now)
 		c.now += step
 		for _, r := range served {
 			got += MaxQuantum
 			c.next(r)
 		}
 	}
-	return got / how.Seconds() / float64(c.rate)
+	return got / duration.Seconds() / float64(c.rate)
 }
 
 // next sends a read's next quantum, or the first of a new read.
@@ -79,7 +79,7 @@ func (c *cell) next(r *read) {
 		r.device, r.left = (c.first+c.draw())%c.devices, c.quanta
 	}
 	r.left--
-	c.rule.send(c.now, r)
+	c.policy.send(c.now, r)
 }
 
 func (c *cell) draw() int {
@@ -89,21 +89,21 @@ func (c *cell) draw() int {
 	return c.hot + c.rnd.IntN(c.devices-c.hot)
 }
 
-// byDemand is strake's rule: a core for each device, whose heartbeats tell the leader what
-// it was asked for and bring back its part of the last division.
+// byDemand is strake's policy. Each device has a core. Its heartbeats report its demand to the leader, and return
+// its share from the leader's latest division of the rate.
 type byDemand struct {
 	job
 	t             *testing.T
 	cores         []*Core
-	told          []uint64 // bytes that each had served at its last heartbeat
-	wanted, parts []Rate   // the leader's
+	reported      []uint64 // the bytes that each core had served at its last heartbeat
+	wanted, parts []Rate   // the leader's view of each device's demand and share
 }
 
 // The classes of a job and of its rival.
-const promised, rival = one, two
+const measured, rival = one, two
 
 func newByDemand(t *testing.T, j job) *byDemand {
-	b := &byDemand{job: j, t: t, told: make([]uint64, j.devices), wanted: make([]Rate, j.devices)}
+	b := &byDemand{job: j, t: t, reported: make([]uint64, j.devices), wanted: make([]Rate, j.devices)}
 	b.divide()
 	for i := range j.devices {
 		c := New(Options{MaxWidth: 1})
@@ -118,7 +118,7 @@ func newByDemand(t *testing.T, j job) *byDemand {
 }
 
 func (b *byDemand) send(now time.Duration, r *read) {
-	b.must(b.cores[r.device].Enqueue(now, &Request{Class: promised, Bytes: MaxQuantum, Owner: r}))
+	b.must(b.cores[r.device].Enqueue(now, &Request{Class: measured, Bytes: MaxQuantum, Owner: r}))
 }
 
 func (b *byDemand) serve(now time.Duration) (served []*read) {
@@ -151,16 +151,16 @@ func (b *byDemand) divide() {
 
 func (b *byDemand) beat(now time.Duration, device int) {
 	c := b.cores[device]
-	if f := c.flows[Key{Class: promised}]; f != nil {
-		asked := int64(f.stat.readBytes-b.told[device]) + f.queuedBytes
+	if f := c.flows[Key{Class: measured}]; f != nil {
+		asked := int64(f.stat.readBytes-b.reported[device]) + f.queuedBytes
 		b.wanted[device] = b.wanted[device].Toward(Rate{Bytes: asked * int64(time.Second/heartbeat)})
-		b.told[device] = f.stat.readBytes
+		b.reported[device] = f.stat.readBytes
 	}
 	p := Params{Limit: b.parts[device]}
 	if b.reserved {
 		p = Params{Reservation: b.parts[device], Weight: 1}
 	}
-	b.must(c.SetClass(now, promised, p))
+	b.must(c.SetClass(now, measured, p))
 	b.must(c.Check())
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Check holds the core against its invariants. The error names the broken one.
+// Check verifies the core's invariants. The error names the one that is broken.
 func (c *Core) Check() error {
 	waiting, running := 0, 0
 	for _, f := range c.order {
@@ -51,12 +51,12 @@ func (c *Core) checkFlow(f *flow) error {
 }
 
 func (c *Core) checkJob(f *flow) error {
-	turn, reserve, backlog := f.pos[byTurn], f.pos[byReserve], f.queue.n > 0
+	jobPos, reserve, backlog := f.pos[bySiblingTag], f.pos[byReserve], f.queue.n > 0
 	switch {
 	case c.flows[f.key.tenantKey()] != f.parent, f.pos[byLimit]+f.pos[byWeight]+f.pos[byUrgency] > 0,
-		(turn > 0) != backlog, (reserve > 0) != (backlog && !f.params.Reservation.IsZero()):
+		(jobPos > 0) != backlog, (reserve > 0) != (backlog && !f.params.Reservation.IsZero()):
 		return fmt.Errorf("I6: job %v with %d queued has the positions %v", f.key, f.queue.n, f.pos)
-	case turn > 0 && f.parent.jobs.items[turn-1].key != f.turn, reserve > 0 && c.heaps[byReserve].items[reserve-1].key != int64(f.reserve.at()):
+	case jobPos > 0 && f.parent.jobs.items[jobPos-1].key != f.siblingTag, reserve > 0 && c.heaps[byReserve].items[reserve-1].key != int64(f.reserve.at()):
 		return fmt.Errorf("I6: job %v has other keys than its tags", f.key)
 	}
 	return nil

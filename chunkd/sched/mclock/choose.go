@@ -31,21 +31,21 @@ func (c *Core) Next(now time.Duration) (r *Request, wait time.Duration) {
 	if lat := c.latency(r); r.Deadline != 0 && now+lat.usual > r.Deadline {
 		c.refuseLate(now, r, f, lat)
 		r.state, r.flow, r.Late = idle, nil, true
-		c.left(now, from)
+		c.noteIdle(now, from)
 	} else {
 		c.dispatch(now, f, r, reserved)
 		r.extra = extra
 		if extra {
 			c.extra++
 		} else {
-			c.turned = c.stuckFrom(now)
+			c.stuckSince = c.stuckFrom(now)
 		}
 	}
 	c.place(now, from)
 	return r, 0
 }
 
-// promote makes the flows eligible whose limit tags are due.
+// promote makes flows eligible once their limit tags are due.
 func (c *Core) promote(now time.Duration) {
 	for f, at := c.heaps[byLimit].top(); f != nil && at <= int64(now); f, at = c.heaps[byLimit].top() {
 		c.place(now, f)
@@ -61,7 +61,7 @@ func (c *Core) urgent(now time.Duration) (f *flow, wait time.Duration) {
 	if f == nil || c.extra >= extraWidth {
 		return nil, 0
 	}
-	if left := c.turned + c.target - now; left > 0 && !c.nextAlone(now, f) {
+	if left := c.stuckSince + c.target - now; left > 0 && !c.isSoleNext(now, f) {
 		return nil, left
 	}
 	return f, 0
@@ -73,16 +73,16 @@ func (c *Core) stuckFrom(now time.Duration) time.Duration {
 	return now + time.Duration(c.extra)*c.target
 }
 
-// nextAlone tells whether a flow has a single request, which is the next by weight, while no
-// reservation is due and nothing else runs beside the width.
-func (c *Core) nextAlone(now time.Duration, f *flow) bool {
+// isSoleNext reports whether a flow has a single request that is next by weight, while no other flow's reservation
+// is due and nothing runs beyond the width.
+func (c *Core) isSoleNext(now time.Duration, f *flow) bool {
 	share, _ := c.heaps[byWeight].top()
 	due, at := c.heaps[byReserve].top()
 	return f == share && f.backlog+f.running == 1 && c.extra == 0 && (due == nil || due.root() == f || at > int64(now-c.behind))
 }
 
-// pick chooses the flow to serve: the reservation that is due first, else the
-// smallest P among those that their limit allows; nil when all must wait.
+// pick chooses the flow to serve. That is the flow whose reservation has been due longest, or else the one with
+// the smallest P among those within their limits. It returns nil if all flows must wait.
 func (c *Core) pick(now time.Duration) (f *flow, reserved bool) {
 	due, at := c.heaps[byReserve].top()
 	share, _ := c.heaps[byWeight].top()
@@ -99,14 +99,13 @@ func (c *Core) pick(now time.Duration) (f *flow, reserved bool) {
 	return due, true
 }
 
-// lag shifts the time of all R tags when the first of them lies further back than
-// catchUp. All are shifted alike, so that reservations which can't all be met
-// shrink in proportion.
+// lag shifts the clock of all R tags when the earliest one is more than catchUp in the past. All tags shift
+// equally, so that reservations shrink in proportion if they cannot all be met.
 func (c *Core) lag(now, first time.Duration) {
 	c.behind = max(c.behind, now-first-catchUp)
 }
 
-// soonest is when the next flow may be served that may not be now.
+// soonest returns the earliest time at which a waiting flow becomes eligible.
 func (c *Core) soonest() time.Duration {
 	at := int64(1<<63 - 1)
 	if f, key := c.heaps[byLimit].top(); f != nil {

@@ -7,8 +7,8 @@ import (
 	"strake/internal/layout"
 )
 
-// SetClass gives every flow of a class its parameters, except for those that
-// SetFlow gave others. Work that is queued is served by the new ones at once.
+// SetClass sets the parameters of every flow of a class, except for flows that SetFlow has overridden. The new
+// parameters apply at once, also to queued requests.
 func (c *Core) SetClass(now time.Duration, cl layout.Class, p Params) error {
 	if err := p.Check(); err != nil {
 		return errs.Wrap(err, "set class")
@@ -23,35 +23,34 @@ func (c *Core) SetClass(now time.Duration, cl layout.Class, p Params) error {
 	return nil
 }
 
-// SetFlow gives one tenant's work in a class parameters of its own, such as a
-// reservation. Its Target is not used: targets belong to classes. Of a job's parameters
-// only the reservation is used.
+// SetFlow overrides the parameters of one tenant's work in a class, for example with a reservation. p.Target is
+// ignored, because targets belong to classes. For a job, only the reservation is used.
 func (c *Core) SetFlow(now time.Duration, k Key, p Params) error {
 	if err := p.Check(); err != nil {
 		return errs.Wrap(err, "set class")
 	}
-	if _, known := c.own[k]; !known && len(c.own) >= c.opts.Flows {
-		return errs.New(errs.Overloaded, "set class", "%d tenants and classes have parameters of their own", len(c.own)).
+	if _, known := c.overrides[k]; !known && len(c.overrides) >= c.opts.Flows {
+		return errs.New(errs.Overloaded, "set class", "%d tenants and classes have parameters of their own", len(c.overrides)).
 			WithHint("end reservations that are not used")
 	}
-	c.own[k] = orDefaults(p)
+	c.overrides[k] = orDefaults(p)
 	if f := c.flows[k]; f != nil {
-		c.adopt(now, f, c.own[k])
+		c.adopt(now, f, c.overrides[k])
 	}
 	return nil
 }
 
-// ResetFlow gives a flow its class's parameters again.
+// ResetFlow removes a flow's override, so that it uses its class's parameters again.
 func (c *Core) ResetFlow(now time.Duration, k Key) {
-	delete(c.own, k)
+	delete(c.overrides, k)
 	if f := c.flows[k]; f != nil {
 		c.adopt(now, f, c.ParamsOf(k))
 	}
 }
 
-// ParamsOf gives the parameters that a flow has or would have.
+// ParamsOf returns the parameters that a flow has, or would have if it existed.
 func (c *Core) ParamsOf(k Key) Params {
-	if p, ok := c.own[k]; ok {
+	if p, ok := c.overrides[k]; ok {
 		return p
 	}
 	if k.Job != 0 {
@@ -64,7 +63,7 @@ func (c *Core) ParamsOf(k Key) Params {
 // every second, and a reset would let an extra piece through each time.
 func (c *Core) adopt(now time.Duration, f *flow, p Params) {
 	if f.params == p {
-		c.place(now, f) // the class's target may be another
+		c.place(now, f) // the class's target may have changed
 		return
 	}
 	at := now - c.behind
@@ -79,11 +78,11 @@ func (c *Core) adopt(now time.Duration, f *flow, p Params) {
 	c.place(now, f)
 }
 
-// maxDebt is what a flow keeps, in device time, of what it got beyond its share
-// when its parameters change.
+// maxDebt bounds the debt that a flow keeps when its parameters change. The debt is the device time that the flow
+// received beyond its share.
 const maxDebt = 10 * time.Millisecond
 
-// flowOf finds or makes a flow; nil when there are too many.
+// flowOf finds or creates a flow. It returns nil if there are too many flows.
 func (c *Core) flowOf(now time.Duration, k Key) *flow {
 	switch f := c.flows[k]; {
 	case f != nil:
@@ -94,44 +93,44 @@ func (c *Core) flowOf(now time.Duration, k Key) *flow {
 	return c.newFlow(now, k)
 }
 
-// newFlow makes a flow. At the bound those that have nothing to lose make room;
-// nil when there are none.
+// newFlow creates a flow. At the maximum number of flows, it first evicts those that have no state to lose. It
+// returns nil if that frees no room.
 func (c *Core) newFlow(now time.Duration, k Key) *flow {
 	if len(c.order) >= c.opts.Flows {
-		c.forget(now)
+		c.evictIdle(now)
 	}
 	if len(c.order) >= c.opts.Flows {
 		c.stat.refused++
 		return nil
 	}
-	f := &flow{key: k, params: c.ParamsOf(k), limit: tag{now, now}, paced: unpaced, idleSince: now - slack - 1, throttledFrom: -1, jobs: heap{which: byTurn}}
+	f := &flow{key: k, params: c.ParamsOf(k), limit: tag{now, now}, paced: unpaced, idleSince: now - slack - 1, throttledFrom: -1, jobs: heap{which: bySiblingTag}}
 	c.flows[k] = f
 	c.order = append(c.order, f)
 	return f
 }
 
-// forget drops all flows that are forgettable.
-func (c *Core) forget(now time.Duration) {
-	c.drop(func(f *flow) bool { return f.forgettable(now, c.behind) })
+// evictIdle drops all evictable flows.
+func (c *Core) evictIdle(now time.Duration) {
+	c.drop(func(f *flow) bool { return f.evictable(now, c.behind) })
 }
 
 // retarget finds the smallest latency target in use, and the longest quantum that takes at most half of it.
 // Without a target, quanta have their maximum size.
 func (c *Core) retarget(now time.Duration) {
-	c.target, c.quick, c.targeted = bulkTarget, false, now
+	c.target, c.hasTarget, c.retargetedAt = bulkTarget, false, now
 	for i := range c.classes {
 		if cl := &c.classes[i]; cl.used && cl.params.Target > 0 && now-cl.lastUsed <= inUse {
-			c.target, c.quick = min(c.target, cl.params.Target), true
+			c.target, c.hasTarget = min(c.target, cl.params.Target), true
 		}
 	}
 	for kind := range c.quanta {
 		n := MaxQuantum
-		for c.quick && n > MinQuantum && c.tooLong(kind, n) && !c.cutInVain(kind, n) {
+		for c.hasTarget && n > MinQuantum && c.tooLong(kind, n) && !c.splitIsUseless(kind, n) {
 			n /= 2
 		}
 		c.quanta[kind] = n
 	}
-	if !c.quick {
+	if !c.hasTarget {
 		c.quanta[kindOf(true)] = MaxWrite
 	}
 }
@@ -170,27 +169,27 @@ func (c *Core) untried(kind, n int) bool {
 	return false
 }
 
-// reprieveAfter is how long a size that was found slow is not tried again.
-const reprieveAfter = time.Second
+// retrySizeAfter is how long a size that proved slow is not tried again.
+const retrySizeAfter = time.Second
 
-// reprieve discards old measurements of pieces twice as long as the finished one, if it contradicts them.
-// Otherwise one stall would rule that size out for ever.
-func (c *Core) reprieve(now time.Duration, r *Request, lat *latency) {
+// retryLargerSize discards old measurements of pieces twice as long as the finished one, if it contradicts them.
+// Otherwise one stall would policy that size out for ever.
+func (c *Core) retryLargerSize(now time.Duration, r *Request, lat *latency) {
 	lat.at = now
 	kind := kindOf(r.Write)
 	if r.Bytes != c.quanta[kind] || r.Bytes >= MaxQuantum || 2*max(lat.alone, lat.best) > c.pieceTarget(2*r.Bytes) {
 		return
 	}
-	if longer := &c.latencies[kind][sizeOf(2*r.Bytes)]; now-longer.at >= reprieveAfter {
+	if longer := &c.latencies[kind][sizeOf(2*r.Bytes)]; now-longer.at >= retrySizeAfter {
 		*longer = latency{}
 	}
 }
 
-// cutInVain reports whether the time of an n-byte quantum is mostly fixed cost, so that splitting it would not
-// help. That is so if n bytes take at most half of the target at the rate of pieces at least that long. A
-// longer piece's time is stale once a shorter one is slower. Only maintenance reads count, since others may
-// have hit a cache.
-func (c *Core) cutInVain(kind, n int) bool {
+// splitIsUseless reports whether the time of an n-byte quantum is mostly fixed cost, so that splitting it would
+// not help. That is the case if n bytes take at most half of the target at the rate of pieces at least that long.
+// A longer piece's time is stale once a shorter one is slower. Only maintenance reads count, since others may have
+// hit a cache.
+func (c *Core) splitIsUseless(kind, n int) bool {
 	var shorter time.Duration
 	for long := n; long <= MaxWrite; long *= 2 {
 		l := c.uncached(kind, long)
@@ -204,19 +203,19 @@ func (c *Core) cutInVain(kind, n int) bool {
 	return false
 }
 
-// Quantum is how many bytes one piece of work should have at most now.
+// Quantum returns the current maximum size of a piece of work, in bytes.
 func (c *Core) Quantum(write bool) int { return c.quanta[kindOf(write)] }
 
-// QuantumOf is Quantum for the reads of one class. Those of a class with a latency target
-// are whole up to wholeRead: others would get their turns between the pieces.
+// QuantumOf is Quantum for the reads of one class. If the class has a latency target, reads of up to
+// maxUnsplitRead bytes are not split, because other requests would be dispatched between the pieces.
 func (c *Core) QuantumOf(class layout.Class) int {
 	if c.classes[class].params.Target > 0 {
-		return max(c.Quantum(false), wholeRead)
+		return max(c.Quantum(false), maxUnsplitRead)
 	}
 	return c.Quantum(false)
 }
 
-const wholeRead = 64 << 10
+const maxUnsplitRead = 64 << 10
 
-// Quick tells whether a class with a latency target is in use.
-func (c *Core) Quick() bool { return c.quick }
+// Quick reports whether a class with a latency target is in use.
+func (c *Core) Quick() bool { return c.hasTarget }

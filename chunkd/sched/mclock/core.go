@@ -7,8 +7,8 @@ import (
 	"strake/internal/layout"
 )
 
-// MaxQuantum and MinQuantum bound Quantum, but for writes while no class with a latency
-// target is in use: MaxWrite, a whole unit, saves three turns and system calls of four.
+// MaxQuantum and MinQuantum bound Quantum. The exception is writes while no class with a latency target is in use.
+// They may have MaxWrite bytes, a whole unit, which saves three of every four dispatches and system calls.
 const (
 	MaxQuantum = 256 << 10
 	MinQuantum = 16 << 10
@@ -18,8 +18,7 @@ const (
 const (
 	// At least 1/floorShare of the device's time is shared by weight, whatever is reserved.
 	floorShare = 20
-	// extraWidth is how many requests of classes with a latency target may run
-	// beside the width, see urgent.
+	// extraWidth is how many requests of classes with a latency target may run beyond the width; see urgent.
 	extraWidth = 4
 	// retargetEvery is how often the target and quanta are recomputed while a class sets them, to notice that it
 	// has become idle.
@@ -28,36 +27,36 @@ const (
 	rebaseAt = 1 << 60
 )
 
-// Core schedules one device. See the package's text.
+// Core schedules one device. See the package documentation.
 type Core struct {
-	opts    Options
-	classes [256]class
-	own     map[Key]Params // of flows that differ from their class
+	opts      Options
+	classes   [256]class
+	overrides map[Key]Params // the parameters of flows that override their class's
 
 	flows   map[Key]*flow
-	order   []*flow // all of them, in the order of arrival
+	order   []*flow // all flows, in order of creation
 	heaps   [heaps]heap
-	virtual int64         // P of what was served last by weight
-	behind  time.Duration // how far R tags lie behind wall time, see lag
+	virtual int64         // the P tag of the request last served by weight
+	behind  time.Duration // how far R tags lag behind wall time; see lag
 	owed    time.Duration // cost served by reservation while others waited, see floorShare
 
 	running, waiting int
-	extra            int           // of running, beside the width
-	turned           time.Duration // since when the others count as stuck, see stuckFrom
-	movedAt          time.Duration // while running is not 0: when one ended, or the first began
+	extra            int           // the running requests that are beyond the width
+	stuckSince       time.Duration // when those within the width start to count as stuck; see stuckFrom
+	progressAt       time.Duration // the last completion, or the start of the busy period; valid while running > 0
 	width            width
 	costs            costs
 	latencies        [2][sizes]latency
-	direct           [sizes]latency // of maintenance reads
-	crowding         crowding
-	target           time.Duration // smallest of the classes in use
-	quick            bool          // one of them has a target
-	targeted         time.Duration // when these were found
-	quanta           [2]int        // of reads and writes
+	direct           [sizes]latency // the latencies of maintenance reads
+	contention       contention
+	target           time.Duration // the smallest latency target of the classes in use
+	hasTarget        bool          // whether a class in use has a target
+	retargetedAt     time.Duration // when target and hasTarget were computed
+	quanta           [2]int        // the quanta for reads and for writes
 	slowedUntil      time.Duration // see WritesSlowed
 
 	stat coreStat
-	// Refusals are made once, because under overload there are many.
+	// These errors are allocated once, because an overloaded device returns them often.
 	late, full, tooMany *errs.Error
 }
 
@@ -65,13 +64,13 @@ type class struct {
 	params       Params
 	ceiling      int64         // see SetCeiling
 	writeCeiling int64         // see SetWriteCeiling
-	used         bool          // ever
-	lastUsed     time.Duration // while used
+	used         bool          // whether the class was ever used
+	lastUsed     time.Duration // valid if used is set
 }
 
-// New makes a core; zero options stand for their defaults.
+// New returns a core. Options that are zero take their defaults.
 func New(opts Options) *Core {
-	c := &Core{opts: opts.orDefaults(), own: map[Key]Params{}, flows: map[Key]*flow{}, target: bulkTarget, quanta: [2]int{MaxQuantum, MaxWrite}}
+	c := &Core{opts: opts.orDefaults(), overrides: map[Key]Params{}, flows: map[Key]*flow{}, target: bulkTarget, quanta: [2]int{MaxQuantum, MaxWrite}}
 	for i := range c.classes {
 		c.classes[i].params = Defaults(layout.Class(i))
 	}
@@ -87,9 +86,8 @@ func New(opts Options) *Core {
 	return c
 }
 
-// Enqueue takes a request in; Next will give it when its turn comes. Refusals:
-// Deadline, Overloaded (the flow's or the device's queue is full),
-// InvalidArgument.
+// Enqueue queues a request, which Next returns when it is to be dispatched. It fails with Deadline, Overloaded
+// (the flow's or the device's queue is full) or InvalidArgument.
 func (c *Core) Enqueue(now time.Duration, r *Request) error {
 	f, err := c.accept(now, r)
 	if err != nil {
@@ -107,7 +105,7 @@ func (c *Core) Enqueue(now time.Duration, r *Request) error {
 	r.state, r.flow, r.arrived, r.Late = queued, f, now, false
 	r.cost = c.costs.of(r.Write, r.Bytes)
 	if f.queue.n == 0 {
-		f.turn = max(f.turn, root.turns)
+		f.siblingTag = max(f.siblingTag, root.servedTag)
 	}
 	for g := f; g != nil; g = g.parent {
 		if g.backlog == 0 {
@@ -187,7 +185,7 @@ func (c *Core) dispatch(now time.Duration, f *flow, r *Request, reserved bool) {
 		c.pace(now, f, r)
 		served := f.p
 		if least, p := c.heaps[byWeight].top(); least != nil {
-			served = min(served, p) // an urgent flow runs ahead of its turn: time does not
+			served = min(served, p) // an urgent flow runs early, but must not advance virtual time
 		}
 		c.virtual = max(c.virtual, served)
 		c.owed = max(0, c.owed-(floorShare-1)*r.cost)
@@ -197,14 +195,14 @@ func (c *Core) dispatch(now time.Duration, f *flow, r *Request, reserved bool) {
 	} else {
 		cost := c.costs.charged(r)
 		f.charge(now, r, reserved, cost)
-		f.tookTurn(r.flow, cost)
+		f.chargeSibling(r.flow, cost)
 	}
 	if f.p > rebaseAt {
 		c.rebase()
 	}
 	r.state, r.dispatched = running, now
 	if c.running == 0 {
-		c.movedAt = now
+		c.progressAt = now
 	}
 	for g := r.flow; g != nil; g = g.parent {
 		g.running++
@@ -252,7 +250,7 @@ func (c *Core) place(now time.Duration, f *flow) {
 	}
 }
 
-// placeReserved keeps a flow in the heap of reservations while it has one, and a backlog.
+// placeReserved keeps a flow in the reservation heap while it has both a reservation and a backlog.
 func (c *Core) placeReserved(f *flow) {
 	if f.backlog == 0 || f.params.Reservation.IsZero() {
 		c.heaps[byReserve].drop(f)
@@ -261,7 +259,7 @@ func (c *Core) placeReserved(f *flow) {
 	}
 }
 
-// Done takes a request back that ran for took.
+// Done completes a running request. took is how long it ran.
 func (c *Core) Done(now time.Duration, r *Request, took time.Duration) {
 	for f := c.ended(now, r); f != nil; f = f.parent {
 		f.stat.done(r, took)
@@ -272,7 +270,7 @@ func (c *Core) Done(now time.Duration, r *Request, took time.Duration) {
 		c.width.skipped()
 		c.costs.skipInterval(now)
 	}
-	if c.quick && now-c.targeted >= retargetEvery {
+	if c.hasTarget && now-c.retargetedAt >= retargetEvery {
 		c.retarget(now)
 	}
 }
@@ -285,10 +283,10 @@ func (c *Core) measure(now time.Duration, r *Request, took time.Duration) {
 	if r.Upkeep {
 		c.recordMaintenance(now, r, took)
 	}
-	c.width.done(r, took, lat.allowed(c.target, c.quick), lat)
-	c.reprieve(now, r, lat)
-	broke := lat.alone > c.pieceTarget(r.Bytes) && r.Bytes == c.quanta[kindOf(r.Write)] && r.Bytes > MinQuantum
-	if c.quick && (broke || lat.seen == 1) {
+	c.width.done(r, took, lat.allowed(c.target, c.hasTarget), lat)
+	c.retryLargerSize(now, r, lat)
+	missedTarget := lat.alone > c.pieceTarget(r.Bytes) && r.Bytes == c.quanta[kindOf(r.Write)] && r.Bytes > MinQuantum
+	if c.hasTarget && (missedTarget || lat.seen == 1) {
 		c.retarget(now)
 	}
 	if c.costs.done(now, c.width.now, r.Write, r.Bytes) {
@@ -297,8 +295,7 @@ func (c *Core) measure(now time.Duration, r *Request, took time.Duration) {
 	}
 }
 
-// Return takes a request back that was dispatched and did not run. What it was
-// charged is lost.
+// Return ends a request that was dispatched but did not run. Its flow gets no refund.
 func (c *Core) Return(now time.Duration, r *Request) { c.ended(now, r) }
 
 func (c *Core) ended(now time.Duration, r *Request) *flow {
@@ -307,18 +304,18 @@ func (c *Core) ended(now time.Duration, r *Request) *flow {
 	for g := f; g != nil; g = g.parent {
 		g.running--
 	}
-	c.running, c.movedAt = c.running-1, now
+	c.running, c.progressAt = c.running-1, now
 	if r.extra {
 		c.extra--
-		c.turned = min(c.turned, c.stuckFrom(now))
+		c.stuckSince = min(c.stuckSince, c.stuckFrom(now))
 	} else {
-		c.turned = c.stuckFrom(now)
+		c.stuckSince = c.stuckFrom(now)
 	}
-	c.left(now, f)
+	c.noteIdle(now, f)
 	return f
 }
 
-// Cancel takes a request out that is queued or at the gate; false: it is neither.
+// Cancel removes a request that is queued or waiting at the gate. It returns false if the request is neither.
 func (c *Core) Cancel(now time.Duration, r *Request) bool {
 	f := r.flow
 	switch r.state {
@@ -331,12 +328,12 @@ func (c *Core) Cancel(now time.Duration, r *Request) bool {
 		return false
 	}
 	r.state, r.flow = idle, nil
-	c.left(now, f)
+	c.noteIdle(now, f)
 	return true
 }
 
-// left notes when a flow has become idle.
-func (c *Core) left(now time.Duration, f *flow) {
+// noteIdle records the time at which a flow, and its parent, became idle.
+func (c *Core) noteIdle(now time.Duration, f *flow) {
 	for ; f != nil && f.idle(); f = f.parent {
 		f.idleSince = now
 	}
@@ -346,11 +343,11 @@ func (c *Core) left(now time.Duration, f *flow) {
 func (c *Core) watch(now time.Duration, saturated bool) {
 	c.costs.setSaturated(now, saturated)
 	if saturated {
-		c.width.saturated(now, c.quick)
+		c.width.saturated(now, c.hasTarget)
 	}
 }
 
-// latency is what is known of requests like this one.
+// latency returns the latency statistics for requests of r's kind and size.
 func (c *Core) latency(r *Request) *latency {
 	return &c.latencies[kindOf(r.Write)][sizeOf(r.Bytes)]
 }
@@ -360,7 +357,7 @@ func (c *Core) rebase() {
 	for _, f := range c.order {
 		f.p = max(0, f.p-c.virtual)
 	}
-	for _, which := range []int{byWeight, byUrgency} { // the order stays: none is below virtual
+	for _, which := range []int{byWeight, byUrgency} { // the order is preserved, since no key is below virtual
 		for i := range c.heaps[which].items {
 			c.heaps[which].items[i].key -= c.virtual
 		}

@@ -39,8 +39,8 @@ func TestQueuesAreBoundedAndRefusalsTyped(t *testing.T) {
 	}
 }
 
-// TestIdleFlowsMakeRoom: with more tenants than are kept apart at once, those that
-// are idle are forgotten, but not what they still owe to a limit.
+// TestIdleFlowsMakeRoom checks that idle flows are evicted when there are more tenants than the core tracks,
+// unless they are still in debt to a limit.
 func TestIdleFlowsMakeRoom(t *testing.T) {
 	c := New(Options{Flows: 2})
 	c.SetClass(0, two, Params{Limit: Rate{Ops: 1}})
@@ -67,8 +67,8 @@ func TestIdleFlowsMakeRoom(t *testing.T) {
 	}
 }
 
-// TestDeadlinesThatCantBeMetAreRefusedEarly: at the door when the device is known
-// to be slower or the limit lets nothing through before; else when the turn comes.
+// TestDeadlinesThatCantBeMetAreRefusedEarly checks that Enqueue refuses a request if the device is known to be too
+// slow, or if the limit would delay it past its deadline. Other late requests are refused at dispatch.
 func TestDeadlinesThatCantBeMetAreRefusedEarly(t *testing.T) {
 	c := New(Options{MaxWidth: 1})
 	c.SetClass(0, two, Params{Limit: Rate{Ops: 10}})
@@ -111,9 +111,9 @@ func TestDeadlinesThatCantBeMetAreRefusedEarly(t *testing.T) {
 	}
 }
 
-// TestAQueueThatIsTooLongForADeadlineIsSaidAtOnce: what stands before a request counts,
-// as the device was measured; the same request is taken once that is done.
-func TestAQueueThatIsTooLongForADeadlineIsSaidAtOnce(t *testing.T) {
+// TestEnqueueRefusesADeadlineBehindALongQueue checks that the estimated cost of the requests ahead counts against
+// a deadline. The same request is accepted once the queue is shorter.
+func TestEnqueueRefusesADeadlineBehindALongQueue(t *testing.T) {
 	c := New(Options{MaxWidth: 1})
 	c.costs = newCosts(Cost{ReadOp: 10e6, ReadByte: minByteCost, WriteOp: 10e6, WriteByte: minByteCost})
 	now := time.Second
@@ -124,8 +124,8 @@ func TestAQueueThatIsTooLongForADeadlineIsSaidAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	hasty := &Request{Class: one, Bytes: 4096, Deadline: now + 490*ms}
-	if err := c.Enqueue(now, hasty); !errors.Is(err, errs.Deadline) {
+	tight := &Request{Class: one, Bytes: 4096, Deadline: now + 490*ms}
+	if err := c.Enqueue(now, tight); !errors.Is(err, errs.Deadline) {
 		t.Errorf("490 ms behind 500: %v", err)
 	}
 	if err := c.Enqueue(now, &Request{Class: two, Bytes: 4096, Deadline: now + 490*ms}); err != nil {
@@ -136,7 +136,7 @@ func TestAQueueThatIsTooLongForADeadlineIsSaidAtOnce(t *testing.T) {
 			t.Fatal("not queued any more")
 		}
 	}
-	if err := c.Enqueue(now, hasty); err != nil {
+	if err := c.Enqueue(now, tight); err != nil {
 		t.Errorf("490 ms behind 480: %v", err)
 	}
 	if err := c.Check(); err != nil {
@@ -144,8 +144,8 @@ func TestAQueueThatIsTooLongForADeadlineIsSaidAtOnce(t *testing.T) {
 	}
 }
 
-// TestABadMomentRefusesNothingForEver: the estimate ages with each refusal.
-func TestABadMomentRefusesNothingForEver(t *testing.T) {
+// TestOneStallDoesNotCauseRefusalsForEver checks that the latency estimate decays with each refusal.
+func TestOneStallDoesNotCauseRefusalsForEver(t *testing.T) {
 	c := New(Options{})
 	r := &Request{Class: one, Bytes: 4096}
 	c.Enqueue(0, r)
@@ -210,7 +210,7 @@ func TestTheGateBoundsPayloadOfEachFlow(t *testing.T) {
 	}
 }
 
-func TestHistogramsHoldWhatTheySay(t *testing.T) {
+func TestHistogramBucketsAndQuantiles(t *testing.T) {
 	for i := range Buckets - 1 {
 		end := BucketEnd(i)
 		if BucketOf(end-1) != i || BucketOf(end) != i+1 {
@@ -226,7 +226,7 @@ func TestHistogramsHoldWhatTheySay(t *testing.T) {
 	}
 }
 
-// TestVirtualTimeCanBeShifted: tags never overflow and order is kept.
+// TestVirtualTimeCanBeShifted checks that tags never overflow and keep their order.
 func TestVirtualTimeCanBeShifted(t *testing.T) {
 	a := &load{Key: flowOf(one, 1), bytes: 4096, depth: 64}
 	b := &load{Key: flowOf(two, 1), bytes: 4096, depth: 64}
@@ -246,7 +246,7 @@ func TestVirtualTimeCanBeShifted(t *testing.T) {
 	}
 }
 
-// FuzzCore drives the core with any calls and checks its invariants after each.
+// FuzzCore drives the core with arbitrary calls and checks its invariants after each.
 func FuzzCore(f *testing.F) {
 	f.Add([]byte("0000000&7200200200&000&0000000%70200")) // an urgent flow that ran ahead of the weights
 	f.Add([]byte("\x00\x01\x02\x03\x04\x05\x06\x07 requests come and go, parameters change"))
@@ -307,8 +307,8 @@ func FuzzCore(f *testing.F) {
 	})
 }
 
-// BenchmarkRequest is the whole life of a request in a core: as the only one, and
-// beside many flows with reservations, limits and a backlog.
+// BenchmarkRequest measures a request from Enqueue to Done, both alone and among many flows with reservations,
+// limits and a backlog.
 func BenchmarkRequest(b *testing.B) {
 	for name, flows := range map[string]int{"uncontended": 0, "contended/8": 8, "contended/1000": 1000} {
 		b.Run(name, func(b *testing.B) {
@@ -351,9 +351,9 @@ func TestRequestsAllocateNothing(t *testing.T) {
 	}
 }
 
-// TestALimitExcusesOnlyWhatItHoldsUp: not a flow that stays below it, and not a device
-// that hangs, with whoever's work.
-func TestALimitExcusesOnlyWhatItHoldsUp(t *testing.T) {
+// TestRestraintBlamesALimitOnlyForItsOwnDelays checks that a flow does not count as throttled while it stays below
+// its limit, or while the device hangs on any tenant's request.
+func TestRestraintBlamesALimitOnlyForItsOwnDelays(t *testing.T) {
 	c := New(Options{})
 	is := func(now time.Duration, want Restraint, when string) {
 		t.Helper()
@@ -387,9 +387,9 @@ func TestALimitExcusesOnlyWhatItHoldsUp(t *testing.T) {
 	is(stuck+heldFor, Within, "a while later")
 }
 
-// TestQuantaGetShortOnlyWhereThatHelps: a device that takes long for any operation, as
-// a disk over a network does, would lose most of its rate for nothing.
-func TestQuantaGetShortOnlyWhereThatHelps(t *testing.T) {
+// TestQuantaShrinkOnlyWhereThatHelps covers a device with a high fixed cost per operation, such as a network disk.
+// Small quanta would cost it most of its throughput and gain nothing.
+func TestQuantaShrinkOnlyWhereThatHelps(t *testing.T) {
 	c, now := New(Options{}), time.Duration(0)
 	serve := func(r *Request, op, mebibyte time.Duration) {
 		if err := c.Enqueue(now, r); err != nil {
@@ -418,8 +418,8 @@ func TestQuantaGetShortOnlyWhereThatHelps(t *testing.T) {
 	}
 }
 
-// TestCapacityIsWhatASaturatedDeviceDid: reservations are admitted against it.
-func TestCapacityIsWhatASaturatedDeviceDid(t *testing.T) {
+// TestCapacityMatchesSaturatedThroughput checks the capacity estimate, against which reservations are admitted.
+func TestCapacityMatchesSaturatedThroughput(t *testing.T) {
 	d := newDisk(t, Options{}, &load{Key: flowOf(one, 1), bytes: MaxQuantum, depth: 64})
 	d.run(20 * time.Second)
 	within(t, "bytes a second", float64(d.core.Stats().Capacity.Bytes), 60*mib, 0.05)

@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// dmClock is the rule of the paper's section 3.2. Each device knows the whole figure. With
-// a request a client says how many of its requests other devices have served since its last
-// to this one, plus one: delta counts all, rho those served by reservation. On arrival
+// dmClock is the policy from section 3.2 of the paper. Each device knows the cell-wide rate. With each request, a
+// client reports how many of its requests other devices have served since its last request to this one, plus one.
+// delta counts all of them, and rho counts those served by reservation. On arrival:
 //
 //	R = max(R + rho/reservation, now)
 //	L = max(L + delta/limit, now)
 //
-// Beside a rival of overwhelming weight a job is served when R is due and only then, so rho
-// is delta; alone under a limit it is served when L is due. One tag thus stands for either.
+// Against a rival of overwhelming weight, a job is served exactly when R is due, so rho equals delta. Alone under
+// a limit, it is served when L is due. One tag therefore models both cases.
 //
-// The paper promises to a client, strake to a tenant. Either its clients share one tag at
-// a device, or each has its own and an even part of the figure.
+// The paper's guarantees are per client, whereas strake's are per tenant. So either the tenant's clients share one
+// tag at each device, or each has its own tag and an equal share of the rate.
 type dmClock struct {
-	each      time.Duration     // what a quantum takes at a tag's rate
-	tags      [][]time.Duration // by client, or one for all, and device
-	elsewhere [][]int           // delta less one, by client and device
+	each      time.Duration     // how long a quantum takes at a tag's rate
+	tags      [][]time.Duration // indexed by client (or 0 if they share a tag), then by device
+	elsewhere [][]int           // delta minus one, by client and device
 	queues    [][]tagged        // by device, in the order of tags
 }
 

@@ -14,8 +14,8 @@ const (
 	mib = 1 << 20
 )
 
-// disk is a device in virtual time with a core before it: a request takes it for
-// max(op, bytes/rate) and is answered latency later, so that latencies overlap.
+// disk simulates a device and its core in virtual time. A request occupies the device for max(op, bytes/rate) and
+// completes latency later, so the latencies of requests overlap.
 type disk struct {
 	t       *testing.T
 	core    *Core
@@ -23,11 +23,11 @@ type disk struct {
 	op      time.Duration
 	rate    int64 // bytes a second
 	latency time.Duration
-	channel []time.Duration // each is taken until then; one unless a test says otherwise
+	channel []time.Duration // when each channel becomes free; there is one by default
 	loads   []*load
-	done    []completion // by time
+	done    []completion // sorted by time
 	wake    time.Duration
-	turns   int
+	rounds  int
 }
 
 type completion struct {
@@ -36,21 +36,21 @@ type completion struct {
 	l         *load
 }
 
-// load is one source of requests: closed (depth of them always) or open (one
-// every so often).
+// load is a source of requests. A closed loop keeps depth requests outstanding, and an open loop issues them at
+// the interval every.
 type load struct {
 	Key
 	write       bool
 	bytes       int
-	pieces      bool // no larger than the core's quantum, as the shell cuts them
+	pieces      bool // cap requests at the core's quantum, as the shell does
 	depth       int
 	every       time.Duration
-	from, until time.Duration // until 0: always
+	from, until time.Duration // if until is 0, the load never ends
 
 	next     time.Duration
 	begun    bool
 	got, ops int64
-	busy     time.Duration // that it took of the device
+	busy     time.Duration // the device time that it used
 	refused  int
 	delays   []time.Duration // from arrival to completion
 }
@@ -60,7 +60,7 @@ func newDisk(t *testing.T, opts Options, loads ...*load) *disk {
 		channel: make([]time.Duration, 1), loads: loads}
 }
 
-// perOp makes a device that serves n requests a second, of any size.
+// perOp configures the device to serve n requests a second, of any size.
 func (d *disk) perOp(n int) *disk {
 	d.op, d.rate, d.latency = time.Second/time.Duration(n), 1<<40, 0
 	return d
@@ -73,10 +73,10 @@ func (d *disk) set(class layout.Class, p Params) {
 	}
 }
 
-// run goes on for a time.
-func (d *disk) run(how time.Duration) {
+// run advances the simulation by a duration.
+func (d *disk) run(duration time.Duration) {
 	d.t.Helper()
-	for end := d.now + how; ; {
+	for end := d.now + duration; ; {
 		d.arrive()
 		d.dispatch()
 		at := end
@@ -149,7 +149,7 @@ func (d *disk) dispatch() {
 		d.done = append(d.done, completion{d.channel[least] + d.latency, d.now, r, r.Owner.(*load)})
 	}
 	slices.SortStableFunc(d.done, func(a, b completion) int { return int(a.at - b.at) })
-	if d.turns++; d.turns%64 == 0 { // often enough; each looks at everything
+	if d.rounds++; d.rounds%64 == 0 { // only occasionally, because Check visits all state
 		if err := d.core.Check(); err != nil {
 			d.t.Fatal(err)
 		}
@@ -176,19 +176,19 @@ func (d *disk) complete() {
 	}
 }
 
-// reset forgets what was counted.
+// reset clears the counters of all loads.
 func (d *disk) reset() {
 	for _, l := range d.loads {
 		l.got, l.ops, l.busy, l.delays = 0, 0, 0, nil
 	}
 }
 
-// warmed runs for a while and forgets it, then runs on.
-func (d *disk) warmed(warm, how time.Duration) *disk {
+// warmed runs a warm-up period, resets the counters, and then runs the measured period.
+func (d *disk) warmed(warm, duration time.Duration) *disk {
 	d.t.Helper()
 	d.run(warm)
 	d.reset()
-	d.run(how)
+	d.run(duration)
 	return d
 }
 
@@ -200,7 +200,7 @@ func (l *load) quantile(q float64) time.Duration {
 	return s[int(q*float64(len(s)-1))]
 }
 
-// within fails unless got is within a part of want.
+// within fails the test unless got is within the given fraction of want.
 func within(t *testing.T, what string, got, want, part float64) {
 	t.Helper()
 	if got < want*(1-part) || got > want*(1+part) {

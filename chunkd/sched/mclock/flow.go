@@ -7,11 +7,11 @@ import (
 	"strake/internal/qos"
 )
 
-// Key names a flow.
+// Key identifies a flow.
 type Key struct {
 	Tenant layout.TenantID
 	Class  layout.Class
-	Job    qos.JobID // 0: the tenant's flow
+	Job    qos.JobID // 0 for the tenant's own flow
 }
 
 const (
@@ -22,12 +22,12 @@ const (
 	// burst is how far L tags may lag. A shallow load moves from device to device, and would otherwise lose each
 	// device's share of its limit between visits.
 	burst = 250 * time.Millisecond
-	// away: a flow idle for so long comes back without a burst.
-	away = time.Second
-	// catchUp is for how long a reservation that couldn't be met is made good.
+	// A flow that was idle for burstExpiry resumes without a burst.
+	burstExpiry = time.Second
+	// catchUp bounds how far back a flow may catch up on a reservation that could not be met.
 	catchUp = 100 * time.Millisecond
-	// forgiven: a flow idle for so long comes back without debts by weight.
-	forgiven = 100 * time.Millisecond
+	// A flow that was idle for debtExpiry resumes without debt in its P tag.
+	debtExpiry = 100 * time.Millisecond
 	// maxCredit bounds the device time that a flow may make up for after gaps in its queue, and creditPart is how
 	// many quarters of each request's cost that credit pays.
 	maxCredit  = 100 * time.Millisecond
@@ -39,45 +39,45 @@ const (
 // flow is the state of one tenant's work in one class, or of one job's part of it (see job.go).
 type flow struct {
 	key   Key
-	pos   [heaps + 1]int // 1 + index in the heap; 0: not in it
+	pos   [heaps + 1]int // 1 + the index in each heap, or 0 if the flow is not in it
 	queue list
 	gate  list
 
 	params      Params
-	queuedBytes int64         // of queue
-	queuedCost  time.Duration // of queue, as it was known when each came
+	queuedBytes int64         // the total size of queue
+	queuedCost  time.Duration // the total cost of queue, as estimated when each request arrived
 	held        int64         // bytes admitted through the gate and not released
 
 	reserve, limit tag
 	paced          time.Duration // start tag under its class's ceiling
 	p              int64         // virtual start tag
-	credit         int64         // virtual time that it has missed in short gaps
-	backlog        int           // queued requests, with those of its jobs
-	running        int           // likewise
-	idleSince      time.Duration // while running and backlog are both 0
-	throttledFrom  time.Duration // since when it waits for its limit; -1: it does not
+	credit         int64         // virtual time that the flow has missed in short gaps
+	backlog        int           // queued requests, including those of its jobs
+	running        int           // running requests, including those of its jobs
+	idleSince      time.Duration // valid while running and backlog are both 0
+	throttledFrom  time.Duration // when it began to wait for its limit, or -1 if it is not waiting
 	heldUntil      time.Duration // it counts as throttled until then
 
-	parent   *flow // nil unless this is a job's flow
-	children int   // flows that have this one as their parent
-	jobs     heap  // those of them with queued requests
-	turn     int64 // start tag of queue among its siblings
-	turns    int64 // turn of the queue that was served last
+	parent     *flow // nil unless this is a job's flow
+	children   int   // the number of flows that have this one as their parent
+	jobs       heap  // the children that have queued requests
+	siblingTag int64 // the start tag of this flow's queue among its siblings
+	servedTag  int64 // the siblingTag of the queue that was served last
 
 	stat flowStat // includes its jobs
 }
 
-// tag is a start tag in each unit.
+// tag is a pair of start tags, one for bytes and one for operations.
 type tag struct{ bytes, ops time.Duration }
 
 func (t tag) at() time.Duration { return max(t.bytes, t.ops) }
 
-// raise lifts a tag that lags behind floor.
+// raise advances a tag to floor if it is earlier.
 func (t *tag) raise(floor time.Duration) {
 	t.bytes, t.ops = max(t.bytes, floor), max(t.ops, floor)
 }
 
-// advance moves a tag on by n bytes and ops operations at a rate.
+// advance moves a tag forward by the time that n bytes and ops operations take at rate r.
 func (t *tag) advance(r Rate, n, ops int64) {
 	if r.Bytes > 0 {
 		t.bytes += perSecond(n, r.Bytes)
@@ -87,8 +87,8 @@ func (t *tag) advance(r Rate, n, ops int64) {
 	}
 }
 
-// rescaled is a tag after a change of its rate: as many units ahead of a time or behind
-// it as before, at the new rate.
+// rescaled converts a tag to a new rate. The result is as many bytes and operations ahead of or behind from as the
+// tag was at the old rate.
 func (t tag) rescaled(from time.Duration, old, now Rate) tag {
 	unit := func(at time.Duration, old, now int64) time.Duration {
 		switch {
@@ -98,15 +98,15 @@ func (t tag) rescaled(from time.Duration, old, now Rate) tag {
 			return from
 		}
 		ahead := float64(at-from) * float64(old) / float64(now)
-		return from + time.Duration(min(max(ahead, -longest), longest))
+		return from + time.Duration(min(max(ahead, -maxTagOffset), maxTagOffset))
 	}
 	return tag{unit(t.bytes, old.Bytes, now.Bytes), unit(t.ops, old.Ops, now.Ops)}
 }
 
-// longest bounds how far a tag lies from the clock after a change.
-const longest = float64(time.Hour)
+// maxTagOffset bounds how far a tag may be from the clock after a rate change.
+const maxTagOffset = float64(time.Hour)
 
-// perSecond is how long n units take at a rate, rounded up.
+// perSecond returns how long n units take at a rate per second, rounded up.
 func perSecond(n, rate int64) time.Duration {
 	return time.Duration((n*int64(time.Second) + rate - 1) / rate)
 }
@@ -118,31 +118,31 @@ func (r *Request) ops() int64 {
 	return 1
 }
 
-// idle tells whether the flow has nothing queued and nothing running.
+// idle reports whether the flow has nothing queued and nothing running.
 func (f *flow) idle() bool { return f.backlog == 0 && f.running == 0 }
 
-// forgettable tells whether dropping the flow loses nothing but its statistics.
-func (f *flow) forgettable(now, behind time.Duration) bool {
-	return f.idle() && f.children == 0 && f.gate.n == 0 && f.held == 0 && now-f.idleSince > forgiven &&
+// evictable reports whether dropping the flow would lose nothing but its statistics.
+func (f *flow) evictable(now, behind time.Duration) bool {
+	return f.idle() && f.children == 0 && f.gate.n == 0 && f.held == 0 && now-f.idleSince > debtExpiry &&
 		f.reserve.at() <= now-behind && f.limit.at() <= now
 }
 
-// activate prepares the tags of a flow whose queue was empty. Time that it was
-// idle gives no credit beyond slack, burst and maxCredit.
+// activate prepares the tags of a flow whose queue was empty. Idle time earns no credit beyond slack, burst and
+// maxCredit.
 func (f *flow) activate(now, behind time.Duration, virtual int64) {
 	floor := now
 	if f.running > 0 || now-f.idleSince <= slack {
 		floor = now - slack
 	}
 	f.reserve.raise(floor - behind)
-	if f.running == 0 && now-f.idleSince > away {
+	if f.running == 0 && now-f.idleSince > burstExpiry {
 		f.limit.raise(now)
 		f.credit = 0
-	} else if f.p > 0 { // a shallow load moves from device to device, and would lose its turns between visits
+	} else if f.p > 0 { // a shallow load moves between devices, and would lose its share between visits
 		f.credit = min(f.credit+max(0, virtual-f.p), int64(maxCredit)*weightScale/int64(f.params.Weight))
 	}
 	f.limit.raise(now - burst)
-	if f.running == 0 && now-f.idleSince > forgiven {
+	if f.running == 0 && now-f.idleSince > debtExpiry {
 		f.p = virtual
 	}
 	f.p = max(f.p, virtual)

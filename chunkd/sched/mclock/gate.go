@@ -2,14 +2,13 @@ package mclock
 
 import "time"
 
-// The gate of a flow. The payload of a write is read from its socket only once
-// it was admitted; until then it waits in the peer's memory and not in this
-// server's. The gate is per flow and not per class, because else one tenant's
-// writers could keep another's waiting.
+// Each flow has a gate that bounds its buffered write payloads. The payload of a write is read from its socket
+// only after the write is admitted. Until then it stays in the peer's memory rather than this server's. The gate
+// is per flow rather than per class, so that one tenant's writers cannot block another's.
 
-// Admit lets a write's payload in, or has it wait: ok is false, and Admitted will
-// give the request. Refusals are Enqueue's. An admitted request is idle again and
-// its bytes are held until Release.
+// Admit admits a write's payload, or makes the write wait at the gate. In that case ok is false, and Admitted
+// returns the request later. The errors are those of Enqueue. An admitted request is idle again, and its bytes are
+// held until Release.
 func (c *Core) Admit(now time.Duration, r *Request) (ok bool, err error) {
 	f, err := c.accept(now, r)
 	if err != nil {
@@ -32,7 +31,7 @@ func (c *Core) Admit(now time.Duration, r *Request) (ok bool, err error) {
 	return false, nil
 }
 
-// passes tells whether so many bytes fit through the gate.
+// passes reports whether a payload of the given size fits through the gate.
 func (c *Core) passes(f *flow, bytes int) bool {
 	most := c.opts.GateBytes
 	if f.parent != nil {
@@ -41,7 +40,7 @@ func (c *Core) passes(f *flow, bytes int) bool {
 	return f.held == 0 || f.held+int64(bytes) <= most
 }
 
-// Passes tells whether Admit would let a write in at once.
+// Passes reports whether Admit would admit a write immediately.
 func (c *Core) Passes(k Key, bytes int) bool {
 	f := c.flows[k]
 	return f == nil || f.gate.n == 0 && c.passes(f, bytes)
@@ -54,8 +53,8 @@ func (c *Core) Release(k Key, bytes int) {
 	}
 }
 
-// Admitted takes the next request from the gate of a flow that may pass now; nil
-// when none may. It is idle again and its bytes are held.
+// Admitted removes and returns the first request at a flow's gate if it now fits, and otherwise returns nil. The
+// request is idle again, and its bytes are held.
 func (c *Core) Admitted(now time.Duration, k Key) *Request {
 	f := c.flows[k]
 	if f == nil || f.gate.n == 0 || !c.passes(f, f.gate.first.Bytes) {

@@ -1,17 +1,17 @@
 package mclock
 
-// The heaps that flows with queued requests are in.
+// These are the heaps that hold flows with queued requests.
 const (
 	byReserve = iota // by R: flows with a reservation
-	byLimit          // by L: flows that must wait for it
+	byLimit          // by L: flows that are waiting for their limit
 	byWeight         // by P: flows that may be served
-	byUrgency        // by P: those of them whose class has a latency target
+	byUrgency        // by P: flows in byWeight whose class has a latency target
 	heaps
-	byTurn = heaps // in a flow, not in the core: its jobs with queued requests
+	bySiblingTag = heaps // kept in each flow rather than in the core: its jobs with queued requests
 )
 
-// heap is a binary heap of flows by key. A flow knows its place in it; keys stand
-// in the heap itself, because looking at a thousand flows is what takes time.
+// heap is a binary min-heap of flows. Each flow records its own index. The keys are stored in the heap itself,
+// because dereferencing a thousand flows would dominate the time.
 type heap struct {
 	which int
 	items []entry
@@ -22,7 +22,7 @@ type entry struct {
 	flow *flow
 }
 
-// top gives the flow with the smallest key, nil when there is none.
+// top returns the flow with the smallest key, or nil if the heap is empty.
 func (h *heap) top() (*flow, int64) {
 	if len(h.items) == 0 {
 		return nil, 0
@@ -30,7 +30,7 @@ func (h *heap) top() (*flow, int64) {
 	return h.items[0].flow, h.items[0].key
 }
 
-// set puts a flow in under a key, or moves it there.
+// set inserts a flow with the given key, or updates its key.
 func (h *heap) set(f *flow, key int64) {
 	i := f.pos[h.which] - 1
 	if i < 0 {
@@ -39,10 +39,10 @@ func (h *heap) set(f *flow, key int64) {
 	} else if h.items[i].key == key {
 		return
 	}
-	h.settle(i, entry{key, f})
+	h.sift(i, entry{key, f})
 }
 
-// drop takes a flow out, if it is in.
+// drop removes a flow if it is in the heap.
 func (h *heap) drop(f *flow) {
 	i := f.pos[h.which] - 1
 	if i < 0 {
@@ -54,11 +54,11 @@ func (h *heap) drop(f *flow) {
 	h.items[last] = entry{}
 	h.items = h.items[:last]
 	if i < last {
-		h.settle(i, moved)
+		h.sift(i, moved)
 	}
 }
 
-// before orders by key, then by name, so that equal inputs give equal orders.
+// before orders entries by key and then by the flow's identity, so that the order is deterministic.
 func (a entry) before(b entry) bool {
 	if a.key != b.key {
 		return a.key < b.key
@@ -72,8 +72,8 @@ func (a entry) before(b entry) bool {
 	return a.flow.key.Job < b.flow.key.Job
 }
 
-// settle puts an entry where the hole at i allows it.
-func (h *heap) settle(i int, e entry) {
+// sift stores an entry, starting from the vacant index i and sifting up or down to restore the heap order.
+func (h *heap) sift(i int, e entry) {
 	for i > 0 {
 		parent := (i - 1) / 2
 		if !e.before(h.items[parent]) {

@@ -45,7 +45,7 @@ func (f *flow) root() *flow {
 // newJob makes the flow of a job, or returns nil if there are too many flows.
 func (c *Core) newJob(now time.Duration, k Key) *flow {
 	c.drop(func(f *flow) bool {
-		return f.parent != nil && now-max(f.idleSince, f.stat.hitAt) > jobIdle && f.forgettable(now, c.behind)
+		return f.parent != nil && now-max(f.idleSince, f.stat.hitAt) > jobIdle && f.evictable(now, c.behind)
 	})
 	parent := c.flowOf(now, k.tenantKey())
 	if parent == nil {
@@ -77,17 +77,17 @@ func (c *Core) drop(gone func(*flow) bool) {
 
 // served returns the flow whose queue is served when it is f's turn.
 func (f *flow) served() *flow {
-	if job, turn := f.jobs.top(); job != nil && (f.queue.n == 0 || turn < f.turn) {
+	if job, start := f.jobs.top(); job != nil && (f.queue.n == 0 || start < f.siblingTag) {
 		return job
 	}
 	return f
 }
 
-// tookTurn charges one of f's turns to the flow that it served. Tags are compared only among
+// chargeSibling charges one of f's turns to the flow that it served. Tags are compared only among
 // siblings, and would take centuries of device time to overflow.
-func (f *flow) tookTurn(served *flow, cost int64) {
-	f.turns = served.turn
-	served.turn += cost
+func (f *flow) chargeSibling(served *flow, cost int64) {
+	f.servedTag = served.siblingTag
+	served.siblingTag += cost
 }
 
 // chargeJob charges a request that is dispatched by its job's reservation. That counts against
@@ -104,7 +104,7 @@ func (c *Core) placeJob(f *flow) {
 	if f.queue.n == 0 {
 		f.parent.jobs.drop(f)
 	} else {
-		f.parent.jobs.set(f, f.turn)
+		f.parent.jobs.set(f, f.siblingTag)
 	}
 	c.placeReserved(f)
 }

@@ -85,7 +85,7 @@ func TestAJobHasItsOwnQueueAndGate(t *testing.T) {
 	}
 }
 
-func TestIdleJobsAreForgotten(t *testing.T) {
+func TestIdleJobsAreEvicted(t *testing.T) {
 	old, next := reading(jobOf(1), 1), reading(jobOf(2), 1)
 	old.until, next.from = time.Second, jobIdle+2*time.Second
 	d := withJobs(t, nil, old, next)
@@ -95,7 +95,7 @@ func TestIdleJobsAreForgotten(t *testing.T) {
 	}
 }
 
-func TestHitsCountForAJobAndItsTenantButAreNoTurns(t *testing.T) {
+func TestHitsCountForAJobAndItsTenantButNotAsDeviceIO(t *testing.T) {
 	c, hit := New(Options{Flows: 4}), Rate{Bytes: 4096, Ops: 1}
 	c.Hit(0, jobOf(1), hit)
 	c.Hit(2*jobIdle, jobOf(1), hit)

@@ -11,10 +11,10 @@ import (
 // onePiece is how long the fake disk is busy with cheapQuantum bytes.
 const onePiece = cheapQuantum * time.Second / (60 * mib)
 
-// TestSmallReadsStayQuickBesideAnyAggressor: a read waits for at most one large piece or two
-// small ones, and the aggressor keeps nine tenths of the device. An aggressor asks for pieces of
-// the core's quantum, as the shell does.
-func TestSmallReadsStayQuickBesideAnyAggressor(t *testing.T) {
+// TestSmallReadsStayFastUnderAnyAggressor checks that a read waits for at most one large piece or two small ones,
+// and that the aggressor keeps nine tenths of the device. An aggressor splits its requests by the core's quantum,
+// as the shell does.
+func TestSmallReadsStayFastUnderAnyAggressor(t *testing.T) {
 	victim := func() *load {
 		return &load{Key: flowOf(layout.ClassInference, 1), bytes: 4096, every: 7919 * time.Microsecond}
 	}
@@ -47,15 +47,15 @@ func TestSmallReadsStayQuickBesideAnyAggressor(t *testing.T) {
 	}
 }
 
-// TestWidthFollowsTheDevice: one channel needs two requests, 32 channels need
-// about 32, and a device that is quick enough is given all it takes.
+// TestWidthFollowsTheDevice checks that one channel gets about two requests, that 32 channels get about 32, and
+// that a fast enough device gets the maximum width.
 func TestWidthFollowsTheDevice(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		op, latency time.Duration
 		channels    int
 		least, most int
-		throughput  float64 // of what the channels can
+		throughput  float64 // the minimum fraction of the channels' capacity
 	}{
 		{"one channel", 250 * time.Microsecond, 100 * time.Microsecond, 1, 1, 5, 0.95},
 		{"a cloud disk", 2 * ms, 0, 32, 30, 64, 0.95},
@@ -80,7 +80,7 @@ func TestWidthFollowsTheDevice(t *testing.T) {
 	}
 }
 
-// TestCostIsLearnt on devices far from the first guess.
+// TestCostIsLearnt checks the cost model on devices that are far from the initial estimate.
 func TestCostIsLearnt(t *testing.T) {
 	for _, rate := range []int64{10 * mib, 100 * mib, 500 * mib} {
 		if testing.Short() && rate > 100*mib {
@@ -98,8 +98,8 @@ func TestCostIsLearnt(t *testing.T) {
 	}
 }
 
-// TestQuantumFollowsTheTarget: long pieces where nobody minds or the device is
-// quick, short ones beside a class with a small target.
+// TestQuantumFollowsTheTarget checks that pieces are large while no class has a target, and small while a class
+// with a tight target is in use.
 func TestQuantumFollowsTheTarget(t *testing.T) {
 	bulk := &load{Key: flowOf(layout.ClassTraining, 1), bytes: 256 << 10, pieces: true, depth: 32}
 	small := &load{Key: flowOf(layout.ClassInference, 1), bytes: 4096, every: 5 * ms, from: 5 * time.Second, until: 10 * time.Second}
@@ -119,7 +119,8 @@ func TestQuantumFollowsTheTarget(t *testing.T) {
 	}
 }
 
-// TestATightTargetBuysLatencyWithSmallPieces: whoever can spare the CPU time lowers the target.
+// TestATightTargetBuysLatencyWithSmallPieces checks that an operator with CPU time to spare can reduce latency by
+// lowering the target.
 func TestATightTargetBuysLatencyWithSmallPieces(t *testing.T) {
 	bulk := &load{Key: flowOf(layout.ClassTraining, 1), bytes: 256 << 10, pieces: true, depth: 64}
 	small := &load{Key: flowOf(layout.ClassInference, 1), bytes: 4096, every: 7919 * time.Microsecond}
@@ -132,9 +133,9 @@ func TestATightTargetBuysLatencyWithSmallPieces(t *testing.T) {
 	t.Logf("p99 %v; the bulk reads get %.1f MiB/s", small.quantile(.99), float64(bulk.got)/10/mib)
 }
 
-// TestAStuckWriteHoldsUpNoSmallRead: one write that takes seconds fills a width of
-// one; reads of a class with a target pass it, others wait.
-func TestAStuckWriteHoldsUpNoSmallRead(t *testing.T) {
+// TestAStuckWriteDoesNotBlockSmallReads fills a width of one with a write that takes seconds. Reads of a class
+// with a target overtake it, and other reads wait.
+func TestAStuckWriteDoesNotBlockSmallReads(t *testing.T) {
 	c := New(Options{MaxWidth: 1})
 	now := time.Second
 	enqueue := func(class layout.Class) *Request {
@@ -188,10 +189,9 @@ func TestAStuckWriteHoldsUpNoSmallRead(t *testing.T) {
 	}
 }
 
-// TestQuantaGetShortBesideOneLoneReader: a scrub reads one long piece after the
-// other, so that the device is never saturated and teaches nothing of cost; its
-// pieces get short all the same once a class with a target is in use.
-func TestQuantaGetShortBesideOneLoneReader(t *testing.T) {
+// TestQuantaShrinkForASingleSequentialReader runs a scrub that reads one large piece at a time, so the device is
+// never saturated and yields no cost samples. The pieces must still shrink once a class with a target is in use.
+func TestQuantaShrinkForASingleSequentialReader(t *testing.T) {
 	quick := &load{Key: flowOf(layout.ClassInference, 1), bytes: 4096, every: 4 * ms, from: time.Second}
 	scrub := &load{Key: flowOf(layout.ClassBackground, 1), bytes: MaxQuantum, pieces: true, depth: 1}
 	d := newDisk(t, Options{}, quick, scrub)
@@ -210,10 +210,9 @@ func TestQuantaGetShortBesideOneLoneReader(t *testing.T) {
 	}
 }
 
-// TestServiceRequestsBringNoTargetIntoForce: a list of headers in the class for
-// inference leaves the pieces of who writes beside long, on a device on which a
-// read of that class makes them short.
-func TestServiceRequestsBringNoTargetIntoForce(t *testing.T) {
+// TestServiceRequestsDoNotActivateATarget checks that listing headers in the inference class leaves the write
+// quantum large, on a device where a read of that class shrinks it.
+func TestServiceRequestsDoNotActivateATarget(t *testing.T) {
 	c, now := New(Options{}), time.Second
 	c.costs = newCosts(Cost{WriteOp: float64(ms), WriteByte: 10})
 	serve := func(r *Request) {
@@ -235,7 +234,7 @@ func TestServiceRequestsBringNoTargetIntoForce(t *testing.T) {
 	}
 }
 
-func TestNobodyWaitsForARequestBesideTheWidthThatHasEnded(t *testing.T) {
+func TestACompletedExtraRequestDoesNotDelayOthers(t *testing.T) {
 	c, now := New(Options{MaxWidth: 1}), time.Second
 	offer := func(classes ...layout.Class) (*Request, time.Duration) {
 		for _, class := range classes {

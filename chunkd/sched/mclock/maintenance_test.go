@@ -8,7 +8,7 @@ import (
 	"strake/internal/layout"
 )
 
-// single serves one request at a time, each in the time that it is told.
+// single serves one request at a time, each with a latency that the caller chooses.
 type single struct {
 	*Core
 	t   *testing.T
@@ -34,54 +34,54 @@ func (s *single) infer(took time.Duration) {
 }
 
 const (
-	upkeepBytes = 64 << 10
-	upkeepTakes = 100 * time.Microsecond
-	upkeepRate  = float64(upkeepBytes * time.Second / upkeepTakes)
+	maintenanceBytes   = 64 << 10
+	maintenanceLatency = 100 * time.Microsecond
+	maintenanceRate    = float64(maintenanceBytes * time.Second / maintenanceLatency)
 )
 
-// upkeep runs for a time, every fourth piece with a stall. It gives its bytes a second, and
-// the part of the time that went in stalls.
-func (s *single) upkeep(d, stall time.Duration) (rate, stalled float64) {
+// maintain runs maintenance I/O for d, and stalls every fourth piece. It returns the bytes per second, and the
+// fraction of the time spent in stalls.
+func (s *single) maintain(d, stall time.Duration) (rate, stalled float64) {
 	for i, end := 0, s.now+d; s.now < end; i++ {
-		took := upkeepTakes
+		took := maintenanceLatency
 		if i%4 == 3 {
 			took, stalled = took+stall, stalled+stall.Seconds()
 		}
-		s.now += s.Rest(s.now, Key{Class: layout.ClassBackground}, upkeepBytes)
-		s.serve(Request{Class: layout.ClassBackground, Upkeep: true, Bytes: upkeepBytes}, took)
-		rate += upkeepBytes
+		s.now += s.Rest(s.now, Key{Class: layout.ClassBackground}, maintenanceBytes)
+		s.serve(Request{Class: layout.ClassBackground, Upkeep: true, Bytes: maintenanceBytes}, took)
+		rate += maintenanceBytes
 	}
 	return rate / d.Seconds(), stalled / d.Seconds()
 }
 
-func TestUpkeepGivesWayOnlyWhileATargetSuffers(t *testing.T) {
+func TestMaintenanceSlowsOnlyWhileATargetIsMissed(t *testing.T) {
 	s := newSingle(t)
-	if _, stalled := s.upkeep(time.Second, 3*ms); stalled < 0.85 {
+	if _, stalled := s.maintain(time.Second, 3*ms); stalled < 0.85 {
 		t.Errorf("it rests for nobody: stalls take only %.2f of the time", stalled)
 	}
-	s.infer(upkeepTakes)
-	if rate, _ := s.upkeep(time.Second, 0); rate < 0.99*upkeepRate {
-		t.Errorf("%.0f bytes a second of %.0f where it harms nobody", rate, upkeepRate)
+	s.infer(maintenanceLatency)
+	if rate, _ := s.maintain(time.Second, 0); rate < 0.99*maintenanceRate {
+		t.Errorf("%.0f bytes a second of %.0f where it harms nobody", rate, maintenanceRate)
 	}
-	if _, stalled := s.upkeep(3*time.Second, 3*ms); stalled > 2./crowdedShare {
+	if _, stalled := s.maintain(3*time.Second, 3*ms); stalled > 2./contendedShare {
 		t.Errorf("stalls take %.2f of the time beside inference", stalled)
 	}
-	if rate, _ := s.upkeep(2*time.Second, 10*ms); rate < 0.95*minMaintenanceRate {
+	if rate, _ := s.maintain(2*time.Second, 10*ms); rate < 0.95*minMaintenanceRate {
 		t.Errorf("%.0f bytes a second are below the floor", rate)
 	}
 	if err := s.SetClass(s.now, layout.ClassBackground, Params{Reservation: Rate{Bytes: 8 * minMaintenanceRate}}); err != nil {
 		t.Fatal(err)
 	}
-	if rate, _ := s.upkeep(time.Second, 1500*time.Microsecond); rate < 0.95*8*minMaintenanceRate {
+	if rate, _ := s.maintain(time.Second, 1500*time.Microsecond); rate < 0.95*8*minMaintenanceRate {
 		t.Errorf("%.0f bytes a second are below its reservation", rate)
 	}
-	s.upkeep(time.Second, 0)
-	if rate, _ := s.upkeep(time.Second, 0); rate < 0.99*upkeepRate {
-		t.Errorf("%.0f bytes a second of %.0f a second after the last stall", rate, upkeepRate)
+	s.maintain(time.Second, 0)
+	if rate, _ := s.maintain(time.Second, 0); rate < 0.99*maintenanceRate {
+		t.Errorf("%.0f bytes a second of %.0f a second after the last stall", rate, maintenanceRate)
 	}
 }
 
-func TestADevicesOwnJitterIsNoCrowding(t *testing.T) {
+func TestDeviceJitterIsNotContention(t *testing.T) {
 	s, random := newSingle(t), rand.New(rand.NewPCG(1, 2))
 	s.infer(ms)
 	var rested time.Duration
@@ -99,7 +99,7 @@ func TestOneStallDoesNotKeepQuantaShort(t *testing.T) {
 	s := newSingle(t)
 	s.infer(80 * time.Microsecond)
 	s.serve(Request{Class: layout.ClassTraining, Bytes: 32 << 10}, 3*ms)
-	for end := s.now + 2*reprieveAfter; s.now < end; {
+	for end := s.now + 2*retrySizeAfter; s.now < end; {
 		s.serve(Request{Class: layout.ClassTraining, Bytes: s.Quantum(false)}, 150*time.Microsecond)
 	}
 	if n := s.Quantum(false); n != MaxQuantum {
@@ -107,7 +107,7 @@ func TestOneStallDoesNotKeepQuantaShort(t *testing.T) {
 	}
 }
 
-func TestListsAloneEndATargetAndAProbe(t *testing.T) {
+func TestTargetAndProbeEndWithOnlyListRequests(t *testing.T) {
 	s := newSingle(t)
 	s.infer(ms)
 	s.width.probe, s.now = probeRequests, s.now+inUse
@@ -122,10 +122,10 @@ func TestListsAloneEndATargetAndAProbe(t *testing.T) {
 	}
 }
 
-func TestARestIsBounded(t *testing.T) {
+func TestMaintenanceDelayIsBounded(t *testing.T) {
 	s := newSingle(t)
-	s.infer(upkeepTakes)
-	s.upkeep(time.Second, 10*ms)
+	s.infer(maintenanceLatency)
+	s.maintain(time.Second, 10*ms)
 	for range 1000 {
 		if rest := s.Rest(s.now, Key{}, MaxBytesOfRequest); rest < 0 || rest > maxRest {
 			t.Fatalf("one of many callers rests for %v", rest)
@@ -133,14 +133,14 @@ func TestARestIsBounded(t *testing.T) {
 	}
 }
 
-func TestQuantaAreShortUntilLongOnesProveQuick(t *testing.T) {
+func TestQuantaStaySmallUntilLargeOnesProveFast(t *testing.T) {
 	slow := newSingle(t)
 	slow.infer(2 * ms)
 	slow.serve(Request{Class: layout.ClassBackground, Service: true, Bytes: 64 << 10}, 20*time.Microsecond) // a list
 	if n := slow.Quantum(false); n != MinQuantum {
 		t.Errorf("quanta of %d on a slow device that has seen small reads alone", n)
 	}
-	if own, other := slow.QuantumOf(layout.ClassInference), slow.QuantumOf(layout.ClassTraining); own != wholeRead || other != MinQuantum {
+	if own, other := slow.QuantumOf(layout.ClassInference), slow.QuantumOf(layout.ClassTraining); own != maxUnsplitRead || other != MinQuantum {
 		t.Errorf("quanta of %d for inference and %d for training", own, other)
 	}
 	quick := newSingle(t)
@@ -154,17 +154,17 @@ func TestQuantaAreShortUntilLongOnesProveQuick(t *testing.T) {
 	}
 }
 
-func TestATargetEndsAlsoOnADeviceThatIsNeverSaturated(t *testing.T) {
+func TestATargetExpiresOnAnUnsaturatedDevice(t *testing.T) {
 	s := newSingle(t)
 	s.infer(ms)
-	s.upkeep(inUse+time.Second, 0)
+	s.maintain(inUse+time.Second, 0)
 	if s.Quick() || s.Quantum(false) != MaxQuantum {
 		t.Errorf("quanta of %d long after the last inference read", s.Quantum(false))
 	}
 }
 
-// The width grows until requests take twice what they do alone.
-func TestAStallIsNotTakenForWhatARequestTakesAlone(t *testing.T) {
+// The width grows until requests take twice their unloaded latency, so a stall must not inflate that estimate.
+func TestAStallDoesNotInflateUnloadedLatency(t *testing.T) {
 	s := newSingle(t)
 	for _, took := range []time.Duration{ms, 20 * ms, ms, ms, 30 * ms} {
 		if s.infer(took); s.latencies[0][0].alone != ms {

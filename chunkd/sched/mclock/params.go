@@ -7,7 +7,7 @@ import (
 	"strake/internal/qos"
 )
 
-// Rate and Params are those of the class, or a device's part of them.
+// Rate and Params describe a class, or one device's share of it.
 type (
 	Rate   = qos.Rate
 	Params = qos.Params
@@ -27,13 +27,13 @@ func orDefaults(p Params) Params {
 	return p
 }
 
-// Options bound a core; zero stands for the default of each.
+// Options holds the bounds of a core. A field that is zero takes its default.
 type Options struct {
 	MinWidth, MaxWidth int   // requests at the device at once; default 1 and 64
 	Depth              int   // queued requests of all flows; default 16384
 	FlowDepth          int   // queued requests of one flow, and those at its gate; default 2048
 	GateBytes          int64 // admitted payload of one flow; default 32 MiB
-	Flows              int   // flows known at once; default 4096
+	Flows              int   // flows tracked at once; default 4096
 }
 
 func (o Options) orDefaults() Options {

@@ -40,7 +40,7 @@ func TestBadParametersAreRefused(t *testing.T) {
 	}
 }
 
-func TestDefaultsAreSound(t *testing.T) {
+func TestDefaultsAreValid(t *testing.T) {
 	for c := range 256 {
 		if p := Defaults(layout.Class(c)); p.Check() != nil || p.Weight == 0 {
 			t.Errorf("class %v: %+v", layout.Class(c), p)
@@ -51,7 +51,7 @@ func TestDefaultsAreSound(t *testing.T) {
 	}
 }
 
-func TestOwnParametersAreBounded(t *testing.T) {
+func TestFlowOverridesAreBounded(t *testing.T) {
 	c := New(Options{Flows: 2})
 	for tenant := range layout.TenantID(3) {
 		err := c.SetFlow(0, Key{tenant, one, 0}, Params{Weight: 7})

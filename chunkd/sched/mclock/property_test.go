@@ -10,7 +10,7 @@ import (
 	"strake/internal/qos"
 )
 
-// Classes of an administrator: no defaults beside weight 100.
+// These are administrator-defined classes, whose only default is a weight of 100.
 const (
 	one layout.Class = 16 + iota
 	two
@@ -18,8 +18,8 @@ const (
 	four
 )
 
-// TestReservationsAreMetAt90Percent reserves nine tenths for three classes of
-// different sizes, beside one of a hundred times their weight that wants all.
+// TestReservationsAreMetAt90Percent reserves nine tenths of the device for three classes, in different amounts.
+// They compete with a greedy class of far greater weight.
 func TestReservationsAreMetAt90Percent(t *testing.T) {
 	a := &load{Key: flowOf(one, 1), bytes: 4096, depth: 8}
 	b := &load{Key: flowOf(two, 1), bytes: 4096, depth: 32, write: true}
@@ -37,7 +37,7 @@ func TestReservationsAreMetAt90Percent(t *testing.T) {
 	within(t, "all", float64(a.ops+b.ops+c.ops+greedy.ops), 40000, 0.02)
 }
 
-// TestReservationOfBytesOnASlowDisk is the same where sizes matter.
+// TestReservationOfBytesOnASlowDisk checks the same on a device where the request size affects the cost.
 func TestReservationOfBytesOnASlowDisk(t *testing.T) {
 	a := &load{Key: flowOf(one, 1), bytes: 256 << 10, depth: 16}
 	b := &load{Key: flowOf(two, 1), bytes: 16 << 10, depth: 16}
@@ -51,11 +51,11 @@ func TestReservationOfBytesOnASlowDisk(t *testing.T) {
 	within(t, "18 MiB/s", float64(b.got), 18*20*mib, 0.05)
 }
 
-func TestLimitsAreKept(t *testing.T) {
+func TestLimitsAreEnforced(t *testing.T) {
 	for _, depth := range []int{1, 16} {
 		bytes := &load{Key: flowOf(one, 1), bytes: 64 << 10, depth: depth}
 		ops := &load{Key: flowOf(two, 1), bytes: 4096, depth: depth}
-		both := &load{Key: flowOf(three, 1), bytes: 16 << 10, depth: depth} // its bytes are what counts
+		both := &load{Key: flowOf(three, 1), bytes: 16 << 10, depth: depth} // the byte limit is the tighter one
 		d := newDisk(t, Options{}, bytes, ops, both)
 		d.set(one, Params{Limit: Rate{Bytes: 10 * mib}})
 		d.set(two, Params{Limit: Rate{Ops: 500}, Reservation: Rate{Ops: 100}})
@@ -67,8 +67,8 @@ func TestLimitsAreKept(t *testing.T) {
 	}
 }
 
-// TestWhatWasSavedKeepsALimitWithinItsBar: a flow asks for a tenth of its limit, then for all.
-func TestWhatWasSavedKeepsALimitWithinItsBar(t *testing.T) {
+// TestSavedBurstKeepsALimitWithinTolerance runs a flow at a tenth of its limit, and then at full demand.
+func TestSavedBurstKeepsALimitWithinTolerance(t *testing.T) {
 	modest := &load{Key: flowOf(one, 1), bytes: 4096, every: 20 * ms, until: window}
 	greedy := &load{Key: flowOf(one, 1), bytes: 4096, depth: 64, from: window}
 	d := newDisk(t, Options{}, modest, greedy)
@@ -77,8 +77,8 @@ func TestWhatWasSavedKeepsALimitWithinItsBar(t *testing.T) {
 	within(t, "500 ops/s", float64(greedy.ops), 5000, 0.03)
 }
 
-// TestAShallowLoadGetsMostOfItsLimit: 16 reads of 1 MiB often leave one of six devices
-// without work. With no burst they get three quarters.
+// TestAShallowLoadGetsMostOfItsLimit runs 16 reads of 1 MiB, which often leave one of six devices without work.
+// Without a burst allowance they would get three quarters of the limit.
 func TestAShallowLoadGetsMostOfItsLimit(t *testing.T) {
 	j := job{devices: 6, clients: 1, depth: 16, quanta: 4, rate: 90 * mib}
 	got := newCell(j, newByDemand(t, j)).run(20 * window)
@@ -88,8 +88,8 @@ func TestAShallowLoadGetsMostOfItsLimit(t *testing.T) {
 	}
 }
 
-// TestTenantsShareNoLimit: each tenant's flow has the class's figures for itself.
-func TestTenantsShareNoLimit(t *testing.T) {
+// TestTenantsDoNotShareALimit checks that the class's limit applies to each tenant separately.
+func TestTenantsDoNotShareALimit(t *testing.T) {
 	a := &load{Key: flowOf(one, 1), bytes: 4096, depth: 4}
 	b := &load{Key: flowOf(one, 2), bytes: 4096, depth: 4}
 	twin := &load{Key: flowOf(one, 2), bytes: 4096, depth: 64} // another connection of b
@@ -100,8 +100,8 @@ func TestTenantsShareNoLimit(t *testing.T) {
 	within(t, "tenant 2 on two connections", float64(b.ops+twin.ops), 1500, 0.03)
 }
 
-// TestSharesFollowWeights: in device time, whatever the sizes and directions, on
-// a device that serves one at a time and on one that serves several.
+// TestSharesFollowWeights checks that device time is shared by weight for any mix of sizes, reads and writes, on
+// devices with one channel and with several.
 func TestSharesFollowWeights(t *testing.T) {
 	for _, channels := range []int{1, 8} {
 		a := &load{Key: flowOf(one, 1), bytes: 4096, depth: 64}
@@ -122,9 +122,8 @@ func TestSharesFollowWeights(t *testing.T) {
 	}
 }
 
-// TestNobodyStarves: weight 1 beside weight 10000, and a device of which more is
-// reserved than it has.
-func TestNobodyStarves(t *testing.T) {
+// TestNoFlowStarves covers weight 1 against weight 10000, and a device whose reservations exceed its capacity.
+func TestNoFlowStarves(t *testing.T) {
 	small := &load{Key: flowOf(one, 1), bytes: 4096, depth: 4}
 	large := &load{Key: flowOf(two, 1), bytes: 4096, depth: 512}
 	d := newDisk(t, Options{}, small, large).perOp(4000)
@@ -140,7 +139,7 @@ func TestNobodyStarves(t *testing.T) {
 	within(t, "beside an impossible reservation", float64(small.ops), 2000, 0.1)
 }
 
-// TestReservationsShrinkInProportion when the device is slower than was reserved.
+// TestReservationsShrinkInProportion covers a device that is slower than the sum of its reservations.
 func TestReservationsShrinkInProportion(t *testing.T) {
 	a := &load{Key: flowOf(one, 1), bytes: 4096, depth: 64}
 	b := &load{Key: flowOf(two, 1), bytes: 4096, depth: 64}
@@ -152,8 +151,8 @@ func TestReservationsShrinkInProportion(t *testing.T) {
 	within(t, "the smaller one", float64(b.ops), 10000./3, 0.2)
 }
 
-// TestIdleFlowsEarnNoCredit: who was idle for ten seconds is limited, reserved
-// and weighed as if it had just begun, and takes nothing from who was not.
+// TestIdleFlowsEarnNoCredit checks that a flow that was idle for ten seconds gets the limit, reservation and share
+// of a new flow, and takes nothing from a flow that was busy.
 func TestIdleFlowsEarnNoCredit(t *testing.T) {
 	steady := &load{Key: flowOf(one, 1), bytes: 4096, depth: 64}
 	limited := &load{Key: flowOf(two, 1), bytes: 4096, depth: 64, from: 10 * time.Second}
@@ -169,8 +168,8 @@ func TestIdleFlowsEarnNoCredit(t *testing.T) {
 	within(t, "steady", float64(steady.ops), 1600, 0.05)
 }
 
-// TestDebtsAreForgotten: who had the device alone pays nothing for it later.
-func TestDebtsAreForgotten(t *testing.T) {
+// TestUsingAnIdleDeviceIncursNoDebt checks that a flow that had the device to itself is not penalized later.
+func TestUsingAnIdleDeviceIncursNoDebt(t *testing.T) {
 	a := &load{Key: flowOf(one, 1), bytes: 4096, depth: 64}
 	b := &load{Key: flowOf(two, 1), bytes: 4096, depth: 64, from: 10 * time.Second}
 	d := newDisk(t, Options{}, a, b).perOp(4000)
@@ -179,7 +178,7 @@ func TestDebtsAreForgotten(t *testing.T) {
 	within(t, "the second", float64(b.ops), 2000, 0.03)
 }
 
-// TestParametersChangeWhileWorkIsQueued.
+// TestParametersChangeWhileWorkIsQueued checks that new parameters apply to a flow with a backlog.
 func TestParametersChangeWhileWorkIsQueued(t *testing.T) {
 	a := &load{Key: flowOf(one, 1), bytes: 4096, depth: 64}
 	b := &load{Key: flowOf(one, 2), bytes: 4096, depth: 64}
@@ -200,8 +199,8 @@ func TestParametersChangeWhileWorkIsQueued(t *testing.T) {
 	within(t, "equal again", float64(b.ops), 2000, 0.03)
 }
 
-// TestALimitThatMovesIsKept: parts of cell-wide limits change with demand.
-func TestALimitThatMovesIsKept(t *testing.T) {
+// TestAChangingLimitIsEnforced varies a limit, as a device's share of a cell-wide limit varies with demand.
+func TestAChangingLimitIsEnforced(t *testing.T) {
 	a := &load{Key: flowOf(one, 1), bytes: 256 << 10, depth: 16}
 	d := newDisk(t, Options{}, a)
 	want := int64(0)
@@ -220,10 +219,9 @@ func TestALimitThatMovesIsKept(t *testing.T) {
 	}
 }
 
-// TestWhateverTheMix, drawn at random: sizes, directions, weights, limits, and
-// reservations of up to four fifths of the device's time. Each reservation is met, each
-// limit kept, and nobody starves.
-func TestWhateverTheMix(t *testing.T) {
+// TestRandomMixes draws random sizes, directions, weights and limits, and reservations of up to four fifths of the
+// device's time. Every reservation must be met, every limit must hold, and no flow may starve.
+func TestRandomMixes(t *testing.T) {
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { randomMix(t, rand.New(rand.NewPCG(seed, 1))) })
 	}
@@ -297,7 +295,7 @@ func TestShallowLoadsGetTheirWeights(t *testing.T) {
 }
 
 // The leader raises a limit's shares while a flow waits for them, and must not do so for a ceiling.
-func TestAWaitForACeilingIsNoWaitForTheLimit(t *testing.T) {
+func TestACeilingWaitDoesNotCountAsALimitWait(t *testing.T) {
 	for ceiling, want := range map[int64]bool{0: true, 4 * mib: false} {
 		d := newDisk(t, Options{}, &load{Key: flowOf(one, 1), bytes: 256 << 10, depth: 4, write: true})
 		d.set(one, Params{Limit: Rate{Bytes: 16 * mib}})

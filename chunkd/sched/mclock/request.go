@@ -7,7 +7,7 @@ import (
 	"strake/internal/qos"
 )
 
-// MaxBytesOfRequest bounds one request: the longest payload of a frame.
+// MaxBytesOfRequest is the maximum size of a request, which is the longest payload of a frame.
 const MaxBytesOfRequest = layout.MaxStripePayload
 
 // Request is one piece of work. Its owner fills in the first fields before
@@ -18,19 +18,19 @@ type Request struct {
 	Class    layout.Class
 	Job      qos.JobID // 0 unless the job has a reservation
 	Write    bool
-	Part     bool          // a later quantum of an operation that was counted already
+	Part     bool          // a later piece of an operation that was already counted
 	Service  bool          // internal I/O: it does not mark its class as in use, and is measured only with Upkeep
 	Upkeep   bool          // a rebuild or scrub, which bypasses the caches; see Rest
 	Bytes    int           // 0 to MaxBytesOfRequest
-	Deadline time.Duration // when it must be done; 0: never
-	Owner    any           // the shell's; the core never looks
+	Deadline time.Duration // when it must be complete; 0 means no deadline
+	Owner    any           // for the caller's use; the core ignores it
 
-	// Late is set by Next when the deadline can't be met any more: the request
-	// was taken out of its queue, is idle, and is not to be run.
+	// Late is set by Next when the deadline can no longer be met. The request has then been removed from its
+	// queue, is idle, and must not be run.
 	Late bool
 
 	state      state
-	extra      bool // runs beside the width
+	extra      bool // runs beyond the width
 	flow       *flow
 	next, prev *Request
 	arrived    time.Duration
@@ -41,13 +41,13 @@ type Request struct {
 // Key returns the key of the request's flow.
 func (r *Request) Key() Key { return Key{r.Tenant, r.Class, r.Job} }
 
-// Queued is how long a request that runs was queued.
+// Queued returns how long a running request was queued.
 func (r *Request) Queued() time.Duration { return r.dispatched - r.arrived }
 
-// Dispatched is when a running request got its turn.
+// Dispatched returns when a running request was dispatched.
 func (r *Request) Dispatched() time.Duration { return r.dispatched }
 
-// transfers tells whether Bytes are what the device moves; of a list they are a bound.
+// transfers reports whether Bytes is the amount that the device transfers. For a list it is only an upper bound.
 func (r *Request) transfers() bool { return !r.Service || r.Upkeep }
 
 type state uint8
@@ -59,7 +59,7 @@ const (
 	running
 )
 
-// list is a queue of requests, linked through them.
+// list is an intrusive doubly linked queue of requests.
 type list struct {
 	first, last *Request
 	n           int

@@ -2,20 +2,20 @@ package mclock
 
 import "time"
 
-// Restraint says whether a flow's limit delays its work. Among several devices the greatest counts.
+// Restraint says whether a flow's limit delays its work. Across several devices, the greatest value applies.
 type Restraint uint8
 
-// The restraints.
+// The values of Restraint.
 const (
 	Unlimited Restraint = iota // the flow has no limit
-	Within                     // it has one, and asks for less
+	Within                     // it has a limit, and its demand is below it
 	Throttled                  // its work waits for the limit, or did a moment ago
-	Stuck                      // it has one, but the device completes nothing
+	Stuck                      // it has a limit, but the device completes nothing
 )
 
 const (
-	// heldFor is how long a flow counts as throttled after it was: answers to what
-	// waited are still on their way, and the next request will wait again.
+	// heldFor is how long a flow still counts as throttled after its last wait. Replies to the delayed requests
+	// are still in flight, and the next request will wait again.
 	heldFor = time.Second
 	// stuck is how long a busy device may complete nothing before a limit no longer explains a delay.
 	stuck = time.Second
@@ -27,7 +27,7 @@ func (c *Core) Restraint(now time.Duration, k Key) Restraint {
 	switch f := c.flows[k]; {
 	case c.ParamsOf(k).Limit.IsZero() && c.ceilingOf(k) == 0:
 		return Unlimited
-	case c.running > 0 && now-c.movedAt >= stuck:
+	case c.running > 0 && now-c.progressAt >= stuck:
 		return Stuck
 	case f != nil && (f.throttledFrom >= 0 || now < f.heldUntil):
 		return Throttled

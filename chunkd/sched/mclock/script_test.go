@@ -12,14 +12,14 @@ import (
 	"strake/internal/qos"
 )
 
-// TestScripts explains the tags. Times are in ms; costs are fixed at 1 ms for a
-// request and 1 ms for each 64 KiB. Commands:
+// TestScripts runs scripts that illustrate the tags. Times are in ms. Costs are fixed at 1 ms per request plus 1
+// ms for each 64 KiB. The commands are:
 //
 //	class CLASS [reserve=OPS] [reserve-bytes=B] [limit=OPS] [weight=N]
 //	enqueue at=MS class=C [tenant=N] [n=COUNT] [bytes=B] [deadline=MS] [part]
-//	next at=MS [n=COUNT]       dispatches, each done at once unless `hold`
-//	done at=MS took=MS         the oldest that is held
-//	tags at=MS                 of all flows
+//	next at=MS [n=COUNT]       dispatches requests; each completes at once unless `hold` is given
+//	done at=MS took=MS         completes the oldest held request
+//	tags at=MS                 prints the tags of all flows
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &script{core: New(Options{MinWidth: 2, MaxWidth: 2, FlowDepth: 8})}
@@ -76,7 +76,7 @@ func (s *script) step(t *testing.T, d *datadriven.TestData) string {
 	return out.String()
 }
 
-// dispatch tells what Next gives and why.
+// dispatch prints what Next returns, and why.
 func (s *script) dispatch(now time.Duration, hold bool, out *strings.Builder) {
 	before := map[*flow]uint64{}
 	for _, f := range s.core.order {
@@ -107,16 +107,16 @@ func (s *script) dispatch(now time.Duration, hold bool, out *strings.Builder) {
 func (s *script) tags(now time.Duration, out *strings.Builder) {
 	for _, f := range s.core.order {
 		fmt.Fprintf(out, "  %v/%d: %d queued", f.key.Class, f.key.Tenant, f.queue.n)
-		tell := func(name string, at time.Duration) {
+		printTag := func(name string, at time.Duration) {
 			fmt.Fprintf(out, ", %s %v", name, at.Round(10*time.Microsecond))
 		}
 		if !f.params.Reservation.IsZero() {
-			tell("R", f.reserve.at()+s.core.behind)
+			printTag("R", f.reserve.at()+s.core.behind)
 		}
 		if !f.params.Limit.IsZero() {
-			tell("L", f.limit.at())
+			printTag("L", f.limit.at())
 		}
-		tell("P", time.Duration(f.p/weightScale*qos.DefaultWeight))
+		printTag("P", time.Duration(f.p/weightScale*qos.DefaultWeight))
 		fmt.Fprintln(out)
 	}
 }

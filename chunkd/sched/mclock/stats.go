@@ -6,7 +6,7 @@ import (
 	buckets "strake/internal/latency"
 )
 
-// Buckets is the length of a Histogram: two for each doubling from 1 µs on.
+// Buckets is the number of buckets in a Histogram. There are two for each doubling, starting at 1 µs.
 const Buckets = 56
 
 // Histogram counts durations. Bucket i ends at BucketEnd(i); the last has no end.
@@ -21,7 +21,7 @@ func (h *Histogram) add(d time.Duration) {
 	h.Sum += d
 }
 
-// BucketOf is the bucket of a duration.
+// BucketOf returns the bucket of a duration.
 func BucketOf(d time.Duration) int {
 	if d < 2*time.Microsecond {
 		return int(max(d, 0) / time.Microsecond)
@@ -29,10 +29,10 @@ func BucketOf(d time.Duration) int {
 	return min(buckets.Bucket(d), Buckets-1)
 }
 
-// BucketEnd is the end of a bucket, which does not belong to it.
+// BucketEnd returns the exclusive upper bound of a bucket.
 func BucketEnd(i int) time.Duration { return buckets.Edge(i + 1).Truncate(time.Microsecond) }
 
-// Count is the number of durations.
+// Count returns the number of recorded durations.
 func (h *Histogram) Count() (n uint64) {
 	for _, c := range h.Counts {
 		n += c
@@ -40,7 +40,7 @@ func (h *Histogram) Count() (n uint64) {
 	return n
 }
 
-// Quantile is the end of the bucket that holds the q-th part, 0 when empty.
+// Quantile returns the upper bound of the bucket that holds the q-quantile, or 0 if the histogram is empty.
 func (h *Histogram) Quantile(q float64) time.Duration {
 	left := uint64(q * float64(h.Count()))
 	for i, n := range h.Counts {
@@ -52,18 +52,18 @@ func (h *Histogram) Quantile(q float64) time.Duration {
 	return 0
 }
 
-// FlowStats is what a flow has been given since it was made.
+// FlowStats holds a flow's statistics since its creation.
 type FlowStats struct {
 	Key
 	Params                Params
 	Reads, Writes         uint64
 	ReadBytes, WroteBytes uint64
-	Hits                  Rate          // totals that the read cache served without a turn; no other figure includes them
+	Hits                  Rate          // totals served by the read cache; no other field includes them
 	Reserved              uint64        // dispatched by reservation
 	Late                  uint64        // refused because of their deadline
 	Refused               uint64        // refused because a queue was full
 	Gated                 uint64        // had to wait at the gate
-	GateTime              time.Duration // that those waited there; Queue begins after it
+	GateTime              time.Duration // total wait at the gate, which Queue does not include
 	Throttled             time.Duration
 	LimitWaits            uint64        // grows while it is throttled by its limit, as opposed to a ceiling
 	DeviceTime            time.Duration // the cost of what was served
@@ -82,10 +82,10 @@ type Stats struct {
 	Cost                    Cost
 	Capacity                Rate          // per second, according to the estimated costs
 	Lessons                 uint64        // the number of samples of saturated time behind Cost
-	Taught                  time.Duration // when the last one ended, in the core's time
-	LessonAge               time.Duration // since then; the shell's to fill in
-	Refused                 uint64        // because there were too many flows
-	Flows                   []FlowStats   // of tenants, each with its jobs
+	Taught                  time.Duration // when the last sample ended, in the core's time
+	LessonAge               time.Duration // the time since Taught; set by the caller
+	Refused                 uint64        // requests refused because there were too many flows
+	Flows                   []FlowStats   // the tenants' flows, each including its jobs
 	Jobs                    []JobStats
 }
 
@@ -122,7 +122,7 @@ func (s *flowStat) done(r *Request, took time.Duration) {
 	s.service.add(took)
 }
 
-// throttled starts and ends the time that a flow waits for its limit.
+// throttled records the start or the end of a flow's wait for its limit.
 func (f *flow) throttled(now time.Duration, yes bool) {
 	if f.throttledFrom >= 0 {
 		f.stat.throttled += now - f.throttledFrom
@@ -133,7 +133,7 @@ func (f *flow) throttled(now time.Duration, yes bool) {
 	}
 }
 
-// Stats gives a copy of all figures, flows in the order in which they came.
+// Stats returns a copy of all statistics, with the flows in order of creation.
 func (c *Core) Stats() Stats {
 	s := Stats{Width: c.width.now, Running: c.running, Waiting: c.waiting, Quantum: c.quanta, Target: c.target, Cost: c.costs.linear(),
 		Capacity: c.costs.capacity(), Lessons: c.stat.samples, Taught: c.stat.sampledAt,
@@ -156,10 +156,10 @@ func (c *Core) Stats() Stats {
 	return s
 }
 
-// Load is the number of requests that run or wait.
+// Load returns the number of running and queued requests.
 func (c *Core) Load() int { return c.running + c.waiting }
 
-// Free tells whether a request that comes now would be served at once.
+// Free reports whether a request that arrives now would be dispatched immediately.
 func (c *Core) Free(now time.Duration, k Key) bool {
 	if c.waiting > 0 || c.running >= c.width.allows() {
 		return false

@@ -4,43 +4,43 @@ import "time"
 
 const (
 	firstWidth = 16
-	// congested is how many times as long as alone a request may take whatever the
-	// target. A device that serves one at a time for s and answers l later is busy
-	// with (s+l)/s requests, and with twice as many they take 2(s+l), twice as
-	// long as alone: so it is always kept busy, and never more than twice so.
+	// congested is the factor by which a request may exceed its unloaded latency, whatever the target. Consider a
+	// device that serves one request at a time for s, and replies l later. It takes (s+l)/s requests in flight to
+	// keep it busy. With twice as many, each takes 2(s+l), or twice the unloaded latency. So this factor always
+	// keeps the device busy, with at most twice the requests it needs.
 	congested = 2
 	// slackTargets is by how many targets a request may exceed its unloaded latency while a class has a target. It
 	// matters for long pieces: one keeps the device busy, and a second would double the wait of a small read.
 	slackTargets = 1
-	// roundMin is the fewest completions that the width is judged by.
+	// roundMin is the minimum number of completions between adjustments of the width.
 	roundMin = 8
-	// probeEvery is how often, while saturated, a few requests run alone to see
-	// what the device takes without a queue; probeQuickly while a class has a target,
-	// which suffers for as long as that is overrated. probeRequests is how many.
-	probeEvery    = 10 * time.Second
-	probeQuickly  = time.Second
-	probeRequests = 8
+	// A saturated device is probed every probeEvery: probeRequests requests run one at a time to measure its
+	// unloaded latency. The interval is probeEveryWithTarget while a class has a target, because that class
+	// suffers for as long as the unloaded latency is overestimated.
+	probeEvery           = 10 * time.Second
+	probeEveryWithTarget = time.Second
+	probeRequests        = 8
 	// inUse is how long after its last request a class's target still counts.
 	inUse = 10 * time.Second
 )
 
-// width adapts how many requests are at the device. It is judged in rounds of
-// completions: cut by a quarter when most were slower than allowed, one more when
-// most would not be slower with another beside them, and others wait.
+// width adapts the number of requests in flight at the device, once per round of completions. It shrinks by a
+// quarter if most requests were slower than allowed. It grows by one if requests are waiting, and most would have
+// stayed within the allowed latency with one more in flight.
 type width struct {
 	least, most int
 	now         int
-	peak        int // most at the device at once in this round
-	// Completions of this round: all, those slower than allowed, and those that
-	// one more beside them would not make so.
-	seen, slow, roomy int
-	wanted            bool
-	probe             int // requests that are still to run alone
-	probed            time.Duration
-	lone              *Request // that runs with nothing beside so far
+	peak        int // the most requests in flight at once in this round
+	// These count the completions of this round: all of them, those slower than allowed, and those that would have
+	// been fast enough with one more request in flight.
+	seen, slow, withHeadroom int
+	wanted                   bool
+	probe                    int // the number of requests that must still run alone
+	probed                   time.Duration
+	lone                     *Request // the request that has had the device to itself so far, if any
 }
 
-// allows tells how many requests may be at the device.
+// allows returns how many requests may be in flight at the device.
 func (w *width) allows() int {
 	if w.probe > 0 {
 		return 1
@@ -49,14 +49,14 @@ func (w *width) allows() int {
 }
 
 // saturated notes that requests wait because the width is used up.
-func (w *width) saturated(now time.Duration, quick bool) {
+func (w *width) saturated(now time.Duration, hasTarget bool) {
 	w.wanted = true
-	if since := now - w.probed; since >= probeEvery || quick && since >= probeQuickly {
+	if since := now - w.probed; since >= probeEvery || hasTarget && since >= probeEveryWithTarget {
 		w.probed, w.probe = now, probeRequests
 	}
 }
 
-// began notes a dispatch; n are at the device with it.
+// began records a dispatch. n is the number of requests in flight, including r.
 func (w *width) began(r *Request, n int) {
 	w.peak = max(w.peak, n)
 	w.lone = nil
@@ -65,20 +65,20 @@ func (w *width) began(r *Request, n int) {
 	}
 }
 
-// allowed is how long a request may take: target, or what a busy device needs.
-// quick tells that the target is a class's.
-func (l *latency) allowed(target time.Duration, quick bool) time.Duration {
+// allowed returns how long a request may take: the target, or the latency of a busy device if that is longer.
+// hasTarget says whether the target comes from a class.
+func (l *latency) allowed(target time.Duration, hasTarget bool) time.Duration {
 	busy := congested * l.alone
-	if quick {
+	if hasTarget {
 		busy = min(busy, l.alone+slackTargets*target)
 	}
 	return max(target, busy)
 }
 
-// skipped notes a completion that tells nothing. A probe must end all the same.
+// skipped records a completion that yields no measurement. It still counts towards the end of a probe.
 func (w *width) skipped() { w.probe = max(0, w.probe-1) }
 
-// done judges a completion by what it was allowed.
+// done compares a completed request with its allowed latency, and adjusts the width at the end of a round.
 func (w *width) done(r *Request, took, allowed time.Duration, lat *latency) {
 	if w.lone == r {
 		w.lone = nil
@@ -92,7 +92,7 @@ func (w *width) done(r *Request, took, allowed time.Duration, lat *latency) {
 	if took > allowed {
 		w.slow++
 	} else if took+r.cost <= allowed {
-		w.roomy++
+		w.withHeadroom++
 	}
 	if w.seen < max(roundMin, w.now) {
 		return
@@ -100,8 +100,8 @@ func (w *width) done(r *Request, took, allowed time.Duration, lat *latency) {
 	switch {
 	case w.slow*2 > w.seen:
 		w.now = max(w.least, min(w.now, w.peak)*3/4)
-	case w.roomy*2 > w.seen && w.wanted:
+	case w.withHeadroom*2 > w.seen && w.wanted:
 		w.now = min(w.most, w.now+1)
 	}
-	w.seen, w.slow, w.roomy, w.peak, w.wanted = 0, 0, 0, 0, false
+	w.seen, w.slow, w.withHeadroom, w.peak, w.wanted = 0, 0, 0, 0, false
 }
