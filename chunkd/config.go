@@ -38,12 +38,13 @@ type Recoverer interface {
 	Follow(cell layout.CellID, addresses string)
 }
 
-// nameServerHost is a Recoverer of a program that was written for release 0.3.0, which had no Config.ServeNames.
+// nameServerHost is implemented by the Recoverer of a program written for release 0.3.0, which had no
+// Config.ServeNames.
 type nameServerHost interface {
 	ServeNames(grpc.ServiceRegistrar) (stop func())
 }
 
-// serveNames starts the service of name servers if the configuration has one. It returns what stops that, or nil.
+// serveNames starts the name server service if one is configured. It returns a function that stops it, or nil.
 func (c *Config) serveNames(on grpc.ServiceRegistrar) (stop func()) {
 	if c.ServeNames != nil {
 		return c.ServeNames(on)
@@ -84,8 +85,9 @@ type Config struct {
 
 	Policy    network.Policy
 	Recoverer Recoverer // nil: RecoverVolume is refused
-	// ServeNames registers the service that runs the name servers of file systems, and returns what stops them.
-	// If it is nil, the Recoverer's method of that name is used. Without either, this server runs none.
+	// ServeNames registers the service that runs the name servers of file systems, and returns a function that
+	// stops them. If it is nil, the Recoverer's method of that name is used. Without either, this server runs no
+	// name servers.
 	ServeNames func(grpc.ServiceRegistrar) (stop func())
 
 	Limits  server.Limits
@@ -219,7 +221,7 @@ func (c *Config) shaped() error {
 	return nil
 }
 
-// controlFor is the control plane's default address.
+// controlFor returns the default control address for a data address.
 func controlFor(data string) (string, error) {
 	host, text, err := net.SplitHostPort(data)
 	if err != nil {

@@ -29,7 +29,7 @@ type collector struct {
 
 	connections prometheus.Collector
 
-	ofServer []prometheus.Collector // those that need more than the data plane
+	ofServer []prometheus.Collector // the collectors that need more than the data plane
 }
 
 // Figures returns the server's metrics, for a process that has its own endpoint.
@@ -124,7 +124,7 @@ func (f *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// newReadFigures returns the metrics of device reads and the read cache.
+// newReadMetrics returns the metrics of device reads and the read cache.
 func newReadMetrics(s *Server) prometheus.CollectorFunc {
 	desc := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc("strake_"+name, help, labels, nil)

@@ -100,7 +100,7 @@ func (p *prober) checkDirectory() {
 	p.device.condition.tryCreate(p.device.dir)
 }
 
-// begin starts the clock of a probe, or starts it again.
+// begin starts or restarts the timer of a probe.
 func (p *prober) begin() {
 	p.end()
 	p.mu.Lock()
@@ -118,7 +118,7 @@ func (p *prober) end() {
 	}
 }
 
-// inFlightFor returns the age of the probe in flight without pauses of the process, or 0 if there is none.
+// inFlightFor returns the age of the probe in flight, excluding pauses of the process, or 0 if there is none.
 func (p *prober) inFlightFor() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,4 +1,4 @@
-// Package errand keeps a released name.
+// Package errand exists only to preserve a released name.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //

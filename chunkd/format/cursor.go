@@ -9,15 +9,15 @@ import (
 	"strake/proto/stripe"
 )
 
-// The cursor, which is the shard that a scrub passed last. It has no version: it is a
-// hint, and a program that can't read it does without.
+// The cursor records the shard that a scrub finished last. It has no version, because it is only a hint, and a
+// program that cannot read it can ignore it.
 //
 //	 0 10  the shard's key, as in the index (key.go)
 //	10  4  CRC32C of all bytes before, little-endian
 const (
-	// CursorFile is its name in a device's directory.
+	// CursorFile is the name of the cursor's file in a device's directory.
 	CursorFile = "SCRUB"
-	// CursorLen is its length in bytes.
+	// CursorLen is the length of an encoded cursor in bytes.
 	CursorLen = shardKeyLen + 4
 )
 
@@ -27,7 +27,7 @@ func AppendCursor(b []byte, k layout.ShardKey) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[len(b)-shardKeyLen:], stripe.Castagnoli))
 }
 
-// DecodeCursor reads it. Error: Corrupt.
+// DecodeCursor decodes a cursor. Errors are of kind Corrupt.
 func DecodeCursor(b []byte) (layout.ShardKey, error) {
 	k, ok := DecodeShardKey(b[:min(len(b), shardKeyLen)])
 	if !ok || string(AppendCursor(nil, k)) != string(b) {

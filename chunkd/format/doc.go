@@ -4,19 +4,17 @@
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// It is pure: bytes in, values out. Each format starts with a drawing, then
-// encode, decode and validate side by side. Numbers are little-endian in values
-// and big-endian in keys, so that keys sort. Everything here is frozen within
-// its version; a decoder refuses a version that it does not know, and any
-// flipped bit. The samples in testdata were written when a version was frozen
-// and are read by today's code.
+// The package is pure: it converts between bytes and values. Each format starts with a drawing, followed by its
+// encoder, decoder and validation. Numbers are little-endian in values, and big-endian in keys so that keys sort.
+// Every format is frozen within its version. A decoder rejects an unknown version, and any flipped bit. The
+// samples in testdata were written when each version was frozen, and the current code must read them.
 //
 // A device's directory:
 //
 //	SUPERBLOCK        two slots
 //	LOCK              held by the process that has the device open
-//	RESERVE           zeros, given up when the disk is really full
-//	SCRUB             where the scrub goes on (cursor.go); may be missing
+//	RESERVE           zeros; released when the disk is completely full
+//	SCRUB             where the scrub resumes (cursor.go); may be missing
 //	index/            Pebble: shards, stripes, tombstones, doubts, marks
 //	log/N             the append log's files, N from 0, of fixed length
 //	shards/SSSS-XX-GG one sparse data file per shard (see ShardFileName)

@@ -7,8 +7,8 @@ import (
 	"strake/internal/layout"
 )
 
-// Index keys. A kind byte, then big-endian numbers, so that keys sort by shard,
-// and the stripes of a shard by offset, then seq:
+// An index key is a kind byte followed by big-endian numbers. Keys therefore sort by shard, and the stripes of a
+// shard sort by offset, then seq:
 //
 //	's' segment (8) shard (1)                       a shard (shard.go)
 //	'r' segment (8) shard (1) offset (8) seq (8)    a stripe: its encoded header
@@ -18,8 +18,8 @@ import (
 //	'm'                                             the Mark of the last move (mark.go)
 //	'm' 1                                           the Mark of the last other batch
 //
-// There are no other kinds: a program of another version that adds one, or writes
-// tombstones or doubts in another way, raises the superblock's version.
+// There are no other kinds. A program version that adds one, or that encodes tombstones or doubts differently,
+// must raise the superblock's version.
 //
 // A stripe's value is the header as it came from the writer: it has its own
 // checksum and names its shard, offset and seq. The unit's bytes are in the
@@ -36,12 +36,12 @@ const (
 	stripeKeyLen = shardKeyLen + 16
 )
 
-// Kinds are all kinds of keys, ascending.
+// Kinds lists all kinds of keys in ascending order.
 const Kinds = "dmrst"
 
-// AppendMarkKey appends the key of a mark. There are two, because batches that
-// run beside the moves could write an older `freed` after a newer one: only the
-// last move's counts. `durable` is the higher of both.
+// AppendMarkKey appends the key of a mark. There are two marks, because a batch that runs concurrently with a move
+// could overwrite a newer `freed` with an older one. Only the last move's `freed` is valid, and `durable` is the
+// higher of the two values.
 func AppendMarkKey(b []byte, move bool) []byte {
 	if move {
 		return append(b, KindMark)

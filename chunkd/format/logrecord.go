@@ -10,11 +10,10 @@ import (
 	"strake/proto/stripe"
 )
 
-// A record of the append log: head, stripe header, payload, zeros up to the
-// next LogStep. Records that were written and synced together are a batch; they
-// lie one after another, and a batch begins at a multiple of the device's sector,
-// LogStep to LogAlign, so that a write never covers a sector that holds synced
-// bytes. Head, version 2, frozen:
+// A record of the append log consists of a head, a stripe header, a payload, and zeros up to the next LogStep.
+// Records that were written and synced together form a batch, and are contiguous. A batch begins at a multiple of
+// the device's sector size (LogStep to LogAlign), so that a write never covers a sector that holds synced bytes.
+// This is the head in version 2, which is frozen:
 //
 //	 0  4  magic "SKL1"
 //	 4  1  version (2)    5  1  shard    6  2  zero
@@ -28,7 +27,7 @@ import (
 //	56  4  length of the payload; a multiple of 4096, may be 0
 //	60  4  CRC-32 (IEEE) of stripe header and payload; version 1: the header's own checksum
 //	64  8  incarnation that wrote it
-//	72  8  tag: SHA-256 of the device's log key and the 72 bytes before, cut
+//	72  8  tag: truncated SHA-256 of the device's log key and the 72 bytes before
 //	80  .. stripe header (has its CRC), payload (its block CRCs are in the header)
 //
 // Log files are reused, so a torn write leaves parts of an older record behind the new
@@ -36,18 +35,17 @@ import (
 // CRC32C, as file system metadata often does. So version 2 adds a checksum with another
 // polynomial. Version 1 is still read.
 //
-// The tag is keyed because a reader looks for heads at every LogStep of a file
-// that also holds payloads, which tenants choose: none can forge a record.
+// The tag is keyed so that a tenant cannot forge a record. A reader looks for heads at every LogStep of a file
+// that also holds payloads, whose content tenants choose.
 //
-// Reading a log: LSNs have no gaps, and a batch is written only after the one
-// before it was synced. So a record is a torn tail, never durable, only if its
-// LSN is in the last batch or after it; one missing or damaged below that was
-// durable once and is damaged now.
+// LSNs have no gaps, and a batch is written only after the previous one was synced. So when a log is read, a
+// missing or damaged record can be a torn tail that was never durable only if its LSN is in the last batch or
+// after it. A record with a lower LSN was once durable, and has been corrupted since.
 const (
 	// LogHeadLen is the length of a head in bytes.
 	LogHeadLen = 80
-	// LogStep is the alignment of a record, LogAlign that of a log file's length and
-	// the most that a batch has, in bytes.
+	// LogStep is the alignment of a record, in bytes. LogAlign is the alignment of a log file's length, and the
+	// largest alignment of a batch.
 	LogStep  = 512
 	LogAlign = 4096
 
@@ -58,7 +56,7 @@ const (
 
 // LogHead is the head of a log record.
 type LogHead struct {
-	LSN, First  LSN // First <= LSN: the batch's first
+	LSN, First  LSN // First is the LSN of the batch's first record; First <= LSN
 	Key         layout.ShardKey
 	Generation  layout.Generation
 	Seq         layout.Seq
@@ -107,7 +105,7 @@ func (h *LogHead) Put(b []byte, key *[16]byte) {
 	le.PutUint64(b[logTagAt:], tag(key, b))
 }
 
-// DecodeLogHead reads a head. ok is false when there is none, or a damaged one.
+// DecodeLogHead decodes a head. ok is false if b holds no head, or a damaged one.
 func DecodeLogHead(b []byte, key *[16]byte) (h LogHead, ok bool) {
 	le := binary.LittleEndian
 	if len(b) < LogHeadLen || le.Uint32(b) != logMagic || !knownLogVersion(b[4]) || tag(key, b) != le.Uint64(b[logTagAt:]) {
@@ -125,9 +123,9 @@ func DecodeLogHead(b []byte, key *[16]byte) (h LogHead, ok bool) {
 		h.Offset >= 0 && h.Offset <= layout.MaxShardLength && h.Offset%layout.BlockSize == 0
 }
 
-// AlienLogHead tells whether b begins with a head that another version of this
-// program wrote on this device, which one, and the record's LSN. Magic, version,
-// LSN and tag lie where they are in every version.
+// AlienLogHead reports whether b begins with a head that this device wrote in an unknown format version. If so, it
+// also returns that version and the record's LSN. The magic, version, LSN and tag have the same offsets in every
+// version.
 func AlienLogHead(b []byte, key *[16]byte) (version byte, lsn LSN, alien bool) {
 	le := binary.LittleEndian
 	if len(b) < LogHeadLen || le.Uint32(b) != logMagic || knownLogVersion(b[4]) || tag(key, b) != le.Uint64(b[logTagAt:]) {
@@ -136,7 +134,7 @@ func AlienLogHead(b []byte, key *[16]byte) (version byte, lsn LSN, alien bool) {
 	return b[4], LSN(le.Uint64(b[8:])), true
 }
 
-// Body splits what follows the head in the record b and verifies all of it.
+// Body verifies the record b, and returns its stripe header and payload.
 func (h *LogHead) Body(b []byte) (header, payload []byte, err error) {
 	if int64(len(b)) < h.Len() {
 		return nil, nil, errs.New(errs.Corrupt, "read log record", "%d bytes, want %d", len(b), h.Len())
@@ -156,7 +154,7 @@ func (h *LogHead) Body(b []byte) (header, payload []byte, err error) {
 	return header, payload, err
 }
 
-// tag seals a head: 8 bytes of SHA-256 under the device's key.
+// tag authenticates a head. It returns 8 bytes of a SHA-256 that is keyed with the device's key.
 func tag(key *[16]byte, head []byte) uint64 {
 	var b [16 + logTagAt]byte
 	copy(b[:], key[:])

@@ -15,7 +15,7 @@ import (
 //	 8 16  device UUID
 //	24  8  incarnation
 //	32  8  freed: log records up to this LSN are in data files
-//	40  8  durable: log records up to this LSN were synced for sure
+//	40  8  durable: log records up to this LSN are known to be synced
 //	48  4  CRC32C of all bytes before
 //
 // A tombstone: generation (4), CRC32C (4). A doubt: unit length (4), CRC32C (4).
@@ -32,7 +32,7 @@ const (
 // LSN numbers the records of a device's append log, starting at 1.
 type LSN uint64
 
-// Mark binds an index to its device and tells what the log no longer needs.
+// Mark binds an index to its device, and records which log records are no longer needed.
 type Mark struct {
 	UUID        layout.UUID
 	Incarnation layout.Incarnation
@@ -59,7 +59,7 @@ func DecodeMark(b []byte) (Mark, error) {
 	if end < 1 || crc32.Checksum(b[:end], stripe.Castagnoli) != le.Uint32(b[end:]) {
 		return Mark{}, errs.New(errs.Corrupt, op, "checksum differs in %d bytes", len(b))
 	}
-	if b[0] != markVersion { // which may have another length
+	if b[0] != markVersion { // checked first, because another version may have another length
 		return Mark{}, errs.New(errs.Version, op, "version %d, this program reads %d", b[0], markVersion)
 	}
 	if len(b) != MarkLen {
@@ -77,16 +77,16 @@ func DecodeMark(b []byte) (Mark, error) {
 // that was deleted here.
 func AppendTombstone(b []byte, g layout.Generation) []byte { return appendSealed(b, uint32(g)) }
 
-// DecodeTombstone reads it.
+// DecodeTombstone decodes the record of a deleted shard.
 func DecodeTombstone(b []byte) (layout.Generation, error) {
 	v, err := decodeSealed("decode tombstone", b)
 	return layout.Generation(v), err
 }
 
-// AppendDoubt appends the record of a damaged stripe: its unit in bytes.
+// AppendDoubt appends the record of a damaged stripe, which holds the length of its unit in bytes.
 func AppendDoubt(b []byte, unit uint32) []byte { return appendSealed(b, unit) }
 
-// DecodeDoubt reads it.
+// DecodeDoubt decodes the record of a damaged stripe.
 func DecodeDoubt(b []byte) (unit uint32, err error) { return decodeSealed("decode doubt", b) }
 
 func appendSealed(b []byte, v uint32) []byte {

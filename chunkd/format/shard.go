@@ -48,17 +48,16 @@ const (
 	ShardIncomplete ShardState = 4
 )
 
-// ShardFlags of a shard's record.
+// ShardFlags holds the flags of a shard's record.
 type ShardFlags uint8
 
 const (
-	// FlagMap: the shard holds pages of an extent map.
+	// FlagMap means that the shard holds pages of an extent map.
 	FlagMap ShardFlags = 1
-	// FlagUntrimmed: finalized, but what lies beyond the seal may still be in
-	// the data file.
+	// FlagUntrimmed means that the shard is finalized, but its data file may still hold data beyond the seal.
 	FlagUntrimmed ShardFlags = 2
-	// FlagDoubtful: the list may lack stripes that were durable here (a corrupt log, a missing file), so a
-	// stripe's absence does not prove that it was never written.
+	// FlagDoubtful means that the list may lack stripes that were durable here, because of a corrupt log or a
+	// missing file. A stripe's absence then does not prove that it was never written.
 	FlagDoubtful ShardFlags = 4
 )
 
@@ -103,7 +102,7 @@ func DecodeShard(b []byte) (Shard, error) {
 	if end < 1 || crc32.Checksum(b[:end], stripe.Castagnoli) != le.Uint32(b[end:]) {
 		return Shard{}, errs.New(errs.Corrupt, op, "checksum differs in %d bytes", len(b))
 	}
-	if b[0] != shardVersion { // which may have another length
+	if b[0] != shardVersion { // checked first, because another version may have another length
 		return Shard{}, errs.New(errs.Version, op, "version %d, this program reads %d", b[0], shardVersion)
 	}
 	if len(b) != ShardRecordLen {

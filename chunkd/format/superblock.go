@@ -9,7 +9,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// The superblock tells whose a device is. Versions 1 and 2, little-endian, frozen:
+// The superblock identifies a device and its owner. Versions 1 and 2 are little-endian and frozen:
 //
 //	  0  8  magic "SKDEV1\0\0"
 //	  8  4  version: 1, or 2 if stripe records may have block hashes
@@ -20,19 +20,19 @@ import (
 //	 56  8  device id (0: not registered yet)
 //	 64  8  incarnation (0: never opened)
 //	 72  8  write: counts the writes of this superblock
-//	 80 16  log key: secret of this device, seals the heads of log records
+//	 80 16  log key: this device's secret, which authenticates the heads of log records
 //	 96 412 zero
 //	508  4  CRC32C of all bytes before
 //
-// It is kept in two slots, at 0 and SlotDistance of one file, written and
-// synced one after the other. A slot is one disk sector, so a power cut leaves
-// at least one whole; the valid one with the higher write count holds.
+// It is stored in two slots, at offsets 0 and SlotDistance of one file, which are written and synced one after the
+// other. A slot is one disk sector, so a power cut leaves at least one intact. The valid slot with the higher
+// write count is the current one.
 const (
 	// SuperblockLen is the length of one slot in bytes.
 	SuperblockLen = 512
-	// SlotDistance lies between the two slots, in bytes: no two share a page.
+	// SlotDistance is the distance between the two slots in bytes. It keeps them in different pages.
 	SlotDistance = 4096
-	// SuperblockFileLen is the length of the file of both slots.
+	// SuperblockFileLen is the length of the file that holds both slots.
 	SuperblockFileLen = SlotDistance + SuperblockLen
 
 	superblockVersion = 2
@@ -97,9 +97,9 @@ func DecodeSuperblock(b []byte) (Superblock, error) {
 	}, nil
 }
 
-// PickSuperblock reads both slots of a superblock file and gives the one that
-// holds. Error: Version when either was written by a program of another version,
-// for the other slot is a life that is over; Corrupt.
+// PickSuperblock decodes both slots of a superblock file and returns the current one. It fails with Version if
+// either slot has an unknown version, because the other slot then belongs to an earlier incarnation. Other errors
+// are of kind Corrupt.
 func PickSuperblock(file []byte) (Superblock, error) {
 	if len(file) < SuperblockFileLen {
 		return Superblock{}, errs.New(errs.Corrupt, "read superblock", "%d bytes, want %d", len(file), SuperblockFileLen)

@@ -1,7 +1,7 @@
 package format
 
-// The versions of what this program writes on a device: the superblock, a shard's
-// record and mark in the index, and records of the append log.
+// These are the format versions that this program writes on a device: for the superblock, for shard records and
+// marks in the index, and for records of the append log.
 const (
 	SuperblockVersion = superblockVersion
 	ShardVersion      = shardVersion

@@ -15,10 +15,10 @@ const (
 	viewVersion = 1
 )
 
-// View is an encoded stripe header read in place: identity, place, and the
-// checksums of its own shard's unit. Unlike stripe.Decode it allocates nothing,
-// which the read path needs; it checks the header's checksum and what it reads,
-// not how the ranges fit together (stripe.Decode did, before it was stored).
+// View is an encoded stripe header that is read in place. It exposes the stripe's identity and position, and the
+// checksums of this shard's unit. Unlike stripe.Decode, parsing it allocates nothing, which the read path
+// requires. It validates the header's checksum and the fields that it reads, but not the consistency of the
+// ranges. stripe.Decode checked those before the header was stored.
 type View struct {
 	Cell    layout.CellID
 	Volume  layout.VolumeID
@@ -28,8 +28,8 @@ type View struct {
 	Seq     layout.Seq
 	Offset  layout.ShardOffset
 	Unit    uint32
-	CRC     uint32 // the header's own
-	crcs    []byte // of the blocks of this shard's unit
+	CRC     uint32 // the checksum of the header itself
+	crcs    []byte // the block checksums of this shard's unit
 }
 
 // ParseView reads one header that fills b. Errors are of kind Corrupt or Version.
@@ -62,7 +62,7 @@ func ParseView(b []byte) (View, error) {
 	return v, nil
 }
 
-// Key names the shard that the header belongs to.
+// Key returns the shard that the header belongs to.
 func (v *View) Key() layout.ShardKey { return layout.ShardKey{Segment: v.Segment, Shard: v.Shard} }
 
 // End is the first offset after the unit.

@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// idleAfter is the time without a request after which a connection makes room for any other.
+	// idleAfter is the time without a request after which any new connection may replace a connection.
 	idleAfter = 5 * time.Second
 	// greetWithin is how long a connection beyond the limit has to name its flow, before a newer one may replace it.
 	greetWithin = 250 * time.Millisecond
-	// sampled is among how many connections the least recently used one is chosen.
+	// sampled is the size of the sample from which the least recently used connection is chosen.
 	sampled = 32
 )
 
@@ -52,7 +52,7 @@ func (c *Connection) Used(now time.Time) { c.lastUsed.Store(now.UnixNano()) }
 // successors. A client could otherwise never replace a connection whose TLS keys are worn out.
 type Connections struct {
 	limit int
-	count atomic.Int64 // of those that are counted; changes under mu
+	count atomic.Int64 // the connections in state counted; changes under mu
 
 	mu      sync.Mutex // guards all below
 	byFlow  map[Flow]map[*Connection]struct{}
@@ -60,16 +60,17 @@ type Connections struct {
 	surplus []*Connection // oldest first
 }
 
-// NewConnections returns an empty table for so many connections.
+// NewConnections returns an empty table for at most limit connections.
 func NewConnections(limit int) *Connections {
 	return &Connections{limit: limit, byFlow: map[Flow]map[*Connection]struct{}{}}
 }
 
-// Crowded reports whether so few connections are left that clients should do without further ones.
+// Crowded reports whether so few connections are left that clients should not open additional ones.
 func (t *Connections) Crowded() bool { return int(t.count.Load()) > t.limit*3/4 }
 
-// MustWait reports whether Add would drop a connection that has not had time to name its flow. That might be
-// one of inference, and its client would learn no reason. New connections should then stay in the kernel's backlog.
+// MustWait reports whether Add would drop a connection that has not had time to name its flow. It might be an
+// inference connection, and its client would not be given a reason. New connections should then stay in the
+// kernel's backlog.
 func (t *Connections) MustWait(now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -78,7 +79,7 @@ func (t *Connections) MustWait(now time.Time) bool {
 
 func (t *Connections) surplusIsFull() bool { return len(t.surplus) >= max(t.limit/32, 4) }
 
-// Add takes a new connection. The caller must close dropped, unless that is nil.
+// Add registers a new connection. The caller must close dropped, unless that is nil.
 func (t *Connections) Add(c *Connection, now time.Time) (dropped *Connection) {
 	c.Used(now)
 	t.mu.Lock()
@@ -95,8 +96,8 @@ func (t *Connections) Add(c *Connection, now time.Time) (dropped *Connection) {
 	return dropped
 }
 
-// Assign counts a connection towards a flow. The caller must close dropped, unless that is nil. It may be
-// c itself. idle says that its client will hardly notice.
+// Assign counts a connection towards a flow. The caller must close dropped, unless that is nil. It may be c
+// itself. idle reports that dropped was idle, so its client will hardly notice.
 func (t *Connections) Assign(c *Connection, flow Flow, now time.Time) (dropped *Connection, idle bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -130,7 +131,7 @@ func (t *Connections) Remove(c *Connection) {
 	t.remove(c)
 }
 
-// victim returns the connection that makes room for one of a flow, or nil.
+// victim returns the connection to close to make room for a new one in flow, or nil.
 func (t *Connections) victim(flow Flow, now time.Time) (c *Connection, idle bool) {
 	class := flow.Class
 	for other, count := range t.byClass {

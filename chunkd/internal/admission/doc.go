@@ -1,6 +1,6 @@
-// Package admission shares out what a request needs before it reaches a device's scheduler: a
-// connection, memory and a lookup worker. Its one rule is that no class or tenant can use up any
-// of them, so that a request waits for another class only in the scheduler.
+// Package admission allocates the resources that a request needs before it reaches a device's scheduler: a
+// connection, memory and a lookup worker. Its one rule is that no class or tenant can exhaust any of them, so that
+// a request waits for another class only in the scheduler.
 //
 // It knows nothing of weights, reservations or limits. A second scheduler in front of the first
 // would spoil the guarantees of both. It only makes sure that every flow with work has some of it

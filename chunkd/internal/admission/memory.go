@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// leastCharge is the least that a request counts for, which bounds the number of small ones.
+	// leastCharge is the minimum charge for a request, which bounds the number of small ones.
 	leastCharge = 64 << 10
 	// leastDepth is the smallest limit on the reads that one flow has in the scheduler.
 	leastDepth = 256
@@ -26,7 +26,7 @@ type Flow struct {
 	Tenant layout.TenantID
 }
 
-// Line names the requests that wait in one queue.
+// Line identifies one queue of waiting requests.
 type Line struct {
 	Flow
 	Job  qos.JobID // 0 unless the job has a reservation
@@ -71,7 +71,8 @@ type Memory struct {
 
 	mu     sync.Mutex // guards all below
 	shares shares
-	// reads counts those that are admitted and not yet served. movedAt is when one was last served, or the first began.
+	// reads counts the reads that are admitted and not yet served. movedAt is when one was last served, or when
+	// the first began.
 	reads   int
 	movedAt time.Time
 }
@@ -96,7 +97,7 @@ func (m *Memory) Try(c Claim) (g Grant, admitted bool) {
 	return m.grant(a, c.Bytes), true
 }
 
-// Enter admits a ticket, now or when its turn comes.
+// Enter admits a ticket immediately, or queues it until it can be admitted.
 func (m *Memory) Enter(t *Ticket) {
 	m.mu.Lock()
 	m.shares.enqueue(t)
@@ -177,9 +178,9 @@ func (m *Memory) admitAndUnlock() {
 	}
 }
 
-// Served says that a read has left the scheduler and the device. It keeps its memory until Release,
-// but a client that is slow to take the reply no longer keeps other reads from the device.
-// It reports whether many connections are waiting in the same line.
+// Served records that a read has left the scheduler and the device. It keeps its memory until Release, but a
+// client that is slow to receive the reply no longer keeps other reads from the device. Served reports whether
+// many connections are waiting in the same line.
 func (g *Grant) Served() (crowded bool) { return g.giveBack(0) }
 
 // Release frees the memory. A second call does nothing.

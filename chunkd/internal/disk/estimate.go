@@ -9,22 +9,24 @@ import (
 const (
 	// window is how long work is observed for one correction. It outlasts bursts.
 	window = 5 * time.Second
-	// The disk was saturated in a window if requests waited for it in this part of the samples.
+	// The disk was saturated in a window if requests waited for it in this fraction of the samples.
 	saturatedPart = 0.8
-	// lowest is the least part of its calibration that an estimate falls to.
+	// lowest is the lower bound of an estimate, as a fraction of its calibration.
 	lowest = 1.0 / 8
-	// recovery is the part of the way back to the calibration that a lowered estimate goes in a quiet window.
+	// recovery is the fraction of the gap to the calibration that a lowered estimate regains in an unsaturated
+	// window.
 	recovery = 1.0 / 64
 )
 
-// Estimate is a calibration that observed work corrects. A rate that the disk has sustained raises it: the
-// calibration was short, or disturbed. A saturated disk that does less lowers it: its write cache is full, or it is
-// being throttled. An Estimate is not safe for concurrent use.
+// Estimate is a calibration that is corrected by observed work. It rises if the disk sustains a higher rate, which
+// means that the calibration was too short or was disturbed. It falls if the disk is saturated at a lower rate,
+// which means that its write cache is full or that it is being throttled. An Estimate is not safe for concurrent
+// use.
 type Estimate struct {
 	calibrated, current Work
 
-	began              time.Time // of the window
-	totals             Work      // then
+	began              time.Time // the start of the window
+	totals             Work      // the totals at that time
 	samples, saturated float64
 }
 
@@ -33,7 +35,7 @@ func NewEstimate(calibrated Work) *Estimate {
 	return &Estimate{calibrated: calibrated, current: calibrated}
 }
 
-// Rate returns what admission may count on: the slower of reads and writes.
+// Rate returns the capacity that admission control may assume, which is the lower of the read and write rates.
 func (e *Estimate) Rate() qos.Rate { return e.current.slower() }
 
 // Corrected reports whether Rate differs noticeably from the calibration.
@@ -64,7 +66,7 @@ func (e *Estimate) Observe(now time.Time, totals Work, saturated bool) {
 }
 
 func (e *Estimate) correct(rates Work, saturated bool) {
-	var parts Work // of the disk's time, by the current estimate
+	var parts Work // fractions of the disk's time, by the current estimate
 	busy := 0.0
 	for i, rate := range rates {
 		e.current[i] = max(e.current[i], rate, 1)
@@ -75,7 +77,7 @@ func (e *Estimate) correct(rates Work, saturated bool) {
 		switch {
 		case !saturated:
 			e.current[i] += max(0, calibrated-e.current[i]) * recovery
-		case busy > 0 && busy < 1: // half of the error, and mostly in the figure that explains the most
+		case busy > 0 && busy < 1: // correct half of the error, mostly in the rate that uses the most time
 			e.current[i] = max(e.current[i]*(1-(1-busy)/2*parts[i]/busy), calibrated*lowest)
 		}
 	}

@@ -14,7 +14,8 @@ import (
 const (
 	// idleAfter is the time without a request after which a class counts as idle.
 	idleAfter = 2 * time.Second
-	// fullLinkMemory is how long late requests at clients count as a sign of a full link. Its queue returns briefly after that.
+	// fullLinkMemory is how long requests that were late at clients count as a sign of a saturated link. After
+	// that, the link's queue builds up again briefly.
 	fullLinkMemory = time.Minute
 	// maxFlows bounds the pairs of a tenant and a class that are counted.
 	maxFlows = 4096
@@ -33,7 +34,7 @@ type Outcome struct {
 	Requests int64
 	// Late counts those that missed it at the server. Tight counts those that left it little room, including the late ones.
 	Late, Tight int64
-	// ClientLate counts earlier requests that only a client found late.
+	// ClientLate counts earlier requests that were late only as measured by a client.
 	ClientLate int64
 }
 
@@ -63,7 +64,7 @@ type count struct {
 type Counter struct {
 	mu     sync.Mutex
 	counts map[flow]count // guarded by mu
-	// clientsLateAt is when clients last found clearly too many requests late. It is guarded by mu.
+	// clientsLateAt is when clients last reported clearly too many late requests. It is guarded by mu.
 	clientsLateAt time.Time
 }
 
@@ -89,7 +90,7 @@ func (c *Counter) Add(class layout.Class, tenant layout.TenantID, objective time
 	}
 }
 
-// LinkMayBeFull reports whether clients have lately missed an objective that the server has kept.
+// LinkMayBeFull reports whether clients have recently missed an objective that the server has met.
 func (c *Counter) LinkMayBeFull(now time.Time) bool {
 	if c == nil {
 		return false

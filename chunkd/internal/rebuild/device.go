@@ -51,7 +51,7 @@ type Device struct {
 	ID     layout.DeviceID
 	Store  Store
 	Sched  sched.Scheduler
-	Dir    vfs.FS       // its directory, for the scrub's cursor and findings; nil: none are kept
+	Dir    vfs.FS       // its directory, for the scrub's cursor and findings; if nil, they are not saved
 	Logger *slog.Logger // for wrong and missing blocks; may be nil
 
 	tenant layout.TenantID // the tenant that its I/O is scheduled under; 0: the default tenant

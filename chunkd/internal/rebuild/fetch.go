@@ -42,7 +42,7 @@ type stripeFetch struct {
 // needs returns the number of units required to decode the stripe.
 func (w *stripeFetch) needs() int { return w.header.Shape.Data.Count() }
 
-// present returns the shards whose units are there.
+// present returns the shards whose units have been read.
 func (w *stripeFetch) present() (m layout.Mask) {
 	for s, unit := range w.units {
 		if unit != nil {

@@ -20,7 +20,7 @@ type source struct {
 	corrupt bool // wrong bytes were found in it, or its server says that it is corrupt
 }
 
-// job is the rebuild of one shard, as the leader asked for it.
+// job describes the rebuild of one shard, as the leader requested it.
 type job struct {
 	spec    store.ShardSpec
 	device  layout.DeviceID
@@ -39,7 +39,7 @@ func (b *job) ref() frame.ShardRef {
 // targetSeal returns the target shard's part of the seal.
 func (b *job) targetSeal() stripe.ShardSeal { return b.seal.Shards[b.spec.Key.Shard] }
 
-// jobOf reads a request. Error: InvalidArgument.
+// jobOf parses a request. Errors are of kind InvalidArgument.
 func jobOf(r *pb.RebuildShard) (*job, error) {
 	t := r.GetTarget()
 	b := &job{device: layout.DeviceID(t.GetShard().GetDevice()), inPlace: r.InPlace, urgent: r.Urgent, partial: r.Partial}

@@ -19,9 +19,9 @@ type sealed struct {
 	hashes []uint32 // of the target's unit, once that has been verified
 }
 
-// list returns the stripes of the sealed list in which the target takes part, in
-// order. They come from a parity shard, which holds the whole list, or else from
-// all data shards together; in both cases what comes is checked against the seal.
+// list returns the sealed stripes in which the target participates, in order. It reads them from a parity shard,
+// which holds the whole list, or else merges the lists of all data shards. In both cases it checks the result
+// against the seal.
 func (t *operation) list(ctx context.Context) ([]sealed, error) {
 	if t.targetSeal().Count == 0 {
 		return nil, nil
@@ -43,8 +43,8 @@ func (t *operation) list(ctx context.Context) ([]sealed, error) {
 	return nil, errs.Wrap(last, "list the stripes of segment %d", t.spec.Key.Segment)
 }
 
-// listSources returns the sets of sources to list from, the best first: those that
-// hold the target's whole list alone, then the data shards together.
+// listSources returns the sets of sources to list from, in order of preference. Single sources that hold the
+// target's whole list come first, followed by the set of data shards.
 func (t *operation) listSources() (sets [][]*source) {
 	var data []*source
 	for _, doubtful := range []bool{false, true} {
@@ -61,7 +61,7 @@ func (t *operation) listSources() (sets [][]*source) {
 	if len(data) > 0 && t.spec.Geometry.IsParity(t.spec.Key.Shard) {
 		sets = append(sets, data)
 	}
-	if t.inPlace { // when all parity is gone, a data shard's list is nowhere else
+	if t.inPlace { // if all parity is lost, no other shard holds a data shard's list
 		sets = append(sets, []*source{{ref: t.ref()}})
 	}
 	return sets
@@ -122,10 +122,10 @@ type cursor struct {
 	op   *operation
 	src  *source
 	page []byte
-	next layout.Seq // 0: the page is the last
+	next layout.Seq // 0 if page is the last one
 	sum  stripe.ShardSeal
 
-	header *stripe.Header // nil: the end
+	header *stripe.Header // nil at the end of the list
 	raw    []byte         // a copy
 }
 

@@ -57,7 +57,8 @@ func (t *operation) run(ctx context.Context) error {
 		return err
 	}
 	if t.inPlace && (t.stripes == 0 || t.disputed) {
-		// Every block matches its sums now, and yet there is a doubt. Only the rows can say more.
+		// Every block now matches its checksums, but the shard is still suspect. Only comparing the rows can find
+		// more.
 		t.crossCheck = true
 		if err := t.fillAll(ctx, list); err != nil {
 			return err

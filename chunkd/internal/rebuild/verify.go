@@ -38,11 +38,11 @@ func Verify(d *Device, ref frame.ShardRef, read func(at layout.ShardOffset, buf 
 	return v.done, at, err
 }
 
-// verifier collects units that lie next to each other, and reads them together.
+// verifier collects adjacent units and reads them together.
 type verifier struct {
 	dev   *Device
 	ref   frame.ShardRef
-	state store.State // of the shard at the start
+	state store.State // the shard's state at the start
 	read  func(at layout.ShardOffset, buf []byte) error
 	holes map[layout.Seq][]int // blocks that are not read, by stripe
 	buf   []byte

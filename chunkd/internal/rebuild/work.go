@@ -27,8 +27,8 @@ type Work struct {
 type Remote interface {
 	// Read fills buf with ranges of a shard. A block that does not match its hash must also fail its CRC.
 	Read(ctx context.Context, addr string, ref frame.ShardRef, ranges []frame.ReadRange, buf []byte) error
-	// List returns the encoded headers of a shard's stripes from a seq on, and where
-	// the next page begins; 0: this is the last one.
+	// List returns the encoded headers of a shard's stripes, starting at from. next is where the next page begins,
+	// or 0 if this page is the last.
 	List(ctx context.Context, addr string, ref frame.ShardRef, from layout.Seq) (page []byte, next layout.Seq, err error)
 }
 

@@ -13,10 +13,10 @@ import (
 	"strake/proto/frame"
 )
 
-// fromCursor orders shards for a cycle: round a ring, from behind the one that was passed
-// last. The ring goes from new segments to old ones, so that those which are added can't
-// keep a server that restarts often from getting round. Without a cursor it begins
-// anywhere: a device that can't keep one must not read the same shards each time.
+// fromCursor orders shards for a scrub cycle. It treats them as a ring, and starts after the shard that was
+// scrubbed last. The ring runs from new segments to old ones, so that newly added segments cannot keep a server
+// that restarts often from completing a cycle. Without a cursor it starts at a random shard, so that a device that
+// cannot store one does not read the same shards each time.
 func fromCursor(d *rebuild.Device, list []frame.ShardRef) []frame.ShardRef {
 	slices.SortFunc(list, func(a, b frame.ShardRef) int { return newestFirst(a.ShardKey, b.ShardKey) })
 	from := rand.IntN(max(1, len(list)))
@@ -30,7 +30,7 @@ func newestFirst(a, b layout.ShardKey) int {
 	return cmp.Or(cmp.Compare(b.Segment, a.Segment), cmp.Compare(a.Shard, b.Shard))
 }
 
-// readCursor reads which shard a scrub passed last.
+// readCursor returns the shard that was scrubbed last.
 func readCursor(d *rebuild.Device) (layout.ShardKey, error) {
 	if d.Dir == nil {
 		return layout.ShardKey{}, fs.ErrNotExist
@@ -47,8 +47,8 @@ func readCursor(d *rebuild.Device) (layout.ShardKey, error) {
 	return format.DecodeCursor(b)
 }
 
-// writeCursor writes it, without a sync, which would cost others their latency: what the
-// kernel has not written at a power cut is scrubbed once more.
+// writeCursor saves the cursor. It does not sync, because that would add latency to other requests. If a power cut
+// loses the update, some shards are scrubbed again.
 func writeCursor(d *rebuild.Device, k layout.ShardKey) error {
 	if d.Dir == nil {
 		return nil

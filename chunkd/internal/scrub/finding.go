@@ -16,25 +16,25 @@ import (
 )
 
 const (
-	// reportTimeout bounds one try to report findings.
+	// reportTimeout bounds one attempt to report findings.
 	reportTimeout = 30 * time.Second
-	// reportRetry is the wait between two tries.
+	// reportRetry is the wait between two attempts.
 	reportRetry = 10 * time.Second
 )
 
-// finding is what is wrong with a shard.
+// finding describes a problem with a shard.
 type finding struct {
 	shard    *pb.ShardRef
 	at       layout.ShardOffset
-	kind     errs.Kind // Internal: nothing can repair it; else the metadata service has it rebuilt
+	kind     errs.Kind // Internal if it cannot be repaired; otherwise the leader has the shard rebuilt
 	text     string
 	accepted bool // by the metadata service
-	// unsealed: the shard was not finalized. The leader holds such a report in memory only.
+	// unsealed means that the shard was not finalized. The leader holds such a report in memory only.
 	unsealed bool
 	restored bool // from before a restart
 }
 
-// same reports whether two findings are of the same damage.
+// same reports whether two findings describe the same damage.
 func (f finding) same(o finding) bool {
 	return f.at == o.at && f.kind == o.kind && proto.Equal(f.shard, o.shard)
 }
@@ -50,7 +50,7 @@ func findingsToPB(list []finding) (out []*pb.ScrubFinding) {
 	return out
 }
 
-// report counts findings and tells the metadata service.
+// report records findings and sends them to the metadata service.
 func (s *deviceScrub) report(ctx context.Context, list ...finding) {
 	var reports []*pb.ShardReport
 	s.mu.Lock()
@@ -82,7 +82,7 @@ func (s *deviceScrub) resend(ctx context.Context) {
 	}
 }
 
-// send tries once to report findings, and records that they were taken.
+// send tries once to report findings, and records that they were accepted.
 func (s *deviceScrub) send(ctx context.Context, reports []*pb.ShardReport) (taken bool) {
 	if !s.owner.send(ctx, &pb.ReportShardsRequest{Reports: reports}) {
 		return false
@@ -108,8 +108,8 @@ func (s *deviceScrub) update(change func(*finding) bool) {
 	}
 }
 
-// follow repeats the reports that the leader may not have: those that were not taken before
-// a restart, and those of unsealed shards, which a new leader knows nothing of.
+// follow repeats the reports that the leader may not have. These are the ones that were not accepted before a
+// restart, and the ones for unsealed shards, which a new leader does not know about.
 func (s *deviceScrub) follow() {
 	for ctx := s.owner.ctx; task.Real.Sleep(ctx, reportRetry) == nil; {
 		s.mu.Lock()

@@ -100,9 +100,9 @@ func (s *Sweep) remove(claimed map[layout.ShardKey]frame.ShardRef, list []*pb.Sh
 	return nil
 }
 
-// Missing returns a report of each shard that a store does not have, or has in another
-// generation only. It looks after the state named them: what a rebuild has made since
-// the sweep began is there.
+// Missing returns a report for each listed shard that a store does not have, or has only in another generation. It
+// checks the store after the metadata named the shards, so it finds any that a rebuild has created since the sweep
+// began.
 func Missing(s rebuild.Store, list []*pb.ShardRef) (reports []*pb.ShardReport) {
 	for _, p := range list {
 		_, err := s.Stat(refFromPB(p))

@@ -15,27 +15,27 @@ import (
 )
 
 const (
-	// firstSweep is how long after the start orphans are looked for first: a
-	// server that was away may have missed deletes.
+	// firstSweep is the delay between startup and the first scan for orphans. It is short because a server that
+	// was down may have missed deletes.
 	firstSweep = 5 * time.Second
-	// restoredSweep is how long after the news of a restore.
+	// restoredSweep is the delay between learning of a restore and the next sweep.
 	restoredSweep = 250 * time.Millisecond
 	// copySweep is the time between sweeps while a rebuild may need an orphan's blocks.
 	copySweep = time.Minute
-	// sweepPage bounds the shards of one question.
+	// sweepPage bounds the number of shards in one request.
 	sweepPage    = 1024
 	sweepTimeout = 20 * time.Second
 )
 
-// Restored takes the number of the cell's last restore, 0 for none. After a new restore the
-// metadata may be wrong about any shard, so the devices are swept at once.
+// Restored records the number of the cell's last restore, or 0 if there was none. After a new restore the metadata
+// may be wrong about any shard, so the devices are swept at once.
 func (sc *Scrubber) Restored(number uint64) {
 	if sc.restored.Swap(number) != number {
 		sc.SweepSoon()
 	}
 }
 
-// SweepSoon has the devices swept at once: the cell may have moved on without this server.
+// SweepSoon triggers a prompt sweep of the devices, for when this server may have missed changes in the cell.
 func (sc *Scrubber) SweepSoon() {
 	select {
 	case sc.hurry <- struct{}{}:
@@ -43,8 +43,9 @@ func (sc *Scrubber) SweepSoon() {
 	}
 }
 
-// sweeps looks for orphans now and then. After a restore it does so in times that double,
-// until all is settled: a stray is wanted only once another server has missed the placed one.
+// sweeps scans for orphans periodically. After a restore it scans at doubling intervals until no shard is missing
+// or stray. It must repeat, because the leader adopts a stray shard only after another server has reported the
+// placed copy missing.
 func (sc *Scrubber) sweeps() {
 	calls := make([]bounded.Call, len(sc.cfg.Devices))
 	next := sc.cfg.SweepEvery
@@ -66,8 +67,8 @@ func (sc *Scrubber) sweeps() {
 	}
 }
 
-// sweepAll sweeps one device after the other, since two may claim the same shard; but none
-// waits for ever behind a disk that hangs. It reports whether all of them are settled.
+// sweepAll sweeps the devices one at a time, because two of them may claim the same shard. It does not wait
+// indefinitely for a hung disk. It reports whether every sweep succeeded and found no missing or stray shard.
 func (sc *Scrubber) sweepAll(calls []bounded.Call) bool {
 	var settled atomic.Int64
 	for i := range sc.cfg.Devices {
@@ -86,8 +87,8 @@ func (sc *Scrubber) sweepAll(calls []bounded.Call) bool {
 	return int(settled.Load()) == len(calls)
 }
 
-// sweep makes findings of the shards that the device has no trace of, and no cycle would
-// come across.
+// sweep records findings for shards that are entirely missing from the device, which a scrub cycle would never
+// visit.
 func (s *deviceScrub) sweep(ctx context.Context) {
 	var list []finding
 	_, err := s.owner.sweep(ctx, &s.dev, func(reports []*pb.ShardReport) {
@@ -104,7 +105,7 @@ func (s *deviceScrub) sweep(ctx context.Context) {
 	}
 }
 
-// sweep runs a Sweep of a device. astray counts the shards that were missed, and the strays.
+// sweep runs a Sweep of a device. astray counts the missing and the stray shards.
 func (sc *Scrubber) sweep(ctx context.Context, d *rebuild.Device, missed func([]*pb.ShardReport)) (astray int, err error) {
 	s := Sweep{Server: sc.cfg.Server, Device: d.ID, Store: d.Store, Claim: sc.cfg.Rebuilder.Claim, Check: sc.checkShards, Missing: missed}
 	s.Removed = func(ref frame.ShardRef) {
@@ -138,8 +139,8 @@ func (sc *Scrubber) checkShards(ctx context.Context, req *pb.CheckShardsRequest)
 	return reply, err
 }
 
-// missingFiles returns a report of each shard whose data file is gone. That takes no read, and
-// need not wait until a scrub comes round.
+// missingFiles returns a report for each shard whose data file is gone. The check reads no data, so it need not
+// wait for a scrub.
 func missingFiles(d *rebuild.Device) (reports []*pb.ShardReport) {
 	d.Store.Each(func(st store.Stat) bool {
 		if err := d.Store.CheckFile(st.Ref); errs.KindOf(err) == errs.Corrupt {

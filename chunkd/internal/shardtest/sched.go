@@ -8,7 +8,7 @@ import (
 	"strake/internal/errs"
 )
 
-// Unlimited is a pace without a limit.
+// Unlimited is a rate limiter that never waits.
 func Unlimited(context.Context, int64) error { return nil }
 
 // InOrder calls the functions one after another.
@@ -18,14 +18,14 @@ func InOrder(list []func()) {
 	}
 }
 
-// Scheduler is a scheduler that grants every turn and remembers it.
+// Scheduler is a scheduler that runs every request immediately and records its tag.
 type Scheduler struct {
 	sched.Scheduler
 	Bytes int
 
 	mu     sync.Mutex
 	Tags   []sched.Tag // guarded by mu
-	Refuse int         // the turn with this number is refused; 0: none
+	Refuse int         // the number of the request to refuse, or 0 for none
 }
 
 func (t *Scheduler) Quantum(bool) int { return t.Bytes }

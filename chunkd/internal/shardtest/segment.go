@@ -22,7 +22,7 @@ func (r *Segment) Flip(i layout.ShardIndex, seq layout.Seq) {
 	r.Must(r.Disks[i].FlipBit("shards/"+format.ShardFileName(r.Ref(i, 1).ShardKey, 1), int64(seq-1)*layout.BlockSize+17, 3))
 }
 
-// Segment is a sealed segment of 2+1 whose shards lie in stores of their own.
+// Segment is a sealed 2+1 segment with each shard in a separate store.
 type Segment struct {
 	T      *testing.T
 	Stores [3]*store.Store
@@ -31,8 +31,8 @@ type Segment struct {
 	Units  [3][][]byte // by shard and stripe
 	Coders erasure.Set
 	Hashes atomic.Bool // the stores may store block hashes
-	odd    layout.Seq  // the stripe whose parity is not what its data encodes to; 0: none is
-	data   []byte      // of every stripe; nil: one block for each data shard
+	odd    layout.Seq  // the stripe whose parity does not match its data, or 0 for none
+	data   []byte      // the data of every stripe; if nil, one block for each data shard
 }
 
 const (
@@ -56,10 +56,10 @@ func (r *Segment) Ref(i layout.ShardIndex, g layout.Generation) frame.ShardRef {
 	return frame.ShardRef{ShardKey: layout.ShardKey{Segment: ID, Shard: i}, Generation: g}
 }
 
-// New makes the segment with every shard at generation 1, finalized.
+// New creates a segment with every shard finalized at generation 1.
 func New(t *testing.T) *Segment { return NewWithBadParity(t, 0) }
 
-// NewWithBadParity makes one whose writer encoded a stripe wrongly.
+// NewWithBadParity creates a segment in which stripe odd has wrong parity.
 func NewWithBadParity(t *testing.T, odd layout.Seq) *Segment {
 	return NewOpen(t, odd).Finalize()
 }
@@ -71,7 +71,7 @@ func (r *Segment) Finalize() *Segment {
 	return r
 }
 
-// NewOpen makes one that is durable and not finalized.
+// NewOpen creates a segment that is durable but not finalized.
 func NewOpen(t *testing.T, odd layout.Seq) *Segment { return NewOpenWith(t, odd, nil) }
 
 func NewOpenWith(t *testing.T, odd layout.Seq, data []byte) *Segment {
@@ -133,7 +133,7 @@ func (r *Segment) List(_ context.Context, addr string, ref frame.ShardRef, from 
 	return page, next, err
 }
 
-// Request asks for a shard of the row from others of generation 1.
+// Request returns a request to rebuild a shard from the given sources at generation 1.
 func (r *Segment) Request(shard layout.ShardIndex, g layout.Generation, from ...layout.ShardIndex) *pb.RebuildShard {
 	seal := &pb.Seal{Segment: uint64(ID), FirstSeq: uint64(r.Seal.First), LastSeq: uint64(r.Seal.Last), Count: r.Seal.Count}
 	for _, sh := range r.Seal.Shards {

@@ -17,13 +17,13 @@ import (
 // maxPieces is how many buffers one system call takes (IOV_MAX).
 const maxPieces = 1024
 
-// Socket makes a connection's transfers; deadlines and Close stay the connection's. One
-// goroutine reads and one writes at a time.
+// Socket performs a connection's reads and writes. Deadlines and Close remain with the connection. One goroutine
+// may read and one may write at a time.
 type Socket struct {
 	nc    net.Conn
 	raw   syscall.RawConn // nil: not a socket
 	rdma  *rdma.Conn      // nil: not RDMA
-	calls *atomic.Uint64  // system calls of all sockets, counted
+	calls *atomic.Uint64  // counts the system calls of all sockets
 	yield *cpuyield.Yielder
 
 	// The call in progress in each direction.
@@ -32,13 +32,13 @@ type Socket struct {
 	vector   *vector
 	read     moved
 	written  moved
-	readFn   func(fd uintptr) bool // made once, so that a call allocates nothing
+	readFn   func(fd uintptr) bool // created once, so that a call allocates nothing
 	writeFn  func(fd uintptr) bool
 	writevFn func(fd uintptr) bool
 	onceFn   func(fd uintptr) bool
 }
 
-// moved is what became of a call.
+// moved is the result of a call.
 type moved struct {
 	n   int
 	err error
@@ -49,8 +49,8 @@ type vector [maxPieces]unix.Iovec
 
 var vectors = sync.Pool{New: func() any { return new(vector) }}
 
-// New makes a Socket that adds its system calls to calls. Long reads go in the steps of y,
-// which may be nil.
+// New returns a Socket that counts its system calls in calls. Long reads are split into the steps of y, which may
+// be nil.
 func New(nc net.Conn, calls *atomic.Uint64, y *cpuyield.Yielder) *Socket {
 	s := &Socket{nc: nc, calls: calls, yield: y}
 	if c, ok := nc.(syscall.Conn); ok {
@@ -87,7 +87,7 @@ func (s *Socket) Read(p []byte) (int, error) {
 	return s.read.n, nil
 }
 
-// tryRead is false when there is nothing to read yet.
+// tryRead returns false if there is nothing to read yet.
 func (s *Socket) tryRead(fd uintptr) bool {
 	s.calls.Add(1)
 	n, errno := transfer(unix.SYS_READ, fd, unsafe.Pointer(unsafe.SliceData(s.in)), len(s.in))
@@ -113,7 +113,7 @@ func (s *Socket) Write(p []byte) error {
 	return s.written.err
 }
 
-// tryWrite is false while the socket has no room for the rest.
+// tryWrite returns false while the socket has no room for the rest.
 func (s *Socket) tryWrite(fd uintptr) bool {
 	annotateSend(fd)
 	for len(s.out) > 0 {
@@ -129,7 +129,7 @@ func (s *Socket) tryWrite(fd uintptr) bool {
 	return true
 }
 
-// Writev writes all pieces, and uses their list up.
+// Writev writes all pieces. It consumes the list.
 func (s *Socket) Writev(pieces net.Buffers) error {
 	if batching, ok := s.nc.(interface{ Writev(net.Buffers) error }); ok {
 		return batching.Writev(pieces)
@@ -192,7 +192,7 @@ func (s *Socket) tryWritev(fd uintptr) bool {
 	return true
 }
 
-// advance takes n written bytes, and empty pieces, off the list.
+// advance removes n written bytes, and any empty pieces, from the front of the list.
 func (s *Socket) advance(n int) {
 	for len(s.pieces) > 0 && n >= len(s.pieces[0]) {
 		n -= len(s.pieces[0])
@@ -204,7 +204,7 @@ func (s *Socket) advance(n int) {
 	}
 }
 
-// transfer is one system call on a socket that does not block.
+// transfer makes one system call on a non-blocking socket.
 func transfer(trap, fd uintptr, p unsafe.Pointer, n int) (int, syscall.Errno) {
 	for {
 		moved, _, errno := unix.RawSyscall(trap, fd, uintptr(p), uintptr(n))
