@@ -119,7 +119,7 @@ func (c *classes) report(r *pb.HeartbeatRequest, now time.Time) {
 	}
 }
 
-// sumUp adds a device's work up by class, and by tenant.
+// sumUp totals a device's work by class and by tenant.
 func (c *classes) sumUp(d server.DeviceStats) {
 	for _, f := range d.Flows {
 		if f.Key == sched.OwnKey || f.Key == sched.TrialKey || f.Key == sched.UrgentKey {
@@ -257,9 +257,9 @@ func (c *classes) share(want map[workOn]qos.Params, own map[workOn]*pb.ClassShar
 	}
 }
 
-// withinTenantLimit applies a device's part of a tenant's own limit. It also shrinks the tenant's
-// reservation and those of its jobs until together they fit: reservations are served before a
-// limit is looked at, and have no bound in a unit that they leave out.
+// withinTenantLimit applies a device's share of a tenant's own limit. It also shrinks the reservations of the
+// tenant and its jobs until their sum fits. This is necessary because reservations are served before limits are
+// checked, and are unbounded in a unit (bytes or operations) that they omit.
 func withinTenantLimit(p qos.Params, jobs []jobShare, limit qos.Rate) qos.Params {
 	var bytes, ops []*int64
 	add := func(r *qos.Rate) {

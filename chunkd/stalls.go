@@ -78,14 +78,14 @@ func hung(dir string) error {
 		WithHint("check the drive and the kernel log; the server adds the device as soon as it responds")
 }
 
-// outcome is how a step of the start ended for one device.
+// outcome is the result of a startup step for one device.
 type outcome struct {
 	device *device
 	err    error
 }
 
-// step runs one step of the start on all devices in parallel. Those that fail or hang
-// are left out. It fails if none is left, or if an error is a mistake in the command line.
+// step runs one startup step on all devices in parallel. Devices that fail or hang are left out. It fails if none
+// is left, or if an error is a mistake in the command line.
 func (s *Server) step(ctx context.Context, do func(*device) error) error {
 	results := s.await(ctx, do)
 	var fatal error

@@ -18,18 +18,18 @@ const (
 	maxPartitions   = 32
 	// blockCost is the memory that one block takes, with its share of the tables.
 	blockCost = layout.BlockSize + int64(unsafe.Sizeof(entry{})+unsafe.Sizeof(link(0))+unsafe.Sizeof(historySet{})/blocksPerHistorySet)
-	// versionBits is the width of the range that Versions hands out.
+	// versionBits is the width of the range that Versions allocates.
 	versionBits = 40
 )
 
-// Version names the content of one shard for as long as that cannot change.
+// Version identifies the content of one shard for as long as that content cannot change.
 type Version uint64
 
 // Cache is a bounded cache of blocks, shared by all devices of a server. A nil Cache holds nothing.
 // Safe for concurrent use.
 type Cache struct {
 	partitions []partition
-	ranges     atomic.Uint64 // handed out by Versions
+	ranges     atomic.Uint64 // the number of ranges that Versions has allocated
 }
 
 // New returns a cache that takes at most the given memory, or nil if that is too little for a region.
@@ -63,7 +63,7 @@ func (c *Cache) Versions() Version {
 	return Version(c.ranges.Add(1) << versionBits)
 }
 
-// run is neighbouring blocks within one region.
+// run is a range of adjacent blocks within one region.
 type run struct {
 	version Version
 	first   uint32 // block number in the shard
@@ -97,8 +97,8 @@ func (c *Cache) Get(v Version, off layout.ShardOffset, dst []byte) bool {
 	return c != nil
 }
 
-// Offer presents whole blocks that were read after a miss. For those that the cache wants, it asks
-// valid, with the block's index in data.
+// Offer offers the cache whole blocks that were read after a miss. Before the cache admits a block, it calls valid
+// with the block's index in data.
 func (c *Cache) Offer(v Version, off layout.ShardOffset, data []byte, valid func(block int) bool) {
 	for done := 0; c != nil && done*layout.BlockSize < len(data); {
 		rest := data[done*layout.BlockSize:]
@@ -116,7 +116,7 @@ func (c *Cache) Offer(v Version, off layout.ShardOffset, data []byte, valid func
 	}
 }
 
-// Size returns the bytes of data that are cached, and the most that can be.
+// Size returns the bytes of data that are cached, and the cache's capacity.
 func (c *Cache) Size() (used, capacity int64) {
 	if c == nil {
 		return 0, 0

@@ -9,7 +9,7 @@
 //	    outside the Go heap.
 //	I2  Nothing is ever invalidated. A block is cached under a Version, and the store gives a shard
 //	    a new Version whenever its bytes may change. Blocks of old versions age out.
-//	I3  A block is admitted only if the caller vouches for it.
+//	I3  A block is admitted only if the caller confirms that it is valid.
 //
 // # Admission and eviction
 //

@@ -13,7 +13,7 @@ type history struct {
 	clock uint64 // blocks that have missed
 }
 
-// historySet holds the places where a region may be.
+// historySet is one set of the set-associative history: the slots that a region may occupy.
 type historySet [4]missedRegion
 
 type missedRegion struct {
@@ -38,7 +38,7 @@ func (h *history) missed(r run, horizon uint64) bool {
 	return again
 }
 
-// place returns a region's place, or else the oldest.
+// place returns the slot that holds a region, or else the oldest slot.
 func (s *historySet) place(hash uint64) *missedRegion {
 	oldest := &s[0]
 	for i := range s {

@@ -9,7 +9,7 @@ import (
 
 type block [layout.BlockSize]byte
 
-// maxHits is how many rounds of the hand a block can survive without a hit.
+// maxHits is how many rounds of the CLOCK hand a block can survive without a hit.
 const maxHits = 3
 
 // link is a slot's index plus one; 0 ends a chain.
@@ -36,7 +36,7 @@ type partition struct {
 	hand    int // the next slot to fill or evict
 }
 
-// bucket gives neighbouring blocks neighbouring buckets.
+// bucket returns a block's hash bucket. Adjacent blocks get adjacent buckets.
 func (p *partition) bucket(regionHash uint64, block uint32) *link {
 	return &p.buckets[(uint32(regionHash)+block%regionBlocks)%uint32(len(p.buckets))]
 }

@@ -2,27 +2,26 @@
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// A Scheduler stands between the requests of all connections and one device.
-// Work waits in it and not in the device or the page cache, because only here
-// can it still be ordered. There are two: QoS, which serves tenants and classes by
-// their reservations, weights and limits (package mclock decides, this is its
-// shell), and FIFO, which serves in the order of arrival, to compare with.
+// A Scheduler sits between the requests of all connections and one device. Work waits in the scheduler rather than
+// in the device or the page cache, because only there can it still be reordered. There are two implementations.
+// QoS serves tenants and classes by their reservations, weights and limits; it is the shell around package mclock,
+// which makes the decisions. FIFO serves in order of arrival, as a baseline for comparison.
 //
 // Invariants:
 //
-//	I1  At most as many pieces of work run at once as the scheduler's width says
-//	    (QoS: and the few that mclock lets run beside it); what waits is bounded.
+//	I1  The number of running pieces of work is at most the scheduler's width (for QoS,
+//	    plus the few that mclock allows beyond it). The queue is bounded.
 //	I2  Do runs fn exactly once, on the caller's goroutine, or returns an error
 //	    and never runs it.
-//	I3  Without contention Do allocates nothing and wakes no goroutine; with it, it
-//	    allocates nothing once as many have waited before.
+//	I3  Without contention, Do allocates nothing and wakes no goroutine. With contention,
+//	    it allocates only when more callers wait than ever before.
 //	I4  Each submitted Ticket is either canceled or has its Ready called exactly once,
 //	    without the mutex. Tickets and calls of Do share one queue.
 //
-// Concurrency. One mutex guards everything, and is never held while work runs or waits. A dispatch slot is
-// granted under it, through the waiter's channel (capacity 1). A waiter that gives up removes itself under the
-// same mutex, and returns a slot that it was granted meanwhile. No goroutine is started: while work waits for
-// a limit, a timer grants the slots.
+// Concurrency. One mutex guards everything, and is never held while work runs or waits. A dispatch slot is granted
+// under it, through the waiter's channel (capacity 1). A waiter that is canceled or times out removes itself under
+// the same mutex, and returns any slot that it was granted meanwhile. No goroutine is started: while work waits
+// for a limit, a timer grants the slots.
 //
 // # Design notes
 //

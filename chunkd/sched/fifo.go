@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// DefaultWidth is how many pieces of work a device gets at once.
+	// DefaultWidth is the default number of pieces of work in flight at a device.
 	DefaultWidth = 64
-	// DefaultDepth bounds the pieces that wait.
+	// DefaultDepth is the default limit on queued pieces.
 	DefaultDepth = 4096
 )
 
@@ -25,13 +25,13 @@ type FIFO struct {
 	running     int
 	waiting     int
 	first, last *waiter
-	free        *waiter   // those that can be used again
+	free        *waiter   // free list
 	ready       readyList // tickets to notify in unlock
 }
 
 // waiter is one piece of work in the queue. Its fields are guarded by FIFO.mu.
 type waiter struct {
-	ready      chan struct{} // capacity 1: the slot is yours
+	ready      chan struct{} // capacity 1; signals that the slot was granted
 	ticket     *Ticket       // instead of ready
 	prev, next *waiter
 	queued     bool
@@ -39,7 +39,7 @@ type waiter struct {
 
 var _ Scheduler = (*FIFO)(nil)
 
-// NewFIFO makes a FIFO; zero stands for the default of each figure.
+// NewFIFO returns a FIFO. An argument of zero selects its default.
 func NewFIFO(width, depth int) *FIFO {
 	if width <= 0 {
 		width = DefaultWidth
@@ -119,8 +119,8 @@ func (f *FIFO) full() error {
 	return errs.New(errs.Overloaded, "", "%d requests wait for the device", f.depth).WithHint("back off and try again")
 }
 
-// TryAdmit implements Scheduler: FIFO admits at once, its caller's memory budget is
-// the only brake.
+// TryAdmit implements Scheduler. FIFO always admits at once, so only the caller's memory budget applies
+// back-pressure.
 func (f *FIFO) TryAdmit(Tag) bool { return true }
 
 // Admit implements Scheduler.
@@ -135,7 +135,7 @@ func (f *FIFO) Free(tag Tag) bool { return f.State(tag).Load < f.width }
 // Quantum implements Scheduler.
 func (f *FIFO) Quantum(bool) int { return Quantum }
 
-// Stats implements Scheduler: FIFO counts nothing but what it holds now.
+// Stats implements Scheduler. FIFO reports only its current state, and keeps no counters.
 func (f *FIFO) Stats() mclock.Stats {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -145,14 +145,14 @@ func (f *FIFO) Stats() mclock.Stats {
 // QuantumOf implements Scheduler.
 func (f *FIFO) QuantumOf(layout.Class) int { return f.Quantum(false) }
 
-// State implements Scheduler: FIFO knows neither targets nor limits.
+// State implements Scheduler. FIFO has neither targets nor limits.
 func (f *FIFO) State(Tag) State {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return State{Load: f.running + f.waiting}
 }
 
-// enter takes a slot, at once or when one is handed over.
+// enter acquires a slot, and waits for one if none is free.
 func (f *FIFO) enter(ctx context.Context) error {
 	f.mu.Lock()
 	if f.running < f.width {
@@ -203,7 +203,7 @@ func (f *FIFO) dispatch() {
 	}
 }
 
-// giveUp ends a wait; a slot that was handed over meanwhile goes on to the next.
+// giveUp aborts a wait. If a slot was granted meanwhile, it passes to the next waiter.
 func (f *FIFO) giveUp(w *waiter, cause error) error {
 	f.mu.Lock()
 	queued := w.queued
@@ -257,7 +257,7 @@ func (f *FIFO) remove(w *waiter) {
 	f.waiting--
 }
 
-// recycle keeps a waiter for the next that must wait; its channel is empty.
+// recycle puts a waiter on the free list. Its channel must be empty.
 func (f *FIFO) recycle(w *waiter) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -24,7 +24,7 @@ type Own struct{ *QoS }
 // reservation on each device (see chunkd). The background limit does not apply to it.
 var UrgentKey = mclock.Key{Class: layout.ClassBackground, Tenant: layout.UrgentTenantID}
 
-// NewOwn makes the scheduler of a device and its store.
+// NewOwn returns the scheduler for a device and its store.
 func NewOwn() Own { return NewOwnWith(mclock.Options{}) }
 
 // NewOwnWith is NewOwn with other bounds, such as the device's queue depth.
@@ -32,13 +32,13 @@ func NewOwnWith(opts mclock.Options) Own {
 	q := Own{NewQoS(opts)}
 	for key, weight := range map[mclock.Key]int{OwnKey: qos.DefaultWeight, UrgentKey: qos.DefaultWeight, TrialKey: qos.Defaults(layout.ClassBackground).Weight} {
 		if err := q.SetFlow(key, mclock.Params{Weight: weight}); err != nil {
-			panic(err) // a fresh scheduler takes it
+			panic(err) // a new scheduler cannot reject these
 		}
 	}
 	return q
 }
 
-// Piece is how many bytes one turn should write at most.
+// Piece returns the maximum number of bytes to write in one dispatch.
 func (q Own) Piece() int { return q.Quantum(true) }
 
 // dispatchTimeout bounds the store's wait for a dispatch slot. The slot's holder may be waiting for a shard
@@ -49,6 +49,6 @@ const dispatchTimeout = 100 * time.Millisecond
 func (q Own) Turn(n int, work func()) {
 	tag := Tag{Class: OwnKey.Class, Tenant: OwnKey.Tenant, Write: true, Bytes: n, Deadline: time.Now().Add(dispatchTimeout)}
 	if q.Do(context.Background(), tag, work) != nil {
-		work() // late, or too many wait
+		work() // the wait timed out, or the queue is full
 	}
 }

@@ -10,33 +10,33 @@ import (
 	"strake/internal/layout"
 )
 
-// QoS is the Scheduler that serves by reservation, weight and limit of tenants
-// and classes. It is the shell of an mclock.Core.
+// QoS is the Scheduler that serves tenants and classes by reservation, weight and limit. It is the shell of an
+// mclock.Core.
 type QoS struct {
 	start time.Time // the core's time counts from here
 
 	mu    sync.Mutex // guards all below; held for one call of the core
 	core  *mclock.Core
-	free  *pending      // those that can be used again
+	free  *pending      // free list
 	ready readyList     // tickets to notify in unlock
 	timer *time.Timer   // nil until the first limit was hit
-	armed time.Duration // when the timer fires; 0: it does not
+	armed time.Duration // when the timer fires, or 0 if it is not set
 }
 
-// pending is one piece of work. Its fields are guarded by QoS.mu, but for what its
-// owner uses while it runs.
+// pending is one piece of work. Its fields are guarded by QoS.mu, except for those that its owner uses while it
+// runs.
 type pending struct {
 	req     mclock.Request
-	ready   chan struct{} // capacity 1: your turn has come, or you are too late
-	granted bool          // a value is or was in ready, or its owner knows
-	gate    bool          // waits to be admitted, not for a turn
+	ready   chan struct{} // capacity 1; signals that the request was granted, or is late
+	granted bool          // ready was signaled, or the owner was granted without waiting
+	gate    bool          // waits for admission rather than for dispatch
 	timer   *time.Timer   // for deadlines; nil until the first wait with one
 	next    *pending
 }
 
 var _ Scheduler = (*QoS)(nil)
 
-// NewQoS makes a QoS; zero options stand for their defaults.
+// NewQoS returns a QoS. Options that are zero take their defaults.
 func NewQoS(opts mclock.Options) *QoS {
 	return &QoS{start: time.Now(), core: mclock.New(opts)}
 }
@@ -75,7 +75,7 @@ func (q *QoS) rest(ctx context.Context, tag Tag) error {
 	}
 }
 
-// enter waits for a turn, if it does not come at once.
+// enter acquires a dispatch slot, and waits for one if necessary.
 func (q *QoS) enter(ctx context.Context, tag Tag) (*pending, time.Duration, error) {
 	q.mu.Lock()
 	w, now := q.take(tag), q.now()
@@ -99,7 +99,7 @@ func (q *QoS) enter(ctx context.Context, tag Tag) (*pending, time.Duration, erro
 	return w, now, nil
 }
 
-// leave ends a turn that began at a time and gives others theirs.
+// leave releases a dispatch slot that was acquired at began, and dispatches waiting requests.
 func (q *QoS) leave(w *pending, began time.Duration) {
 	q.mu.Lock()
 	defer q.unlock()
@@ -153,8 +153,8 @@ func (q *QoS) unlock() {
 	ready.notify()
 }
 
-// turn gives turns to all who may have one; self needs no message. The caller holds mu and
-// releases it with unlock.
+// turn dispatches every request that may run now. self is the caller's own request, which needs no signal. The
+// caller holds mu and releases it with unlock.
 func (q *QoS) turn(now time.Duration, self *pending) {
 	for {
 		r, wait := q.core.Next(now)
@@ -175,7 +175,7 @@ func (q *QoS) turn(now time.Duration, self *pending) {
 	}
 }
 
-// grant tells a waiter that its wait is over. mu is held.
+// grant wakes a waiter. mu is held.
 func (q *QoS) grant(w, self *pending) {
 	w.granted = true
 	if w != self {
@@ -183,7 +183,7 @@ func (q *QoS) grant(w, self *pending) {
 	}
 }
 
-// arm has the core asked again after wait; 0: no need. mu is held.
+// arm sets the timer to poll the core again after wait, unless wait is 0. mu is held.
 func (q *QoS) arm(now, wait time.Duration) {
 	if wait == 0 || q.armed > 0 && q.armed <= now+wait {
 		return
@@ -204,7 +204,7 @@ func (q *QoS) tick() {
 	q.turn(q.now(), nil)
 }
 
-// wait returns nil when the waiter was granted; else it has been recycled.
+// wait blocks until the waiter is granted. If it returns an error, the waiter has been recycled.
 func (q *QoS) wait(ctx context.Context, w *pending, tag Tag) error {
 	var expired <-chan time.Time
 	if !tag.Deadline.IsZero() {
@@ -227,7 +227,7 @@ func (q *QoS) wait(ctx context.Context, w *pending, tag Tag) error {
 	}
 }
 
-// giveUp ends a wait; a turn or an admission that was granted meanwhile goes back.
+// giveUp aborts a wait, and releases any dispatch slot or admission that was granted meanwhile.
 func (q *QoS) giveUp(w *pending, cause error) error {
 	q.mu.Lock()
 	defer q.unlock()
@@ -297,7 +297,7 @@ func (q *QoS) Release(tag Tag) {
 	q.admitted(key)
 }
 
-// admitted tells those at a flow's gate who may pass it now. mu is held.
+// admitted wakes the writes at a flow's gate that now fit. mu is held.
 func (q *QoS) admitted(key mclock.Key) {
 	now := q.now()
 	for r := q.core.Admitted(now, key); r != nil; r = q.core.Admitted(now, key) {
@@ -319,8 +319,8 @@ func (q *QoS) State(tag Tag) State {
 	return q.state(q.now(), tag.key())
 }
 
-// Hit is State for a read of which the read cache has tag.Bytes, which is all of it unless
-// tag.Part is set. It counts these bytes, unless their flow has a limit: then they must take turns.
+// Hit is State for a read of which the read cache has tag.Bytes, which is all of it unless tag.Part is set. It
+// counts these bytes, unless their flow has a limit, in which case they must be scheduled.
 func (q *QoS) Hit(tag Tag) State {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -362,17 +362,17 @@ func (q *QoS) Stats() mclock.Stats {
 	return s
 }
 
-// SetClass changes a class's parameters for what waits and what comes.
+// SetClass changes a class's parameters, for both queued and future requests.
 func (q *QoS) SetClass(class layout.Class, p mclock.Params) error {
 	return q.change(func(now time.Duration) error { return q.core.SetClass(now, class, p) })
 }
 
-// SetFlow gives one tenant's work in a class parameters of its own.
+// SetFlow overrides the parameters of one tenant's work in a class.
 func (q *QoS) SetFlow(k mclock.Key, p mclock.Params) error {
 	return q.change(func(now time.Duration) error { return q.core.SetFlow(now, k, p) })
 }
 
-// ResetFlow gives it its class's again.
+// ResetFlow undoes SetFlow, so that the flow uses its class's parameters again.
 func (q *QoS) ResetFlow(k mclock.Key) {
 	q.change(func(now time.Duration) error { q.core.ResetFlow(now, k); return nil })
 }
@@ -386,7 +386,7 @@ func (q *QoS) change(do func(now time.Duration) error) error {
 	return err
 }
 
-// take gives a waiter for a tag. mu is held.
+// take returns a waiter for a tag. mu is held.
 func (q *QoS) take(tag Tag) *pending {
 	w := q.free
 	if w == nil {
@@ -409,7 +409,7 @@ func (q *QoS) describe(r *mclock.Request, tag Tag) {
 	}
 }
 
-// recycle keeps a waiter for the next; its channel is empty. mu is held.
+// recycle puts a waiter on the free list. Its channel must be empty. mu is held.
 func (q *QoS) recycle(w *pending) { w.next, q.free = q.free, w }
 
 func abandoned(ctx context.Context) error {

@@ -9,26 +9,26 @@ import (
 	"strake/internal/qos"
 )
 
-// Quantum is the most bytes of one piece of work: a large transfer is cut into
-// pieces, between which others get their turn.
+// Quantum is the maximum size of one piece of work, in bytes. A large transfer is split into pieces, so that other
+// requests can be dispatched between them.
 const Quantum = mclock.MaxQuantum
 
-// Tag is what is known of a piece of work before it runs.
+// Tag describes a piece of work before it runs.
 type Tag struct {
 	Class    layout.Class
 	Tenant   layout.TenantID
 	Job      qos.JobID // 0 unless the job has a reservation
 	Write    bool
-	Part     bool      // of an operation that an earlier piece stands for
+	Part     bool      // a later piece of an operation that was already counted
 	Service  bool      // internal I/O, such as a list of headers: scheduled in its class, but does not activate the latency target
-	Upkeep   bool      // of a rebuild or a scrub: unless it is urgent, it slows down while a latency target can't be met
-	Bytes    int       // to transfer; a read at most Quantum, a write the longest unit
-	Deadline time.Time // answered Deadline when it can't be done before; zero: none
+	Upkeep   bool      // rebuild or scrub I/O; unless urgent, it is slowed while a latency target is missed
+	Bytes    int       // at most Quantum for a read, or the longest unit for a write
+	Deadline time.Time // the work fails with Deadline if it cannot finish by then; zero means none
 }
 
 func (t Tag) key() mclock.Key { return mclock.Key{Tenant: t.Tenant, Class: t.Class, Job: t.Job} }
 
-// State is what a reply tells its client of the device.
+// State is the device state that a reply reports to its client.
 type State struct {
 	Load      int              // pieces that run or wait
 	Quick     bool             // a class with a latency target is in use
@@ -37,32 +37,32 @@ type State struct {
 
 // Scheduler orders the work of one device. Safe for concurrent use.
 type Scheduler interface {
-	// Do waits for its turn, then runs fn on the caller's goroutine. Errors, with
-	// fn not run: Deadline when the tag's passed or would pass before the work is
-	// done, Overloaded when too many wait, Canceled when ctx ended.
+	// Do waits for a dispatch slot, then runs fn on the caller's goroutine. If it returns an error, fn has not
+	// run. The error is Deadline if the tag's deadline has passed or would pass before the work is done,
+	// Overloaded if the queue is full, and Canceled if ctx has ended.
 	Do(ctx context.Context, tag Tag, fn func()) error
-	// Submit asks for a turn for each ticket and never waits. See Ticket.
+	// Submit requests a dispatch slot for each ticket, and never blocks. See Ticket.
 	Submit(tickets ...*Ticket)
-	// Finish ends the turns of tickets whose work is done, and sets their State.
+	// Finish releases the dispatch slots of tickets whose work is done, and sets their State.
 	Finish(tickets ...*Ticket)
 	// Cancel withdraws a queued ticket, whose Ready is then never called. It returns false
 	// if the ticket is not queued: Ready has been called, or is about to be.
 	Cancel(t *Ticket) bool
-	// TryAdmit admits a write when it need not wait, see Admit.
+	// TryAdmit admits a write if it need not wait; see Admit.
 	TryAdmit(tag Tag) bool
 	// Admit waits until the payload of a write may be read from its socket, which slows writers before they fill
 	// memory. Errors are Do's. After a success, call Release once with the same tag when the payload is freed.
 	Admit(ctx context.Context, tag Tag) error
 	Release(tag Tag)
-	// Free tells whether Do would probably run such work at once.
+	// Free reports whether Do would probably run such work at once.
 	Free(tag Tag) bool
-	// State is how the device stands for such work. Each reply asks, so it is one call.
+	// State returns the device's state for such work. It is a single call because every reply needs it.
 	State(tag Tag) State
-	// Quantum is how many bytes a piece of work should have now: a read at most
-	// Quantum, a write at most mclock.MaxWrite.
+	// Quantum returns the current size of a piece of work, in bytes. It is at most the constant Quantum for a
+	// read, and at most mclock.MaxWrite for a write.
 	Quantum(write bool) int
 	// QuantumOf is the same for the reads of one class.
 	QuantumOf(class layout.Class) int
-	// Stats gives the figures so far.
+	// Stats returns the statistics so far.
 	Stats() mclock.Stats
 }

@@ -35,11 +35,11 @@ type conn struct {
 	current *request
 	access  access.Conn
 	job     qos.JobID // named by the first hello
-	uncount func()    // ends its count in Transports; nil before the first hello
+	uncount func()    // removes it from Transports; nil before the first hello
 
 	number uint64               // unique in the server
 	entry  admission.Connection // in the server's table
-	flow   admission.Flow       // towards which the table counts it
+	flow   admission.Flow       // the flow that the table counts it towards
 	// hasWorked says that it has carried more than lists and probes.
 	hasWorked bool
 
@@ -51,8 +51,8 @@ type conn struct {
 	starting []*request      // reads that are prepared, see startReads
 	tickets  []*sched.Ticket // scratch space for startReads, as is ios
 	ios      []*vfs.Read
-	// replace goes on with serve on another goroutine: see startReadsInline. It is nil for a stream in memory.
-	// That may run on fake time, which stands still while an engine waits in the kernel for inline reads.
+	// replace continues serve on another goroutine; see startReadsInline. It is nil for an in-memory stream, which
+	// may run on fake time. Fake time stands still while an engine waits in the kernel for inline reads.
 	replace func()
 
 	// writing is held across socket writes, so that frames from different goroutines do not interleave. If the

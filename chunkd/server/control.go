@@ -28,12 +28,12 @@ type Recoverer interface {
 type Control struct {
 	pb.UnimplementedChunkServer
 	srv       *Server
-	recoverer Recoverer // nil: none here
+	recoverer Recoverer // nil if this server runs no background jobs
 }
 
 var _ pb.ChunkServer = (*Control)(nil)
 
-// NewControl makes the control service; recoverer may be nil.
+// NewControl returns the control service. recoverer may be nil.
 func NewControl(s *Server, recoverer Recoverer) *Control {
 	return &Control{srv: s, recoverer: recoverer}
 }

@@ -28,7 +28,7 @@ type Device struct {
 	DataFiles  int // how many data files requests may keep open; 0: any number
 }
 
-// device is a Device and what the server keeps for it.
+// device holds a Device and the server's state for it.
 type device struct {
 	Device
 	sources  sourceStore                 // Store, if it implements sourceStore

@@ -86,7 +86,7 @@ func (c *conn) hello(r *request) error {
 	return c.answer(r, body.AppendTo(nil))
 }
 
-// echo returns the padding of a ping with which another server probes the link. It counts as no request.
+// echo returns the padding of a ping with which another server probes the link. It is not counted as a request.
 func (c *conn) echo(r *request) error {
 	network.Admit(c.nc)
 	if err := c.room(frame.HeaderLen + len(r.meta)); err != nil {

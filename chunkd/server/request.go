@@ -15,9 +15,9 @@ import (
 	"strake/proto/frame"
 )
 
-// request is one request from its receipt to its reply. Requests are reused, with
-// all they have allocated. A request belongs to one goroutine at a time: the
-// connection's, or the one it was handed to. For a Read, see reading.
+// request holds the state of one request from its receipt to its reply. Requests are reused, along with their
+// allocations. A request belongs to one goroutine at a time: the connection's, or the one it was handed to. For a
+// Read, see reading.
 type request struct {
 	frame.Request
 	named    layout.Class // the class in the frame; Class differs if this server does not know it

@@ -70,7 +70,7 @@ type Config struct {
 	Protected *protect.Counter
 }
 
-// Counters count what happened since the start.
+// Counters holds a server's counters since startup.
 type Counters struct {
 	Connections atomic.Int64  // open now
 	Refused     atomic.Uint64 // connections that were refused, or closed while in use, because of the limit
@@ -89,7 +89,7 @@ type Server struct {
 	tokens   access.Verifier
 	log      *slog.Logger
 	Counters Counters
-	// Transports counts the connections by what carries them.
+	// Transports counts the connections by transport.
 	Transports rdma.Tally
 
 	pool      buffers
@@ -117,7 +117,7 @@ type Server struct {
 	running  sync.WaitGroup            // accept loops and connections
 }
 
-// New makes a server; Serve starts it.
+// New returns a server. Serve starts it.
 func New(cfg Config) *Server {
 	s := &Server{cell: cfg.Cell, id: cfg.Server, yield: cfg.Yield, devices: newDevices(cfg.Devices, cfg.FIFO, cfg.Yield), limits: cfg.Limits.orDefaults(), log: cfg.Logger,
 		protected: cfg.Protected, accepts: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{}}
@@ -134,11 +134,11 @@ func New(cfg Config) *Server {
 	return s
 }
 
-// ID is the server's id.
+// ID returns the server's ID.
 func (s *Server) ID() layout.ServerID { return s.id }
 
-// Serve accepts connections until Close, which closes the listener. It returns
-// nil after Close, else why the listener failed.
+// Serve accepts connections until Close, which closes the listener. It returns nil after Close, and otherwise the
+// listener's error.
 func (s *Server) Serve(l net.Listener) error {
 	if !s.enter(l) {
 		l.Close()
@@ -170,7 +170,7 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 }
 
-// enter registers an accept loop; false once the server closes.
+// enter registers an accept loop. It returns false once the server is closing.
 func (s *Server) enter(l net.Listener) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

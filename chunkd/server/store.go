@@ -8,9 +8,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// Store is one device's store, as the server uses it; *store.Store is one.
-// Its methods are safe for concurrent use. After Failed is closed every call is
-// refused.
+// Store is one device's store, as the server uses it. *store.Store implements it. Its methods are safe for
+// concurrent use. After Failed is closed, every call is refused.
 type Store interface {
 	Superblock() format.Superblock
 	Incarnation() layout.Incarnation

@@ -71,7 +71,7 @@ type volumes struct {
 	swept time.Time
 }
 
-// of finds or makes a volume's counters.
+// of finds or creates a volume's counters.
 func (v *volumes) of(id layout.VolumeID, now time.Time) *VolumeCounters {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -1,4 +1,4 @@
-// Package socket keeps released names.
+// Package socket exists only to preserve released names.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
@@ -13,7 +13,7 @@ import (
 	"strake/internal/cpuyield"
 )
 
-// Socket makes a connection's transfers. One goroutine reads and one writes at a time.
+// Socket performs a connection's reads and writes. One goroutine may read and one may write at a time.
 type Socket struct {
 	_     [0]func() // not comparable, as in the releases
 	inner *socket.Socket

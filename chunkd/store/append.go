@@ -115,7 +115,7 @@ func (s *Store) checkPayload(a *Append, h *stripe.Header) error {
 	return nil
 }
 
-// sum is the checksum of a block of the payload.
+// sum returns the checksum of a block of the payload.
 func (a *Append) sum(block int) uint32 {
 	if len(a.Sums) > 0 {
 		return a.Sums[block]

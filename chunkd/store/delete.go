@@ -13,8 +13,9 @@ import (
 	"strake/proto/frame"
 )
 
-// Delete removes a shard permanently. It replaces the shard's records with a synced tombstone, then frees
-// the file, which it does gradually beside latency-sensitive requests. It works when there is no space for client data. A retry succeeds.
+// Delete removes a shard permanently. It replaces the shard's records with a synced tombstone, and then frees the
+// file, gradually if latency-sensitive requests are being served. It works even when there is no space for client
+// data. A retry succeeds.
 //
 // If the shard was never created here, Delete returns NotHere but still writes the tombstone: a Create may be
 // in flight, and would leave an orphan. If another generation is here, it returns StaleGeneration.
