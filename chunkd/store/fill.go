@@ -23,8 +23,8 @@ import (
 type Unit struct {
 	Header  []byte // the shard's own copy of the stripe header
 	Payload []byte // nil if the stored bytes are already correct
-	// Holes are blocks of Payload, ascending, that could not be decoded. They are neither
-	// checked nor written: what the file has there stays, and fails its checksum when read.
+	// Holes lists the blocks of Payload that could not be decoded, in ascending order. They are neither checked
+	// nor written. The file keeps its old bytes there, which fail their checksum when read.
 	Holes []int
 	// Hashes are the hashes of the unit's blocks, for Record. If it is nil, or an element is 0, the
 	// stored hash stays.
@@ -237,8 +237,8 @@ func (u *Unit) verify(v *format.View) error {
 	return nil
 }
 
-// write writes the unit around its holes. In a new shard a hole reads as zeros, and the lost
-// block may have had the checksum of zeros: such a hole is filled with something else.
+// write writes the unit, except for its holes. In a new shard a hole reads as zeros. If the lost block had the
+// checksum of zeros, the hole is filled with other bytes so that it still fails.
 func (u *Unit) write(file *datafile.File, v *format.View, isNew bool, turns Turns) error {
 	from := 0
 	for _, hole := range u.Holes {

@@ -26,8 +26,8 @@ func (s *Store) Volume(ref frame.ShardRef) layout.VolumeID {
 	return r.Volume
 }
 
-// Each visits all shards, in no order, until visit returns false. Shards that
-// come or go meanwhile may be visited or not.
+// Each visits all shards in unspecified order, until visit returns false. Shards that are created or deleted
+// meanwhile may or may not be visited.
 func (s *Store) Each(visit func(Stat) bool) {
 	for i := range s.table.Size() {
 		r := s.table.Row(shardtable.Slot(i))

@@ -53,7 +53,7 @@ type Store struct {
 	moveMu sync.Mutex     // one move at a time
 }
 
-// Superblock is the device's identity.
+// Superblock returns the device's identity.
 func (s *Store) Superblock() format.Superblock { return *s.super.Load() }
 
 // Incarnation returns the store's incarnation, which every Open raises.

@@ -139,7 +139,7 @@ type Usage struct {
 	Shards   uint64
 }
 
-// Counters count what the store did to its device since Open.
+// Counters holds the store's device I/O counters since Open.
 type Counters struct {
 	DataBytes, LogBytes, IndexBytes uint64 // written
 	ReadBytes                       uint64

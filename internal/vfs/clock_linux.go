@@ -10,24 +10,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PreciseClock sleeps to within some tens of microseconds. Go's own timers are a
-// millisecond late in a process that is idle, because it waits for them in
-// epoll_wait, which counts in milliseconds; an emulated device of 100 us would have
-// ten times its latency. So each sleep waits for a timer of the kernel's, in the way
-// in which one waits for a socket: a goroutine that sleeps holds no thread, and
-// above all none of the few processors of the Go scheduler, without which work that
-// is ready does not run. It costs one system call, of which the Go scheduler is not
-// told, since it never waits, and the wake-up.
+// PreciseClock sleeps with a precision of some tens of microseconds. Go's own timers fire a millisecond late in an
+// idle process, because the runtime waits for them in epoll_wait, which has millisecond resolution. An emulated
+// device with a latency of 100 us would be ten times too slow.
+//
+// So each sleep waits for a kernel timer through the network poller, as for a socket. A sleeping goroutine holds
+// no thread and, more importantly, none of the Go scheduler's few processors, which runnable work needs. A sleep
+// costs the wake-up and one system call, which bypasses the Go scheduler because it never blocks.
 type PreciseClock struct {
-	idle chan *timer // that nobody waits for
+	idle chan *timer // timers that are not in use
 }
 
 var _ Clock = (*PreciseClock)(nil)
 
-// idleTimers bounds the timers that are kept; more are made while more sleep.
+// idleTimers bounds the number of pooled timers. More are created if more goroutines sleep at once.
 const idleTimers = 64
 
-// NewPreciseClock makes a clock. It keeps up to 64 file descriptors.
+// NewPreciseClock returns a clock. It keeps up to 64 file descriptors open.
 func NewPreciseClock() *PreciseClock { return &PreciseClock{make(chan *timer, idleTimers)} }
 
 // Now implements Clock.
@@ -56,7 +55,7 @@ func (c *PreciseClock) Sleep(d time.Duration) {
 	}
 }
 
-// timer gives a timer that nobody else has.
+// timer returns a timer for the caller's exclusive use.
 func (c *PreciseClock) timer() (*timer, error) {
 	select {
 	case t := <-c.idle:
@@ -66,11 +65,11 @@ func (c *PreciseClock) timer() (*timer, error) {
 	}
 }
 
-// timer is one of the kernel's. It belongs to one sleeper at a time.
+// timer is a kernel timer. It belongs to one sleeper at a time.
 type timer struct {
 	file *os.File
 	conn syscall.RawConn
-	over func(fd uintptr) bool // made once, so that sleeping allocates nothing
+	over func(fd uintptr) bool // created once, so that sleeping allocates nothing
 	end  time.Time
 	err  error
 }
@@ -88,8 +87,7 @@ func newTimer() (*timer, error) {
 	return t, nil
 }
 
-// sleep waits until end. Nothing is read from the timer: setting it again forgets that
-// it has fired.
+// sleep waits until end. It need not read from the timer, because setting a timer again clears its expirations.
 func (t *timer) sleep(end time.Time) error {
 	t.end, t.err = end, nil
 	if err := t.conn.Read(t.over); err != nil {
@@ -98,8 +96,8 @@ func (t *timer) sleep(end time.Time) error {
 	return t.err
 }
 
-// arm tells whether the sleep is over; else it sets the timer to its end. It is asked
-// at first, and whenever the timer has fired.
+// arm reports whether the sleep is over, and otherwise sets the timer to its end. It is called at the start, and
+// whenever the timer has fired.
 func (t *timer) arm(fd uintptr) bool {
 	left := time.Until(t.end)
 	if left <= 0 {

@@ -75,8 +75,8 @@ func (l *Log) Halt() {
 	l.freed.Broadcast()
 }
 
-// Start opens the log for batches. From here on a missing LSN below a later
-// batch means damage, so nothing of an earlier incarnation may be left.
+// Start opens the log for batches. From now on, a missing LSN below a later batch means corruption, so no record
+// of an earlier incarnation may remain.
 func (l *Log) Start() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -33,7 +33,7 @@ type Found struct {
 	Head format.LogHead
 	File *File
 	Pos  int64
-	Err  error // what is wrong with its body
+	Err  error // the error from verifying its body, if any
 }
 
 // Scan opens the log's files and returns all records above freed, in LSN order. It probes for a

@@ -13,7 +13,7 @@ import (
 // MaxOpen is the default number of data files that stay open.
 const MaxOpen = 512
 
-// Name names a data file.
+// Name identifies a data file.
 type Name struct {
 	Key        layout.ShardKey
 	Generation layout.Generation
@@ -33,8 +33,8 @@ type File struct {
 	prev, next *File // in the ring of idle handles while refs is 0, else nil
 }
 
-// link puts f before at in a ring; unlink takes it out. The ring's links are in
-// the handles, so that a read allocates nothing.
+// link inserts f before at in a ring, and unlink removes it. The links are stored in the handles, so that a read
+// allocates nothing.
 func (f *File) link(at *File) {
 	f.prev, f.next = at.prev, at
 	f.prev.next, f.next.prev = f, f
@@ -140,7 +140,7 @@ func (h *partition) retainLocked(f *File) {
 	f.refs++
 }
 
-// Release gives a reference back, and closes the files that are no longer wanted.
+// Release drops a reference, and closes the files that are no longer needed.
 func (c *Cache) Release(f *File) { closeAll(c.release(f)) }
 
 // ReleaseAsync is Release for a caller that must not wait for the device.

@@ -51,7 +51,7 @@ func (t *Trial) Read(p []byte, off int64) error {
 	return err
 }
 
-// Sync makes durable what was written.
+// Sync makes the written data durable.
 func (t *Trial) Sync() error { return t.file.Sync() }
 
 // Close frees the file's space.

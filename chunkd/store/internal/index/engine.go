@@ -49,6 +49,5 @@ func (p PebbleEngine) NewIter(lower, upper []byte) (Iterator, error) {
 	return p.Db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 }
 
-// Close flushes first: that leaves nothing in Pebble's log for the next incarnation to
-// misread.
+// Close flushes first, which leaves nothing in Pebble's log for the next incarnation to misread.
 func (p PebbleEngine) Close() error { return errors.Join(p.Db.Flush(), p.Db.Close()) }

@@ -26,8 +26,8 @@ type Index struct {
 	dev *device.Device
 }
 
-// Version is the version of the index's own files. A newer one is written by a
-// newer Pebble, and can't be read by an older one.
+// Version is the format version of the index's own files. An older Pebble cannot read the format that a newer one
+// writes.
 const Version = int(indexFormat)
 
 // indexFormat is pinned: Pebble upgrades a store irreversibly when it opens it with a
@@ -36,8 +36,8 @@ const indexFormat = pebble.FormatValueSeparation
 
 const (
 	memTableBytes = 4 << 20
-	// MemTablesBytes is the memtable in use and the one that Pebble keeps for the next. It counts
-	// them against its cache.
+	// MemTablesBytes is the size of the active memtable plus the spare one that Pebble keeps. Pebble counts both
+	// against its cache.
 	MemTablesBytes = 2 * memTableBytes
 	// indexSyncBytes is how much of a table is written back in one dispatch slot.
 	indexSyncBytes = 64 << 10
@@ -129,9 +129,8 @@ func indexOptions(fsys vfs.FS, dev *device.Device, o *Config) *pebble.Options {
 		Logger:                pebbleLogger{dev, o.Logger},
 		L0CompactionThreshold: 4,
 		BytesPerSync:          indexSyncBytes,
-		// Pebble collects statistics in a goroutine that outlives an Open that fails,
-		// and then panics. Without them space of deleted shards comes back with the
-		// ordinary compactions.
+		// Pebble collects statistics in a goroutine that outlives a failed Open, and then panics. Without
+		// statistics, ordinary compactions reclaim the space of deleted shards.
 		DisableTableStats: true,
 		EventListener: &pebble.EventListener{
 			BackgroundError: func(err error) { _ = dev.Fail(fmt.Errorf("index: %w", err)) },
@@ -228,8 +227,8 @@ func (x *Index) iter(lower, upper []byte) (Iterator, error) {
 	return it, nil
 }
 
-// Each visits all records of an iterator in order and closes it. An unreadable
-// index is Corrupt: what was not visited is unknown, never absent.
+// Each visits all records of an iterator in order and closes it. If the index is unreadable, Each returns Corrupt.
+// The caller must then treat unvisited records as unknown, not as absent.
 func Each(it Iterator, visit func(key, value []byte) error) (err error) {
 	defer func() {
 		if e := it.Close(); e != nil && err == nil {

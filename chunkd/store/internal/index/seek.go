@@ -8,8 +8,8 @@ import (
 	"strake/internal/layout"
 )
 
-// SeekCovering moves to the last stripe with bytes that begins at or before off,
-// or else to the first after it.
+// SeekCovering moves to the last non-empty stripe that begins at or before off, or else to the first stripe after
+// off.
 func SeekCovering(it Iterator, key layout.ShardKey, off layout.ShardOffset) (ok bool, err error) {
 	after := format.AppendStripeKey(make([]byte, 0, 32), format.KindStripe, key, off+1, 0)
 	for ok = it.SeekLT(after); ok; ok = it.Prev() {
@@ -24,8 +24,7 @@ func SeekCovering(it Iterator, key layout.ShardKey, off layout.ShardOffset) (ok 
 	return it.SeekGE(after), nil
 }
 
-// RecordView reads the stripe record under an iterator and checks that it is the
-// one that its key names.
+// RecordView reads the stripe record at an iterator and checks that it matches its key.
 func RecordView(it Iterator) (Record, error) {
 	value, err := it.ValueAndErr()
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// A paced queue frees stepBytes and then pauses, which makes at most 250 MiB/s.
+	// A paced queue frees stepBytes and then pauses, which limits it to 250 MiB/s.
 	stepBytes = 1 << 20
 	pause     = 4 * time.Millisecond
 	// maxFiles bounds the queue, and with it the work that a restart finds.
@@ -45,8 +45,8 @@ func NewQueue(fsys vfs.FS, logger *slog.Logger, paced func() bool) *Queue {
 	return &Queue{fs: fsys, logger: logger, paced: paced, added: make(chan struct{}, 1)}
 }
 
-// Add queues a file that takes some bytes. The file must have no readers, and its name must never be used again.
-// Add returns false if the queue is full or not paced. The caller must then remove the file.
+// Add queues a file that occupies the given bytes. The file must have no readers, and its name must never be used
+// again. Add returns false if the queue is full or not paced. The caller must then remove the file.
 func (q *Queue) Add(path string, bytes int64) bool {
 	if !q.paced() {
 		return false
@@ -151,7 +151,8 @@ func (q *Queue) shorten(f file) error {
 	if err := handle.Truncate(size); err != nil {
 		return err
 	}
-	// A journaling file system discards blocks when it commits. Without a sync, it would gather seconds of steps.
+	// A journaling file system discards blocks when it commits. Without a sync, it would batch several seconds of
+	// steps.
 	return handle.Sync()
 }
 

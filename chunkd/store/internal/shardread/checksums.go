@@ -162,8 +162,7 @@ func coverEntries(sh *shardtable.Shard, from, to layout.ShardOffset, visit visit
 	return nil
 }
 
-// LoggedHeader reads the header of a logged entry; nil when it moved to the index
-// while it was read.
+// LoggedHeader reads the header of a logged entry. It returns nil if the entry moved to the index during the read.
 func LoggedHeader(sh *shardtable.Shard, e *shardtable.Entry) ([]byte, error) {
 	header := make([]byte, e.HeaderLen)
 	_, err := e.File.File.ReadAt(header, e.Pos+format.LogHeadLen)

@@ -62,8 +62,8 @@ func (r *Row) Key() layout.ShardKey { return layout.ShardKey{Segment: r.Segment,
 // MinEpoch returns the lowest epoch that the shard accepts.
 func (r *Row) MinEpoch() layout.Epoch { return max(r.Epoch, r.Fence) }
 
-// Charge is what the shard costs in the device's account, in bytes: its full
-// length while it can grow, what it stores once it is immutable.
+// Charge returns the bytes that the shard counts for in the device's space accounting. That is its full length
+// while it can grow, and its stored bytes once it is immutable.
 func (r *Row) Charge() int64 {
 	if r.State == format.ShardFinalized {
 		return int64(r.Stored) * layout.BlockSize

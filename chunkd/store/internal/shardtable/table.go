@@ -12,7 +12,7 @@ import (
 	"strake/proto/frame"
 )
 
-// Slot names a row.
+// Slot identifies a row.
 type Slot uint32
 
 const rowsPerPage = 1024
@@ -23,12 +23,12 @@ type Table struct {
 	slots   map[layout.ShardKey]Slot
 	pages   []*[rowsPerPage]Row
 	free    []Slot
-	used    int               // slots ever given out
-	active  map[Slot]*Shard   // with appends, or lately used
+	used    int               // the number of slots ever allocated
+	active  map[Slot]*Shard   // shards that have appends or were recently used
 	Charged int64             // sum of Row.Charge, plus reservations for creates in flight
 	Stored  int64             // sum of Row.Stored, in bytes
 	removed int64             // cumulative decrease of Stored, in bytes
-	version readcache.Version // the last one given out
+	version readcache.Version // the last version assigned
 }
 
 // New returns an empty table whose shards get the versions that follow the given one.
@@ -90,8 +90,8 @@ func (t *Table) Update(i Slot, change func(r *Row)) {
 	t.removed += max(0, was-now)
 }
 
-// Renew gives a shard a new version, so that no read finds what was cached of it. Call it after
-// changing bytes or checksums that may have been read.
+// Renew gives a shard a new version, so that no read finds its old cache entries. Call it after changing bytes or
+// checksums that may have been read.
 func (t *Table) Renew(i Slot) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -225,7 +225,7 @@ func (t *Table) Lookup(k layout.ShardKey) (Slot, bool) {
 // All iterates over all shards without the lock, so none may be added or removed meanwhile.
 func (t *Table) All() iter.Seq2[layout.ShardKey, Slot] { return maps.All(t.slots) }
 
-// Size is the number of slots ever given out.
+// Size returns the number of slots ever allocated.
 func (t *Table) Size() int {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
