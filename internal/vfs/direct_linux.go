@@ -17,13 +17,13 @@ import (
 	"strake/internal/vfs/kio"
 )
 
-// leastSector is the least that Sector returns, in bytes.
+// leastSector is the minimum that Sector returns, in bytes.
 const leastSector = 512
 
 // directIO is what the files of one file system share for their blocking direct transfers.
 type directIO struct {
 	waiter    kio.Waiter
-	scattered func() (*kio.Queue, error) // made on first use
+	scattered func() (*kio.Queue, error) // created on first use
 	physical  sync.Map                   // physical sector sizes, as int64, by device number
 }
 
@@ -70,7 +70,7 @@ func (o *osFile) openDirect() (*directState, error) {
 	return s, nil
 }
 
-// reopenDirect goes by the descriptor, because the name may be gone or another file's by now.
+// reopenDirect reopens a file through its descriptor, because its name may have been removed or reused.
 func reopenDirect(f *os.File) (*os.File, error) {
 	access, err := unix.FcntlInt(f.Fd(), unix.F_GETFL, 0)
 	if err != nil {
@@ -122,7 +122,7 @@ func (o *osFile) Sector() int64 {
 	return s.sector
 }
 
-// DirectFd is for the function of that name.
+// DirectFd implements the package function of the same name.
 func (o *osFile) DirectFd() (int, bool) {
 	s, _ := o.openDirect()
 	return s.fd, s.file != nil && !o.memory
@@ -198,9 +198,8 @@ func (o *osFile) readDirect(s *directState, p []byte, off int64) (n int, err err
 	return n, nil
 }
 
-// WriteDirect implements File with O_DIRECT, and O_DSYNC where it shall be
-// durable: one system call, and no copy. Where that can't be, it is a write, and
-// a fdatasync or the begin of one.
+// WriteDirect implements File with O_DIRECT, plus O_DSYNC for a durable write. That takes one system call and no
+// copy. If direct I/O is not possible, it does a buffered write, followed by fdatasync or by starting write-back.
 func (o *osFile) WriteDirect(p []byte, off int64, durable bool) (int, error) {
 	s, err := o.openDirect()
 	if err != nil {
@@ -225,8 +224,8 @@ func (o *osFile) WriteDirect(p []byte, off int64, durable bool) (int, error) {
 	return n, err
 }
 
-// writeDirect writes through d, the second descriptor. Only what lengthens the file,
-// or finds the kernel's queue full, holds a thread.
+// writeDirect writes through d, the second descriptor. It blocks a thread only if the write extends the file, or
+// if the kernel's queue is full.
 func (o *osFile) writeDirect(d *osFile, p []byte, off int64, durable bool) (n int, err error) {
 	if o.memory {
 		n = promptly(d.conn, unix.SYS_PWRITEV2, p, off)
@@ -253,8 +252,8 @@ func (o *osFile) writeDirect(d *osFile, p []byte, off int64, durable bool) (n in
 	return n, err
 }
 
-// WriteScattered is for the function of that name. An extent that the kernel refuses or cuts
-// short is repeated by itself.
+// WriteScattered implements the package function of the same name. If the kernel refuses an extent or writes only
+// part of it, that extent is retried on its own.
 func (o *osFile) WriteScattered(extents []Extent) error {
 	fd, ok := o.DirectFd()
 	if !ok || len(extents) < 2 {
@@ -290,7 +289,7 @@ func (o *osFile) WriteScattered(extents []Extent) error {
 	return writeEach(o, again)
 }
 
-// holds tells whether the file reaches to end.
+// holds reports whether the file is at least end bytes long.
 func (o *osFile) holds(end int64) bool {
 	if end <= o.direct.length.Load() {
 		return true

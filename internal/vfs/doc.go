@@ -7,7 +7,7 @@
 //
 // An Engine does batches of direct reads without a thread for each; package kio has its kernel
 // interfaces. Keep a file to either direct or buffered I/O: Linux reports a direct write that
-// ends beside a dirty page as a failure of the next sync.
+// ends next to a dirty page as a failure of the next sync.
 //
 // strake assumes this of a disk: a write that was not synced may be lost or kept, whole or
 // torn at 512-byte sectors, in any order relative to other unsynced writes. A directory change

@@ -2,8 +2,8 @@ package vfs
 
 import "golang.org/x/sys/unix"
 
-// DropCached has later reads of a file come from the device: what of it is durable
-// leaves the page cache. It is a hint; a file that has no descriptor ignores it.
+// DropCached evicts a file's clean pages from the page cache, so that later reads come from the device. It is only
+// a hint, and does nothing for a file without a descriptor.
 func DropCached(f File) {
 	if fd, ok := f.Fd(); ok {
 		_ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED)

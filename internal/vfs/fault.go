@@ -7,17 +7,17 @@ import (
 	"strake/internal/errs"
 )
 
-// Fault wraps a file system and makes chosen calls fail, hang, or find the
-// power cut. It counts every method of FS and File except Close and Fd, in the
-// order in which they begin, starting with 1. A failed call does not reach the
-// file system below, except that a failed Sync loses what was un-synced in a memfs.FS. All methods are safe for concurrent use.
+// Fault wraps a file system and makes chosen calls fail, hang, or hit a power cut. It numbers the calls to every
+// method of FS and File except Close and Fd, in the order in which they begin, starting with 1. A failed call does
+// not reach the file system below, except that a failed Sync loses the unsynced data in a memfs.FS. All methods
+// are safe for concurrent use.
 type Fault struct {
 	below FS
 
 	mu    sync.Mutex // guards all below
 	count int64
 	at    map[int64]error
-	from  int64 // first call that fails with all
+	from  int64 // this call and all later ones fail with the error in the field all
 	all   error
 	cutAt int64
 	cut   bool
@@ -26,12 +26,12 @@ type Fault struct {
 
 var _ FS = (*Fault)(nil)
 
-// NewFault wraps below, without any fault yet.
+// NewFault wraps below. No faults are set initially.
 func NewFault(below FS) *Fault {
 	return &Fault{below: below, at: map[int64]error{}, from: math.MaxInt64, cutAt: math.MaxInt64}
 }
 
-// Ops is the number of calls so far.
+// Ops returns the number of calls so far.
 func (f *Fault) Ops() int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -53,8 +53,8 @@ func (f *Fault) FailFrom(n int64, err error) {
 	f.from, f.all = n, err
 }
 
-// CutAt cuts the power as call n begins: it and all later ones fail with
-// ErrPowerCut, and a memfs.FS below is cut too, so that its Crash tells what is left.
+// CutAt cuts the power as call n begins. That call and all later ones fail with ErrPowerCut. A memfs.FS below is
+// cut too, so that its Crash method returns what survives.
 func (f *Fault) CutAt(n int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -79,15 +79,15 @@ func (f *Fault) powerOff() {
 	}
 }
 
-// Hook has fn called before each call, without a lock: it may block, to model a
-// hang, and may fail the call by returning an error. A nil fn removes the hook.
+// Hook sets a function that runs before each call, without a lock. It may block to model a hang, and may fail the
+// call by returning an error. A nil fn removes the hook.
 func (f *Fault) Hook(fn func(Op) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.hook = fn
 }
 
-// Heal takes back FailAt, FailFrom and the hook. A power cut stays.
+// Heal undoes FailAt, FailFrom and Hook. It does not undo a power cut.
 func (f *Fault) Heal() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -95,7 +95,7 @@ func (f *Fault) Heal() {
 	f.from, f.all, f.hook = math.MaxInt64, nil, nil
 }
 
-// begin counts a call and gives the error that it shall fail with.
+// begin counts a call and returns the error that it must fail with, if any.
 func (f *Fault) begin(kind OpKind, name string) error {
 	op, hook, err := f.next(kind, name)
 	if err == nil && hook != nil {
@@ -129,5 +129,5 @@ func (f *Fault) next(kind OpKind, name string) (Op, func(Op) error, error) {
 	return op, f.hook, nil
 }
 
-// ErrPowerCut is what a memfs.FS and its files answer after the power was cut.
+// ErrPowerCut is the error that a memfs.FS and its files return after a power cut.
 var ErrPowerCut error = errs.New(errs.Unavailable, "device", "the power was cut")

@@ -47,7 +47,7 @@ func (f *faultFile) WritevAt(bufs [][]byte, off int64) (int, error) {
 	return f.below.WritevAt(bufs, off)
 }
 
-// WriteDirect implements File: a write, and a sync where it shall be durable.
+// WriteDirect implements File. It counts as a write, followed by a sync if durable is set.
 func (f *faultFile) WriteDirect(p []byte, off int64, durable bool) (int, error) {
 	if err := f.fs.begin(OpWrite, f.path); err != nil {
 		return 0, err
@@ -59,9 +59,8 @@ func (f *faultFile) WriteDirect(p []byte, off int64, durable bool) (int, error) 
 	return n, err
 }
 
-// Sync implements File. A failed one over a memfs.FS leaves what Linux leaves: the
-// un-synced content reads back, a later Sync succeeds without writing it, and a
-// power cut loses it.
+// Sync implements File. Over a memfs.FS, a failed Sync behaves as on Linux: the unsynced content can still be
+// read, a later Sync succeeds without writing it, and a power cut loses it.
 func (f *faultFile) Sync() error {
 	if err := f.fs.begin(OpSync, f.path); err != nil {
 		if m, ok := f.below.(interface{ FailSync() }); ok {
@@ -115,7 +114,7 @@ func (f *faultFile) Named() (bool, error) {
 // Sector implements File. It is not counted.
 func (f *faultFile) Sector() int64 { return f.below.Sector() }
 
-// Fd implements File: there is none, else calls would bypass the counting.
+// Fd implements File. It returns no descriptor, because calls on one would bypass the counting.
 func (f *faultFile) Fd() (uintptr, bool) { return 0, false }
 
 // Close implements File. It is not counted and never fails by injection.

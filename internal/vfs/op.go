@@ -6,10 +6,10 @@ import "fmt"
 type Op struct {
 	N    int64 // number of the call, from 1
 	Kind OpKind
-	Path string // clean path of the file or directory; with two, the first
+	Path string // clean path of the file or directory; the first if the call has two
 }
 
-// String gives `#17 write shards/a`.
+// String returns a text such as `#17 write shards/a`.
 func (o Op) String() string { return fmt.Sprintf("#%d %s %s", o.N, o.Kind, o.Path) }
 
 // OpKind is the method called. ReadvAt counts as OpRead, WritevAt as OpWrite.
@@ -41,7 +41,7 @@ var opNames = [...]string{
 	"read", "write", "sync", "writeback", "truncate", "punch", "size",
 }
 
-// String gives the kind's name in lower case.
+// String returns the kind's name in lower case.
 func (k OpKind) String() string {
 	if int(k) < len(opNames) {
 		return opNames[k]
@@ -49,7 +49,7 @@ func (k OpKind) String() string {
 	return fmt.Sprintf("op-%d", uint8(k))
 }
 
-// Mutates tells whether such a call changes the disk or makes a change durable.
+// Mutates reports whether such a call changes the disk or makes a change durable.
 func (k OpKind) Mutates() bool {
 	switch k {
 	case OpOpen, OpList, OpStat, OpUsage, OpRead, OpSize, OpLock, OpWriteback:

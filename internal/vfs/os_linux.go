@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	fileMode = 0o600 // data is the service's own
+	fileMode = 0o600 // the data is private to the service
 	dirMode  = 0o700
 )
 
@@ -24,8 +24,8 @@ type OS struct {
 	direct *directIO
 }
 
-// NewOS gives the file system below root, a directory that must exist: making a
-// missing one would hide a device that is not mounted.
+// NewOS returns the file system below root. The directory must exist, because creating a missing one would hide a
+// device that is not mounted.
 func NewOS(root string) (FS, error) {
 	r, err := os.OpenRoot(root)
 	if err != nil {
@@ -158,8 +158,8 @@ func (o *OS) openDir(path string) (*os.File, error) {
 	return o.root.OpenFile(name, os.O_RDONLY|unix.O_DIRECTORY, 0)
 }
 
-// Lock implements FS with flock on the file at path, which is made when it is
-// not there and is never removed (removing it would let two holders in).
+// Lock implements FS with flock on the file at path. It creates the file if necessary, and never removes it,
+// because that could let two holders in.
 func (o *OS) Lock(path string) (Lock, error) {
 	f, err := o.open(path, os.O_RDWR|os.O_CREATE)
 	if err != nil {

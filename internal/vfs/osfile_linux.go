@@ -12,13 +12,12 @@ import (
 // maxVec is the kernel's limit of buffers in one vectored call (IOV_MAX).
 const maxVec = 1024
 
-// osFile is an open file of OS. Its methods hold no lock: the kernel orders
-// concurrent calls. System calls go through conn, which keeps the descriptor
-// from being closed, and then reused for another file, under their feet.
+// osFile is an open file of OS. Its methods hold no lock: the kernel orders concurrent calls. System calls go
+// through conn, which keeps the descriptor from being closed and reused for another file during a call.
 type osFile struct {
 	f      *os.File
 	conn   syscall.RawConn
-	memory bool // it is on a file system that keeps it there
+	memory bool // the file is on an in-memory file system
 	direct direct
 }
 
@@ -30,8 +29,8 @@ func newOSFile(f *os.File, memory bool, shared *directIO) (*osFile, error) {
 	return &osFile{f: f, conn: conn, memory: memory, direct: direct{io: shared}}, nil
 }
 
-// ReadAt implements File. Only a file in memory is read without telling the Go scheduler: on a
-// disk even a read with RWF_NOWAIT may wait for the file system's metadata.
+// ReadAt implements File. Only a read of an in-memory file bypasses the Go scheduler. On a disk, even a read with
+// RWF_NOWAIT may wait for the file system's metadata.
 func (o *osFile) ReadAt(p []byte, off int64) (n int, err error) {
 	if o.memory {
 		n = promptly(o.conn, unix.SYS_PREADV2, p, off)
@@ -71,9 +70,8 @@ func (o *osFile) WritevAt(bufs [][]byte, off int64) (int, error) {
 
 type vectorCall func(fd int, iovs [][]byte, off int64) (int, error)
 
-// vector repeats call until every buffer is done. A call that moves nothing
-// ends it with io.ErrUnexpectedEOF, so that a device that accepts no bytes
-// cannot spin it.
+// vector repeats call until every buffer is done. If a call transfers nothing, vector returns io.ErrUnexpectedEOF,
+// so that it cannot spin on a device that accepts no bytes.
 func vector(call vectorCall, fd int, bufs [][]byte, off int64) (int, error) {
 	rest, done := trimVec(bufs, 0), 0
 	for len(rest) > 0 {
@@ -125,7 +123,7 @@ func (o *osFile) StartWriteback(off, n int64) error {
 
 // Truncate implements File.
 func (o *osFile) Truncate(size int64) error {
-	o.direct.length.Store(0) // to be asked for again
+	o.direct.length.Store(0) // invalidate the cached length
 	return o.f.Truncate(size)
 }
 
@@ -149,7 +147,7 @@ func (o *osFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-// Named implements File. It goes by the root's name, not by its descriptor.
+// Named implements File. It resolves the path through the root's name rather than the root's descriptor.
 func (o *osFile) Named() (bool, error) {
 	own, err := o.f.Stat()
 	if err != nil {

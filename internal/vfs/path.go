@@ -8,9 +8,9 @@ import (
 	"strake/internal/errs"
 )
 
-// Clean gives the canonical form of a path: relative, slash-separated, without
-// dot elements; the root is ".". It fails with errs.InvalidArgument for a path
-// that is absolute, holds a NUL byte, or climbs above the root at any point.
+// Clean returns the canonical form of a path: relative, slash-separated, and without dot elements. The root is
+// ".". It fails with errs.InvalidArgument for a path that is absolute, holds a NUL byte, or climbs above the root
+// at any point.
 func Clean(name string) (string, error) {
 	if path.IsAbs(name) || strings.ContainsRune(name, 0) {
 		return "", errs.New(errs.InvalidArgument, "path "+name, "must be relative to the root and free of NUL")

@@ -8,13 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// promptMost bounds, in bytes, a transfer that the Go scheduler is not told of: for
-// as long as it takes to copy them it takes the thread for a running goroutine.
+// promptMost bounds the bytes of a transfer that bypasses the Go scheduler. During the copy, the scheduler treats
+// the thread as running a goroutine.
 const promptMost = 256 << 10
 
-// prompt is a transfer on a file system in memory. The scheduler is not told of
-// it: telling it wakes its watchdog thread for each small one. Kept for reuse, so that
-// none allocates.
+// prompt is a transfer on an in-memory file system. It bypasses the Go scheduler, which would otherwise wake its
+// monitor thread for each small transfer. Prompts are pooled, so that a transfer does not allocate.
 type prompt struct {
 	number uintptr // of the system call: preadv2 or pwritev2
 	iov    unix.Iovec
@@ -37,8 +36,8 @@ func (t *prompt) try(fd uintptr) {
 	}
 }
 
-// promptly moves as much of p as it can, none when p is empty or too long. Errors, and
-// what is left, are for the transfer proper.
+// promptly transfers as much of p as it can, and nothing if p is empty or too long. The caller's regular I/O path
+// transfers the rest and reports any error.
 func promptly(conn syscall.RawConn, number uintptr, p []byte, off int64) int {
 	if len(p) == 0 || len(p) > promptMost || off < 0 {
 		return 0
@@ -48,13 +47,12 @@ func promptly(conn syscall.RawConn, number uintptr, p []byte, off int64) int {
 	t.number, t.off, t.n = number, off, 0
 	t.iov.Base = unsafe.SliceData(p)
 	t.iov.SetLen(len(p))
-	_ = conn.Control(t.call) // fails on a closed file alone
+	_ = conn.Control(t.call) // fails only on a closed file
 	t.iov.Base = nil
 	return t.n
 }
 
-// inMemory tells whether a file system keeps its files in memory, so that nothing there
-// waits for a device.
+// inMemory reports whether a file system keeps its files in memory, so that no call on it waits for a device.
 func inMemory(dir string) bool {
 	var st unix.Statfs_t
 	err := ignoringEINTR(func() error { return unix.Statfs(dir, &st) })

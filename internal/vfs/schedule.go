@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Clock is the time that Shape lives in.
+// Clock is the time source of a Shape.
 type Clock interface {
 	Now() time.Time
 	Sleep(d time.Duration)
@@ -17,22 +17,21 @@ type systemClock struct{}
 func (systemClock) Now() time.Time        { return time.Now() }
 func (systemClock) Sleep(d time.Duration) { time.Sleep(d) }
 
-// maxOvershoot bounds how much oversleeping is made good.
+// maxOvershoot bounds how much oversleeping is compensated.
 const maxOvershoot = 2 * time.Millisecond
 
-// schedule is the one timeline of a device. A request takes the device for
-// max(1/IOPS, bytes/rate) and is answered Latency after its turn ends, so that
-// rates are shared and latencies overlap.
+// schedule is the single timeline of a device. A request occupies the device for max(1/IOPS, bytes/rate) and
+// completes Latency later, so that rates are shared and latencies overlap.
 type schedule struct {
 	spec  ShapeSpec
 	clock Clock
 
 	mu     sync.Mutex // guards all below; not held while sleeping
-	next   time.Time  // the device is taken until then
+	next   time.Time  // the device is busy until then
 	credit time.Duration
 }
 
-// reserve books a request and tells when its turn on the device ends.
+// reserve books device time for a request and returns when that time ends.
 func (s *schedule) reserve(bytes, rate int64) time.Time {
 	cost := max(costOf(1, s.spec.IOPS), costOf(bytes, rate))
 	s.mu.Lock()
@@ -46,8 +45,8 @@ func (s *schedule) reserve(bytes, rate int64) time.Time {
 	return s.next
 }
 
-// wait sleeps until t. What it oversleeps, because timers are coarse, is given
-// to the next request, else a lone caller would get less than the rate.
+// wait sleeps until t. Timers are coarse, so it credits any oversleep to the next request. Otherwise a single
+// caller would get less than the rate.
 func (s *schedule) wait(t time.Time) {
 	d := t.Sub(s.clock.Now())
 	if d <= 0 {
@@ -60,7 +59,7 @@ func (s *schedule) wait(t time.Time) {
 	s.credit = max(s.credit, over)
 }
 
-// costOf is the time that so many units take at a rate per second; 0 is no limit.
+// costOf returns how long units take at a rate per second. A rate of 0 means no limit.
 func costOf(units, rate int64) time.Duration {
 	if rate == 0 {
 		return 0

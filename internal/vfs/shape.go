@@ -8,30 +8,29 @@ import (
 // Shape gives a file system the speed of another device. All its files share
 // one timeline.
 //
-// A read and a direct write take device time at once. Another write goes into a write-back cache: it
-// takes device time when more than the cache holds is un-synced, and Sync takes
-// it for what the file has un-synced. Write-back merges neighbours, so that a
-// Sync is one request however many writes it covers. SyncDir is one request;
-// other calls on names are free. The time that the file system below needs is
-// part of the emulated time as long as it is shorter.
+// Reads and direct writes take device time at once. Other writes go into a write-back cache. They take device time
+// when the unsynced data exceeds the cache, and Sync takes device time for the file's unsynced data. Write-back
+// merges adjacent writes, so a Sync is one request however many writes it covers. SyncDir is one request, and
+// other directory operations are free. The time that the underlying file system takes is hidden in the emulated
+// time, as long as it is shorter.
 type Shape struct {
 	FS
 	disk *schedule
 
 	mu    sync.Mutex        // guards all below and every dirty; not held while sleeping
-	files map[string]*dirty // by clean path: open, or with something un-synced
+	files map[string]*dirty // by clean path; the files that are open or have unsynced data
 	total int64             // un-synced bytes of all files; at most the cache after each call
 }
 
 var _ FS = (*Shape)(nil)
 
-// dirty is what the cache knows of one file. It follows the file in Rename; a
-// second name (Link) has a cache of its own.
+// dirty is the cache's state for one file. It follows the file through Rename. A second name (Link) has separate
+// state.
 type dirty struct {
 	name  string // clean path; the file is removed when files holds no such entry
 	bytes int64  // un-synced, not yet booked on the device
 	opens int
-	until time.Time // when what was booked in the background is written
+	until time.Time // when the background write-back booked so far completes
 }
 
 // NewShape wraps below. A nil clock is the system's.
@@ -50,9 +49,8 @@ func (s *Shape) read(n int) time.Time {
 	return s.disk.reserve(int64(n), s.disk.spec.Read).Add(s.disk.spec.Latency)
 }
 
-// wrote puts n bytes into the cache and, when it is over its bound, books as
-// much of the file as is over it. It waits for its turn, as a writer that the
-// kernel throttles does.
+// wrote adds n bytes to the cache. If the cache is then over its limit, wrote books the excess from this file on
+// the device and waits for it, like a writer that the kernel throttles.
 func (s *Shape) wrote(d *dirty, n int) {
 	s.mu.Lock()
 	d.bytes += int64(n)
@@ -65,7 +63,7 @@ func (s *Shape) wrote(d *dirty, n int) {
 	}
 }
 
-// sync books all of the file's cache and tells when it is durable.
+// sync books all of the file's cached bytes and returns when they will be durable.
 func (s *Shape) sync(d *dirty) time.Time {
 	s.mu.Lock()
 	n, until := s.take(d, d.bytes), d.until
@@ -115,8 +113,7 @@ func (s *Shape) opened(name string) *dirty {
 	return d
 }
 
-// closed counts a handle off. What is un-synced stays in the cache, unless the
-// file has been removed.
+// closed records that a handle was closed. Unsynced data stays in the cache, unless the file has been removed.
 func (s *Shape) closed(d *dirty) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,7 +128,7 @@ func (s *Shape) closed(d *dirty) {
 	}
 }
 
-// moved follows a file to another name, in place of what had it.
+// moved transfers a file's state to its new name, replacing any file that had that name.
 func (s *Shape) moved(from, to string) {
 	s.forget(to)
 	s.mu.Lock()
@@ -143,7 +140,7 @@ func (s *Shape) moved(from, to string) {
 	}
 }
 
-// forget drops what a removed file had un-synced.
+// forget drops the unsynced data of a removed file.
 func (s *Shape) forget(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,7 +1,6 @@
 package vfs
 
-// shapeFile is a file that Shape slows down. Methods that it does not have cost
-// no device time.
+// shapeFile is a file that Shape slows down. Methods that it does not override cost no device time.
 type shapeFile struct {
 	File
 	fs    *Shape
@@ -48,8 +47,7 @@ func (f *shapeFile) WritevAt(bufs [][]byte, off int64) (int, error) {
 	return n, err
 }
 
-// WriteDirect implements File: it takes device time at once. What is durable has
-// a latency of its own.
+// WriteDirect implements File. It takes device time at once. A durable write pays the latency a second time.
 func (f *shapeFile) WriteDirect(p []byte, off int64, durable bool) (int, error) {
 	end := f.fs.disk.reserve(int64(len(p)), f.fs.disk.spec.Write).Add(f.fs.disk.spec.Latency)
 	n, err := f.File.WriteDirect(p, off, durable)
@@ -77,7 +75,7 @@ func (f *shapeFile) StartWriteback(off, n int64) error {
 	return nil
 }
 
-// Fd implements File: there is none, else calls would bypass the device.
+// Fd implements File. It returns no descriptor, because calls on one would bypass the emulation.
 func (f *shapeFile) Fd() (uintptr, bool) { return 0, false }
 
 // Close implements File. What is un-synced stays in the cache.

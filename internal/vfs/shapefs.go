@@ -21,7 +21,7 @@ func (s *Shape) open(path string, open func(string) (File, error)) (File, error)
 	return &shapeFile{File: f, fs: s, dirty: s.opened(name)}, nil
 }
 
-// Remove implements FS. What a removed file had un-synced is never written.
+// Remove implements FS. The unsynced data of a removed file is never written.
 func (s *Shape) Remove(path string) error {
 	name, err := Clean(path)
 	if err != nil {

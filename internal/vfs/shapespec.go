@@ -85,7 +85,7 @@ func badShape(what, why string) error {
 		WithHint("write it like read=60MiB,write=60MiB,iops=4000,latency=100us")
 }
 
-// String gives the text that ParseShape reads, without what is not limited.
+// String returns the text that ParseShape reads. It omits the fields that are zero.
 func (s ShapeSpec) String() string {
 	var parts []string
 	add := func(key string, value any, given bool) {

@@ -1,4 +1,4 @@
-// Package kio gives direct I/O to the kernel without a thread for each request.
+// Package kio submits direct I/O to the kernel without a thread for each request.
 //
 // A Queue is completion-based: it submits batches through io_uring or Linux AIO and calls each
 // operation back. A Waiter is for callers that block until their own transfer is done.

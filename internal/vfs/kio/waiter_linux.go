@@ -8,9 +8,9 @@ import (
 // waiterDepth is how many transfers a Waiter has in the kernel at once.
 const waiterDepth = 64
 
-// Waiter does direct I/O through Linux AIO for callers that block. A thread that waits in a system
-// call holds a processor of the Go scheduler and keeps its watchdog busy, which costs more CPU
-// time than the transfer. The zero value is ready; safe for concurrent use.
+// Waiter does direct I/O through Linux AIO for callers that block. A thread that waits in a system call holds a
+// processor of the Go scheduler and keeps the runtime's monitor thread busy, which costs more CPU time than the
+// transfer. The zero value is ready to use. A Waiter is safe for concurrent use.
 //
 // Each caller submits its own transfer, so a submission that waits for the file system's journal
 // holds up no other. One of the waiting callers is the reaper: it hands out completions until its
@@ -20,7 +20,7 @@ type Waiter struct {
 	context *aioContext // nil: the kernel refused one
 	collect func(fd uintptr) bool
 
-	room  [waiterDepth]ioEvent // the reaper's, as is found
+	room  [waiterDepth]ioEvent // only the reaper uses room and found
 	found []ioEvent
 
 	mu      sync.Mutex // guards all below
@@ -37,7 +37,7 @@ type waiterSlot struct {
 	taken  bool
 	done   bool
 	result int64
-	wake   chan struct{} // capacity 1: look again
+	wake   chan struct{} // capacity 1; wakes the caller to recheck its state
 }
 
 func (w *Waiter) start() {

@@ -2,7 +2,7 @@ package memfs
 
 import "syscall"
 
-// trick is what the medium does with a file's next write behind its back.
+// trick is a silent media fault that affects a file's next write.
 type trick struct {
 	kind trickKind
 	off  int64 // with trickMisdirect: where the bytes go
@@ -16,8 +16,8 @@ const (
 	trickMisdirect
 )
 
-// FlipBit flips one bit (0 to 7) of the byte at off, as corruption of the medium does:
-// now, and in what a power cut leaves. It fails with EINVAL past the end.
+// FlipBit flips one bit (0 to 7) of the byte at off, to model media corruption. It affects both the current
+// content and what survives a power cut. It fails with EINVAL past the end.
 func (m *FS) FlipBit(path string, off int64, bit uint) error {
 	return m.onFile("flip", path, func(n *node) error {
 		if off < 0 || off >= n.data.size || bit > 7 {
@@ -39,8 +39,8 @@ func (m *FS) LoseNextWrite(path string) error {
 	})
 }
 
-// MisdirectNextWrite makes the next WriteAt or WritevAt on the file store its
-// bytes at off; where they belong, what was there stays.
+// MisdirectNextWrite makes the next WriteAt or WritevAt on the file store its bytes at off. The intended range
+// keeps its old content.
 func (m *FS) MisdirectNextWrite(path string, off int64) error {
 	return m.onFile("misdirect", path, func(n *node) error {
 		n.trick = trick{kind: trickMisdirect, off: off}
@@ -58,7 +58,7 @@ func (m *FS) onFile(op, path string, do func(n *node) error) error {
 	})
 }
 
-// write stores p at off, or does what the armed trick says. It keeps p.
+// write stores p at off, or applies the pending fault. It retains p.
 func (n *node) write(p []byte, off int64) {
 	t := n.trick
 	n.trick = trick{}
@@ -74,13 +74,13 @@ func (n *node) write(p []byte, off int64) {
 	}
 }
 
-// log makes a change and keeps it until the next sync.
+// log applies a change and records it until the next sync.
 func (c *content) log(ch change) {
 	c.apply(ch)
 	c.pending = append(c.pending, ch)
 }
 
-// flip replaces the page now and the synced one, each if it is there.
+// flip flips bits in the current page, and in its synced version if there is one.
 func (c *content) flip(off int64, mask byte) {
 	i, at := off/pageSize, off%pageSize
 	old, changed := c.undo[i]

@@ -7,29 +7,28 @@ import (
 	"slices"
 )
 
-// Cut cuts the power: from now on every call on m and on its open files fails
-// with ErrPowerCut, except Close. Crash tells what the disk then holds.
+// Cut cuts the power. From now on, every call on m and on its open files fails with ErrPowerCut, except Close.
+// Crash returns what the disk then holds.
 func (m *FS) Cut() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.cut = true
 }
 
-// Crash cuts the power and gives the file system that the next start finds,
-// with nothing open, locked or un-synced. What was synced is in it. Of the rest,
-// each write survives whole, not at all, or as some of its 512-byte sectors, and
-// each directory change whole or not at all, with a chance of keepPercent (0 to
-// 100). A sector that survives holds everything that was written to it until
-// then. rng decides; it may be nil for 0 and 100. m stays as it was, so that
-// Crash with another rng shows another outcome of the same cut.
+// Crash cuts the power and returns the file system that a restart would find, with nothing open, locked or
+// unsynced. Everything that was synced survives. Unsynced changes survive with a probability of keepPercent (0 to
+// 100). A write survives whole, not at all, or as some of its 512-byte sectors. A directory change survives whole
+// or not at all. A sector that survives holds everything that was written to it until then.
+//
+// rng makes these choices, and may be nil if keepPercent is 0 or 100. The content of m does not change, so Crash
+// with another rng shows another outcome of the same cut.
 func (m *FS) Crash(rng *rand.Rand, keepPercent int) *FS {
 	m.Cut()
 	return m.CrashClone(rng, keepPercent)
 }
 
-// CrashClone is Crash without the cut: m goes on, and the result tells what a
-// cut at this moment would have left. It costs time and memory for the lists of
-// pages, not for their bytes.
+// CrashClone is Crash without the power cut. m keeps running, and the result is what a cut at this moment would
+// have left. It copies the lists of pages, but not their bytes.
 func (m *FS) CrashClone(rng *rand.Rand, keepPercent int) *FS {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -43,7 +42,7 @@ func (m *FS) CrashClone(rng *rand.Rand, keepPercent int) *FS {
 	return after
 }
 
-// crash is the work of one Crash.
+// crash holds the state of one call to Crash.
 type crash struct {
 	rng  *rand.Rand
 	keep int                        // per cent
@@ -59,8 +58,8 @@ func (c *crash) chance() bool {
 	return c.rng.IntN(100) < c.keep
 }
 
-// directories decides which directory changes survive: those that are lucky
-// and need none that is lost.
+// directories decides which directory changes survive: those that are chosen at random and do not depend on a lost
+// change.
 func (c *crash) directories(journal []dirChange) {
 	lost := map[claim]bool{}
 	for i := range journal {
@@ -86,7 +85,7 @@ func (c *crash) entries(dir *node) map[string]*node {
 	return c.dirs[dir]
 }
 
-// survivor returns what is left of a node and all below it.
+// survivor returns what survives of a node and its descendants.
 func (c *crash) survivor(old *node) *node {
 	if !old.isDir {
 		return c.file(old)
@@ -122,7 +121,7 @@ func (c *crash) content(old *content) *content {
 			c.writeback(disk, cache, ch, limit)
 		case limit == math.MaxInt64 && c.chance():
 			disk.truncate(ch.off)
-		default: // metadata is ordered: what builds on a lost truncation is lost
+		default: // metadata is ordered, so changes that depend on a lost truncation are lost too
 			limit = min(limit, was, ch.off)
 		}
 	}
@@ -145,18 +144,18 @@ func (c *crash) writeback(disk, cache *content, ch change, limit int64) {
 			disk.copySector(cache, s, ch.kind == changeWrite)
 		}
 	}
-	if torn && ch.kind == changeWrite && c.chance() { // the length came, the bytes did not
+	if torn && ch.kind == changeWrite && c.chance() { // the new length survived, but the bytes did not
 		disk.size = max(disk.size, min(end, limit))
 	}
 }
 
-// copySector takes sector s from src; with grow it may make the file longer.
+// copySector copies sector s from src. If grow is set, it may extend the file.
 func (c *content) copySector(src *content, s int64, grow bool) {
 	from := s * sectorSize
 	if grow {
 		c.size = max(c.size, min(from+sectorSize, src.size))
 	}
-	n := min(sectorSize, c.size-from) // nothing may stand past the size
+	n := min(sectorSize, c.size-from) // no bytes may lie past the size
 	if n <= 0 {
 		return
 	}

@@ -14,8 +14,8 @@ const (
 
 type page [pageSize]byte
 
-// zeros stands for every page that was written with zeros alone, as those of a new log
-// are. It is never changed.
+// zeros is shared by all pages that were written with only zeros, such as those of a new log. It is never
+// modified.
 var zeros = new(page)
 
 // content is a file's bytes: what is there now, and how to get back to what was
@@ -26,7 +26,7 @@ var zeros = new(page)
 type content struct {
 	size    int64
 	pages   map[int64]*page
-	undo    map[int64]*page // the synced page, nil for a hole, of each changed since
+	undo    map[int64]*page // for each page changed since the last sync: its synced version, or nil for a hole
 	stale   map[int64]*page // like undo, for pages that a failed sync left clean
 	synced  int64           // the synced size
 	pending []change        // since the last sync, oldest first
@@ -36,7 +36,7 @@ type content struct {
 type change struct {
 	kind changeKind
 	off  int64
-	n    int64  // length; for a truncation zero, and off is the new size
+	n    int64  // the length; 0 for a truncation, where off is the new size
 	data []byte // of a write
 }
 
@@ -48,7 +48,7 @@ const (
 	changePunch
 )
 
-// own gives page i for changing and remembers its synced state.
+// own returns page i for modification, and saves its synced state.
 func (c *content) own(i int64) *page {
 	old := c.pages[i]
 	if _, changed := c.undo[i]; changed && old != nil && old != zeros {
@@ -60,10 +60,10 @@ func (c *content) own(i int64) *page {
 	return c.replace(i, newPage(old[:]))
 }
 
-// newPage returns a page with these bytes. It is not zeroed first, as what new gives is.
+// newPage returns a page with the given bytes. Unlike new, it does not zero the memory first.
 func newPage(b []byte) *page { return (*page)(slices.Clone(b[:pageSize])) }
 
-// replace puts a new page where page i was, and remembers that one's synced state.
+// replace sets page i to p, and saves the old page's synced state.
 func (c *content) replace(i int64, p *page) *page {
 	c.remember(i)
 	if c.pages == nil {
@@ -87,7 +87,7 @@ func (c *content) remember(i int64) {
 	}
 }
 
-// fit returns how many of n bytes at off can be written with so many new pages.
+// fit returns how many of n bytes at off can be written with at most free new pages.
 func (c *content) fit(off, n, free int64) int64 {
 	for i := off / pageSize; i*pageSize < off+n; i++ {
 		if c.pages[i] != nil {
@@ -165,7 +165,7 @@ func (c *content) punch(off, n int64) {
 	}
 }
 
-// zero clears what of page i lies in [off, end), and drops it when that is all.
+// zero clears the part of page i that lies in [off, end), and drops the page if that is all of it.
 func (c *content) zero(i, off, end int64) {
 	if c.pages[i] == nil {
 		if _, stale := c.stale[i]; stale {
@@ -195,14 +195,13 @@ func (c *content) apply(ch change) {
 	}
 }
 
-// settle declares the present content synced, except for stale pages.
+// settle marks the current content as synced, except for stale pages.
 func (c *content) settle() {
 	c.undo, c.pending, c.synced = nil, nil, c.size
 }
 
-// forsake is a failed sync as Linux does it: the dirty pages are marked clean,
-// so that they read back, but no later sync writes them unless they are changed
-// again, and a power cut loses them.
+// forsake models a failed sync on Linux. The dirty pages are marked clean. They can still be read, but no later
+// sync writes them unless they change again, and a power cut loses them.
 func (c *content) forsake() {
 	if c.stale == nil {
 		c.stale = map[int64]*page{}

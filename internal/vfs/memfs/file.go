@@ -37,7 +37,7 @@ func (f *file) at(op string, do func(c *content) error) error {
 	return nil
 }
 
-// change is at for calls that alter the file; it keeps account of pages.
+// change is like at, for calls that modify the file. It also updates the count of used pages.
 func (f *file) change(op string, do func(c *content) error) error {
 	return f.at(op, func(c *content) error {
 		if f.readOnly {
@@ -52,7 +52,7 @@ func (f *file) change(op string, do func(c *content) error) error {
 
 // ReadAt implements vfs.File.
 func (f *file) ReadAt(p []byte, off int64) (n int, err error) {
-	var end error // io.EOF, which must come unwrapped
+	var end error // io.EOF, which must not be wrapped
 	err = f.at("read", func(c *content) error {
 		if off < 0 {
 			return syscall.EINVAL
@@ -103,7 +103,7 @@ func (f *file) ReadvAt(bufs [][]byte, off int64) (int, error) {
 	return total, nil
 }
 
-// WritevAt implements vfs.File; for a power cut it is one write.
+// WritevAt implements vfs.File. A power cut treats it as one write.
 func (f *file) WritevAt(bufs [][]byte, off int64) (int, error) {
 	return f.WriteAt(bytes.Join(bufs, nil), off)
 }
@@ -117,7 +117,7 @@ func (f *file) WriteDirect(p []byte, off int64, durable bool) (int, error) {
 	return n, err
 }
 
-// Sector implements vfs.File: writes are torn by these.
+// Sector implements vfs.File. Writes tear at these boundaries.
 func (f *file) Sector() int64 { return sectorSize }
 
 // Sync implements vfs.File.
@@ -129,7 +129,7 @@ func (f *file) Sync() error {
 	})
 }
 
-// FailSync is what a failed sync does to the un-synced content. Fault calls it.
+// FailSync applies the effect of a failed sync to the unsynced content. vfs.Fault calls it.
 func (f *file) FailSync() {
 	_ = f.at("sync", func(c *content) error {
 		c.forsake()
@@ -137,7 +137,7 @@ func (f *file) FailSync() {
 	})
 }
 
-// StartWriteback implements vfs.File; it does nothing, as it promises nothing.
+// StartWriteback implements vfs.File. It does nothing, which its contract allows.
 func (f *file) StartWriteback(off, n int64) error {
 	return f.at("writeback", func(*content) error { return checkRange(off, n) })
 }
@@ -182,7 +182,7 @@ func (f *file) Named() (named bool, err error) {
 	return named, err
 }
 
-// Fd implements vfs.File: there is none.
+// Fd implements vfs.File. There is no descriptor.
 func (f *file) Fd() (uintptr, bool) { return 0, false }
 
 // Close implements vfs.File. It succeeds after a power cut too.

@@ -33,7 +33,7 @@ type FS struct {
 	used    int64       // pages of files that have a name or a handle
 	others  int64       // pages that Occupy took
 	locked  map[*node]bool
-	spare   [][]byte // of writes that were synced: for the next ones
+	spare   [][]byte // buffers of synced writes, for reuse
 }
 
 var _ vfs.FS = (*FS)(nil)
@@ -46,7 +46,7 @@ func New(opts Options) *FS {
 	return &FS{capacity: opts.Capacity, root: newDir(), locked: map[*node]bool{}}
 }
 
-// at runs do with a clean path under the lock and names op and path in its error.
+// at runs do with a clean path under the lock, and wraps its error with op and the path.
 func (m *FS) at(op, name string, do func(clean string) error) error {
 	clean, err := vfs.Clean(name)
 	if err != nil {
@@ -171,7 +171,7 @@ func (m *FS) SyncDir(name string) error {
 	})
 }
 
-// Lock implements vfs.FS; like OS it makes the file when it is not there.
+// Lock implements vfs.FS. Like vfs.OS, it creates the file if it does not exist.
 func (m *FS) Lock(name string) (vfs.Lock, error) {
 	l := &lock{m: m}
 	err := m.at("lock", name, func(clean string) (err error) {
@@ -199,11 +199,11 @@ func (m *FS) Usage() (u vfs.Usage, err error) {
 	return u, err
 }
 
-// free is in pages.
+// free returns the number of free pages.
 func (m *FS) free() int64 { return max(0, m.capacity/pageSize-m.used-m.others) }
 
-// Occupy takes all free room but so many bytes, like another program that fills the
-// device does; Occupy(math.MaxInt64) gives all of it back. What a power cut leaves has none of it.
+// Occupy takes all free space except leave bytes, as if another program had filled the device.
+// Occupy(math.MaxInt64) releases it again. The occupied space does not survive a power cut.
 func (m *FS) Occupy(leave int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -211,8 +211,8 @@ func (m *FS) Occupy(leave int64) {
 	m.others = max(0, m.free()-leave/pageSize)
 }
 
-// release returns a file's pages back when it has neither a name nor a handle.
-// The node lives on in the journal, for a power cut that brings it back.
+// release frees a file's pages once it has neither a name nor a handle. The node stays in the journal, because a
+// power cut may bring it back.
 func (m *FS) release(n *node) {
 	if n.links == 0 && n.opens == 0 {
 		m.used -= int64(len(n.data.pages))

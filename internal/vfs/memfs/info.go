@@ -26,7 +26,7 @@ func (i fileInfo) Mode() fs.FileMode {
 	return 0o600
 }
 
-// lock is a lock on a node of Mem.
+// lock is a lock on a node of an FS.
 type lock struct {
 	m        *FS
 	n        *node

@@ -2,7 +2,7 @@ package memfs
 
 import "slices"
 
-// slot is a place for a name.
+// slot identifies a directory entry.
 type slot struct {
 	dir  *node
 	name string
@@ -16,19 +16,19 @@ type setting struct {
 
 // dirChange is one directory operation. A power cut keeps it whole or drops it.
 //
-// Un-synced changes survive independently, except that a change needs the
-// earlier ones that touch the same slot or the same node (so a file that always
-// had a name keeps one), the removal of a directory needs all changes within
-// it, and a name that came from another directory needs those above it.
-// This is weaker than what journaling file systems give, and no weaker than
-// SyncDir's contract: code that survives here survives there.
+// Unsynced changes survive independently, with three exceptions. A change depends on the earlier ones that touch
+// the same slot or the same node, so a file that always had a name keeps one. The removal of a directory depends
+// on all changes within it. A name that came from another directory depends on the directories above it.
+//
+// This is weaker than what journaling file systems guarantee, and no weaker than SyncDir's contract. Code that
+// survives a power cut here also survives one there.
 type dirChange struct {
 	sets  []setting
-	nodes []*node // whose names change
-	needs []claim // beside the claims of sets and nodes
+	nodes []*node // the nodes whose names change
+	needs []claim // dependencies in addition to those implied by sets and nodes
 }
 
-// claim is what two changes may have in common.
+// claim is a resource through which one change may depend on another.
 type claim struct {
 	node *node
 	name string
@@ -46,7 +46,7 @@ const (
 func named(n *node) claim    { return claim{node: n, what: claimNamed} }
 func inside(dir *node) claim { return claim{node: dir, what: claimInside} }
 
-// provides lists what later changes may need of this one.
+// provides lists the claims through which later changes may depend on this one.
 func (c *dirChange) provides() []claim {
 	var out []claim
 	for _, s := range c.sets {
@@ -58,7 +58,7 @@ func (c *dirChange) provides() []claim {
 	return out
 }
 
-// wants lists what this change needs of earlier ones.
+// wants lists the claims through which this change depends on earlier ones.
 func (c *dirChange) wants() []claim {
 	out := slices.Clone(c.needs)
 	for _, s := range c.sets {
@@ -70,8 +70,7 @@ func (c *dirChange) wants() []claim {
 	return out
 }
 
-// enter makes a change now, and durable with the next syncDir of a directory
-// that it touches.
+// enter applies a change. It becomes durable with the next syncDir of a directory that it touches.
 func (m *FS) enter(c dirChange) {
 	for _, s := range c.sets { // first, so that a moved file is never without a name
 		if s.to != nil {
@@ -89,7 +88,7 @@ func (m *FS) enter(c dirChange) {
 	m.journal = append(m.journal, c)
 }
 
-// syncDir makes the changes that touch dir durable, and what they need.
+// syncDir makes the changes that touch dir durable, along with their dependencies.
 func (m *FS) syncDir(dir *node) {
 	wanted := map[claim]bool{inside(dir): true}
 	chosen := make([]bool, len(m.journal))

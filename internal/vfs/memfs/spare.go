@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// A write's bytes are kept until its file is synced (content.pending), and nobody
-// looks at them afterwards. So their memory serves the next writes: with a sync
-// after each write, as a log does it, one buffer is enough.
+// A write's bytes are kept until its file is synced (content.pending), and are not used afterwards. Later writes
+// therefore reuse their memory. One buffer is enough for a log that syncs after each write.
 
 const (
 	mostSpare = 8       // buffers
@@ -31,7 +30,7 @@ func (m *FS) copyOf(p []byte) []byte {
 	return slices.Clone(p)
 }
 
-// reuse takes the bytes of changes that were synced.
+// reuse recycles the buffers of changes that were synced.
 func (m *FS) reuse(changes []change) {
 	for _, ch := range changes {
 		if n := cap(ch.data); n > 0 && n <= longSpare && len(m.spare) < mostSpare {

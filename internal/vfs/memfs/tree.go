@@ -6,14 +6,14 @@ import (
 	"syscall"
 )
 
-// node is a file or a directory of Mem. Mem's mutex guards it.
+// node is a file or a directory of an FS. FS.mu guards it.
 type node struct {
 	isDir   bool
-	entries map[string]*node // of a directory, now
-	synced  map[string]*node // of a directory, as a power cut would leave it at worst
+	entries map[string]*node // a directory's current entries
+	synced  map[string]*node // a directory's durable entries: the worst case after a power cut
 	data    content          // of a file
 	trick   trick            // of a file: what happens to its next write
-	links   int              // names it has now
+	links   int              // its current number of names
 	opens   int              // open handles
 }
 
@@ -69,14 +69,14 @@ func (m *FS) slot(name string) (slot, *node, error) {
 	return slot{dir, base}, dir.entries[base], nil
 }
 
-// create makes an empty file in a free slot.
+// create creates an empty file in a free slot.
 func (m *FS) create(at slot) *node {
 	n := &node{}
 	m.enter(dirChange{sets: []setting{{at, n}}, nodes: []*node{n}})
 	return n
 }
 
-// ensure gives the file at a clean path and makes it when it is not there.
+// ensure returns the file at a clean path, and creates it if it does not exist.
 func (m *FS) ensure(name string) (*node, error) {
 	at, n, err := m.slot(name)
 	switch {
@@ -90,7 +90,7 @@ func (m *FS) ensure(name string) (*node, error) {
 	return n, nil
 }
 
-// mkdirs makes a directory and its parents, each as a change of its own.
+// mkdirs creates a directory and its parents, each as a separate change.
 func (m *FS) mkdirs(name string) error {
 	dir := m.root
 	if name == "." {
@@ -146,9 +146,9 @@ func (m *FS) link(from, to string) error {
 	return nil
 }
 
-// way claims the names of all directories above the clean path to. A file that
-// comes there from another directory needs them, else it could lose its last
-// name to a cut; within one directory nothing is needed.
+// way returns claims on the names of all directories above the clean path to. A file that arrives from another
+// directory depends on them, or a power cut could remove its last name. Within one directory there are no such
+// dependencies.
 func (m *FS) way(from, to string) []claim {
 	if path.Dir(from) == path.Dir(to) {
 		return nil

@@ -10,8 +10,8 @@ import (
 	"strake/internal/vfs"
 )
 
-// file is an open file with a position. Read and Write move the position and
-// need one caller at a time, as Pebble promises; all else may run beside them.
+// file is an open file with a position. Read and Write move the position, and must not be called concurrently,
+// which Pebble guarantees. All other methods may run concurrently with them.
 type file struct {
 	vfs.File
 	name string
@@ -68,7 +68,7 @@ func (f *file) Fd() uintptr {
 	return pebblevfs.InvalidFd
 }
 
-// dir is an open directory; only its syncs mean something.
+// dir is an open directory. Only its sync methods have an effect.
 type dir struct {
 	below vfs.FS
 	path  string
@@ -91,12 +91,12 @@ func (d *dir) ReadAt([]byte, int64) (int, error)        { return 0, syscall.EISD
 func (d *dir) Write([]byte) (int, error)                { return 0, syscall.EISDIR }
 func (d *dir) WriteAt([]byte, int64) (n int, err error) { return 0, syscall.EISDIR }
 
-// info adds the device id that Pebble asks for: always the zero one.
+// info adds the device id that Pebble asks for, which is always zero.
 type info struct{ stdfs.FileInfo }
 
 func (info) DeviceID() pebblevfs.DeviceID { return pebblevfs.DeviceID{} }
 
-// fileInfo is what an open file knows of itself.
+// fileInfo describes an open file.
 type fileInfo struct {
 	name string
 	size int64 // bytes

@@ -19,13 +19,12 @@ type fs struct {
 	dir   string // clean path in below
 }
 
-// New gives Pebble the part of below under dir. The caller makes dir and syncs
-// its parent before, as Pebble makes and syncs only what is within: else a power
-// cut takes the store. A dir that is not below the root makes every call fail
-// with errs.InvalidArgument.
+// New returns a Pebble file system for the part of below under dir. The caller must first create dir and sync its
+// parent, because Pebble creates and syncs only what is inside. Otherwise a power cut could lose the whole store.
+// If dir is not below the root, every call fails with errs.InvalidArgument.
 func New(below vfs.FS, dir string) pebblevfs.FS { return &fs{below: below, dir: dir} }
 
-// path gives Pebble's name as a path of the file system below.
+// path converts a Pebble file name to a path in the file system below.
 func (f *fs) path(name string) (string, error) {
 	clean, err := vfs.Clean(strings.TrimLeft(name, "/"))
 	if err != nil {
@@ -86,7 +85,7 @@ func (f *fs) Open(name string, opts ...pebblevfs.OpenOption) (pebblevfs.File, er
 	return f.open(name, f.below.OpenRead, opts...)
 }
 
-// OpenReadWrite implements pebblevfs.FS: a missing file is made.
+// OpenReadWrite implements pebblevfs.FS. It creates the file if it is missing.
 func (f *fs) OpenReadWrite(name string, _ pebblevfs.DiskWriteCategory, opts ...pebblevfs.OpenOption) (pebblevfs.File, error) {
 	return f.open(name, func(p string) (vfs.File, error) {
 		file, err := f.below.Open(p)
@@ -154,7 +153,7 @@ func (f *fs) ReuseForWrite(oldname, newname string, c pebblevfs.DiskWriteCategor
 	return f.OpenReadWrite(newname, c)
 }
 
-// MkdirAll implements pebblevfs.FS; perm is the file system's own.
+// MkdirAll implements pebblevfs.FS. It ignores the mode, which the file system below chooses.
 func (f *fs) MkdirAll(name string, _ os.FileMode) error { return f.on(name, f.below.MkdirAll) }
 
 // Lock implements pebblevfs.FS.

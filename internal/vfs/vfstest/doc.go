@@ -1,5 +1,5 @@
-// Package vfstest is the shared suite of file systems: one test for each method
-// of vfs.FS and vfs.File, and a comparison of random calls with a byte slice.
-// An implementation that passes Run may stand wherever strake wants a vfs.FS.
-// What a power cut leaves is not in the suite, as a real disk cannot show it.
+// Package vfstest is the shared test suite for file systems. It has one test for each method of vfs.FS and
+// vfs.File, and a test that compares random calls with a byte slice. An implementation that passes Run can be used
+// wherever strake needs a vfs.FS. The suite does not cover power cuts, because they cannot be tested on a real
+// disk.
 package vfstest

@@ -71,7 +71,7 @@ func testVectors(t *testing.T, fsys vfs.FS) {
 	}
 }
 
-// testReadDirect: aligned or not, over the end or not, and with nothing synced.
+// testReadDirect covers aligned and unaligned reads of unsynced data, including reads past the end.
 func testReadDirect(t *testing.T, fsys vfs.FS) {
 	f := create(t, fsys, "a")
 	write(t, f, strings.Repeat("direct_", 3000), 0)
@@ -94,7 +94,7 @@ func testReadDirect(t *testing.T, fsys vfs.FS) {
 
 func testWriteDirect(t *testing.T, fsys vfs.FS) {
 	f := create(t, fsys, "a")
-	whole64 := bytes.Repeat([]byte("direct__"), 8<<10) // memory of its own pages
+	whole64 := bytes.Repeat([]byte("direct__"), 8<<10) // large enough to get its own pages
 	model := make([]byte, 0, 256<<10)
 	for _, c := range []struct {
 		from, to int
@@ -120,7 +120,7 @@ func testWriteDirect(t *testing.T, fsys vfs.FS) {
 	is(t, err, nil)
 }
 
-// testSector: what lies in the sectors beside a direct write stays.
+// testSector checks that a direct write leaves the adjacent sectors unchanged.
 func testSector(t *testing.T, fsys vfs.FS) {
 	f := create(t, fsys, "a")
 	n := int(f.Sector())

@@ -32,7 +32,7 @@ type model struct {
 	want []byte
 }
 
-// span gives a random range, mostly small and often aligned to sectors.
+// span returns a random range, mostly small and often aligned to sectors.
 func (m *model) span() (off, n int64) {
 	n = m.r.Int64N(1 << (1 + m.r.IntN(16)))
 	off = m.r.Int64N(randomSpan - n)

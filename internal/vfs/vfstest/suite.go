@@ -55,7 +55,7 @@ func ok(t *testing.T, err error) {
 	}
 }
 
-// is fails the test unless errors.Is(err, want); a nil want takes any error.
+// is fails the test unless errors.Is(err, want). A nil want accepts any error.
 func is(t *testing.T, err, want error) {
 	t.Helper()
 	if err == nil || want != nil && !errors.Is(err, want) {
@@ -63,7 +63,7 @@ func is(t *testing.T, err, want error) {
 	}
 }
 
-// put makes a file of some content and closes it.
+// put creates a file with the given content and closes it.
 func put(t *testing.T, fsys vfs.FS, path, content string) {
 	t.Helper()
 	f := create(t, fsys, path)
@@ -71,7 +71,7 @@ func put(t *testing.T, fsys vfs.FS, path, content string) {
 	ok(t, f.Close())
 }
 
-// create makes a file that the test closes; a second Close is harmless.
+// create creates a file that is closed when the test ends. A second Close is harmless.
 func create(t *testing.T, fsys vfs.FS, path string) vfs.File {
 	t.Helper()
 	f, err := fsys.Create(path)
