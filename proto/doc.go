@@ -1,9 +1,9 @@
-// Package proto is the root of strake's contract: what crosses a wire.
+// Package proto is the root of the packages that define strake's wire protocols.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// Data plane: package frame (requests and replies between clients and chunk
-// servers) and package stripe (the stripe header, which is stored as it
-// travels). Control plane: package pb (protobuf services of the metadata and
-// chunk servers). Roles know each other by these packages alone.
+// The data plane consists of package frame (requests and replies between clients and chunk servers) and package
+// stripe (the stripe header, which has the same encoding on the wire and on disk). The control plane is package pb
+// (the protobuf services of the metadata and chunk servers). Clients and servers interact only through these
+// packages.
 package proto

@@ -21,7 +21,7 @@ const (
 	MaxRequestBody = 1 << 20
 	MaxReplyBody   = 16 << 20
 	MaxBatch       = 16384   // ranges or samples
-	MaxBatchBytes  = 4 << 30 // data that they add up to
+	MaxBatchBytes  = 4 << 30 // total data of those ranges or samples
 	MaxPage        = 10000   // entries or names in a result
 )
 

@@ -9,7 +9,7 @@ import (
 	"strake/internal/qos"
 )
 
-// What stands in meta, by kind (little-endian, frozen with the version):
+// The content of meta depends on the kind. It is little-endian, and frozen with the version:
 //
 //	Hello   request: cell (8), job or volume (8; a job has the top bit), token length (4), token
 //	        reply:   server (8), handle (4)
@@ -28,8 +28,8 @@ import (
 //	Sync    request: incarnation (8), device (8), n (4), n x {segment (8), shard (1), zero (3), generation (4)}
 //	        reply:   none
 //	List    request: segment (8), shard (1), zero (3), generation (4), from seq (8), most bytes (4)
-//	        reply:   next seq (8; 0: that was all), n (4); payload: n stripe headers
-//	Ping    none, none
+//	        reply:   next seq (8; 0: no more), n (4); payload: n stripe headers
+//	Ping    no meta in the request or the reply
 //
 // Error replies (status not OK): hint length (2), hint, message.
 
@@ -50,7 +50,7 @@ const (
 	shardRefLen = 16
 )
 
-// ShardRef names a shard and the placement that the sender knows.
+// ShardRef identifies a shard, and the generation of the placement that the sender knows.
 type ShardRef struct {
 	layout.ShardKey
 	Generation layout.Generation
@@ -69,7 +69,7 @@ type HelloBody struct {
 	Successor bool
 }
 
-// HelloReply answers it.
+// HelloReply is the reply to a Hello.
 type HelloReply struct {
 	Server layout.ServerID
 	Handle layout.TokenHandle // 0: the server requires tokens, and the hello had none
@@ -81,19 +81,19 @@ type AppendBody struct {
 	Header []byte // one encoded stripe header
 }
 
-// ReadRange is a run of bytes of a shard, both multiples of BlockSize.
+// ReadRange is a byte range of a shard. Both fields are multiples of BlockSize.
 type ReadRange struct {
 	Offset layout.ShardOffset
 	Length uint32
 }
 
-// ReadBody asks for ranges of one shard, ascending or not.
+// ReadBody asks for ranges of one shard, in any order.
 type ReadBody struct {
 	Shard  ShardRef
 	Ranges []ReadRange
 }
 
-// Bytes is the length of the reply's payload.
+// Bytes returns the length of the reply's payload.
 func (b *ReadBody) Bytes() (n int) {
 	for _, r := range b.Ranges {
 		n += int(r.Length)
@@ -113,10 +113,10 @@ type SyncBody struct {
 type ListBody struct {
 	Shard ShardRef
 	From  layout.Seq
-	Most  uint32 // bytes of headers; at least one header is given
+	Most  uint32 // limit on the bytes of headers; at least one header is returned
 }
 
-// ListReply answers it.
+// ListReply is the reply to a List.
 type ListReply struct {
 	Next  layout.Seq // 0: no more
 	Count uint32

@@ -32,12 +32,12 @@ const (
 	Read   Kind = 3 // ranges of one shard
 	Sync   Kind = 4 // make shards durable
 	List   Kind = 5 // the stripe headers of a shard
-	Ping   Kind = 6 // is the server there
+	Ping   Kind = 6 // check that the server responds
 
 	maxKind = Ping
 )
 
-// String gives the kind's name.
+// String returns the kind's name.
 func (k Kind) String() string {
 	names := [...]string{"none", "hello", "append", "read", "sync", "list", "ping"}
 	if int(k) < len(names) {
@@ -46,7 +46,7 @@ func (k Kind) String() string {
 	return "unknown"
 }
 
-// Flags of a frame.
+// Flags holds the flags of a frame.
 type Flags uint8
 
 const (
@@ -77,7 +77,7 @@ const limitsWindowFlag = 32
 // successorFlag on a Hello stands for Request.Successor. Older servers ignore it.
 const successorFlag = 64
 
-// The flags of a reply, each for the field of that name.
+// These are the flags of a reply. Each encodes the Reply field of the same name.
 const (
 	readingFlag   = 1
 	limitedFlag   = 2
@@ -129,10 +129,10 @@ type Reply struct {
 	Queue       time.Duration // spent waiting in the server; whole µs
 	Service     time.Duration // spent at the device; whole µs
 	Generation  layout.Generation
-	Load        uint32 // the device's queue length when the reply was made
-	Reading     bool   // somebody read at the device in the last second, not in the background
+	Load        uint32 // the device's queue length at the time of the reply
+	Reading     bool   // the device served a foreground read in the last second
 	Limited     bool   // the request's class has a limit, for which its work may wait here
-	Throttled   bool   // and it does, or did in the last second
+	Throttled   bool   // the work is waiting for that limit, or did in the last second
 	DSCP        uint8  // how the server marks the connection's packets, and the client should too
 	Quick       bool   // a class with a latency target uses the device
 	Sums        bool   // the meta ends with the block sums that the request asked for
@@ -141,16 +141,17 @@ type Reply struct {
 	Objective time.Duration
 	Meta      int
 	Payload   int
-	// Window is the TCP receive window, in bytes, that suits the rate to which the request's class is slowed; 0: any.
-	// Only replies to reads and appends have one, and only if the client has said Request.LimitsWindow.
+	// Window is the TCP receive window, in bytes, that suits the rate to which the request's class is slowed. 0
+	// means no limit. Only replies to reads and appends have one, and only if the client has set
+	// Request.LimitsWindow.
 	Window uint32
 	// Pace is the highest rate, in KiB a second, at which the client should send; 0: any. A server asks for
 	// that in its replies to reads and appends if it cannot limit its own window.
 	Pace uint32
 	// Slowed says that the request's class has a ceiling, which protects another class's latency.
 	Slowed bool
-	// Crowded says that the client competes with others for the server's memory or connections. It should
-	// do without further connections, and without read-ahead that it may not use.
+	// Crowded says that the client competes with others for the server's memory or connections. It should avoid
+	// opening more connections, and avoid read-ahead that it might not use.
 	Crowded bool
 }
 

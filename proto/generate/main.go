@@ -1,7 +1,6 @@
-// Command generate makes the Go code of the protobuf files with Go
-// alone: it compiles them with protocompile and hands the result to the
-// protoc-gen-go plugins that go.mod pins. With -check it changes nothing and
-// fails when a committed file is stale.
+// Command generate generates the Go code for the protobuf files, using only Go tools. It compiles them with
+// protocompile and passes the result to the protoc-gen-go plugins that go.mod pins. With -check it changes
+// nothing, and fails if a committed file is stale.
 package main
 
 import (

@@ -9,11 +9,11 @@ import (
 	"strake/internal/errs"
 )
 
-// cellKey names a call's metadata.
+// cellKey is the gRPC metadata key for the cell that a call is meant for.
 const cellKey = "strake-cell"
 
-// forCell has the calls under a context name the cell that they are meant for; 0: any.
-// Addresses pass to other cells, whose servers, volumes and segments have the same ids.
+// forCell returns a context whose calls name the cell that they are meant for. A cell of 0 means any. This is
+// needed because an address may be reused by another cell, whose servers, volumes and segments have the same IDs.
 func forCell(ctx context.Context, cell uint64) context.Context {
 	if cell == 0 {
 		return ctx
@@ -21,8 +21,8 @@ func forCell(ctx context.Context, cell uint64) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, cellKey, strconv.FormatUint(cell, 16))
 }
 
-// CheckCell refuses, with an error of kind WrongCell, a call that is meant for another
-// cell than own; 0: that is not known yet.
+// CheckCell returns an error of kind WrongCell if a call is meant for a cell other than own. An own of 0 means
+// that the cell is not known yet, and accepts every call.
 func CheckCell(ctx context.Context, own uint64) error {
 	named := metadata.ValueFromIncomingContext(ctx, cellKey)
 	if own == 0 || len(named) == 0 || named[0] == strconv.FormatUint(own, 16) {

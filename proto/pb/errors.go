@@ -34,9 +34,9 @@ func ToStatus(err error) error {
 	return st.Err()
 }
 
-// FromStatus rebuilds the typed error of a gRPC call. An error without a kind
-// (the connection failed, a foreign server) gets the nearest one: a server that
-// lacks the whole service, or speaks HTTP alone, is as good as none.
+// FromStatus rebuilds the typed error of a gRPC call. An error without a kind, such as a failed connection or a
+// reply from a foreign server, gets the closest kind. A server that lacks the whole service, or that speaks only
+// HTTP, counts as unavailable.
 func FromStatus(err error) error {
 	if err == nil {
 		return nil
@@ -91,7 +91,7 @@ func lacksNewService(message string) bool {
 	return ok && name != "v1.Meta" && name != "v1.Chunk" && name != "files.v1.NameServers"
 }
 
-// plain takes gRPC's words off a failure to connect: what the socket said stays.
+// plain strips gRPC's wrapping from the message of a failed connection, and keeps the socket's error.
 func plain(message string) string {
 	_, said, found := strings.Cut(message, "Error while dialing: ")
 	if !found && strings.Contains(message, "error reading server preface") {

@@ -13,17 +13,16 @@ import (
 	"strake/internal/errs"
 )
 
-// WireVersion is the version of the two services that this program speaks, which each
-// call names. It is raised when a call changes so that the version before it must not
-// serve it. Programs of neighbouring versions work with each other, so that a cell is
-// upgraded server by server; a call that names none comes from version 1.
+// WireVersion is the version of the two services that this program speaks. Each call carries it. It is raised when
+// a call changes in a way that the previous version must not serve. Programs of adjacent versions interoperate, so
+// that a cell can be upgraded one server at a time. A call without a version counts as version 1.
 const WireVersion = 1
 
-// wireKey names a call's metadata.
+// wireKey is the gRPC metadata key for the caller's WireVersion.
 const wireKey = "strake-wire"
 
-// reports are the calls that tell a server how somebody is. What is new in them is not
-// missed by who doesn't know it; refusing them would take a newer server for a dead one.
+// reports lists the calls that report the caller's status. A server can safely ignore unknown fields in them,
+// whereas refusing them would make a newer server look dead.
 var reports = map[string]bool{
 	Meta_Peek_FullMethodName: true, Meta_RegisterServer_FullMethodName: true, Meta_Heartbeat_FullMethodName: true,
 	Meta_CheckDevices_FullMethodName: true, Meta_OpenSession_FullMethodName: true, Meta_KeepSession_FullMethodName: true,
@@ -31,8 +30,7 @@ var reports = map[string]bool{
 	Objectives_ReportLatency_FullMethodName: true,
 }
 
-// CallOptions have every call of a connection name this program's version, and the cell
-// that it is meant for.
+// CallOptions returns dial options that add this program's version and the intended cell to every call.
 func CallOptions(cell func() uint64) []grpc.DialOption {
 	unary := func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		return invoke(forCell(named(ctx), cell()), method, req, reply, conn, opts...)
@@ -47,11 +45,10 @@ func named(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, wireKey, strconv.Itoa(WireVersion))
 }
 
-// CheckCall refuses, with an error of kind Version, a request that this program must
-// not serve: its caller's version is no neighbour, or it has a field that this program
-// does not know and whose meaning it would leave out.
-// Services that are not strake's, such as the questions of package health, are not
-// concerned: whoever asks whether a server lives speaks no version of strake.
+// CheckCall returns an error of kind Version for a request that this program must not serve. That is the case if
+// the caller's version differs by more than one, or if the request has an unknown field that this program would
+// silently ignore. Services that are not strake's are exempt, because callers such as health checkers have no
+// strake version.
 func CheckCall(ctx context.Context, method string, req any) error {
 	if !strings.HasPrefix(method, "/strake.") {
 		return nil
@@ -71,7 +68,7 @@ func CheckCall(ctx context.Context, method string, req any) error {
 	return nil
 }
 
-// versionOf is the version that a call names.
+// versionOf returns the version that a call carries.
 func versionOf(ctx context.Context) int {
 	list := metadata.ValueFromIncomingContext(ctx, wireKey)
 	if len(list) == 0 {
@@ -84,8 +81,8 @@ func versionOf(ctx context.Context) int {
 	return v
 }
 
-// unknown names a message, of those that m is made of, which has a field that this
-// program does not know; empty: none has.
+// unknown returns the name of a message with an unknown field, either m or one nested in it. It returns "" if
+// there is none.
 func unknown(m protoreflect.Message) (in string) {
 	if len(m.GetUnknown()) > 0 {
 		return string(m.Descriptor().Name())
@@ -111,7 +108,7 @@ type CheckedStream struct {
 	Method string
 }
 
-// RecvMsg receives a request and checks it. Its error has no status yet.
+// RecvMsg receives a request and checks it. The error is not yet converted to a gRPC status.
 func (s *CheckedStream) RecvMsg(m any) error {
 	if err := s.ServerStream.RecvMsg(m); err != nil {
 		return err

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Addresses are the cell's addresses: those given and the members that were learned, or
-// as etcd has them now. Only the first answer of etcd is waited for, until ctx ends.
+// Addresses returns the cell's metadata addresses. These are the configured ones plus the learned members, or else
+// the current list from etcd. It waits only for etcd's first answer, until ctx ends.
 func (m *Meta) Addresses(ctx context.Context) ([]string, error) {
 	if m.follower != nil {
 		return m.follower.Addresses(ctx)
@@ -15,8 +15,8 @@ func (m *Meta) Addresses(ctx context.Context) ([]string, error) {
 	return union(m.static, m.Known()), nil
 }
 
-// Learn takes in the members that the leader names, if any. They are tried after the
-// addresses that were given, which may all be replaced in time. etcd needs no such help.
+// Learn records the members that the leader reports, if any. They are tried after the configured addresses, all of
+// which may eventually be replaced. With etcd this is not needed.
 func (m *Meta) Learn(members []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -25,7 +25,7 @@ func (m *Meta) Learn(members []string) {
 	}
 }
 
-// Known gives the addresses that etcd told last, or, without etcd, the leader.
+// Known returns the addresses that etcd last reported or, without etcd, those that the leader last reported.
 func (m *Meta) Known() []string {
 	if m.follower != nil {
 		return m.follower.Known()
@@ -35,7 +35,7 @@ func (m *Meta) Known() []string {
 	return m.members
 }
 
-// Remember gives it what was Known before, until it is told anew.
+// Remember restores an earlier result of Known, which is used until a newer list arrives.
 func (m *Meta) Remember(list []string) {
 	if m.follower != nil {
 		m.follower.Remember(list)
@@ -44,8 +44,8 @@ func (m *Meta) Remember(list []string) {
 	}
 }
 
-// Whereabouts is what NewMeta takes to find the cell as it is now, the server that
-// answered last first.
+// Whereabouts returns the cell's current addresses in the format that NewMeta takes. The server that answered last
+// comes first.
 func (m *Meta) Whereabouts() string {
 	list := union(m.Known(), m.static)
 	if addr, _ := m.Heard(); addr != "" {
@@ -54,7 +54,7 @@ func (m *Meta) Whereabouts() string {
 	return strings.Join(list, ",")
 }
 
-// union is a, and then what only b has.
+// union returns a, followed by the elements of b that are not in a.
 func union(a, b []string) []string {
 	a = slices.Clip(a)
 	for _, addr := range b {

@@ -44,7 +44,7 @@ func (s *healthServer) Check(ctx context.Context, r *api.HealthCheckRequest) (*a
 	case Alive:
 	case Ready:
 		if err := s.ready(); err != nil {
-			_ = grpc.SetTrailer(ctx, metadata.Pairs(reasonKey, err.Error())) // the answer stands without it
+			_ = grpc.SetTrailer(ctx, metadata.Pairs(reasonKey, err.Error())) // the reply is valid without it
 			return &api.HealthCheckResponse{Status: api.HealthCheckResponse_NOT_SERVING}, nil
 		}
 	default:

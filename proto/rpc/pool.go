@@ -31,13 +31,13 @@ type Pool struct {
 	refused  map[target]error // guarded by refusals: why the last dial refused a server's certificate
 }
 
-// target is a peer, and how soon its connection times out.
+// target identifies a peer, and how soon its connection times out.
 type target struct {
 	addr    string
 	retried bool // its calls are short and are retried elsewhere
 }
 
-// NewPool makes an empty pool.
+// NewPool returns an empty pool.
 func NewPool(policy network.Policy) *Pool {
 	return &Pool{policy: policy, conns: map[target]*grpc.ClientConn{}, refused: map[target]error{}}
 }
@@ -45,13 +45,12 @@ func NewPool(policy network.Policy) *Pool {
 // Policy returns the policy that the pool dials with.
 func (p *Pool) Policy() network.Policy { return p.policy }
 
-// Bind has all later calls served by one cell alone; 0: by any.
+// Bind restricts all later calls to servers of one cell. A cell of 0 allows any.
 func (p *Pool) Bind(cell uint64) { p.cell.Store(cell) }
 
-// Get gives the connection to an address; it connects on first use, in the
-// background. The connection survives several lost packets in a row: calls to chunk
-// servers wait in silence for minutes, and their work ends with them.
-// Errors: InvalidArgument, Closed.
+// Get returns the connection to an address. It connects in the background, on first use. The connection survives
+// several lost packets in a row, because calls to chunk servers may wait for minutes without traffic, and their
+// work is canceled if the call ends. Errors: InvalidArgument, Closed.
 func (p *Pool) Get(addr string) (*grpc.ClientConn, error) { return p.get(target{addr: addr}) }
 
 func (p *Pool) get(to target) (*grpc.ClientConn, error) {
@@ -67,7 +66,7 @@ func (p *Pool) get(to target) (*grpc.ClientConn, error) {
 	options := append(append(p.policy.DialOptions(), pb.CallOptions(p.cell.Load)...),
 		grpc.WithChainUnaryInterceptor(rpcnotice.Receive),
 		grpc.WithConnectParams(connectParams),
-		grpc.WithContextDialer(p.dialer(to)), // resolves the name anew, and gives up on a silent peer
+		grpc.WithContextDialer(p.dialer(to)), // resolves the name again, and times out on an unresponsive peer
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)))
 	if p.policy.DialsTLS() {
 		options = append(options, grpc.WithPerRPCCredentials(serverCheck{}))

@@ -5,8 +5,8 @@ import (
 	"strake/internal/layout"
 )
 
-// Check tells whether the header's fields fit together. Both ends check: the
-// writer before it sends, the reader after it decodes. The error is Corrupt.
+// Check returns a Corrupt error unless the header's fields are consistent. The writer calls it before sending, and
+// the reader after decoding.
 func (h *Header) Check() error {
 	bad := func(format string, args ...any) error {
 		return errs.New(errs.Corrupt, "check stripe header", format, args...)
@@ -42,7 +42,7 @@ func (h *Header) Check() error {
 	return h.checkRanges()
 }
 
-// checkFill: the payload needs every data shard of the mask and no more.
+// checkFill checks that the payload needs exactly the data shards in the mask.
 func (h *Header) checkFill() error {
 	units, unit := layout.BlockCount(h.Shape.Data.Count()), h.Shape.UnitBlocks()
 	n := layout.BlockCount(h.Blocks)
@@ -52,7 +52,7 @@ func (h *Header) checkFill() error {
 	return nil
 }
 
-// checkRanges: the write ranges add up to the payload.
+// checkRanges checks that the write ranges add up to the payload.
 func (h *Header) checkRanges() error {
 	const volumeBlocks = layout.MaxVolumeBytes / layout.BlockSize
 	var blocks uint64

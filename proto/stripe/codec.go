@@ -73,8 +73,8 @@ func Readdress(b []byte, s layout.ShardIndex) {
 	binary.LittleEndian.PutUint32(b[end:], crc32.Checksum(b[:end], Castagnoli))
 }
 
-// Length reads how long the header at the start of b says it is, for walking a
-// list of headers. ok is false when b is too short or the length is impossible.
+// Length returns the declared length of the header at the start of b, for walking a list of headers. ok is false
+// if b is too short or the length is impossible.
 func Length(b []byte) (n int, ok bool) {
 	if len(b) < fixed || binary.LittleEndian.Uint32(b) != magic {
 		return 0, false
@@ -83,8 +83,8 @@ func Length(b []byte) (n int, ok bool) {
 	return n, n >= fixed+crcLen && n <= MaxLen && n <= len(b)
 }
 
-// Decode reads one header from the start of b and gives its length. Errors are
-// of kind Corrupt or Version.
+// Decode decodes one header from the start of b, and also returns its length. Errors are of kind Corrupt or
+// Version.
 func Decode(b []byte) (*Header, int, error) {
 	n, ok := Length(b)
 	if !ok {

@@ -8,14 +8,13 @@ import (
 	"strake/internal/layout"
 )
 
-// Digest is the running digest of a list of stripes: SHA-256 over (digest
-// before, epoch, seq, offset, unit, data mask, checksum of all unit CRCs) of
-// each stripe in seq order, cut to 16 bytes. It does not depend on the shard
-// that listed them, nor on the writer's flushed seq, so that every list of the
-// same stripes gives the same value. The zero value is the empty list's.
+// Digest is the running digest of a list of stripes. For each stripe in seq order, it becomes the SHA-256 of
+// (previous digest, epoch, seq, offset, unit, data mask, checksum of all unit CRCs), truncated to 16 bytes. It
+// depends neither on the shard that listed the stripes nor on the writer's flushed seq, so every list of the same
+// stripes has the same digest. The zero value is the digest of the empty list.
 type Digest [16]byte
 
-// Add gives the digest with one more stripe.
+// Add returns the digest extended by one stripe.
 func (d Digest) Add(h *Header) Digest { return d.add(h, crcOfCRCs(h.CRCs)) }
 
 func (d Digest) add(h *Header, crcs uint32) Digest {
@@ -48,16 +47,16 @@ func crcOfCRCs(crcs []uint32) uint32 {
 	return sum
 }
 
-// ShardSeal is what a seal says of one shard: how many stripes it holds, the
-// digest of their list, and the offset where its last unit ends.
+// ShardSeal is one shard's part of a seal: how many stripes it holds, the digest of their list, and the offset
+// where its last unit ends.
 type ShardSeal struct {
 	Count  uint32
 	Length layout.ShardOffset
 	Digest Digest
 }
 
-// Seal ends a segment for ever at an agreed list of stripes. An empty segment
-// has First = Last = 0 and zero counts.
+// Seal permanently closes a segment at an agreed list of stripes. An empty segment has First = Last = 0 and zero
+// counts.
 type Seal struct {
 	Segment     layout.SegmentID
 	First, Last layout.Seq
@@ -65,12 +64,12 @@ type Seal struct {
 	Shards      []ShardSeal
 }
 
-// NewSeal is the seal of an empty segment of the given width.
+// NewSeal returns the seal of an empty segment with the given geometry.
 func NewSeal(id layout.SegmentID, g layout.Geometry) Seal {
 	return Seal{Segment: id, Shards: make([]ShardSeal, g.Shards())}
 }
 
-// Add extends the seal by a stripe; stripes come in seq order.
+// Add extends the seal by a stripe. Stripes must be added in seq order.
 func (s *Seal) Add(h *Header) {
 	if s.Count == 0 {
 		s.First = h.Seq
@@ -95,7 +94,7 @@ func (s *ShardSeal) add(h *Header, crcs uint32) {
 	}
 }
 
-// Clone gives an independent copy.
+// Clone returns an independent copy.
 func (s Seal) Clone() Seal {
 	s.Shards = append([]ShardSeal(nil), s.Shards...)
 	return s

@@ -1,11 +1,9 @@
-// Package stripe is the codec of the stripe header: the record that every
-// participant of a stripe stores beside its unit, and that alone says what a
-// unit is.
+// Package stripe is the codec of the stripe header. Every participant of a stripe stores this record with its
+// unit, and it is the only description of the unit's content.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// The header travels in Append frames and is stored as it came. Version 1,
-// little-endian, frozen:
+// The header is sent in Append frames and stored unchanged. Version 1 is little-endian and frozen:
 //
 //	 0  4  magic "SKH1"
 //	 4  1  version (1)

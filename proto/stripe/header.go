@@ -4,12 +4,12 @@ import (
 	"strake/internal/layout"
 )
 
-// Flags of a header.
+// Flags holds the flags of a header.
 type Flags uint8
 
 const (
-	// Relocation marks a stripe that the cleaner wrote: it maps a block only
-	// where the block's older place is still current.
+	// Relocation marks a stripe that the cleaner wrote. It remaps a block only if the block's previous location is
+	// still current.
 	Relocation Flags = 1
 	// MapPage marks a stripe that holds pages of the extent map.
 	MapPage Flags = 2
@@ -19,11 +19,11 @@ const (
 type RangeKind uint8
 
 const (
-	// Write: the range's blocks are in the payload.
+	// Write means that the range's blocks are in the payload.
 	Write RangeKind = 1
-	// Discard: the range holds nothing any more and reads as zeros.
+	// Discard means that the range no longer holds data, and reads as zeros.
 	Discard RangeKind = 2
-	// Zero: the range reads as zeros and counts as written.
+	// Zero means that the range reads as zeros and counts as written.
 	Zero RangeKind = 3
 )
 
@@ -34,13 +34,12 @@ type Range struct {
 	Kind  RangeKind
 }
 
-// Header describes one stripe. All of it but Shard is the same at every
-// participant.
+// Header describes one stripe. All fields except Shard are the same at every participant.
 type Header struct {
 	Cell     layout.CellID
 	Volume   layout.VolumeID
 	Segment  layout.SegmentID
-	Shard    layout.ShardIndex // whose copy this is
+	Shard    layout.ShardIndex // the shard that stores this copy
 	Geometry layout.Geometry
 	Flags    Flags
 	Epoch    layout.Epoch
@@ -53,11 +52,10 @@ type Header struct {
 	CRCs     []uint32 // see the package comment
 }
 
-// Participants are the shards that store this header.
+// Participants returns the shards that store this header.
 func (h *Header) Participants() layout.Mask { return h.Geometry.Participants(h.Shape) }
 
-// UnitCRCs gives the block checksums of one participant's unit, nil when the
-// shard takes no part.
+// UnitCRCs returns the block checksums of one participant's unit, or nil if the shard is not a participant.
 func (h *Header) UnitCRCs(s layout.ShardIndex) []uint32 {
 	p := h.Participants()
 	if !p.Has(s) {

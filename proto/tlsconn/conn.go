@@ -30,8 +30,8 @@ type Conn struct {
 	wire *wire
 }
 
-// New takes over a connection that is network.Encrypted. From now on read and write move its
-// ciphertext, over network.Raw. Instead of blocking they may return a temporary net.Error.
+// New takes over a connection that is network.Encrypted. From now on, read and write transfer its ciphertext over
+// network.Raw. Instead of blocking, they may return a temporary net.Error.
 func New(c net.Conn, read, write func([]byte) (int, error)) *Conn {
 	w := &wire{input: input{read: read}, write: write}
 	network.Redirect(c, w)

@@ -1,5 +1,5 @@
-// Package tlsconn runs crypto/tls over a connection that carries bulk data, or leaves it
-// after the handshake on a trusted fabric. Package network runs the handshake.
+// Package tlsconn runs crypto/tls over a connection that carries bulk data. On a trusted fabric, it can instead
+// switch to cleartext after the handshake. Package network runs the handshake.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //

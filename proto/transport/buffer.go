@@ -18,7 +18,7 @@ func (c *conn) fill(n int) error {
 	return nil
 }
 
-// readPayload reads the rest of a payload: first what is in the buffer.
+// readPayload reads the rest of a payload, starting with any buffered bytes.
 func (c *conn) readPayload() error {
 	for r := &c.recv; r.left > 0; {
 		if r.lo < r.hi {
@@ -38,7 +38,7 @@ func (c *conn) readPayload() error {
 	return nil
 }
 
-// more waits until some bytes came.
+// more waits until some bytes have arrived.
 func (c *conn) more() error {
 	if err := c.link.receive(c.readStep); err != nil {
 		return err
@@ -46,7 +46,7 @@ func (c *conn) more() error {
 	return c.recv.err
 }
 
-// readOnce makes one system call; false: nothing was there, wait.
+// readOnce makes one system call. It returns false if nothing was available and the caller must wait.
 func (c *conn) readOnce() bool {
 	r := &c.recv
 	r.room(0)
@@ -75,7 +75,7 @@ func (c *conn) readOnce() bool {
 	return true
 }
 
-// readLimit is how far the buffer is filled.
+// readLimit returns the offset up to which a read may fill the buffer.
 func (c *conn) readLimit() int {
 	r := &c.recv
 	if calls := c.calls.Load(); calls > 0 && c.inBytes.Load()/calls >= largeReply && !(r.left > 0 && r.throw) {
@@ -84,7 +84,7 @@ func (c *conn) readLimit() int {
 	return len(r.buf)
 }
 
-// takeBuffered moves payload from the buffer to where it belongs.
+// takeBuffered copies buffered payload to its destination.
 func (c *conn) takeBuffered() {
 	r := &c.recv
 	r.mu.Lock()
@@ -106,8 +106,8 @@ func (c *conn) takeBuffered() {
 	c.counters.copied.Add(uint64(n))
 }
 
-// destination appends the caller's buffers that the rest of the payload goes
-// to, none when it is thrown away. mu is held.
+// destination appends the caller's buffers for the rest of the payload. It appends none if the payload is being
+// discarded. mu is held.
 func (r *receiver) destination(pieces [][]byte) [][]byte {
 	if r.left == 0 || r.throw || r.flight.call == nil {
 		return pieces
@@ -138,8 +138,8 @@ func (r *receiver) skip(n int) {
 	}
 }
 
-// room makes the buffer, or moves or replaces it so that n unread bytes fit.
-// Only the header's caps bound n.
+// room allocates, compacts or replaces the buffer so that n unread bytes fit. n is bounded only by the length
+// limits of the frame header.
 func (r *receiver) room(n int) {
 	if r.buf == nil {
 		r.pooled = buffers.Get().(*[]byte)
@@ -162,7 +162,7 @@ func (r *receiver) room(n int) {
 	r.buf, r.lo, r.hi = larger, 0, n
 }
 
-// release returns the buffer back.
+// release returns the buffer to the pool.
 func (r *receiver) release() {
 	if r.pooled != nil {
 		poison.Released(*r.pooled)

@@ -15,24 +15,23 @@ import (
 
 // conn is a connection over a link.
 //
-// Goroutines: one reader, from start to Close, which shares the reading duty with
-// callers (see duty); and at times one writer (see sender). The goroutine that reads runs every
-// Done but those of Cancel.
+// It has one reader goroutine, which runs until Close and shares the reading duty with callers (see duty). At
+// times it also has one writer goroutine (see sender). The goroutine that reads runs every Done, except those that
+// Cancel runs.
 //
-// Locks, in this order: send.mu, recv.mu, mu. Cancel separates a call from its
-// flight only under all three, so the holder of one of the first two may use
-// the call's buffers. Each is held for no longer than one system call that does
-// not wait.
+// Locks are taken in this order: send.mu, recv.mu, mu. Cancel separates a call from its flight only under all
+// three, so the holder of either of the first two may use the call's buffers. Each is held for at most one
+// non-blocking system call.
 //
 // Invariants:
 //
-//	I1  A flight is in the table from Submit until its reply came, even when its
+//	I1  A flight is in the table from Submit until its reply arrives, even if its
 //	    call was canceled after it was sent.
-//	I2  Done runs exactly once for each call that Submit took: by the goroutine that takes
-//	    the call from its flight.
-//	I3  writing is set while the queue or the batch holds something.
-//	I4  A goroutine has the reading duty while a call is in flight, but for the moment
-//	    between the Submit and the ReadInline of a caller that promised to read inline.
+//	I2  Done runs exactly once for each call that Submit accepted, on the goroutine that
+//	    takes the call from its flight.
+//	I3  writing is set while the queue or the batch is not empty.
+//	I4  Some goroutine has the reading duty while a call is in flight, except between
+//	    the Submit and the ReadInline of a caller that promised to read inline.
 type conn struct {
 	yield       *cpuyield.Yielder
 	link        link
@@ -50,17 +49,17 @@ type conn struct {
 	late      lateReplies
 
 	mu       sync.Mutex
-	err      error       // why it ended; guarded by mu, as is all to the blank line
+	err      error       // why it ended; mu guards this and the fields up to the blank line
 	table    table       // calls in flight
 	queue    []*flight   // not yet written
 	writing  bool        // a writer is active
-	ticket   uint64      // whose turn it is to write
+	ticket   uint64      // identifies the current writer
 	outBytes int         // payload in flight to the server
-	touched  bool        // was used since the idle timer last looked
+	touched  bool        // used since the last idle check
 	running  uint64      // id of the call whose Done a reader runs; 0: none
 	duty     duty        // which goroutine reads
-	streak   int         // calls in a row that were inline and alone
-	ended    *sync.Cond  // running changed
+	streak   int         // consecutive inline calls with no other call in flight
+	ended    *sync.Cond  // signaled when running changes
 	timer    *time.Timer // idle timer
 
 	inBytes, calls atomic.Int64 // payload expected, and flights; change under mu
@@ -69,11 +68,11 @@ type conn struct {
 	crowded                atomic.Bool
 	sent                   atomic.Int64 // bytes
 
-	tryStep, waitStep, readStep func() bool // made once, so that a call allocates nothing
+	tryStep, waitStep, readStep func() bool // created once, so that a call allocates nothing
 
 	writers sync.WaitGroup // Add under mu while err is nil
 	reader  chan struct{}  // closed when the reader has ended
-	turn    chan struct{}  // one slot: the duty, for the reader
+	turn    chan struct{}  // capacity 1; hands the duty to the reader
 }
 
 func newConn(l link, addr string, r *route, s Settings, n *counters) *conn {
@@ -134,7 +133,7 @@ func (c *conn) unlockAndWrite(wanted bool) {
 	}
 }
 
-// admit reserves window and id. mu is held.
+// admit reserves window space and a request id. mu is held.
 func (c *conn) admit(f *flight, call *Call, out, in int) error {
 	if c.err != nil {
 		return c.err
@@ -151,7 +150,7 @@ func (c *conn) admit(f *flight, call *Call, out, in int) error {
 	return nil
 }
 
-// land takes a flight out of the table. mu is held.
+// land removes a flight from the table. mu is held.
 func (c *conn) land(f *flight) {
 	c.table.remove(f.id)
 	c.outBytes -= f.out
@@ -159,8 +158,8 @@ func (c *conn) land(f *flight) {
 	c.calls.Add(-1)
 }
 
-// Cancel ends a call. It must not be called from the call's own Done, nor from
-// two Dones on each other's call.
+// Cancel ends a call. It must not be called from the call's own Done, and the Done functions of two calls must not
+// cancel each other's call.
 func (c *conn) Cancel(call *Call) {
 	poison.Handoff()
 	c.send.mu.Lock()
@@ -183,9 +182,8 @@ func (c *conn) Cancel(call *Call) {
 	}
 }
 
-// detach separates a call from its flight. All locks are held. A frame that has
-// not begun is forgotten; one that has begun is finished, and its reply is read
-// and thrown away.
+// detach separates a call from its flight. All locks are held. If no byte of the frame has been written, the frame
+// is dropped. Otherwise it is sent in full, and its reply is read and discarded.
 func (c *conn) detach(f *flight) {
 	switch {
 	case f.state.Load() == waiting:
@@ -201,7 +199,7 @@ func (c *conn) detach(f *flight) {
 	f.call = nil
 }
 
-// Window is how many payload bytes may be in flight in each direction.
+// Window returns how many payload bytes may be in flight in each direction.
 func (c *conn) Window() int { return c.window }
 
 // Backlog implements backlog.Meter.
@@ -210,7 +208,7 @@ func (c *conn) Backlog() backlog.State {
 		Transferring: time.Duration(c.transferring.Load()), RDMA: c.route.why == nil, Crowded: c.crowded.Load()}
 }
 
-// Peer is the server's answer to hello.
+// Peer returns the server's reply to the hello.
 func (c *conn) Peer() frame.HelloReply { return c.peer }
 
 // Err returns why the connection ended.
@@ -229,8 +227,8 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// fail notes why the connection ends and wakes the reader, which fails all
-// calls. Submit may be below us on the stack, so no Done is run here.
+// fail records why the connection ends and wakes the reader, which fails all calls. It runs no Done itself,
+// because it may be called from Submit.
 func (c *conn) fail(err error) {
 	c.mu.Lock()
 	if c.err == nil {
@@ -242,7 +240,7 @@ func (c *conn) fail(err error) {
 	c.link.Close()
 }
 
-// checkIdle closes a connection that had no calls since it last looked.
+// checkIdle closes a connection that has had no calls since the previous check.
 func (c *conn) checkIdle() {
 	c.mu.Lock()
 	busy := c.touched || c.calls.Load() > 0

@@ -2,13 +2,13 @@ package transport
 
 import "sync/atomic"
 
-// Counters tell what a transport did, for benchmarks and metrics.
+// Counters holds a transport's statistics, for benchmarks and metrics.
 type Counters struct {
 	Calls         uint64 // answered
 	BytesSent     uint64 // headers included
 	BytesReceived uint64
-	Writes        uint64 // system calls, those that found no room included
-	Reads         uint64 // system calls, those that found nothing included
+	Writes        uint64 // system calls, including those that would have blocked
+	Reads         uint64 // system calls, including those that would have blocked
 	BytesCopied   uint64 // payload that went through a buffer of the transport
 }
 

@@ -2,14 +2,14 @@ package transport
 
 import "time"
 
-// duty says which goroutine reads a connection's replies and runs their Done functions.
-// Usually that is the connection's own. Handing each result to the waiting caller then wakes a
-// second goroutine, and in an idle process a second processor, which costs a small read more
-// than all other client work. So after several calls in a row that were inline and alone, the
-// connection's goroutine rests and each caller reads its own reply. A caller that leaves while
-// other calls are in flight returns the duty, and so does a Submit that is not inline. After a
-// while without calls the connection's goroutine resumes reading, to notice when the peer
-// closes.
+// duty says which goroutine reads a connection's replies and runs their Done functions. Usually that is the
+// connection's own. Handing each result to the waiting caller then wakes a second goroutine, and in an idle
+// process a second processor. For a small read, that costs more than all other client work.
+//
+// So after several consecutive inline calls with no other call in flight, the connection's goroutine parks and
+// each caller reads its own reply. The duty returns to the connection's goroutine when a caller leaves while other
+// calls are in flight, or when a call is not inline. After a while without calls, the goroutine also resumes
+// reading, to notice when the peer closes.
 type duty uint8
 
 const (
@@ -19,14 +19,13 @@ const (
 )
 
 const (
-	// lonely is after how many calls that were inline and alone callers read.
+	// lonely is the number of consecutive, non-overlapping inline calls after which callers read for themselves.
 	lonely = 4
-	// restTime is how often a goroutine that rests looks whether there are calls.
+	// restTime is how often a parked reader checks whether there have been calls.
 	restTime = 200 * time.Millisecond
 )
 
-// ReadInline reads replies on the caller's goroutine until wake holds something, which
-// the call's Done puts there.
+// ReadInline reads replies on the caller's goroutine until wake holds a value, which the call's Done sends.
 func (c *conn) ReadInline(wake <-chan struct{}) {
 	c.mu.Lock()
 	free := c.duty == byNobody
@@ -51,7 +50,7 @@ func (c *conn) ReadInline(wake <-chan struct{}) {
 	c.mu.Unlock()
 }
 
-// Wake makes an ReadInline look at its wake.
+// Wake makes ReadInline check its wake channel again.
 func (c *conn) Wake() { c.link.wake() }
 
 // callReader gives the duty to the connection's goroutine when no goroutine has it. mu is
@@ -59,11 +58,11 @@ func (c *conn) Wake() { c.link.wake() }
 func (c *conn) callReader() {
 	if c.duty == byNobody {
 		c.duty = byReader
-		c.turn <- struct{}{} // has room: its receiver has the duty
+		c.turn <- struct{}{} // never blocks: only the receiver of this value has the duty
 	}
 }
 
-// count keeps the streak of lonely calls. mu is held.
+// count updates the streak of non-overlapping inline calls. mu is held.
 func (c *conn) count(call *Call) {
 	switch {
 	case !call.Inline:
@@ -76,7 +75,7 @@ func (c *conn) count(call *Call) {
 	}
 }
 
-// await returns once the connection's goroutine is to read.
+// await blocks until the connection's goroutine has the reading duty.
 func (c *conn) await() {
 	c.mu.Lock()
 	rests := c.streak >= lonely && c.calls.Load() == 0 && c.err == nil
@@ -101,7 +100,7 @@ func (c *conn) await() {
 	}
 }
 
-// quiet takes the duty when there were no calls since it was last asked.
+// quiet takes the duty, and returns true, if there have been no calls since the previous check.
 func (c *conn) quiet() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

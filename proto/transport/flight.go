@@ -7,22 +7,22 @@ import (
 	"strake/proto/frame"
 )
 
-// A flight's way: waiting in the queue, sending in the batch, sent.
+// A flight passes through these states: waiting in the queue, sending in the batch, and sent.
 const (
 	waiting uint32 = iota
 	sending
 	sent
 )
 
-// flight is a connection's side of one call. It stays with its Call, so that a
-// Call that is used again needs no new one.
+// flight is a connection's state for one call. It stays attached to its Call, so that reusing a Call allocates
+// nothing.
 type flight struct {
 	call    *Call     // nil once canceled; changes under all three locks of the connection
 	id      uint64    // guarded by conn.mu
-	out, in int       // payload bytes it has in flight; fixed while it flies
+	out, in int       // payload bytes to send and to receive; constant while in flight
 	start   time.Time // see lateReplies; guarded by conn.mu
 
-	state  atomic.Uint32 // rises under sender.mu
+	state  atomic.Uint32 // advances under sender.mu
 	header [frame.HeaderLen]byte
 	size   int    // bytes of the whole frame; guarded by sender.mu, as is all below
 	done   int    // bytes written
@@ -30,7 +30,7 @@ type flight struct {
 	own    bool   // rest is in use, even when it is empty
 }
 
-// encode makes the frame's header.
+// encode encodes the frame's header.
 func (f *flight) encode() {
 	r := &f.call.Request
 	r.ID, r.Payload = f.id, f.out
@@ -60,10 +60,9 @@ func (f *flight) unsent(pieces [][]byte) [][]byte {
 	return pieces
 }
 
-// keepRest copies what is not yet written of a frame that has begun, so that
-// the frame can be finished without the caller's buffers. Closing the
-// connection instead would fail other calls; sending something else would
-// store it.
+// keepRest copies the unwritten part of a partly written frame, so that the frame can be finished without the
+// caller's buffers. Closing the connection instead would fail other calls, and sending filler bytes would make the
+// server store them.
 func (f *flight) keepRest() {
 	rest := make([]byte, 0, f.size-f.done)
 	for _, p := range f.unsent(nil) {
@@ -72,7 +71,7 @@ func (f *flight) keepRest() {
 	f.rest, f.own = rest, true
 }
 
-// advance counts n written bytes and gives what is left of n after this frame.
+// advance counts n written bytes, and returns how many of them lie beyond this frame.
 func (f *flight) advance(n int) int {
 	take := min(n, f.size-f.done)
 	f.done += take
@@ -84,9 +83,8 @@ func (f *flight) advance(n int) int {
 
 func (f *flight) written() bool { return f.done == f.size }
 
-// table gives calls their request ids. An id is a slot and the slot's
-// generation, so that a late or invented id finds nothing. The zero value is
-// ready.
+// table assigns request ids to calls. An id consists of a slot and the slot's generation, so that a stale or bogus
+// id matches nothing. The zero value is ready to use.
 type table struct {
 	slots []slot
 	free  []uint32
@@ -100,7 +98,7 @@ type slot struct {
 // maxCalls bounds the calls in flight on one connection.
 const maxCalls = 1 << 16
 
-// add returns a flight its id; ok is false when the table is full.
+// add assigns an id to a flight. ok is false if the table is full.
 func (t *table) add(f *flight) (ok bool) {
 	if len(t.free) == 0 {
 		if len(t.slots) == maxCalls {

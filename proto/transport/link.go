@@ -13,40 +13,39 @@ import (
 	"strake/internal/network/rdma"
 )
 
-// errAgain: the socket has no room, or no bytes, at the moment. It is a temporary net.Error,
-// so crypto/tls can be called again after it.
+// errAgain means that the socket currently has no room, or no bytes to read. It is a temporary net.Error, so
+// crypto/tls can be called again after it.
 var errAgain error = syscall.EAGAIN
 
 // errWoken ends a receive after a call of wake.
 var errWoken = errors.New("woken")
 
-// link is a byte stream whose transfers never block while they hold a caller's
-// buffer: send and receive do the waiting, outside of every lock, and run a
-// step when there may be something to do. That is what lets Cancel take buffers
-// back at once. One goroutine sends and one receives at a time.
+// link is a byte stream whose transfers never block while they hold a caller's buffer. send and receive do the
+// waiting, without any lock, and run a step when the stream may be ready. This lets Cancel take buffers back at
+// once. One goroutine may send and one may receive at a time.
 type link interface {
-	// send runs step until it returns true; after false it waits for room.
+	// send runs step until it returns true. After each false it waits for room.
 	send(step func() bool) error
-	// writev writes what there is room for, inside a step; errAgain for none.
+	// writev writes as much as fits, or returns errAgain if nothing does. It is called inside a step.
 	writev(pieces [][]byte) (int, error)
 	// pending reports whether writev has taken bytes that another writev must pass on.
 	pending() bool
 	// direct reports whether send returns without waiting when step's first run
 	// returns true.
 	direct() bool
-	// receive runs step until it returns true; after false it waits for bytes.
-	// errWoken ends it early and changes nothing.
+	// receive runs step until it returns true. After each false it waits for bytes. It may return errWoken early,
+	// which changes no state.
 	receive(step func() bool) error
-	// wake ends a receive that waits, or the next one.
+	// wake interrupts a blocked receive, or else the next one.
 	wake()
-	// readv reads what is there, inside a step; errAgain for nothing, io.EOF at
-	// the end.
+	// readv reads the available bytes. It returns errAgain if there are none, and io.EOF at the end. It is called
+	// inside a step.
 	readv(pieces [][]byte) (int, error)
 	// Close ends both directions and wakes waiting goroutines.
 	Close() error
 }
 
-// newLink takes the direct way for sockets and RDMA; other streams go through buffers.
+// newLink returns a link that does I/O directly for sockets and RDMA, and through buffers for other streams.
 func newLink(c net.Conn, y *cpuyield.Yielder) link {
 	raw := network.Raw(c)
 	var l link = &stream{conn: raw, closer: c}
@@ -64,14 +63,14 @@ func newLink(c net.Conn, y *cpuyield.Yielder) link {
 	return l
 }
 
-// streamBuffer is how much a stream moves at once, in bytes.
+// streamBuffer is how many bytes a stream transfers at once.
 const streamBuffer = 64 << 10
 
 // stream is a link over any net.Conn. It waits in blocking calls on its own
 // buffers and copies between these and the caller's.
 type stream struct {
 	conn     net.Conn
-	closer   io.Closer // what conn lies beneath
+	closer   io.Closer // the connection that wraps conn
 	out      []byte    // written by send
 	in       []byte    // read by receive; in[at:] is unread
 	at       int
@@ -81,8 +80,8 @@ type stream struct {
 func (s *stream) direct() bool  { return false }
 func (s *stream) pending() bool { return false }
 
-// send empties the buffer after each step but the last, which left nothing in
-// it: from then on another goroutine may send.
+// send writes out the buffer after each step except the last. The last step leaves the buffer empty, and another
+// goroutine may send as soon as it ends.
 func (s *stream) send(step func() bool) error {
 	for !step() {
 		if _, err := s.conn.Write(s.out); err != nil {
@@ -135,8 +134,8 @@ func (s *stream) wake() { wake(s.conn) }
 
 func (s *stream) Close() error { return s.closer.Close() }
 
-// wake ends reads by a deadline in the past; clearWake takes that back when a read
-// has ended by it.
+// wake interrupts reads by setting a deadline in the past. clearWake clears the deadline once it has interrupted a
+// read.
 func wake(c net.Conn) { _ = c.SetReadDeadline(time.Unix(1, 0)) } // fails when it is closed
 
 func clearWake(c net.Conn, err error) error {

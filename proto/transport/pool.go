@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxConns bounds the connections of a pool by default: half of it holds the
-	// classes that are built in, and pings, to each of 1,000 servers.
+	// maxConns is the default limit on a pool's connections. Half of it is enough for the built-in classes and for
+	// pings to each of 1,000 servers.
 	maxConns = 10240
 	// dialTimeout bounds one attempt to connect; a caller's context may end its
 	// own wait earlier.
@@ -22,10 +22,10 @@ const (
 	longestPause = 2 * time.Second
 )
 
-// PoolOptions of a Pool. The zero value of each field means the default.
+// PoolOptions configures a Pool. A field that is zero takes its default.
 type PoolOptions struct {
-	// Hello is what connections say; it is asked for each, so that a renewed
-	// token is used.
+	// Hello returns the hello for a new connection. It is called for each connection, so that a renewed token is
+	// used.
 	Hello func(addr string) frame.HelloBody
 	// LaneHello, if set, is used in place of Hello.
 	LaneHello func(addr string, lane Lane) frame.HelloBody
@@ -33,9 +33,9 @@ type PoolOptions struct {
 	Most int
 }
 
-// Pool keeps connections by address: one per lane. It connects on first use and
-// again after a connection broke or closed for idleness; after a failed attempt
-// it refuses for a pause that doubles. Safe for concurrent use.
+// Pool keeps one connection for each address and lane. It connects on first use, and again after a connection has
+// broken or was closed as idle. After a failed attempt it fails fast during an exponential backoff. It is safe for
+// concurrent use.
 type Pool struct {
 	transport Transport
 	options   PoolOptions
@@ -53,26 +53,26 @@ type Lane uint64
 // Shared is the default lane.
 const Shared Lane = 0
 
-// laneKey names a connection.
+// laneKey identifies a connection.
 type laneKey struct {
 	addr string
 	lane Lane
 }
 
-// lane is one place for a connection. Guarded by Pool.mu.
+// lane holds one connection and its dial state. It is guarded by Pool.mu.
 type lane struct {
 	conn    Conn          // nil before the first success
 	dialing chan struct{} // closed when the attempt in flight has ended; nil: none
 	cancel  func()        // ends the attempt
 	err     error         // of the last attempt
-	pause   time.Duration // after the last attempt
-	retry   time.Time     // no attempt before
+	pause   time.Duration // the backoff after the last attempt
+	retry   time.Time     // the earliest time for the next attempt
 	used    time.Time
 
 	replacement replacement
 }
 
-// NewPool makes an empty pool.
+// NewPool returns an empty pool.
 func NewPool(t Transport, o PoolOptions) *Pool {
 	if o.Most <= 0 {
 		o.Most = maxConns
@@ -91,10 +91,12 @@ func (p *Pool) Get(ctx context.Context, addr string) (Conn, error) {
 	return p.GetLane(ctx, addr, Shared)
 }
 
-// GetLane returns the connection of an address and lane. Errors: Unavailable (at
-// once while it pauses after a failure, with the cause), Deadline, Canceled,
-// Overloaded when the pool is full of connections in use, Closed, and what
-// hello was refused with. Lanes beside the shared one fill half of the pool at most.
+// GetLane returns the connection of an address and lane. Lanes other than Shared may fill at most half of the
+// pool.
+//
+// During the backoff after a failure, it returns Unavailable at once, with the cause. It returns Overloaded if the
+// pool is full of connections in use. Other errors are Deadline, Canceled, Closed, and the error with which the
+// server refused the hello.
 func (p *Pool) GetLane(ctx context.Context, addr string, lane Lane) (Conn, error) {
 	for {
 		p.mu.Lock()
@@ -133,7 +135,7 @@ func retriesEarly(ctx context.Context, last error) bool {
 	return network.IsLastResort(ctx) && errs.KindOf(last) != errs.Deadline
 }
 
-// lane finds or makes a lane. mu is held.
+// lane finds or creates a lane. mu is held.
 func (p *Pool) lane(key laneKey) (*lane, error) {
 	if p.closed {
 		return nil, errs.New(errs.Closed, "connect to "+key.addr, "the pool is closed")
@@ -154,8 +156,8 @@ func (p *Pool) lane(key laneKey) (*lane, error) {
 	return l, nil
 }
 
-// evict forgets the lane without a working connection that was used longest
-// ago. Working ones close by themselves when they are idle. mu is held.
+// evict removes the least recently used lane that has no working connection. Working connections close themselves
+// when they are idle. mu is held.
 func (p *Pool) evict() bool {
 	var oldest laneKey
 	var found *lane
@@ -173,8 +175,8 @@ func (p *Pool) evict() bool {
 	return true
 }
 
-// dial starts an attempt unless one is in flight. All callers that wait for the lane
-// share it, so it does not end with any one's context. mu is held.
+// dial starts an attempt unless one is in flight. All callers that wait for the lane share it, so no caller's
+// context cancels it. mu is held.
 func (p *Pool) dial(l *lane, key laneKey) {
 	if l.dialing != nil {
 		return
@@ -195,7 +197,7 @@ func (p *Pool) dial(l *lane, key laneKey) {
 	})
 }
 
-// settle notes how an attempt ended.
+// settle records the result of an attempt.
 func (p *Pool) settle(l *lane, conn Conn, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -227,7 +229,7 @@ func touch(c Conn) {
 	}
 }
 
-// Len is how many lanes the pool has.
+// Len returns the number of lanes in the pool.
 func (p *Pool) Len() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -255,8 +257,8 @@ func (p *Pool) Close() {
 	}
 }
 
-// Peek returns the connection of an address and lane if it works now; it never
-// waits and never connects. For the hot path; Get is for the rest.
+// Peek returns the connection of an address and lane if it currently works. It never waits or connects. Use it on
+// the hot path, and Get elsewhere.
 func (p *Pool) Peek(addr string, lane Lane) (Conn, bool) {
 	p.mu.Lock()
 	l := p.lanes[laneKey{addr, lane}]

@@ -13,20 +13,20 @@ import (
 const (
 	// readBuffer is the buffer for headers and small replies, in bytes.
 	readBuffer = 32 << 10
-	// largeReply is the mean size of expected payloads from which a read takes
-	// few bytes of the next reply into the buffer: they would have to be copied.
+	// If the mean size of the expected payloads is at least largeReply, a read takes only a few bytes of the next
+	// reply into the buffer, because buffered payload has to be copied.
 	largeReply = 32 << 10
-	// readAhead is how many it takes then: a header and 1 MiB's block sums.
+	// readAhead is the number of those bytes: enough for a header and the block sums of 1 MiB.
 	readAhead = 4 << 10
 )
 
 // buffers are shared by all connections, so that an idle one holds none.
 var buffers = sync.Pool{New: func() any { b := make([]byte, readBuffer); return &b }}
 
-// receiver is the reading half of a connection. All but mu belongs to the goroutine with
-// the reading duty; what it does with a call's buffers it does under mu.
+// receiver is the reading half of a connection. All fields except mu belong to the goroutine with the reading
+// duty. It accesses a call's buffers only under mu.
 type receiver struct {
-	mu     sync.Mutex // held across one readv, which never waits: between two, Cancel may take a call away
+	mu     sync.Mutex // held across one non-blocking readv; Cancel may remove a call between two of them
 	pooled *[]byte    // the pool's buffer, nil while there is none
 	buf    []byte     // buf[lo:hi] is unread; nil while idle
 	lo, hi int
@@ -35,22 +35,21 @@ type receiver struct {
 	window network.ReceiveWindow
 	pacer  network.Pacer
 
-	// The payload being read; flight is nil between frames. left counts its bytes not
-	// yet read, piece and at where the next one goes. A canceled call's bytes are
-	// thrown away.
+	// These fields describe the payload being read. flight is nil between frames. left counts the unread bytes,
+	// and piece and at locate the destination of the next one. A canceled call's bytes are discarded.
 	flight          *flight
 	reply           frame.Reply
 	left, piece, at int
-	throw           bool // an error reply's payload
-	need            int  // unread bytes that the buffer must come to hold
+	throw           bool // discard the payload, because the reply is an error
+	need            int  // the number of unread bytes that fill is waiting for
 	// waitingSince is when the wait for more of the payload began, which may outlast errWoken.
 	waitingSince time.Time
 
 	err error
 }
 
-// read is the connection's own goroutine: it reads while the duty is its, and ends
-// all calls when the connection has ended.
+// read is the connection's own goroutine. It reads while it has the duty, and fails all calls once the connection
+// has ended.
 func (c *conn) read() {
 	defer close(c.reader)
 	for {
@@ -65,8 +64,8 @@ func (c *conn) read() {
 	c.sweep()
 }
 
-// readFrame reads one reply and ends its call. After errWoken it goes on where it
-// was, on any goroutine.
+// readFrame reads one reply and completes its call. After errWoken, the next call resumes where it stopped, on any
+// goroutine.
 func (c *conn) readFrame() error {
 	r := &c.recv
 	if r.flight == nil {
@@ -189,8 +188,8 @@ func (c *conn) finish(f *flight, reply *frame.Reply) {
 	c.end(call)
 }
 
-// take lands a flight and gives its call, which the reader is about to end; nil
-// when it was canceled. mu is held.
+// take removes a flight from the table and returns its call, which the reader is about to complete. It returns nil
+// if the call was canceled. mu is held.
 func (c *conn) take(f *flight) *Call {
 	call := f.call
 	f.call = nil
@@ -201,7 +200,7 @@ func (c *conn) take(f *flight) *Call {
 	return call
 }
 
-// end runs Done for a call that take gave.
+// end runs Done for a call that take returned.
 func (c *conn) end(call *Call) {
 	call.Done(call)
 	c.mu.Lock()
@@ -210,9 +209,8 @@ func (c *conn) end(call *Call) {
 	c.mu.Unlock()
 }
 
-// sweep fails every call. It is the reader's last act: nothing is submitted or
-// written any more. Calls are taken one by one, so that a Done may cancel
-// others.
+// sweep fails every call. The reader runs it last, when nothing more can be submitted or written. It takes the
+// calls one by one, so that a Done may cancel others.
 func (c *conn) sweep() {
 	c.send.mu.Lock()
 	c.mu.Lock()

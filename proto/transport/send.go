@@ -18,24 +18,24 @@ const sendTurn = 8
 // others, the writer hands over to a goroutine that waits for room and ends when the queue is
 // empty.
 type sender struct {
-	mu     sync.Mutex // held across one writev, which never waits: between two, Cancel may take a frame out
+	mu     sync.Mutex // held across one non-blocking writev; Cancel may remove a frame between two of them
 	batch  []*flight  // frames being written, in order; guarded by mu
 	pieces [][]byte   // scratch; guarded by mu
-	turns  int        // of the present writer
-	state  sendState  // of the present writer: what its last attempt came to
+	turns  int        // system calls made by the current writer
+	state  sendState  // the result of the current writer's last attempt
 	err    error      // with sendFailed
 }
 
 type sendState uint8
 
 const (
-	sendIdle    sendState = iota // nothing is left to write, and this writer's time is over
-	sendMore                     // some was written
+	sendIdle    sendState = iota // nothing is left to write, and this goroutine is no longer the writer
+	sendMore                     // some bytes were written
 	sendBlocked                  // no room
 	sendFailed
 )
 
-// write is run by the goroutine that has set c.writing and drawn the ticket.
+// write is run by the goroutine that has set c.writing and holds the ticket.
 func (c *conn) write(ticket uint64) {
 	s := &c.send
 	s.turns, s.state = 0, sendBlocked
@@ -53,8 +53,8 @@ func (c *conn) write(ticket uint64) {
 	}
 }
 
-// outcome is what a writer's last attempt came to. After idle another goroutine may
-// be the writer already, so the ticket is looked at first.
+// outcome returns the result of a writer's last attempt. After sendIdle another goroutine may already be the
+// writer, so it checks the ticket first.
 func (c *conn) outcome(ticket uint64) sendState {
 	c.mu.Lock()
 	mine := c.writing && c.ticket == ticket
@@ -65,7 +65,7 @@ func (c *conn) outcome(ticket uint64) sendState {
 	return c.send.state
 }
 
-// handOver starts the goroutine that goes on writing.
+// handOver starts a goroutine that continues writing.
 func (c *conn) handOver(ticket uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -137,8 +137,8 @@ func (c *conn) attempt() sendState {
 	return s.state
 }
 
-// refill takes over the queue when the batch is written. False: both are empty,
-// and the next submitter is the writer.
+// refill moves the queue into the batch once the batch is written. It returns false if both are empty, and the
+// next submitter then becomes the writer.
 func (c *conn) refill() bool {
 	s := &c.send
 	if len(s.batch) > 0 {
@@ -186,7 +186,7 @@ func drop(list []*flight, f *flight) []*flight {
 	return list
 }
 
-// lost is the error of a connection that broke.
+// lost returns the error for a broken connection.
 func lost(addr string, err error) error {
 	return errs.As(err, errs.Unavailable, "connection to %s", addr)
 }

@@ -25,7 +25,7 @@ type socket struct {
 	// descriptor is valid inside a step only.
 	out, in half
 
-	sendFn, receiveFn func(fd uintptr) bool // made once, so that a call allocates nothing
+	sendFn, receiveFn func(fd uintptr) bool // created once, so that a call allocates nothing
 }
 
 type half struct {
@@ -81,10 +81,9 @@ func (l *socket) readv(pieces [][]byte) (int, error) {
 
 func (l *socket) Close() error { return l.conn.Close() }
 
-// transfer is one system call, which never waits: so the scheduler is not told of
-// it, which would wake its watchdog thread for each small call, and take the
-// processor away from a large one. The table of buffers is cleared after it, so
-// that it keeps no buffer alive.
+// transfer makes one non-blocking system call. It bypasses the Go scheduler, which would otherwise wake its
+// monitor thread for each small call, and take the processor away during a large one. It clears the iovec table
+// afterwards, so that the table keeps no buffer alive.
 func (h *half) transfer(trap uintptr, pieces [][]byte) (int, error) {
 	n, left := 0, h.yield.Limit(math.MaxInt)
 	for _, p := range pieces[:min(len(pieces), maxPieces)] {

@@ -23,14 +23,15 @@ const (
 	DefaultIdle = 60 * time.Second
 )
 
-// Settings of a TCP transport. The zero value means the defaults.
+// Settings configures a TCP transport. The zero value selects the defaults.
 type Settings struct {
-	Window int               // payload bytes in flight in each direction
-	Idle   time.Duration     // a connection closes after one to two times this without calls
-	Yield  *cpuyield.Yielder // is asked when a reply says Quick, and followed by large transfers; may be nil
-	// IgnoreQuick keeps replies from asking Yield: a chunk server goes by its own devices.
+	Window int           // payload bytes in flight in each direction
+	Idle   time.Duration // a connection closes after one to two times this without calls
+	// Yield is asked when a reply has Quick set, and large transfers then yield the CPU. It may be nil.
+	Yield *cpuyield.Yielder
+	// IgnoreQuick keeps replies from asking Yield. A chunk server sets it, because only its own devices should.
 	IgnoreQuick bool
-	// RDMA moves connections there. Default for NewTCP: the policy's.
+	// RDMA, if set, is used to upgrade connections to RDMA. NewTCP defaults to the policy's.
 	RDMA *rdma.Host
 }
 
@@ -38,11 +39,11 @@ type Settings struct {
 type TCP struct {
 	dial     func(ctx context.Context, addr string) (net.Conn, error)
 	settings Settings
-	link     func(net.Conn) link // newLink, but for tests
+	link     func(net.Conn) link // newLink, except in tests
 	counters counters
 }
 
-// NewTCP makes a TCP transport.
+// NewTCP returns a TCP transport.
 func NewTCP(policy network.Policy, s Settings) *TCP {
 	s.RDMA = cmp.Or(s.RDMA, policy.RDMA)
 	return NewTCPOver(Dialer(policy), s)
@@ -55,7 +56,7 @@ func Dialer(policy network.Policy) func(ctx context.Context, addr string) (net.C
 	}
 }
 
-// NewTCPOver makes a TCP transport whose connections come from dial.
+// NewTCPOver returns a TCP transport whose connections come from dial.
 func NewTCPOver(dial func(ctx context.Context, addr string) (net.Conn, error), s Settings) *TCP {
 	if s.Window <= 0 {
 		s.Window = DefaultWindow
@@ -100,7 +101,7 @@ func (t *TCP) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Con
 	return c, nil
 }
 
-// Counters returns what all connections of this transport did so far.
+// Counters returns the totals over all connections of this transport.
 func (t *TCP) Counters() Counters { return t.counters.read() }
 
 // helloHeader returns the header of a connection's first call.

@@ -15,7 +15,7 @@ import (
 type Presenter interface {
 	// Handle returns the handle of a token, or 0 if Present must be called first.
 	Handle(hello *frame.HelloBody) layout.TokenHandle
-	// Present has the server verify a token. Concurrent callers share one request.
+	// Present asks the server to verify a token. Concurrent callers share one request.
 	Present(ctx context.Context, hello *frame.HelloBody) error
 }
 
@@ -23,7 +23,7 @@ type Presenter interface {
 // many, so none expires between Handle and Submit.
 const keptHandles = frame.MaxHandles / 2
 
-// presented are the tokens of one connection.
+// presented holds the tokens that were presented on one connection.
 type presented struct {
 	mu     sync.Mutex
 	tokens map[*frame.HelloBody]*presentation // guarded by mu

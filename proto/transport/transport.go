@@ -8,9 +8,9 @@ import (
 
 // Transport opens connections to chunk servers. Safe for concurrent use.
 type Transport interface {
-	// Dial connects to a chunk server's data address and says hello. Errors are
-	// of kind Unavailable (refused, reset, no route: at once, never after a
-	// wait), Deadline, WrongCell or Unauthenticated.
+	// Dial connects to a chunk server's data address and sends the hello. Errors are of kind Unavailable,
+	// Deadline, WrongCell or Unauthenticated. Unavailable (refused, reset, no route) is returned at once, without
+	// waiting.
 	Dial(ctx context.Context, addr string, hello frame.HelloBody) (Conn, error)
 }
 
@@ -21,9 +21,9 @@ type Conn interface {
 	// past that it returns an error of kind Overloaded and Done is not run. On a
 	// connection that has failed it returns the reason, and Done is not run.
 	Submit(call *Call) error
-	// Cancel ends a call that was submitted: when it returns, Done has run (with
-	// kind Canceled unless the reply had come) and no buffer of the call is in
-	// use. It may close the connection when a reply is stuck half read.
+	// Cancel ends a call that was submitted. When it returns, Done has run and no buffer of the call is in use.
+	// The call's error is of kind Canceled unless the reply had arrived. Cancel may close the connection if a
+	// reply is stuck half read.
 	Cancel(call *Call)
 	// ReadInline lets the calling goroutine read replies and run their Done functions until wake holds
 	// a value, which saves a goroutine wake-up. The Done of the caller's own call must send that
@@ -32,15 +32,15 @@ type Conn interface {
 	// Wake makes ReadInline check wake again. Call it after sending to wake from anywhere but a Done
 	// of this connection.
 	Wake()
-	// Window is how many payload bytes may be in flight in each direction: the
-	// receiver's pacing. It may change; read it before planning.
+	// Window returns how many payload bytes may be in flight in each direction, which is how the receiver paces
+	// the connection. It may change, so read it before planning requests.
 	Window() int
-	// Peer is what the server said of itself in its hello.
+	// Peer returns the server's reply to the hello.
 	Peer() frame.HelloReply
-	// Err is nil while the connection works, else why it ended.
+	// Err returns nil while the connection works, and afterwards the reason why it ended.
 	Err() error
-	// Close ends the connection: calls in flight are Done with kind Unavailable
-	// before it returns.
+	// Close ends the connection. Before it returns, all calls in flight complete with an error of kind
+	// Unavailable.
 	Close() error
 }
 
@@ -59,7 +59,7 @@ type Call struct {
 	Payload [][]byte      // sent after meta; not changed until Done
 	Into    [][]byte      // the reply's payload goes here; its length must match unless it is an error
 	Done    func(*Call)   // run once, on the goroutine that reads: it must not block
-	User    any           // the caller's own
+	User    any           // for the caller's use
 	// Inline promises that the submitter calls ReadInline right after Submit.
 	Inline bool
 	// Corked promises that the submitter calls Flush, so the call may wait for that. Set it

@@ -1,6 +1,6 @@
 // Package access decides whether a chunk server serves a request: it verifies block tokens
-// and checks requests against them. It does not authenticate connections; its caller says
-// who the [Peer] is.
+// and checks requests against them. It does not authenticate connections; its caller supplies
+// the identity of the [Peer].
 //
 // # Invariants
 //

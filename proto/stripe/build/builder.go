@@ -12,15 +12,15 @@ import (
 	"strake/proto/stripe"
 )
 
-// column bounds the bytes of one unit that are worked on at once.
+// column bounds the bytes of one unit that are processed at once.
 const column = 16 << 10
 
 // zeros pads the last unit. It is never written to.
 var zeros [64 << 10]byte
 
-// Builder makes units. Safe for concurrent use.
+// Builder builds the units of stripes. It is safe for concurrent use.
 type Builder struct {
-	Yield *cpuyield.Yielder // is told after each column; may be set before the first Build
+	Yield *cpuyield.Yielder // called after each column; may be set before the first Build
 
 	coders   *erasure.Set
 	zeroCRC  uint32
@@ -29,17 +29,16 @@ type Builder struct {
 	parity   bufpool.Bytes
 }
 
-// New makes a builder.
+// New returns a builder.
 func New(coders *erasure.Set) *Builder {
 	block := zeros[:layout.BlockSize]
 	return &Builder{coders: coders, zeroCRC: stripe.BlockCRC(block), zeroHash: blocksum.Hash(block)}
 }
 
-// Build makes the units of a stripe from its payload: h.Blocks blocks in pieces
-// of whole blocks. It fills in h.CRCs (reusing their array); the rest of h is
-// given, but for Shard, which does not matter. The units hold slices of the
-// payload, which must not change until they are released.
-// Error: InvalidArgument when payload, blocks and shape don't fit together.
+// Build builds the units of a stripe from its payload, which is h.Blocks blocks in pieces of whole blocks. It
+// fills in h.CRCs, reusing their array. The caller sets the rest of h, except Shard, which is ignored. The units
+// hold slices of the payload, which must not change until they are released. Build returns InvalidArgument if the
+// payload, block count and shape are inconsistent.
 func (b *Builder) Build(h *stripe.Header, payload [][]byte) (*Units, error) {
 	if err := checkPayload(h, payload); err != nil {
 		return nil, err
@@ -66,7 +65,7 @@ func (b *Builder) Build(h *stripe.Header, payload [][]byte) (*Units, error) {
 	return u, nil
 }
 
-// checkPayload: the payload needs every data shard of the mask and no more.
+// checkPayload checks that the payload needs exactly the data shards in the mask.
 func checkPayload(h *stripe.Header, payload [][]byte) error {
 	bad := func(format string, args ...any) error {
 		return errs.New(errs.InvalidArgument, "build stripe", format, args...)

@@ -17,7 +17,7 @@ type Units struct {
 	Hashes [layout.MaxShards][]uint32
 
 	builder *Builder
-	pieces  [layout.MaxShards][][]byte // by shard; empty for one that takes no part
+	pieces  [layout.MaxShards][][]byte // by shard; empty for a shard that is not a participant
 	padding int                        // pieces at the end of the last data unit that are zeros
 	last    layout.ShardIndex          // the last data unit
 	parity  []byte                     // all parity units; nil when there are none
@@ -26,7 +26,7 @@ type Units struct {
 // Of returns one participant's unit in pieces, to be sent one after another.
 func (u *Units) Of(s layout.ShardIndex) [][]byte { return u.pieces[s] }
 
-// Release returns the parity buffers back. Nothing may use the units any more.
+// Release returns the parity buffers to the pool. The units must not be used afterwards.
 func (u *Units) Release() {
 	for s := range u.pieces {
 		clear(u.pieces[s])
@@ -39,9 +39,9 @@ func (u *Units) Release() {
 	u.builder.units.Put(u)
 }
 
-// cut lays the payload over the data units and pads the last one.
+// cut distributes the payload over the data units and pads the last one.
 func (u *Units) cut(h *stripe.Header, payload [][]byte) {
-	at, piece := 0, 0 // where the payload goes on
+	at, piece := 0, 0 // the current position in the payload
 	u.padding = 0
 	for d := h.Shape.Data; d != 0; d &= d - 1 {
 		u.last, _ = d.Nth(0)
@@ -71,7 +71,7 @@ func (u *Units) cut(h *stripe.Header, payload [][]byte) {
 	}
 }
 
-// addParity gives every parity unit its buffer.
+// addParity assigns a buffer to every parity unit.
 func (u *Units) addParity(h *stripe.Header) {
 	unit := int(h.Shape.Unit)
 	if unit == 0 {
@@ -135,7 +135,7 @@ func (u *Units) sum(h *stripe.Header, units *[layout.MaxShards][]byte, from int)
 // cursor walks a unit's pieces.
 type cursor struct{ piece, at int }
 
-// run is how many bytes follow in one piece.
+// run returns the number of bytes left in the current piece.
 func (c *cursor) run(pieces [][]byte) int { return len(pieces[c.piece]) - c.at }
 
 // take returns the next n bytes, at most run.
@@ -148,8 +148,8 @@ func (c *cursor) take(pieces [][]byte, n int) []byte {
 	return b
 }
 
-// Payload appends the payload of a stripe to dst as slices of its data units,
-// the padding left out. units are by shard and whole.
+// Payload appends the payload of a stripe to dst as slices of its data units, without the padding. units holds
+// whole units, indexed by shard.
 func Payload(dst [][]byte, h *stripe.Header, units [][]byte) [][]byte {
 	left := int(layout.BlockCount(h.Blocks).Bytes())
 	for d := h.Shape.Data; d != 0 && left > 0; d &= d - 1 {

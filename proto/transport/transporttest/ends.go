@@ -13,7 +13,7 @@ import (
 	"strake/proto/transport"
 )
 
-// silent answers nothing but offset 0.
+// silent answers only reads at offset 0.
 func silent(req frame.Request, meta, payload []byte, reply ReplyFunc) {
 	if body, err := frame.DecodeRead(meta, nil); err == nil && body.Ranges[0].Offset == 0 {
 		store(req, meta, payload, reply)
@@ -158,8 +158,8 @@ func manyCallersEachAnsweredOnce(t *testing.T, start Start) {
 	}
 }
 
-// randomCancelsNeverTouchBuffers writes over buffers as soon as Cancel returned;
-// the race detector sees who else still uses them.
+// randomCancelsNeverTouchBuffers overwrites buffers as soon as Cancel has returned, so that the race detector
+// catches any goroutine that still uses them.
 func randomCancelsNeverTouchBuffers(t *testing.T, start Start) {
 	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply ReplyFunc) {
 		if req.Kind == frame.Append {

@@ -32,8 +32,8 @@ func inlineCallsAreAnswered(t *testing.T, start Start) {
 	}
 }
 
-// inlineAndOthersMix has callers that read inline beside some that don't, so that the
-// duty to read changes hands all the time.
+// inlineAndOthersMix mixes callers that read inline with callers that do not, so that the reading duty changes
+// hands constantly.
 func inlineAndOthersMix(t *testing.T, start Start) {
 	c := dial(t, start, store, 0)
 	var wg sync.WaitGroup
@@ -58,8 +58,8 @@ func inlineAndOthersMix(t *testing.T, start Start) {
 	wg.Wait()
 }
 
-// wakeEndsReadInline has a caller leave whose call is not answered yet, and another
-// one read inline beside it.
+// wakeEndsReadInline wakes a caller out of ReadInline before its call is answered. Another caller then reads
+// inline while that call is still in flight.
 func wakeEndsReadInline(t *testing.T, start Start) {
 	held := make(chan func(), 1)
 	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply ReplyFunc) {

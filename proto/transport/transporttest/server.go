@@ -9,8 +9,7 @@ import (
 	"strake/proto/frame"
 )
 
-// Server answers frames on a listener by a handler: the least that can stand in
-// for a chunk server on TCP.
+// Server answers frames on a listener with a handler. It is a minimal stand-in for a chunk server on TCP.
 type Server struct {
 	listener net.Listener
 	handler  Handler
@@ -27,7 +26,7 @@ func Serve(l net.Listener, h Handler) *Server {
 	return s
 }
 
-// Addr is where it listens.
+// Addr returns the address that the server listens on.
 func (s *Server) Addr() string { return s.listener.Addr().String() }
 
 // Close ends the listener and all connections and waits for their goroutines.
@@ -89,7 +88,7 @@ func (s *Server) serve(c net.Conn) {
 	}
 }
 
-// Encode is the wire form of a reply.
+// Encode returns the wire encoding of a reply.
 func Encode(req frame.Request, reply frame.Reply, meta []byte, payload ...[]byte) []byte {
 	reply.Kind, reply.ID = req.Kind, req.ID
 	for _, p := range payload {

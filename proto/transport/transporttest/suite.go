@@ -11,8 +11,8 @@ import (
 	"strake/proto/transport"
 )
 
-// Start starts a server with a handler and gives a transport that reaches it
-// under the address. All ends with the test.
+// Start starts a server with a handler, and returns a transport and the address at which it reaches the server.
+// Both are shut down when the test ends.
 type Start func(t testing.TB, h Handler, window int) (tr transport.Transport, addr string)
 
 // Run runs the whole suite.
@@ -72,7 +72,7 @@ func dial(t testing.TB, start Start, h Handler, window int) transport.Conn {
 	return c
 }
 
-// readCall asks for one range; the answer of store is known.
+// readCall returns a call that reads one range, and a channel that signals its completion.
 func readCall(offset layout.ShardOffset, into ...[]byte) (*transport.Call, chan struct{}) {
 	n := 0
 	for _, p := range into {
@@ -86,7 +86,7 @@ func readCall(offset layout.ShardOffset, into ...[]byte) (*transport.Call, chan 
 	}, done
 }
 
-// store answers reads with bytes that follow from their place, and a checksum.
+// store answers reads with bytes that are derived from their offset, and a dummy checksum.
 func store(req frame.Request, meta, _ []byte, reply ReplyFunc) {
 	body, err := frame.DecodeRead(meta, nil)
 	if err != nil {
@@ -100,7 +100,7 @@ func store(req frame.Request, meta, _ []byte, reply ReplyFunc) {
 	reply(frame.Reply{Incarnation: 3, Generation: 5}, []byte("crcs"), payload...)
 }
 
-// content is what store holds at a place: a pattern whose phase is the place's.
+// content returns the bytes that store holds at an offset: a repeating pattern that depends on the offset.
 func content(offset layout.ShardOffset, n int) []byte {
 	b := make([]byte, n)
 	for i := range b[:min(n, 251)] {
