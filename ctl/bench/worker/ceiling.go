@@ -16,24 +16,23 @@ import (
 
 const (
 	ceilingConns = 6
-	// maxMessage is the longest message of a ceiling: a client asks one server
-	// for at most a unit at a time.
+	// maxMessage is the largest message of a ceiling. A client requests at most one unit at a time from a server.
 	maxMessage = cases.MiB
-	// askBytes is the length of what goes the other way than the payload.
-	askBytes = 16
+	// shortMessageBytes is the length of the message that travels in the opposite direction to the payload.
+	shortMessageBytes = 16
 )
 
-// Ceiling is the bare exchange that a case is compared with: over up to six TCP
-// connections between two processes, one goroutine at each end of each, one write
-// and one read call per message, no framing. What the case has in flight is spread
-// over the connections in messages of at most 1 MiB. Its sockets are set as strake's are.
+// Ceiling describes the raw TCP exchange that a case is compared with. It uses up to six connections between
+// two processes, with one goroutine at each end of a connection, one write and one read call per message, and
+// no framing. The bytes that the case keeps in flight are spread over the connections in messages of at most
+// 1 MiB. The sockets have the same options as strake's.
 type Ceiling struct {
 	Message int   // bytes
 	Windows []int // messages in flight, by connection
 	Write   bool  // payload goes to the peer
 }
 
-// CeilingOf returns the exchange of a case with so many clients.
+// CeilingOf returns the exchange that corresponds to a case run with the given number of clients.
 func CeilingOf(c cases.Case, clients int) Ceiling {
 	if c.Clients > 0 {
 		clients = c.Clients
@@ -51,22 +50,22 @@ func CeilingOf(c cases.Case, clients int) Ceiling {
 	return out
 }
 
-// toPeer and fromPeer are the lengths of the two messages of an exchange.
+// toPeer and fromPeer return the lengths of the request and of the response.
 func (c Ceiling) toPeer() int {
 	if c.Write {
 		return c.Message
 	}
-	return askBytes
+	return shortMessageBytes
 }
 
 func (c Ceiling) fromPeer() int {
 	if c.Write {
-		return askBytes
+		return shortMessageBytes
 	}
 	return c.Message
 }
 
-// peer is the far side of a ceiling. close it.
+// peer is the server side of a ceiling. The caller must Close it.
 type peer struct {
 	listener net.Listener
 	served   sync.WaitGroup
@@ -90,7 +89,7 @@ func ServePeer(ctx context.Context, c Ceiling) (*peer, error) {
 			p.mu.Lock()
 			p.conns = append(p.conns, conn)
 			p.mu.Unlock()
-			p.served.Go(func() { answer(conn, c) })
+			p.served.Go(func() { respond(conn, c) })
 		}
 	})
 	return p, nil
@@ -108,8 +107,8 @@ func (p *peer) Close() {
 	p.served.Wait()
 }
 
-// answer answers each message with one, until the connection ends.
-func answer(conn net.Conn, c Ceiling) {
+// respond sends one response to each request until the connection ends.
+func respond(conn net.Conn, c Ceiling) {
 	defer conn.Close()
 	in, out := make([]byte, c.toPeer()), make([]byte, c.fromPeer())
 	for {
@@ -122,7 +121,7 @@ func answer(conn net.Conn, c Ceiling) {
 	}
 }
 
-// exchange is the near side: it keeps each connection's window full for a time.
+// exchange is the client side of a ceiling. It keeps each connection's window full for the given time.
 func exchange(ctx context.Context, c Ceiling, address string, seconds float64) (*Measurement, error) {
 	var conns []net.Conn
 	defer func() {
@@ -142,7 +141,7 @@ func exchange(ctx context.Context, c Ceiling, address string, seconds float64) (
 	end := r.begin.Add(time.Duration(seconds * float64(time.Second)))
 	group, ctx := errgroup.WithContext(ctx)
 	for i, conn := range conns {
-		group.Go(func() error { return ask(ctx, conn, c, c.Windows[i], r, end) })
+		group.Go(func() error { return keepWindowFull(ctx, conn, c, c.Windows[i], r, end) })
 	}
 	if err := group.Wait(); err != nil {
 		return nil, errs.As(err, errs.Unavailable, "exchange messages for a ceiling")
@@ -151,10 +150,10 @@ func exchange(ctx context.Context, c Ceiling, address string, seconds float64) (
 	return &t, err
 }
 
-// ask keeps one connection's window full until the end, and empties it then.
-func ask(ctx context.Context, conn net.Conn, c Ceiling, window int, r *recorder, end time.Time) error {
+// keepWindowFull keeps one connection's window full until end, then waits for the outstanding responses.
+func keepWindowFull(ctx context.Context, conn net.Conn, c Ceiling, window int, r *recorder, end time.Time) error {
 	out, in := make([]byte, c.toPeer()), make([]byte, c.fromPeer())
-	began := make([]time.Time, 0, window) // of the messages in flight, oldest first
+	began := make([]time.Time, 0, window) // send times of the messages in flight, oldest first
 	send := func() error {
 		began = append(began, time.Now())
 		_, err := conn.Write(out)

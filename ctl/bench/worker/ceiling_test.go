@@ -8,20 +8,20 @@ import (
 	"strake/ctl/bench/cases"
 )
 
-// TestCeilingsHaveTheCasesDepth: what a case has under way, its ceiling has too.
-func TestCeilingsHaveTheCasesDepth(t *testing.T) {
+// TestCeilingKeepsAsManyBytesInFlightAsItsCase checks the ceiling of every healthy case.
+func TestCeilingKeepsAsManyBytesInFlightAsItsCase(t *testing.T) {
 	for _, c := range cases.Healthy() {
 		shape := CeilingOf(c, 1)
-		under := 0
+		inFlight := 0
 		for _, w := range shape.Windows {
-			under += w * shape.Message
+			inFlight += w * shape.Message
 		}
 		size := c.Block
 		if c.Smallest > 0 {
 			size = (c.Block + c.Smallest) / 2
 		}
-		if want := int(size) * c.Depth * max(1, c.Clients); under > want || under < want-shape.Message {
-			t.Errorf("%s: %d bytes under way, the case has %d", c.Name, under, want)
+		if want := int(size) * c.Depth * max(1, c.Clients); inFlight > want || inFlight < want-shape.Message {
+			t.Errorf("%s: %d bytes under way, the case has %d", c.Name, inFlight, want)
 		}
 		if len(shape.Windows) > ceilingConns || slices.Min(shape.Windows) < 1 || shape.Write != c.Write {
 			t.Errorf("%s: %+v", c.Name, shape)
@@ -32,8 +32,8 @@ func TestCeilingsHaveTheCasesDepth(t *testing.T) {
 	}
 }
 
-// TestCeilingsCountWhatTheyMove runs both directions for a moment.
-func TestCeilingsCountWhatTheyMove(t *testing.T) {
+// TestCeilingCountsTransferredBytes runs briefly in both directions.
+func TestCeilingCountsTransferredBytes(t *testing.T) {
 	for _, c := range []cases.Case{{Block: 4 * cases.KiB, Depth: 3}, {Block: 4 * cases.MiB, Depth: 4}, {Block: 64 * cases.KiB, Depth: 8, Write: true}} {
 		shape := CeilingOf(c, 1)
 		p, err := ServePeer(t.Context(), shape)

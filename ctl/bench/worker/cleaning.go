@@ -7,26 +7,26 @@ import (
 	"strake/client"
 )
 
-// dirtied is which part of a working set is overwritten before it is cleaned, one block
-// of so many. Garbage is spread thinly over everything, so that cleaning moves several
-// times what was overwritten.
-const dirtied = 5
+// overwriteDivisor sets the fraction of the working set that is overwritten before cleaning: one block in
+// this many. The garbage is spread thinly over the whole set, so cleaning moves several times as much data as
+// was overwritten.
+const overwriteDivisor = 5
 
-// clean is a cleaner's load: it overwrites a part of the working set in places drawn
-// at random, cleans the volume as long as anything is worth it, and begins again. What
-// counts is the live data that was moved. The first round runs to its end, however short the run.
+// clean generates a cleaner's load. Each round overwrites part of the working set at random offsets, then
+// cleans the volume until nothing is worth cleaning. It records the live bytes that were moved. The first
+// round always completes, however short the run is.
 func (l *load) clean(ctx context.Context, r *recorder, seconds float64) error {
 	timed, cancel := context.WithTimeout(ctx, time.Duration(seconds*float64(time.Second)))
 	defer cancel()
 	for s := l.slot(r, 0); ctx.Err() == nil; ctx = timed {
-		if err := s.overwrite(ctx, l.job.Size/l.job.Case.Block/dirtied); err != nil {
-			return unlessOver(ctx, err)
+		if err := s.overwrite(ctx, l.job.Size/l.job.Case.Block/overwriteDivisor); err != nil {
+			return ignoreIfDone(ctx, err)
 		}
 		began := time.Now()
 		moved, err := l.volume.Clean(ctx)
 		r.Add(began, int(moved.Moved))
 		if err != nil {
-			return unlessOver(ctx, err)
+			return ignoreIfDone(ctx, err)
 		}
 	}
 	return nil
@@ -34,20 +34,20 @@ func (l *load) clean(ctx context.Context, r *recorder, seconds float64) error {
 
 // overwrite issues n writes at the case's queue depth, and flushes them.
 func (s *slotLoad) overwrite(ctx context.Context, n int64) error {
-	var under []*client.Completion
+	var inFlight []*client.Completion
 	for range n {
-		off, p := s.place()
+		off, p := s.nextRange()
 		s.content.fill(p, off, s.job.Gen)
-		under = append(under, s.volume.WriteAsync(p, off))
-		if len(under) <= s.job.Case.Depth {
+		inFlight = append(inFlight, s.volume.WriteAsync(p, off))
+		if len(inFlight) <= s.job.Case.Depth {
 			continue
 		}
-		if err := under[0].Wait(ctx); err != nil {
+		if err := inFlight[0].Wait(ctx); err != nil {
 			return err
 		}
-		under = under[1:]
+		inFlight = inFlight[1:]
 	}
-	for _, c := range under {
+	for _, c := range inFlight {
 		if err := c.Wait(ctx); err != nil {
 			return err
 		}
@@ -55,8 +55,8 @@ func (s *slotLoad) overwrite(ctx context.Context, n int64) error {
 	return s.volume.Flush(ctx)
 }
 
-// unlessOver drops an error that came of the load's end.
-func unlessOver(ctx context.Context, err error) error {
+// ignoreIfDone returns err, or nil if ctx is done, because the end of the load then caused the error.
+func ignoreIfDone(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}

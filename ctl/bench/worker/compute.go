@@ -10,10 +10,10 @@ import (
 	"strake/internal/layout"
 )
 
-// computeBytes is what a compute ceiling works on: more than a core's own caches.
+// computeBytes is the buffer size of a compute ceiling. It exceeds a core's private caches.
 const computeBytes = 64 * cases.MiB
 
-// compute measures one core: what it copies, checks or encodes per second.
+// compute measures how many bytes per second one core can copy, checksum or encode.
 func compute(name string, k, m int, seconds float64) (*Measurement, error) {
 	var step func() (bytes int, err error)
 	switch name {
@@ -44,11 +44,11 @@ func compute(name string, k, m int, seconds float64) (*Measurement, error) {
 	return &t, err
 }
 
-// copySteps copies a MiB at a time between buffers that no cache holds.
+// copySteps returns a step that copies one MiB between buffers that are too large to be cached.
 func copySteps() func() (int, error) {
 	from, to := make([]byte, computeBytes), make([]byte, computeBytes)
 	newContent().fill(from, 0, 1)
-	copy(to, from) // so that its pages are there
+	copy(to, from) // fault in the destination's pages
 	at := 0
 	return func() (int, error) {
 		n := copy(to[at:at+cases.MiB], from[at:at+cases.MiB])
@@ -57,7 +57,7 @@ func copySteps() func() (int, error) {
 	}
 }
 
-// checksumSteps checks a MiB at a time, block by block.
+// checksumSteps returns a step that checksums one MiB, block by block.
 func checksumSteps() func() (int, error) {
 	from, table := make([]byte, computeBytes), crc32.MakeTable(crc32.Castagnoli)
 	newContent().fill(from, 0, 1)
@@ -71,7 +71,7 @@ func checksumSteps() func() (int, error) {
 	}
 }
 
-// encodeSteps encodes a full stripe at a time; its bytes are the data's.
+// encodeSteps returns a step that encodes one full stripe. Only the data bytes are counted.
 func encodeSteps(coder *erasure.Coder, k, m int) func() (int, error) {
 	units := make([][]byte, k+m)
 	for i := range units {

@@ -14,22 +14,22 @@ import (
 	"strake/internal/vfs"
 )
 
-// diskFile is the length of each file, in bytes; from there it is written over.
-const diskFile = 128 * cases.MiB
+// diskFileBytes is the length of each file. Writes wrap around when they reach it.
+const diskFileBytes = 128 * cases.MiB
 
-// writeDisk writes for a time to files below dir, which it removes, and syncs them
-// all within the time.
+// writeDisk writes to temporary files under dir for the given time, and removes them afterwards. The measured
+// time includes syncing the files.
 func writeDisk(ctx context.Context, dir string, k, m int, seconds float64) (t *Measurement, err error) {
-	own, err := os.MkdirTemp(dir, "disk-write-")
+	tmp, err := os.MkdirTemp(dir, "disk-write-")
 	if err != nil {
 		return nil, errs.As(err, errs.Unavailable, "make a directory for a ceiling")
 	}
 	defer func() {
-		if bad := os.RemoveAll(own); err == nil && bad != nil {
-			err = errs.As(bad, errs.Unavailable, "remove a ceiling's files")
+		if removeErr := os.RemoveAll(tmp); err == nil && removeErr != nil {
+			err = errs.As(removeErr, errs.Unavailable, "remove a ceiling's files")
 		}
 	}()
-	fsys, err := vfs.NewOS(own)
+	fsys, err := vfs.NewOS(tmp)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ type diskWriter struct {
 	done int // guarded by mu: units written
 }
 
-// file writes one file until the end, one unit at least, and syncs it.
+// file writes to one file until w.end, then syncs it. It writes at least one unit.
 func (w *diskWriter) file(ctx context.Context, fsys vfs.FS, name string) error {
 	f, err := fsys.Create(name)
 	if err != nil {
@@ -67,7 +67,7 @@ func (w *diskWriter) file(ctx context.Context, fsys vfs.FS, name string) error {
 	defer f.Close()
 	p := vfs.AlignedBytes(cases.MiB)
 	newContent().fill(p, 0, 1)
-	for at, first := int64(0), true; (first || time.Now().Before(w.end)) && ctx.Err() == nil; at, first = (at+cases.MiB)%diskFile, false {
+	for at, first := int64(0), true; (first || time.Now().Before(w.end)) && ctx.Err() == nil; at, first = (at+cases.MiB)%diskFileBytes, false {
 		began := time.Now()
 		if _, err := f.WriteDirect(p, at, false); err != nil {
 			return err
@@ -77,7 +77,7 @@ func (w *diskWriter) file(ctx context.Context, fsys vfs.FS, name string) error {
 	return f.Sync()
 }
 
-// count counts a unit that was written: of n units in a row, k are data.
+// count records a written unit. Of every n consecutive units, k count as data.
 func (w *diskWriter) count(began time.Time) {
 	w.mu.Lock()
 	w.done++

@@ -28,9 +28,9 @@ func readDisk(ctx context.Context, dir string, j Job) (*Measurement, error) {
 	l.allocate()
 	r := NewRecorder(j.Seconds)
 	r.Start()
-	due, ended := newStarts(r.begin, j.Seconds, 0, 0), make(chan error, j.Case.Depth)
+	sched, ended := newSchedule(r.begin, j.Seconds, 0, 0), make(chan error, j.Case.Depth)
 	for n := range j.Case.Depth {
-		s := &diskSlot{slotLoad: l.slot(r, n), engine: engine, due: due, ended: ended}
+		s := &diskSlot{slotLoad: l.slot(r, n), engine: engine, sched: sched, ended: ended}
 		s.read.File, s.read.Done = f, s.done
 		s.submit()
 	}
@@ -48,18 +48,18 @@ func readDisk(ctx context.Context, dir string, j Job) (*Measurement, error) {
 type diskSlot struct {
 	*slotLoad
 	engine *vfs.Engine
-	due    *starts
+	sched  *schedule
 	ended  chan<- error
 	read   vfs.Read
 	began  time.Time
 }
 
 func (s *diskSlot) submit() {
-	if _, ok := s.due.take(); !ok {
+	if _, ok := s.sched.take(); !ok {
 		s.ended <- nil
 		return
 	}
-	s.read.Off, s.read.Buf = s.place()
+	s.read.Off, s.read.Buf = s.nextRange()
 	s.began = time.Now()
 	s.engine.Submit(&s.read)
 }

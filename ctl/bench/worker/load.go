@@ -19,35 +19,35 @@ import (
 )
 
 const (
-	// warmUp is the most time that is spent before a measurement, unmeasured.
+	// warmUp is the maximum duration of the unmeasured run that precedes a measurement.
 	warmUp = 300 * time.Millisecond
-	// compareEvery is how often a read has one whole block compared.
+	// compareEvery is the interval, in reads, at which one whole block is verified.
 	compareEvery = 16
-	// maxSample is how many written places a worker reads back.
+	// maxSample is the maximum number of written offsets that a worker reads back.
 	maxSample = 256
 )
 
-// Job is a load on a volume, as the workers get it.
+// Job describes a load on a volume. It is sent to the workers.
 type Job struct {
 	Cell     string
 	Volume   string
-	Name     string // of the reservation that its I/O counts against; may be empty
+	Name     string // the reservation that the job's I/O counts against; may be empty
 	Case     cases.Case
-	Size     int64 // bytes of the working set, from the volume's begin
+	Size     int64 // bytes of the working set, which starts at offset 0
 	Seed     uint64
 	Client   int // this worker's number
 	Clients  int
 	Seconds  float64
-	Least    int    // operations that a run has, however long they take; 0: one
-	Gen      uint64 // of the blocks that are read or written
+	Least    int    // minimum number of operations in a run, however long they take; 0 means 1
+	Gen      uint64 // generation of the blocks that are read or written
 	Uncached bool   // reads visit every block before they repeat one, and a fill does not warm the caches
 	Profile  string // path of a CPU profile of the run; empty: none
 
-	// LoadConfig makes the worker connect as client.LoadConfig says, and ignore Cell and Name.
+	// LoadConfig makes the worker connect with the result of client.LoadConfig, and ignore Cell and Name.
 	LoadConfig bool
 }
 
-// config returns how the job's worker connects.
+// config returns the client configuration of the job's worker.
 func (j Job) config(ctx context.Context) (client.Config, error) {
 	if j.LoadConfig {
 		return client.LoadConfig(ctx)
@@ -55,21 +55,21 @@ func (j Job) config(ctx context.Context) (client.Config, error) {
 	return client.Config{Addresses: j.Cell, Job: j.Name, TrustedFabric: os.Getenv("STRAKE_TRUSTED_FABRIC") == "true"}, nil
 }
 
-// load makes a job's load. One run at a time.
+// load generates the I/O of a job. It supports one run at a time.
 type load struct {
 	job      Job
 	content  *content
 	cell     *client.Cell
-	borrowed bool // the cell is another load's
+	borrowed bool // another load owns the cell
 	counters func() client.TransportCounters
 	volume   *client.Volume
 	buffers  [][]byte     // by slot
-	randoms  []*rand.Rand // by slot; they go on from run to run, or each would find the last one's blocks cached
+	randoms  []*rand.Rand // by slot; kept across runs, or a run would find the previous run's blocks cached
 	next     atomic.Int64 // number of the next operation, where the order is fixed
-	written  []int64      // offsets of the last run's writes, a sample
+	written  []int64      // a sample of the offsets that the last run wrote
 }
 
-// newLoad connects, and opens the volume unless that belongs to the time.
+// newLoad connects to the cell. It also opens the volume, unless the case measures the open.
 func newLoad(ctx context.Context, j Job) (*load, error) {
 	cfg, err := j.config(ctx)
 	if err != nil {
@@ -83,7 +83,7 @@ func newLoad(ctx context.Context, j Job) (*load, error) {
 	return newLoadIn(ctx, j, cell, counters)
 }
 
-// newLoadIn is newLoad through a connection that is there.
+// newLoadIn is like newLoad but uses an existing connection.
 func newLoadIn(ctx context.Context, j Job, cell *client.Cell, counters func() client.TransportCounters) (l *load, err error) {
 	l = &load{job: j, content: newContent(), cell: cell, counters: counters}
 	l.allocate()
@@ -99,14 +99,14 @@ func (l *load) allocate() {
 	l.next.Store(l.firstOperation())
 	for slot := range j.Case.Depth {
 		buf := vfs.AlignedBytes(int(j.Case.Block))
-		l.content.fill(buf, 0, 0) // so that the kernel finds its pages before the clock runs
+		l.content.fill(buf, 0, 0) // fault in the pages before the measurement starts
 		l.buffers = append(l.buffers, buf)
 		l.randoms = append(l.randoms, rand.New(rand.NewPCG(j.Seed, uint64(j.Client)<<16|uint64(slot))))
 	}
 }
 
-// shared makes a load that goes through this one's connections.
-func (l *load) shared(ctx context.Context, j Job) (*load, error) {
+// newSharedLoad returns another load that uses the connections of l.
+func (l *load) newSharedLoad(ctx context.Context, j Job) (*load, error) {
 	other, err := newLoadIn(ctx, j, l.cell, l.counters)
 	other.borrowed = true
 	return other, err
@@ -131,7 +131,7 @@ func (l *load) close(ctx context.Context) error {
 	return err
 }
 
-// warm runs the load for a moment without counting it.
+// warm runs the load briefly without measuring it.
 func (l *load) warm(ctx context.Context) error {
 	if l.volume == nil {
 		return nil
@@ -142,7 +142,7 @@ func (l *load) warm(ctx context.Context) error {
 	return l.slots(ctx, r, seconds, 0)
 }
 
-// run runs the load and tells what it did.
+// run runs the load and returns its measurement.
 func (l *load) run(ctx context.Context) (Measurement, error) {
 	r := NewRecorder(l.job.Seconds)
 	l.written = l.written[:0]
@@ -171,7 +171,7 @@ func (l *load) run(ctx context.Context) (Measurement, error) {
 	return t, err
 }
 
-// counts are the client's counters that a run's figures come from.
+// counts are the client counters from which a run's metrics are computed.
 type counts struct {
 	copied, calls, allocations, degraded, hedged uint64
 	requests, extra, extraBytes                  uint64
@@ -183,7 +183,7 @@ func (l *load) count() counts {
 	t := l.counters()
 	n := counts{copied: t.BytesCopied, calls: t.Reads + t.Writes, allocations: m.Mallocs}
 	if l.volume != nil {
-		stats := named(l.volume.Stats())
+		stats := statsByName(l.volume.Stats())
 		n.degraded, n.hedged = stats["degraded_reads"], stats["hedged_reads"]
 		n.requests, n.extra, n.extraBytes = stats["shard_requests"], stats["extra_requests"], stats["extra_bytes"]
 		n.copied += stats["copied_bytes"]
@@ -191,9 +191,9 @@ func (l *load) count() counts {
 	return n
 }
 
-// named returns a handle's counters by their names in JSON, so that a counter that
-// a client does not have yet reads as 0.
-func named(stats client.VolumeStats) map[string]uint64 {
+// statsByName returns a handle's counters by their JSON names, so a counter that the client does not have yet
+// reads as 0.
+func statsByName(stats client.VolumeStats) map[string]uint64 {
 	b, err := json.Marshal(stats)
 	out := map[string]uint64{}
 	if err == nil {
@@ -202,31 +202,30 @@ func named(stats client.VolumeStats) map[string]uint64 {
 	return out
 }
 
-// slots runs the queue depth's goroutines until the time is over, and least operations
-// are done.
-func (l *load) slots(ctx context.Context, r *recorder, seconds float64, least int) error {
+// slots runs one goroutine per queue slot until the time is up and at least minOps operations are done.
+func (l *load) slots(ctx context.Context, r *recorder, seconds float64, minOps int) error {
 	if l.job.Case.Clean {
 		return l.clean(ctx, r, seconds)
 	}
 	group, ctx := errgroup.WithContext(ctx)
-	due := newStarts(r.begin, seconds, l.job.Case.Rate, least)
+	sched := newSchedule(r.begin, seconds, l.job.Case.Rate, minOps)
 	if !l.job.Uncached {
 		l.next.Store(l.firstOperation())
 	}
 	for slot := range l.job.Case.Depth {
 		s := l.slot(r, slot)
-		group.Go(func() error { return due.each(ctx, r, s.operate) })
+		group.Go(func() error { return sched.each(ctx, r, s.operate) })
 	}
 	return group.Wait()
 }
 
-// slot returns one slot of the queue depth, which draws places of its own.
+// slot returns queue slot n, which has its own buffer and random source.
 func (l *load) slot(r *recorder, n int) *slotLoad {
 	return &slotLoad{load: l, buf: l.buffers[n], recorder: r, random: l.randoms[n]}
 }
 
-// firstOperation spreads the clients of a sequential read over the working set;
-// a hot start begins at its begin everywhere.
+// firstOperation returns the number of this client's first operation. It spreads the clients of a sequential
+// read over the working set. In a hot start, every client starts at offset 0.
 func (l *load) firstOperation() int64 {
 	if l.job.Case.Cold || l.job.Case.Write {
 		return 0
@@ -234,7 +233,7 @@ func (l *load) firstOperation() int64 {
 	return l.job.Size / l.job.Case.Block * int64(l.job.Client) / int64(max(1, l.job.Clients))
 }
 
-// slotLoad is one slot of the queue depth: one operation after the other.
+// slotLoad is one queue slot. It issues operations one at a time.
 type slotLoad struct {
 	*load
 	buf      []byte
@@ -243,8 +242,8 @@ type slotLoad struct {
 	ops      int
 }
 
-// place draws the next operation's offset and length.
-func (s *slotLoad) place() (off int64, p []byte) {
+// nextRange returns the offset and the buffer of the next operation.
+func (s *slotLoad) nextRange() (off int64, p []byte) {
 	c, n := s.job.Case, s.job.Case.Block
 	if c.Smallest > 0 {
 		n = c.Smallest + s.random.Int64N((c.Block-c.Smallest)/layout.BlockSize+1)*layout.BlockSize
@@ -262,9 +261,9 @@ func (s *slotLoad) place() (off int64, p []byte) {
 	return (s.next.Add(1) - 1) % (s.job.Size / n) * n, s.buf[:n]
 }
 
-// operate does one operation, which counts from due, or from now when that is zero.
+// operate performs one operation. Its latency is measured from due, or from now if due is zero.
 func (s *slotLoad) operate(ctx context.Context, due time.Time) error {
-	off, p := s.place()
+	off, p := s.nextRange()
 	s.ops++
 	if s.job.Case.Write {
 		return s.write(ctx, due, off, p)
@@ -274,17 +273,17 @@ func (s *slotLoad) operate(ctx context.Context, due time.Time) error {
 		return err
 	}
 	s.recorder.Add(began, len(p))
-	if err := s.content.glance(p, off, s.job.Gen); err != nil || s.ops%compareEvery != 0 {
+	if err := s.content.checkEnds(p, off, s.job.Gen); err != nil || s.ops%compareEvery != 0 {
 		return err
 	}
 	at := s.ops / compareEvery * layout.BlockSize % len(p)
-	s.recorder.compared()
+	s.recorder.addVerified()
 	return s.content.compare(p[at:], (off+int64(at))/layout.BlockSize, s.job.Gen)
 }
 
 func (s *slotLoad) write(ctx context.Context, due time.Time, off int64, p []byte) error {
 	if len(p) == BodyBytes {
-		s.whole(p, off)
+		s.fillFullBuffer(p, off)
 	} else {
 		s.content.fill(p, off, s.job.Gen)
 	}
@@ -302,8 +301,9 @@ func (s *slotLoad) write(ctx context.Context, due time.Time, off int64, p []byte
 	return nil
 }
 
-// whole makes a buffer as long as the bodies: these are made once.
-func (s *slotLoad) whole(p []byte, off int64) {
+// fillFullBuffer fills a buffer of BodyBytes. At aligned offsets the bodies do not change, so after the first
+// operation it updates only the stamps.
+func (s *slotLoad) fillFullBuffer(p []byte, off int64) {
 	if s.ops == 1 || off%BodyBytes != 0 {
 		s.content.fill(p, off, s.job.Gen)
 		return
@@ -311,7 +311,7 @@ func (s *slotLoad) whole(p []byte, off int64) {
 	s.content.stamp(p, off, s.job.Gen)
 }
 
-// sample keeps some of the places written, to be read back.
+// sample adds off to the reservoir sample of written offsets that check reads back.
 func (s *slotLoad) sample(off int64) {
 	s.recorder.mu.Lock()
 	defer s.recorder.mu.Unlock()
@@ -322,21 +322,20 @@ func (s *slotLoad) sample(off int64) {
 	}
 }
 
-// settle makes what was written durable.
-func (l *load) settle(ctx context.Context) error {
+// flushWrites makes the load's writes durable.
+func (l *load) flushWrites(ctx context.Context) error {
 	if !l.job.Case.Write {
 		return nil
 	}
 	return l.volume.Flush(ctx)
 }
 
-// check makes the last run's writes durable and reads a sample of them back. It
-// gives the number of blocks compared.
+// check makes the last run's writes durable and reads a sample of them back. It returns the number of blocks compared.
 func (l *load) check(ctx context.Context) (blocks int64, err error) {
 	if !l.job.Case.Write {
 		return 0, nil
 	}
-	if err := l.settle(ctx); err != nil {
+	if err := l.flushWrites(ctx); err != nil {
 		return 0, err
 	}
 	p := make([]byte, l.job.Case.Block)
@@ -367,19 +366,19 @@ func fill(ctx context.Context, j Job) (err error) {
 			err = closeErr
 		}
 	}()
-	under := make([]*client.Completion, 0, j.Case.Depth)
+	inFlight := make([]*client.Completion, 0, j.Case.Depth)
 	for off := int64(0); off < j.Size; off += BodyBytes {
 		p := l.buffers[0][:min(BodyBytes, j.Size-off)]
 		l.content.fill(p, off, j.Gen)
-		if len(under) == cap(under) {
-			if err := under[0].Wait(ctx); err != nil {
+		if len(inFlight) == cap(inFlight) {
+			if err := inFlight[0].Wait(ctx); err != nil {
 				return err
 			}
-			under = append(under[:0], under[1:]...)
+			inFlight = append(inFlight[:0], inFlight[1:]...)
 		}
-		under = append(under, l.volume.WriteAsync(p, off))
+		inFlight = append(inFlight, l.volume.WriteAsync(p, off))
 	}
-	for _, c := range under {
+	for _, c := range inFlight {
 		if err := c.Wait(ctx); err != nil {
 			return err
 		}

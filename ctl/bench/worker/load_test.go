@@ -8,26 +8,25 @@ import (
 	"strake/ctl/bench/cases"
 )
 
-func TestARunDoesNotRepeatThePlacesOfTheLastOne(t *testing.T) {
+func TestRunDoesNotRepeatOffsetsOfPreviousRun(t *testing.T) {
 	j := Job{Size: cases.GiB, Case: cases.Case{Block: 4 * cases.KiB, Depth: 1, Random: true, Cold: true}}
 	l, err := newLoadIn(t.Context(), j, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	first, _ := l.slot(nil, 0).place()
-	if second, _ := l.slot(nil, 0).place(); second == first {
+	first, _ := l.slot(nil, 0).nextRange()
+	if second, _ := l.slot(nil, 0).nextRange(); second == first {
 		t.Errorf("both runs begin at %d", first)
 	}
 }
 
-// TestALateOperationCountsFromWhenItWasDue: the first operation takes longer than
-// the whole window, so that the others are missed and their waits are in the
-// latencies all the same.
-func TestALateOperationCountsFromWhenItWasDue(t *testing.T) {
+// TestOpenLoopMeasuresLatencyFromScheduledStart makes the first operation outlast the whole run. The other
+// operations are missed, but their waits must still appear in the latencies.
+func TestOpenLoopMeasuresLatencyFromScheduledStart(t *testing.T) {
 	r := NewRecorder(0.05)
 	r.Start()
 	calls := 0
-	err := newStarts(r.begin, 0.05, 200, 0).each(t.Context(), r, func(_ context.Context, due time.Time) error {
+	err := newSchedule(r.begin, 0.05, 200, 0).each(t.Context(), r, func(_ context.Context, due time.Time) error {
 		calls++
 		for time.Since(r.begin) < 60*time.Millisecond {
 		}
@@ -50,24 +49,25 @@ func TestALateOperationCountsFromWhenItWasDue(t *testing.T) {
 	}
 }
 
-// TestAClosedLoopMakesOneOperationHoweverLate: the time was over before it began.
-func TestAClosedLoopMakesOneOperationHoweverLate(t *testing.T) {
+// TestClosedLoopRunsOneOperationAfterDeadline starts a run whose time is already up.
+func TestClosedLoopRunsOneOperationAfterDeadline(t *testing.T) {
 	r := NewRecorder(0.05)
 	r.Start()
 	calls := 0
 	operate := func(context.Context, time.Time) error { calls++; return nil }
-	if err := newStarts(r.begin, 0, 0, 0).each(t.Context(), r, operate); err != nil || calls != 1 {
+	if err := newSchedule(r.begin, 0, 0, 0).each(t.Context(), r, operate); err != nil || calls != 1 {
 		t.Errorf("%d calls, %v, want one", calls, err)
 	}
 }
 
-// TestARunHasItsLeastOperations: a cost per operation says little of few of them.
-func TestARunHasItsLeastOperations(t *testing.T) {
+// TestClosedLoopRunsMinimumOperations checks the minimum, which exists because a cost per operation means
+// little when it is computed from few operations.
+func TestClosedLoopRunsMinimumOperations(t *testing.T) {
 	r := NewRecorder(0.05)
 	r.Start()
 	calls := 0
 	operate := func(context.Context, time.Time) error { calls++; return nil }
-	if err := newStarts(r.begin, 0, 0, 32).each(t.Context(), r, operate); err != nil || calls != 32 {
+	if err := newSchedule(r.begin, 0, 0, 32).each(t.Context(), r, operate); err != nil || calls != 32 {
 		t.Errorf("%d calls, %v, want 32", calls, err)
 	}
 }

@@ -7,15 +7,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// prefaultRun is the most memory in one piece that prefault leaves free: less than a
-// huge page.
+// prefaultRun bounds the contiguous memory that Prefault leaves free. It is smaller than a huge page.
 const prefaultRun = 1 << 20
 
-// Prefault makes the medium of emulated devices before they are measured, if dir is in
-// memory: n bytes, at most half of what is free. The host of a virtual machine may supply
-// memory at its first touch, for ten times the processor time of a write to it, and take
-// whole free huge pages back. So the memory is touched, and freed but for one page in each
-// run, which release frees. It does what it can: without it figures are only noisier.
+// Prefault faults in the memory that will back emulated devices before they are measured, if dir is on tmpfs.
+// It covers n bytes, or half of the free memory if that is less. The host of a virtual machine may supply a
+// page only on first touch, which costs ten times the CPU time of writing to it, and may reclaim huge pages
+// that are entirely free. Prefault therefore touches the memory and frees all but one page of every
+// prefaultRun bytes. Calling release frees the rest. Prefault is best effort: without it, the results are
+// only noisier.
 func Prefault(dir string, n int64) (release func()) {
 	var fs unix.Statfs_t
 	var machine unix.Sysinfo_t

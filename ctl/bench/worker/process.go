@@ -38,107 +38,107 @@ type Process struct {
 }
 
 // Start starts a worker. The caller must Stop it.
-func (c *Launcher) Start() (*Process, error) {
-	h := &Process{Cmd: exec.Command(c.binary, "bench", "worker"), stderr: &tail{}}
-	h.Cmd.Stderr = h.stderr
-	h.Cmd.Env = os.Environ()
-	in, err := h.Cmd.StdinPipe()
+func (l *Launcher) Start() (*Process, error) {
+	p := &Process{Cmd: exec.Command(l.binary, "bench", "worker"), stderr: &tail{}}
+	p.Cmd.Stderr = p.stderr
+	p.Cmd.Env = os.Environ()
+	in, err := p.Cmd.StdinPipe()
 	if err != nil {
 		return nil, errs.As(err, errs.Unavailable, "start a worker")
 	}
-	out, err := h.Cmd.StdoutPipe()
+	out, err := p.Cmd.StdoutPipe()
 	if err != nil {
 		return nil, errs.As(err, errs.Unavailable, "start a worker")
 	}
-	h.requests, h.encoder, h.replies = in, json.NewEncoder(in), json.NewDecoder(out)
-	if err := c.Spawner.Start(h.Cmd, false); err != nil {
+	p.requests, p.encoder, p.replies = in, json.NewEncoder(in), json.NewDecoder(out)
+	if err := l.Spawner.Start(p.Cmd, false); err != nil {
 		return nil, errs.As(err, errs.Unavailable, "start a worker")
 	}
-	return h, nil
+	return p, nil
 }
 
 // PID returns the process id.
-func (h *Process) PID() int { return h.Cmd.Process.Pid }
+func (p *Process) PID() int { return p.Cmd.Process.Pid }
 
 // Do sends a request and waits for the reply. If ctx ends first the worker is
 // killed.
-func (h *Process) Do(ctx context.Context, o Request) (Reply, error) {
-	stop := context.AfterFunc(ctx, func() { _ = h.Cmd.Process.Kill() })
+func (p *Process) Do(ctx context.Context, req Request) (Reply, error) {
+	stop := context.AfterFunc(ctx, func() { _ = p.Cmd.Process.Kill() })
 	defer stop()
 	var r Reply
-	err := h.encoder.Encode(o)
+	err := p.encoder.Encode(req)
 	if err == nil {
-		err = h.replies.Decode(&r)
+		err = p.replies.Decode(&r)
 	}
 	switch {
 	case ctx.Err() != nil:
-		return r, errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "bench %s", o.Do)
+		return r, errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "bench %s", req.Do)
 	case err != nil:
-		return r, errs.As(err, errs.Unavailable, "a worker ended at order %q: %s", o.Do, h.stderr)
+		return r, errs.As(err, errs.Unavailable, "a worker ended at order %q: %s", req.Do, p.stderr)
 	case r.Error != "":
-		return r, errs.New(r.Kind, "bench "+o.Do, "%s", r.Error)
+		return r, errs.New(r.Kind, "bench "+req.Do, "%s", r.Error)
 	}
 	return r, nil
 }
 
-// Stop ends the worker and waits for its end.
-func (h *Process) Stop() {
-	h.requests.Close()
-	late := time.AfterFunc(stopTimeout, func() { _ = h.Cmd.Process.Kill() })
-	defer late.Stop()
-	_, _ = io.Copy(io.Discard, h.replies.Buffered())
-	_ = h.Cmd.Wait()
+// Stop asks the worker to exit and waits until it has.
+func (p *Process) Stop() {
+	p.requests.Close()
+	killTimer := time.AfterFunc(stopTimeout, func() { _ = p.Cmd.Process.Kill() })
+	defer killTimer.Stop()
+	_, _ = io.Copy(io.Discard, p.replies.Buffered())
+	_ = p.Cmd.Wait()
 }
 
 // Group is several workers that run at the same time.
 type Group []*Process
 
 // StartGroup starts n workers.
-func (c *Launcher) StartGroup(n int) (Group, error) {
-	var t Group
+func (l *Launcher) StartGroup(n int) (Group, error) {
+	var g Group
 	for range n {
-		h, err := c.Start()
+		p, err := l.Start()
 		if err != nil {
-			t.Stop()
+			g.Stop()
 			return nil, err
 		}
-		t = append(t, h)
+		g = append(g, p)
 	}
-	return t, nil
+	return g, nil
 }
 
 // Stop stops all workers.
-func (t Group) Stop() {
+func (g Group) Stop() {
 	var group sync.WaitGroup
-	for _, h := range t {
-		group.Go(h.Stop)
+	for _, p := range g {
+		group.Go(p.Stop)
 	}
 	group.Wait()
 }
 
 // PIDs returns the process ids.
-func (t Group) PIDs() (list []int) {
-	for _, h := range t {
-		list = append(list, h.PID())
+func (g Group) PIDs() (list []int) {
+	for _, p := range g {
+		list = append(list, p.PID())
 	}
 	return list
 }
 
 // All sends each worker its request and waits for all replies.
-func (t Group) All(ctx context.Context, o func(i int) Request) ([]Reply, error) {
-	reports := make([]Reply, len(t))
+func (g Group) All(ctx context.Context, req func(i int) Request) ([]Reply, error) {
+	replies := make([]Reply, len(g))
 	group, ctx := errgroup.WithContext(ctx)
-	for i, h := range t {
+	for i, p := range g {
 		group.Go(func() (err error) {
-			reports[i], err = h.Do(ctx, o(i))
+			replies[i], err = p.Do(ctx, req(i))
 			return err
 		})
 	}
-	return reports, group.Wait()
+	return replies, group.Wait()
 }
 
-// Same gives every worker the same request.
-func Same(o Request) func(int) Request { return func(int) Request { return o } }
+// Same returns a function for [Group.All] that sends every worker the same request.
+func Same(req Request) func(int) Request { return func(int) Request { return req } }
 
 // maxTail bounds what is kept of a worker's stderr, in bytes.
 const maxTail = 8 << 10

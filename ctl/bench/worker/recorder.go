@@ -10,19 +10,19 @@ import (
 )
 
 const (
-	longestLatency = int64(60 * time.Second) // ns; longer ones count as this
+	longestLatency = int64(60 * time.Second) // ns; longer latencies are clamped to this
 	latencyDigits  = 3
-	// TimelineStep is the grain of throughput over time.
+	// TimelineStep is the resolution of the throughput timeline.
 	TimelineStep = 100 * time.Millisecond
 	maxTimeline  = 36000 // steps: an hour
 )
 
-// NewHistogram counts latencies in nanoseconds.
+// NewHistogram returns a histogram for latencies in nanoseconds.
 func NewHistogram() *hdrhistogram.Histogram {
 	return hdrhistogram.New(1, longestLatency, latencyDigits)
 }
 
-// recorder collects what the slots of one run did.
+// recorder collects the measurements of all slots of one run.
 type recorder struct {
 	begin time.Time
 
@@ -31,11 +31,11 @@ type recorder struct {
 	bytes    int64                   // guarded by mu
 	ops      int64                   // guarded by mu
 	last     time.Time               // guarded by mu: when the last operation ended
-	gap      Span                    // guarded by mu: the longest between two ends
+	gap      Span                    // guarded by mu: the longest interval between two completions
 	slowest  Span                    // guarded by mu: the longest operation
 	timeline []int64                 // guarded by mu: bytes by TimelineStep
 	verified int64                   // guarded by mu: whole blocks compared
-	unserved int64                   // guarded by mu: operations that were due and did not begin in time
+	unserved int64                   // guarded by mu: scheduled operations that did not start in time
 }
 
 func NewRecorder(seconds float64) *recorder {
@@ -43,10 +43,10 @@ func NewRecorder(seconds float64) *recorder {
 	return &recorder{hist: NewHistogram(), timeline: make([]int64, 0, steps)}
 }
 
-// Start sets the time that everything counts from.
+// Start sets the start time of the measurement.
 func (r *recorder) Start() { r.begin, r.last = time.Now(), time.Now() }
 
-// Add counts one operation that began then and has ended now.
+// Add records an operation of n bytes that started at began and has just completed.
 func (r *recorder) Add(began time.Time, n int) {
 	now := time.Now()
 	step := int(now.Sub(r.begin) / TimelineStep)
@@ -72,41 +72,41 @@ func (r *recorder) Add(began time.Time, n int) {
 	}
 }
 
-// missed counts an operation that was due then and has not begun by now: its
-// latency is at least that long, and leaving it out would flatter.
-func (r *recorder) missed(due time.Time) {
+// addMissed records an operation that was scheduled for due and has not started. Its latency is at least the
+// time since then, and omitting it would make the results look better than they are.
+func (r *recorder) addMissed(due time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_ = r.hist.RecordValue(min(max(1, int64(time.Since(due))), longestLatency))
 	r.unserved++
 }
 
-func (r *recorder) compared() {
+func (r *recorder) addVerified() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.verified++
 }
 
-// Measurement is what a run did, as a worker reports it.
+// Measurement is the result of a run, as a worker reports it.
 type Measurement struct {
 	Bytes    int64
 	Ops      int64
 	Seconds  float64
 	Hist     string // HdrHistogram V2, compressed, base64; nanoseconds
-	Gap      Span   // the longest without an operation's end
+	Gap      Span   // the longest interval without a completion
 	Slowest  Span   // the longest operation
 	Timeline []int64
 	Verified int64
-	Unserved int64 // of an open loop
+	Unserved int64 // operations of an open loop that never started
 
 	Copied        uint64 // payload bytes that went through a buffer of the client
-	SystemCalls   uint64 // of the client's connections
-	Allocations   uint64 // of the worker, its own loop included
+	SystemCalls   uint64 // on the client's connections
+	Allocations   uint64 // by the worker, including its own loop
 	DegradedReads uint64
 	HedgedReads   uint64
-	Requests      uint64 // to shards, by reads
-	ExtraRequests uint64 // of these, for what other shards should have given
-	ExtraBytes    uint64 // asked for by these
+	Requests      uint64 // shard requests issued by reads
+	ExtraRequests uint64 // those of Requests that replaced requests to other shards
+	ExtraBytes    uint64 // bytes that ExtraRequests asked for
 }
 
 func (r *recorder) Measurement() (Measurement, error) {
@@ -120,7 +120,7 @@ func (r *recorder) Measurement() (Measurement, error) {
 		Gap: r.gap, Slowest: r.slowest, Timeline: r.timeline, Verified: r.verified, Unserved: r.unserved}, nil
 }
 
-// Histogram decodes the latencies; the encoder of the library gives base64.
+// Histogram decodes the latencies. The library's encoding is already base64.
 func (t Measurement) Histogram() (*hdrhistogram.Histogram, error) {
 	h, err := hdrhistogram.Decode([]byte(t.Hist))
 	if err != nil {

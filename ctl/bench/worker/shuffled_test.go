@@ -2,7 +2,7 @@ package worker
 
 import "testing"
 
-func TestShuffledVisitsEveryPlaceOnceOutOfOrder(t *testing.T) {
+func TestShuffledVisitsEveryIndexOnceOutOfOrder(t *testing.T) {
 	for _, n := range []int64{1, 2, 3, 128, 1000, 40960} {
 		seen, adjacent := map[int64]bool{}, int64(0)
 		for i := range n {

@@ -11,20 +11,20 @@ import (
 )
 
 const (
-	// napEvery and storeEvery are the periods of the two loops of stalls.
-	napEvery   = time.Millisecond
-	storeEvery = 20 * time.Millisecond
-	// noStall is what either may take longer than it should.
-	noStall = 5 * time.Millisecond
+	// sleepInterval and syncInterval are the periods of the two loops of Stalls.
+	sleepInterval = time.Millisecond
+	syncInterval  = 20 * time.Millisecond
+	// stallThreshold is the longest delay of either loop that does not count as a stall.
+	stallThreshold = 5 * time.Millisecond
 )
 
-// Span is a time by the machine's clock, which all workers share.
+// Span is an interval on the machine's clock, which all workers share.
 type Span struct{ From, To time.Time }
 
 func (s Span) Length() time.Duration { return s.To.Sub(s.From) }
 
-// shared is how long both last together.
-func (s Span) shared(o Span) time.Duration {
+// overlap returns the length of the intersection of s and o.
+func (s Span) overlap(o Span) time.Duration {
 	if o.From.After(s.From) {
 		s.From = o.From
 	}
@@ -34,19 +34,19 @@ func (s Span) shared(o Span) time.Duration {
 	return max(0, s.Length())
 }
 
-// Stalls notes when the machine itself stood still, as two bare loops feel it beside
-// a fault: one sleeps a moment, the other makes a block durable. What clients waited
-// for meanwhile tells nothing of strake.
+// Stalls records when the machine itself stalled during a fault. It runs two probe loops: one sleeps briefly,
+// and the other writes and syncs a block. Time that clients spend waiting during such a stall says nothing
+// about strake.
 type Stalls struct {
-	file  *os.File
-	end   chan struct{}
-	loops sync.WaitGroup
-	naps  []Span // of the one loop until it ended
-	disk  []Span // of the other
-	err   error  // of the other
+	file   *os.File
+	end    chan struct{}
+	loops  sync.WaitGroup
+	sleeps []Span // stalls of the sleep loop, which owns the field until it ends
+	disk   []Span // stalls of the sync loop, likewise
+	err    error  // error of the sync loop
 }
 
-// WatchStalls starts both loops; dir is on the servers' disk. End them.
+// WatchStalls starts both loops. dir must be on the servers' disk. The caller must call Stop.
 func WatchStalls(dir string) (*Stalls, error) {
 	f, err := os.Create(filepath.Join(dir, "stalls"))
 	if err != nil {
@@ -54,33 +54,32 @@ func WatchStalls(dir string) (*Stalls, error) {
 	}
 	s := &Stalls{file: f, end: make(chan struct{})}
 	s.loops.Go(func() {
-		_ = s.each(napEvery, func(due time.Time) error { s.naps = late(s.naps, due); return nil })
+		_ = s.each(sleepInterval, func(due time.Time) error { s.sleeps = appendStall(s.sleeps, due); return nil })
 	})
 	s.loops.Go(func() {
 		block := make([]byte, layout.BlockSize)
-		s.err = s.each(storeEvery, func(time.Time) error {
+		s.err = s.each(syncInterval, func(time.Time) error {
 			from := time.Now()
 			_, err := f.WriteAt(block, 0)
 			if err == nil {
 				err = f.Sync()
 			}
-			s.disk = late(s.disk, from)
+			s.disk = appendStall(s.disk, from)
 			return err
 		})
 	})
 	return s, nil
 }
 
-// late adds the time since then to a list, if that is long.
-func late(list []Span, since time.Time) []Span {
-	if now := time.Now(); now.Sub(since) > noStall {
+// appendStall appends the interval from since to now, if it is longer than stallThreshold.
+func appendStall(list []Span, since time.Time) []Span {
+	if now := time.Now(); now.Sub(since) > stallThreshold {
 		return append(list, Span{since, now})
 	}
 	return list
 }
 
-// each calls do again and again with a pause between, and tells it when the pause was
-// to end.
+// each calls do repeatedly, with a pause before each call. It passes the time at which the pause should have ended.
 func (s *Stalls) each(pause time.Duration, do func(due time.Time) error) error {
 	for {
 		due := time.Now().Add(pause)
@@ -95,7 +94,7 @@ func (s *Stalls) each(pause time.Duration, do func(due time.Time) error) error {
 	}
 }
 
-// Stop ends the loops. Then within may be asked.
+// Stop ends the loops. Within may be called only after Stop.
 func (s *Stalls) Stop() error {
 	close(s.end)
 	s.loops.Wait()
@@ -105,18 +104,17 @@ func (s *Stalls) Stop() error {
 	return s.err
 }
 
-// Within returns how much of a time the machine stood still; with disk, its disk
-// counts too.
+// Within returns for how much of t the machine was stalled. If disk is set, disk stalls count too.
 func (s *Stalls) Within(t Span, disk bool) time.Duration {
 	sum := func(list []Span) (sum time.Duration) {
 		for _, one := range list {
-			sum += t.shared(one)
+			sum += t.overlap(one)
 		}
 		return sum
 	}
-	most := sum(s.naps)
+	stalled := sum(s.sleeps)
 	if disk {
-		most = max(most, sum(s.disk))
+		stalled = max(stalled, sum(s.disk))
 	}
-	return most
+	return stalled
 }

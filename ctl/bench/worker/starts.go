@@ -10,33 +10,34 @@ import (
 	"strake/internal/network"
 )
 
-// starts returns the slots of a load the times at which their operations begin: at
-// a rate (an open loop), or each when the one before has ended (a closed one).
-// Safe for concurrent use.
-type starts struct {
+// schedule gives the slots of a load the start times of their operations. In an open loop, operations start
+// at a fixed rate. In a closed loop, each starts when the previous one has completed. A schedule is safe for
+// concurrent use.
+type schedule struct {
 	begin, end time.Time
-	rate       float64      // a second; 0: a closed loop
-	least      int64        // operations of a closed loop that begin even when the time is over
+	rate       float64      // operations per second; 0 means a closed loop
+	minOps     int64        // operations that a closed loop starts even if the time is up
 	next       atomic.Int64 // the number of the next operation
 }
 
-// newStarts begins at begin. A closed loop has least operations, and one at any rate: a
-// case without any has no figures, and a volume may take longer to open than the time.
-func newStarts(begin time.Time, seconds, rate float64, least int) *starts {
-	return &starts{begin: begin, end: begin.Add(time.Duration(seconds * float64(time.Second))), rate: rate, least: max(1, int64(least))}
+// newSchedule returns a schedule that starts at begin. A closed loop runs at least minOps operations, and
+// always at least one: a case without operations has no metrics, and opening a volume may take longer than
+// the whole run.
+func newSchedule(begin time.Time, seconds, rate float64, minOps int) *schedule {
+	return &schedule{begin: begin, end: begin.Add(time.Duration(seconds * float64(time.Second))), rate: rate, minOps: max(1, int64(minOps))}
 }
 
-// each runs operations one after the other until the time is over. In an open
-// loop an operation counts from when it was due, and one that the end came before
-// counts as missed: latencies hold what a user would have waited.
-func (s *starts) each(ctx context.Context, r *recorder, operate func(ctx context.Context, due time.Time) error) error {
+// each runs operations one at a time until the time is up. In an open loop, latency is measured from the
+// scheduled start, and an operation that has not started by the end counts as missed. The latencies therefore
+// show how long a user would have waited.
+func (s *schedule) each(ctx context.Context, r *recorder, operate func(ctx context.Context, due time.Time) error) error {
 	for {
 		due, ok := s.take()
 		if !ok {
 			return nil
 		}
 		if s.rate > 0 && !time.Now().Before(s.end) {
-			r.missed(due)
+			r.addMissed(due)
 			continue
 		}
 		if err := operate(ctx, due); err != nil {
@@ -45,12 +46,12 @@ func (s *starts) each(ctx context.Context, r *recorder, operate func(ctx context
 	}
 }
 
-// take returns the next operation when its time has come: zero in a closed loop. A slot
-// that was idle when the operation was due and woke up late has it due at once: that
-// lateness is the timer's. false: none is left.
-func (s *starts) take() (due time.Time, ok bool) {
+// take waits until the next operation is due and returns its start time, which is zero in a closed loop. If
+// the slot had to sleep, the start time is when it woke up, so that the timer's lateness does not count as
+// latency. ok is false if no operation is left.
+func (s *schedule) take() (due time.Time, ok bool) {
 	if s.rate == 0 {
-		return time.Time{}, s.next.Add(1) <= s.least || time.Now().Before(s.end)
+		return time.Time{}, s.next.Add(1) <= s.minOps || time.Now().Before(s.end)
 	}
 	n := s.next.Add(1) - 1
 	due = s.begin.Add(time.Duration(float64(n) / s.rate * float64(time.Second)))
@@ -64,7 +65,7 @@ func (s *starts) take() (due time.Time, ok bool) {
 	return due, true
 }
 
-// orNow is the time that an operation counts from.
+// orNow returns due, or the current time if due is zero.
 func orNow(due time.Time) time.Time {
 	if due.IsZero() {
 		return time.Now()
@@ -72,18 +73,18 @@ func orNow(due time.Time) time.Time {
 	return due
 }
 
-// echo is the near side of bare TCP at a rate: one message, one answer, as a
+// echo is the client side of a raw TCP exchange at a fixed rate, with one request in flight. It serves as a
 // victim that uses no disk and none of strake's code.
-func echo(ctx context.Context, o Request) (*Measurement, error) {
-	conn, err := network.Policy{}.Dial(ctx, o.Address)
+func echo(ctx context.Context, req Request) (*Measurement, error) {
+	conn, err := network.Policy{}.Dial(ctx, req.Address)
 	if err != nil {
 		return nil, errs.As(err, errs.Unavailable, "connect for an echo")
 	}
 	defer conn.Close()
-	out, in := make([]byte, o.Ceiling.toPeer()), make([]byte, o.Ceiling.fromPeer())
-	r := NewRecorder(o.Seconds)
+	out, in := make([]byte, req.Ceiling.toPeer()), make([]byte, req.Ceiling.fromPeer())
+	r := NewRecorder(req.Seconds)
 	r.Start()
-	err = newStarts(r.begin, o.Seconds, o.Rate, 0).each(ctx, r, func(_ context.Context, due time.Time) error {
+	err = newSchedule(r.begin, req.Seconds, req.Rate, 0).each(ctx, r, func(_ context.Context, due time.Time) error {
 		began := orNow(due)
 		if _, err := conn.Write(out); err != nil {
 			return err

@@ -13,28 +13,28 @@ import (
 	"strake/internal/errs"
 )
 
-// CloseTimeout bounds the end of a worker's load.
+// CloseTimeout bounds how long closing a worker's load may take.
 const CloseTimeout = 20 * time.Second
 
 // Kinds of request, in the order in which a run sends them.
 const (
 	DoFill     = "fill"     // write a volume once
 	DoAge      = "age"      // overwrite it at random
-	DoOpen     = "open"     // take a job
+	DoOpen     = "open"     // set up a job
 	DoWarm     = "warm"     // run it unmeasured
 	DoRun      = "run"      // run it
-	DoSettle   = "settle"   // make durable what was written
+	DoSettle   = "settle"   // flush the writes
 	DoCheck    = "check"    // read back what was written
 	DoClose    = "close"    // end the job
-	DoServe    = "serve"    // be the far side of a ceiling
-	DoExchange = "exchange" // be its near side
+	DoServe    = "serve"    // be the server side of a ceiling
+	DoExchange = "exchange" // be the client side of a ceiling
 	DoCompute  = "compute"  // measure what one core does in memory
-	DoReadDisk = "readdisk" // run a job's reads on a bare file
-	DoEcho     = "echo"     // be its near side at a rate, one message at a time
-	DoBeside   = "beside"   // take a second job, that goes through the first one's connections
-	DoBegin    = "begin"    // begin it
-	DoEnd      = "end"      // await its end, and close it
-	DoNote     = "note"     // write a volume, and note how far it is, until killed
+	DoReadDisk = "readdisk" // run a job's reads on a plain file
+	DoEcho     = "echo"     // be the client side of a ceiling at a fixed rate, one message at a time
+	DoBeside   = "beside"   // set up a second job that shares the first one's connections
+	DoBegin    = "begin"    // start the second job
+	DoEnd      = "end"      // wait for the second job, and close it
+	DoNote     = "note"     // write to a volume and log the progress until killed
 )
 
 // Request is one line of JSON to a worker.
@@ -42,19 +42,19 @@ type Request struct {
 	Do      string
 	Job     *Job     `json:",omitempty"` // fill, age, open, readdisk, beside, note
 	Seconds float64  `json:",omitempty"` // run, begin, exchange, echo, compute
-	Gen     uint64   `json:",omitempty"` // run: of the blocks it writes
+	Gen     uint64   `json:",omitempty"` // run: generation of the blocks it writes
 	Ceiling *Ceiling `json:",omitempty"` // serve, exchange, echo
 	Address string   `json:",omitempty"` // exchange, echo
 	Name    string   `json:",omitempty"` // compute
 	Dir     string   `json:",omitempty"` // compute, readdisk: where files may go
-	Rate    float64  `json:",omitempty"` // echo: messages a second
+	Rate    float64  `json:",omitempty"` // echo: messages per second
 	K, M    int      `json:",omitempty"` // compute
 	Notes   string   `json:",omitempty"` // note: path of the file
 }
 
 // Reply is a worker's answer to a request, one line of JSON.
 type Reply struct {
-	Kind    errs.Kind    `json:",omitempty"` // of the error; 0: none
+	Kind    errs.Kind    `json:",omitempty"` // kind of the error; 0 if there is none
 	Error   string       `json:",omitempty"`
 	Address string       `json:",omitempty"` // serve
 	Tally   *Measurement `json:",omitempty"` // run, end, exchange, compute
@@ -65,19 +65,19 @@ type Reply struct {
 func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 	w := &worker{}
 	defer w.end()
-	orders, answers := json.NewDecoder(in), json.NewEncoder(out)
+	requests, replies := json.NewDecoder(in), json.NewEncoder(out)
 	for {
-		var o Request
-		if err := orders.Decode(&o); errors.Is(err, io.EOF) {
+		var req Request
+		if err := requests.Decode(&req); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
 			return errs.As(err, errs.InvalidArgument, "read an order")
 		}
-		r, err := w.do(ctx, o)
+		r, err := w.do(ctx, req)
 		if err != nil {
 			r = Reply{Kind: errs.KindOf(err), Error: err.Error()}
 		}
-		if err := answers.Encode(r); err != nil {
+		if err := replies.Encode(r); err != nil {
 			return errs.As(err, errs.Unavailable, "answer an order")
 		}
 	}
@@ -86,69 +86,69 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 // worker is the state of a worker between requests.
 type worker struct {
 	load   *load
-	beside *besideLoad // nil: none
+	second *secondLoad // nil: none
 	peer   *peer
 }
 
-// besideLoad is a second load of the process.
-type besideLoad struct {
+// secondLoad is an additional load in the same process.
+type secondLoad struct {
 	*load
-	done  chan struct{} // nil until it begins
-	tally Measurement   // set before done is closed
-	err   error         // the same
+	done        chan struct{} // nil until it begins
+	measurement Measurement   // set before done is closed
+	err         error         // set before done is closed
 }
 
-func (w *worker) do(ctx context.Context, o Request) (r Reply, err error) {
-	switch o.Do {
+func (w *worker) do(ctx context.Context, req Request) (r Reply, err error) {
+	switch req.Do {
 	case DoFill:
-		err = fill(ctx, *o.Job)
+		err = fill(ctx, *req.Job)
 	case DoAge:
-		err = age(ctx, *o.Job)
+		err = age(ctx, *req.Job)
 	case DoReadDisk:
-		r.Tally, err = readDisk(ctx, o.Dir, *o.Job)
+		r.Tally, err = readDisk(ctx, req.Dir, *req.Job)
 	case DoOpen:
-		w.load, err = newLoad(ctx, *o.Job)
+		w.load, err = newLoad(ctx, *req.Job)
 	case DoWarm:
 		err = w.load.warm(ctx)
 	case DoRun:
-		r.Tally, err = w.run(ctx, o)
+		r.Tally, err = w.run(ctx, req)
 	case DoSettle:
-		err = w.load.settle(ctx)
+		err = w.load.flushWrites(ctx)
 	case DoCheck:
 		r.Blocks, err = w.load.check(ctx)
 	case DoClose:
 		err = w.close()
 	case DoBeside:
-		w.beside = &besideLoad{}
-		w.beside.load, err = w.load.shared(ctx, *o.Job)
+		w.second = &secondLoad{}
+		w.second.load, err = w.load.newSharedLoad(ctx, *req.Job)
 	case DoBegin:
-		w.beside.begin(ctx, o.Seconds)
+		w.second.begin(ctx, req.Seconds)
 	case DoEnd:
-		r.Tally, err = w.endBeside()
+		r.Tally, err = w.endSecond()
 	case DoServe:
-		r.Address, err = w.serve(ctx, *o.Ceiling)
+		r.Address, err = w.serve(ctx, *req.Ceiling)
 	case DoExchange:
-		r.Tally, err = exchange(ctx, *o.Ceiling, o.Address, o.Seconds)
+		r.Tally, err = exchange(ctx, *req.Ceiling, req.Address, req.Seconds)
 	case DoNote:
-		err = note(ctx, o)
+		err = writeAndLog(ctx, req)
 	case DoEcho:
-		r.Tally, err = echo(ctx, o)
+		r.Tally, err = echo(ctx, req)
 	case DoCompute:
-		if o.Name == cases.DiskWrite {
-			r.Tally, err = writeDisk(ctx, o.Dir, o.K, o.M, o.Seconds)
+		if req.Name == cases.DiskWrite {
+			r.Tally, err = writeDisk(ctx, req.Dir, req.K, req.M, req.Seconds)
 		} else {
-			r.Tally, err = compute(o.Name, o.K, o.M, o.Seconds)
+			r.Tally, err = compute(req.Name, req.K, req.M, req.Seconds)
 		}
 	default:
-		err = errs.New(errs.Version, "work", "unknown order %q", o.Do)
+		err = errs.New(errs.Version, "work", "unknown order %q", req.Do)
 	}
 	return r, err
 }
 
-// run runs the job, under the profiler when that is asked for.
-func (w *worker) run(ctx context.Context, o Request) (*Measurement, error) {
+// run runs the job, with the CPU profiler if the job asks for a profile.
+func (w *worker) run(ctx context.Context, req Request) (*Measurement, error) {
 	l := w.load
-	l.job.Seconds, l.job.Gen = o.Seconds, max(o.Gen, l.job.Gen)
+	l.job.Seconds, l.job.Gen = req.Seconds, max(req.Gen, l.job.Gen)
 	if l.job.Profile != "" {
 		f, err := os.Create(l.job.Profile)
 		if err != nil {
@@ -165,18 +165,18 @@ func (w *worker) run(ctx context.Context, o Request) (*Measurement, error) {
 }
 
 // begin runs the second load while other requests are served.
-func (b *besideLoad) begin(ctx context.Context, seconds float64) {
+func (b *secondLoad) begin(ctx context.Context, seconds float64) {
 	b.job.Seconds, b.done = seconds, make(chan struct{})
 	go func() {
 		defer close(b.done)
-		b.tally, b.err = b.run(ctx)
+		b.measurement, b.err = b.run(ctx)
 	}()
 }
 
-// endBeside waits for the second load and closes it.
-func (w *worker) endBeside() (*Measurement, error) {
-	b := w.beside
-	w.beside = nil
+// endSecond waits for the second load and closes it.
+func (w *worker) endSecond() (*Measurement, error) {
+	b := w.second
+	w.second = nil
 	if b == nil || b.load == nil {
 		return nil, nil
 	}
@@ -185,7 +185,7 @@ func (w *worker) endBeside() (*Measurement, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), CloseTimeout)
 	defer cancel()
-	return &b.tally, errors.Join(b.err, b.close(ctx))
+	return &b.measurement, errors.Join(b.err, b.close(ctx))
 }
 
 func (w *worker) serve(ctx context.Context, c Ceiling) (string, error) {
@@ -213,7 +213,7 @@ func (w *worker) close() error {
 
 // end releases what is still held.
 func (w *worker) end() {
-	_, _ = w.endBeside()
+	_, _ = w.endSecond()
 	_ = w.close()
 	if w.peer != nil {
 		w.peer.Close()
