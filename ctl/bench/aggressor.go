@@ -15,18 +15,18 @@ import (
 	"strake/proto/rpc"
 )
 
-// aggressor makes load beside a victim. begin, end and close are called once
-// each, close also after an error.
+// aggressor generates load while a victim is measured. begin, end and close are each called once. close is
+// called even after an error.
 type aggressor interface {
 	begin(ctx context.Context) error
-	// end tells the MiB/s since begin, or since shortly before; victim is how many
-	// bytes the victim read meanwhile.
+	// end returns the throughput in MiB/s since begin, or since shortly before it. victim is the number of
+	// bytes that the victim read in that time.
 	end(ctx context.Context, victim int64) (float64, error)
 	close() error
 	pids() []int
 }
 
-// newAggressor makes an aggressor by its name, beside a victim's process.
+// newAggressor returns the named aggressor, to run alongside the victim's process.
 func (i *interference) newAggressor(name, volume string, victim *worker.Process) (aggressor, error) {
 	switch name {
 	case cases.Alone:
@@ -54,8 +54,8 @@ func (idle) end(context.Context, int64) (float64, error) { return 0, nil }
 func (idle) close() error                                { return nil }
 func (idle) pids() []int                                 { return nil }
 
-// loader is a client process that loads the cell for a window and its lead-in. A
-// writer has a volume of its own, which goes with it.
+// loader is a client process that loads the cell during a measurement window and its lead-in. A writer
+// creates its own volume, which close removes.
 type loader struct {
 	i      *interference
 	load   cases.Case
@@ -64,7 +64,7 @@ type loader struct {
 	own    string // volume to remove
 	done   chan struct{}
 	report worker.Reply // set before done is closed
-	err    error        // the same
+	err    error        // set before done is closed
 }
 
 func (a *loader) begin(ctx context.Context) (err error) {
@@ -83,7 +83,7 @@ func (a *loader) begin(ctx context.Context) (err error) {
 	}
 	orders := []worker.Request{{Do: worker.DoOpen, Job: &j}}
 	if a.load.Clean {
-		j.Size -= j.Size / 4 / worker.BodyBytes * worker.BodyBytes // its first round runs to the end, long after a default window
+		j.Size -= j.Size / 4 / worker.BodyBytes * worker.BodyBytes // the first round always completes, long after a default window ends
 		orders = []worker.Request{{Do: worker.DoFill, Job: &j}, {Do: worker.DoOpen, Job: &j}}
 	}
 	for _, o := range orders {
@@ -112,7 +112,7 @@ func (a *loader) close() error {
 		<-a.done
 		ctx, cancel := context.WithTimeout(context.Background(), worker.CloseTimeout)
 		defer cancel()
-		_, _ = a.hand.Do(ctx, worker.Request{Do: worker.DoClose}) // what was written is thrown away
+		_, _ = a.hand.Do(ctx, worker.Request{Do: worker.DoClose}) // the written data is discarded
 	}
 	if a.hand != nil {
 		a.hand.Stop()
@@ -127,9 +127,8 @@ func (a *loader) close() error {
 
 func (a *loader) pids() []int { return []int{a.hand.PID()} }
 
-// maintenance is work of the cell itself that is kept going. Its rate is what the
-// devices did beyond the victim's reads: bytes written by a rebuild, bytes read by
-// a scrub.
+// maintenance keeps the cell's own background work running. Its rate is the device I/O beyond the victim's
+// reads: bytes written for a rebuild, and bytes read for a scrub.
 type maintenance struct {
 	i     *interference
 	name  string
@@ -140,7 +139,7 @@ type maintenance struct {
 	began         time.Time
 	written, read uint64
 	errMu         sync.Mutex
-	err           error // guarded by errMu: the first of the work
+	err           error // guarded by errMu: the work's first error
 }
 
 const (
@@ -209,7 +208,7 @@ func (a *maintenance) close() error {
 
 func (*maintenance) pids() []int { return nil }
 
-// drain empties one server after the other, as long as ctx lasts.
+// drain drains one server after another until ctx is done.
 func (a *maintenance) drain(ctx context.Context) error {
 	servers := a.i.target.servers
 	for n := 0; ; n++ {
@@ -233,7 +232,7 @@ func (a *maintenance) change(ctx context.Context, server uint64, change pb.Chang
 	})
 }
 
-// settled waits until nothing moves and nothing is lost.
+// settled waits until no shard is moving or lost.
 func (a *maintenance) settled(ctx context.Context) error {
 	for calm := 0; calm < 2; {
 		var s *pb.RebuildStatusReply
@@ -255,8 +254,8 @@ func (a *maintenance) settled(ctx context.Context) error {
 	return nil
 }
 
-// scrub has all servers scrub as fast as they may, as long as ctx lasts. A cycle of
-// their own that is in flight would go on at its leisure if it were not told.
+// scrub makes all servers scrub as fast as they are allowed to until ctx is done. Without the request, a
+// cycle that a server started by itself would continue at its slow pace.
 func (a *maintenance) scrub(ctx context.Context) error {
 	for {
 		if _, err := a.i.target.scrub(ctx, true); err != nil {
@@ -268,7 +267,7 @@ func (a *maintenance) scrub(ctx context.Context) error {
 	}
 }
 
-// scrub reports whether any device is scrubbed, with start after asking for a cycle.
+// scrub reports whether any device is being scrubbed. If start is set, it first requests a cycle.
 func (t *target) scrub(ctx context.Context, start bool) (running bool, err error) {
 	for _, s := range t.servers {
 		conn, err := t.control.Get(s.Control)
@@ -284,8 +283,7 @@ func (t *target) scrub(ctx context.Context, start bool) (running bool, err error
 	return running, nil
 }
 
-// scrubbed waits for the cycles that were asked for, which would else be measured with
-// the next aggressor.
+// scrubbed waits for the requested cycles to finish. They would otherwise be measured with the next aggressor.
 func (t *target) scrubbed(ctx context.Context) error {
 	for {
 		if running, err := t.scrub(ctx, false); !running {

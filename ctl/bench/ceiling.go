@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// ceilingShare is a ceiling's time in terms of its case's.
+	// ceilingShare is the duration of a ceiling as a fraction of the duration of its case.
 	ceilingShare = 0.3
-	// shortestCeiling in seconds, unless the case is shorter.
+	// shortestCeiling is the minimum duration of a ceiling in seconds, unless the case itself is shorter.
 	shortestCeiling = 0.5
 )
 
@@ -39,7 +39,7 @@ func (b *bench) ceilingSeconds() float64 {
 	return max(min(b.Seconds, shortestCeiling), b.Seconds*ceilingShare)
 }
 
-// alone has one worker do something and reads the meters around it.
+// alone sends a request to one worker and reads the meters before and after it.
 func (b *bench) alone(ctx context.Context, h *worker.Process, pids map[string][]int, o worker.Request) (*sample, error) {
 	meter := host.Meter{PIDs: pids}
 	meter.ResetPeaks()
@@ -65,7 +65,7 @@ func (b *bench) alone(ctx context.Context, h *worker.Process, pids map[string][]
 	return s, nil
 }
 
-// ceilingSeries finds or begins the series of a ceiling.
+// ceilingSeries returns the series of a ceiling, creating it if necessary.
 func (b *bench) ceilingSeries(o report.Outcome) *series {
 	for _, s := range b.ceilings {
 		if s.outcome.Name == o.Name {
@@ -90,7 +90,7 @@ func (b *bench) compute(ctx context.Context) error {
 	return nil
 }
 
-// disk runs the ceiling that the disk sets, where the disk is known and bare.
+// disk runs the ceiling that the disk sets, if the disk is known and not emulated.
 func (b *bench) disk(ctx context.Context, c cases.Case) (*sample, error) {
 	switch {
 	case b.target.own == nil || b.Emulate != "":
@@ -103,7 +103,7 @@ func (b *bench) disk(ctx context.Context, c cases.Case) (*sample, error) {
 	return nil, nil
 }
 
-// diskReads runs a case's reads once on a bare file in the cell's directory.
+// diskReads runs a case's reads once on a plain file in the cell's directory.
 func (b *bench) diskReads(ctx context.Context, c cases.Case) (*sample, error) {
 	outcome := report.Outcome{Name: cases.DiskPrefix + c.Name, BlockBytes: c.Block, QueueDepth: c.Depth, Clients: b.clientsOf(c)}
 	c.Depth *= outcome.Clients

@@ -1,7 +1,6 @@
-// Package bench measures a cell: throughput, latency, processor time and memory of the read
-// and write paths, each beside what bare TCP achieves on the same machine at that moment.
-// It uses the client library as any program does, and knows the servers only by their
-// processes and their control API.
+// Package bench measures a cell: throughput, latency, processor time and memory of the read and write paths,
+// each compared with what raw TCP achieves on the same machine at that moment. It uses the client library as
+// any program does, and knows the servers only by their processes and their control API.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
@@ -15,8 +14,8 @@
 // kernel's clock of each process. Servers on other machines are not counted, and the result
 // says so.
 //
-// B2. other_cores_busy is the machine's busy time less that of B1's processes. Rates measured
-// while it is not near zero are too low.
+// B2. other_cores_busy is the machine's busy time minus that of B1's processes. Rates measured while it is
+// not near zero are too low.
 //
 // B3. Only correct I/O is measured. Workers check both ends of each read, compare a sample of
 // whole blocks, and read back a sample of what they wrote after the flush.

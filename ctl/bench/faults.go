@@ -11,11 +11,11 @@ import (
 	"strake/internal/errs"
 )
 
-// A run through a fault in parts of a case's length: the server is killed after the
-// first, started again after the second, and what that does is looked at in the others.
+// faultParts is the length of a fault run, in multiples of a case's length. The server is killed after the
+// first part and restarted after the second. The remaining parts show the effect.
 const faultParts = 4
 
-// faultCases are what runs while a server is killed.
+// faultCases returns the names of the cases that run while a server is killed.
 func faultCases() []string { return []string{"seqread-4m", "randread-4k-qd32"} }
 
 // allFaults runs each case while a server is killed and started again.
@@ -76,14 +76,14 @@ func (b *bench) fault(ctx context.Context, c cases.Case) error {
 	return b.target.complete(ctx)
 }
 
-// outage is when a server was killed and started again, since the run's begin.
+// outage records when a server was killed and restarted, relative to the start of the run.
 type outage struct {
 	killed, restarted time.Duration
 	err               error
 }
 
-// outage kills a server when its time has come, and starts it again. The channel
-// tells once, when that is done or ctx has ended.
+// outage kills a server after the first part of the run and restarts it after the second. The returned
+// channel receives one value, when that is done or ctx has ended.
 func (b *bench) outage(ctx context.Context, p *cluster.Process) <-chan outage {
 	told, begun := make(chan outage, 1), time.Now()
 	part := time.Duration(b.Seconds * float64(time.Second))
@@ -109,7 +109,7 @@ func (b *bench) outage(ctx context.Context, p *cluster.Process) <-chan outage {
 	return told
 }
 
-// wait waits, or gives the context's error.
+// wait sleeps for d, or returns the context's error if ctx ends first.
 func wait(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
@@ -119,7 +119,7 @@ func wait(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// rates gives MiB a second in each whole step of so many seconds.
+// rates returns the throughput in MiB/s of each whole timeline step within the given number of seconds.
 func (s *sample) rates(seconds float64) (list []float64) {
 	steps := int(time.Duration(seconds*float64(time.Second)+0.5) / worker.TimelineStep)
 	for _, n := range s.timeline[:min(len(s.timeline), steps)] {

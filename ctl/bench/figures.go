@@ -9,7 +9,7 @@ import (
 	"strake/ctl/bench/worker"
 )
 
-// percents are the points of a latency distribution that a result holds.
+// percents returns the percentiles that a result records of a latency distribution.
 func percents() []float64 {
 	return []float64{1, 5, 10, 25, 50, 75, 90, 95, 99, 99.5, 99.9, 99.95, 99.99, 100}
 }
@@ -21,7 +21,7 @@ type sample struct {
 	timeline  []int64 // bytes by TimelineStep
 }
 
-// newSample adds up what the workers of one run did.
+// newSample aggregates the measurements of the workers of one run.
 func newSample(tallies []*worker.Measurement) (*sample, error) {
 	s := &sample{}
 	all := worker.NewHistogram()
@@ -65,7 +65,7 @@ func (s *sample) addTimeline(steps []int64) {
 	}
 }
 
-// latencies reads the percentiles; histograms count nanoseconds.
+// latencies sets the percentiles from a histogram of nanoseconds.
 func (s *sample) latencies(h *hdrhistogram.Histogram) {
 	at := func(percent float64) float64 { return float64(h.ValueAtPercentile(percent)) / 1e3 }
 	s.P50, s.P90, s.P99, s.P999, s.Worst = at(50), at(90), at(99), at(99.9), float64(h.Max())/1e3
@@ -74,7 +74,7 @@ func (s *sample) latencies(h *hdrhistogram.Histogram) {
 	}
 }
 
-// processors sets the figures of processor time: seconds by role.
+// processors sets the CPU metrics from the seconds used by each role.
 func (s *sample) processors(seconds map[string]float64) {
 	total := seconds[host.RoleClient] + seconds[host.RoleChunkd] + seconds[host.RoleMeta]
 	s.CPUPerGiB = report.Ratio(total, s.Bytes/cases.GiB)
@@ -84,7 +84,7 @@ func (s *sample) processors(seconds map[string]float64) {
 	s.MetaCPU = report.Ratio(seconds[host.RoleMeta]*1e6, s.Ops)
 }
 
-// servers sets the figures that chunk servers count.
+// servers sets the metrics that come from the chunk servers' counters.
 func (s *sample) servers(c cases.Case, begun, ended served) {
 	s.Device = report.Ratio(float64(ended.read-begun.read), s.Bytes)
 	if c.Write {
@@ -94,7 +94,7 @@ func (s *sample) servers(c cases.Case, begun, ended served) {
 	s.ChunkdCopied = report.Ratio(float64(ended.copied-begun.copied), s.Bytes)
 }
 
-// memory sets the figures of memory, in MiB by role.
+// memory sets the memory metrics from the peaks of each role, in MiB.
 func (s *sample) memory(sum, largest map[string]float64) {
 	s.PeakMemory = sum[host.RoleClient] + sum[host.RoleChunkd] + sum[host.RoleMeta]
 	s.ClientMemory, s.ChunkdMemory = largest[host.RoleClient], largest[host.RoleChunkd]

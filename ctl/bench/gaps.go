@@ -10,7 +10,7 @@ import (
 	"strake/internal/errs"
 )
 
-// gapLoads are the two loads that run through a fault.
+// gapLoads returns the two loads that run during a fault.
 func gapLoads(fault string) []cases.Case {
 	write := cases.Case{Name: "gap-write", Block: 4 * cases.KiB, Depth: 2, Write: true, Random: true, Flush: true}
 	if fault == cases.GapStopIdle {
@@ -22,7 +22,7 @@ func gapLoads(fault string) []cases.Case {
 // pauses reports whether a fault pauses its server instead of killing it.
 func pauses(fault string) bool { return fault == cases.GapStop || fault == cases.GapStopIdle }
 
-// gap makes a fault as often as asked for, all under the same clients.
+// gap injects a fault the requested number of times, with the same clients throughout.
 func (b *bench) gap(ctx context.Context, name string) (err error) {
 	switch {
 	case b.target.own == nil:

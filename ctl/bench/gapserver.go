@@ -18,23 +18,23 @@ import (
 )
 
 const (
-	// faultLasts is how much longer than --seconds the loads run: until a chunk server is
-	// declared down, or another metadata server leads.
+	// faultLasts is how many seconds the loads run beyond --seconds. It lasts until a chunk server is
+	// declared down or another metadata server becomes leader.
 	faultLasts = 3.0
-	// gapPoll is how often something is asked for again after a fault.
+	// gapPoll is the polling interval after a fault.
 	gapPoll = 20 * time.Millisecond
-	// gapSegments bounds a look at a volume's segments.
+	// gapSegments is the maximum number of a volume's segments to list.
 	gapSegments = 1000
 )
 
-// gapWorkers is a writer and a reader that faults are made under.
+// gapWorkers is the writer and the reader that run while faults are injected.
 type gapWorkers struct {
 	*bench
 	group  worker.Group // the writer, then the reader
 	volume string       // the writer's
 }
 
-// gapWorkers has them open their volumes. Dismiss the team.
+// gapWorkers starts both workers and makes them open their volumes. The caller must stop the group.
 func (b *bench) gapWorkers(ctx context.Context, fault string) (*gapWorkers, error) {
 	var jobs []*worker.Job
 	for _, c := range gapLoads(fault) {
@@ -54,8 +54,7 @@ func (b *bench) gapWorkers(ctx context.Context, fault string) (*gapWorkers, erro
 	return &gapWorkers{bench: b, group: t, volume: jobs[0].Volume}, err
 }
 
-// once runs both loads, takes a server away in the middle, and brings it back.
-// What was written is compared afterwards.
+// once runs both loads, kills or pauses a server during the run, and brings it back. It then verifies the written data.
 func (t *gapWorkers) once(ctx context.Context, g *report.Gap, i int) error {
 	if _, err := t.group.All(ctx, worker.Same(worker.Request{Do: worker.DoWarm})); err != nil {
 		return err
@@ -121,7 +120,7 @@ func (t *gapWorkers) through(ctx context.Context, name string, server *cluster.P
 	return reports, back, err
 }
 
-// reopen opens a volume for writing from a client that knows nothing yet.
+// reopen opens a volume for writing from a new client with no cached state.
 func (b *bench) reopen(ctx context.Context) error {
 	cell, err := client.Dial(ctx, client.Config{Addresses: b.target.address})
 	if err != nil {
@@ -135,8 +134,8 @@ func (b *bench) reopen(ctx context.Context) error {
 	return v.CloseContext(ctx)
 }
 
-// victim chooses the server that a fault takes: the metadata leader, or in turn one
-// of the chunk servers that hold a shard of a segment that the volume's writer has open.
+// victim chooses the server to fail. It is the metadata leader or, in rotation, one of the chunk servers that
+// hold a shard of the writer's open segment.
 func (t *gapWorkers) victim(ctx context.Context, name string, i int) (*cluster.Process, error) {
 	own := t.target.own
 	if name == cases.GapLeader {
@@ -155,8 +154,8 @@ func (t *gapWorkers) victim(ctx context.Context, name string, i int) (*cluster.P
 	return nil, errs.New(errs.NotFound, "choose a server", "none holds a shard of volume %s", t.volume)
 }
 
-// holders returns the addresses of the servers that hold a shard of the oldest
-// segment of a volume that is not sealed: its writer appends there.
+// holders returns the addresses of the servers that hold a shard of the volume's oldest unsealed segment,
+// which is the one that its writer appends to.
 func (b *bench) holders(ctx context.Context, volume string) (map[string]bool, error) {
 	v, err := b.target.cell.Volume(ctx, volume)
 	if err != nil {
@@ -194,7 +193,7 @@ func hold(holders map[string]bool, s *pb.Segment, servers []*pb.ServerAddress) {
 	}
 }
 
-// incarnations is which life of its devices' a chunk server is in.
+// incarnations returns the sum of the incarnations of a chunk server's devices, or 0 if it is not up.
 func (b *bench) incarnations(ctx context.Context, p *cluster.Process) (sum layout.Incarnation) {
 	servers, err := b.target.cell.Servers(ctx)
 	for _, s := range servers {
@@ -208,7 +207,7 @@ func (b *bench) incarnations(ctx context.Context, p *cluster.Process) (sum layou
 	return sum
 }
 
-// bringBack undoes the fault and waits until the server takes part again.
+// bringBack undoes the fault and waits until the server has rejoined the cell.
 func (b *bench) bringBack(ctx context.Context, name string, p *cluster.Process, before layout.Incarnation) error {
 	again := func() error { return p.Restart() }
 	if pauses(name) {

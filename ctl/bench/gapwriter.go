@@ -15,9 +15,8 @@ import (
 	"strake/internal/layout"
 )
 
-// oneWriter has a process write to a new volume and kills it. Then this process
-// opens the volume as soon as it may, writes one block durably, and compares the
-// volume with what the dead writer had noted as flushed.
+// oneWriter starts a process that writes to a new volume, and kills it. It then opens the volume as soon as
+// it can, writes one block durably, and compares the volume with what the dead writer had logged as flushed.
 func (b *bench) oneWriter(ctx context.Context, g *report.Gap, i int) error {
 	j := worker.Job{Cell: b.target.address, Volume: fmt.Sprintf("%s-killed-%d", b.volumeName(), i), Size: (worker.NotedBlocks + 1) * layout.BlockSize, Seed: b.Seed + uint64(i)}
 	if err := b.create(ctx, j.Volume, j.Size); err != nil {
@@ -45,7 +44,7 @@ func (b *bench) oneWriter(ctx context.Context, g *report.Gap, i int) error {
 	return err
 }
 
-// writeUntilKilled lets a worker write for a moment, kills it and tells when.
+// writeUntilKilled lets a worker write briefly, kills it, and returns the time of the kill.
 func (b *bench) writeUntilKilled(ctx context.Context, j worker.Job, notes string) (killed time.Time, err error) {
 	h, err := b.launcher.Start()
 	if err != nil {
@@ -88,12 +87,11 @@ func (b *bench) takeOver(ctx context.Context, name string) (*client.Volume, erro
 }
 
 func progress(notes string) (began, flushed uint64) {
-	text, _ := os.ReadFile(notes) // not there yet: nothing was done
+	text, _ := os.ReadFile(notes) // a missing file means no progress yet
 	return workload.Progress(string(text))
 }
 
-// compareNotes checks that all that was flushed is there, and nothing that was not
-// written.
+// compareNotes checks that the volume contains every flushed write, and no data that was never written.
 func compareNotes(v *client.Volume, j worker.Job, notes string) error {
 	began, flushed := progress(notes)
 	err := workload.NewHistory(j.Volume, worker.NotedBlocks).Crashed(v, worker.NotedPlan(j), flushed, began)

@@ -10,9 +10,9 @@ import (
 	"strake/proto/rpc"
 )
 
-// holding is how a volume's data lies on chunk servers: bytes by data address,
-// parity left out. With m servers in k+m holding none of a segment's data, what it
-// costs to lose one depends on which.
+// holding maps the data address of each chunk server to the bytes of a volume's data that it holds, excluding
+// parity. Of the k+m servers of a segment, m hold no data, so the cost of losing a server depends on which
+// one it is.
 type holding map[string]uint64
 
 // add counts the data shards of sealed segments.
@@ -30,8 +30,8 @@ func (h holding) add(segments []*pb.Segment, servers []*pb.ServerAddress) {
 	}
 }
 
-// typical returns the place in addresses of the server whose share of the data is
-// nearest to an even one, the first of equals, and its share.
+// typical returns the index in addresses of the server whose share of the data is closest to an even share,
+// and that server's share. The first server wins a tie.
 func (h holding) typical(addresses []string) (place int, share float64) {
 	var all uint64
 	for _, n := range h {
@@ -46,9 +46,8 @@ func (h holding) typical(addresses []string) (place int, share float64) {
 	return place, share
 }
 
-// typical returns the chunk server to be stopped or slowed down: the one that holds
-// most nearly an even share of the volume that all read, and that share. Without
-// such a volume any server will do.
+// typical returns the chunk server to stop or slow down, and its share of the volume that all clients read.
+// It picks the server whose share is closest to even. If there is no such volume, any server will do.
 func (b *bench) typical(ctx context.Context) (*cluster.Process, float64, error) {
 	own := b.target.own
 	if !b.filled[b.volumeName()] {
@@ -66,7 +65,7 @@ func (b *bench) typical(ctx context.Context) (*cluster.Process, float64, error) 
 	return own.Chunkds[place], report.Rounded(share), nil
 }
 
-// holding asks the metadata service where a volume's data lies.
+// holding asks the metadata service where a volume's data is stored.
 func (b *bench) holding(ctx context.Context, volume string) (holding, error) {
 	v, err := b.target.cell.Volume(ctx, volume)
 	if err != nil {

@@ -9,8 +9,7 @@ import (
 	"strake/ctl/bench/worker"
 )
 
-// inside is a writer in the victim's process, through its client. Its volume goes with
-// it.
+// inside is a writer that runs in the victim's process and uses its client. close removes its volume.
 type inside struct {
 	i      *interference
 	hand   *worker.Process // the victim's
@@ -56,4 +55,4 @@ func (a *inside) close() error {
 	return errors.Join(err, a.i.target.cell.RemoveVolume(ctx, a.volume, true))
 }
 
-func (a *inside) pids() []int { return nil } // the victim's counts already
+func (a *inside) pids() []int { return nil } // the victim's process is already counted

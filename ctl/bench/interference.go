@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// leadIn is how long an aggressor runs before its victim is looked at.
+	// leadIn is how long an aggressor runs before its victim is measured.
 	leadIn         = 500 * time.Millisecond
 	protectedClass = "inference"
 	// The geometry of the matrix: one server of six can be drained.
 	matrixK, matrixM = 3, 2
-	// matrixWrites is what all devices of the matrix take in a second, in bytes.
+	// matrixWrites is the total write throughput of the matrix's devices, in bytes per second.
 	matrixWrites = 6 * 60 * cases.MiB
 )
 
@@ -26,18 +26,18 @@ const (
 type interference struct {
 	bench
 	matrix  cases.Matrix
-	control *worker.Process            // near side of the echo
-	far     *worker.Process            // its far side
-	echo    worker.Request             // what the near side is told
+	control *worker.Process            // client side of the echo
+	far     *worker.Process            // server side of the echo
+	echo    worker.Request             // the request for the client side
 	victims map[string]*worker.Process // by victim
 	result  *report.Interference
 	off     bool // the cell has no quality of service
 	others  []float64
 }
 
-// Interfere measures every victim beside every aggressor, with quality of service
-// and without, in two throwaway cells one after the other. pairs chooses, see
-// NewMatrix. Errors are Run's.
+// Interfere measures every victim with every aggressor, with and without quality of service, in two temporary
+// cells that run one after the other. pairs selects the pairs, as described at NewMatrix. It returns the same
+// errors as Run.
 func Interfere(ctx context.Context, o Options, pairs string) (*report.Interference, error) {
 	if o.K == 0 {
 		o.K, o.M = matrixK, matrixM
@@ -67,7 +67,7 @@ func Interfere(ctx context.Context, o Options, pairs string) (*report.Interferen
 	return r, nil
 }
 
-// inCell starts a cell, measures and ends it.
+// inCell starts a cell, runs the measurements and stops the cell.
 func (i *interference) inCell(ctx context.Context) (err error) {
 	defer func() {
 		for _, h := range i.victims {
@@ -147,8 +147,8 @@ func (b *bench) startVictim(ctx context.Context, v cases.Case, volume string) (*
 	return h, nil
 }
 
-// beside measures all victims of an aggressor, each in a window of its own. The control
-// shares the first one's, so that both feel the same of the machine.
+// beside measures all victims of an aggressor, each in its own window. The control shares the first victim's
+// window, so that both see the same conditions on the machine.
 func (i *interference) beside(ctx context.Context, name, volume string, run int) error {
 	for n, v := range i.matrix.Victims[name] {
 		if err := i.enforce(ctx, v.Class == protectedClass); err != nil {
@@ -198,7 +198,8 @@ func (i *interference) modeName() string {
 	return "qos on: "
 }
 
-// window measures a victim, and the control if it follows in hands, beside one aggressor.
+// window measures a victim while one aggressor runs. If hands has a second worker, that is the control, and
+// it is measured too.
 func (i *interference) window(ctx context.Context, hands worker.Group, a aggressor) (pairs []*report.Pair, err error) {
 	if err := a.begin(ctx); err != nil {
 		return nil, errors.Join(err, a.close())
@@ -244,7 +245,7 @@ func (i *interference) window(ctx context.Context, hands worker.Group, a aggress
 	return pairs, nil
 }
 
-// describe fills in what was measured on what.
+// describe records the cell, the machine and the run's parameters in the result.
 func (i *interference) describe() {
 	r := i.result
 	if r.Cell.K != 0 {
@@ -256,7 +257,7 @@ func (i *interference) describe() {
 	r.Machine, r.Run = thisMachine(), i.runInfo()
 }
 
-// mean of a list, or what there was before when that is more.
+// mean returns the mean of list, or before if that is greater.
 func mean(list []float64, before float64) float64 {
 	sum := 0.0
 	for _, v := range list {

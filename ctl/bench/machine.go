@@ -32,7 +32,7 @@ func thisMachine() report.Machine {
 	return m
 }
 
-// runInfo returns how this run was made.
+// runInfo returns the parameters of this run.
 func (b *bench) runInfo() report.RunInfo {
 	r := report.RunInfo{Command: b.Command, Version: b.Version, At: time.Now().UTC().Truncate(time.Second), Seconds: b.Seconds, Repeat: b.Repeat,
 		Seed: b.Seed, WorkingSet: b.Size, WriteSet: b.writeSet(b.Clients), Notes: b.notes}
@@ -46,8 +46,7 @@ func (b *bench) runInfo() report.RunInfo {
 	return r
 }
 
-// recordedCommit is what Go wrote into this program of its sources: nothing with
-// -buildvcs=false.
+// recordedCommit returns the commit that Go embedded in this binary. It is empty with -buildvcs=false.
 func recordedCommit() (commit string) {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -64,7 +63,7 @@ func recordedCommit() (commit string) {
 	return commit
 }
 
-// othersMean is what others kept busy while the cases ran.
+// othersMean returns the mean number of cores that other processes kept busy while the cases ran.
 func (b *bench) othersMean() float64 {
 	sum, n := 0.0, 0
 	for _, s := range append(b.series, b.ceilings...) {

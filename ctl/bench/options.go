@@ -21,7 +21,7 @@ type Options struct {
 	Binary  string // the strake command
 	Cases   string // names and patterns, comma-separated, or all
 	Seconds float64
-	Least   int // operations that a run has, of all clients together and however long they take; 0: one
+	Least   int // minimum operations in a run, over all clients and however long they take; 0: one
 	Repeat  int
 	Clients int
 	Size    int64 // bytes of the working set; multiple of 4 MiB
@@ -30,34 +30,34 @@ type Options struct {
 	Depth   int           // queue depth of the cases that have none in their name; 0: their own
 	Idle    time.Duration // how long the aged volume rests before the aged-idle cases
 
-	K, M        int    // 0: what the cell gives
-	Chunkds     int    // of a throwaway cell
-	Metas       int    // metadata servers of it; 0: one
+	K, M        int    // 0: the cell's default
+	Chunkds     int    // chunk servers of a throwaway cell
+	Metas       int    // metadata servers of a throwaway cell; 0: one
 	Dir         string // where a throwaway cell's data goes; empty: the temporary directory
-	Emulate     string // its devices' shape; empty: as they are
+	Emulate     string // the device shape to emulate; empty: no emulation
 	FIFO        bool   // its chunk servers have no quality of service
-	ShardLength int64  // bytes of its longest shards; 0: the default
+	ShardLength int64  // its maximum shard length in bytes; 0: the default
 
-	Cell      string // a cell that is there; empty: a throwaway one
+	Cell      string // an existing cell; empty: a throwaway one
 	Volume    string // a volume in it
 	Overwrite bool   // the volume may exist and is overwritten
 
-	Faults   bool   // throughput over time while a server is killed
+	Faults   bool   // measure throughput over time while a server is killed
 	Profile  string // directory of CPU profiles of the clients; empty: none
 	Version  string
-	Commit   string // of the sources; empty: what Go recorded
-	Command  string // for the result, as a shell reads it
+	Commit   string // commit of the sources; empty: the one that Go recorded
+	Command  string // the shell command line to record in the result
 	Progress func(Event)
 }
 
-// Event returns how far a bench is.
+// Event reports the progress of a benchmark.
 type Event struct {
 	Case    string
 	Run, Of int
-	Figures *report.Figures // of a run that has ended; nil: it begins
+	Figures *report.Figures // the results of a finished run; nil when the run starts
 }
 
-// check refuses what can't be measured.
+// check rejects invalid options.
 func (o Options) check() error {
 	const op = "bench"
 	switch {

@@ -20,12 +20,11 @@ import (
 )
 
 const (
-	// rebuildPoll is how often a rebuild is looked at, and rebuildStall for how long
-	// it may make nothing before the bench gives up.
+	// rebuildPoll is the interval at which a rebuild is polled. rebuildStall is how long it may make no
+	// progress before the benchmark fails.
 	rebuildPoll  = 50 * time.Millisecond
 	rebuildStall = 5 * time.Minute
-	// readerWindow is how long, in seconds, the reader runs between two looks whether
-	// the rebuild is over.
+	// readerWindow is how many seconds the reader runs between two checks of whether the rebuild has finished.
 	readerWindow = 0.5
 )
 
@@ -70,7 +69,7 @@ func Rebuild(ctx context.Context, o Options, alone bool) (*report.Rebuilt, error
 // loss is one run of Rebuild.
 type loss struct {
 	bench
-	reader  *worker.Process // nil: the rebuild is alone
+	reader  *worker.Process // nil: the rebuild runs without a reader
 	figures report.RebuildFigures
 }
 
@@ -119,8 +118,8 @@ func (l *loss) besideReader(ctx context.Context, volume string) (err error) {
 	return errors.Join(err, beside.Wait())
 }
 
-// read has the reader run for a window, and for more while more says so; it gives the
-// p99 of all of them.
+// read runs the reader for one window, and for further windows while more returns true. It returns the p99
+// latency over all of them.
 func (l *loss) read(ctx context.Context, seconds float64, more func() bool) (float64, error) {
 	var tallies []*worker.Measurement
 	for len(tallies) == 0 || more() {
@@ -137,7 +136,7 @@ func (l *loss) read(ctx context.Context, seconds float64, more func() bool) (flo
 	return s.P99, nil
 }
 
-// lose kills a server that holds a typical share, and gives its id.
+// lose kills a server that holds a typical share of the data, and returns its id.
 func (l *loss) lose(ctx context.Context) (uint64, error) {
 	p, _, err := l.typical(ctx)
 	if err != nil {
@@ -151,7 +150,7 @@ func (l *loss) lose(ctx context.Context) (uint64, error) {
 	return id, l.target.stopOne(ctx, p)
 }
 
-// rebuild returns the server up and reads the meters around what follows.
+// rebuild removes the server's devices, and reads the meters before and after the resulting rebuild.
 func (l *loss) rebuild(ctx context.Context, server uint64, clients ...int) error {
 	meter := l.target.with(clients)
 	before, err := meter.Read()
@@ -178,7 +177,7 @@ func (l *loss) rebuild(ctx context.Context, server uint64, clients ...int) error
 	return nil
 }
 
-// whole waits until all that was lost is rebuilt, and gives its bytes.
+// whole waits until every lost shard is rebuilt, and returns the number of rebuilt bytes.
 func (l *loss) whole(ctx context.Context) (uint64, error) {
 	for shards, moved := uint64(0), time.Now(); ; time.Sleep(rebuildPoll) {
 		switch s, err := l.target.cell.Rebuild(ctx); {

@@ -18,15 +18,15 @@ import (
 type bench struct {
 	Options
 	plan      cases.Plan
-	target    *target // nil: ceilings alone
+	target    *target // nil if only ceilings are measured
 	launcher  *worker.Launcher
 	near, far *worker.Process // the two processes of ceilings
 	gen       uint64
 	filled    map[string]bool // volumes whose working set is written
-	created   []string        // volumes to remove from a cell that was there
+	created   []string        // volumes to remove from an existing cell
 	variant   *readSet        // nil: read cases use the first volume
 	harmed    float64         // share of the read volume's data on the server that is stopped or slow now
-	tag       string          // of the volume that all read; empty: none was made
+	tag       string          // tag of the shared read volume; empty if none was created
 	info      client.VolumeInfo
 	series    []*series
 	ceilings  []*series
@@ -35,8 +35,7 @@ type bench struct {
 	notes     []string
 }
 
-// Run measures. Errors: InvalidArgument, Unavailable, Corrupt when a read gave
-// wrong bytes.
+// Run runs the benchmark. Its errors are InvalidArgument, Unavailable, and Corrupt if a read returned wrong bytes.
 func Run(ctx context.Context, o Options) (r *report.Result, err error) {
 	if err := o.check(); err != nil {
 		return nil, err
@@ -62,7 +61,7 @@ func Run(ctx context.Context, o Options) (r *report.Result, err error) {
 	return b.result(before, meter)
 }
 
-// end ends all processes and removes what was made.
+// end stops all processes and removes what the benchmark created.
 func (b *bench) end() error {
 	for _, h := range []*worker.Process{b.near, b.far} {
 		if h != nil {
@@ -187,7 +186,7 @@ func (b *bench) degraded(ctx context.Context) error {
 	return b.measureAll(ctx, b.plan.Degraded, cases.DegradedPrefix)
 }
 
-// measureAll measures cases under their names with a prefix.
+// measureAll measures the cases, and adds prefix to their names.
 func (b *bench) measureAll(ctx context.Context, list []cases.Case, prefix string) error {
 	for _, c := range list {
 		if err := b.measure(ctx, c.WithDepth(b.Depth), prefix); err != nil {
@@ -197,7 +196,7 @@ func (b *bench) measureAll(ctx context.Context, list []cases.Case, prefix string
 	return nil
 }
 
-// measure runs one case as often as asked for, each time beside its ceiling.
+// measure runs one case the requested number of times, each time together with its ceiling.
 func (b *bench) measure(ctx context.Context, c cases.Case, prefix string) error {
 	s := &series{outcome: report.Outcome{Name: prefix + c.Name, BlockBytes: c.Block, QueueDepth: c.Depth, Clients: b.clientsOf(c), CeilingCase: cases.CeilingPrefix + c.Name}}
 	if !c.Write {
@@ -233,7 +232,7 @@ func (b *bench) measure(ctx context.Context, c cases.Case, prefix string) error 
 	return nil
 }
 
-// lone returns the rate of one client, for a case that several are asked for.
+// lone returns the rate of a single client if the options ask for several, and otherwise 0.
 func (b *bench) lone(ctx context.Context, c cases.Case, name string) (float64, error) {
 	if c.Clients > 0 || b.Clients == 1 {
 		return 0, nil
@@ -288,7 +287,7 @@ func (b *bench) once(ctx context.Context, c cases.Case, name string) (s *sample,
 	return s, done(ctx)
 }
 
-// metered runs what the team has opened and reads the meters around it.
+// metered runs the jobs that the workers have opened, and reads the meters before and after.
 func (b *bench) metered(ctx context.Context, c cases.Case, t worker.Group) (*sample, error) {
 	meter := b.target.with(t.PIDs())
 	meter.ResetPeaks()
@@ -330,7 +329,7 @@ func (b *bench) metered(ctx context.Context, c cases.Case, t worker.Group) (*sam
 	return s, err
 }
 
-// geometry is the volume's, else what is asked for, else 4+2.
+// geometry returns the volume's geometry if it is known, otherwise the requested one, otherwise 4+2.
 func (b *bench) geometry() (k, m int) {
 	switch {
 	case b.info.K != 0:

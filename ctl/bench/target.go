@@ -18,19 +18,19 @@ import (
 	"strake/proto/rpc"
 )
 
-// statusTimeout bounds one question to a chunk server.
+// statusTimeout bounds one status request to a chunk server.
 const statusTimeout = 5 * time.Second
 
-// target is the cell that is measured: a throwaway one of its own processes, or
-// one that was there before. close it.
+// target is the cell that is measured: either a throwaway cell with its own processes, or an existing one.
+// The caller must close it.
 type target struct {
 	address string
 	dir     string           // of a throwaway cell
-	own     *cluster.Cluster // nil when the cell was there before
+	own     *cluster.Cluster // nil for an existing cell
 	cell    *client.Cell
 	control *rpc.Pool
 	servers []client.ServerInfo
-	meter   host.Meter // servers alone
+	meter   host.Meter // servers only
 	counted int        // servers in meter
 	stopped *cluster.Process
 
@@ -49,7 +49,7 @@ func newTarget(ctx context.Context, o Options) (*target, error) {
 		t.credentials = files.Dir()
 	}
 	if err := t.open(ctx, o); err != nil {
-		_ = t.close() // what began already; the first error tells more
+		_ = t.close() // clean up; the first error is more informative
 		return nil, err
 	}
 	return t, nil
@@ -118,8 +118,8 @@ func (t *target) refresh(ctx context.Context) error {
 	return nil
 }
 
-// account puts the processes at addresses under a role. One process that is
-// several servers counts once.
+// account adds the processes that listen on addresses to the meter, under role. A process that runs several
+// servers counts once.
 func (t *target) account(role string, addresses []string, found map[string]int) {
 	for _, a := range addresses {
 		pid, ok := found[a]
@@ -133,12 +133,12 @@ func (t *target) account(role string, addresses []string, found map[string]int) 
 	}
 }
 
-// with returns the meter of the servers and of so many clients.
+// with returns a meter for the servers and the given client processes.
 func (t *target) with(clients []int) host.Meter {
 	return host.Meter{PIDs: map[string][]int{host.RoleClient: clients, host.RoleChunkd: t.meter.PIDs[host.RoleChunkd], host.RoleMeta: t.meter.PIDs[host.RoleMeta]}}
 }
 
-// stopOne kills a chunk server and waits until the cell knows.
+// stopOne kills a chunk server and waits until the cell reports it as down.
 func (t *target) stopOne(ctx context.Context, p *cluster.Process) error {
 	if err := t.kill(p); err != nil {
 		return err
@@ -156,7 +156,7 @@ func (t *target) kill(p *cluster.Process) error {
 	return errs.As(t.stopped.Kill(), errs.Unavailable, "stop a chunk server")
 }
 
-// restart starts the stopped server again and waits until the cell knows.
+// restart restarts the stopped server and waits until the cell reports it as up.
 func (t *target) restart(ctx context.Context) error {
 	if err := t.stopped.Restart(); err != nil {
 		return errs.As(err, errs.Unavailable, "start the chunk server again")
@@ -164,7 +164,7 @@ func (t *target) restart(ctx context.Context) error {
 	return t.complete(ctx)
 }
 
-// slow has a chunk server's device take so much longer for each request.
+// slow restarts a chunk server with a device that adds latency to each request.
 func (t *target) slow(ctx context.Context, p *cluster.Process, latency time.Duration) error {
 	t.stopped = p
 	if err := t.stopped.Stop(); err != nil {
@@ -178,7 +178,7 @@ func (t *target) slow(ctx context.Context, p *cluster.Process, latency time.Dura
 
 // healthy undoes slow.
 func (t *target) healthy(ctx context.Context) error {
-	if err := t.stopped.Kill(); err != nil { // an orderly end takes as long as its device
+	if err := t.stopped.Kill(); err != nil { // a graceful stop would wait for the slow device
 		return errs.As(err, errs.Unavailable, "stop the slow chunk server")
 	}
 	return t.restart(ctx)
@@ -196,9 +196,8 @@ func (t *target) complete(ctx context.Context) error {
 // served is what all chunk servers have counted so far.
 type served struct{ written, read, allocations, calls, copied uint64 }
 
-// served adds up what the chunk servers counted, in bytes at their devices and in
-// memory, allocations and system calls; a server that does not answer counts for
-// nothing.
+// served sums the chunk servers' counters: device bytes, copied bytes, allocations and system calls. A server
+// that does not respond is skipped.
 func (t *target) served(ctx context.Context) (sum served) {
 	for _, s := range t.servers {
 		if s.State != "up" {
@@ -228,7 +227,7 @@ func (t *target) devices(ctx context.Context) (written, read uint64) {
 	return s.written, s.read
 }
 
-// close ends what was started and removes its data.
+// close stops what the target started and removes its data.
 func (t *target) close() error {
 	var bad []error
 	if t.cell != nil {

@@ -13,12 +13,11 @@ import (
 
 const (
 	readGen = 1
-	// smallestWriteSet is the least that each writing client has, in bytes.
+	// smallestWriteSet is the minimum working set of a writing client, in bytes.
 	smallestWriteSet = 16 * cases.MiB
 )
 
-// jobs gives each client of a case its job, on volumes that are ready, and what
-// is to be done after the run.
+// jobs prepares the volumes of a case. It returns a job for each client, and a function to call after the run.
 func (b *bench) jobs(ctx context.Context, c cases.Case) (jobs []*worker.Job, done func(context.Context) error, err error) {
 	b.gen++
 	done = func(context.Context) error { return nil }
@@ -40,14 +39,14 @@ func (b *bench) jobs(ctx context.Context, c cases.Case) (jobs []*worker.Job, don
 	return jobs, done, nil
 }
 
-// writeSet is each writer's working set: half of the readers', shared out.
+// writeSet returns each writer's working set: half of the readers' working set, divided among the writers.
 func (b *bench) writeSet(clients int) int64 {
 	return max(smallestWriteSet, b.Size/2/int64(clients)/worker.BodyBytes*worker.BodyBytes)
 }
 
-// volumeFor returns the volume of one client of a case. All read one volume; a
-// volume has one writer, so each has its own. Random writes go to one that is
-// written already, sequential ones to a new one.
+// volumeFor returns the volume for one client of a case. All readers share one volume. Each writer has its
+// own, because a volume allows only one writer. Random writes go to a volume that is already filled, and
+// sequential writes to a new one.
 func (b *bench) volumeFor(ctx context.Context, c cases.Case, i int, size int64) (string, error) {
 	switch {
 	case c.Cold:
@@ -69,13 +68,13 @@ func (b *bench) volumeName() string {
 	return "bench"
 }
 
-// readVolume returns the volume that all read, written once.
+// readVolume returns the volume that all readers share, and fills it on first use.
 func (b *bench) readVolume(ctx context.Context) (string, error) {
 	set := b.readSet()
 	return set.name, b.fill(ctx, set.name, set.size)
 }
 
-// readTag returns a tag of the volume that all read, made once.
+// readTag returns a tag of the volume that all readers share, and creates the tag on first use.
 func (b *bench) readTag(ctx context.Context) (string, error) {
 	if b.tag != "" {
 		return b.tag, nil
@@ -120,8 +119,7 @@ func (b *bench) prepare(ctx context.Context, do, volume string, size int64) erro
 	return err
 }
 
-// create creates a volume. One that is there is taken only by consent, and is not
-// removed at the end.
+// create creates a volume. An existing volume is used only if Overwrite is set, and is not removed at the end.
 func (b *bench) create(ctx context.Context, name string, size int64) error {
 	v, err := b.target.cell.CreateVolume(ctx, name, client.VolumeOptions{Size: size, K: b.K, M: b.M})
 	switch {
@@ -143,7 +141,7 @@ func (b *bench) create(ctx context.Context, name string, size int64) error {
 	return err
 }
 
-// remove removes the volumes of jobs, to give their space back.
+// remove removes the volumes of jobs, to free their space.
 func (b *bench) remove(ctx context.Context, jobs []*worker.Job) error {
 	for _, j := range jobs {
 		if err := b.target.cell.RemoveVolume(ctx, j.Volume, true); err != nil {

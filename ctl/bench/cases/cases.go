@@ -9,7 +9,7 @@ import (
 	"strake/internal/errs"
 )
 
-// Sizes in bytes, and the names that cases are chosen by.
+// Sizes in bytes, and the names that select cases.
 const (
 	KiB = 1 << 10
 	MiB = 1 << 20
@@ -26,10 +26,10 @@ const (
 	AgedIdlePrefix = "aged-idle-" // the same volume after it has been idle
 	LargePrefix    = "large-"     // a working set LargeFactor times as large
 	LargeFactor    = 10
-	DiskPrefix     = CeilingPrefix + "disk-" // a read case on a bare file, with direct I/O
+	DiskPrefix     = CeilingPrefix + "disk-" // a read case on a plain file, with direct I/O
 )
 
-// Case is one kind of load. Its fields cross to the workers as JSON.
+// Case is one kind of load. It is sent to the workers as JSON.
 type Case struct {
 	Name     string
 	Block    int64 // bytes of one operation; the largest when Smallest is set
@@ -37,17 +37,17 @@ type Case struct {
 	Depth    int   // operations in flight per client
 	Write    bool
 	Random   bool
-	Flush    bool // each write is followed by a flush, inside its latency
-	Settle   bool // a last flush belongs to the time
+	Flush    bool // each write is followed by a flush, which counts toward its latency
+	Settle   bool // the measured time includes a final flush
 	Clients  int  // processes; 0: as many as asked for
-	Cold     bool // what is opened is a tag, and that belongs to the time
+	Cold     bool // the case opens a tag, and the measured time includes the open
 
-	Class string  // of the reads and writes; empty: the volume's
-	Clean bool    // the load is a cleaner's: see load.clean
-	Rate  float64 // operations a second that begin at their times, whatever the ones before do; 0: each when the one before has ended
+	Class string  // class of the reads and writes; empty: the volume's
+	Clean bool    // run a cleaner's load: see load.clean in package worker
+	Rate  float64 // operations per second in an open loop; 0: a closed loop
 }
 
-// Healthy are the cases of a cell with all servers up, in the order they run.
+// Healthy returns the cases for a cell with all servers up, in the order in which they run.
 func Healthy() []Case {
 	return []Case{
 		{Name: "seqread-4m", Block: 4 * MiB, Depth: 4},
@@ -87,20 +87,20 @@ func VariantPrefixes() []string { return []string{AgedPrefix, AgedIdlePrefix, La
 type Plan struct {
 	Healthy, Degraded     []Case
 	Limping               []Case
-	Aged, AgedIdle, Large []Case // each is in Healthy too, for comparison
+	Aged, AgedIdle, Large []Case // each case is also in Healthy, for comparison
 	Gaps                  []string
-	Loose                 []Case   // ceilings that are asked for without their case
+	Loose                 []Case   // ceilings that were requested without their case
 	Compute               []string // compute ceilings
 }
 
-// ComputeCeilings are what one core does on bytes in memory.
+// ComputeCeilings returns the names of the ceilings that measure one core on data in memory.
 func ComputeCeilings() []string { return []string{"memory-copy", "crc32c", "encode"} }
 
-// loneCeilings are all that need no peer: what the disk takes, too.
+// loneCeilings returns the names of the ceilings that need no peer: the compute ceilings and DiskWrite.
 func loneCeilings() []string { return append(ComputeCeilings(), DiskWrite) }
 
-// NewPlan chooses cases by name: `all`, or a comma-separated list of names and
-// patterns of these. Error: InvalidArgument, naming what matched nothing.
+// NewPlan selects cases by name. names is `all` or a comma-separated list of names and glob patterns. If one
+// of them matches nothing, NewPlan returns an InvalidArgument error that names it.
 func NewPlan(names string) (Plan, error) {
 	var p Plan
 	for pattern := range strings.SplitSeq(names, ",") {
@@ -112,7 +112,7 @@ func NewPlan(names string) (Plan, error) {
 	return p, nil
 }
 
-// add takes in every case that a pattern matches, each once; false when there is none.
+// add adds every case that matches pattern, without duplicates, and reports whether any matched.
 func (p *Plan) add(pattern string) (found bool) {
 	matches := func(name string) bool {
 		ok, err := path.Match(pattern, name)
@@ -152,7 +152,7 @@ func (p *Plan) add(pattern string) (found bool) {
 	return found
 }
 
-// with is a list that has an element once.
+// with appends one to list unless list already contains it.
 func with[T comparable](list []T, one T) []T {
 	if slices.Contains(list, one) {
 		return list
@@ -165,12 +165,12 @@ func (p Plan) Reads() bool {
 	return slices.ContainsFunc(slices.Concat(p.Healthy, p.Degraded), func(c Case) bool { return !c.Write })
 }
 
-// NeedsCell reports whether anything is measured but ceilings.
+// NeedsCell reports whether the plan measures anything other than ceilings.
 func (p Plan) NeedsCell() bool {
 	return len(p.Healthy)+len(p.Degraded)+len(p.Limping)+len(p.Gaps) > 0
 }
 
-// Names lists every name that a case can be chosen by.
+// Names returns every name that selects a case.
 func Names() (names []string) {
 	for _, prefix := range []string{"", DegradedPrefix, LimpingPrefix, CeilingPrefix} {
 		for _, c := range Healthy() {
@@ -190,16 +190,15 @@ func Names() (names []string) {
 	return append(names, gapNames()...)
 }
 
-// DiskWrite is the ceiling of sequential writes that the disk sets: nothing but k+m
-// files of one directory, each written by a goroutine of its own, a unit at a time
-// past the page cache, as chunk servers write units. Only the data's part of the
-// bytes counts, so its rate compares with a case's.
+// DiskWrite is the ceiling that the disk sets for sequential writes. It writes k+m files in one directory,
+// each from its own goroutine, one unit at a time and bypassing the page cache, as chunk servers do. Only the
+// data share of the bytes is counted, so its rate is comparable with that of a case.
 const DiskWrite = "disk-write"
 
-// The faults of which gaps are measured.
+// The faults for which I/O gaps are measured.
 const (
 	GapKill   = "gap-kill"   // a chunk server is killed
-	GapStop   = "gap-stop"   // its process is stopped: connections stay, nothing answers
+	GapStop   = "gap-stop"   // a chunk server is paused: its connections stay open, but it does not respond
 	GapLeader = "gap-leader" // the metadata leader is killed
 	GapWriter = "gap-writer" // a volume's writer is killed, and another process opens it
 

@@ -7,8 +7,8 @@ import (
 	"strake/internal/errs"
 )
 
-// A victim is a load whose latency is looked at, at a rate that leaves its devices
-// mostly idle: an open loop, so that it counts what a user would have waited.
+// Victims returns the loads whose latency is measured. Their rates leave the devices mostly idle. They run in
+// an open loop, so their latencies show how long a user would have waited.
 func Victims() []Case {
 	return []Case{
 		{Name: "inference-4k-qd1", Block: 4 * KiB, Depth: 1, Random: true, Class: "inference", Rate: 250},
@@ -17,15 +17,15 @@ func Victims() []Case {
 	}
 }
 
-// Control is the victim that uses nothing of strake: 4 KiB over bare TCP. What
-// happens to it, the machine does, not the cell. Its rate keeps it out of step with
-// the victim beside it.
+// Control returns the victim that does not use strake: 4 KiB over raw TCP. Any slowdown that it sees is
+// caused by the machine and not by the cell. Its rate keeps it out of step with the victim that runs
+// alongside it.
 func Control() Case { return Case{Name: "tcp-echo", Block: 4 * KiB, Depth: 1, Rate: 241} }
 
 // Alone is the aggressor that does nothing.
 const Alone = "none"
 
-// AggressorLoads are aggressors that are clients; each goes as fast as it can.
+// AggressorLoads returns the aggressors that are clients. Each runs as fast as it can.
 func AggressorLoads() []Case {
 	return []Case{
 		{Name: "training-reads", Block: MiB, Depth: 8, Class: "training"},
@@ -35,9 +35,8 @@ func AggressorLoads() []Case {
 	}
 }
 
-// Sharing is an aggressor in the victim's own process and client: what
-// checkpoint-writes does. It tells how well one client keeps its classes apart, and
-// is no part of the matrix unless it is named.
+// Sharing is an aggressor that runs the load of checkpoint-writes in the victim's own process and client. It
+// shows how well one client isolates its classes. It is part of the matrix only if it is named.
 const Sharing = "own-checkpoint-writes"
 
 // crowd is an aggressor of many processes. It takes gigabytes of memory, so it runs only if a pattern spells its name out.
@@ -45,8 +44,8 @@ func crowd() Case {
 	return Case{Name: "training-crowd", Block: 4 * MiB, Depth: 32, Random: true, Class: "training", Clients: 16}
 }
 
-// crowdVictims are the victims of the crowd. They lie on both sides of the size from which a read's reply
-// needs buffers of its own, and the last reads the blocks of a KV cache.
+// crowdVictims returns the victims of the crowd. Their sizes lie on both sides of the threshold at which a
+// read's reply needs its own buffers. The last one reads blocks of the size that a KV cache uses.
 func crowdVictims() []Case {
 	return []Case{
 		{Name: "inference-32k", Block: 32 * KiB, Depth: 16, Random: true, Class: "inference", Rate: 50},
@@ -57,13 +56,13 @@ func crowdVictims() []Case {
 
 func allVictims() []Case { return append(Victims(), crowdVictims()...) }
 
-// Aggressors that are the cell's own work.
+// Aggressors that are the cell's own background work.
 const (
 	Rebuilding = "rebuild"
 	Scrubbing  = "scrub"
 )
 
-// Aggressors returns the names of all, the idle one first.
+// Aggressors returns the names of the default aggressors, the idle one first.
 func Aggressors() []string {
 	names := []string{Alone}
 	for _, c := range AggressorLoads() {
@@ -72,18 +71,19 @@ func Aggressors() []string {
 	return append(names, Scrubbing, Rebuilding)
 }
 
-// known are the aggressors that a pattern may name.
+// known returns the aggressors that a pattern may name.
 func known() []string { return append(Aggressors(), Sharing, crowd().Name) }
 
-// Matrix is what is asked for: by aggressor, the victims beside it.
+// Matrix holds the selected aggressors and the victims to run with each.
 type Matrix struct {
 	Aggressors []string
 	Victims    map[string][]Case // by aggressor
 	Crowd      Case              // the aggressor that is many processes
 }
 
-// NewMatrix chooses pairs `victim:aggressor` by patterns, comma-separated; empty:
-// all but those of sharing. Every victim that is chosen also runs alone, first. Error: InvalidArgument.
+// NewMatrix selects `victim:aggressor` pairs by comma-separated patterns. An empty string selects all pairs
+// except those of Sharing and the crowd. Every selected victim also runs alone first. Errors have the kind
+// InvalidArgument.
 func NewMatrix(patterns string) (Matrix, error) {
 	m := Matrix{Victims: map[string][]Case{}, Crowd: crowd()}
 	names := append(Aggressors(), Sharing)
@@ -129,5 +129,5 @@ func namesOf(cases []Case) (names []string) {
 	return names
 }
 
-// PairNames lists what a pair can be chosen by.
+// PairNames returns the names that select a pair.
 func PairNames() (victimNames, aggressorNames []string) { return namesOf(Victims()), known() }

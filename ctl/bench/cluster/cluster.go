@@ -24,7 +24,7 @@ const (
 	// readyTimeout bounds the start of a cell and every wait for a state of it.
 	readyTimeout = 60 * time.Second
 	pollEvery    = 50 * time.Millisecond
-	// askTimeout bounds one round of asking all chunk servers.
+	// askTimeout bounds one round of health checks of all chunk servers.
 	askTimeout = 5 * time.Second
 )
 
@@ -39,12 +39,13 @@ type Options struct {
 	ChunkdArgs, MetaArgs []string
 	// AdvertiseHost is the name by which chunk servers advertise themselves; "" is 127.0.0.1.
 	AdvertiseHost string
-	// Credentials is the directory with an administrator's credentials, if Program or the environment gives the servers theirs.
+	// Credentials is the directory of an administrator's credentials. Set it if the servers get credentials
+	// from Program or from the environment.
 	Credentials string
 	// Logger is the log of the clients that Dial returns. It may be nil.
 	Logger *slog.Logger
-	// Program returns what runs as a server, with what environment on top of this
-	// process's, where it is not the strake command; nil, or an empty binary: it is.
+	// Program returns the binary to run for a server, and the variables to add to this process's environment.
+	// If Program is nil or returns an empty binary, the server runs the strake command.
 	Program func(server string) (binary string, env []string)
 }
 
@@ -94,7 +95,7 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	return c, nil
 }
 
-// define gives every server its name, addresses and directories.
+// define assigns every server its name, addresses and directories.
 func (c *Cluster) define() error {
 	var addresses []string
 	for range c.opts.Meta + 2*c.opts.Chunkds {
@@ -136,8 +137,8 @@ func (c *Cluster) define() error {
 	return nil
 }
 
-// start starts all servers, each chunk server once the one before is registered: so
-// their ids are the numbers in their names.
+// start starts all servers. Each chunk server starts after the previous one has registered, so their ids
+// match the numbers in their names.
 func (c *Cluster) start(ctx context.Context) error {
 	for _, p := range c.Metas {
 		if err := p.start(); err != nil {
@@ -159,7 +160,7 @@ func (c *Cluster) process(name, addr string, args ...string) *Process {
 	return &Process{Name: name, Addr: addr, cluster: c, binary: c.opts.Binary, args: args, log: filepath.Join(c.opts.Dir, name+".log")}
 }
 
-// server is a process that Options.Program may have another program for.
+// server returns the process of a server, whose binary Options.Program may override.
 func (c *Cluster) server(name, addr string, args ...string) *Process {
 	p := c.process(name, addr, args...)
 	if c.opts.Program != nil {
@@ -173,20 +174,20 @@ func (c *Cluster) server(name, addr string, args ...string) *Process {
 // Dir is where data and logs are.
 func (c *Cluster) Dir() string { return c.opts.Dir }
 
-// Servers are all servers, metadata servers first.
+// Servers returns all servers, metadata servers first.
 func (c *Cluster) Servers() []*Process { return append(append([]*Process{}, c.Metas...), c.Chunkds...) }
 
 // Program is what Spawn runs.
 type Program struct {
 	Binary string   // empty: the strake command, with --cell set
 	Args   []string // without the program's name
-	Env    []string // on top of this process's
+	Env    []string // added to this process's environment
 	Stdin  *os.File // nil: empty
 	Stdout io.Writer
 }
 
-// Spawn runs a program in the background. What it writes to stderr, and to stdout
-// unless that goes elsewhere, is its log. It is stopped with the cluster.
+// Spawn runs a program in the background. Its stderr goes to its log, and so does its stdout unless that is
+// redirected. The program is stopped with the cluster.
 func (c *Cluster) Spawn(name string, run Program) (*Process, error) {
 	p := c.process(name, "", run.Args...)
 	p.stdin, p.stdout, p.env = run.Stdin, run.Stdout, run.Env
@@ -207,7 +208,7 @@ type Result struct {
 	Code           int
 }
 
-// Run runs the strake command to its end, with --cell set.
+// Run runs the strake command to completion, with --cell set.
 func (c *Cluster) Run(ctx context.Context, args ...string) (Result, error) {
 	return Command(ctx, c.opts.Binary, append(args, "--cell", c.Cell)...)
 }
@@ -227,8 +228,8 @@ func (c *Cluster) WaitComplete(ctx context.Context) error {
 	return c.WaitStatus(ctx, "complete", func(s client.CellStatus) bool { return c.complete(ctx, s) })
 }
 
-// complete reports whether all chunk servers serve. They are asked themselves too: of one
-// that was killed and started again the cell says for seconds that it is up.
+// complete reports whether all chunk servers are serving. It also asks the servers directly, because the cell
+// reports a killed and restarted server as up for several seconds.
 func (c *Cluster) complete(ctx context.Context, s client.CellStatus) bool {
 	return int(s.ServersUp) == len(c.Chunkds) && c.serving(ctx)
 }
@@ -245,8 +246,7 @@ func (c *Cluster) serving(ctx context.Context) bool {
 	return true
 }
 
-// WaitStatus waits until the cell's status is as wanted. It gives up early when a
-// server ended by itself.
+// WaitStatus waits until ok accepts the cell's status. It fails early if a server exits unexpectedly.
 func (c *Cluster) WaitStatus(ctx context.Context, what string, ok func(client.CellStatus) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
@@ -279,7 +279,7 @@ func (c *Cluster) status(ctx context.Context) (client.CellStatus, error) {
 	return cell.Status(ctx)
 }
 
-// Leader returns the metadata server that leads.
+// Leader returns the metadata leader.
 func (c *Cluster) Leader(ctx context.Context) (*Process, error) {
 	s, err := c.status(ctx)
 	if err != nil {
@@ -295,7 +295,7 @@ func (c *Cluster) Leader(ctx context.Context) (*Process, error) {
 	return nil, fmt.Errorf("no metadata server leads: %+v", s.Members)
 }
 
-// complaints are what is wrong with the processes.
+// complaints returns an error for every process that has failed.
 func (c *Cluster) complaints() error {
 	var all []error
 	for _, p := range c.all() {
@@ -312,8 +312,8 @@ func (c *Cluster) all() []*Process {
 	return append(c.Servers(), c.extra...)
 }
 
-// Close stops everything that still runs, by pid: commands, chunk servers, then
-// metadata servers. It tells what went wrong with the processes.
+// Close stops every running process by pid: first commands, then chunk servers, then metadata servers. It
+// returns the failures of the processes.
 func (c *Cluster) Close() error {
 	c.mu.Lock()
 	extra := c.extra

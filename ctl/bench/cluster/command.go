@@ -10,8 +10,7 @@ import (
 	"strings"
 )
 
-// Command runs a program to its end. A non-zero exit is no error; it stands in
-// the result.
+// Command runs a program to completion. A non-zero exit code is not an error, and is returned in the result.
 func Command(ctx context.Context, binary string, args ...string) (Result, error) {
 	var out, bad strings.Builder
 	cmd := exec.CommandContext(ctx, binary, args...)
@@ -24,8 +23,8 @@ func Command(ctx context.Context, binary string, args ...string) (Result, error)
 	return Result{out.String(), bad.String(), cmd.ProcessState.ExitCode()}, err
 }
 
-// Build builds the strake command into a directory: static, or with the race
-// detector when this program has it.
+// Build builds the strake command into dir. The binary is static, unless this program was built with the race
+// detector, in which case the binary has the detector too.
 func Build(ctx context.Context, dir string) (binary string, err error) {
 	root, err := moduleRoot()
 	if err != nil {
@@ -44,7 +43,7 @@ func Build(ctx context.Context, dir string) (binary string, err error) {
 	return binary, nil
 }
 
-// moduleRoot is the folder of go.mod, from here upwards.
+// moduleRoot returns the nearest directory with a go.mod, searching upwards from the working directory.
 func moduleRoot() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {

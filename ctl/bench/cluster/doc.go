@@ -3,19 +3,18 @@
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// It owns processes, ports, directories and logs; what a test does with a cell
-// it does through the client library or the command itself.
+// It owns the processes, ports, directories and logs. Tests use the cell through the client library or the
+// strake command.
 //
-// C1. Every process is stopped by its pid when the cluster closes, and by the
-// kernel when the process that started it dies (parent-death signal). That signal
-// hangs on the thread that started the child, so one goroutine, locked to its
-// thread for the cluster's life, starts them all (spawn.go).
+// C1. Every process is stopped by its pid when the cluster closes, and by the kernel when its parent dies
+// (the parent-death signal). That signal is tied to the thread that started the child. One goroutine
+// therefore starts all processes, and stays locked to its thread for the lifetime of the cluster (spawn.go).
 //
-// C2. A process keeps its addresses and directories over restarts.
+// C2. A process keeps its addresses and directories across restarts.
 //
-// C3. Nobody sleeps for a state: waits poll the cell's status until it is reached
-// or a deadline passes.
+// C3. Waits do not sleep for a fixed time. They poll the cell's status until it reaches the wanted state or a
+// deadline passes.
 //
-// C4. A process that ends by itself, panics or reports a data race makes the
-// cluster's Close fail, with the end of its log.
+// C4. If a process exits unexpectedly, panics or reports a data race, the cluster's Close fails with the tail
+// of its log.
 package cluster

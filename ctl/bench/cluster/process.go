@@ -22,13 +22,13 @@ const stopTimeout = 20 * time.Second
 // command that runs once. Its methods are safe for concurrent use.
 type Process struct {
 	Name    string // meta-1, chunkd-3, or what a test called it
-	Addr    string // a server's address: of a metadata server, or of a data plane
-	Control string // a chunk server's address for control
+	Addr    string // the address of a metadata server, or a chunk server's data address
+	Control string // a chunk server's control address
 
 	cluster *Cluster
 	binary  string
 	args    []string
-	env     []string // on top of this process's
+	env     []string // added to this process's environment
 	log     string   // path
 	stdin   *os.File
 	stdout  io.Writer
@@ -37,9 +37,9 @@ type Process struct {
 	cmd      *exec.Cmd     // guarded by mu; nil when it never ran
 	ended    chan struct{} // guarded by mu; closed when cmd has ended
 	err      error         // written before ended is closed: how it ended
-	expected bool          // guarded by mu: its end was asked for
+	expected bool          // guarded by mu: the process is expected to exit
 	logged   int64         // guarded by mu: the log's length, in bytes, when the present run began
-	more     []string      // guarded by mu: arguments of the present run alone
+	more     []string      // guarded by mu: extra arguments for the present run only
 }
 
 // start runs the process.
@@ -79,7 +79,7 @@ func (p *Process) start() error {
 	return nil
 }
 
-// Restart starts a server that has ended, with more arguments for this time.
+// Restart starts a server that has exited. The extra arguments apply to this run only.
 func (p *Process) Restart(more ...string) error {
 	p.mu.Lock()
 	p.more = more
@@ -94,8 +94,7 @@ func (p *Process) MayExit() {
 	p.expected = true
 }
 
-// Kill ends the process at once (SIGKILL) and waits for its end. One that has ended
-// as expected is left as it is.
+// Kill sends SIGKILL and waits for the process to exit. It does nothing if the process has already exited as expected.
 func (p *Process) Kill() error {
 	p.mu.Lock()
 	expected := p.expected
@@ -107,9 +106,9 @@ func (p *Process) Kill() error {
 	return nil
 }
 
-// Stop asks the process to end (SIGTERM) and waits. It is an error when it does
-// not end with exit code 0, or not in time. One that was just started and had not
-// come as far as to hear signals, nor to say anything, may end by the signal.
+// Stop sends SIGTERM and waits for the process to exit. It returns an error unless the process exits in time
+// with code 0. As an exception, the signal may kill a process that has just started and has not yet installed
+// its signal handler or logged anything.
 func (p *Process) Stop() error {
 	if err := p.signal(syscall.SIGTERM); err != nil {
 		return err
@@ -121,7 +120,7 @@ func (p *Process) Stop() error {
 	return err
 }
 
-// unheard reports whether SIGTERM ended the process before it had said anything.
+// unheard reports whether SIGTERM killed the process before it logged anything.
 func (p *Process) unheard() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -130,8 +129,7 @@ func (p *Process) unheard() bool {
 	return ok && how.Signaled() && how.Signal() == syscall.SIGTERM && err == nil && info.Size() == p.logged
 }
 
-// Interrupt asks the process to end as Ctrl-C does (SIGINT), and waits; what it
-// says of its end is no error here.
+// Interrupt sends SIGINT, as Ctrl-C does, and waits for the process to exit. A non-zero exit code is not an error.
 func (p *Process) Interrupt(within time.Duration) (code int, err error) {
 	if err := p.signal(syscall.SIGINT); err != nil {
 		return 0, err
@@ -144,7 +142,7 @@ func (p *Process) Interrupt(within time.Duration) (code int, err error) {
 	}
 }
 
-// Wait waits until the process has ended by itself and tells how.
+// Wait waits for the process to exit by itself, and returns an error if it fails or does not exit in time.
 func (p *Process) Wait(within time.Duration) error {
 	p.mu.Lock()
 	p.expected = true
@@ -160,7 +158,7 @@ func (p *Process) waitFor(within time.Duration) error {
 		}
 		return nil
 	case <-time.After(within):
-		_ = p.signal(syscall.SIGQUIT) // its goroutines go to the log
+		_ = p.signal(syscall.SIGQUIT) // dumps its goroutines to the log
 		<-p.Ended()
 		return fmt.Errorf("%s did not end within %v\n%s", p.Name, within, p.Tail(200))
 	}
@@ -187,10 +185,10 @@ func (p *Process) Pause() error {
 	}
 }
 
-// Resume lets a paused process go on.
+// Resume continues a paused process.
 func (p *Process) Resume() error { return p.signal(syscall.SIGCONT) }
 
-// Pid is the process's number, 0 while it never ran.
+// Pid returns the process id, or 0 if the process never ran.
 func (p *Process) Pid() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -234,7 +232,7 @@ func (p *Process) end(s syscall.Signal) {
 	}
 }
 
-// complaint is what is wrong with the process, empty when nothing is.
+// complaint describes how the process has failed, or returns "" if it has not.
 func (p *Process) complaint() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

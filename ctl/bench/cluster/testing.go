@@ -14,8 +14,7 @@ type T interface {
 	Logf(format string, args ...any)
 }
 
-// New starts a cell for a test. At its end everything is stopped; the ends of all
-// logs are shown when the test failed.
+// New starts a cell for a test and stops it when the test ends. If the test failed, it prints the tail of every log.
 func New(t T, opts Options) *Cluster {
 	t.Helper()
 	if opts.Dir == "" {

@@ -17,7 +17,7 @@ type Meter struct {
 	PIDs map[string][]int // by role
 }
 
-// Reading is what the meters showed at one moment.
+// Reading is a snapshot of the meters.
 type Reading struct {
 	At   time.Time
 	cpu  map[string]time.Duration // by role
@@ -25,8 +25,7 @@ type Reading struct {
 	busy time.Duration            // all cores
 }
 
-// Read reads the meters. A process that has ended counts for nothing from then
-// on: it does not end while a case runs.
+// Read reads the meters. A process that has exited counts as zero. Processes do not exit while a case runs.
 func (m Meter) Read() (Reading, error) {
 	r := Reading{cpu: map[string]time.Duration{}}
 	for role, pids := range m.PIDs {
@@ -55,13 +54,13 @@ func (r Reading) Used(since Reading) map[string]float64 {
 	return out
 }
 
-// OthersBusy is how many cores others kept busy between two readings.
+// OthersBusy returns how many cores other processes kept busy between two readings.
 func (r Reading) OthersBusy(since Reading) float64 {
 	wall := r.At.Sub(since.At).Seconds()
 	return max(0, ((r.busy-since.busy)-(r.own-since.own)).Seconds()/wall)
 }
 
-// ResetPeaks has the peaks of memory begin again.
+// ResetPeaks resets the peak memory of every process.
 func (m Meter) ResetPeaks() {
 	for _, pids := range m.PIDs {
 		for _, pid := range pids {
@@ -70,7 +69,7 @@ func (m Meter) ResetPeaks() {
 	}
 }
 
-// Peaks returns the peaks of memory by role, in MiB: the sum, and the largest one.
+// Peaks returns the sum and the maximum of the processes' peak memory, by role and in MiB.
 func (m Meter) Peaks() (sum, largest map[string]float64) {
 	sum, largest = map[string]float64{}, map[string]float64{}
 	for role, pids := range m.PIDs {

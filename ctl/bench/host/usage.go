@@ -23,8 +23,7 @@ func processTime(pid int) (time.Duration, error) {
 	return time.Duration(ts.Nano()), nil
 }
 
-// resetPeak resets peakMemory. If the kernel refuses, the peak stays that since the
-// process started.
+// resetPeak resets peakMemory. If the kernel refuses, the peak still covers the time since the process started.
 func resetPeak(pid int) { _ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0) }
 
 // peakMemory returns the most memory, in bytes, that a process has had since resetPeak.

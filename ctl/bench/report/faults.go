@@ -15,26 +15,26 @@ type Fault struct {
 	RestartedAt float64   `json:"restarted_at_s,omitempty"` // 0: not within the run
 }
 
-// Gap is what clients felt of a fault, each time it was made. One process writes
-// 4 KiB blocks and makes each durable, another reads them. In gap-writer nobody
-// reads, and the writer is who dies. In gap-stop-idle, the slowest write counts as the gap.
+// Gap is the effect of a fault on clients, for each time that it was injected. One process writes 4 KiB
+// blocks and makes each durable, and another process reads. In gap-writer there is no reader, and the writer
+// is the process that is killed. In gap-stop-idle, the slowest write counts as the gap.
 type Gap struct {
 	Name         string    `json:"name"`
 	Faults       int       `json:"faults"`
-	LongestWrite float64   `json:"longest_gap_without_write_ms"` // between two writes that were made durable
+	LongestWrite float64   `json:"longest_gap_without_write_ms"` // between two durable writes
 	MedianWrite  float64   `json:"median_gap_without_write_ms"`
 	LongestRead  float64   `json:"longest_read_ms"`
-	MedianRead   float64   `json:"median_longest_read_ms"`          // of the longest in each fault
-	LongestBack  float64   `json:"longest_until_back_ms,omitempty"` // until a client that came new had opened a volume (gap-leader), or had written to the dead one's (gap-writer)
+	MedianRead   float64   `json:"median_longest_read_ms"`          // median of each fault's longest read
+	LongestBack  float64   `json:"longest_until_back_ms,omitempty"` // until a new client had opened a volume (gap-leader), or had written to the dead writer's (gap-writer)
 	MedianBack   float64   `json:"median_until_back_ms,omitempty"`
 	Writes       []float64 `json:"gaps_without_write_ms"` // by fault
 	Reads        []float64 `json:"longest_reads_ms"`
-	WriteStalls  []float64 `json:"machine_stalls_in_gaps_ms"` // how much of each gap the machine itself, or its disk, stood still
+	WriteStalls  []float64 `json:"machine_stalls_in_gaps_ms"` // for how much of each gap the machine itself, or its disk, was stalled
 	ReadStalls   []float64 `json:"machine_stalls_in_reads_ms"`
 	Backs        []float64 `json:"until_back_ms,omitempty"`
 }
 
-// gapTarget is the most that a fault may cost, in milliseconds; 0: no bar.
+// gapTarget is the maximum that a fault may cost, in milliseconds. Zero means no target.
 type gapTarget struct{ write, read, back float64 }
 
 func targetOf(name string) gapTarget {
@@ -47,7 +47,7 @@ func targetOf(name string) gapTarget {
 	}[name]
 }
 
-// stalled is how much of the longest of some times the machine stood still.
+// stalled returns how long the machine was stalled during the longest of times.
 func stalled(times, stalls []float64) float64 {
 	if len(times) == 0 {
 		return 0
@@ -62,7 +62,7 @@ func (g *Gap) Finish() {
 	g.LongestBack, g.MedianBack = longest(g.Backs)
 }
 
-// longest returns the greatest of some figures, and the middle one.
+// longest returns the maximum and the median of list.
 func longest(list []float64) (most, middle float64) {
 	if len(list) == 0 {
 		return 0, 0

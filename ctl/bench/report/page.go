@@ -15,7 +15,7 @@ import (
 //go:embed page.html
 var pageText string
 
-// page is what the template of the report gets.
+// page is the data for the report's template.
 type page struct {
 	Headline string
 	Remarks  []string
@@ -31,7 +31,7 @@ type section struct {
 	Plots        []template.HTML
 }
 
-// reportPage makes the whole report: one file, no assets.
+// reportPage renders the whole report as one self-contained file.
 func reportPage(r *Result) ([]byte, error) {
 	var table strings.Builder
 	r.Text(&table)
@@ -40,7 +40,7 @@ func reportPage(r *Result) ([]byte, error) {
 		Again: []string{r.Run.Command, "strake bench report DIR --from bench.json"}})
 }
 
-// render fills the template in.
+// render executes the template.
 func render(p page) ([]byte, error) {
 	t, err := template.New("report").Parse(pageText)
 	if err != nil {
@@ -53,7 +53,7 @@ func render(p page) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// facts are what a reader needs to repeat the run.
+// facts returns what a reader needs to repeat the run.
 func (r *Result) facts() [][2]string {
 	return [][2]string{
 		{"geometry", fmt.Sprintf("%d+%d on %d chunk servers", r.Cell.K, r.Cell.M, r.Cell.ChunkServers)},
@@ -68,7 +68,7 @@ func (r *Result) facts() [][2]string {
 	}
 }
 
-// smallBlock divides cases that are judged by rate from those judged by operations.
+// smallBlock is the largest block size that is judged by IOPS. Larger blocks are judged by throughput.
 const smallBlock = 64 * cases.KiB
 
 func (r *Result) sections() []section {
@@ -97,7 +97,7 @@ func (r *Result) sections() []section {
 	return shown
 }
 
-// plots drops the empty ones. What the drawings hold is escaped by them.
+// plots converts the non-empty plots to HTML. The plots have already escaped their content.
 func plots(list ...string) (shown []template.HTML) {
 	for _, p := range list {
 		if p != "" {

@@ -8,8 +8,8 @@ import (
 	"strake/ctl/bench/cases"
 )
 
-// Interference is what the matrix prints. Names and meanings in JSON are frozen;
-// new ones may come.
+// Interference is the result of the interference matrix. The JSON names and their meanings are stable, but
+// new ones may be added.
 type Interference struct {
 	Cell    CellInfo `json:"cell"`
 	Machine Machine  `json:"machine"`
@@ -19,7 +19,7 @@ type Interference struct {
 	Control []*Pair  `json:"control"` // with quality of service
 }
 
-// Pair is one victim beside one aggressor; figures are medians of the runs.
+// Pair is the result of one victim running with one aggressor. Its metrics are the medians of the runs.
 type Pair struct {
 	Victim    string `json:"victim"`
 	Aggressor string `json:"aggressor"`
@@ -33,29 +33,29 @@ type Pair struct {
 	quantiles [][][2]float64
 }
 
-// PairFigures are what one run of a pair showed.
+// PairFigures are the metrics of one run of a pair.
 type PairFigures struct {
 	P50           float64 `json:"victim_p50_us"`
 	P99           float64 `json:"victim_p99_us"`
 	P999          float64 `json:"victim_p999_us"`
 	IOPS          float64 `json:"victim_iops"`
-	P99Ratio      float64 `json:"victim_p99_ratio"` // to the same victim alone, in the same run
+	P99Ratio      float64 `json:"victim_p99_ratio"` // relative to the same victim alone, in the same run
 	AggressorRate float64 `json:"aggressor_mib_per_s"`
-	Throughput    float64 `json:"aggressor_throughput_ratio"` // to the same pair without quality of service; 1 when there is no aggressor
+	Throughput    float64 `json:"aggressor_throughput_ratio"` // relative to the same pair without quality of service; 1 when there is no aggressor
 	P50Ratio      float64 `json:"victim_p50_ratio"`
-	Unserved      float64 `json:"victim_unserved"` // operations that were due and did not begin in the window
+	Unserved      float64 `json:"victim_unserved"` // scheduled operations that did not start within the window
 	Cores         float64 `json:"cores"`           // kept busy by the cell and its clients
 	// CPURatio is the CPU time per byte of the aggressor, relative to the same pair without
 	// quality of service; 0 when there is no aggressor.
 	CPURatio float64 `json:"cpu_per_byte_ratio"`
 }
 
-// fields lists pointers to all figures, in one order.
+// fields returns pointers to all metrics, in a fixed order.
 func (f *PairFigures) fields() []*float64 {
 	return []*float64{&f.P50, &f.P99, &f.P999, &f.IOPS, &f.P99Ratio, &f.AggressorRate, &f.Throughput, &f.P50Ratio, &f.Unserved, &f.Cores, &f.CPURatio}
 }
 
-// list returns where pairs of a kind stand.
+// list returns the list that holds pairs of the given kind.
 func (r *Interference) list(off, echo bool) *[]*Pair {
 	switch {
 	case echo:
@@ -66,7 +66,7 @@ func (r *Interference) list(off, echo bool) *[]*Pair {
 	return &r.Pairs
 }
 
-// Add takes in one run of a pair. Its victim ran alone before.
+// Add records one run of a pair. The run of its victim alone must have been added first.
 func (r *Interference) Add(p *Pair, off, echo bool, run int) {
 	into := r.list(off, echo)
 	base := &p.PairFigures
@@ -91,7 +91,7 @@ func findPair(list []*Pair, victim, aggressor string) *Pair {
 	return nil
 }
 
-// Finish compares the two cells and makes medians.
+// Finish compares the results of the two cells and computes the medians.
 func (r *Interference) Finish() {
 	for _, p := range slices.Concat(r.Pairs, r.Off, r.Control) {
 		off := findPair(r.Off, p.Victim, p.Aggressor)
@@ -106,7 +106,7 @@ func (r *Interference) Finish() {
 	}
 }
 
-// summarize makes medians of the runs.
+// summarize computes the medians of the runs.
 func (p *Pair) summarize() {
 	var least, greatest PairFigures
 	p.PairFigures, least, greatest = Summarize(p.runs)
@@ -122,7 +122,7 @@ func (p *Pair) summarize() {
 	p.Quantiles = p.quantiles[best]
 }
 
-// Text writes the matrix for people.
+// Text writes the matrix in human-readable form.
 func (r *Interference) Text(w io.Writer) {
 	fmt.Fprintf(w, "%d+%d on %d chunk servers, devices %s; %d cores, %.2f used by other processes; %g s per window, %d runs\n",
 		r.Cell.K, r.Cell.M, r.Cell.ChunkServers, devicesText(r.Cell.Emulated), r.Machine.Cores, r.Machine.OtherCoresBusy, r.Run.Seconds, r.Run.Repeat)
@@ -140,7 +140,7 @@ func (r *Interference) Text(w io.Writer) {
 	}
 }
 
-// devicesText says what devices were measured on.
+// devicesText describes the devices that were measured.
 func devicesText(shape string) string {
 	if shape == "" {
 		return "not emulated"

@@ -23,8 +23,8 @@ func WriteInterference(dir string, r *Interference) (string, error) {
 	return writeReport(dir, r, page)
 }
 
-// sections have, for each victim, its latencies beside every aggressor, with
-// quality of service and without.
+// sections returns one section per victim. Each plots the victim's latencies under every aggressor, with and
+// without quality of service.
 func (r *Interference) sections() (list []section) {
 	all, _ := cases.NewMatrix("*:*,*:training-crowd") // These patterns always match.
 	for _, v := range append(all.Victims[cases.Alone], cases.Control()) {

@@ -24,7 +24,7 @@ func overTime(f Fault) string {
 	return chart.SVG()
 }
 
-// rowsOf returns the bars of the cases that want wants.
+// rowsOf returns the bars of the cases that want selects.
 func (r *Result) rowsOf(want func(Outcome) bool, value func(*Figures) float64, withCeiling bool) (rows []plot.Bar) {
 	for _, c := range r.Cases {
 		if strings.HasPrefix(c.Name, cases.CeilingPrefix) || !want(c) {
@@ -51,13 +51,14 @@ func (r *Result) find(name string) *Outcome {
 	return nil
 }
 
-// latencyPlot is the distributions of a few cases side by side.
+// latencyPlot is a plot that compares the latency distributions of a few cases.
 type latencyPlot struct {
 	title string
-	cases []string // names of healthy ones; those with a server stopped or slow stand beside
+	cases []string // names of healthy cases; their degraded and limping variants are plotted too
 }
 
-// latencyPlots has every case once, few enough in each plot to tell the colours apart.
+// latencyPlots returns plots that cover every case once. Each has few enough cases that the colours are
+// distinguishable.
 func latencyPlots() []latencyPlot {
 	return []latencyPlot{
 		{"4 KiB reads", []string{"randread-4k-qd1", "randread-4k-qd32"}},
@@ -70,7 +71,7 @@ func latencyPlots() []latencyPlot {
 	}
 }
 
-// latencyPlots draws those that have a case in the result.
+// latencyPlots draws the plots that have at least one case in the result.
 func (r *Result) latencyPlots() (list []string) {
 	for _, p := range latencyPlots() {
 		var names []string
@@ -82,7 +83,7 @@ func (r *Result) latencyPlots() (list []string) {
 	return list
 }
 
-// curvesOf returns the distributions of cases, each with its ceiling's once.
+// curvesOf returns the latency distributions of the named cases and, once each, those of their ceilings.
 func (r *Result) curvesOf(names ...string) (curves []plot.Curve) {
 	shown := map[string]bool{}
 	for _, name := range names {

@@ -8,8 +8,8 @@ import (
 	"strake/internal/errs"
 )
 
-// Write writes DIR/report.html and DIR/bench.json and gives the path of the
-// former. The same result gives the same bytes.
+// Write writes DIR/report.html and DIR/bench.json and returns the path of the former. The same result always
+// produces the same bytes.
 func Write(dir string, r *Result) (string, error) {
 	page, err := reportPage(r)
 	if err != nil {

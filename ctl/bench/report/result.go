@@ -9,8 +9,7 @@ import (
 	"strake/ctl/bench/cases"
 )
 
-// Result is what a bench prints. Names and meanings in JSON are frozen; new ones
-// may come.
+// Result is the output of a benchmark. The JSON names and their meanings are stable, but new ones may be added.
 type Result struct {
 	Cell    CellInfo  `json:"cell"`
 	Machine Machine   `json:"machine"`
@@ -20,19 +19,19 @@ type Result struct {
 	Gaps    []Gap     `json:"gaps,omitempty"`
 }
 
-// CellInfo is what was measured.
+// CellInfo describes the cell that was measured.
 type CellInfo struct {
 	K            int    `json:"k"`
 	M            int    `json:"m"`
 	ChunkServers int    `json:"chunk_servers"`
 	Sync         string `json:"sync"`
 	PageCache    string `json:"page_cache"`
-	Emulated     string `json:"emulated_device"`   // empty: the file system as it is
-	Address      string `json:"address,omitempty"` // of a cell that was there before
-	Counted      int    `json:"servers_counted"`   // those whose processor time is in the figures
+	Emulated     string `json:"emulated_device"`   // empty: no emulation
+	Address      string `json:"address,omitempty"` // set for an existing cell
+	Counted      int    `json:"servers_counted"`   // servers whose CPU time is included in the metrics
 }
 
-// Machine is what it was measured on.
+// Machine describes the machine on which the benchmark ran.
 type Machine struct {
 	Cores          int     `json:"cores"`
 	OtherCoresBusy float64 `json:"other_cores_busy"` // over the whole bench, idle stretches included
@@ -42,7 +41,7 @@ type Machine struct {
 	Go             string  `json:"go"`
 }
 
-// RunInfo is how it was measured.
+// RunInfo describes how the benchmark was run.
 type RunInfo struct {
 	Command    string    `json:"command"`
 	Version    string    `json:"version"`
@@ -56,7 +55,7 @@ type RunInfo struct {
 	Notes      []string  `json:"notes,omitempty"`
 }
 
-// Outcome is one case's result: each figure is the median of its runs.
+// Outcome is the result of one case. Each metric is the median of its runs.
 type Outcome struct {
 	Name       string `json:"name"`
 	BlockBytes int64  `json:"block_bytes"`
@@ -64,13 +63,13 @@ type Outcome struct {
 	Clients    int    `json:"clients"`
 	Figures
 	CeilingCase string `json:"ceiling_case"`
-	// Of a case with a server stopped or slow, to the same case of the same bench with all
-	// servers well: rate, p50 and p99; 0: that was not run.
+	// The rate, p50 and p99 of a case with a stopped or slow server, relative to the same case in the same
+	// benchmark with all servers healthy. They are 0 if the healthy case was not run.
 	RateToHealthy float64 `json:"rate_to_healthy,omitempty"`
 	P50ToHealthy  float64 `json:"p50_to_healthy,omitempty"`
 	P99ToHealthy  float64 `json:"p99_to_healthy,omitempty"`
-	// Of an aged-* or large-* case, relative to the same case on the first volume: the rate, and
-	// the CPU time per operation.
+	// The rate and the CPU time per operation of an aged-* or large-* case, relative to the same case on the
+	// first volume.
 	RateToBase float64 `json:"rate_to_base,omitempty"`
 	CPUToBase  float64 `json:"cpu_to_base,omitempty"`
 	// WorkingSet is how many bytes a read case ranges over.
@@ -84,7 +83,7 @@ type Outcome struct {
 	Quantiles [][2]float64 `json:"quantiles_us"`
 }
 
-// Figures are what one run of a case showed.
+// Figures are the metrics of one run of a case.
 type Figures struct {
 	Bytes          float64 `json:"bytes"`
 	Ops            float64 `json:"ops"`
@@ -102,13 +101,13 @@ type Figures struct {
 	CPUPerOp       float64 `json:"cpu_us_per_op"`
 	Copied         float64 `json:"copied_bytes_per_byte"`    // by the client, between socket and caller
 	Device         float64 `json:"device_bytes_per_byte"`    // written per byte written, or read per byte read
-	FromDisk       float64 `json:"disk_read_bytes_per_byte"` // of a read: what the kernel read from block devices for the chunk servers
+	FromDisk       float64 `json:"disk_read_bytes_per_byte"` // for reads: what the kernel read from block devices for the chunk servers
 	PeakMemory     float64 `json:"peak_rss_mib"`             // all processes
 	DegradedReads  float64 `json:"degraded_reads"`
 	HedgedReads    float64 `json:"hedged_reads"`
-	ExtraRequests  float64 `json:"extra_requests_per_request"` // for what other shards should have given, over all others
-	ExtraBytes     float64 `json:"extra_bytes_per_byte"`       // asked for by these
-	RatioToOne     float64 `json:"ratio_to_one_client"`        // of the clients' rate together; 0: there is one
+	ExtraRequests  float64 `json:"extra_requests_per_request"` // requests that replaced those to other shards, relative to all other requests
+	ExtraBytes     float64 `json:"extra_bytes_per_byte"`       // bytes that the extra requests asked for
+	RatioToOne     float64 `json:"ratio_to_one_client"`        // the clients' combined rate relative to one client's; 0 if there is only one
 
 	ClientCPU      float64 `json:"client_cpu_us_per_op"`
 	ChunkdCPU      float64 `json:"chunkd_cpu_us_per_op"` // all chunk servers
@@ -125,7 +124,7 @@ type Figures struct {
 	Verified       float64 `json:"verified_blocks"`
 }
 
-// fields lists pointers to all figures, in one order.
+// fields returns pointers to all metrics, in a fixed order.
 func (f *Figures) fields() []*float64 {
 	return []*float64{&f.Bytes, &f.Ops, &f.Seconds, &f.MiBPerS, &f.IOPS, &f.P50, &f.P90, &f.P99, &f.P999, &f.Worst,
 		&f.RatioToCeiling, &f.RatioToDisk, &f.CPUPerGiB, &f.CPUPerOp, &f.Copied, &f.Device, &f.FromDisk, &f.PeakMemory, &f.DegradedReads, &f.HedgedReads, &f.ExtraRequests, &f.ExtraBytes, &f.RatioToOne,
@@ -136,13 +135,13 @@ func (f *Figures) fields() []*float64 {
 // degraded is the share of operations that were degraded reads.
 func (f *Figures) degraded() float64 { return Ratio(f.DegradedReads, f.Ops) }
 
-// figuresOf points to a struct that lists its figures.
+// figuresOf is a pointer to a struct that can list its metrics.
 type figuresOf[F any] interface {
 	*F
 	fields() []*float64
 }
 
-// Summarize returns the median of each figure, and the least and greatest.
+// Summarize returns the median, minimum and maximum of each metric.
 func Summarize[F any, P figuresOf[F]](runs []F) (median, least, greatest F) {
 	for i := range P(&median).fields() {
 		var values []float64
@@ -181,8 +180,8 @@ func (r *Result) Compare() {
 	}
 }
 
-// Rounded keeps what is worth printing: four digits after the point below 100,
-// one above, none above a million.
+// Rounded rounds v for printing: to four decimal places below 100, to one below a million, and to an integer
+// above that.
 func Rounded(v float64) float64 {
 	switch a := math.Abs(v); {
 	case math.IsNaN(v) || math.IsInf(v, 0):
@@ -195,7 +194,7 @@ func Rounded(v float64) float64 {
 	return math.Round(v)
 }
 
-// Ratio is 0 where there is nothing to compare with.
+// Ratio returns a/b, or 0 if b is 0.
 func Ratio(a, b float64) float64 {
 	if b == 0 {
 		return 0

@@ -9,7 +9,7 @@ import (
 	"strake/ctl/bench/cases"
 )
 
-// Text writes the result for people: what came out, and what it cost.
+// Text writes the result in human-readable form: first the performance, then the resource costs.
 func (r *Result) Text(w io.Writer) {
 	fmt.Fprintf(w, "%s\n\n", r.headline())
 	var rates, costs [][]string
@@ -51,7 +51,7 @@ func (r *Result) Text(w io.Writer) {
 	}
 }
 
-// gapsText writes what faults cost, each figure beside its target.
+// gapsText writes the cost of each fault, with each metric next to its target.
 func (r *Result) gapsText(w io.Writer) {
 	if len(r.Gaps) == 0 {
 		return
@@ -89,7 +89,7 @@ func millis(v float64) string {
 	return fmt.Sprintf("%.0f", v)
 }
 
-// columns writes a table: names on the left, figures right-aligned.
+// columns writes a table: names on the left, numbers right-aligned.
 func columns(w io.Writer, header string, rows [][]string) {
 	rows = append([][]string{strings.Split(header, ",")}, rows...)
 	width := make([]int, len(rows[0]))
@@ -109,14 +109,14 @@ func columns(w io.Writer, header string, rows [][]string) {
 
 func micros(v float64) string { return fmt.Sprintf("%.0f", v) }
 
-// headline says in one line what was measured, how and beside what.
+// headline returns one line that describes what was measured, how, and under what other load.
 func (r *Result) headline() string {
 	devices := "real devices"
 	if r.Cell.Emulated != "" {
 		devices = "emulated devices " + r.Cell.Emulated
 	}
 	busy := ""
-	if len(r.Cases) > 0 { // else nobody looked
+	if len(r.Cases) > 0 { // otherwise it was not measured
 		busy = fmt.Sprintf(", %.2f used by other processes", r.Machine.OtherCoresBusy)
 	}
 	return fmt.Sprintf("%d+%d on %d chunk servers, %s, cache %s, %s; %d cores%s; working set %s, %s for writes, seed %d; %g s per run, %d runs",
@@ -124,16 +124,16 @@ func (r *Result) headline() string {
 		r.Machine.Cores, busy, BytesText(float64(r.Run.WorkingSet)), BytesText(float64(r.Run.WriteSet)), r.Run.Seed, r.Run.Seconds, r.Run.Repeat)
 }
 
-// busyRemark is from how many cores kept busy by others a figure is doubted.
+// busyRemark is the number of cores used by other processes above which a result is flagged as doubtful.
 const (
 	busyRemark = 0.2
-	namedBusy  = 3 // cases that the remark names
-	// hardlyDegraded is the share of degraded reads below which a case with a server
-	// stopped says nothing: a sixth is due with six servers.
+	namedBusy  = 3 // maximum number of cases that the remark names
+	// hardlyDegraded is the share of degraded reads below which a case with a stopped server is not
+	// meaningful. With six servers, the expected share is a sixth.
 	hardlyDegraded = 0.05
 )
 
-// remarks are what a reader must know to believe the figures.
+// remarks returns the caveats that a reader needs to interpret the results.
 func (r *Result) remarks() []string {
 	notes := r.Run.Notes
 	var busy []string

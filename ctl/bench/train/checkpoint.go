@@ -120,7 +120,7 @@ type CheckpointResult struct {
 	DeviceBytes float64 `json:"device_bytes_per_byte"` // of the loads
 }
 
-// Text writes the result for people.
+// Text writes the result in human-readable form.
 func (r *CheckpointResult) Text(w io.Writer) {
 	fmt.Fprintf(w, "checkpoint of %d MiB from %d ranks\nsave  %.2f s, %.0f MiB/s\nload  %.2f s, %.0f MiB/s, %.2f bytes from the devices for each byte\n",
 		r.Bytes/mib, r.Ranks, r.SaveS, r.Save, r.LoadS, r.Load, r.DeviceBytes)

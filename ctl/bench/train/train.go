@@ -79,7 +79,7 @@ type Result struct {
 	InferenceAloneP99US float64 `json:"inference_alone_p99_us"`
 }
 
-// Text writes the result for people.
+// Text writes the result in human-readable form.
 func (r *Result) Text(w io.Writer) {
 	fmt.Fprintf(w, "%s: %d files of about %.1f MiB, batches of %d, accelerators: %d\n", r.Model, r.Files, float64(r.FileBytes)/mib, r.BatchFiles, r.Accelerators)
 	fmt.Fprintf(w, "uncached reads  %.0f MiB/s, %.2f bytes from the devices for each byte\n", r.Uncached, r.DeviceBytes)

@@ -16,11 +16,11 @@ const magic = 0x6b6f6f6c2d61746b
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Stamp is what a block says of itself. The zero Stamp is a block of zeros.
+// Stamp identifies the content of a block. The zero Stamp stands for a block of zeros.
 type Stamp struct {
 	Block uint64 // its number
-	Op    uint64 // that wrote it, from 1
-	Index uint64 // in that operation
+	Op    uint64 // the operation that wrote it, from 1
+	Index uint64 // its position in that operation
 }
 
 // Fill writes a block that carries a stamp:
@@ -44,8 +44,7 @@ func fillOrdinary(p []byte, volume string, s Stamp) {
 	}
 }
 
-// Read returns a block's stamp. It is an error when the block is torn, of another
-// volume, or of another place.
+// Read returns a block's stamp. It returns an error if the block is torn, or belongs to another volume or offset.
 func Read(p []byte, volume string, block uint64) (Stamp, error) {
 	le := binary.LittleEndian
 	if isZero(p) {

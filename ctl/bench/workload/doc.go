@@ -3,16 +3,14 @@
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// Every block carries its volume, its number, the number of the operation that
-// wrote it and its place in that operation, under a checksum. Operations follow
-// from a seed, so the checker needs to know two things alone of a writer that was
-// killed: how many operations it began, and which of them were flushed.
+// Every block carries its volume, its number, the number of the operation that wrote it and its position in
+// that operation, all under a checksum. Operations are derived from a seed, so the checker needs only two
+// facts about a writer that was killed: how many operations it began, and which of them were flushed.
 //
 // What Check proves (docs/guarantees.md#guarantees): P1, every flushed operation is there; P2, the
 // content is exactly a prefix of the write order, down to the block; P3, no block
 // is wrong, foreign or torn.
 //
-// The order of writes is the order of calls: one goroutine makes them. Within an
-// operation, blocks are ordered as in its buffer, since a large write may be cut
-// into several stripes.
+// The order of writes is the order of calls: one goroutine issues them all. Within an operation, blocks are
+// ordered as in its buffer, since a large write may be cut into several stripes.
 package workload

@@ -13,32 +13,31 @@ import (
 )
 
 const (
-	// FightBlocks is how many blocks of a volume fighters fight over.
+	// FightBlocks is the number of a volume's blocks that fighters compete for.
 	FightBlocks = 4
 	// MaxFighters bounds the fighters of a volume.
 	MaxFighters = 16
 
-	turnMost    = 4                      // operations of a turn
+	turnMost    = 4                      // maximum operations in one turn
 	turnTimeout = 20 * time.Second       // of a turn
-	restMost    = 800 * time.Millisecond // between turns
+	restMost    = 800 * time.Millisecond // maximum pause between turns
 )
 
-// Fighter takes a volume from others by force, reads and writes single blocks
-// durably, and loses it again. What it does it tells in lines, which package
-// history reads; AT is the machine's monotonic clock in nanoseconds, the same for
-// all processes and containers of one machine:
+// Fighter repeatedly takes a volume from other writers by force, reads and durably writes single blocks, and
+// loses the volume again. It logs its operations in the following lines, which package history reads. AT is
+// the machine's monotonic clock in nanoseconds, which all processes and containers of one machine share.
 //
 //	write BLOCK VALUE AT   begins a write
 //	read BLOCK AT          begins a read
-//	done VALUE AT          ends what was begun last, which else may have taken place or not
+//	done VALUE AT          ends the last operation; without this line, its outcome is unknown
 //
-// A read counts when a durable write after it proves that its reader held the lease
-// still: a writer that was deposed may serve old bytes (docs/guarantees.md, P4).
+// A read counts only if a durable write after it proves that the reader still held the lease, because a
+// deposed writer may serve stale data (docs/guarantees.md, P4).
 type Fighter struct {
 	Cell   *client.Cell
 	Volume string    // of at least FightBlocks + MaxFighters blocks
 	Number int       // from 0, below MaxFighters
-	Out    io.Writer // takes each line in one call
+	Out    io.Writer // receives each line in one call
 
 	r *rand.Rand
 }
@@ -53,13 +52,13 @@ func (f *Fighter) Fight(ctx context.Context, seed uint64) error {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(time.Duration(f.r.Int64N(int64(restMost)))): // so that some turns are longer than others' rests
+		case <-time.After(time.Duration(f.r.Int64N(int64(restMost)))): // so that some turns outlast the other fighters' pauses
 		}
 	}
 	return nil
 }
 
-// turn takes the volume and works on some blocks, until it loses it.
+// turn takes the volume and performs a few operations. It stops early if it loses the volume.
 func (f *Fighter) turn(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, turnTimeout)
 	defer cancel()
@@ -79,7 +78,7 @@ func (f *Fighter) turn(ctx context.Context) error {
 		value := f.value()
 		f.say("write %d %d %d", block, value, Now())
 		if f.write(ctx, vol, block, value) != nil {
-			return nil // it may have taken place
+			return nil // the write may have taken effect
 		}
 		f.say("done %d %d", value, Now())
 	}
@@ -112,15 +111,15 @@ func (f *Fighter) write(ctx context.Context, vol *client.Volume, block, value ui
 	return vol.Flush(ctx)
 }
 
-// value is one that no other write has, not of another fighter's nor of an earlier
-// life of this one.
+// value returns a value that no other write has used, whether by another fighter or by an earlier incarnation
+// of this one.
 func (f *Fighter) value() uint64 { return uint64(Now())*MaxFighters + uint64(f.Number) }
 
 func (f *Fighter) say(format string, args ...any) { fmt.Fprintf(f.Out, format+"\n", args...) }
 
-// Now is the machine's monotonic clock in nanoseconds, by which fighters note.
+// Now returns the machine's monotonic clock in nanoseconds. Fighters use it for their timestamps.
 func Now() int64 {
 	var t unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &t) // fails for unknown clocks alone
+	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &t) // fails only for an unknown clock
 	return t.Nano()
 }

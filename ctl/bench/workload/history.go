@@ -6,20 +6,20 @@ import (
 	"io"
 )
 
-// History is what a volume must hold: the last stamp of every block after a
-// number of operations, all of which are there for sure.
+// History is the expected content of a volume: the last stamp of every block after a number of operations
+// that are known to be applied.
 type History struct {
 	volume string
 	blocks []Stamp
-	last   uint64 // the last operation that is there
+	last   uint64 // the last operation that is applied
 }
 
-// NewHistory is the history of a new volume.
+// NewHistory returns the history of a new volume.
 func NewHistory(volume string, blocks uint64) *History {
 	return &History{volume: volume, blocks: make([]Stamp, blocks)}
 }
 
-// Last is the last operation that is known to be there.
+// Last returns the last operation that is known to be applied.
 func (h *History) Last() uint64 { return h.last }
 
 // apply applies one block of an operation.
@@ -31,16 +31,15 @@ func (h *History) apply(op Op, i uint64) {
 	h.last = op.Number
 }
 
-// Crashed checks a volume after its writer's end. The writer followed the plan,
-// began operations up to `began`, and was told that those up to `flushed` are
-// durable. The history then stands at the operation that the volume's content
-// ends with.
+// Crashed checks a volume after its writer has died. The writer followed plan p, began the operations up to
+// `began`, and got acknowledgements that those up to `flushed` are durable. On success, the history has
+// advanced to the last operation that the volume contains.
 func (h *History) Crashed(r io.ReaderAt, p Plan, flushed, began uint64) error {
 	found, err := h.scan(r)
 	if err != nil {
 		return err
 	}
-	end := lastOp(found) // the content does not end before it
+	end := lastOp(found) // the content includes at least this operation
 	next, n := p.Ops(), p.First
 	for ; n < max(flushed, end); n++ {
 		h.applyAll(next())
@@ -79,8 +78,8 @@ func (h *History) applyAll(op Op) {
 	}
 }
 
-// Check checks a volume whose writer was not disturbed: all operations up to the
-// history's last are there, and nothing else.
+// Check checks a volume whose writer was not interrupted. It must contain all operations up to the history's
+// last, and nothing else.
 func (h *History) Check(r io.ReaderAt) error {
 	found, err := h.scan(r)
 	if err != nil {
@@ -89,7 +88,7 @@ func (h *History) Check(r io.ReaderAt) error {
 	return h.compare(found)
 }
 
-// Advance applies a plan's operations up to a number, without looking.
+// Advance applies a plan's operations up to number to, without checking the volume.
 func (h *History) Advance(p Plan, to uint64) {
 	next := p.Ops()
 	for n := p.First; n <= to; n++ {
@@ -118,7 +117,7 @@ func (h *History) scan(r io.ReaderAt) ([]Stamp, error) {
 	return found, nil
 }
 
-// compare tells the first blocks that differ.
+// compare returns an error that lists the first blocks that differ.
 func (h *History) compare(found []Stamp) error {
 	var bad []error
 	for b, want := range h.blocks {

@@ -13,25 +13,25 @@ type Op struct {
 	Discard bool   // else a write
 }
 
-// Plan says which operations a writer makes. The same plan gives the same ones.
+// Plan determines the operations that a writer performs. The same plan always produces the same operations.
 type Plan struct {
 	Volume string
 	Seed   uint64
 	First  uint64 // number of its first operation
 	Blocks uint64 // of the volume
-	Most   uint64 // blocks of one operation, at least 1
+	Most   uint64 // maximum blocks in one operation, at least 1
 
-	Every time.Duration // the least time between two operations; 0: as fast as it goes
+	Every time.Duration // minimum time between two operations; 0: no delay
 
-	// FlushEach has every operation followed by a flush, as a database's log has. The
-	// client then sends small writes as durable appends, and no Sync follows them.
+	// FlushEach follows every operation with a flush, as a database's log does. The client then sends small
+	// writes as durable appends, and no Sync follows them.
 	FlushEach bool
 
-	// Ordinary leaves the CRC at the end of each block out. With it, all blocks have the same CRC32C.
+	// Ordinary omits the CRC at the end of each block. With that CRC, all blocks have the same CRC32C.
 	Ordinary bool
 }
 
-// Ops returns the operations one after another.
+// Ops returns a function that yields the plan's operations in order.
 func (p Plan) Ops() func() Op {
 	random := rand.New(rand.NewPCG(p.Seed, p.First))
 	next := p.First

@@ -12,7 +12,7 @@ import (
 
 const (
 	flights    = 8  // writes in flight
-	flushAbout = 20 // operations between flushes, in the mean, unless the plan flushes each
+	flushAbout = 20 // mean operations between flushes, unless the plan flushes each
 )
 
 // Write runs a plan until ctx ends or an operation fails. It reports progress to w in
@@ -68,7 +68,7 @@ func fillOp(buf []byte, p Plan, op Op) []byte {
 	return buf[:op.Count*BlockSize]
 }
 
-// Progress reads a writer's lines; a last line that was cut off is left out.
+// Progress parses a writer's progress lines. It ignores a truncated last line.
 func Progress(lines string) (began, flushed uint64) {
 	for len(lines) > 0 {
 		end := -1
