@@ -4,17 +4,18 @@
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// What every verb promises (docs and tests rely on it):
+// Every command makes these promises, on which the docs and tests rely:
 //
-// I1. Exit code 0: done. 1: refused or failed, with a typed error on stderr.
-// 2: wrong usage. `strake status` alone gives 0 healthy, 1 degraded, 2 at risk.
+// I1. Exit code 0 means success, 1 a refusal or failure with a typed error on stderr, and 2 wrong usage. The
+// exception is `strake status`, which exits with 0 if the cell is healthy, 1 if it is degraded, and 2 if it
+// is at risk.
 //
-// I2. With -o json, stdout carries JSON alone, and an error is one line on stderr:
+// I2. With -o json, stdout carries only JSON, and an error is one line on stderr:
 // {"error":{"kind":...,"message":...,"hint":...}}.
 //
-// I3. Whatever destroys data says what would be lost and wants --yes.
+// I3. A command that destroys data says what would be lost and requires --yes.
 //
-// I4. SIGTERM and SIGINT end every verb in good order; a daemon exits 0 then.
+// I4. SIGTERM and SIGINT stop every command gracefully. A daemon then exits with 0.
 //
 // The commands and their framework, cli, are in internal/commands. The other packages of
 // internal are the programs behind them, and import no command.

@@ -74,7 +74,7 @@ func recordedCommit(info *debug.BuildInfo) string {
 	return ""
 }
 
-// build says what this program is.
+// build describes this binary.
 type build struct {
 	Version string         `json:"version"`
 	Go      string         `json:"go"`
@@ -83,8 +83,8 @@ type build struct {
 	RDMA    bool           `json:"rdma,omitempty"`
 }
 
-// formats are the versions of all that this program writes. Two builds with the
-// same ones read each other's.
+// formats returns the version of every format that this program writes. Two builds with the same versions can
+// read each other's data.
 func formats() map[string]int {
 	return map[string]int{
 		"checkpoint-manifest": checkpoint.Version, "frame": frame.Version, "wire": pb.WireVersion, "stripe-header": stripe.Version, "command": state.Version, "snapshot": state.Version,
@@ -95,6 +95,6 @@ func formats() map[string]int {
 	}
 }
 
-// Commit is set by the build (-ldflags "-X strake/ctl.Commit=..."); empty: what Go
-// recorded of the sources, if it did.
+// Commit is set by the build (-ldflags "-X strake/ctl.Commit=..."). If it is empty, the commit that Go
+// recorded is used, if there is one.
 var Commit string

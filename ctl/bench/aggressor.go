@@ -83,7 +83,7 @@ func (a *loader) begin(ctx context.Context) (err error) {
 	}
 	orders := []worker.Request{{Do: worker.DoOpen, Job: &j}}
 	if a.load.Clean {
-		j.Size -= j.Size / 4 / worker.BodyBytes * worker.BodyBytes // the first round always completes, long after a default window ends
+		j.Size -= j.Size / 4 / worker.BodyBytes * worker.BodyBytes // the first round outlasts a default window
 		orders = []worker.Request{{Do: worker.DoFill, Job: &j}, {Do: worker.DoOpen, Job: &j}}
 	}
 	for _, o := range orders {

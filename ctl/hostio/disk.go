@@ -87,7 +87,7 @@ func (s *sparseFile) hole(_ context.Context, n int64) error {
 	if err := s.skip(n); !errors.Is(err, syscall.EINVAL) {
 		return err
 	}
-	return syscall.EFBIG // lseek has another name for it
+	return syscall.EFBIG // lseek reports this as EINVAL
 }
 
 func (s *sparseFile) finish() error {
@@ -139,7 +139,7 @@ func (b *blockDevice) hole(ctx context.Context, n int64) error {
 		return unix.Fallocate(fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, b.at, aligned)
 	}
 	if aligned < minPunch || control(b.f, punch) != nil {
-		return WriteZeros(ctx, b, n) // this either works or gives the real error
+		return WriteZeros(ctx, b, n) // this either works or returns the real error
 	}
 	if err := b.skip(aligned); err != nil {
 		return err

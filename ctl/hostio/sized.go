@@ -12,8 +12,8 @@ import (
 	"strake/internal/errs"
 )
 
-// sizedFile reads a regular file or block device up to the size it had when it was
-// opened. A file that shrinks meanwhile is an error; any other change is noted.
+// sizedFile reads a regular file or block device up to the size it had when it was opened. A file that
+// shrinks meanwhile is an error; any other change produces a warning.
 type sizedFile struct {
 	f       *os.File
 	name    string
@@ -60,8 +60,8 @@ func (s *sizedFile) finish() error {
 	return io.EOF
 }
 
-// seek returns where the next data or hole begins at or after an offset, at most at the
-// end. A file that cannot say is all data.
+// seek returns where the next data or hole begins at or after an offset, at most at the end. A file that
+// cannot report its holes is treated as all data.
 func (s *sizedFile) seek(at int64, whence int) int64 {
 	next, err := s.f.Seek(at, whence)
 	switch {

@@ -52,7 +52,7 @@ func (f *Fighter) Fight(ctx context.Context, seed uint64) error {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(time.Duration(f.r.Int64N(int64(restMost)))): // so that some turns outlast the other fighters' pauses
+		case <-time.After(time.Duration(f.r.Int64N(int64(restMost)))): // so that turns can outlast others' pauses
 		}
 	}
 	return nil

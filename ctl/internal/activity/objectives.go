@@ -10,7 +10,7 @@ import (
 	"strake/internal/pb/objectivepb"
 )
 
-// sloMissed is the part of requests that an objective lets take longer.
+// sloMissed is the fraction of requests that may exceed an objective's latency.
 const sloMissed = 0.01
 
 // The values of Attainment.Verdict. Scripts read them.
@@ -22,7 +22,7 @@ const (
 	VerdictClientsUnknown = "clients-unknown"
 )
 
-// Attainment is how a class's objective was kept.
+// Attainment reports how well a class's objective was met.
 type Attainment struct {
 	Class string `json:"class"`
 	P99Ns int64  `json:"p99_ns"`
@@ -31,11 +31,11 @@ type Attainment struct {
 	Enforced bool `json:"enforced"`
 
 	Compliance          // at the chunk servers
-	Silent     []uint64 `json:"silent_servers,omitempty"` // their requests are not counted
+	Silent     []uint64 `json:"silent_servers,omitempty"` // unresponsive servers, whose requests are not counted
 	// ServerRestartedAt is the latest restart of a chunk server in the last hour. Its earlier requests are not counted.
 	ServerRestartedAt time.Time `json:"server_restarted_at,omitzero"`
 
-	// Clients is nil if the leader's release does not collect the clients' figures.
+	// Clients is nil if the leader's release does not collect the clients' metrics.
 	Clients *ClientAttainment `json:"clients,omitempty"`
 	// Verdict combines the servers' and the clients' last hour.
 	Verdict string `json:"verdict"`
@@ -48,7 +48,7 @@ type Attainment struct {
 // Compliance is the share of requests that met an objective, as one side measured them.
 type Compliance struct {
 	Judged5m uint64  `json:"judged_5m"`
-	Kept5m   float64 `json:"kept_5m"` // part of the requests; 1 when there were none
+	Kept5m   float64 `json:"kept_5m"` // fraction of the requests; 1 when there were none
 	Burn5m   float64 `json:"burn_5m"` // 1: exactly as many late ones as the objective allows
 	Judged1h uint64  `json:"judged_1h"`
 	Kept1h   float64 `json:"kept_1h"`
@@ -56,7 +56,7 @@ type Compliance struct {
 	Met      bool    `json:"met"` // over the hour
 }
 
-// Objectives asks a cell how well its objectives are kept. A tenant gets only the figures of its own clients.
+// Objectives asks a cell how well its objectives are met. A tenant gets only the metrics of its own clients.
 func Objectives(ctx context.Context, cell *client.Cell) ([]Attainment, error) {
 	classes, err := cell.Classes(ctx)
 	if err != nil {

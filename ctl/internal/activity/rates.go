@@ -14,7 +14,7 @@ import (
 	"strake/internal/pb/objectivepb"
 )
 
-// ClassRate is what a class got between two samples, on every device or on one.
+// ClassRate is the activity of a class between two samples, on all devices or on one.
 type ClassRate struct {
 	Class       string  `json:"class"`
 	Number      uint32  `json:"number"`
@@ -30,16 +30,16 @@ type ClassRate struct {
 	ServiceP99  float64 `json:"service_p99_us"`
 	ServiceP999 float64 `json:"service_p999_us"`
 	Gated       float64 `json:"gated_per_s"`  // writes that waited before their payload was read
-	GateMean    float64 `json:"gate_mean_us"` // how long those did
-	Throttled   float64 `json:"throttled"`    // part of the time, of all devices
-	DeviceTime  float64 `json:"device_time"`  // part of all devices' time
+	GateMean    float64 `json:"gate_mean_us"` // how long those writes waited
+	Throttled   float64 `json:"throttled"`    // fraction of the time, averaged over the devices
+	DeviceTime  float64 `json:"device_time"`  // fraction of all devices' time
 	Waiting     int     `json:"waiting"`
 	Refused     float64 `json:"refused_per_s"`
 	Reserved    int64   `json:"reserved_bytes_per_s"` // in the cell, by the class and its jobs
 	Limit       int64   `json:"limit_bytes_per_s"`    // in the cell, for each tenant
 
 	queue, service []uint64
-	gateTime       float64 // us a second
+	gateTime       float64 // us per second
 }
 
 // ServerRate is what a server did between two samples.
@@ -51,15 +51,15 @@ type ServerRate struct {
 	Ops       float64 `json:"ops_per_s"`
 	Network   float64 `json:"network_bytes_per_s"` // of the machine, the busier direction
 	Link      uint64  `json:"link_bytes_per_s"`    // 0: unknown
-	GC        float64 `json:"gc_pauses"`           // part of the time
-	RoundTrip float64 `json:"round_trip_us"`       // of a question to its control plane
+	GC        float64 `json:"gc_pauses"`           // fraction of the time
+	RoundTrip float64 `json:"round_trip_us"`       // of a request to its control plane
 	Running   int     `json:"running"`
 	Waiting   int     `json:"waiting"`
 	Width     int     `json:"width"`
 	Error     string  `json:"error,omitempty"`
 }
 
-// VolumeRate is what a volume got between two samples.
+// VolumeRate is the activity of a volume between two samples.
 type VolumeRate struct {
 	Volume     uint64  `json:"volume"`
 	Name       string  `json:"name,omitempty"`
@@ -73,26 +73,26 @@ type VolumeRate struct {
 	times []uint64
 }
 
-// Rates is everything between two samples.
+// Rates is all activity between two samples.
 type Rates struct {
 	Seconds float64      `json:"seconds"`
 	Classes []ClassRate  `json:"classes"`
 	Servers []ServerRate `json:"servers"`
 	Volumes []VolumeRate `json:"volumes"`
-	// Calibrating is the part of all devices' time in which they were measured. That
-	// counts for their servers, and for no class.
+	// Calibrating is the fraction of all devices' time that was spent on calibration. It counts toward their
+	// servers, but not toward any class.
 	Calibrating float64 `json:"calibrating"`
 
 	PerDevice []ClassRate `json:"-"`
 }
 
-// Sample is what all servers said at one time.
+// Sample is a snapshot of the counters of all servers.
 type Sample struct {
 	At      time.Time
 	Servers []client.ServerFigures
 	Classes map[uint32]BookedClass
 	Volumes map[uint64]string
-	heirs   map[uint64]uint64 // a volume's id, by those that it had before rollbacks; a file system's, by those of its data volumes
+	heirs   map[uint64]uint64 // former ids to the volume's id; data volumes' ids to their file system's
 
 	Enforcements []client.Enforcement
 	reported     *objectivepb.GetClientLatencyReply // nil from a leader of an earlier release
@@ -109,7 +109,7 @@ func (l *Sample) addDataVolumes(ctx context.Context, cell *client.Cell) error {
 	return err
 }
 
-// TakeSample asks the cell for everything that rates are made of.
+// TakeSample asks the cell for everything that is needed to compute rates.
 func TakeSample(ctx context.Context, cell *client.Cell) (*Sample, error) {
 	l := &Sample{Classes: map[uint32]BookedClass{}, Volumes: map[uint64]string{}, heirs: map[uint64]uint64{}}
 	classes, err := cell.Classes(ctx)
@@ -152,8 +152,8 @@ func TakeSample(ctx context.Context, cell *client.Cell) (*Sample, error) {
 	return l, err
 }
 
-// Since compares a sample with an earlier one. Counters that went back, of a server that
-// started again, count from 0. One that gave none before has no rates yet.
+// Since computes the rates between an earlier sample and l. A counter that has decreased, because its server
+// restarted, counts from 0. A server without counters in the earlier sample has no rates yet.
 func (l *Sample) Since(before *Sample) *Rates {
 	r := &Rates{Seconds: max(l.At.Sub(before.At).Seconds(), 1e-3)}
 	classes, volumes, devices := map[uint32]*ClassRate{}, map[uint64]*VolumeRate{}, 0
@@ -209,8 +209,8 @@ func (l *Sample) onDevices(now, was *client.ServerFigures, seconds float64) (lis
 	return list
 }
 
-// fitTimes keeps what classes take of a device within all of its time. Costs are
-// estimates and may be too high; tenants may be throttled at the same time.
+// fitTimes caps the fractions of a device's time at 1. The classes' sum can exceed that, because costs are
+// estimates that may be too high, and because several tenants may be throttled at the same time.
 func fitTimes(list []ClassRate) {
 	busy := map[uint64]float64{}
 	for _, c := range list {
@@ -231,7 +231,8 @@ func (r *Rates) finish(classes map[uint32]*ClassRate, volumes map[uint64]*Volume
 		}
 	}
 	for _, c := range classes {
-		// Devices' parts don't add up to these: they are told once for each tenant, and move while servers are asked.
+		// The devices' shares do not add up to these values: they are reported once per tenant, and they
+		// shift while the servers are being queried.
 		b := l.Classes[c.Number]
 		c.Reserved, c.Limit = b.Reservation.Bytes+b.ByJobs.Bytes, b.Limit.Bytes
 		c.finish(ends, devices)
@@ -297,7 +298,7 @@ func (c *ClassRate) add(o ClassRate) {
 	c.queue, c.service = addCounts(c.queue, o.queue), addCounts(c.service, o.service)
 }
 
-// finish makes quantiles, and of sums over so many devices parts of their time.
+// finish computes the quantiles, and turns sums over the given number of devices into fractions of their time.
 func (c *ClassRate) finish(ends []time.Duration, devices int) {
 	c.Throttled, c.DeviceTime = c.Throttled/float64(max(1, devices)), c.DeviceTime/float64(max(1, devices))
 	c.QueueP50, c.QueueP99, c.QueueP999 = quantile(c.queue, ends, 0.5), quantile(c.queue, ends, 0.99), quantile(c.queue, ends, 0.999)
@@ -307,7 +308,7 @@ func (c *ClassRate) finish(ends []time.Duration, devices int) {
 	}
 }
 
-// per is a counter's growth a second.
+// per returns a counter's growth per second.
 func per(now, was uint64, seconds float64) float64 {
 	if now < was {
 		was = 0
@@ -340,8 +341,7 @@ func addCounts(a, b []uint64) []uint64 {
 	return out
 }
 
-// quantile is the end, in us, of the bucket that holds a part of all counts; 0 when
-// there are none.
+// quantile returns the upper bound, in us, of the bucket that holds quantile q. It returns 0 if there are no counts.
 func quantile(counts []uint64, ends []time.Duration, q float64) float64 {
 	total := uint64(0)
 	for _, n := range counts {

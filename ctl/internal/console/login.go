@@ -33,8 +33,8 @@ type logins struct {
 
 type attempts struct {
 	failures int
-	since    time.Time // of the first of them
-	user     string    // that has logged in last
+	since    time.Time // time of the first failure
+	user     string    // the user that logged in last
 	loggedIn time.Time
 }
 
@@ -42,7 +42,8 @@ func newLogins(password string, log *slog.Logger) *logins {
 	return &logins{password: sha256.Sum256([]byte(password)), log: log, visitors: map[netip.Prefix]*attempts{}}
 }
 
-// check reports whether a request has the password. If its address must wait, it does not look.
+// check reports whether a request has the right password. If the request's address is rate limited, check
+// returns the wait without comparing the password.
 func (l *logins) check(r *http.Request) (ok bool, wait time.Duration) {
 	user, given, tried := r.BasicAuth()
 	if !tried { // every browser begins like this

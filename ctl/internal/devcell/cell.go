@@ -87,8 +87,8 @@ func Start(ctx context.Context, o Options, log *slog.Logger, progress func(forma
 	return d, nil
 }
 
-// startChunkds starts a chunk server on each device, one after another: ids are given in
-// the order of registration, and people take the number in a name for the id.
+// startChunkds starts a chunk server on each device, one after another: ids are assigned in the order of
+// registration, and people take the number in a name for the id.
 func (d *Cell) startChunkds(ctx context.Context, devices []string, o Options, log *slog.Logger, progress func(format string, args ...any)) error {
 	progress("starting %d chunk servers", len(devices))
 	for i, dir := range devices {
@@ -124,7 +124,7 @@ func (d *Cell) startAgent(ctx context.Context, o Options, log *slog.Logger) {
 	d.Socket = cfg.Socket
 }
 
-// sharedBy opens devices that lie on one disk.
+// sharedBy returns a function that opens devices which share one disk.
 func sharedBy(devices int) func(dir string) (vfs.FS, error) {
 	return func(dir string) (vfs.FS, error) {
 		below, err := vfs.NewOS(dir)
@@ -149,7 +149,7 @@ func (d *Cell) Stop() error {
 	return errors.Join(err, group.Wait(), d.janitor.Close(), d.Meta.Close())
 }
 
-// devDevices makes a directory for each chunk server.
+// devDevices creates a directory for each chunk server.
 func devDevices(o Options) (list []string, err error) {
 	for i := range o.Chunkds {
 		dir := filepath.Join(o.Dir, fmt.Sprintf("chunkd-%d", i+1))
@@ -161,9 +161,9 @@ func devDevices(o Options) (list []string, err error) {
 	return list, nil
 }
 
-// serveMetrics serves the metrics of all the cell's servers at one endpoint, those of
-// chunk servers with the label server. With one for each, Go's and the machine's
-// metrics would count as often as there are servers.
+// serveMetrics serves the metrics of all the cell's servers at one endpoint. Those of chunk servers have the
+// label server. With an endpoint per server, the metrics of the Go runtime and of the machine would be
+// counted once for every server.
 func (d *Cell) serveMetrics(ctx context.Context, address string, log *slog.Logger) (err error) {
 	if address == "" {
 		return nil

@@ -30,7 +30,7 @@ type Machine struct {
 	Usage       func(dir string) (vfs.Usage, error)
 	Addresses   func() ([]netip.Addr, error) // of its interfaces
 	DCB         func(netdev string) (DCB, error)
-	QEMU        func(context.Context) string // what QEMU says of its version; empty or nil without it
+	QEMU        func(context.Context) string // QEMU's version output; empty or nil without QEMU
 }
 
 // ThisMachine returns the machine that the program runs on.

@@ -69,7 +69,7 @@ type Case struct {
 	RatioToVolume float64 `json:"ratio_to_volume"`
 }
 
-// Result is that of Run.
+// Result is the result of Run.
 type Result struct {
 	Nodes  int    `json:"nodes"`
 	Direct bool   `json:"direct"`
@@ -149,7 +149,7 @@ func fillVolume(ctx context.Context, cell *client.Cell, size int64) (*client.Vol
 	return cell.Open(ctx, "baseline", client.OpenOptions{})
 }
 
-// object returns the one with a number, as a node sees it that is so many places after its writer.
+// object returns object i as seen from the node that is after positions past the object's writer.
 func (r *run) object(c *Case, i, after int) object {
 	return object{dir: r.mounts[(i+after)%r.Nodes], key: uint64(c.ObjectBytes)<<20 + uint64(i), direct: !r.Buffered}
 }

@@ -32,7 +32,7 @@ func content(n int64) []byte {
 	return p
 }
 
-// stamp makes content the object's own, in each block.
+// stamp writes the object's key into each block of p.
 func (o object) stamp(p []byte) {
 	for at := 0; at < len(p); at += layout.BlockSize {
 		binary.LittleEndian.PutUint64(p[at:], o.key)

@@ -6,7 +6,7 @@ import "fmt"
 type Bar struct {
 	Name           string
 	Value, Ceiling float64 // Ceiling 0: none
-	Low, High      float64 // least and greatest of the runs; equal: one run
+	Low, High      float64 // minimum and maximum of the runs; equal for a single run
 	Series         int     // bars of one series share a colour
 }
 

@@ -21,7 +21,7 @@ const (
 	lastNines = 4.0
 )
 
-// nines is the vertical place of a percentile: 90 is 1, 99 is 2, 99.9 is 3.
+// nines returns the vertical position of a percentile: 1 for 90, 2 for 99, 3 for 99.9.
 func nines(percent float64) float64 {
 	if percent >= 100 {
 		return lastNines
@@ -75,7 +75,7 @@ func (d *drawing) legend(i int, name string, dashed bool) {
 	d.text(curveRight+40, y+4, "start", "#000", name)
 }
 
-// durationText writes microseconds as people read them.
+// durationText formats microseconds in human-readable form.
 func durationText(us float64) string {
 	switch {
 	case us >= 1e6:

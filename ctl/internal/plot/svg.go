@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// palette is for lines and bars; its colours stay apart for the colour-blind.
+// palette returns the colour of line or bar i. Colour-blind readers can distinguish the colours.
 func palette(i int) string {
 	colours := []string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#56b4e9", "#e69f00", "#7f3c8d", "#444444"}
 	return colours[i%len(colours)]
@@ -20,7 +20,7 @@ const (
 	gridGrey    = "#e4e6e9"
 )
 
-// drawing is an SVG that grows.
+// drawing is an SVG under construction.
 type drawing struct{ strings.Builder }
 
 func newDrawing(width, height float64, title string) *drawing {
@@ -117,7 +117,7 @@ func niceTop(v float64) float64 {
 	return max(step, math.Ceil(v/step)*step)
 }
 
-// figureText writes a value as an axis shows it.
+// figureText formats a value for an axis.
 func figureText(v float64) string {
 	switch {
 	case v >= 1e6:

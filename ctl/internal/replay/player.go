@@ -46,7 +46,7 @@ type due struct {
 	at time.Time
 }
 
-// play sends the requests that each visits, and returns when they have completed or one has failed.
+// play sends the requests that the function each yields, and returns when they have completed or one has failed.
 func (p *player) play(ctx context.Context, each func(visit func(iotrace.Record) error) error) error {
 	group, ctx := errgroup.WithContext(ctx)
 	queue := make(chan due)

@@ -1,2 +1,2 @@
-// Package statustext has the words in which both the commands and the console describe a cell.
+// Package statustext provides the text with which both the commands and the console describe a cell.
 package statustext

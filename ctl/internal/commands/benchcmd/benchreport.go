@@ -41,7 +41,7 @@ directory is in memory.`,
 	return c
 }
 
-// report measures, or reads what was measured before, and draws it.
+// report runs the benchmarks, or reads an earlier result, and writes the report.
 func (a *app) report(cmd *cobra.Command, o bench.Options, dir, from string) (string, error) {
 	if from == "" {
 		o.Faults = !cmd.Flags().Changed("cell")

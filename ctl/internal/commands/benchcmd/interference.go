@@ -61,7 +61,7 @@ if --pairs spells its name out. Its victims are inference-32k, inference-64k and
 	return c
 }
 
-// throwaway completes the options of a bench that does harm to cells of its own.
+// throwaway completes the options of a destructive benchmark, which runs in temporary cells.
 func (a *app) throwaway(cmd *cobra.Command, o *bench.Options, bytes cli.Size) error {
 	if o.Dir == "" && o.Emulate != "" {
 		o.Dir = inMemory()
@@ -72,12 +72,12 @@ func (a *app) throwaway(cmd *cobra.Command, o *bench.Options, bytes cli.Size) er
 
 const (
 	memoryDir = "/dev/shm"
-	// matrixBytes is what the matrix may write before it is removed.
+	// matrixBytes is how much the matrix may write before its data is removed.
 	matrixBytes = 8 << 30
 )
 
-// inMemory is a file system in memory with room for the matrix, "" when there is
-// none: the machine's own disk must not be slower than the devices it emulates.
+// inMemory returns a directory on tmpfs with room for the matrix, or "" if there is none. The real storage
+// must not be slower than the devices that it emulates.
 func inMemory() string {
 	var s unix.Statfs_t
 	if err := unix.Statfs(memoryDir, &s); err != nil || s.Type != unix.TMPFS_MAGIC || uint64(s.Bsize)*s.Bavail < matrixBytes {
@@ -86,7 +86,7 @@ func inMemory() string {
 	return memoryDir
 }
 
-// pairProgress tells on stderr what runs and what came out; nothing with -o json.
+// pairProgress returns a function that prints each pair's result on stderr. With -o json it prints nothing.
 func (a *app) pairProgress() func(bench.Event) {
 	if a.JSON() {
 		return func(bench.Event) {}

@@ -15,7 +15,7 @@ import (
 	"strake/internal/layout"
 )
 
-// numbered makes a verb on one server or device.
+// numbered returns a command that acts on one server or device.
 func (a *app) numbered(verb, what, short, example string, do func(context.Context, *client.Cell, uint64) error) *cobra.Command {
 	find, use := cli.ServerID, " ID|HOST"
 	if what == "device" {
@@ -38,7 +38,7 @@ func (a *app) numbered(verb, what, short, example string, do func(context.Contex
 	}
 }
 
-// drain makes the verb for a server or a device.
+// drain returns the drain command for a server or a device.
 func (a *app) drain(what string) *cobra.Command {
 	var o client.DrainOptions
 	c := a.numbered("drain", what, "move all shards off a "+what+" and place no new ones on it",
@@ -63,7 +63,7 @@ func (a *app) drain(what string) *cobra.Command {
 	return c
 }
 
-// undrain makes the verb for a server or a device.
+// undrain returns the undrain command for a server or a device.
 func (a *app) undrain(what string) *cobra.Command {
 	return a.numbered("undrain", what, "cancel a drain", "  strake "+what+" undrain 3", func(ctx context.Context, cell *client.Cell, id uint64) (err error) {
 		devices := []uint64{id}
@@ -179,7 +179,7 @@ func (a *app) replaceDevice(ctx context.Context, cell *client.Cell, id uint64, y
 	return errs.New(errs.NotFound, op, "it is not known").WithHint("`strake server ls` lists devices")
 }
 
-// orDrain advises a drain where the device can be read and the cell would take one.
+// orDrain returns a hint to drain the device instead, if it is readable and the cell would accept a drain.
 func orDrain(ctx context.Context, cell *client.Cell, d *client.DeviceInfo) string {
 	if d.State != "up" && d.State != "limping" || cell.MayChangeDevice(ctx, d.ID, client.DrainDevices) != nil {
 		return ""
@@ -187,5 +187,6 @@ func orDrain(ctx context.Context, cell *client.Cell, d *client.DeviceInfo) strin
 	return fmt.Sprintf("; `strake device drain %d` moves its shards first, with no loss of redundancy", d.ID)
 }
 
-// objects tells a refusal from the answer of a leader that is too old to be asked beforehand.
+// objects reports whether err is a refusal, as opposed to the reply of a leader that is too old to support
+// the advance check.
 func objects(err error) bool { return err != nil && errs.KindOf(err) != errs.Version }

@@ -67,7 +67,7 @@ type eventReader struct {
 	last   uint64 // the ID of the last event that it has seen
 }
 
-// next returns all that are new.
+// next returns the events that are new since the last call.
 func (r *eventReader) next(ctx context.Context) (list []client.Event, _ error) {
 	for {
 		page, err := r.cell.Events(ctx, r.last, eventsPage)

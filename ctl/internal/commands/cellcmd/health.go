@@ -14,11 +14,11 @@ import (
 	"strake/proto/rpc"
 )
 
-// healthTimeout bounds one question.
+// healthTimeout bounds one health check.
 const healthTimeout = 3 * time.Second
 
-// defaultDaemons is where a host's daemons answer unless told otherwise: a
-// metadata server, and the control plane of a chunk server.
+// defaultDaemons are the default addresses of a host's daemons: a metadata server, and the control plane of a
+// chunk server.
 var defaultDaemons = []string{cli.DefaultCell, "127.0.0.1:8410"}
 
 func (a *app) healthCommand() *cobra.Command {
@@ -48,8 +48,7 @@ tried and one must pass. For the health of the whole cell, use strake status.`,
 	return c
 }
 
-// askAny asks each daemon; the first that says yes is enough. The error is the
-// last one's.
+// askAny checks each daemon in turn and returns the first that passes. If none does, it returns the last error.
 func askAny(ctx context.Context, policy network.Policy, addresses []string, question string) (addr string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()

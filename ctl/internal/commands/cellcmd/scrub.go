@@ -78,7 +78,7 @@ func (a *app) scrub(ctx context.Context, start, deep bool) error {
 	})
 }
 
-// scrubStartText tells where a cycle begins, and where none does.
+// scrubStartText prints on how many devices a cycle starts, and why it does not start on the others.
 func scrubStartText(w io.Writer, list []client.ScrubInfo) {
 	var begun, queued int
 	for i := range list {

@@ -32,18 +32,17 @@ var (
 	globalKeys = append([]string{"cell", "class", "tenant", "credentials", "trusted-fabric"}, rdmaKeys...)
 )
 
-// daemonSections are the tables of the configuration file: the flags of these
-// nouns' daemons can stand there, and in variables such as STRAKE_META_DIR.
+// daemonSections are the tables of the configuration file. The flags of these daemons can be set there, and
+// in variables such as STRAKE_META_DIR.
 var daemonSections = []string{"meta", "chunkd", "agent", "dev"}
 
-// config is what a flag, a variable or the configuration file decides, in this
-// order.
+// config holds the settings from flags, variables and the configuration file, in that order of precedence.
 type config struct {
 	Cell          string
 	FileCell      string // Cell without flags and variables
 	Class         string
-	Job           string // whose reservation I/O counts against
-	Tenant        string // that clients act for; empty: the certificate decides
+	Job           string // the job whose reservation the I/O counts against
+	Tenant        string // the tenant that clients act for; empty: the certificate decides
 	Credentials   string // an absolute path, identity.None or empty
 	TrustedFabric bool
 	RDMA          rdma.Settings
@@ -54,13 +53,14 @@ type config struct {
 	all  map[string]string // setting -> value
 }
 
-// loadConfig reads the configuration for a command, and gives a daemon's flags
-// the values that they have not been given on the command line.
+// loadConfig reads the configuration for a command. It also sets the daemon flags that were not given on the
+// command line.
 func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) {
 	getenv := func(name string) string { return configfile.VariableText(lookup(name)) }
 	c := config{from: map[string]string{}, all: map[string]string{}}
 	values, err := c.read(cmd.Context(), cmd.Flags(), getenv)
-	// Some commands have a --tenant of their own, with another meaning. Others go on after err.
+	// Some commands have a --tenant of their own, with another meaning. Tenant is set before err is checked
+	// because other commands continue after an error.
 	c.Tenant = strings.TrimSpace(c.choose(cmd.Root().PersistentFlags(), getenv, "tenant", values.Tenant, ""))
 	if err != nil {
 		return c, err
@@ -202,7 +202,7 @@ func (a *App) RDMAHost(log *slog.Logger) (*rdma.Host, error) {
 	return network.NewRDMA(a.Program.Network, a.Config.RDMA, func(server string, why *rdma.Fallback) { why.Log(log, server) })
 }
 
-// checkRDMA tells a user who asks a program without RDMA for it which one to install.
+// checkRDMA warns if RDMA is configured but this program was built without it, and says which program to install.
 func (a *App) checkRDMA(cmd *cobra.Command) error {
 	host, err := a.RDMAHost(nil)
 	asked := func(key string) bool { return a.Config.from[key] != "default" }
@@ -222,12 +222,12 @@ func (a *App) WarnOfAgentsRDMA() {
 // CellChosen reports whether a flag, a variable, the configuration file or a login names the cell.
 func (a *App) CellChosen() bool { return a.Config.from["cell"] != "default" }
 
-// VariableOf is the variable of a daemon's flag.
+// VariableOf returns the name of the environment variable for a setting.
 func VariableOf(key string) string {
 	return "STRAKE_" + strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(key))
 }
 
-// fill gives a daemon's flags their values from variables and the file.
+// fill sets a daemon's flags from variables and the file.
 func (c *config) fill(daemon *cobra.Command, section string, inFile map[string]any, getenv func(string) string) error {
 	var failed error
 	var known []string
@@ -276,7 +276,7 @@ func set(daemon *cobra.Command, f *pflag.Flag, from string, values []string) err
 	return nil
 }
 
-// daemonOf finds the command that runs a noun's daemon.
+// daemonOf returns the command that runs the named daemon.
 func daemonOf(root *cobra.Command, noun string) *cobra.Command {
 	for _, c := range root.Commands() {
 		if c.Name() != noun {
@@ -301,7 +301,7 @@ func (c config) lines() [][]string {
 	return rows
 }
 
-// keys are the settings, the global ones first.
+// keys returns the names of the settings, the global ones first.
 func (c config) keys() []string {
 	var keys []string
 	for k := range c.all {

@@ -20,7 +20,7 @@ func (u usageError) Unwrap() error { return u.error }
 // Usage marks err as wrong usage.
 func Usage(err error) error { return usageError{err} }
 
-// Usagef makes a usage error.
+// Usagef returns a formatted usage error.
 func Usagef(format string, args ...any) error {
 	return usageError{errs.New(errs.InvalidArgument, "", format, args...)}
 }
@@ -42,7 +42,7 @@ func (a *App) isUsage(err error) bool {
 	return errors.As(err, &u) || !a.began && !errors.As(err, &typed)
 }
 
-// asUsage gives wrong usage its kind, and a hint when it has none.
+// asUsage gives a usage error the kind InvalidArgument, and a hint if it has none.
 func asUsage(err error, command string) error {
 	hint := errs.HintOf(err)
 	if hint == "" {
@@ -51,7 +51,7 @@ func asUsage(err error, command string) error {
 	return errs.As(err, errs.InvalidArgument, "").(*errs.Error).WithHint("%s", hint)
 }
 
-// TakeOverHint adds how a command that has --force takes a volume from another writer.
+// TakeOverHint adds a hint to a LeaseHeld error that --force takes the volume from the other writer.
 func TakeOverHint(err error, command string) error {
 	if errs.KindOf(err) != errs.LeaseHeld {
 		return err
@@ -70,7 +70,7 @@ func (a *App) Waiting(w client.Waiting) {
 	a.bars.line(a.Err, fmt.Sprintf("strake: %s has waited for %d s: %s", w.Op, int64(w.For.Seconds()), w.Reason))
 }
 
-// PrintError writes an error to stderr: for people, or as one line of JSON.
+// PrintError writes an error to stderr, as text or as one line of JSON.
 func (a *App) PrintError(err error, asJSON bool) {
 	kind, message, hint := errs.KindOf(err), HideTokens(err.Error()), HideTokens(errs.HintOf(err))
 	if asJSON {

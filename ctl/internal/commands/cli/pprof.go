@@ -31,9 +31,9 @@ func (a *App) WithPprof(c *cobra.Command) *cobra.Command {
 	return c
 }
 
-// serveProfiles serves profiles until stop is called. They say much and ask
-// nothing of the reader, so an address beyond loopback is refused
-// (PermissionDenied). Other errors are those of network.Policy.Listen.
+// serveProfiles serves profiles until stop is called. Profiles reveal a lot and are served without
+// authentication, so an address other than loopback is refused (PermissionDenied). Other errors are those of
+// network.Policy.Listen.
 func (a *App) serveProfiles(ctx context.Context, address string) (stop func() error, err error) {
 	l, _, err := network.Policy{}.ListenForHTTP(ctx, address)
 	if err != nil {

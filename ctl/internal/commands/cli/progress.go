@@ -14,8 +14,8 @@ import (
 	"strake/internal/layout"
 )
 
-// Progress shows how far a long copy is: a bar on a terminal, else a line every
-// few seconds on stderr; nothing but the result with -o json.
+// Progress shows the progress of a long copy: a bar on a terminal, and otherwise a line on stderr every few
+// seconds. With -o json it prints nothing.
 type Progress struct {
 	pool  *mpb.Progress
 	bar   *mpb.Bar
@@ -27,8 +27,8 @@ type Progress struct {
 	next  time.Time
 }
 
-// bars knows the progress bar that is on the terminal, so that lines go above it.
-// The zero value works. Safe for concurrent use.
+// bars tracks the progress bar on the terminal, so that lines can be printed above it. The zero value is
+// ready to use. It is safe for concurrent use.
 type bars struct {
 	mu   sync.Mutex
 	pool *mpb.Progress // guarded by mu; nil while there is none
@@ -53,7 +53,7 @@ func (b *bars) line(out io.Writer, text string) {
 // lineEvery is how often a line is written when there is no terminal.
 const lineEvery = 5 * time.Second
 
-// NewProgress begins; total 0 means unknown.
+// NewProgress starts showing progress. A total of 0 means that it is unknown.
 func (a *App) NewProgress(what string, total int64) *Progress {
 	p := &Progress{out: a.Err, what: what, total: total, next: time.Now().Add(lineEvery)}
 	if a.JSON() {
@@ -97,7 +97,7 @@ func (p *Progress) line() string {
 	return fmt.Sprintf("%s: %s of %s (%d %%)", p.what, layout.SizeText(uint64(p.done)), layout.SizeText(uint64(p.total)), int(100*float64(p.done)/float64(p.total)))
 }
 
-// Finish leaves the bar as it stands.
+// Finish stops the bar and leaves it on the screen.
 func (p *Progress) Finish() {
 	if p.bar != nil {
 		p.bars.set(nil)

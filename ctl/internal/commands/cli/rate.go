@@ -7,10 +7,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// tinyRate is the rate below which a number without a unit was probably not meant as bytes a second.
+// tinyRate is the rate below which a number without a unit was probably not meant as bytes per second.
 const tinyRate = 1 << 20
 
-// rateValue is a flag's value in bytes a second.
+// rateValue is a flag's value in bytes per second.
 type rateValue struct {
 	lenient
 	typed string

@@ -112,8 +112,8 @@ func (a *App) AfterSignal(ctx context.Context, extra time.Duration) (context.Con
 	}
 }
 
-// Release runs a function that gives something back to the cell. After a signal it waits
-// only briefly, and then returns nil: the cell reclaims what an expired session held.
+// Release runs a function that releases a resource in the cell. After a signal it waits only briefly, and
+// then returns nil: the cell reclaims what an expired session held.
 func (a *App) Release(ctx context.Context, f func() error) error {
 	limit, cancel := a.AfterSignal(ctx, StopStep)
 	defer cancel()

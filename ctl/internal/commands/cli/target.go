@@ -63,8 +63,8 @@ func (a *App) WithTargetOptions(ctx context.Context, path string, o hostio.Targe
 	return f(to)
 }
 
-// PrintBeside is print for a command that wrote data to a target. If that is standard
-// output, the result goes to standard error, as one line if it is JSON.
+// PrintBeside is Print for a command that wrote data to a target. If that is standard output, the result goes
+// to standard error, as one line if it is JSON.
 func (a *App) PrintBeside(to *hostio.Target, v any, text func(io.Writer)) error {
 	if !to.IsStdout() {
 		return a.Print(v, text)

@@ -9,9 +9,9 @@ import (
 	"strake/internal/vfs"
 )
 
-// limited opens devices that say that they are no larger than a limit, whatever
-// the file system below has: for a directory that shares its disk with others.
-// The store refuses what would go beyond, as on a disk of that size.
+// limited returns a function that opens devices which report a size of at most limit, however large the
+// underlying file system is. It is for a directory that shares its disk with other users. The store refuses
+// writes beyond the limit, as it would on a disk of that size.
 func limited(limit uint64) func(dir string) (vfs.FS, error) {
 	return func(dir string) (vfs.FS, error) {
 		below, err := vfs.NewOS(dir)
@@ -22,26 +22,27 @@ func limited(limit uint64) func(dir string) (vfs.FS, error) {
 	}
 }
 
-// limitedFS is a file system with another Usage.
+// limitedFS is a file system that overrides Usage.
 type limitedFS struct {
 	vfs.FS
 	dir   string
 	limit uint64
 
 	mu   sync.Mutex
-	next *measure // guarded by mu: begins when the one in flight has ended; nil: none waits
+	next *measure // guarded by mu: starts after the walk in progress; nil if no caller waits
 	busy sync.Mutex
 }
 
-// measure is one walk over the directory, for all who asked before it began: what
-// was written before somebody asked is in what he is told.
+// measure is one walk over the directory, shared by all callers that asked before it began. A caller's result
+// therefore includes everything that was written before its call.
 type measure struct {
 	once sync.Once
 	used uint64 // bytes of the directory's files on the disk
 	err  error
 }
 
-// Usage tells the limit, and what is left of it and of the disk below.
+// Usage reports the limit as the total size. The free space is what is left of the limit or of the underlying
+// disk, whichever is less.
 func (l *limitedFS) Usage() (vfs.Usage, error) {
 	u, err := l.FS.Usage()
 	if err != nil {
@@ -66,11 +67,11 @@ func (l *limitedFS) walk(m *measure) {
 	l.busy.Lock()
 	defer l.busy.Unlock()
 	l.mu.Lock()
-	l.next = nil // who asks from now on is not served by this one
+	l.next = nil // later callers need a new walk
 	l.mu.Unlock()
 	m.err = filepath.WalkDir(l.dir, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
-			return nil // it went meanwhile
+			return nil // it was removed during the walk
 		}
 		if info, err := d.Info(); err == nil {
 			m.used += uint64(info.Sys().(*syscall.Stat_t).Blocks) * 512

@@ -73,7 +73,7 @@ func applyDevFlags(o devcell.Options, cache agentcmd.CacheFlags) error {
 	return cache.Apply(o.Agent)
 }
 
-// dev runs a cell until ctx ends or its metadata server can't go on.
+// dev runs a cell until ctx ends or its metadata server fails.
 func (a *app) dev(ctx context.Context, o devcell.Options, consoleAt string) (err error) {
 	if o.Dir == "" {
 		if o.Dir, err = os.MkdirTemp("", "strake-dev-"); err != nil {
@@ -89,7 +89,7 @@ func (a *app) dev(ctx context.Context, o devcell.Options, consoleAt string) (err
 	cell, err := devcell.Start(ctx, o, a.devLogger(o.Verbose), a.Infof)
 	if err != nil {
 		if ctx.Err() != nil {
-			return nil // stopped while it started
+			return nil // stopped during startup
 		}
 		return err
 	}
@@ -124,7 +124,7 @@ func (a *app) devConsole(ctx context.Context, listen, cell string, o devcell.Opt
 	return web, err
 }
 
-// devLogger logs warnings alone unless everything is asked for.
+// devLogger returns a logger that logs only warnings and errors unless verbose is set.
 func (a *app) devLogger(verbose bool) *slog.Logger {
 	level := slog.LevelWarn
 	if verbose {
@@ -137,7 +137,7 @@ func (a *app) devLogger(verbose bool) *slog.Logger {
 	return slog.New(slog.NewTextHandler(a.Err, options))
 }
 
-// devHelp says what to try.
+// devHelp prints the cell's addresses and some commands to try.
 func (a *app) devHelp(w io.Writer, o devcell.Options, address, metrics, web string) {
 	cell := ""
 	if address != cli.DefaultCell || address != a.Config.Cell {

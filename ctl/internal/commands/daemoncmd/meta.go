@@ -27,7 +27,7 @@ import (
 // copies the state first.
 const memberTimeout = time.Minute
 
-// minRebuildAfter is the least that --rebuild-after takes.
+// minRebuildAfter is the minimum value of --rebuild-after.
 const minRebuildAfter = 10 * time.Second
 
 func (a *app) metaCommand() *cobra.Command {
@@ -96,7 +96,7 @@ form the cell.`,
 		if err := a.applyMetaFlags(&cfg, shardLength, peers); err != nil {
 			return err
 		}
-		// This is no error, because a server that joins a cell later is configured like this.
+		// This is not an error, because a server that joins a cell later is configured like this.
 		if own := cmp.Or(cfg.Advertise, cfg.Listen); len(cfg.Peers) > 0 && !slices.Contains(cfg.Peers, own) {
 			warnings.Warn("this server is not among its peers, so it can only join a cell that exists", "address", own, "peers", peers,
 				"hint", "for a new cell, set listen or advertise to this machine's entry in peers")

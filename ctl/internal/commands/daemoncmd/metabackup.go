@@ -140,7 +140,7 @@ func afterRestore() []string {
 	}
 }
 
-// restoring completes a verb that makes a metadata server's directory of its argument.
+// restoring completes a command that creates a metadata server's directory from its argument.
 func (a *app) restoring(do func(context.Context, meta.Config, meta.Restoration) (backup.About, error), done string, c *cobra.Command) *cobra.Command {
 	var cfg meta.Config
 	var r meta.Restoration

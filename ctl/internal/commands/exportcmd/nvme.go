@@ -166,7 +166,7 @@ func (a *app) serveNVMe(ctx context.Context, cell *client.Cell, cfg nvmet.Config
 	gateway, err := nvmet.Start(ctx, cell, cfg)
 	if err != nil {
 		if ctx.Err() != nil {
-			return nil // stopped while it started
+			return nil // stopped during startup
 		}
 		return err
 	}

@@ -55,7 +55,7 @@ func classTable(w io.Writer, list []activity.BookedClass) {
 	cli.Table(w, []string{"CLASS", "WEIGHT", "RESERVATION", "JOBS", "RESERVED BY JOBS", "LIMIT", "DEVICE TARGET", "OBJECTIVE", "DSCP"}, rows)
 }
 
-// RateText writes a rate as people read it.
+// RateText formats a rate in human-readable form.
 func RateText(r client.Rate) string {
 	switch {
 	case r.Bytes == 0 && r.Ops == 0:
@@ -124,8 +124,7 @@ func classText(w io.Writer, c client.Class, more ...[2]string) {
 		{"dscp", dscpText(c)}}, more...))
 }
 
-// classFlags are the figures that class set and class add take. Only those that
-// are given change the class.
+// classFlags are the settings that class set and class add take. Only those that are given change the class.
 type classFlags struct {
 	weight, reserveOps, limitOps int64
 	reserve, limit, sloSize      cli.Size
@@ -148,7 +147,7 @@ func (o *classFlags) add(f *pflag.FlagSet) {
 	f.Var(&o.dscp, "dscp", "mark the class's packets with this code point: 0 to 63, or a name such as EF, AF21 or CS1; 0: unmarked")
 }
 
-// into changes what was given, and reports whether anything was.
+// into applies the flags that were given to c, and reports whether there were any.
 func (o *classFlags) into(f *pflag.FlagSet, c *client.Class) (given bool) {
 	set := func(name string, change func()) {
 		if f.Changed(name) {
@@ -174,8 +173,7 @@ func (o *classFlags) into(f *pflag.FlagSet, c *client.Class) (given bool) {
 	return given
 }
 
-// check refuses a weight of 0: who gives it means no share, and the cell would take it
-// for the default.
+// check refuses a weight of 0. The user would mean no share at all, but the cell would treat it as the default.
 func (o *classFlags) check(f *pflag.FlagSet, op string) error {
 	if f.Changed("weight") && o.weight == 0 {
 		return errs.New(errs.InvalidArgument, op, "weight 0, want 1 to %d", qos.MaxWeight).WithHint("use --weight 1 for the smallest share, or --limit to throttle the class")
@@ -279,7 +277,7 @@ func (a *app) classRemove() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if !yes && !class.Builtin { // the cell refuses those, and says why
+				if !yes && !class.Builtin { // the cell refuses to remove a built-in class, and says why
 					return errs.New(errs.InvalidArgument, "remove class "+args[0], "its settings would be lost, and programs that request it would be rejected").WithHint("add --yes")
 				}
 				if err := cell.RemoveClass(ctx, args[0]); err != nil {

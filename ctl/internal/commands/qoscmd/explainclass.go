@@ -17,7 +17,7 @@ import (
 	"strake/internal/qos"
 )
 
-// reason is one thing that makes a class slow, with figures.
+// reason is one cause of a class's latency, with supporting numbers.
 type reason struct {
 	What  string `json:"what"` // queue, device, gate, throttled, refused, server, network, collector, lease, objective, slowed
 	Where string `json:"where,omitempty"`
@@ -74,15 +74,15 @@ func (a *app) explainClass() *cobra.Command {
 }
 
 const (
-	// slowDevice is how many times as slow as the median device one is named from.
+	// slowDevice is the ratio to the median device's latency above which a device is reported.
 	slowDevice = 2
-	// busyPart is from which part of its time a collector, a limit or a link counts.
+	// busyPart is the fraction of time above which a garbage collector, a limit or a calibration is reported.
 	busyPart  = 0.05
 	busyLink  = 0.8
 	slowReply = 20 * time.Millisecond
 )
 
-// explain finds what takes a class's time.
+// explain finds the causes of a class's latency.
 func explain(class client.Class, r *activity.Rates) Explanation {
 	e := Explanation{Class: activity.ClassRate{Class: class.Name, Number: class.Number}, Reasons: []reason{}}
 	for _, c := range r.Classes {
@@ -128,7 +128,7 @@ func (e *Explanation) sort() {
 	slices.SortStableFunc(e.Reasons, func(a, b reason) int { return int(min(max(b.rank-a.rank, -1), 1)) })
 }
 
-// enforcements names the objectives that the class is slowed for, and what its own costs.
+// enforcements adds the objectives for which the class is slowed, and the cost of enforcing its own.
 func (e *Explanation) enforcements(list []activity.Attainment) {
 	for _, objective := range list {
 		en := objective.Enforcement
@@ -148,7 +148,7 @@ func (e *Explanation) enforcements(list []activity.Attainment) {
 	}
 }
 
-// maxLeased bounds the volumes that are asked for what their writer waits for.
+// maxLeased bounds the number of volumes that are asked what their writer is waiting for.
 const maxLeased = 64
 
 // leased explains the volumes of a class that have a writer or a limit, or cannot be opened.
@@ -170,8 +170,7 @@ func leased(ctx context.Context, cell *client.Cell, class string) (list []client
 	return list, err
 }
 
-// leases names volumes of the class whose lease is between two holders, and those
-// whose writer can't go on.
+// leases adds the volumes of the class whose lease is changing hands, and those whose writer is blocked.
 func (e *Explanation) leases(volumes []client.Explanation) {
 	add := func(rank float64, what, volume, format string, args ...any) {
 		e.Reasons = append(e.Reasons, reason{what, "volume " + volume, fmt.Sprintf(format, args...), rank})
@@ -193,7 +192,7 @@ func (e *Explanation) leases(volumes []client.Explanation) {
 	e.sort()
 }
 
-// others is the part of the devices' time that other classes and measurements take.
+// others returns the fraction of the devices' time that other classes and calibration take.
 func others(number uint32, r *activity.Rates) (sum float64) {
 	for _, c := range r.Classes {
 		if c.Number != number {
@@ -224,7 +223,7 @@ func (e *Explanation) slowDevices(number uint32, r *activity.Rates) {
 	}
 }
 
-// servers names servers that are down, pause, answer late or use up their link.
+// servers adds the servers that are down, pause for garbage collection, respond slowly or saturate their link.
 func (e *Explanation) servers(r *activity.Rates) {
 	for _, s := range r.Servers {
 		where := fmt.Sprintf("server %d", s.Server)

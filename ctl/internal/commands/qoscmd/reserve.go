@@ -112,7 +112,7 @@ func unusedJob(ctx context.Context, cell *client.Cell, want client.Reservation) 
 	return name
 }
 
-// checkRate calls a rate that no cell would reserve wrong usage.
+// checkRate returns a usage error for a rate that no cell would reserve.
 func checkRate(r qos.Rate) error {
 	if r.IsZero() || r.Ops < 0 || r.Bytes > qos.MaxBytes || r.Ops > qos.MaxOps {
 		return cli.Usagef("--bandwidth, --iops or --checkpoint-bandwidth is required: more than 0, at most %v", qos.Rate{Bytes: qos.MaxBytes, Ops: qos.MaxOps})
@@ -120,7 +120,7 @@ func checkRate(r qos.Rate) error {
 	return nil
 }
 
-// checkTTL calls a time that no reservation may last wrong usage.
+// checkTTL returns a usage error for a TTL that no reservation may have.
 func checkTTL(ttl time.Duration) error {
 	if ttl < state.MinTTL || ttl > state.MaxTTL {
 		return cli.Usagef("--ttl %v: must be from %v to %v", ttl, state.MinTTL, state.MaxTTL)
@@ -147,7 +147,7 @@ func admissionText(w io.Writer, a client.Admission, dry bool) {
 	}
 }
 
-// capacityLines returns how devices were measured.
+// capacityLines prints each device's capacity and how it was measured.
 func capacityLines(w io.Writer, devices []client.DeviceCapacity, unmeasured int) {
 	first := map[string]uint64{} // by disk
 	unknownLinks := 0
@@ -173,7 +173,7 @@ func capacityLines(w io.Writer, devices []client.DeviceCapacity, unmeasured int)
 	}
 }
 
-// unknownLinksLine says so if the network may not carry all of the capacity.
+// unknownLinksLine prints a note if the network may not be able to carry the full capacity.
 func unknownLinksLine(w io.Writer, devices int) {
 	if devices > 0 {
 		fmt.Fprintf(w, "  the network may carry less, because its speed is unknown for %s: set `link-speed` on their chunk servers\n",

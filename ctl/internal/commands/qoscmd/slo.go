@@ -132,7 +132,8 @@ func serversText(o activity.Attainment) string {
 	return "met"
 }
 
-// windowText writes the part kept and the burn; a time without requests has neither.
+// windowText formats the fraction of requests that met the objective, and the burn rate. A window without
+// requests has neither.
 func windowText(judged uint64, kept, burn float64) (string, string) {
 	if judged == 0 {
 		return "-", "-"

@@ -37,7 +37,7 @@ Queue and device times leave those hits out. Network rates exclude loopback.`,
 	return c
 }
 
-// home puts the cursor at a terminal's begin and clears what is below.
+// home moves the cursor to the top left of the terminal and clears the screen.
 const home = "\x1b[H\x1b[J"
 
 // top shows views until ctx ends.
@@ -49,7 +49,7 @@ func (a *app) top(ctx context.Context, cell *client.Cell, interval time.Duration
 	for n := 0; rounds == 0 || n < rounds; n++ {
 		select {
 		case <-ctx.Done():
-			return nil // the user has seen enough
+			return nil // the user stopped the command
 		case <-time.After(interval):
 		}
 		now, err := activity.TakeSample(ctx, cell)
@@ -75,7 +75,7 @@ func (a *app) top(ctx context.Context, cell *client.Cell, interval time.Duration
 	return nil
 }
 
-// ratesTables writes rates for people.
+// ratesTables writes the rates as tables.
 func ratesTables(w io.Writer, r *activity.Rates) {
 	mib := func(v float64) string { return fmt.Sprintf("%.1f", v/(1<<20)) }
 	us := func(v float64) string { return fmt.Sprintf("%.0f", v) }
@@ -111,5 +111,5 @@ func calibratingText(r *activity.Rates) string {
 	return fmt.Sprintf("devices are being calibrated, which takes %.0f%% of their time", 100*r.Calibrating)
 }
 
-// shownVolumes are the busiest.
+// shownVolumes is how many of the busiest volumes are shown.
 const shownVolumes = 12

@@ -15,7 +15,7 @@ import (
 	"strake/internal/layout"
 )
 
-// flattenLook is how often a flatten that is waited for is looked at.
+// flattenLook is the interval at which a flatten is polled.
 const flattenLook = 500 * time.Millisecond
 
 func (a *app) volumeFlatten() *cobra.Command {
@@ -47,8 +47,8 @@ clone of the snapshot that it was rolled back to.`,
 	return c
 }
 
-// awaitFlat waits until a flatten has ended. What a clone shares is counted by its map
-// roots, so there is no progress to show before the first.
+// awaitFlat waits until a flatten has ended. The data that a clone shares is counted in its map roots, so
+// there is no progress to show until the first root is written.
 func (a *app) awaitFlat(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (_ client.VolumeInfo, err error) {
 	if v.Flattening && v.Inherited == 0 && !a.JSON() {
 		fmt.Fprintf(a.Err, "flatten %s: %s\n", v.Name, toCopyText(v))
@@ -72,7 +72,7 @@ func (a *app) awaitFlat(ctx context.Context, cell *client.Cell, v client.VolumeI
 	return v, nil
 }
 
-// lookAgain returns a volume that is being flattened as it is a little later.
+// lookAgain waits for flattenLook, then returns the current state of a volume that is being flattened.
 func lookAgain(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (client.VolumeInfo, error) {
 	select {
 	case <-ctx.Done():

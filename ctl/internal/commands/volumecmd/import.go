@@ -249,7 +249,7 @@ func (a *app) flushed(n int64) error {
 	return json.NewEncoder(a.Out).Encode(map[string]int64{"flushed_bytes": n})
 }
 
-// doesNotFit says how large the volume must be at least.
+// doesNotFit returns an error that states the minimum size of the volume.
 func doesNotFit(name string, size, end int64) error {
 	return errs.New(errs.OutOfRange, "", "the volume is too small: it has %s, and at least %d bytes are needed", layout.SizeText(uint64(size)), end).
 		WithHint("strake volume resize %s --size %s", name, nextSize(end))

@@ -92,8 +92,8 @@ without one, the name means the volume in use, if there is one.`,
 	return c
 }
 
-// remove removes a volume. With now it also takes one that was removed before, when
-// nothing else has its name or when its id is given.
+// remove removes a volume. If now is set, it can also purge a volume that was removed earlier, provided that
+// no live volume has that name or its id is given.
 func (a *app) remove(ctx context.Context, cell *client.Cell, name string, id uint64, now, yes bool) error {
 	v, err := cell.Volume(ctx, name)
 	before := now && (id != 0 || errors.Is(err, client.ErrNotFound))
@@ -133,8 +133,8 @@ func (a *app) remove(ctx context.Context, cell *client.Cell, name string, id uin
 	})
 }
 
-// removedBefore finds the volume that `rm --now` means, which nothing else names:
-// missing says so.
+// removedBefore finds the already removed volume that `rm --now` refers to. It returns missing, the error
+// from looking up the live volume, if no id is given and no removed volume has that name.
 func (a *app) removedBefore(ctx context.Context, cell *client.Cell, name string, id uint64, missing error) (client.VolumeInfo, error) {
 	list, err := cell.RemovedVolumes(ctx, name)
 	switch {
@@ -154,7 +154,7 @@ func (a *app) removedBefore(ctx context.Context, cell *client.Cell, name string,
 		WithHint("`strake volume ls --removed` lists them; select one with --id")
 }
 
-// lostWith returns what goes with a volume that is then kept for so long.
+// lostWith describes what is lost by removing a volume that can be undeleted for the duration keep.
 func lostWith(v *client.VolumeInfo, keep time.Duration) string {
 	with, back := "", "it could be undeleted within "+layout.DurationText(keep)
 	if v.Snapshots > 0 {

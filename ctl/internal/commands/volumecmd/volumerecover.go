@@ -76,7 +76,7 @@ func isFileSystem(ctx context.Context, cell *client.Cell, name string) bool {
 	return err == nil
 }
 
-// recoverHint tells that a loss can be accepted, where it was not.
+// recoverHint adds a hint that the loss can be accepted, unless it already was.
 func recoverHint(err error, name string, o client.RecoverOptions) error {
 	kind := errs.KindOf(err)
 	if o.AcceptLoss || kind != errs.Undecided && kind != errs.Corrupt && kind != errs.Unavailable {

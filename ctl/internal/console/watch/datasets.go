@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// recheckAfter is how long the tags of a volume count as unchanged while their number is.
+	// recheckAfter is how long a volume's tags are assumed to be unchanged as long as their count stays the same.
 	recheckAfter = time.Minute
 	checksAtOnce = 8
 	// scanWait is how long a page waits for a scan. The checks in progress then still end.
@@ -26,11 +26,11 @@ type Dataset struct {
 	Versions int
 	Newest   client.SnapshotInfo
 	Info     dataset.Info // of Newest; zero if it is evicted or Err is set
-	Err      error        // the tag could not be read, so it may be no dataset
+	Err      error        // the tag could not be read, so it may not be a dataset
 }
 
-// catalog remembers which volumes are datasets. The metadata service does not know: only a
-// tag's last block tells. Tags are therefore read when a page asks, and each only once.
+// catalog remembers which volumes are datasets. The metadata service does not know: only a tag's last block
+// shows it. Tags are therefore read when a page asks, and each only once.
 type catalog struct {
 	scanning chan struct{} // holds a token during a scan
 

@@ -73,7 +73,7 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 }
 
-// explain tells a lost quorum from a cell that cannot be reached.
+// explain distinguishes a lost quorum from a cell that cannot be reached.
 func (w *Watcher) explain(ctx context.Context, err error) error {
 	if errs.KindOf(err) != errs.Unavailable {
 		return err
