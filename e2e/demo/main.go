@@ -1,7 +1,6 @@
-// Command demo shows strake's main job on one machine, in about a minute: a cell
-// of separate processes takes in a real tree, gives it back bit for bit while two
-// of its six chunk servers are dead and after an importer was killed, and says how
-// fast it was. Any byte that differs makes it exit 1.
+// Command demo shows strake's main job on one machine, in about a minute. It imports a real directory tree
+// into a cell of separate processes, and reads it back bit for bit while two of the six chunk servers are
+// dead and after an importer was killed. It then reports the speed. It exits with 1 if any byte differs.
 //
 // With -run it starts the same cell and leaves it up until Ctrl-C.
 package main
@@ -85,7 +84,7 @@ func demo(ctx context.Context, o options) (err error) {
 	return err
 }
 
-// command gives the strake command, building it when it is not there.
+// command returns the path of the strake command, and builds it if it does not exist.
 func command(ctx context.Context, o options) (string, error) {
 	if path, err := filepath.Abs(o.binary); err == nil {
 		if _, err := os.Stat(path); err == nil {
@@ -96,7 +95,7 @@ func command(ctx context.Context, o options) (string, error) {
 	return cluster.Build(ctx, o.dir)
 }
 
-// source gives the tree to import.
+// source returns the tree to import.
 func source(ctx context.Context, o options) (string, error) {
 	if o.source != "" {
 		return o.source, nil

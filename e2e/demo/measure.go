@@ -23,14 +23,13 @@ const (
 	maxLatency = time.Minute
 )
 
-// latency is what a run of small reads took.
+// latency is the result of a run of small reads.
 type latency struct {
 	reads, degraded uint64
 	p50, p99        time.Duration
 }
 
-// randomReads reads 4 KiB at random places of the imported tree, one at a time,
-// with the client library.
+// randomReads reads 4 KiB at random offsets of the imported tree, one at a time, with the client library.
 func (s *show) randomReads(ctx context.Context) (latency, error) {
 	cell, err := s.cell.Dial(ctx)
 	if err != nil {
@@ -98,7 +97,7 @@ func diskBytes(dir string) (n int64, err error) {
 		}
 		info, err := d.Info()
 		if err != nil {
-			return nil // it went meanwhile
+			return nil // it was removed during the walk
 		}
 		n += info.Sys().(*syscall.Stat_t).Blocks * 512
 		return nil

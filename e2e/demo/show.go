@@ -11,11 +11,11 @@ import (
 
 const (
 	volumeSize = 2 << 30
-	// mark is where in the second volume the new writer writes, past the import.
+	// mark is the offset in the second volume at which the new writer writes, past the imported data.
 	mark = volumeSize - 4096
 )
 
-// show is the demo's course: what it did and found so far.
+// show holds the demo's state and its results so far.
 type show struct {
 	cell    *cluster.Cluster
 	options options
@@ -27,7 +27,7 @@ type show struct {
 	healthyReads, degradedReads        latency
 }
 
-// perform goes through all steps. The first one that fails ends it.
+// perform runs all steps, and stops at the first that fails.
 func (s *show) perform(ctx context.Context) error {
 	begun := time.Now()
 	for _, step := range []func(context.Context) error{
@@ -41,7 +41,7 @@ func (s *show) perform(ctx context.Context) error {
 	return s.table(ctx)
 }
 
-// importTree makes a 4+2 volume and fills it with a real tree.
+// importTree creates a 4+2 volume and fills it with a real tree.
 func (s *show) importTree(ctx context.Context) error {
 	say("a 4+2 volume takes in %s, as a tar stream", s.options.source)
 	if err := s.create(ctx, "demo"); err != nil {
@@ -89,8 +89,8 @@ func (s *show) writeMeanwhile(ctx context.Context) error {
 	return err
 }
 
-// killImporter kills an importer in the middle, takes the volume over and looks
-// for every byte that the importer had called durable.
+// killImporter kills an importer partway through, takes the volume over, and verifies every byte that the
+// importer had reported as durable.
 func (s *show) killImporter(ctx context.Context) error {
 	say("an importer into a second volume is killed in the middle (SIGKILL)")
 	if err := s.create(ctx, "second"); err != nil {

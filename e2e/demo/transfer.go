@@ -23,7 +23,7 @@ import (
 
 const (
 	lateBytes = 96 << 20 // written while servers are gone
-	// killAfter is how much an importer has called durable when it is killed.
+	// killAfter is how much an importer has reported as durable when it is killed.
 	killAfter = 48 << 20
 )
 
@@ -40,7 +40,7 @@ func (t transfer) rate() string {
 
 func text(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
 
-// strake runs the command to its end; what it prints is shown.
+// strake runs the command to completion and shows its output.
 func (s *show) strake(ctx context.Context, args ...string) error {
 	return s.exec(ctx, nil, os.Stdout, args...)
 }
@@ -79,7 +79,7 @@ func (s *show) importTo(ctx context.Context, volume, source string) (transfer, e
 	return t, nil
 }
 
-// importNoise imports random bytes through a pipe, summed on this side of it.
+// importNoise imports random bytes through a pipe, and hashes them as it writes them.
 func (s *show) importNoise(ctx context.Context, volume string, at int64) (transfer, error) {
 	sum := sha256.New()
 	noise := rand.NewChaCha8([32]byte{1, 2, 3})
@@ -110,7 +110,7 @@ func (s *show) compareAt(ctx context.Context, volume string, at, n int64, want s
 	return t, nil
 }
 
-// exportSum exports a range through a pipe and sums it on this side.
+// exportSum exports a range through a pipe, and hashes it as it reads.
 func (s *show) exportSum(ctx context.Context, volume string, at, n int64) (transfer, error) {
 	sum := sha256.New()
 	count := &counter{to: sum}
@@ -130,8 +130,8 @@ func (c *counter) Write(p []byte) (int, error) {
 	return c.to.Write(p)
 }
 
-// importAndKill kills an importer once it has called enough bytes durable. It
-// gives the last figure that it told.
+// importAndKill kills an importer once it has reported enough bytes as durable. It returns the last count
+// that the importer reported.
 func (s *show) importAndKill(ctx context.Context, volume string) (flushed int64, err error) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -151,7 +151,7 @@ func (s *show) importAndKill(ctx context.Context, volume string) (flushed int64,
 			SHA256  string `json:"sha256"`
 		}
 		if json.Unmarshal(lines.Bytes(), &line) != nil {
-			continue // cut off by the end
+			continue // truncated by the kill
 		}
 		if line.SHA256 != "" {
 			return 0, fmt.Errorf("the importer was done before it was killed; the tree has to be larger than %s", text(killAfter))

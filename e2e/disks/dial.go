@@ -31,8 +31,7 @@ type conn struct {
 
 var _ vfs.FS = (*remoteFS)(nil)
 
-// Dial gives a disk of the Host at an address. Whatever another process had open on
-// that disk ends.
+// Dial opens a disk of the Host at address. Whatever another process had open on that disk is closed.
 func Dial(address, disk string) (vfs.FS, error) {
 	f := &remoteFS{address: address, hello: hello{Disk: disk, Session: rand.Uint64()}}
 	if _, err := f.Usage(); err != nil {
@@ -41,8 +40,8 @@ func Dial(address, disk string) (vfs.FS, error) {
 	return f, nil
 }
 
-// do makes a call on a connection of its own. One that breaks is an I/O error: the
-// disk is gone, or another process has it.
+// do makes a call on a connection that no other call is using. A broken connection is an I/O error, because
+// the disk is gone or another process has opened it.
 func (f *remoteFS) do(q request) (*reply, error) {
 	c, err := f.take()
 	if err != nil {
@@ -166,7 +165,7 @@ func (f *remoteFS) Usage() (vfs.Usage, error) {
 	return a.Usage, nil
 }
 
-// info is a file's size and kind; disks in memory know no times.
+// info is a file's size and kind. In-memory disks have no timestamps.
 type info struct {
 	name string
 	size int64

@@ -11,22 +11,22 @@ import (
 	"strake/internal/vfs/memfs"
 )
 
-// Disk is one disk and what ails it.
+// Disk is one disk and its injected faults.
 type Disk struct {
 	mu       sync.Mutex
 	mem      *memfs.FS     // guarded by mu
-	fault    *vfs.Fault    // guarded by mu; over mem
+	fault    *vfs.Fault    // guarded by mu; wraps mem
 	serving  *session      // guarded by mu; of the process that opened the disk last
-	released chan struct{} // guarded by mu; calls hang until it is closed; nil: none does
+	released chan struct{} // guarded by mu; calls hang until it is closed; nil if they do not hang
 }
 
 func newDisk(mem *memfs.FS) *Disk {
 	return &Disk{mem: mem, fault: vfs.NewFault(mem)}
 }
 
-// Cut cuts the power of a disk whose process has ended: of what was not synced,
-// each write survives with a chance of keepPercent (0 to 100), whole or as some of
-// its sectors; see memfs.FS.Crash. What ailed the disk has ended too.
+// Cut cuts the power of a disk whose process has exited. Each unsynced write survives with a probability of
+// keepPercent (0 to 100), either whole or as some of its sectors; see memfs.FS.Crash. Cut also clears the
+// disk's faults.
 func (d *Disk) Cut(r *rand.Rand, keepPercent int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -36,7 +36,7 @@ func (d *Disk) Cut(r *rand.Rand, keepPercent int) {
 	d.serving = nil
 }
 
-// Mem is what is on the disk, past all that ails it: for rot and for looking.
+// Mem returns the disk's content, bypassing its faults. Tests use it to corrupt or inspect the disk.
 func (d *Disk) Mem() *memfs.FS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -62,8 +62,7 @@ func (d *Disk) Hang() {
 	})
 }
 
-// Fill takes all room but so many bytes, as another user of the disk does, until
-// Heal or Cut.
+// Fill occupies all but leave bytes, as another user of the disk would, until Heal or Cut.
 func (d *Disk) Fill(leave int64) { d.Mem().Occupy(leave) }
 
 // Heal ends ReadOnly, Hang and Fill.
@@ -75,7 +74,7 @@ func (d *Disk) Heal() {
 	d.mem.Occupy(math.MaxInt64)
 }
 
-// hook has f called before each call; released is closed when that ends.
+// hook makes the disk call f before each operation. released is closed when the hook is removed.
 func (d *Disk) hook(released chan struct{}, f func(vfs.Op) error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -84,7 +83,7 @@ func (d *Disk) hook(released chan struct{}, f func(vfs.Op) error) {
 	d.fault.Hook(f)
 }
 
-// release lets go of calls that hang; called with mu held.
+// release unblocks the calls that hang. The caller holds mu.
 func (d *Disk) release() {
 	if d.released != nil {
 		close(d.released)
@@ -92,8 +91,7 @@ func (d *Disk) release() {
 	}
 }
 
-// session gives the session of a process; a new one ends the one before, whose
-// process has ended.
+// session returns the session of a process. A new session ends the previous one, whose process has exited.
 func (d *Disk) session(id uint64) *session {
 	d.mu.Lock()
 	defer d.mu.Unlock()

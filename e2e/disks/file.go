@@ -25,7 +25,7 @@ func (r *remoteFile) only(q request) error {
 	return err
 }
 
-// count makes a call that tells how many bytes it moved, also when it fails.
+// count makes a call that returns the number of bytes transferred, even if it fails.
 func (r *remoteFile) count(q request) (int, error) {
 	a, err := r.do(q)
 	if a == nil {
@@ -108,7 +108,7 @@ func (r *remoteFile) Named() (bool, error) {
 	return err == nil && a.Named, err
 }
 
-// Fd implements vfs.File: there is none.
+// Fd implements vfs.File. A remote file has no descriptor.
 func (r *remoteFile) Fd() (uintptr, bool) { return 0, false }
 
 // Close implements vfs.File and vfs.Lock.

@@ -37,10 +37,10 @@ func NewHost() (*Host, error) {
 	return h, nil
 }
 
-// Address is what Dial takes.
+// Address returns the address to pass to Dial.
 func (h *Host) Address() string { return h.listener.Addr().String() }
 
-// Add makes a disk of so many bytes, empty.
+// Add creates an empty disk of the given size.
 func (h *Host) Add(name string, bytes int64) *Disk {
 	d := newDisk(memfs.New(memfs.Options{Capacity: bytes}))
 	h.mu.Lock()
@@ -58,7 +58,7 @@ func (h *Host) Close() error {
 	}
 	h.conns = nil
 	for _, d := range h.disks {
-		d.Heal() // lets go of calls that hang
+		d.Heal() // unblocks the calls that hang
 	}
 	h.mu.Unlock()
 	h.done.Wait()

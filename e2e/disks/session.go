@@ -15,7 +15,7 @@ type session struct {
 
 	mu    sync.Mutex
 	ended bool                 // guarded by mu
-	last  uint64               // guarded by mu: handle
+	last  uint64               // guarded by mu: the last handle issued
 	open  map[uint64]io.Closer // guarded by mu: files and locks
 }
 
@@ -29,7 +29,7 @@ func (s *session) end() {
 	}
 }
 
-// do makes a call; false: the session has ended, and nobody waits for an answer.
+// do executes a call. It returns false if the session has ended, in which case no caller is waiting for the reply.
 func (s *session) do(q *request) (*reply, bool) {
 	a := &reply{}
 	var err error
@@ -67,7 +67,7 @@ func (s *session) openFile(q *request, a *reply) error {
 	return s.keep(f, a)
 }
 
-// keep gives what was opened a handle, unless the session has ended meanwhile.
+// keep assigns a handle to an opened file or lock, or closes it if the session has ended in the meantime.
 func (s *session) keep(c io.Closer, a *reply) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -39,7 +39,7 @@ const (
 	callClose // of a file or a lock
 )
 
-// hello is a connection's first message: the disk, and whose session it is.
+// hello is a connection's first message. It identifies the disk and the session.
 type hello struct {
 	Disk    string
 	Session uint64
@@ -68,7 +68,7 @@ type reply struct {
 	Err    *failure
 }
 
-// failure is an error as far as users of a vfs.FS tell errors apart.
+// failure encodes the properties of an error that users of a vfs.FS can distinguish.
 type failure struct {
 	EOF, Closed bool
 	Errno       syscall.Errno
@@ -99,7 +99,7 @@ func (f *failure) unpack() error {
 	return remote{f.Text, f.Kind}
 }
 
-// remote is an error of the other side: its text, and what errors.Is finds in it.
+// remote is an error from the other side. It has the error's text, and the target that errors.Is matches.
 type remote struct {
 	text string
 	is   error

@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// user is who owns a server's data, as the image says.
+// user is the uid that owns a server's data, as set in the image.
 const user = 65532
 
 // filler is the file that fills a disk.
 const filler = "filler"
 
-// SmallDisk makes a file system of its own in a file below dir, of so many bytes,
-// and gives the folder where it is mounted; unmount is for the end.
+// SmallDisk creates a file system of the given size in a file under dir, and mounts it. It returns the mount
+// point and a function that unmounts it.
 func SmallDisk(ctx context.Context, dir string, bytes int64) (mounted string, unmount func() error, err error) {
 	image, mounted := filepath.Join(dir, "disk"), filepath.Join(dir, "mounted")
 	f, err := os.Create(image)
@@ -37,7 +37,7 @@ func SmallDisk(ctx context.Context, dir string, bytes int64) (mounted string, un
 	return mounted, unmount, os.Chown(mounted, user, user)
 }
 
-// Fill takes all that is free on the disk of a folder.
+// Fill allocates all free space on the disk that holds dir.
 func Fill(dir string) error {
 	f, err := os.Create(filepath.Join(dir, filler))
 	if err != nil {
@@ -60,7 +60,7 @@ func Fill(dir string) error {
 	return nil
 }
 
-// Free gives back what Fill took.
+// Free releases the space that Fill allocated.
 func Free(dir string) error {
 	err := os.Remove(filepath.Join(dir, filler))
 	if errors.Is(err, os.ErrNotExist) {

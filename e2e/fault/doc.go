@@ -1,6 +1,6 @@
-// Package fault harms the network and the disks of containers from the host: by
-// rules in a container's network namespace, and by files on its volume.
+// Package fault injects network and disk faults into containers from the host, using rules in a container's
+// network namespace and files on its volume.
 //
-// Every fault has its undoing, Heal, Widen and Free; Heal and Free may be called when there is
-// none. Rules stand in the INPUT chain alone, so a rule at one end cuts one way.
+// Every fault can be undone with Heal, Widen or Free. Heal and Free may be called when there is no fault.
+// Rules go only in the INPUT chain, so a rule at one end cuts one direction.
 package fault

@@ -12,8 +12,7 @@ import (
 	"strake/e2e/container"
 )
 
-// Network tells whether this host lets rules be set in a container's network
-// namespace; the error says what is missing.
+// Network checks that this host can set rules in a container's network namespace. The error says what is missing.
 func Network() error {
 	if os.Geteuid() != 0 {
 		return fmt.Errorf("only root may enter a container's network namespace")
@@ -26,7 +25,7 @@ func Network() error {
 	return nil
 }
 
-// Deafen makes node hear nothing of the others, which still hear it.
+// Deafen makes node drop all packets from the others, which still receive its packets.
 func Deafen(ctx context.Context, node *container.Node, others ...*container.Node) error {
 	for _, o := range others {
 		ip, err := o.IP(ctx)
@@ -40,7 +39,7 @@ func Deafen(ctx context.Context, node *container.Node, others ...*container.Node
 	return nil
 }
 
-// Cut parts two nodes from each other; both still reach everybody else.
+// Cut partitions two nodes from each other. Both can still reach all other nodes.
 func Cut(ctx context.Context, a, b *container.Node) error {
 	if err := Deafen(ctx, a, b); err != nil {
 		return err
@@ -48,12 +47,12 @@ func Cut(ctx context.Context, a, b *container.Node) error {
 	return Deafen(ctx, b, a)
 }
 
-// Lossy makes a node lose packets that come in, a fraction of 0 to 1.
+// Lossy makes a node drop the given fraction, from 0 to 1, of incoming packets.
 func Lossy(ctx context.Context, node *container.Node, fraction float64) error {
 	return rule(ctx, node, "-A", "INPUT", "-m", "statistic", "--mode", "random", "--probability", strconv.FormatFloat(fraction, 'f', 3, 64), "-j", "DROP")
 }
 
-// Slow lets so many packets a second into a node, and drops the others.
+// Slow admits the given number of packets per second into a node, and drops the rest.
 func Slow(ctx context.Context, node *container.Node, packets int) error {
 	err := rule(ctx, node, "-A", "INPUT", "-m", "limit", "--limit", fmt.Sprintf("%d/second", packets), "--limit-burst", "20", "-j", "ACCEPT")
 	if err != nil {
@@ -62,9 +61,8 @@ func Slow(ctx context.Context, node *container.Node, packets int) error {
 	return rule(ctx, node, "-A", "INPUT", "-j", "DROP")
 }
 
-// Narrow gives what a node sends so many kbit/s of its link, behind a queue as a slow
-// link has, of at most 200 ms; Widen ends that. Error: errors.ErrUnsupported where the
-// kernel has no such queue.
+// Narrow limits a node's outgoing traffic to kbits kbit/s, with a queue of at most 200 ms as on a slow link.
+// Widen removes the limit. Narrow returns errors.ErrUnsupported if the kernel lacks that queueing discipline.
 func Narrow(ctx context.Context, node *container.Node, kbits int) error {
 	return shape(ctx, node, "add", "root", "tbf", "rate", fmt.Sprintf("%dkbit", kbits), "burst", "32kb", "latency", "200ms")
 }
@@ -72,7 +70,7 @@ func Narrow(ctx context.Context, node *container.Node, kbits int) error {
 // Widen undoes Narrow.
 func Widen(ctx context.Context, node *container.Node) error { return shape(ctx, node, "del", "root") }
 
-// shape changes the queue before a node's network device.
+// shape changes the queueing discipline of a node's network device.
 func shape(ctx context.Context, node *container.Node, verb string, args ...string) error {
 	out, err := enter(ctx, node, "ip", "-o", "-4", "addr", "show", "scope", "global")
 	if err != nil {
@@ -89,7 +87,7 @@ func shape(ctx context.Context, node *container.Node, verb string, args ...strin
 	return err
 }
 
-// Heal takes all rules out of a node.
+// Heal removes all rules from a node.
 func Heal(ctx context.Context, node *container.Node) error {
 	return rule(ctx, node, "-F", "INPUT")
 }
@@ -100,8 +98,7 @@ func rule(ctx context.Context, node *container.Node, args ...string) error {
 	return err
 }
 
-// enter runs a program of the host in a node's network namespace and gives all that
-// it wrote.
+// enter runs a program of the host in a node's network namespace and returns its combined output.
 func enter(ctx context.Context, node *container.Node, command ...string) (string, error) {
 	pid, err := node.Pid(ctx)
 	if err != nil {

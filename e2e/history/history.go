@@ -1,12 +1,11 @@
-// Package history holds what several clients did to single blocks of volumes, side
-// by side, and tells whether it is linearizable: whether each operation can have
-// taken place at one instant between its begin and its end (porcupine decides).
+// Package history records the concurrent operations of several clients on single blocks of volumes, and
+// checks with porcupine whether the history is linearizable: whether each operation can have taken effect at
+// one instant between its start and its end.
 //
-// It owns the notes, not the clients. What docs/guarantees.md#guarantees promises of a block that many
-// write in turn, each under a lease of its own, is told by durable writes and by
-// reads whose reader still held its lease afterwards (a durable write proves it): a
-// writer that was deposed may serve old bytes, and a write that was not flushed may
-// vanish with its writer.
+// It owns the records, not the clients. docs/guarantees.md#guarantees makes promises about a block that
+// several clients write in turn, each under its own lease. Only two kinds of operation can test them: durable
+// writes, and reads whose reader still held its lease afterwards, which a durable write proves. A deposed
+// writer may serve stale data, and an unflushed write may be lost with its writer.
 package history
 
 import (
@@ -22,7 +21,7 @@ import (
 // mostTold bounds the operations that an error lists.
 const mostTold = 50
 
-// Log is a history. Safe for concurrent use; Check comes last.
+// Log is a history. It is safe for concurrent use. Call Check last.
 type Log struct {
 	mu   sync.Mutex
 	next int64
@@ -34,9 +33,9 @@ type Op struct {
 	log        *Log
 	client     int
 	input      input
-	begin, end int64 // places in the order of begins and ends; end 0: it never ended
+	begin, end int64 // positions in the order of starts and ends; end is 0 if it never ended
 	refused    bool
-	got        uint64 // of a read
+	got        uint64 // the value that a read returned
 }
 
 type input struct {
@@ -45,8 +44,7 @@ type input struct {
 	value uint64
 }
 
-// Write begins a write of a value, which no other write has; 0 is what a block has
-// at first.
+// Write begins a write. Its value must be unique among all writes. The initial value of a block is 0.
 func (l *Log) Write(client int, block, value uint64) *Op {
 	return l.begin(client, input{block, true, value})
 }
@@ -63,10 +61,10 @@ func (l *Log) begin(client int, in input) *Op {
 	return o
 }
 
-// Add takes what a client in a process of its own noted, in lines: `write BLOCK VALUE
-// AT` and `read BLOCK AT` begin an operation, `done VALUE AT` ends the one begun last;
-// AT is a time in nanoseconds, by one clock for all clients. Other lines, and a last
-// one that was cut off, are left out. A Log takes either such notes or Write and Read.
+// Add adds the log of a client that runs in another process. The lines `write BLOCK VALUE AT` and `read BLOCK
+// AT` begin an operation, and `done VALUE AT` ends the latest one. AT is a time in nanoseconds on a clock
+// that all clients share. Other lines and a truncated last line are ignored. Use either Add or Write and Read
+// on a Log, but not both.
 func (l *Log) Add(client int, notes string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -91,17 +89,17 @@ func (l *Log) Add(client int, notes string) {
 	}
 }
 
-// Until leaves out the reads that ended after a time. Notes that are taken of one client
-// after another while they go on are no picture of one moment: what a read saw may have
-// been written after the writer's notes were taken.
+// Until drops the reads that ended after a given time. Logs that are collected from running clients one after
+// another are not a consistent snapshot: a read may have seen a value that was written after the writer's log
+// was collected.
 func (l *Log) Until(at int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ops = slices.DeleteFunc(l.ops, func(o *Op) bool { return !o.input.write && o.end > at })
 }
 
-// Unnoted counts the reads of values that no write has: what is noted is not all yet,
-// or something was read that nobody wrote.
+// Unnoted counts the reads that returned a value which no recorded write has. Either the logs are still
+// incomplete, or a read returned a value that was never written.
 func (l *Log) Unnoted() (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,8 +117,8 @@ func (l *Log) Unnoted() (n int) {
 	return n
 }
 
-// Done ends an operation; value is what a read saw. An operation that never ends may
-// have taken place, at any time since.
+// Done ends an operation. For a read, value is what it returned. An operation that never ends may have taken
+// effect at any time after its start.
 func (o *Op) Done(value uint64) {
 	o.log.mu.Lock()
 	defer o.log.mu.Unlock()
@@ -128,14 +126,14 @@ func (o *Op) Done(value uint64) {
 	o.end, o.got = o.log.next, value
 }
 
-// Refused says that a write did not take place and will not.
+// Refused records that a write has not taken effect and never will.
 func (o *Op) Refused() {
 	o.log.mu.Lock()
 	defer o.log.mu.Unlock()
 	o.refused = true
 }
 
-// Len is how many operations ended.
+// Len returns the number of operations that have ended.
 func (l *Log) Len() (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -147,7 +145,7 @@ func (l *Log) Len() (n int) {
 	return n
 }
 
-// Check tells whether the history is linearizable, block by block.
+// Check returns an error unless the history of every block is linearizable.
 func (l *Log) Check(within time.Duration) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -158,11 +156,11 @@ func (l *Log) Check(within time.Duration) error {
 			continue
 		}
 		end, client := o.end, o.client
-		if end == 0 { // its client goes on meanwhile: porcupine wants another one
+		if end == 0 { // its client has moved on, so porcupine needs another client id
 			end, client = seen[o.input], len(l.ops)+i
 		}
 		if end == 0 {
-			continue // nobody saw it, so it may as well not have taken place yet
+			continue // no read saw it, so it may as well not have taken effect yet
 		}
 		b := o.input.block
 		if end < o.begin {
@@ -170,7 +168,7 @@ func (l *Log) Check(within time.Duration) error {
 		}
 		blocks[b] = append(blocks[b], porcupine.Operation{ClientId: client, Input: o.input, Call: o.begin, Output: o.got, Return: end})
 	}
-	for b, ops := range blocks { // the first that is found wrong is told; the order does not matter
+	for b, ops := range blocks { // the first failing block is reported; the order does not matter
 		if r := porcupine.CheckOperationsTimeout(register(), ops, within); r != porcupine.Ok {
 			return fmt.Errorf("block %d: its %d operations are not linearizable (%v); the last of them: %v", b, len(ops), r, ops[max(0, len(ops)-mostTold):])
 		}
@@ -178,9 +176,9 @@ func (l *Log) Check(within time.Duration) error {
 	return nil
 }
 
-// firstSeen tells of each write that was read when the first read ended that saw it:
-// a write that never ended took place before that. Without this bound each one would
-// overlap all that comes after, and the search would have no end.
+// firstSeen returns, for each write that was read, the end time of the first read that saw it. A write that
+// never ended took effect before that time. Without this bound, such a write would overlap every later
+// operation, and the search would not finish.
 func (l *Log) firstSeen() map[input]int64 {
 	seen := map[input]int64{}
 	for _, o := range l.ops {
@@ -195,7 +193,7 @@ func (l *Log) firstSeen() map[input]int64 {
 	return seen
 }
 
-// register is a block: it has the value that was written last.
+// register models a block, which holds the value that was written last.
 func register() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return uint64(0) },

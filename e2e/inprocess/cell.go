@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// patience bounds every wait.
+	// patience is the timeout of every wait.
 	patience = slow * 60 * time.Second
 	// A wait polls its condition after firstPoll, then less and less often up to lastPoll.
 	firstPoll = 5 * time.Millisecond
@@ -66,17 +66,17 @@ type Options struct {
 	DiskBytes   int64 // of each chunk server; 1 TiB
 	// Racks is the number of racks, over which the chunk servers are spread in turn. Default: 1.
 	Racks int
-	// Seed decides what survives a cut of the power.
+	// Seed determines what survives a power cut.
 	Seed uint64
-	// Client is what Dial dials with; Addresses are filled in.
+	// Client is the configuration that Dial uses. The cell fills in Addresses.
 	Client client.Config
-	// Direct leaves the gates out, for measurements: no server can be paused.
+	// Direct omits the gates, for measurements. Servers then cannot be paused.
 	Direct bool
-	// Disk gives a chunk server's disk in place of memory, for measurements.
+	// Disk returns a chunk server's disk in place of memory, for measurements.
 	Disk func(server int) (vfs.FS, error)
-	// Disks gives a chunk server several disks, likewise.
+	// Disks is like Disk, but returns several disks.
 	Disks func(server int) []vfs.FS
-	// MetaDisk gives a metadata server's disk, likewise.
+	// MetaDisk is like Disk, but for a metadata server.
 	MetaDisk func(server int) (vfs.FS, error)
 	// Recoverer extends what chunk servers do for the leader, as package client/archive/jobs does.
 	Recoverer func(*client.Janitor) chunkd.Recoverer
@@ -84,14 +84,13 @@ type Options struct {
 	NoObjective bool
 	// BeforeChunkds is called once the metadata servers have started.
 	BeforeChunkds func(*Cell)
-	// Timing replaces the quick times of the metadata service.
+	// Timing replaces the metadata service's default timeouts, which are short.
 	Timing server.Timing
-	// SweepEvery is how often chunk servers look for leftovers and for what they miss;
-	// zero: as by default.
+	// SweepEvery is how often chunk servers look for orphaned and missing shards. Zero means the default.
 	SweepEvery time.Duration
-	// ReadCache is the size of each chunk server's read cache; zero: disks in memory have none.
+	// ReadCache is the size of each chunk server's read cache. If it is zero, disks in memory have none.
 	ReadCache int64
-	// Connections limits the data connections of each chunk server; zero: as by default.
+	// Connections limits the data connections of each chunk server. Zero means the default.
 	Connections int
 }
 
@@ -114,7 +113,7 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// quick are the times of a cell whose tests are not to wait.
+// quick returns short timeouts, so that tests do not have to wait.
 func quick() server.Timing {
 	return server.Timing{SessionTTL: slow * 4 * time.Second, ServerSilence: slow * 3 * time.Second, ChunkCall: slow * 2 * time.Second,
 		Control: 50 * time.Millisecond, RecoverAfter: 200 * time.Millisecond, PurgeAfter: time.Hour, LimpingHold: time.Second}
@@ -126,7 +125,7 @@ var quickRaft = replica.Timing{Heartbeat: slow * 500 * time.Millisecond, Commit:
 type Cell struct {
 	Metas   []*Meta
 	Chunkds []*Chunkd
-	Address string         // the metadata servers', as client.Config takes them
+	Address string         // the metadata servers' addresses, as client.Config takes them
 	Policy  network.Policy // dials and listens on the cell's network; with TLS, as an administrator
 	CA      *ca.Authority  // nil without TLS
 
@@ -186,7 +185,7 @@ func (c *Cell) start() (err error) {
 	return group.Wait()
 }
 
-// startMetas starts the metadata servers, which must know each other's addresses before.
+// startMetas starts the metadata servers, which must know each other's addresses in advance.
 func (c *Cell) startMetas() (err error) {
 	addresses := make([]string, c.o.Metas)
 	for i := range addresses {
@@ -265,14 +264,13 @@ func (c *Cell) DialAs(policy network.Policy) *client.Cell {
 	return cell
 }
 
-// Eventually looks until a state is reached; the last error tells what is wrong
-// with it.
+// Eventually polls look until it returns nil. On a timeout, it fails the test with the last error.
 func (c *Cell) Eventually(what string, look func() error) {
 	c.t.Helper()
 	c.Within(patience, what, look)
 }
 
-// Within is Eventually with a bound of its own.
+// Within is like Eventually, with the given timeout.
 func (c *Cell) Within(bound time.Duration, what string, look func() error) {
 	c.t.Helper()
 	for begun := time.Now(); ; time.Sleep(min(max(firstPoll, time.Since(begun)/4), lastPoll)) {
@@ -286,7 +284,7 @@ func (c *Cell) Within(bound time.Duration, what string, look func() error) {
 	}
 }
 
-// WaitUp waits until the metadata service counts so many chunk servers as up.
+// WaitUp waits until the metadata service counts n chunk servers as up.
 func (c *Cell) WaitUp(cell *client.Cell, n int) {
 	c.t.Helper()
 	c.Eventually(fmt.Sprintf("%d chunk servers are up", n), func() error {

@@ -20,18 +20,17 @@ import (
 const (
 	// drain bounds a server's clean stop.
 	drain = time.Second
-	// smallReserve is for disks that cannot fill up. Writing the default takes half of a start.
+	// smallReserve is for disks that cannot fill up. Writing the default takes half of the startup time.
 	smallReserve = 4096
 )
 
-// Chunkd is one chunk server with one device, as a rule. Its addresses and disk stay
-// over restarts.
+// Chunkd is one chunk server, usually with one device. Its addresses and disk persist across restarts.
 type Chunkd struct {
-	Disk *memfs.FS // its device; another one after a cut of the power
+	Disk *memfs.FS // its device; replaced after a power cut
 	// Disks are its devices in place of Disk, from its next start on. No crash touches them.
 	Disks  []vfs.FS
-	Policy network.Policy // of its next start
-	Tier   layout.Tier    // of its devices, likewise
+	Policy network.Policy // used at its next start
+	Tier   layout.Tier    // tier of its devices at its next start
 
 	cell          *Cell
 	number        int
@@ -77,7 +76,7 @@ func (c *Cell) AddChunkdIn(tier layout.Tier) *Chunkd {
 	return s
 }
 
-// ID is what the metadata service calls the server.
+// ID returns the id that the metadata service assigned to the server.
 func (s *Chunkd) ID() layout.ServerID { return s.server.ID() }
 
 func (s *Chunkd) domain() string {
@@ -102,7 +101,7 @@ func (s *Chunkd) start() (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	if !s.cell.o.Direct {
-		// Until the server has started nobody knows where it listens, nor of it.
+		// The gates can open early: until the server has started, no peer knows of it or of its address.
 		if err := errors.Join(s.data.open(), s.control.open()); err != nil {
 			return err
 		}
@@ -135,7 +134,7 @@ func (s *Chunkd) open(string) (vfs.FS, error) {
 	return s.Disk, nil
 }
 
-// mounted gives each disk a directory.
+// mounted assigns each disk a directory.
 func mounted(disks []vfs.FS) (dirs []string, open func(string) (vfs.FS, error)) {
 	for i := range disks {
 		dirs = append(dirs, fmt.Sprintf("disk-%d", i))
@@ -143,7 +142,7 @@ func mounted(disks []vfs.FS) (dirs []string, open func(string) (vfs.FS, error)) 
 	return dirs, func(dir string) (vfs.FS, error) { return disks[slices.Index(dirs, dir)], nil }
 }
 
-// stop stops the server in good order.
+// stop stops the server gracefully.
 func (s *Chunkd) stop() (err error) {
 	if s.server != nil {
 		s.Resume()
@@ -155,12 +154,10 @@ func (s *Chunkd) stop() (err error) {
 	return err
 }
 
-// Kill ends the server as a signal 9 would: its connections break, and its disk
-// keeps all that it wrote.
+// Kill ends the server as SIGKILL would: its connections break, and its disk keeps all that it wrote.
 func (s *Chunkd) Kill() { s.crash(100) }
 
-// CutPower ends the server and its disk at once: of what was not synced, some is
-// lost and some is torn.
+// CutPower stops the server and its disk at once. Of the unsynced data, some is lost and some is torn.
 func (s *Chunkd) CutPower() { s.crash(50) }
 
 func (s *Chunkd) crash(keep int) {
@@ -170,11 +167,11 @@ func (s *Chunkd) crash(keep int) {
 	after := s.Disk.Crash(s.rng, keep)
 	s.data.close()
 	s.control.close()
-	s.server.Close() // its disk fails: what it says of that does not matter
+	s.server.Close() // its disk has failed, so the error does not matter
 	s.server, s.Disk = nil, after
 }
 
-// Pause stops all bytes to and from the server, as SIGSTOP would, until Resume.
+// Pause blocks all traffic to and from the server until Resume, as SIGSTOP would.
 func (s *Chunkd) Pause() {
 	s.data.pause()
 	s.control.pause()
@@ -186,8 +183,8 @@ func (s *Chunkd) Resume() {
 	s.control.resume()
 }
 
-// Sever breaks all connections to the server, which goes on and takes new ones; a
-// pause ends, and what it held up is lost.
+// Sever breaks all connections to the server, which keeps running and accepts new ones. It also ends a pause,
+// and the bytes that the pause held back are lost.
 func (s *Chunkd) Sever() {
 	s.data.sever()
 	s.control.sever()

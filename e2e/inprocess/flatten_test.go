@@ -9,8 +9,8 @@ import (
 	"strake/client"
 )
 
-// TestAFlattenedCloneNeedsItsParentNoMore flattens one while it is written and one
-// that nobody writes, and removes the parent.
+// TestAFlattenedCloneNeedsItsParentNoMore flattens one clone that has a writer and one that has none, and
+// then removes the parent.
 func TestAFlattenedCloneNeedsItsParentNoMore(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		timing := quick()
@@ -66,9 +66,9 @@ func TestAFlattenedCloneNeedsItsParentNoMore(t *testing.T) {
 	})
 }
 
-// TestWhatARollbackLeftBehindComesBackByItself rolls a volume back, overwrites every
-// second block of what it began as, and removes all snapshots: nobody asks for anything
-// more. A volume that still has the snapshot it began as is left alone.
+// TestWhatARollbackLeftBehindComesBackByItself rolls a volume back, overwrites every second block that it
+// inherited, and removes all snapshots. The space must be reclaimed without any further request. A volume
+// whose origin snapshot still exists is left alone.
 func TestWhatARollbackLeftBehindComesBackByItself(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const size = 16 * mib

@@ -8,11 +8,11 @@ import (
 	"strake/internal/network"
 )
 
-// gateBuffer is how much a gate moves at once, in bytes.
+// gateBuffer is the size of a gate's copy buffer, in bytes.
 const gateBuffer = 64 << 10
 
-// gate passes TCP connections on to a server that may come and go behind it. It
-// takes connections before its server is known, and passes them on then.
+// gate is a TCP proxy for a server that may stop and restart. It accepts connections before the server's
+// address is known, and forwards them once it is.
 type gate struct {
 	address string
 	policy  network.Policy
@@ -24,10 +24,10 @@ type gate struct {
 	target   string                // guarded by mu
 	conns    map[net.Conn]struct{} // guarded by mu: both sides of all connections
 	paused   chan struct{}         // guarded by mu: closed when the pause ends; nil: no pause
-	held     int                   // guarded by mu: connections and directions whose bytes the pause holds up
+	held     int                   // guarded by mu: number of streams, per connection and direction, that the pause blocks
 }
 
-// newGate makes an open gate.
+// newGate returns an open gate.
 func newGate(c *Cell) (*gate, error) {
 	address, err := c.reserve()
 	if err != nil {
@@ -37,7 +37,7 @@ func newGate(c *Cell) (*gate, error) {
 	return g, g.open()
 }
 
-// open takes connections; it does nothing when the gate is open.
+// open starts accepting connections. It does nothing if the gate is already open.
 func (g *gate) open() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -54,7 +54,7 @@ func (g *gate) open() error {
 	return nil
 }
 
-// lead tells where the server is.
+// lead sets the server's address.
 func (g *gate) lead(target string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -83,7 +83,7 @@ func (g *gate) close() {
 	g.done.Wait()
 }
 
-// pause holds up all bytes, in both directions, until resume or close.
+// pause blocks all traffic, in both directions, until resume or close.
 func (g *gate) pause() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -101,15 +101,15 @@ func (g *gate) resume() {
 	}
 }
 
-// holds tells whether bytes are held up.
+// holds reports whether a pause is holding back any bytes.
 func (g *gate) holds() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.held > 0
 }
 
-// sever breaks all connections and takes new ones; a pause ends, and what it held up
-// is lost.
+// sever breaks all connections but keeps accepting new ones. It also ends a pause, and the bytes that the
+// pause held back are lost.
 func (g *gate) sever() {
 	g.mu.Lock()
 	for c := range g.conns {
@@ -135,7 +135,7 @@ func (g *gate) accept(l net.Listener, known <-chan struct{}) {
 	}
 }
 
-// connect joins a connection with one to the server.
+// connect forwards a connection to the server.
 func (g *gate) connect(l net.Listener, near net.Conn, known <-chan struct{}) {
 	<-known
 	g.mu.Lock()

@@ -2,7 +2,7 @@ package inprocess
 
 import "sync"
 
-// maxJournal bounds the log text that is kept: the end of it.
+// maxJournal is how many of the most recent bytes of the log are kept.
 const maxJournal = 64 << 10
 
 // journal keeps the end of what the servers log.
@@ -22,7 +22,7 @@ func (j *journal) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// String gives what is kept.
+// String returns the retained text.
 func (j *journal) String() string {
 	j.mu.Lock()
 	defer j.mu.Unlock()

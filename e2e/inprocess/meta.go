@@ -13,9 +13,9 @@ import (
 	"strake/meta"
 )
 
-// Meta is one metadata server. Its address and disk stay over restarts.
+// Meta is one metadata server. Its address and disk persist across restarts.
 type Meta struct {
-	Policy network.Policy // of its next start
+	Policy network.Policy // used at its next start
 
 	cell    *Cell
 	address string
@@ -47,7 +47,7 @@ func (c *Cell) AddMeta(by *client.Cell) *Meta {
 	return m
 }
 
-// Stop stops the server in good order.
+// Stop stops the server gracefully.
 func (m *Meta) Stop() error {
 	m.mu.Lock()
 	s := m.server

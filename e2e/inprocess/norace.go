@@ -2,5 +2,5 @@
 
 package inprocess
 
-// slow stretches the times of a cell under the race detector.
+// slow multiplies a cell's timeouts under the race detector.
 const slow = 1

@@ -13,10 +13,10 @@ import (
 	"strake/internal/discovery/etcdtest"
 )
 
-// lockWithin bounds how long etcd may take to start and to be locked.
+// lockWithin bounds how long it may take for etcd to start and for its authentication to be enabled.
 const lockWithin = time.Minute
 
-// lock locks the etcd of the cell for the user of its URL, by the certificate there.
+// lock restricts the cell's etcd to the user named in the cell's URL. It connects with the certificate from that URL.
 func lock(ctx context.Context, o options) error {
 	ctx, cancel := context.WithTimeout(ctx, lockWithin)
 	defer cancel()

@@ -1,16 +1,16 @@
-// Command loader is the workload of the tests in containers: it writes a volume
-// whose blocks tell on themselves, reads it at the same time, and checks what it
-// holds after a crash. Package workload says what is checked.
+// Command loader is the workload of the tests in containers. It writes self-verifying blocks to a volume,
+// reads them at the same time, and checks the volume's content after a crash. Package workload describes the
+// checks.
 //
 //	loader write   --cell CELL --volume V --seed N --blocks N   until SIGTERM
 //	loader check   ... --last N                                 the volume holds operations 1 to N and nothing else
 //	loader crashed ... --flushed N --began N                    it holds a prefix that ends between the two
-//	loader lock    --cell URL                                   etcd there wants certificate and password from now on
+//	loader lock    --cell URL                                   make its etcd require a certificate and a password
 //	loader fight   --cell CELL --volume V --seed N --number N   until SIGTERM: see workload.Fighter
 //
-// What it does it tells on its standard output, in lines: those of workload.Write,
-// and `open`, `slow WHAT MILLISECONDS` for each that took longer than half a
-// second, `failed WHY`, `ended began N reads N slowest MILLISECONDS`.
+// It reports progress on standard output. Besides the lines of workload.Write, it prints `open`, `failed
+// WHY`, `ended began N reads N slowest MILLISECONDS`, and `slow WHAT MILLISECONDS` for each operation that
+// took longer than half a second.
 package main
 
 import (
@@ -31,9 +31,9 @@ import (
 // Bounds of a workload.
 const (
 	mostBlocks = 64
-	every      = 4 * time.Millisecond // at least, between two writes
-	endWithin  = 80 * time.Second     // flush, check and close, once asked to end
-	setWithin  = 2 * time.Minute      // find the cell, make and open the volume
+	every      = 4 * time.Millisecond // minimum time between two writes
+	endWithin  = 80 * time.Second     // to flush, check and close after a request to stop
+	setWithin  = 2 * time.Minute      // to find the cell, and to create and open the volume
 )
 
 type options struct {
@@ -77,8 +77,7 @@ func run(ctx context.Context, args []string) error {
 	return verbs[args[0]](ctx, o)
 }
 
-// dial connects to the cell, which may be hard to find for longer than a client waits
-// by itself.
+// dial connects to the cell. It retries, because the cell may be unreachable for longer than a client's own timeout.
 func dial(ctx context.Context, o options) (*client.Cell, error) {
 	for {
 		cell, err := client.Dial(ctx, client.Config{Addresses: o.cell, Logger: slog.New(slog.NewTextHandler(os.Stderr, nil))})
@@ -88,7 +87,7 @@ func dial(ctx context.Context, o options) (*client.Cell, error) {
 	}
 }
 
-// open opens the volume; write makes it, or takes it over.
+// open opens the volume. If write is set, it opens it for writing and takes it over by force.
 func open(ctx context.Context, o options, write bool) (*client.Cell, *client.Volume, error) {
 	cell, err := dial(ctx, o)
 	if err != nil {
@@ -101,7 +100,7 @@ func open(ctx context.Context, o options, write bool) (*client.Cell, *client.Vol
 	return cell, vol, err
 }
 
-// check compares a volume whose writer ended well, as a reader.
+// check opens a volume as a reader and verifies it, after its writer has exited cleanly.
 func check(ctx context.Context, o options) error {
 	cell, vol, err := open(ctx, o, false)
 	if err != nil {
@@ -113,8 +112,7 @@ func check(ctx context.Context, o options) error {
 	return h.Check(vol)
 }
 
-// crashed takes a volume over whose writer is gone, compares it, and compares it
-// again as a reader.
+// crashed takes over a volume whose writer is gone and verifies it, then verifies it again as a reader.
 func crashed(ctx context.Context, o options) error {
 	cell, vol, err := open(ctx, o, true)
 	if err != nil {
@@ -135,7 +133,7 @@ func crashed(ctx context.Context, o options) error {
 	return h.Check(again)
 }
 
-// fight takes the volume from others, and loses it, until ctx ends.
+// fight competes with other writers for the volume until ctx ends.
 func fight(ctx context.Context, o options) error {
 	cell, err := made(o)
 	if err != nil {
@@ -146,7 +144,7 @@ func fight(ctx context.Context, o options) error {
 	return f.Fight(ctx, o.seed)
 }
 
-// made connects to the cell and makes the volume, unless it is there.
+// made connects to the cell and creates the volume if it does not exist.
 func made(o options) (*client.Cell, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), setWithin)
 	defer cancel()

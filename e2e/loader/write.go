@@ -20,7 +20,7 @@ const (
 	readEvery = 5 * time.Millisecond
 )
 
-// write writes and reads until ctx ends; then the volume must be as written.
+// write writes and reads until ctx ends, and then checks that the volume holds what was written.
 func write(ctx context.Context, o options) error {
 	setup, cancel := context.WithTimeout(context.Background(), setWithin)
 	defer cancel()
@@ -50,7 +50,7 @@ type load struct {
 	slowest time.Duration // of the reads; written by the reader
 }
 
-// run is both; the first failure ends it.
+// run runs the writer and the reader, and stops both at the first failure.
 func (l *load) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -74,7 +74,7 @@ func (l *load) run(ctx context.Context) error {
 	return nil
 }
 
-// Write implements io.Writer: it takes the lines of workload.Write.
+// Write implements io.Writer. It receives the progress lines of workload.Write.
 func (l *load) Write(p []byte) (int, error) {
 	if began, _ := workload.Progress(string(p)); began > 0 {
 		l.began.Store(began)
@@ -82,7 +82,7 @@ func (l *load) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// read reads here and there: every block must be one that the writer wrote.
+// read reads at random offsets, and checks that every block is one that the writer wrote.
 func (l *load) read(ctx context.Context) error {
 	random := rand.New(rand.NewPCG(l.o.seed, 7))
 	buf := make([]byte, mostBlocks*workload.BlockSize)

@@ -9,14 +9,14 @@ import (
 // Kind is what an operation does.
 type Kind int
 
-// Kinds of operations. Those that find nothing to do it to do nothing.
+// Kinds of operations. An operation that has nothing to act on does nothing.
 const (
 	Write Kind = iota
 	Discard
 	WriteZeroes
 	Flush
 	Snapshot
-	Clone    // of a snapshot; what follows happens to the clone
+	Clone    // a snapshot; later operations apply to the clone
 	Rollback // to a snapshot of this volume
 	Remove   // a snapshot
 	Resize
@@ -27,29 +27,28 @@ const (
 	kinds
 )
 
-// String gives the kind's name in Go.
+// String returns the kind's name in Go.
 func (k Kind) String() string {
 	return [...]string{"Write", "Discard", "WriteZeroes", "Flush", "Snapshot", "Clone", "Rollback", "Remove", "Resize", "Reopen", "Crash", "Clean", "Flatten"}[k]
 }
 
-// often is how often operations of a kind are drawn, of 100.
+// often is the probability of each kind of operation, in percent.
 var often = [kinds]int{Write: 52, Discard: 6, WriteZeroes: 4, Flush: 8, Snapshot: 6, Clone: 2, Rollback: 2, Remove: 5, Resize: 3, Reopen: 3, Crash: 4, Clean: 4, Flatten: 1}
 
-// Op is one operation. Which block, size or snapshot it means depends on what there is
-// when it is carried out.
+// Op is one operation. The block, size or snapshot that it refers to depends on the state at the time that it runs.
 type Op struct {
 	Kind Kind
 	At   int    // in thousandths of the volume
 	N    int    // blocks
-	Pick uint64 // of content, snapshots, servers
+	Pick uint64 // selects the content, snapshot or server
 }
 
-// String gives the operation as it stands in a Go test.
+// String formats the operation as a Go literal for a test.
 func (o Op) String() string {
 	return fmt.Sprintf("{property.%v, %d, %d, %d}", o.Kind, o.At, o.N, o.Pick)
 }
 
-// Draw gives n operations of a seed.
+// Draw returns n random operations derived from seed.
 func Draw(seed uint64, n int) []Op {
 	r := rand.New(rand.NewPCG(seed, 11))
 	ops := make([]Op, n)
@@ -73,7 +72,7 @@ func drawKind(r *rand.Rand) Kind {
 	return Write
 }
 
-// List gives operations as the elements of a slice in Go.
+// List formats operations as the elements of a Go slice literal.
 func List(ops []Op) string {
 	var b strings.Builder
 	for _, o := range ops {
@@ -82,9 +81,9 @@ func List(ops []Op) string {
 	return b.String()
 }
 
-// Shrink looks for a short part of a history that fails too, in at most so many tries:
-// it leaves out halves, quarters and so on, as long as what is left fails. It gives
-// the shortest that failed and its error.
+// Shrink searches for a short subsequence of a failing history that also fails, running at most tries
+// candidates. It drops halves, then quarters and so on, as long as the rest still fails. It returns the
+// shortest failing history and its error.
 func Shrink(ops []Op, err error, tries int, run func([]Op) error) ([]Op, error) {
 	for size := (len(ops) + 1) / 2; size > 0; {
 		smaller := false

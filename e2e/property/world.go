@@ -21,25 +21,24 @@ const (
 	mostFrozen = 6
 )
 
-// Cell is where a history happens.
+// Cell is the cell on which a history runs.
 type Cell interface {
-	// Dial connects anew.
+	// Dial opens a new connection.
 	Dial(ctx context.Context) (*client.Cell, error)
-	// Harm kills a server that pick chooses. heal has it back, and waits until the cell
-	// lacks nothing.
+	// Harm kills the server that pick selects. heal restarts it and waits until the cell has fully recovered.
 	Harm(ctx context.Context, pick uint64) (heal func() error, err error)
 }
 
-// world is a volume that is open for writing, and what was made of it.
+// world is a volume that is open for writing, together with its snapshots and clones.
 type world struct {
 	cell   Cell
 	c      *client.Cell
 	v      *client.Volume
 	prefix string // of names
 	name   string // of the volume
-	made   int    // names given
-	// model is what the volume holds; base is what it held when it was flushed last,
-	// and since are the blocks that were changed after, in their order.
+	made   int    // number of names generated
+	// model is the volume's expected content. base is its content at the last flush, and since lists the
+	// blocks that were changed after that, in order.
 	model, base []byte
 	since       []change
 	frozen      map[string][]byte // by volume@snapshot
@@ -51,8 +50,8 @@ type change struct {
 	data []byte
 }
 
-// Run carries operations out on volumes of its own, whose names begin with prefix,
-// and removes them. An error says which operation found what.
+// Run applies operations to new volumes whose names begin with prefix, and then removes the volumes. An error
+// names the operation that failed and what it found.
 func Run(ctx context.Context, cell Cell, prefix string, ops []Op) error {
 	w := &world{cell: cell, prefix: prefix, frozen: map[string][]byte{}, model: make([]byte, mostSize/2)}
 	w.name, w.base = prefix+"-v", slices.Clone(w.model)
@@ -171,7 +170,7 @@ func content(p []byte, seed uint64) {
 	r.Read(p)
 }
 
-// flushed notes that all is durable.
+// flushed records that all writes are durable, unless err is set.
 func (w *world) flushed(err error) error {
 	if err == nil {
 		w.base, w.since = slices.Clone(w.model), nil
@@ -196,7 +195,7 @@ func (w *world) snapshot(ctx context.Context) error {
 	return w.flushed(nil)
 }
 
-// withSnapshot does something with one of the snapshots.
+// withSnapshot applies a Clone, Rollback or Remove to one of the snapshots.
 func (w *world) withSnapshot(ctx context.Context, o Op) error {
 	names := slices.Sorted(maps.Keys(w.frozen))
 	if o.Kind == Rollback {
@@ -219,7 +218,7 @@ func (w *world) withSnapshot(ctx context.Context, o Op) error {
 	return nil
 }
 
-// clone goes on with a clone. What was written before stays as a snapshot.
+// clone continues the history on a new clone. The current volume's content is kept as a snapshot.
 func (w *world) clone(ctx context.Context, of string) error {
 	last := w.name + "@s" + w.next()
 	if _, err := w.c.CreateSnapshots(ctx, last); err != nil {
@@ -254,7 +253,7 @@ func (w *world) resize(ctx context.Context, o Op) error {
 	})
 }
 
-// reopen closes the volume, does something, and opens it again.
+// reopen closes the volume, calls between, and opens it again.
 func (w *world) reopen(ctx context.Context, between func() error) error {
 	if err := w.v.CloseContext(ctx); err != nil {
 		return err
@@ -268,11 +267,11 @@ func (w *world) reopen(ctx context.Context, between func() error) error {
 	return w.flushed(w.holds(ctx, w.v, w.model))
 }
 
-// crash lets the writer and a server die; the server is back before the volume is opened,
-// or after. Often the writer's last deed is a snapshot. What is found then is a prefix of what was
-// written, with all that was flushed.
+// crash kills the writer and a server. The server returns either before or after the volume is reopened. The
+// writer's last operation is often a snapshot. The volume must then hold a prefix of the writes that includes
+// all flushed ones.
 func (w *world) crash(ctx context.Context, pick uint64) (err error) {
-	if pick%4 == 0 { // no header tells that what it holds is flushed
+	if pick%4 == 0 { // no header records that the snapshot's data is flushed
 		if err := w.snapshot(ctx); err != nil {
 			return err
 		}
@@ -306,7 +305,7 @@ func (w *world) crash(ctx context.Context, pick uint64) (err error) {
 	return errors.Join(w.flushed(nil), w.check(ctx))
 }
 
-// isPrefix tells whether content is a base with the first so many of some changes.
+// isPrefix reports whether got equals base with some prefix of since applied.
 func isPrefix(got, base []byte, since []change) bool {
 	now, off := slices.Clone(base), 0
 	at := func(b []byte, i int) []byte { return b[i*block : (i+1)*block] }

@@ -27,31 +27,31 @@ type chunkServer struct {
 	device    layout.DeviceID
 	disk      *disk.Disk
 	store     *store.Store
-	serving   bool // registered in this life
+	serving   bool // registered in this incarnation
 	leader    int  // the metadata server that answered last
 	heardBack bool // the last heartbeat was answered
 
-	busyUntil time.Duration // the device works until then
+	busyUntil time.Duration // the device is busy until then
 	slowness  time.Duration // added to each call
-	damaged   bool          // its medium may rot; at most m devices are
-	lost      bool          // for ever
-	failing   bool          // the disk refuses calls, or will
-	failed    bool          // and the store has said so
+	damaged   bool          // its medium may be corrupted; true for at most m devices
+	lost      bool          // permanently
+	failing   bool          // the disk fails its calls, or is about to
+	failed    bool          // the store has reported that failure
 	hang      hang
-	cut       *powerCut // waits for a call to hit
-	calls     []*flight // under way to this life
+	cut       *powerCut // armed, and waiting for a call to interrupt
+	calls     []*flight // in flight to this incarnation
 	janitors  []*simclient.Client
 	names     *nameServer                         // nil: none
 	rt        *fiber.Runtime                      // of rebuilds
 	busy      map[layout.ShardKey]bool            // shards that a task works on
-	heldUp    map[layout.ShardKey]*simclient.Read // in the network, through all lives
+	heldUp    map[layout.ShardKey]*simclient.Read // delayed in the network; kept across incarnations
 }
 
 // powerCut cuts the power in the middle of a call.
 type powerCut struct {
-	skip  int        // matching operations of the disk before it
+	skip  int        // matching disk operations to let through first
 	fails bool       // the disk fails instead, and the power stays
-	left  *disk.Disk // what it left, once it happened
+	left  *disk.Disk // the disk after the cut, once it has happened
 }
 
 func (c *chunkServer) String() string { return fmt.Sprintf("server %d", c.id) }
@@ -74,7 +74,7 @@ func (c *chunkServer) start() {
 	c.scrub(0)
 }
 
-// crash cuts the power. Of what was not synced a part survives.
+// crash cuts the power. Part of the unsynced data survives.
 func (c *chunkServer) crash() {
 	if !c.Up {
 		return
@@ -88,10 +88,10 @@ func (c *chunkServer) drawPCG() *rand.Rand {
 	return rand.New(rand.NewPCG(c.s.Rand.Uint64(), c.s.Rand.Uint64()))
 }
 
-// fall ends this life; the next one begins with what is left on the disk.
+// fall ends this incarnation. The next one starts from the disk left.
 func (c *chunkServer) fall(left *disk.Disk) {
 	if !c.s.stores.Pebble {
-		c.disk.Data.Cut() // Close needs not write: nobody looks at this disk any more
+		c.disk.Data.Cut() // Close need not write, because this disk is discarded
 	}
 	_ = c.store.Close()
 	c.store, c.disk, c.cut = nil, left, nil
@@ -111,7 +111,7 @@ func (c *chunkServer) fall(left *disk.Disk) {
 	}
 }
 
-// flight is one call under way to a chunk server.
+// flight is one call in flight to a chunk server.
 type flight struct {
 	s        *Sim
 	from     *des.Process
@@ -120,12 +120,12 @@ type flight struct {
 	answered func(*simclient.ChunkReply, error)
 }
 
-// reset tells the caller that the connection broke, if that gets through.
+// reset notifies the caller that the connection broke, unless the network loses the message.
 func (f *flight) reset() {
 	f.s.net.Send(f.to.Node, f.from.Node, des.KindControl, true, func() { f.finish(nil, errs.New(errs.Unavailable, "", "%v: connection refused", f.to)) })
 }
 
-// finish gives the caller its answer, once, unless it died meanwhile.
+// finish delivers the reply to the caller at most once, and only if the caller is still alive.
 func (f *flight) finish(r *simclient.ChunkReply, err error) {
 	if !f.over {
 		f.over = true
@@ -133,7 +133,7 @@ func (f *flight) finish(r *simclient.ChunkReply, err error) {
 	}
 }
 
-// call sends a request to a chunk server for a process.
+// call sends a request from a process to a chunk server.
 func (s *Sim) call(from *des.Process, to *chunkServer, request any, done func(*simclient.ChunkReply, error)) {
 	life := from.Incarnation
 	f := &flight{s: s, from: from, to: to, answered: func(r *simclient.ChunkReply, err error) {
@@ -155,21 +155,21 @@ func (s *Sim) call(from *des.Process, to *chunkServer, request any, done func(*s
 			to.calls = append(to.live(), f)
 			to.Do(func() { to.callNameServer(q, func(r *simclient.ChunkReply, err error) { to.answer(f, k, r, err) }) })
 			return
-		case *simclient.Ping, *pb.ChunkStatusRequest: // they wait for no device
+		case *simclient.Ping, *pb.ChunkStatusRequest: // these do not wait for the device
 			to.Do(func() { to.answer(f, k, &simclient.ChunkReply{}, nil) })
 			return
 		}
 		to.calls = append(to.live(), f)
 		to.Do(func() { to.serve(request, f, k) })
 	})
-	s.After(time.Millisecond, func() { // a connection that is refused is refused at once
+	s.After(time.Millisecond, func() { // a server that is down refuses the connection at once
 		if !to.Up && !s.net.Blocked[[2]des.Node{from.Node, to.Node}] {
 			f.reset()
 		}
 	})
 }
 
-// live drops the calls that are over.
+// live returns the server's calls, and drops the finished ones once there are many.
 func (c *chunkServer) live() []*flight {
 	if len(c.calls) < 64 {
 		return c.calls
@@ -183,7 +183,7 @@ func (c *chunkServer) live() []*flight {
 	return kept
 }
 
-// serve does a call when the device comes to it, and sends the answer.
+// serve executes a call when the device is free, and sends the reply.
 func (c *chunkServer) serve(request any, f *flight, k des.Kind) {
 	life := c.Incarnation
 	start := max(c.busyUntil, c.Loop.Now)
@@ -211,7 +211,7 @@ func (c *chunkServer) serve(request any, f *flight, k des.Kind) {
 	})
 }
 
-// onDisk does a call that the disk has a part in, and sends the answer.
+// onDisk executes a call that involves the disk, and sends the reply.
 func (c *chunkServer) onDisk(request any, f *flight, k des.Kind) {
 	if c.hang.until > c.Loop.Now && !c.hang.caught {
 		c.s.Rare("a call met a disk that hangs")
@@ -243,15 +243,15 @@ func (c *chunkServer) cost(request any) time.Duration {
 	return 15 * time.Microsecond
 }
 
-// arm makes the next call that writes to the log (or, without one, to a data
-// file alone) find the power cut.
+// arm arranges for a power cut during the next call that writes to the log or, if there is no log, to a
+// single data file.
 func (c *chunkServer) arm() {
 	if c.Up && c.cut == nil {
 		c.cut = &powerCut{skip: c.s.Rand.IntN(2)}
 	}
 }
 
-// underCut runs a call with the power cut armed, if one is.
+// underCut runs a call, and triggers the power cut during it if one is armed.
 func (c *chunkServer) underCut(single bool, call func() error) error {
 	cut := c.cut
 	if cut == nil || c.s.stores.Mode == disk.ModeData && !single {

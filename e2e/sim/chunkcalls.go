@@ -26,7 +26,7 @@ func kindOf(request any) des.Kind {
 	return des.KindControl
 }
 
-// handle does one call, to its end.
+// handle executes one call to completion.
 func (c *chunkServer) handle(request any) (*simclient.ChunkReply, error) {
 	r := &simclient.ChunkReply{Incarnation: c.store.Incarnation()}
 	err := c.store.Err()
@@ -140,7 +140,7 @@ func (c *chunkServer) headers(q *simclient.Read) ([]byte, error) {
 	return meta, nil
 }
 
-// fence fences one shard and gives its answer.
+// fence fences one shard and returns its reply.
 func (c *chunkServer) fence(shard *pb.ShardRef, e layout.Epoch) *pb.FenceReply {
 	ref := frame.ShardRef{ShardKey: keyOf(shard), Generation: layout.Generation(shard.Generation)}
 	if layout.DeviceID(shard.Device) != c.device {

@@ -14,7 +14,7 @@ import (
 	"strake/internal/layout"
 )
 
-// world is what a process reaches of the simulation.
+// world is a process's view of the simulation.
 type world struct {
 	s *Sim
 	*des.Process
@@ -31,7 +31,7 @@ func (w world) Meta(server int, request proto.Message, done func(any, error)) {
 
 // ServerAt implements simclient.World. A chunk server's address is its number.
 func (w world) ServerAt(addr string) layout.ServerID {
-	number, _ := strconv.Atoi(addr) // register made it
+	number, _ := strconv.Atoi(addr) // register formatted it from a number
 	return w.s.chunks[number].id
 }
 
@@ -50,8 +50,8 @@ type watcher struct {
 	p *des.Process
 }
 
-// Decided implements simclient.Observer. Some recoverers stand still before they do
-// what they decided, so long that others take over; some will die half-way.
+// Decided implements simclient.Observer. Some recoverers pause before they act on their decision, for long
+// enough that others take over. Others are marked to die halfway.
 func (w watcher) Decided(v layout.VolumeID, e layout.Epoch, d simclient.Decision, err error) {
 	w.Sim.Decided(v, e, d, err)
 	switch {
@@ -65,7 +65,7 @@ func (w watcher) Decided(v layout.VolumeID, e layout.Epoch, d simclient.Decision
 	}
 }
 
-// newClient makes a client in a process.
+// newClient creates a client in a process.
 func (s *Sim) newClient(p *des.Process, o simclient.Options) *simclient.Client {
 	o.Builder, o.Coders, o.Pool, o.MemoryCap = s.bench.builder, &s.bench.coders, &s.bench.pool, memoryCap
 	o.Log, o.Wide = s.mismatchLog(), s.opts.wide()
@@ -82,7 +82,7 @@ func (s *Sim) addClient(at des.Node, o simclient.Options) *workload.Client {
 	return p
 }
 
-// leastGarbage is the garbage, in bytes, that clients leave alone.
+// leastGarbage is the amount of garbage, in bytes, below which clients do not clean.
 const leastGarbage = 32 << 10
 
 // habits are what users do in a seed, besides reading and writing.
@@ -91,16 +91,16 @@ type habits struct {
 	full, quota    bool              // space is short, because the cell is nearly full or by a quota
 	tiers, tenants bool              // volumes move between tiers; clients are confined to a tenant
 	geometries     bool              // volumes change their geometry
-	cleanEvery     time.Duration     // how often writers look for garbage; 0: they don't
+	cleanEvery     time.Duration     // how often writers check for garbage; 0: never
 	rows           layout.BlockCount // moved at once
 }
 
-// Of how many seeds of 1000 have users which habit.
+// How many seeds in 1000 have each habit.
 const (
 	branching  = 450
 	cleaningW  = 300
 	nearlyFull = 340
-	underQuota = 150 // of the others
+	underQuota = 150 // of the seeds that are not nearly full
 	rolling    = 400 // keep their oldest snapshot, and remove the others in turn
 )
 
@@ -119,20 +119,20 @@ func (s *Sim) drawHabits() (h habits) {
 	return h
 }
 
-// cleaning is how the seed's clients clean: volumes are small, so little is left alone.
+// cleaning returns the cleaning policy of the seed's clients. Volumes are small, so it tolerates little garbage.
 func (h habits) cleaning() simclient.Cleaning {
 	return simclient.Cleaning{Interval: h.cleanEvery, BatchRows: h.rows, Busy: simclient.Goal{Start: 400, Stop: 300, Least: leastGarbage},
 		Idle: simclient.Goal{Start: 100, Stop: 50, Least: leastGarbage}}
 }
 
-// thorough is how a checker cleans, when it is time to: down to a twentieth.
+// thorough returns the policy with which a checker cleans on demand, down to 5% garbage.
 func (h habits) thorough() simclient.Cleaning {
 	c := h.cleaning()
 	c.Interval, c.Idle = 0, simclient.Goal{Start: 50, Stop: 50, Least: leastGarbage}
 	return c
 }
 
-// lazy is how a checker cleans that leaves all garbage alone until space is short.
+// lazy returns the policy of a checker that cleans nothing until space is short.
 func (h habits) lazy() simclient.Cleaning {
 	c := h.cleaning()
 	c.Interval, c.Busy.Start, c.Idle.Start = time.Hour, 1e6, 1e6

@@ -18,8 +18,8 @@ const (
 	scrubRounds = 5
 )
 
-// converge heals the cell, opens and reads every volume, and waits until nothing
-// is left to do. Then the last checkers look.
+// converge heals the cell, opens and reads every volume, and waits until nothing is left to do. It then runs
+// the final checks.
 func (s *Sim) converge() {
 	if s.Err != nil {
 		return
@@ -61,7 +61,7 @@ func (s *Sim) converge() {
 // heal ends the faults and the clients.
 func (s *Sim) heal() { s.healAndKill(s.clients) }
 
-// healAndKill is heal that kills only some clients.
+// healAndKill is like heal, but kills only the given clients.
 func (s *Sim) healAndKill(clients []*workload.Client) {
 	s.Healed = true
 	s.Note("healed")
@@ -80,7 +80,7 @@ func (s *Sim) healAndKill(clients []*workload.Client) {
 		s.meta.elect(s.Rand.IntN(metaServers))
 	}
 	s.Run(s.Now+calm, func() bool { return false })
-	for _, c := range s.chunks { // one that was slow has work left from then
+	for _, c := range s.chunks { // a server that was slow still has a backlog
 		s.Run(max(s.Now, c.busyUntil), func() bool { return false })
 	}
 	// Blocks that were beyond parity can be read once a rebuild has fetched them from the
@@ -96,8 +96,8 @@ func (s *Sim) settle() {
 	}
 }
 
-// scrubAll has every server verify all it has, and gives the time to tell of what
-// was found.
+// scrubAll makes every server verify all its shards, and allows time for the findings to be reported. It
+// returns their number.
 func (s *Sim) scrubAll() (found int) {
 	for _, c := range s.chunks {
 		if c.store == nil || c.lost {
@@ -124,7 +124,7 @@ func (s *Sim) readAll() {
 	})
 }
 
-// asChecker runs a client that must come to its end in a healed cell.
+// asChecker runs a client that must run to completion in a healed cell.
 func (s *Sim) asChecker(work func(x *workload.Script)) {
 	s.asClient(simclient.Options{Owner: "checker", Clean: s.habits.thorough()}, work)
 }
@@ -145,8 +145,8 @@ func (s *Sim) asClient(o simclient.Options, work func(x *workload.Script)) {
 // removeTries bounds the seconds that a janitor may hold a volume that is to be removed.
 const removeTries = 30
 
-// removeOne removes a volume for ever: all its shards must go. A janitor that cleans
-// it, or recovers it, just now is waited for.
+// removeOne removes a volume permanently, so all its shards must be deleted. It waits for a janitor that is
+// cleaning or recovering the volume.
 func (s *Sim) removeOne() {
 	id := s.heads()[s.Rand.IntN(2)].ID
 	for try := 1; ; try++ {
@@ -163,7 +163,7 @@ func (s *Sim) removeOne() {
 	}
 }
 
-// places tells where a segment's shards are, and how these places are.
+// places describes where a segment's shards are placed, and the state of those devices and servers.
 func (s *Sim) places(g *state.Segment) (text string) {
 	v := s.meta.view()
 	for _, p := range g.Placements {
@@ -174,7 +174,7 @@ func (s *Sim) places(g *state.Segment) (text string) {
 	return text
 }
 
-// unsettled names what is left to do.
+// unsettled describes what is left to do.
 func (s *Sim) unsettled() (what string) {
 	v := s.meta.view()
 	name := func(kind string, list []state.Segment) {
@@ -231,7 +231,7 @@ func (s *Sim) heads() (list []*oracle.History) {
 	return list
 }
 
-// readFrozen reads every snapshot, all of it.
+// readFrozen reads every snapshot in full.
 func (s *Sim) readFrozen(x *workload.Script) {
 	for _, name := range workload.Names {
 		for _, n := range s.Visible(name) {

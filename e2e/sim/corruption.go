@@ -10,9 +10,9 @@ import (
 	"strake/e2e/sim/disk"
 )
 
-// Faults of media: they come to at most m servers of a seed.
+// Media faults affect at most m servers of a seed.
 
-// damagedChunk gives a server whose medium may be damaged, nil when none is up.
+// damagedChunk returns a server whose medium may be damaged, or nil if none is up.
 func (s *Sim) damagedChunk() *chunkServer {
 	var list []*chunkServer
 	for _, c := range s.chunks {
@@ -51,7 +51,7 @@ func (s *Sim) steadyShards(c *chunkServer, want store.State) (list []store.Stat)
 	return list
 }
 
-// faultRot flips bits in a data file of a server whose medium may rot.
+// faultRot flips bits in a data file of a server whose medium may be damaged.
 func (s *Sim) faultRot() {
 	c := s.damagedChunk()
 	if c == nil {
@@ -90,7 +90,7 @@ func (s *Sim) faultBadWrite() {
 	s.Rare("a write lost or misdirected")
 }
 
-// faultLoss takes a server away for ever.
+// faultLoss destroys a server permanently.
 func (s *Sim) faultLoss() {
 	c := s.damagedChunk()
 	if c == nil {
@@ -102,8 +102,7 @@ func (s *Sim) faultLoss() {
 	c.lost = true
 }
 
-// faultRotAndDeath flips bits in what is being written, and takes the writers away:
-// what rots then is recovered.
+// faultRotAndDeath flips bits in open shards and kills the writers, so that recovery meets the corruption.
 func (s *Sim) faultRotAndDeath() {
 	c := s.damagedChunk()
 	if c == nil || s.stores.Mode != disk.ModeData {
@@ -115,7 +114,7 @@ func (s *Sim) faultRotAndDeath() {
 	s.killClients()
 }
 
-// killClients takes all clients away for a while: what they wrote is recovered.
+// killClients kills all clients and restarts them later, so that their writes must be recovered.
 func (s *Sim) killClients() {
 	for _, p := range s.clients {
 		p.Kill()
@@ -147,8 +146,8 @@ func (s *Sim) faultLogRot() {
 	}
 }
 
-// flipLogged damages a record's head, without which nobody knows whose it was, or what
-// follows it.
+// flipLogged corrupts either a record's body or its head. Without the head, the store cannot know which shard
+// the record belongs to.
 func (s *Sim) flipLogged(c *chunkServer, r *disk.LogRecord) {
 	at, what := format.LogHeadLen+s.Rand.Int64N(int64(r.Header+r.Payload)), "a log record's body rots"
 	if s.Chance(300) {
@@ -162,8 +161,8 @@ func (s *Sim) flipLogged(c *chunkServer, r *disk.LogRecord) {
 	s.Rare(what)
 }
 
-// faultIndexRot flips bits in the records that an index has of stripes. Pebble's files
-// are left alone: what stands where in them depends on its background work.
+// faultIndexRot flips bits in an index's stripe records. It leaves Pebble's files alone, because their layout
+// depends on Pebble's background work.
 func (s *Sim) faultIndexRot() {
 	c := s.damagedChunk()
 	if c == nil || s.stores.Pebble {

@@ -12,25 +12,25 @@ import (
 	"strake/meta/state"
 )
 
-// A disk that refuses calls, or that hangs. The server's process lives on, answers
-// pings and sends heartbeats.
+// These faults make a disk fail its calls or hang. The server's process keeps running, answers pings and
+// sends heartbeats.
 
 const (
 	forever = time.Duration(math.MaxInt64)
-	// hungAfter is how long a disk hangs until its server says that the device is down.
+	// hungAfter is how long a disk hangs before its server reports the device as down.
 	hungAfter = 2 * time.Second
 	// mostCalls bounds the disk's calls before the one that fails.
 	mostCalls = 60
 )
 
-// hang is a disk that answers nothing for a while.
+// hang is a period in which a disk does not respond.
 type hang struct {
 	since, until time.Duration
-	caught       bool // a call was in the disk when it began: done, and not answered
+	caught       bool // a call was in progress when the hang began; it took effect but was not answered
 }
 
-// faultDiskError makes one of a disk's next calls fail, and all later ones: the
-// device answers no more until its server starts again.
+// faultDiskError makes one of a disk's next calls fail, and all later ones. The device stays failed until its
+// server restarts.
 func (s *Sim) faultDiskError() {
 	c := s.anyChunk()
 	if !c.serving || c.cut != nil {
@@ -42,12 +42,12 @@ func (s *Sim) faultDiskError() {
 	if s.stores.Mode == disk.ModeData {
 		c.disk.Fault.FailFrom(c.disk.Fault.Ops()+1+int64(n), syscall.EIO)
 	} else {
-		c.cut = &powerCut{skip: n % 4, fails: true} // other calls may be the mover's, which go at their own pace
+		c.cut = &powerCut{skip: n % 4, fails: true} // other calls may come from the mover, whose timing is not deterministic
 	}
 	s.serviceLater(c)
 }
 
-// faultHang makes a disk hang, for a while or until somebody looks after it.
+// faultHang makes a disk hang, either for a while or until its server is restarted.
 func (s *Sim) faultHang() {
 	c := s.anyChunk()
 	if !c.serving || c.hang.until > s.Now {
@@ -61,8 +61,8 @@ func (s *Sim) faultHang() {
 	s.Note("disk hangs", uint64(c.number), uint64(c.hang.until))
 }
 
-// serviceLater has somebody start a server again whose disk ails, at times so late
-// that its shards were made elsewhere.
+// serviceLater schedules the restart of a server whose disk is faulty, sometimes so late that its shards have
+// been rebuilt elsewhere.
 func (s *Sim) serviceLater(c *chunkServer) {
 	life := c.Incarnation
 	s.After(s.Between(100*time.Millisecond, 2*rebuildAfter), func() {
@@ -73,13 +73,13 @@ func (s *Sim) serviceLater(c *chunkServer) {
 	})
 }
 
-// fail makes the disk refuse the call that it is in, and all others.
+// fail makes the disk fail the current call and all later ones.
 func (c *chunkServer) fail() error {
 	c.disk.Fault.FailFrom(c.disk.Fault.Ops(), syscall.EIO)
 	return syscall.EIO
 }
 
-// look tells of a device that failed, after a call.
+// look checks after a call whether the device has failed, and records it.
 func (c *chunkServer) look() {
 	if c.failing && !c.failed && c.store.Err() != nil {
 		c.failed = true
@@ -88,8 +88,8 @@ func (c *chunkServer) look() {
 	}
 }
 
-// probe writes to a disk that may have failed, as a server does to all of them now and
-// then, so that one that is only read tells, too.
+// probe writes to a disk that may have failed, as a real server does periodically, so that the failure of a
+// disk that is only read is detected too.
 func (c *chunkServer) probe() {
 	if !c.failing || c.failed || c.s.stores.Mode != disk.ModeData || c.hang.until > c.Loop.Now {
 		return
@@ -101,7 +101,7 @@ func (c *chunkServer) probe() {
 	c.look()
 }
 
-// state is what the server says of its device.
+// state returns the device state that the server reports.
 func (c *chunkServer) state() state.DeviceState {
 	switch {
 	case c.failed:
@@ -131,7 +131,7 @@ func (c *chunkServer) waitHang(rt *fiber.Runtime) {
 	}
 }
 
-// looksAfter tells whether the server can look after its shards now.
+// looksAfter reports whether the server can do maintenance on its shards now.
 func (c *chunkServer) looksAfter() bool {
 	return c.serving && c.store.Err() == nil && c.hang.until <= c.Loop.Now
 }

@@ -9,11 +9,11 @@ import (
 	"strake/meta/state"
 )
 
-// leastFaults happen in each seed. One that leaves no event found nothing to harm, or not
-// yet, and does not count.
+// leastFaults is the minimum number of faults in each seed. A fault that logs no event has found nothing to
+// affect, at least not yet, and does not count.
 const leastFaults = 6
 
-// faults makes one fault after another until the cell is healed.
+// faults injects one fault after another until the cell is healed.
 func (s *Sim) faults() {
 	longest := 1500 * time.Millisecond
 	if s.files != nil { // nearly every fault stalls all its nodes
@@ -28,7 +28,7 @@ func (s *Sim) faults() {
 	})
 }
 
-// fault chooses one.
+// fault injects one fault, chosen at random by weight.
 func (s *Sim) fault() {
 	kinds := [...]struct {
 		weight int
@@ -75,7 +75,7 @@ func (s *Sim) faultCrash() {
 func (s *Sim) restartLater(c *chunkServer) {
 	most := 5 * time.Second
 	if s.Chance(250) {
-		most = 20 * time.Millisecond // a process that is started again at once
+		most = 20 * time.Millisecond // an immediate restart
 	}
 	s.After(s.Between(time.Millisecond, most), c.start)
 }
@@ -84,7 +84,7 @@ func (s *Sim) faultPowerCut() {
 	c := s.anyChunk()
 	c.arm()
 	s.After(s.Between(100*time.Millisecond, 3*time.Second), func() {
-		c.crash() // unless the cut came
+		c.crash() // does nothing if the cut has already happened
 		s.restartLater(c)
 	})
 }
@@ -146,7 +146,7 @@ func (s *Sim) faultWeather() {
 	s.After(s.Between(100*time.Millisecond, 4*time.Second), func() { s.net.Faults[k] = des.Faults{} })
 }
 
-// faultLeader takes the metadata leader away, for a while or at once for another.
+// faultLeader deposes the metadata leader. A new one is elected either at once or after a while.
 func (s *Sim) faultLeader() {
 	d := time.Duration(0)
 	if s.Chance(600) {
@@ -177,8 +177,7 @@ func (s *Sim) faultClientSleeps() {
 	p.Pause(d)
 }
 
-// faultDeposedSleeper makes a writer stand still so long that it loses its session,
-// and wake up late.
+// faultDeposedSleeper pauses a writer for so long that it has lost its session when it resumes.
 func (s *Sim) faultDeposedSleeper() {
 	p := s.clients[s.Rand.IntN(workload.Rival)]
 	d := s.Between(sessionTTL, 3*sessionTTL)
@@ -186,8 +185,8 @@ func (s *Sim) faultDeposedSleeper() {
 	p.Pause(d)
 }
 
-// faultClock makes the clock of a client, a chunk server or the metadata leader jump
-// ahead or fall behind. None runs backwards: all that decides reads monotonic ones.
+// faultClock makes the clock of a client, a chunk server or the metadata leader jump ahead or fall behind. No
+// clock runs backwards, because all decisions use monotonic clocks.
 func (s *Sim) faultClock() {
 	roles := [...]*des.Process{&s.clients[s.Rand.IntN(len(s.clients))].Process, &s.anyChunk().Process, &s.meta.term.on.Process}
 	p := roles[s.Rand.IntN(len(roles))]
@@ -204,9 +203,9 @@ func (s *Sim) faultClock() {
 	p.StopClock(d)
 }
 
-// faultDrain empties a device for a while, and at times the next ones after it: an
-// administrator's doing, who services servers in turn. So shards come back to where
-// they were, and who slept meanwhile asks for their old generations.
+// faultDrain drains a device for a while, and sometimes further devices after it, like an administrator who
+// services servers in turn. Shards then return to devices that held them before, and a client that was paused
+// in the meantime asks for their old generations.
 func (s *Sim) faultDrain() {
 	n := 1
 	if s.Chance(500) {
@@ -228,7 +227,7 @@ func (s *Sim) drain(turns []int) {
 	})
 }
 
-// faultRebalance has devices evened out: an administrator's doing.
+// faultRebalance starts a rebalance, as an administrator would.
 func (s *Sim) faultRebalance() {
 	if s.meta.leader < 0 {
 		return
@@ -242,7 +241,7 @@ func (s *Sim) faultRebalance() {
 	})
 }
 
-// changeDevice asks the leader until it is done.
+// changeDevice submits a device change, and retries until it succeeds.
 func (s *Sim) changeDevice(c *chunkServer, change state.DeviceChange) {
 	id := state.CommandID(s.Rand.Uint64() | 1)
 	var try func()
@@ -258,8 +257,7 @@ func (s *Sim) changeDevice(c *chunkServer, change state.DeviceChange) {
 	try()
 }
 
-// faultOutage takes a server away for so long that its shards are made again, or
-// nearly.
+// faultOutage takes a server down for so long that its shards are rebuilt, or almost that long.
 func (s *Sim) faultOutage() {
 	c := s.anyChunk()
 	s.Note("server away for long", uint64(c.number))

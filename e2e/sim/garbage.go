@@ -8,11 +8,11 @@ import (
 	"strake/meta/state"
 )
 
-// Garbage is collected: after a bounded number of rounds a volume's segments store
-// hardly more than its content needs. What the content is tells the history, not the
-// client's map. What snapshots hold is left to held.go.
+// These checks verify that garbage is collected: after a bounded number of rounds, a volume's segments store
+// little more than its content needs. The content is taken from the history, not from the client's map.
+// held.go checks what snapshots hold.
 
-// mostRounds bounds the rounds that a volume without writers takes.
+// mostRounds bounds the cleaning rounds of a volume without writers.
 const mostRounds = 16
 
 // cleanAll cleans every volume.
@@ -41,15 +41,15 @@ func (s *Sim) cleanAll(x *workload.Script) {
 	}
 }
 
-// checkGarbage compares what a volume's own segments store with what its content needs. It leaves
-// out what snapshots held when the cleaning began: a removed one goes as soon as its last clone is
-// flattened, which may be too late for this cleaning.
+// checkGarbage compares what a volume's own segments store with what its content needs. It leaves out what
+// snapshots held when the cleaning began: a removed snapshot is freed as soon as its last clone is flattened,
+// which may be too late for this cleaning.
 func (s *Sim) checkGarbage(h *oracle.History, held layout.Seq) {
 	v := s.meta.view()
 	vol, _ := v.Volume(h.ID)
 	live := h.LiveBlocks()
 	stored, row := int64(0), int64(vol.Geometry.Shards())*layout.BlockSize
-	rounding := row // of the last rows of stripes
+	rounding := row // padding in the last rows of stripes
 	page, _ := v.SegmentsOfVolume(h.ID, 0, 0)
 	for i := range page {
 		g := &page[i]
@@ -64,7 +64,7 @@ func (s *Sim) checkGarbage(h *oracle.History, held layout.Seq) {
 	k := s.widest(vol.Geometry)
 	needs := int64((live+k-1)/k) * int64(k+int(vol.Geometry.M)) * layout.BlockSize
 	s.Note("garbage", uint64(h.ID), uint64(live), uint64(stored), uint64(needs))
-	// Segments that gain less than a twentieth are left as they are.
+	// Segments whose cleaning would free less than 5% are left as they are.
 	if most := needs + needs/20 + stored/20 + leastGarbage + rounding; stored > most {
 		s.Fail("garbage: volume %d: %d live blocks need %d bytes, its segments store %d, at most %d are fine", h.ID, live, needs, stored, most)
 	}

@@ -18,7 +18,7 @@ import (
 
 const metaServers = 3
 
-// The leader's times are shorter than the defaults, so that a seed sees them pass.
+// The leader's timeouts are shorter than the defaults, so that they expire within a seed.
 const (
 	sessionTTL   = 6 * time.Second
 	rebuildAfter = 8 * time.Second
@@ -50,7 +50,7 @@ type metaReplica struct {
 	behind  bool // an apply is scheduled
 }
 
-// term is one leader's time in office. It implements server.Replica.
+// term is one leader's term. It implements server.Replica.
 type term struct {
 	server.Replica // members never change
 	m              *metaService

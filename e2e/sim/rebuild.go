@@ -22,13 +22,13 @@ import (
 // A chunk server's background work: rebuilds, which are janitor.Work on a fiber,
 // and scrubs.
 
-// rebuildShard asks a server to make a shard again.
+// rebuildShard asks a server to rebuild a shard.
 type rebuildShard struct {
 	request *pb.RebuildShard
 	cancel  context.CancelFunc // of the work; nil until it begins
 }
 
-// end is the end of the call, as its server hears of it.
+// end cancels the work when the server learns that the call has ended.
 func (q *rebuildShard) end() {
 	if q.cancel != nil {
 		q.cancel()
@@ -38,10 +38,10 @@ func (q *rebuildShard) end() {
 const (
 	sourceCall  = 3 * time.Second
 	scrubEvery  = 6 * time.Second
-	scrubShards = 4 // of one look
+	scrubShards = 4 // shards per scrub pass
 )
 
-// rebuild makes a shard again, and answers when it is done.
+// rebuild rebuilds a shard, and answers when it is done.
 func (c *chunkServer) rebuild(q *rebuildShard, done func(*pb.RebuiltShard, error)) {
 	r := q.request
 	key := layout.ShardKey{Segment: layout.SegmentID(r.Target.Shard.Segment), Shard: layout.ShardIndex(r.Target.Shard.Shard)}
@@ -134,7 +134,7 @@ func (r remote) List(_ context.Context, addr string, ref frame.ShardRef, from la
 	return reply.Bytes, reply.Next, nil
 }
 
-// cutStore is a store whose calls may find the power cut, for a fiber.
+// cutStore wraps a store for a fiber, so that its calls can trigger an armed power cut.
 type cutStore struct {
 	*store.Store
 	c  *chunkServer
@@ -184,13 +184,13 @@ func (s cutStore) Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSea
 	return s.under(func() error { return s.Store.Mend(ref, last, seal) })
 }
 
-// inTurn is a scheduler under which all work runs at once.
+// inTurn is a scheduler under which all work runs immediately.
 type inTurn struct{ sched.Scheduler }
 
 func (inTurn) Do(_ context.Context, _ sched.Tag, fn func()) error { fn(); return nil }
 func (inTurn) Quantum(bool) int                                   { return sched.Quantum }
 
-// scrub reads some shards now and then, and reports what is wrong.
+// scrub periodically verifies a few shards, and reports the corrupt ones.
 func (c *chunkServer) scrub(at int) {
 	c.After(scrubEvery, func() {
 		list := c.scrubbed()
@@ -216,7 +216,7 @@ func (c *chunkServer) scrubbed() (list []frame.ShardRef) {
 	return list
 }
 
-// scrubOne verifies a shard and gives the number of bad ones.
+// scrubOne verifies a shard, and returns 1 if it is corrupt and 0 otherwise.
 func (c *chunkServer) scrubOne(ref frame.ShardRef) int {
 	_, _, err := janitor.Verify(c.store, ref, func(at layout.ShardOffset, buf []byte) error {
 		_, err := c.store.Read(ref, []frame.ReadRange{{Offset: at, Length: uint32(len(buf))}}, buf)

@@ -10,10 +10,10 @@ import (
 	"strake/proto/pb"
 )
 
-// Faults that wait for a rebuild: it takes a few milliseconds, which those that come at
-// any time seldom hit.
+// These faults are triggered by a rebuild. A rebuild takes only a few milliseconds, so randomly timed faults
+// seldom hit one.
 
-// upsets is how many rebuilds of 1000 meet a crash.
+// upsets is how many rebuilds in 1000 are hit by a crash.
 const upsets = 20
 
 // upset has the leader or a source crash during some rebuilds.
@@ -34,7 +34,7 @@ func (s *Sim) upset(r *pb.RebuildShard) {
 	})
 }
 
-// resumed counts a rebuild that came to its end though somebody crashed during it.
+// resumed counts a rebuild that completed although a process crashed during it.
 func (s *Sim) resumed(key layout.ShardKey) {
 	if who := s.crashedIn[key]; who != "" {
 		s.Rare("a rebuild resumed after a crash of " + who)
@@ -42,7 +42,7 @@ func (s *Sim) resumed(key layout.ShardKey) {
 	}
 }
 
-// holdUp has the network keep a repeat of the latest read of each shard.
+// holdUp makes the network hold back a duplicate of the latest read of each shard.
 func (c *chunkServer) holdUp(request any) {
 	if q, ok := request.(*simclient.Read); ok {
 		repeat := *q
@@ -51,8 +51,8 @@ func (c *chunkServer) holdUp(request any) {
 	}
 }
 
-// letThrough delivers it at the worst time: when the shard has been made again here.
-// Nobody waits for the answer but the checkers.
+// letThrough delivers the held-back read at the worst time, just after the shard has been rebuilt on this
+// server. Only the checkers look at the result.
 func (c *chunkServer) letThrough(key layout.ShardKey) {
 	if q := c.heldUp[key]; q != nil {
 		c.s.call(&c.Process, c, q, func(*simclient.ChunkReply, error) {})

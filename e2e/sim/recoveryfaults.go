@@ -17,7 +17,7 @@ type epochOf struct {
 	epoch  layout.Epoch
 }
 
-// closed lets a recoverer die that is doomed to, right after its epoch was closed.
+// closed kills a recoverer that is marked to die, right after its epoch was closed.
 func (s *Sim) closed(v layout.VolumeID, e layout.Epoch) {
 	key := epochOf{v, e}
 	p := s.doomed[key]
@@ -51,8 +51,8 @@ func (s *Sim) killRecoverer(p *des.Process) {
 	}
 }
 
-// hurtTail lets bits rot in one shard of the tail and takes another's server away for
-// a while: what they have together may be more than m shards.
+// hurtTail corrupts one shard of the tail and takes the server of another down for a while. Together, the
+// faults may affect more than m shards.
 func (s *Sim) hurtTail(v layout.VolumeID, e layout.Epoch) {
 	page, _ := s.Newest.Unsealed(v, 0, 0)
 	for i := range page {

@@ -11,11 +11,11 @@ import (
 	"strake/proto/frame"
 )
 
-// Placement is sane: shards of a segment stand on distinct servers, m is the
-// volume's. Redundancy is never lowered by the system itself: a shard of a segment
-// that its writer sealed matches the seal, unless its medium was damaged.
+// Placement must be valid: the shards of a segment are on distinct servers, and m is that of the volume. The
+// system itself never lowers redundancy: a shard of a segment that its writer sealed matches the seal, unless
+// its medium was damaged.
 
-// finalized checks what a shard made of its seal.
+// finalized checks the result of finalizing a shard against its seal.
 func (s *Sim) finalized(c *chunkServer, key layout.ShardKey, err error) {
 	if errs.KindOf(err) == errs.Corrupt && s.SealedByWriter(key.Segment) && !s.Corrupted[c.device] {
 		s.Fail("redundancy: shard %v on server %d does not match the seal that its writer made of flushed stripes: %v", key, c.id, err)
@@ -25,14 +25,14 @@ func (s *Sim) finalized(c *chunkServer, key layout.ShardKey, err error) {
 	}
 }
 
-// Rebuild never lowers redundancy, and ends.
+// A rebuild never lowers redundancy, and it terminates.
 
-// replaced checks, when a shard's new place is recorded, that a whole shard is there.
+// replaced checks that a complete shard exists where a new placement is recorded.
 func (s *Sim) replaced(v *state.View, e state.ShardReplaced) {
 	s.moved = true
 	c := s.onDevice(v, e.New.Device)
 	if c == nil || c.store == nil || c.store.Err() != nil {
-		return // it fell or failed since: the end tells whether it has the shard
+		return // it has crashed or failed since; the final checks verify that it has the shard
 	}
 	st, err := c.store.Stat(frame.ShardRef{ShardKey: e.Shard, Generation: e.New.Generation})
 	if err != nil || st.State != store.StateFinalized {
@@ -40,14 +40,14 @@ func (s *Sim) replaced(v *state.View, e state.ShardReplaced) {
 	}
 }
 
-// remade checks, when a server answers for a shard that it made, every byte of it,
-// whatever its medium did to the writes: another copy may go for it.
+// remade verifies every byte of a shard when a server reports it as rebuilt. The shard must be correct
+// whatever the medium did to the writes, because another copy may now be deleted.
 func (s *Sim) remade(c *chunkServer, ref frame.ShardRef) {
 	_, at, err := janitor.Verify(c.store, ref, func(at layout.ShardOffset, buf []byte) error {
 		_, err := c.store.Read(ref, []frame.ReadRange{{Offset: at, Length: uint32(len(buf))}}, buf)
 		return err
 	})
-	if err != nil && !c.failing { // else its disk fails from now on
+	if err != nil && !c.failing { // a failing disk excuses the error
 		s.Fail("redundancy: server %d answers for shard %v of generation %d, which is wrong at %d: %v", c.id, ref.ShardKey, ref.Generation, at, err)
 	}
 }
@@ -57,8 +57,8 @@ func (s *Sim) onDevice(v *state.View, id layout.DeviceID) *chunkServer {
 	return s.servers[d.Server]
 }
 
-// mayGo checks a shard that is deleted because its segment has no need of it: no
-// segment places it there, and all k+m shards are where they are placed.
+// mayGo checks a shard that is deleted as an orphan. No segment may place it there, and all k+m shards must
+// exist where they are placed.
 func (s *Sim) mayGo(c *chunkServer, ref frame.ShardRef) {
 	v := s.Newest
 	g, ok := v.Segment(ref.Segment)
@@ -72,7 +72,7 @@ func (s *Sim) mayGo(c *chunkServer, ref frame.ShardRef) {
 		}
 		holder := s.onDevice(v, p.Device)
 		if holder == nil || holder.store == nil || holder.store.Err() != nil {
-			continue // nothing can be said of it now
+			continue // it cannot be checked now
 		}
 		if st, err := holder.store.Stat(frame.ShardRef{ShardKey: at, Generation: p.Generation}); err != nil || st.State != store.StateFinalized && g.State == state.Finalized {
 			s.Fail("redundancy: server %d deletes a leftover of shard %v (generation %d) while shard %v is not whole on server %d: %v", c.id, ref.ShardKey, ref.Generation, at, holder.id, err)
@@ -80,8 +80,8 @@ func (s *Sim) mayGo(c *chunkServer, ref frame.ShardRef) {
 	}
 }
 
-// mayMakeWay checks a shard that was deleted to make way for a newer generation of
-// itself: no segment counts on it there.
+// mayMakeWay checks a shard that was deleted to make way for a newer generation of itself. No segment may
+// still depend on that copy.
 func (s *Sim) mayMakeWay(c *chunkServer, ref frame.ShardRef) {
 	g, ok := s.Newest.Segment(ref.Segment)
 	if ok && !g.Lost.Has(ref.Shard) && g.Placements[ref.Shard] == (state.Placement{Device: c.device, Generation: ref.Generation}) {
@@ -89,8 +89,7 @@ func (s *Sim) mayMakeWay(c *chunkServer, ref frame.ShardRef) {
 	}
 }
 
-// lacking gives a segment that is needed and not whole, though there are servers
-// enough to make it so; 0: none.
+// lacking returns a needed segment that lacks shards although there are enough servers to rebuild them, or 0.
 func (s *Sim) lacking() layout.SegmentID {
 	v := s.meta.view()
 	for _, d := range v.Devices() {
@@ -122,8 +121,8 @@ func (s *Sim) holesFilled() bool {
 	return true
 }
 
-// short tells of a segment that can't be whole: fewer servers are left than it has
-// shards. What is left over of it stays.
+// short reports whether a segment cannot be complete because fewer servers are left than it has shards. Its
+// orphaned shards are then kept.
 func (s *Sim) short(id layout.SegmentID) bool {
 	alive := 0
 	for _, c := range s.chunks {
@@ -135,7 +134,7 @@ func (s *Sim) short(id layout.SegmentID) bool {
 	return ok && s.meta.view().Needed(&g) && alive < g.Geometry.Shards()
 }
 
-// strayText names the first shard that no segment places where it is.
+// strayText describes the first shard that no segment places where it is.
 func (s *Sim) strayText() (text string) {
 	s.eachStray(func(c *chunkServer, st store.Stat) {
 		if g, _ := s.meta.view().Segment(st.Ref.Segment); text == "" {

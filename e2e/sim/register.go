@@ -20,8 +20,7 @@ const (
 	registerRetry  = 200 * time.Millisecond
 )
 
-// ask sends a request to the leader as far as it is known. No answer: done is
-// not called.
+// ask sends a request to the presumed leader. If no reply arrives, done is not called.
 func (c *chunkServer) ask(request proto.Message, done func(any, error)) {
 	c.s.metaCall(context.Background(), &c.Process, c.leader, request, func(r any, err error) {
 		if moved, ok := err.(simclient.NotLeader); ok {
@@ -35,7 +34,7 @@ func (c *chunkServer) ask(request proto.Message, done func(any, error)) {
 	})
 }
 
-// register tries until the leader has recorded this life.
+// register retries until the leader has recorded this incarnation.
 func (c *chunkServer) register() {
 	if c.serving {
 		return
@@ -68,8 +67,8 @@ func (c *chunkServer) register() {
 	})
 }
 
-// stored is how many bytes the device's shards have. Under a mover, how much of one that
-// is not finalized counts as durable depends on its pace, and would steer a rebalance.
+// stored returns the total size of the device's shards. With a mover, it omits shards that are not finalized:
+// their durable size depends on the mover's timing, and would influence a rebalance.
 func (c *chunkServer) stored() (bytes uint64) {
 	c.store.Each(func(st store.Stat) bool {
 		if st.State == store.StateFinalized || c.s.stores.Mode == disk.ModeData {

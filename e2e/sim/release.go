@@ -6,8 +6,8 @@ import (
 	"strake/meta/state"
 )
 
-// letGo takes away all that holds anything back beside the heads: every snapshot, and
-// what branches stand on. Then nothing may be stored but what the heads need.
+// letGo removes everything other than the heads that keeps data alive: every snapshot, and the origins of
+// branches. Afterwards the cell may store only what the heads need.
 func (s *Sim) letGo() {
 	s.asChecker(func(x *workload.Script) {
 		for _, name := range workload.Names {
@@ -24,12 +24,12 @@ func (s *Sim) letGo() {
 				return
 			}
 		}
-		s.cleanAll(x) // which flattens
+		s.cleanAll(x) // cleaning does the flattening
 	})
 	if s.Err == nil {
 		s.settle()
 	}
-	if s.Err == nil { // what branches stood on is gone only now
+	if s.Err == nil { // the origins of branches are freed only now
 		s.asChecker(s.cleanAll)
 	}
 	if s.Err == nil {
@@ -40,8 +40,8 @@ func (s *Sim) letGo() {
 	}
 }
 
-// checkAllIsLive checks that no volume is left but the heads, that these store nothing
-// that is retired, and hardly more than their content.
+// checkAllIsLive checks that only the heads are left, that they have no retired segments, and that they store
+// little more than their content.
 func (s *Sim) checkAllIsLive() {
 	v := s.meta.view()
 	if purged, _ := v.Purged(0, 0); len(purged) > 0 {

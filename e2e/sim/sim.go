@@ -25,12 +25,12 @@ import (
 // Options are a run's parameters.
 type Options struct {
 	Seed  uint64
-	Ops   int       // client operations at least; 0: 300
+	Ops   int       // minimum number of client operations; 0: 300
 	Trace io.Writer // gets every event; nil: none
 	Files bool      // the clients use a file system instead of volumes
 }
 
-// firstWideSeed begins the seeds in which writers widen. Their cells have the servers that 4+2 needs for that.
+// firstWideSeed is the first of the seeds in which writers widen. Their cells have enough servers for 4+2 to do that.
 const (
 	firstWideSeed = 1_000_000_000
 	wideServers   = 12
@@ -38,7 +38,7 @@ const (
 
 func (o Options) wide() bool { return o.Seed >= firstWideSeed }
 
-// Result is what a run came to.
+// Result is the outcome of a run.
 type Result struct {
 	Err    error
 	Hash   uint64 // of the event log
@@ -47,11 +47,11 @@ type Result struct {
 	Faults int
 	Took   time.Duration // virtual
 	Rare   map[string]int
-	Tail   []string // the last events, of a failure
+	Tail   []string // the last events, if the run failed
 }
 
-// Bench keeps what seeds share: it is dear to make and the same for all. One run
-// at a time may use it.
+// Bench holds the state that seeds share, which is expensive to create and the same for all. Only one run at
+// a time may use it.
 type Bench struct {
 	plant   disk.Factory
 	coders  erasure.Set
@@ -59,10 +59,10 @@ type Bench struct {
 	pool    fiber.Pool
 }
 
-// Close ends what the bench keeps.
+// Close releases the bench's resources.
 func (b *Bench) Close() { b.pool.Close() }
 
-// NewBench makes an empty bench.
+// NewBench returns an empty bench.
 func NewBench() *Bench {
 	b := &Bench{}
 	b.builder = build.New(&b.coders)
@@ -78,8 +78,8 @@ const (
 	pebbles = 40
 	// linears is how many have clients that take turns on single blocks.
 	linears = 60
-	// smallDevices is how many of those with short segments have devices on which a
-	// few segments make a difference: a rebalance moves some there.
+	// smallDevices is how many in 1000 seeds with short segments have devices so small that a few segments
+	// unbalance them, so that a rebalance has something to move.
 	smallDevices = 500
 )
 
@@ -94,14 +94,14 @@ type Sim struct {
 	chunks       []*chunkServer
 	servers      map[layout.ServerID]*chunkServer
 	clients      []*workload.Client
-	seen         int // log index up to which the checkers looked
-	parity       int // the least m of the volumes
+	seen         int // log index up to which the checkers have run
+	parity       int // the smallest m of the volumes
 	habits       habits
-	room, filler uint64                     // for the volumes, if space is short; and what each device says that others store
+	room, filler uint64                     // the volumes' space, if it is short; each device's reported use by others
 	unflattened  bool                       // a clone stays one, because the full cell has no room for a copy of what it inherits
-	scale        uint64                     // devices say that they are so many times smaller than they are
+	scale        uint64                     // devices report their size divided by this
 	incomplete   map[shardCopy]bool         // shards whose rebuild has reported blocks that it could not decode
-	crashedIn    map[layout.ShardKey]string // who, in a rebuild that has not ended since
+	crashedIn    map[layout.ShardKey]string // which process crashed during a rebuild that has not finished yet
 	faulted      int
 	moved        bool                     // a shard was rebuilt elsewhere
 	files        *filework.Model          // nil without Options.Files
@@ -123,7 +123,7 @@ func (b *Bench) newSim(o Options) *Sim {
 	return s
 }
 
-// play plays the run to its end.
+// play runs the simulation to completion.
 func (s *Sim) play() (r Result) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -170,7 +170,7 @@ func (s *Sim) close() {
 	}
 }
 
-// build makes the cell: metadata servers, chunk servers, volumes, clients.
+// build creates the cell: metadata servers, chunk servers, volumes, clients.
 func (s *Sim) build() {
 	s.stores = disk.Kind{Mode: disk.Mode(s.Rand.IntN(int(disk.Modes))), Pebble: s.Chance(pebbles)}
 	s.stores.Hashes, s.SelfSummed = DataOf(s.opts.Seed) != Unhashed, DataOf(s.opts.Seed) == SelfSummed
@@ -218,7 +218,7 @@ func (s *Sim) build() {
 	}
 }
 
-// setUp forms the cell and makes the volumes, in good weather.
+// setUp forms the cell and creates the volumes, without faults.
 func (s *Sim) setUp() {
 	lengths := [...]layout.ShardOffset{64 << 10, 128 << 10, 512 << 10, 2 << 20}
 	length := lengths[s.Rand.IntN(len(lengths))]
@@ -282,7 +282,7 @@ func (s *Sim) work() {
 	}
 }
 
-// CountersText prints counters, one a line.
+// CountersText formats counters, one per line.
 func CountersText(rare map[string]int) string {
 	var b strings.Builder
 	for _, what := range slices.Sorted(maps.Keys(rare)) {

@@ -8,10 +8,10 @@ import (
 	"strake/meta/state"
 )
 
-// Space comes back: after convergence nothing is left to seal, finalize or delete,
-// and each device holds exactly the shards that the state places on it.
+// Space is reclaimed: after convergence nothing is left to seal, finalize or delete, and each device holds
+// exactly the shards that the state places on it.
 
-// settled tells whether the state has nothing left to do.
+// settled reports whether the state has nothing left to do.
 func (s *Sim) settled() bool {
 	v := s.meta.view()
 	unfinalized, _ := v.Unfinalized(0, 1)
@@ -36,8 +36,8 @@ func (s *Sim) behind() layout.VolumeID {
 	return 0
 }
 
-// pinning gives a session that keeps a snapshot open; 0: none. That of a dead reader
-// lasts longer than its time to live when the leader's clock has fallen behind.
+// pinning returns a session that keeps a snapshot open, or 0. A dead reader's session outlasts its TTL if the
+// leader's clock has fallen behind.
 func (s *Sim) pinning() layout.SessionID {
 	for _, session := range s.meta.view().Sessions() {
 		if len(session.Pins) > 0 {
@@ -47,8 +47,7 @@ func (s *Sim) pinning() layout.SessionID {
 	return 0
 }
 
-// lingering gives a volume that was purged and on which nothing stands, and that is
-// not gone; nil: none.
+// lingering returns a purged volume that still exists although nothing depends on it, or nil.
 func (s *Sim) lingering() *state.Volume {
 	page, _ := s.meta.view().Purged(0, 0)
 	for i := range page {
@@ -63,8 +62,8 @@ func (s *Sim) lingering() *state.Volume {
 	return nil
 }
 
-// outlived gives a segment of a purged volume that no snapshot needs and that is still
-// there; 0: none. The state doesn't list them: the planner finds them volume by volume.
+// outlived returns a segment of a purged volume that still exists although no snapshot needs it, or 0. The
+// state does not list such segments. The planner finds them volume by volume.
 func (s *Sim) outlived() layout.SegmentID {
 	v := s.meta.view()
 	purged, _ := v.Purged(0, 0)
@@ -123,7 +122,7 @@ func (s *Sim) checkDevice(c *chunkServer, placed map[layout.ShardKey]state.Segme
 	left := make([]layout.ShardKey, 0, len(placed))
 	for k, g := range placed {
 		if g.Lost.Has(k.Shard) {
-			continue // it waits for a server to be made again on
+			continue // it is waiting for a server to be rebuilt on
 		}
 		left = append(left, k)
 	}

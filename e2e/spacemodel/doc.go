@@ -25,6 +25,6 @@
 // only reserve or only victim have found no violation. Without width, a few writers still keep the other
 // guarantees, because they return their unused space in a shortage. A crowd causes that shortage needlessly.
 //
-// The leader's figures are exact, except that it learns late of a failure. A map is one block.
-// Reservations, clones, and changes of the leader are left to the simulator.
+// The leader's metrics are exact, except that it learns late of a failure. A map is one block. Reservations,
+// clones, and changes of the leader are left to the simulator.
 package main

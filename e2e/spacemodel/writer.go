@@ -30,8 +30,8 @@ type volume struct {
 	head, snapshot []*block
 	stamp          uint64 // changes with the snapshot
 	segments       []*segment
-	written        int   // blocks, ever
-	stored         int64 // what they took
+	written        int   // total blocks written
+	stored         int64 // the space that they took
 
 	open      *segment   // for the application's writes
 	others    []*segment // that a wide writer also has open, in the order of their turns
@@ -40,7 +40,7 @@ type volume struct {
 	displaced []*block   // that wait for another segment. Nothing else is written until they have one.
 	starved   bool       // a write waits for a segment that was refused
 	failNext  bool       // it fails if it is refused again
-	limit     int64      // bytes a second
+	limit     int64      // bytes per second
 }
 
 func newVolume(c *cell, i int) *volume {
@@ -75,7 +75,7 @@ func (v *volume) charged() (bytes int64) {
 	return bytes
 }
 
-// write is one step of the writer. Without more, it only finishes the write that waits.
+// write is one step of the writer. If more is false, it only finishes the write that is waiting.
 func (v *volume) write(more bool) {
 	if !v.failOver() {
 		return

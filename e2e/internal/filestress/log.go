@@ -30,7 +30,7 @@ type logRecord struct {
 	Length       int
 	Time         span
 	Published    int64 // when its descriptor was closed
-	// KernelOffset is where the kernel took the end of the log to be.
+	// KernelOffset is the offset at which the kernel believed the log to end.
 	KernelOffset int
 
 	offset int // in the final log
@@ -49,7 +49,7 @@ func (r logRecord) content() []byte {
 type logTail struct {
 	Worker, Node int
 	Opened       int64 // when the open of its descriptor began
-	Direct       bool  // a mount is certain to have given that direct I/O
+	Direct       bool  // a mount is certain to have opened it for direct I/O
 	Time         span
 	Offset       int
 	Data         []byte
@@ -109,7 +109,7 @@ func (w *worker) appendRecord(fd int, r *logRecord) {
 	})
 }
 
-// recordLength returns that of a line in most cases, and otherwise up to a few pages or up to maxRecord.
+// recordLength returns the length of a line in most cases, and otherwise up to a few pages or up to maxRecord.
 func (w *worker) recordLength() int {
 	longest := 200
 	if n := w.rand.IntN(50); n == 0 {
@@ -135,7 +135,7 @@ func checkLog(h *history, dirs []string, excused excuses) []string {
 		log = content
 		return placeRecords(h.Records, content)
 	})
-	if len(faults) > 0 { // The records have no places to check the reads against.
+	if len(faults) > 0 { // The records have no offsets to check the reads against.
 		return faults
 	}
 	for _, t := range h.Tails {
@@ -176,7 +176,8 @@ func placeRecords(records []logRecord, log []byte) (fault string) {
 	return ""
 }
 
-// describeRest says where records appear in the part of a log that follows a fault, which tells a lost record from a divided one.
+// describeRest says where records appear in the part of a log that follows a fault, which distinguishes a
+// lost record from a split one.
 func describeRest(missing map[uint32]*logRecord, rest []byte) string {
 	var b strings.Builder
 	zeros := len(rest) - len(bytes.TrimLeft(rest, "\x00"))

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Rate is a speed in bytes a second. Zero means no limit.
+// Rate is a speed in bytes per second. Zero means no limit.
 type Rate float64
 
 // The units of data sheets.

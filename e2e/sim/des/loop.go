@@ -14,10 +14,10 @@ type Loop struct {
 	queue  events
 	count  uint64
 	tie    *rand.PCG  // breaks ties of time
-	Rand   *rand.Rand // everything that is decided in the course of the run
+	Rand   *rand.Rand // the source of every random decision in the run
 	Log    Log
 	Counts map[string]int // of rare events
-	Err    error          // the first property that broke: the loop stops
+	Err    error          // the first property violation, which stops the loop
 }
 
 // NewLoop returns an empty Loop whose random numbers follow from seed.

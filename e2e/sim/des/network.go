@@ -2,7 +2,7 @@ package des
 
 import "time"
 
-// Node is a place in the network: metadata servers, chunk servers, clients.
+// Node is an endpoint in the network: a metadata server, a chunk server or a client.
 type Node int
 
 // Kind is what a message is about; faults may hit some kinds only.
@@ -17,14 +17,14 @@ const (
 	Kinds
 )
 
-// Network carries messages with loss, delay, repeats and partitions.
+// Network carries messages with loss, delay, duplication and partitions.
 type Network struct {
 	l       *Loop
 	Blocked map[[2]Node]bool         // from, to
 	slow    map[Node]time.Duration   // added to each message of a node
 	Faults  [Kinds]Faults            // per kind
-	epochs  map[Node]int             // lives of a node's process: messages of an old one are lost
-	Lost    func(k Kind, reply bool) // told of each lost message
+	epochs  map[Node]int             // incarnation of each node's process; messages to an old one are lost
+	Lost    func(k Kind, reply bool) // called for each lost message
 }
 
 // Faults is how many of 1000 messages are lost, duplicated and delayed.

@@ -9,10 +9,10 @@ type Process struct {
 	Node        Node
 	Incarnation int
 	Up          bool
-	PausedUntil time.Duration // until when it stands still
+	PausedUntil time.Duration // when its pause ends
 	Skew        time.Duration // of its clock
-	stopped     time.Duration // what its clock showed when it stopped last
-	missed      time.Duration // by its clock, in all stops
+	stopped     time.Duration // its clock's reading at the last stop
+	missed      time.Duration // total time that its clock has lost in stops
 }
 
 // Now returns the process's monotonic clock.
@@ -48,7 +48,7 @@ func (p *Process) After(d time.Duration, f func()) {
 	p.wait(d+p.behind(), f)
 }
 
-// wait runs f after a time and all stops of the clock that begin in it.
+// wait runs f after d, extended by every stop of the clock that begins during the wait.
 func (p *Process) wait(d time.Duration, f func()) {
 	life, missed := p.Incarnation, p.missed
 	p.Loop.After(d, func() {

@@ -27,7 +27,7 @@ const (
 type Disk struct {
 	Data, index *memfs.FS
 	Ordered     *ordered.Disk
-	Fault       *vfs.Fault // in front of data
+	Fault       *vfs.Fault // wraps Data
 }
 
 func newDisk() *Disk {
@@ -80,8 +80,7 @@ func (s split) SyncDir(p string) error {
 	return s.of(p).SyncDir(p)
 }
 
-// Factory makes formatted disks. It caches them, because formatting is expensive. It is not
-// safe for concurrent use.
+// Factory creates formatted disks. It caches them, because formatting is expensive. It is not safe for concurrent use.
 type Factory struct{ disks map[diskKey]*Disk }
 
 type diskKey struct {
@@ -92,7 +91,7 @@ type diskKey struct {
 // Kind is how a seed's stores are set up.
 type Kind struct {
 	Mode   Mode
-	Pebble bool // for an index; else e2e/sim/ordered
+	Pebble bool // use Pebble for the index, instead of e2e/sim/ordered
 	Hashes bool // they store block hashes
 }
 
@@ -164,7 +163,7 @@ func uuidOf(server int, what byte) (u layout.UUID) {
 type ShardFile struct {
 	Path  string
 	Size  int64
-	pages []int64 // offsets of those that hold more than zeros
+	pages []int64 // offsets of the pages that are not all zeros
 }
 
 // ShardFile looks up a shard's data file.

@@ -5,10 +5,10 @@ import (
 	"strake/internal/layout"
 )
 
-// P1: what a Flush covered reads back. Here: nothing that a core called flushed is
-// ever cut off. That it reads back bit for bit is told by every read (wrong.go).
+// P1: data that a Flush covered can be read back. This file checks that nothing which a core reported as
+// flushed is ever cut off. Every read checks that the data is bit for bit the same (reads.go).
 
-// claimFlushed takes a core's claim that all stripes up to seq are flushed.
+// claimFlushed checks and records a core's claim that all stripes up to seq are flushed.
 func (h *History) claimFlushed(e layout.Epoch, seq layout.Seq) {
 	w := h.writer(e)
 	if seq > w.Acked || seq > w.LastCut {
@@ -22,7 +22,7 @@ func (h *History) claimFlushed(e layout.Epoch, seq layout.Seq) {
 	}
 }
 
-// decide notes where an epoch starts: all that older epochs have beyond is cut off.
+// decide records that epoch e starts after seq cut. Any later stripes of older epochs are cut off.
 func (h *History) decide(e layout.Epoch, cut layout.Seq) {
 	h.o.Note("epoch starts", uint64(h.ID), uint64(e), uint64(cut))
 	h.recovering = false
@@ -35,8 +35,8 @@ func (h *History) decide(e layout.Epoch, cut layout.Seq) {
 	}
 }
 
-// AnsweredWrite checks an acknowledgement: every block of the operation has a
-// seq, and all of them are acknowledged; flushed, if the write was durable.
+// AnsweredWrite checks an acknowledgement: every block of the operation has a seq, and all of them are
+// acknowledged, or flushed if the write was durable.
 func (h *History) AnsweredWrite(w *Writer, from, count int, durable bool, err error) {
 	if err != nil {
 		h.Withdraw(w, from, count)

@@ -11,13 +11,13 @@ type History struct {
 	o          *Oracle
 	ID         layout.VolumeID
 	Name       string
-	Stamp      layout.VolumeID // what its blocks say that they are of: the first of its branches
+	Stamp      layout.VolumeID // the volume id in its blocks' stamps, which a branch inherits from its origin
 	blocks     [][]version
 	Writers    map[layout.Epoch]*Writer
 	cuts       map[layout.Epoch]layout.Seq // the seq that the epoch starts after, once that is decided
 	Removed    bool
 	recovering bool // a recovery has begun and nothing is decided
-	// What each snapshot that was asked for must hold at least, if the epoch is still that one.
+	// The minimum seq that each requested snapshot must hold, and the epoch in which that applies.
 	promised   map[string]layout.Seq
 	promisedIn map[string]layout.Epoch
 }
@@ -35,9 +35,9 @@ type Writer struct {
 	epoch          layout.Epoch
 	opened         bool         // a client has opened the volume in this epoch
 	Submitted      []blockWrite // all that it submitted
-	seqs           []layout.Seq // of those that are cut or passed over (0)
-	uncut          int          // of these, the first that has no seq
-	refused        map[int]bool // of these, those that were refused
+	seqs           []layout.Seq // seq of each submitted block that was cut, or 0 if it was skipped
+	uncut          int          // index in Submitted of the first block without a seq
+	refused        map[int]bool // indexes in Submitted of the refused blocks
 	LastCut        layout.Seq
 	Acked, flushed layout.Seq // claimed by the core
 	durable        layout.Seq // the flushed seq when a Flush was answered
@@ -102,7 +102,7 @@ func (h *History) cut(e layout.Epoch, x *stripe.Header) {
 	w.LastCut = x.Seq
 	if x.Flags&stripe.Relocation != 0 {
 		h.o.Rare("a relocation")
-		return // its blocks are what the log says that they are already
+		return // a relocation does not change the content of its blocks
 	}
 	for _, r := range x.Ranges {
 		for i := range r.Count {
@@ -121,7 +121,7 @@ func (h *History) cut(e layout.Epoch, x *stripe.Header) {
 // visible reports whether a version is in the log as seen from an epoch: no epoch in between
 // cut it off.
 func (h *History) visible(v version, view layout.Epoch) bool {
-	for e, seq := range h.cuts { // each of them must let it pass: the order does not matter
+	for e, seq := range h.cuts { // it must survive every cut, so the order does not matter
 		if e > v.epoch && e <= view && v.seq > seq {
 			return false
 		}
@@ -129,7 +129,7 @@ func (h *History) visible(v version, view layout.Epoch) bool {
 	return v.epoch <= view
 }
 
-// latest is a view of all that was decided.
+// latest is the view that includes every decided epoch.
 const latest = ^layout.Epoch(0)
 
 // at returns a block's version as seen from an epoch, among the stripes up to a seq.

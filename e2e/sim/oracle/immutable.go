@@ -9,20 +9,19 @@ import (
 	"strake/meta/state"
 )
 
-// P5: a snapshot's bytes never change, whatever is written, cleaned, rebuilt, rolled
-// back or deleted, and through any crash. What it holds follows from the history at
-// the moment at which the log makes it: the stripes up to its seq, all of them
-// flushed. Every read of it, and of the branches that begin as it, is held against
-// that. A segment that was freed while it was needed can't be read.
+// P5: a snapshot's bytes never change, whatever is written, cleaned, rebuilt, rolled back or deleted, and
+// through any crash. Its content follows from the history at the moment when the log creates it: the stripes
+// up to its seq, all of them flushed. Every read of the snapshot, or of a branch that starts from it, is
+// checked against that content. A segment that was freed while it was still needed shows up as a failed read.
 
-// Snapshot is what a snapshot must hold for ever.
+// Snapshot is what a snapshot must hold permanently.
 type Snapshot struct {
 	ID      layout.SnapshotID
 	Volume  *History
 	Name    string
 	seq     layout.Seq
 	want    []uint64 // versions
-	Removed bool     // removed, while something may stand on it yet
+	Removed bool     // removed, though a branch may still depend on it
 	Gone    bool
 }
 
@@ -42,7 +41,7 @@ func (o *Oracle) noteSnapshot(v *state.View, e state.SnapshotCreated) {
 	}
 	promised := h.promised[f.Name]
 	if r, ok := v.Volume(f.Volume); ok && r.Holder == 0 && w != nil {
-		// Its writer is gone: what was acknowledged and not flushed may be too.
+		// Its writer is gone, so acknowledged but unflushed writes may be lost.
 		promised = min(promised, w.flushed)
 	}
 	if f.Seq < promised && h.promisedIn[f.Name] == f.Epoch {
@@ -66,14 +65,14 @@ func (h *History) keeps(e layout.Epoch, cut layout.Seq) {
 	}
 }
 
-// branched makes the history of a volume that began as a snapshot.
+// branched creates the history of a volume that starts from a snapshot.
 func (o *Oracle) branched(v *state.View, id layout.VolumeID, from layout.SnapshotID) {
 	r, _ := v.Volume(id)
 	n := o.Snapshots[from]
 	o.Note("branch", uint64(id), uint64(from))
 	h := newHistory(o, id, r.Name)
 	h.Stamp = n.Volume.Stamp
-	h.cuts[r.Epoch] = n.seq // all before is the snapshot's
+	h.cuts[r.Epoch] = n.seq // everything earlier belongs to the snapshot
 	for b, number := range n.want {
 		if number == 0 {
 			continue
@@ -102,8 +101,8 @@ func (o *Oracle) ReadSnapshot(v *simclient.Volume, first layout.BlockNumber, cou
 	o.buffers = append(o.buffers, data)
 }
 
-// kept reports whether a handle must still show its snapshot. A removed snapshot goes with
-// its reader's session, and the reader may not know yet that this has ended.
+// kept reports whether a handle must still be able to read its snapshot. A removed snapshot is freed when its
+// reader's session ends, and the reader may not know yet that it has.
 func (o *Oracle) kept(n *Snapshot, v *simclient.Volume) bool {
 	_, lives := o.Newest.Session(v.Session())
 	return lives || !n.Removed

@@ -8,7 +8,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// The observer of all processes: claims go to the history and the checkers.
+// The Oracle observes all processes, and passes their claims to the history and the checkers.
 
 // Cut implements simclient.Observer.
 func (o *Oracle) Cut(v layout.VolumeID, e layout.Epoch, h *stripe.Header) {
@@ -119,7 +119,7 @@ func (o *Oracle) Committed(cmd state.Command, r *state.Result, view *state.View)
 	}
 }
 
-// leaseTaken: where nothing is to recover, the epoch starts after the last cut.
+// leaseTaken records a new lease. If there is nothing to recover, the epoch starts after the last cut.
 func (o *Oracle) leaseTaken(r *state.Result) {
 	v := &r.Open.Volume
 	if r.Repeat {

@@ -2,11 +2,10 @@ package oracle
 
 import "strake/internal/layout"
 
-// P4: once a fence was answered, the shard takes nothing of an older epoch, through
-// any crash; so nothing of an older epoch can become readable. (That nothing does
-// is told by every read.)
+// P4: once a shard has answered a fence, it accepts nothing from an older epoch, even after a crash. No later
+// write of an older epoch can therefore become readable. Every read checks that none does.
 
-// Fenced notes that a shard answered a fence.
+// Fenced records that a shard answered a fence.
 func (o *Oracle) Fenced(key layout.ShardKey, e layout.Epoch) { o.fences[key] = max(o.fences[key], e) }
 
 // Accepted checks that a shard which accepted an append or a sync was not fenced

@@ -19,12 +19,12 @@ type Oracle struct {
 	Volumes   []*History
 	Snapshots map[layout.SnapshotID]*Snapshot
 	Linear    *linear.Log // nil unless the clients take turns on single blocks
-	Rolling   bool        // the oldest snapshot of each volume is kept, and the others go in turn
+	Rolling   bool        // the oldest snapshot of each volume is kept, and the others are removed in turn
 	Requested int         // snapshots that clients have requested
 	Opaque    bool        // the volumes are those of a file system, and have no History
 	Ops       int         // operations that clients have begun
 
-	// What the faults excuse.
+	// These fields determine which errors the injected faults excuse.
 	SelfSummed bool                     // blocks end in their own CRC
 	Corrupted  map[layout.DeviceID]bool // devices whose stored bytes were corrupted
 	Healed     bool                     // the faults have ended

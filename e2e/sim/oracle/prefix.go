@@ -7,8 +7,8 @@ import (
 	"strake/internal/layout"
 )
 
-// P2: after any crash a volume equals a prefix of its write order. The log tells
-// the prefix (its last seq), the history what it holds, block for block.
+// P2: after any crash, a volume equals a prefix of its write order. The log determines the prefix by its last
+// seq, and the history determines its content, block for block.
 
 // Opened checks that a writer starts right after what the log decided. A rollback can give a
 // name to another volume at any time, so only the handle shows which was opened.

@@ -60,7 +60,7 @@ type Read struct {
 	w     *Writer // nil: a reader
 	first layout.BlockNumber
 	want  []uint64
-	upTo  layout.Seq // of a reader: what its map showed
+	upTo  layout.Seq // for a reader: the seq that its map showed
 	since int        // operations that its writer had submitted
 }
 
@@ -78,7 +78,7 @@ func (h *History) BeginRead(v *simclient.Volume, w *Writer, first layout.BlockNu
 	return r
 }
 
-// look records what a reader must see by its current map.
+// look records what a reader must see according to its current map.
 func (r *Read) look() {
 	r.upTo = r.v.Applied()
 	for i := range r.want {
@@ -110,7 +110,7 @@ func (r *Read) End(data []byte, err error) {
 		}
 		return
 	}
-	if r.w == nil && r.v.Applied() != r.upTo { // a segment had gone: all of it was read again by a fresh map
+	if r.w == nil && r.v.Applied() != r.upTo { // a segment was gone, so the whole read was repeated with a fresh map
 		h.o.Rare("a reader's map renewed in a read")
 		r.look()
 	}

@@ -7,10 +7,9 @@ import (
 	"strake/meta/state"
 )
 
-// Sealed is frozen: a seal never changes, and a segment that was sealed is never
-// open again.
+// Seals are immutable: a seal never changes, and a sealed segment is never reopened.
 
-// sealing is how a segment ended.
+// sealing records how a segment was sealed.
 type sealing struct {
 	seal  state.Seal
 	live  bool // by its own writer, not by a recovery
@@ -30,7 +29,7 @@ func (o *Oracle) noteSeal(v *state.View, id layout.SegmentID, live bool) {
 	}
 }
 
-// CheckSeals compares all seals with how they were made.
+// CheckSeals checks that no seal has changed since it was recorded.
 func (o *Oracle) CheckSeals(v *state.View) {
 	for _, id := range sortedIDs(o.sealed) {
 		g, ok := v.Segment(id)

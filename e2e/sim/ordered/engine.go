@@ -1,10 +1,9 @@
-// Package ordered is the index of a device in the seeded cluster: an ordered map
-// in memory. It stands in for Pebble, which costs more to open and close than all
-// else in a seed, and has goroutines.
+// Package ordered is the index of a device in the simulation: an ordered map in memory. It stands in for
+// Pebble, which has its own goroutines and costs more to open and close than everything else in a seed.
 //
-// A Disk is what outlives an engine. A batch is in it, whole, before Commit
-// returns: that is the contract's part about power cuts. What a cut leaves of
-// Pebble's own files is not told by this; some seeds have the real one.
+// A Disk is the state that outlives an engine. A batch is applied to it atomically before Commit returns,
+// which meets the engine's contract for power cuts. This does not test what a power cut does to Pebble's own
+// files, so some seeds use the real Pebble.
 package ordered
 
 import (
@@ -33,19 +32,19 @@ type pair struct{ key, value []byte }
 
 func less(a, b pair) bool { return bytes.Compare(a.key, b.key) < 0 }
 
-// NewDisk gives an empty disk.
+// NewDisk returns an empty disk.
 func NewDisk() *Disk {
 	return &Disk{keys: btree.NewBTreeGOptions(less, btree.Options{NoLocks: true, Degree: 16})}
 }
 
-// After is the disk that a power cut at this moment leaves; d goes on.
+// After returns the disk that a power cut would leave now. It does not change d.
 func (d *Disk) After() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return &Disk{keys: d.keys.Copy()}
 }
 
-// FlipBit damages the value of one of the keys in [from, to); false: there is none.
+// FlipBit corrupts the value of one of the keys in [from, to). It returns false if there is no such key.
 func (d *Disk) FlipBit(from, to []byte, rng *rand.Rand) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -127,5 +126,5 @@ func (e engine) NewIter(lower, upper []byte) (store.Iterator, error) {
 	return &iterator{pairs: e.between(lower, upper)}, nil
 }
 
-// Close implements store.Engine and io.Closer: nothing is held.
+// Close implements store.Engine and io.Closer. There is nothing to release.
 func (engine) Close() error { return nil }

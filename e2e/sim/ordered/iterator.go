@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// iterator walks over a copy of a range's keys: a shard has few.
+// iterator iterates over a copy of a range's keys. The copy is cheap because a shard has few keys.
 type iterator struct {
 	pairs []pair
 	at    int // -1 and len(pairs): outside

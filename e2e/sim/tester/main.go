@@ -1,9 +1,8 @@
 //go:build planted
 
-// Command tester tests the tester: it plants one bug after another (see
-// internal/plantedbug) and runs seeds of the seeded cluster until a checker
-// complains. The checkers know no bug. For each it prints in how many seeds it was
-// caught and by which property; the last line is `caught N of M`.
+// Command tester tests the simulation's checkers. It plants one bug after another (see internal/plantedbug)
+// and runs seeds until a checker fails. The checkers know nothing about the bugs. For each bug, it prints how
+// many seeds it took to catch it, and which property did. The last line is `caught N of M`.
 package main
 
 import (
@@ -59,7 +58,7 @@ func main() {
 	}
 }
 
-// unplanted runs a seed without a bug: one that fails anyway has caught nothing.
+// unplanted runs a seed without a planted bug. A seed that fails anyway has not caught the bug.
 func unplanted(o sim.Options) error {
 	plantedbug.Plant(plantedbug.None)
 	bench := sim.NewBench()
@@ -67,9 +66,9 @@ func unplanted(o sim.Options) error {
 	return bench.Run(o).Err
 }
 
-// result is the first complaint of a hunt, by seed.
+// result is the first failure that hunt found, and its seed.
 type result struct {
-	seeds     uint64 // run until then
+	seeds     uint64 // number of seeds run until then
 	seed      uint64
 	complaint string
 }

@@ -14,8 +14,8 @@ var Names = [...]string{"v0", "v1", "clone"}
 
 const (
 	Clone         = 2
-	Administrator = 3 // the client that makes snapshots, clones and rollbacks
-	// mostSnapshots of a volume stand at a time.
+	Administrator = 3 // the client that creates snapshots and clones, and rolls volumes back
+	// mostSnapshots is the maximum number of snapshots that a volume has at a time.
 	mostSnapshots = 5
 )
 
@@ -36,7 +36,7 @@ func (x *Script) administer() {
 	x.Sleep(20*time.Millisecond, 900*time.Millisecond)
 }
 
-// anyVolume chooses a volume that is there.
+// anyVolume chooses a volume that exists.
 func (x *Script) anyVolume() *oracle.History {
 	if h := x.o.Named(Names[x.o.Rand.IntN(len(Names))]); h != nil {
 		return h
@@ -77,7 +77,7 @@ func (x *Script) dropSnapshot() {
 	x.o.Note("remove snapshot", uint64(n.ID), uint64(errs.KindOf(err)))
 }
 
-// lookAtSnapshot opens a snapshot and reads of it, at times again and again.
+// lookAtSnapshot opens a snapshot and reads parts of it, sometimes repeatedly.
 func (x *Script) lookAtSnapshot() {
 	n := x.anySnapshot()
 	if n == nil {
@@ -96,13 +96,13 @@ func (x *Script) lookAtSnapshot() {
 		x.o.ReadSnapshot(v, first, layout.BlockCount(count))
 		x.Sleep(0, time.Second)
 		if x.o.Chance(100) {
-			_ = x.Client.Cell.RemoveSnapshot(n.Volume.Name, n.Name) // who reads it goes on
+			_ = x.Client.Cell.RemoveSnapshot(n.Volume.Name, n.Name) // its reader can continue
 		}
 		if x.o.Snapshots[v.Snapshot()].Removed {
 			x.o.Rare("a removed snapshot read on")
 		}
 		if !x.Client.Cell.Holds(v) {
-			break // its session is over, and the snapshot may go with it
+			break // its session has ended, so the snapshot may be freed
 		}
 	}
 	_ = v.Close() // closing a snapshot does not fail
@@ -126,7 +126,7 @@ func (x *Script) rollBack() {
 	x.o.Note("roll back", uint64(h.ID), uint64(n.ID), uint64(errs.KindOf(err)))
 }
 
-// useClone makes the clone, works with it, or lets it go.
+// useClone creates the clone, works with it, or removes it.
 func (x *Script) useClone() {
 	h := x.o.Named(Names[Clone])
 	if h == nil || h.Removed {

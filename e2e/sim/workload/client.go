@@ -8,8 +8,7 @@ import (
 	"strake/e2e/sim/oracle"
 )
 
-// Client is a program that uses volumes. It carries out a script of
-// random operations; when it dies it comes back and goes on.
+// Client is a program that uses volumes. It runs a script of random operations. If it dies, it restarts and continues.
 type Client struct {
 	des.Process
 	o       *oracle.Oracle
@@ -19,8 +18,7 @@ type Client struct {
 	connect func(*des.Process) *simclient.Client
 }
 
-// NewClient returns a Client that has not started. connect makes the library client of each
-// incarnation.
+// NewClient returns a Client that has not started. connect creates the library client of each incarnation.
 func NewClient(s *oracle.Oracle, number int, at des.Node, connect func(*des.Process) *simclient.Client) *Client {
 	return &Client{Process: des.Process{Loop: s.Loop, Node: at}, o: s, Number: number, connect: connect}
 }

@@ -66,7 +66,7 @@ func (x *Script) readOne(h *handle, b layout.BlockNumber) {
 	}
 }
 
-// writeOne writes a block durably and waits for it; what came of it is in last.
+// writeOne writes a block durably, waits for it, and stores the result in x.last.
 func (x *Script) writeOne(h *handle, b layout.BlockNumber, log *linear.Log) {
 	his := x.o.Volume(h.v.ID)
 	from, number := his.Submit(h.w, b, 1, false)

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	mostWaiting = 8 // writes of one process that are not answered
-	Rival       = 2 // the client that reads both volumes, and takes them over at times
+	mostWaiting = 8 // maximum unanswered writes of one process
+	Rival       = 2 // the client that reads both volumes, and sometimes takes them over
 )
 
 // Script is the sequence of random operations of one incarnation.
@@ -22,8 +22,8 @@ type Script struct {
 	o        *oracle.Oracle
 	open     [len(Names)]handle
 	waiting  int           // writes that are not answered
-	answered chan struct{} // notified when one is
-	last     error         // what came of the last durable write
+	answered chan struct{} // notified when a write is answered
+	last     error         // the result of the last durable write
 }
 
 // handle is a volume open for writing.
@@ -37,7 +37,7 @@ func (x *Script) Sleep(lo, hi time.Duration) {
 	_ = x.Client.Cell.Sleep(context.Background(), x.o.Between(lo, hi)) // the context never ends
 }
 
-// step does one operation and rests.
+// step performs one operation and then sleeps.
 func (x *Script) step() {
 	if x.Client.Number == Administrator {
 		x.administer()
@@ -87,7 +87,7 @@ func (x *Script) do(at int) {
 	}
 }
 
-// start opens the volume: the rival mostly reads it, or takes it by force.
+// start opens the volume. The rival usually only reads it, and otherwise takes it by force.
 func (x *Script) start(at int) {
 	force := x.o.Chance(150)
 	if x.Client.Number == Rival {
@@ -108,7 +108,7 @@ func (x *Script) start(at int) {
 	x.verify(x.o.Volume(v.ID), v, x.open[at].w)
 }
 
-// verify reads a volume that was just opened, all of it at times.
+// verify reads part of a volume that was just opened, and sometimes all of it.
 func (x *Script) verify(h *oracle.History, v *simclient.Volume, w *oracle.Writer) {
 	first, count := layout.BlockNumber(0), layout.BlockCount(x.o.Blocks)
 	if !x.o.Chance(100) {
@@ -132,7 +132,7 @@ func (x *Script) peek(at int) {
 	x.verify(x.o.Volume(v.ID), v, nil)
 }
 
-// draw chooses a range: mostly small ones.
+// draw chooses a range, usually a small one.
 func (x *Script) draw() (first layout.BlockNumber, count int) {
 	switch n := x.o.Rand.IntN(1000); {
 	case n < 600:
@@ -147,7 +147,7 @@ func (x *Script) draw() (first layout.BlockNumber, count int) {
 	return layout.BlockNumber(x.o.Rand.IntN(x.o.Blocks - count + 1)), count
 }
 
-// write submits a write; at times it waits for it, or asks for FUA.
+// write submits a write. It sometimes waits for it, or asks for FUA.
 func (x *Script) write(h *handle) {
 	first, count := x.draw()
 	his := x.o.Volume(h.v.ID)
@@ -219,7 +219,7 @@ func (x *Script) read(h *handle) {
 	r.End(data, err)
 }
 
-// checkpoint writes the map beside the other operations.
+// checkpoint writes the map concurrently with the other operations.
 func (x *Script) checkpoint(h *handle) {
 	v := h.v
 	x.Client.Cell.Go(func() {
@@ -258,7 +258,7 @@ func (x *Script) CheckVolume(h *oracle.History) {
 	}
 }
 
-// Overwrite writes so many blocks to a volume of a healed cell, and leaves it open. No write may fail.
+// Overwrite writes the given number of blocks to a volume of a healed cell, and leaves it open. No write may fail.
 func (x *Script) Overwrite(h *oracle.History, blocks int) {
 	s := x.o
 	v, err := x.Client.Cell.OpenWriter(h.Name, true)

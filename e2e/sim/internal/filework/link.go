@@ -8,7 +8,8 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// link is a node's way to the cell. It shows which sessions the node has had, which the node does not tell its programs.
+// link is a node's connection to the cell. It records the node's sessions, which the node does not expose to
+// its programs.
 type link struct {
 	files.Cell
 	unshared bool            // the node does not share its locks
