@@ -6,18 +6,15 @@ import (
 	"strake/proto/stripe"
 )
 
-// Apply maps the header's ranges. Headers come in seq order without gaps; one
-// at or below Applied is already in the map and is passed over. No page is ever
-// needed, so a write never waits for the map: where the old place of a block is
-// not at hand, the block stays unsettled. An error is a bug of the caller and
-// leaves the map as it was.
+// Apply maps the header's ranges. Headers must arrive in seq order without gaps. A header at or below Applied is
+// already in the map and is skipped. Apply never needs a page, so a write never waits for the map: if the old location
+// of a block is not loaded, the block stays unsettled. An error indicates a bug in the caller and leaves the map
+// unchanged.
 //
-// A relocation stripe needs no rule of its own, because it takes its seq under
-// the map lock and holds only blocks that Current confirmed under that lock. So
-// at its seq each block has the content that the stripe brings: all lower seqs
-// are in the map, and every later write has a higher seq and hides it again.
-// Replay in seq order therefore gives the same map, and a cut below the stripe
-// leaves its sources in place.
+// A relocation stripe needs no special handling, because it takes its seq under the map lock and holds only blocks that
+// Current confirmed under that lock. At its seq, each block therefore already has the content that the stripe carries:
+// all lower seqs are in the map, and every later write has a higher seq and overrides it. Replay in seq order thus
+// produces the same map, and a cut below the stripe leaves its source blocks mapped.
 func (m *Map) Apply(h *stripe.Header) error {
 	switch {
 	case h.Flags&stripe.MapPage != 0:
@@ -45,13 +42,13 @@ func (m *Map) Apply(h *stripe.Header) error {
 	return nil
 }
 
-// placeOf is the place of a stripe's first payload block.
+// placeOf returns the location of a stripe's first payload block.
 func placeOf(h *stripe.Header) run {
 	return run{segment: uint64(h.Segment), offset: uint32(h.Offset / layout.BlockSize),
 		unit: uint16(h.Shape.UnitBlocks()), mask: uint16(h.Shape.Data)}
 }
 
-// put maps p in the active layer and keeps the live counts.
+// put maps p in the active layer and updates the live counts.
 func (m *Map) put(p run) {
 	l := m.active()
 	m.pieces = append(m.pieces[:0], before())
@@ -74,7 +71,7 @@ func (m *Map) piece(p run, lo, hi uint64, unsettled bool) {
 	m.pieces = push(m.pieces, p)
 }
 
-// beneath counts what p hides in [lo, hi), where the active layer has nothing.
+// beneath accounts for the blocks that p overwrites in [lo, hi), a range in which the active layer has no run.
 func (m *Map) beneath(p run, lo, hi uint64) {
 	l, f := m.active(), m.frozen()
 	if f == nil {
@@ -91,8 +88,7 @@ func (m *Map) beneath(p run, lo, hi uint64) {
 	})
 }
 
-// overBase settles [lo, hi) at once when the leaf is at hand and the range is
-// small enough to look at under the lock.
+// overBase settles [lo, hi) immediately if the leaf is loaded and the range is small enough to scan under the lock.
 func (m *Map) overBase(p run, lo, hi uint64) {
 	l := m.active()
 	if hi-lo <= layout.MaxStripeBlocks {

@@ -2,15 +2,15 @@ package extent
 
 import "strake/internal/layout"
 
-// cache holds loaded pages, in a ring by use. Pages never change and are never
-// dirty, so any of them may go at any time.
+// cache holds the loaded pages in an LRU list. Pages are immutable and never dirty, so any of them can be evicted at
+// any time.
 type cache struct {
 	pages map[spotKey]*page
-	ring  page // ring.next is the newest, ring.prev the longest unused
+	ring  page // ring.next is the most recently used page, ring.prev the least
 	bytes int64
 }
 
-// spotKey is a page's spot; no two pages ever have the same.
+// spotKey is the location of a page. No two pages ever have the same location.
 type spotKey struct {
 	segment layout.SegmentID
 	offset  layout.ShardOffset
@@ -25,8 +25,8 @@ type page struct {
 	prev, next *page
 }
 
-// pageOverhead is what a page takes beside its rows: the struct, its part of
-// the Go map and what the allocator rounds up.
+// pageOverhead is the memory that a page uses in addition to its rows: the struct, its share of the Go map, and the
+// allocator's rounding.
 const pageOverhead = 448
 
 func (p *page) bytes() int64 { return int64(cap(p.node.bits)) + pageOverhead }
@@ -37,7 +37,7 @@ func newCache() *cache {
 	return c
 }
 
-// get gives a page's node and notes its use; nil when it isn't loaded.
+// get returns a page's node and marks the page as used. It returns nil if the page is not loaded.
 func (c *cache) get(ref PageRef) *node {
 	p := c.pages[ref.key()]
 	if p == nil || p.ref != ref {
@@ -56,7 +56,7 @@ func (c *cache) put(ref PageRef, n node) {
 	c.bytes += p.bytes()
 }
 
-// drop forgets whatever page is at the ref's spot.
+// drop removes the page at ref's location, if there is one.
 func (c *cache) drop(ref PageRef) {
 	if p := c.pages[ref.key()]; p != nil {
 		p.unlink()
@@ -65,7 +65,7 @@ func (c *cache) drop(ref PageRef) {
 	}
 }
 
-// oldest is the page longest unused, nil for none.
+// oldest returns the least recently used page, or nil if the cache is empty.
 func (c *cache) oldest() *page {
 	if c.ring.prev == &c.ring {
 		return nil

@@ -5,8 +5,7 @@ import (
 	"strake/internal/layout"
 )
 
-// Check verifies the invariants of doc.go over all that is loaded; for tests.
-// What needs missing pages is not looked at.
+// Check verifies the invariants listed in doc.go, for tests. It skips the checks that need pages that are not loaded.
 func (m *Map) Check() error {
 	for i, l := range m.layers {
 		if err := l.check(); err != nil {
@@ -38,7 +37,7 @@ func broken(invariant, format string, args ...any) error {
 	return errs.New(errs.Internal, "extent map breaks "+invariant, format, args...)
 }
 
-// check: I1.
+// check verifies I1.
 func (l *layer) check() error {
 	var end, unsettled uint64
 	n := 0
@@ -59,7 +58,7 @@ func (l *layer) check() error {
 	return nil
 }
 
-// checkPages: I2 over both trees, and I5.
+// checkPages verifies I2 for both trees, and I5.
 func (m *Map) checkPages() error {
 	counts := map[uint64]int64{}
 	whole := true
@@ -99,7 +98,7 @@ func (m *Map) checkNode(n *node, lo, hi uint64, counts map[uint64]int64, whole *
 		counts[uint64(ref.Segment)] += int64(ref.Blocks)
 		p := m.cache.pages[ref.key()]
 		if p == nil || p.ref != ref {
-			*whole = *whole && n.level == 1 // leaves name no page
+			*whole = *whole && n.level == 1 // leaves refer to no pages
 			continue
 		}
 		if err := m.checkNode(&p.node, ref.First, end, counts, whole); err != nil {
@@ -109,7 +108,7 @@ func (m *Map) checkNode(n *node, lo, hi uint64, counts map[uint64]int64, whole *
 	return nil
 }
 
-// checkLive: I4, when everything is loaded and settled.
+// checkLive verifies I4 if all pages are loaded and all blocks are settled.
 func (m *Map) checkLive() error {
 	whole, need := m.Lookup(layout.Range{Count: volumeEnd}, nil)
 	if need != nil || m.Unsettled() > 0 {

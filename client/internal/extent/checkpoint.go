@@ -5,9 +5,9 @@ import (
 	"strake/internal/layout"
 )
 
-// Checkpoint is a map checkpoint in the making. In order:
+// Checkpoint is a map checkpoint in progress. It is used as follows:
 //
-//	c, err := m.Freeze()          // the state of now, up to c.Covers; writes go on
+//	c, err := m.Freeze()          // the current state, up to c.Covers; writes continue
 //	...flush, until the volume's flushed seq is at least c.Covers; Moved works meanwhile
 //	for !c.Done() {
 //		pages, need, err := c.Next(1<<20, place)
@@ -16,8 +16,8 @@ import (
 //	...flush the map stripes, record c.Root() with c.Retired() and c.RetiredMap()
 //	m.Committed(c)                // or m.Aborted(c) at any point
 //
-// One checkpoint is under way at a time. It makes pages in small steps, so that
-// neither a lock is held for long nor all new pages are in memory at once.
+// Only one checkpoint is in progress at a time. It builds pages in small steps, so that no lock is held for long and
+// the new pages are not all in memory at once.
 type Checkpoint struct {
 	m       *Map
 	covers  layout.Seq
@@ -27,33 +27,31 @@ type Checkpoint struct {
 	err     error
 
 	pass          *pass
-	extents, live *node // new top nodes, nil until made
+	extents, live *node // new top nodes, nil until built
 	batch         []PageWrite
-	made          int // bytes made in this Next
+	made          int // bytes built in the current call of Next
 
 	segments   sorted[change] // map segments after this checkpoint
 	placed     []PageRef      // new pages
-	freed      []PageRef      // pages that the new root doesn't name
+	freed      []PageRef      // pages that the new root does not refer to
 	retired    []layout.SegmentID
 	retiredMap []layout.SegmentID
 	rootRef    PageRef
 	root       Root
 }
 
-// PageWrite is a page to write. Data is Ref.Blocks x 4096 bytes and not kept by
-// the map.
+// PageWrite is a page to write. Data is Ref.Blocks x 4096 bytes long, and the map does not retain it.
 type PageWrite struct {
 	Ref  PageRef
 	Data []byte
 }
 
-// Placer gives the spots of pages of so many blocks each: it sets Segment to
-// Index of refs. A page lies within one stripe; the pages of one call don't
-// name each other, so a stripe can be shaped to fit them.
+// Placer assigns locations to pages with the given sizes in blocks. It sets the Segment, Offset, Shape and Index fields
+// of refs. A page must lie within one stripe. The pages of one call do not refer to each other, so a stripe can be
+// shaped to fit them.
 type Placer func(blocks []uint32, refs []PageRef)
 
-// Freeze begins a checkpoint of the map as it is now. It fails with Busy while
-// another is under way.
+// Freeze begins a checkpoint of the map's current state. It fails with Busy while another checkpoint is in progress.
 func (m *Map) Freeze() (*Checkpoint, error) {
 	if m.checkpoint != nil {
 		return nil, errs.New(errs.Busy, "freeze extent map", "the checkpoint up to %d is in progress", m.checkpoint.covers)
@@ -70,25 +68,24 @@ func (c *Checkpoint) Covers() layout.Seq { return c.covers }
 // Changes returns the number of changed extents in the checkpoint.
 func (c *Checkpoint) Changes() int { return c.changes }
 
-// Done tells that all pages were made.
+// Done reports whether all pages have been built.
 func (c *Checkpoint) Done() bool { return c.root != nil }
 
-// Root is the record for the metadata service, once Done.
+// Root returns the record for the metadata service. It is valid once Done returns true.
 func (c *Checkpoint) Root() Root { return c.root }
 
-// Retired are data segments without a live block in this root, ascending: all
-// that became so, and of earlier ones not yet told by Forget those that the
-// checkpoint came across (Segments lists all). The metadata service retires the
-// sealed ones whose last seq is covered.
+// Retired returns the data segments that have no live block in this root, in ascending order. It includes all that
+// became empty in this checkpoint. Segments that were already empty and were not passed to Forget are included only if
+// the checkpoint came across them (Segments lists them all). The metadata service retires those that are sealed and
+// whose last seq is covered.
 func (c *Checkpoint) Retired() []layout.SegmentID { return c.retired }
 
-// RetiredMap are the map segments in which this root names no page.
+// RetiredMap returns the map segments that hold no page of this root.
 func (c *Checkpoint) RetiredMap() []layout.SegmentID { return c.retiredMap }
 
-// Next makes more pages, children before parents, about limit bytes. need is
-// not empty when it got stuck for missing pages (some pages may come all the
-// same: write them). Once it was called no stripe up to Covers may be Moved.
-// An error ends the checkpoint: only Aborted may follow.
+// Next builds about limit more bytes of pages, children before parents. If it cannot continue because pages are
+// missing, it returns them in need. It may still return new pages, which the caller must write. After the first call,
+// no stripe up to Covers may be passed to Moved. An error ends the checkpoint, and only Aborted may follow.
 func (c *Checkpoint) Next(limit int, place Placer) (pages []PageWrite, need []PageRef, err error) {
 	if c.err == nil && !c.m.loaded {
 		return nil, []PageRef{c.m.root}, nil
@@ -121,8 +118,7 @@ func (c *Checkpoint) begin() {
 	c.pass = newPass(c, &c.m.extents, 0, runSource{c.m.frozen()})
 }
 
-// advance goes on after a finished pass: one level up, or to the next tree, or
-// to the root page.
+// advance moves on after a finished pass: to the next level up, to the next tree, or to the root page.
 func (c *Checkpoint) advance() {
 	p := c.pass
 	top := p.top
@@ -147,7 +143,7 @@ func (c *Checkpoint) add(b []byte, kind Kind, level uint8, first uint64) {
 	c.made += len(b)
 }
 
-// place gives the batch its spots and hands it out.
+// place assigns locations to the batch and appends it to pages.
 func (c *Checkpoint) place(pages *[]PageWrite, place Placer) {
 	if len(c.batch) == 0 || c.err != nil {
 		return
@@ -170,7 +166,7 @@ func (c *Checkpoint) place(pages *[]PageWrite, place Placer) {
 	c.batch = c.batch[:0]
 }
 
-// took counts a placed page and tells the pass above.
+// took accounts for a placed page and records it for the pass of the level above.
 func (c *Checkpoint) took(w *PageWrite) {
 	if w.Ref.Kind == KindRoot {
 		return
@@ -184,7 +180,7 @@ func (c *Checkpoint) took(w *PageWrite) {
 	c.m.cache.put(w.Ref, n)
 }
 
-// free counts a page that the new root doesn't name.
+// free accounts for a page that the new root does not refer to.
 func (c *Checkpoint) free(ref PageRef) {
 	add(&c.segments, uint64(ref.Segment), -int64(ref.Blocks))
 	c.freed = append(c.freed, ref)

@@ -5,7 +5,7 @@ import (
 	"strake/internal/layout"
 )
 
-// makeRoot makes the root page, which is a batch of its own, and the record.
+// makeRoot builds the root page, which is a batch of its own, and the root record.
 func (c *Checkpoint) makeRoot(pages *[]PageWrite, place Placer) error {
 	page := rootPage{extents: *c.extents, live: *c.live}
 	for p := (spot{}); c.segments.at(p) != nil; p = c.segments.next(p) {
@@ -33,7 +33,7 @@ func (c *Checkpoint) makeRoot(pages *[]PageWrite, place Placer) error {
 	return nil
 }
 
-// listSegments keeps the table of the root page and finds who is out of it.
+// listSegments keeps the root page's table of map segments, and finds the segments that no longer hold a page.
 func (c *Checkpoint) listSegments(rows []row) {
 	c.segments = sorted[change]{}
 	for _, r := range rows {
@@ -45,7 +45,7 @@ func (c *Checkpoint) listSegments(rows []row) {
 	add(&c.segments, uint64(c.rootRef.Segment), 0)
 }
 
-// Committed says that c's root was recorded: it is the map's root from now on.
+// Committed notifies the map that c's root was recorded. That root becomes the map's root.
 func (m *Map) Committed(c *Checkpoint) {
 	if m.checkpoint != c || !c.Done() {
 		panic("extent: Committed without a finished checkpoint")
@@ -59,8 +59,7 @@ func (m *Map) Committed(c *Checkpoint) {
 	m.checkpoint = nil
 }
 
-// Aborted says that c's root was not and never will be recorded; its changes
-// wait for the next checkpoint.
+// Aborted notifies the map that c's root was not recorded and never will be. Its changes go into the next checkpoint.
 func (m *Map) Aborted(c *Checkpoint) {
 	if m.checkpoint != c {
 		panic("extent: Aborted without a checkpoint")
@@ -78,9 +77,9 @@ func (m *Map) Aborted(c *Checkpoint) {
 	m.checkpoint = nil
 }
 
-// absorb puts a newer layer into the one right below it. What the newer one
-// hides of the older is counted already; what the older hides of the base is
-// now hidden by the newer, settled or not as before.
+// absorb merges a newer layer into l, the layer directly below it. The blocks of l that the newer layer overwrites are
+// already accounted for. The blocks of the base that l hid are now hidden by the newer runs, and stay settled or
+// unsettled as before.
 func (l *layer) absorb(newer *layer) {
 	var pieces []run
 	for p := (spot{}); newer.runs.at(p) != nil; p = newer.runs.next(p) {

@@ -1,7 +1,7 @@
 package extent
 
-// layer holds what was applied since some root: runs that hide what lies below,
-// tombstones (segment 0) among them, and what they change in the live counts.
+// layer holds the changes applied since some root. These are runs that hide the layers below, including tombstones
+// (segment 0), and the resulting changes to the live counts.
 type layer struct {
 	runs      sorted[run]
 	delta     sorted[change]
@@ -10,8 +10,8 @@ type layer struct {
 	bytes     int64
 }
 
-// change is what a layer does to the live blocks of one segment. An entry with
-// n 0 says that the segment exists.
+// change is a layer's change to the live block count of one segment. An entry with n == 0 only records that the segment
+// exists.
 type change struct {
 	segment uint64
 	n       int64
@@ -20,7 +20,7 @@ type change struct {
 
 func (c change) key() uint64 { return c.segment }
 
-// count adds n to a segment's live blocks; zeros have none.
+// count adds n to a segment's live blocks. Holes (segment 0) are not counted.
 func (l *layer) count(segment uint64, n int64) {
 	if segment != 0 {
 		add(&l.delta, segment, n)
@@ -37,7 +37,7 @@ func add(s *sorted[change], segment uint64, n int64) *change {
 	return s.find(segment)
 }
 
-// touch gives the first run that ends after key.
+// touch returns the position of the first run that ends after key.
 func (l *layer) touch(key uint64) spot {
 	p := l.runs.seek(key)
 	if q, ok := l.runs.prev(p); ok && l.runs.at(q).end() > key {
@@ -51,7 +51,7 @@ func (l *layer) walk(from, to uint64, visit func(r *run, lo, hi uint64)) {
 	l.walkAt(l.touch(from), from, to, visit)
 }
 
-// walkAt is walk from a known touch(from).
+// walkAt is like walk, for a caller that already has p = touch(from).
 func (l *layer) walkAt(p spot, from, to uint64, visit func(r *run, lo, hi uint64)) {
 	for ; from < to; p = l.runs.next(p) {
 		r := l.runs.at(p)
@@ -69,12 +69,12 @@ func (l *layer) walkAt(p spot, from, to uint64, visit func(r *run, lo, hi uint64
 	}
 }
 
-// before takes the first place in a list of pieces, free for what is left
-// before them. Nothing joins it.
+// before returns a placeholder for the first element of a list of pieces. It reserves room for the remainder of a run
+// that precedes them. No run joins it.
 func before() run { return run{start: keyEnd} }
 
-// replace puts pieces[1:], which fill [from, to), in place of what is there;
-// first is touch(from) and pieces[0] is before().
+// replace replaces the runs in [from, to) with pieces[1:], which must fill that range. first must be touch(from), and
+// pieces[0] must be before().
 func (l *layer) replace(first spot, from, to uint64, pieces []run) {
 	last := first
 	var head, tail run
@@ -108,8 +108,8 @@ func (l *layer) replace(first spot, from, to uint64, pieces []run) {
 	l.runs.splice(first, last, pieces...)
 }
 
-// settle looks up what the layer hides of a leaf of the base, [lo, hi), and
-// subtracts it where that was not yet done.
+// settle finds the blocks that the layer's unsettled runs hide in n, the leaf of the base that covers [lo, hi), and
+// subtracts them from the live counts.
 func (l *layer) settle(n *node, lo, hi uint64) {
 	for l.unsettled > 0 {
 		p := l.touch(lo)
@@ -148,5 +148,5 @@ func (l *layer) subtract(n *node, from, to uint64) {
 	}
 }
 
-// What a run and a change take in memory.
+// runBytes and changeBytes are the sizes of a run and a change in memory.
 const runBytes, changeBytes = 32, 24

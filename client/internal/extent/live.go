@@ -2,7 +2,7 @@ package extent
 
 import "strake/internal/layout"
 
-// SegmentLive is how many blocks of a segment the map names.
+// SegmentLive is the number of blocks in a segment that the map refers to.
 type SegmentLive struct {
 	Segment layout.SegmentID
 	Blocks  uint64
@@ -44,7 +44,7 @@ func (m *Map) Segments(after layout.SegmentID, most int, dst []SegmentLive) ([]S
 	return dst, nil
 }
 
-// nextSegment gives the first segment from id at on; 0 for none.
+// nextSegment returns the first segment whose ID is not less than at, or 0 if there is none.
 func (m *Map) nextSegment(at uint64) (segment, blocks uint64, need []PageRef) {
 	for at != keyEnd {
 		leaf := m.find(&m.live, at, 0)
@@ -80,8 +80,8 @@ func (m *Map) nextSegment(at uint64) (segment, blocks uint64, need []PageRef) {
 	return 0, 0, nil
 }
 
-// MapSegments are the segments that hold the committed root's pages, by id.
-// Blocks counts their live page blocks. Those without one are listed until Forget.
+// MapSegments returns the segments that hold the committed root's pages, ordered by ID. Blocks counts their live page
+// blocks. Segments without a live block are listed until Forget.
 func (m *Map) MapSegments() (list []SegmentLive, need []PageRef) {
 	if !m.loaded {
 		return nil, []PageRef{m.root}
@@ -97,8 +97,8 @@ func (m *Map) MapSegments() (list []SegmentLive, need []PageRef) {
 	return list, nil
 }
 
-// Forget drops segments without a live block from the tables, with the next
-// checkpoint: the metadata service retired them. Others stay.
+// Forget notifies the map that the metadata service has retired the segments. The next checkpoint drops them from the
+// tables, except for any that still have live blocks.
 func (m *Map) Forget(segments ...layout.SegmentID) {
 	for _, s := range segments {
 		add(&m.active().delta, uint64(s), 0).forget = true
@@ -112,8 +112,8 @@ func (m *Map) Vacate(mapSegments ...layout.SegmentID) {
 	}
 }
 
-// Unsettled is how many overwritten blocks wait for their old place to be
-// looked up. It grows when headers are applied while pages are not loaded.
+// Unsettled returns the number of overwritten blocks whose old location has not been looked up yet. It grows when
+// headers are applied while pages are not loaded.
 func (m *Map) Unsettled() (n layout.BlockCount) {
 	for _, l := range m.layers {
 		n += layout.BlockCount(l.unsettled)
@@ -121,8 +121,8 @@ func (m *Map) Unsettled() (n layout.BlockCount) {
 	return n
 }
 
-// Settle looks up old places, in block order. It returns at most `most` missing
-// pages: load, Install, repeat until it returns none.
+// Settle looks up the old locations of unsettled blocks, in block order. It returns up to most missing pages. The
+// caller loads them, calls Install, and repeats until Settle returns none.
 func (m *Map) Settle(most int) (need []PageRef) {
 	for _, l := range m.layers {
 		need = m.settleLayer(l, most, need)

@@ -4,10 +4,9 @@ import (
 	"strake/internal/layout"
 )
 
-// Lookup appends the extents of r to dst, in block order and without gaps:
-// holes are Zero extents. When pages are missing it returns them, and the
-// extents mean nothing: load them, Install, call again. It allocates only when
-// dst is too short or pages are missing.
+// Lookup appends the extents of r to dst, in block order and without gaps. Holes are Zero extents. If pages are
+// missing, Lookup returns them and the extents are invalid. The caller must then load the pages, call Install, and
+// retry. Lookup allocates only if dst is too short or pages are missing.
 func (m *Map) Lookup(r layout.Range, dst []Extent) ([]Extent, []PageRef) {
 	g := gather{m: m, dst: dst, floor: len(dst)}
 	g.layer(0, uint64(r.Start), uint64(r.End()))
@@ -15,8 +14,8 @@ func (m *Map) Lookup(r layout.Range, dst []Extent) ([]Extent, []PageRef) {
 	return g.dst, g.need
 }
 
-// Current appends the parts of e that still lie where e says. The cleaner asks
-// under the map lock, right before a relocation stripe takes its seq.
+// Current appends the parts of e that are still stored at e.Place. The cleaner calls it under the map lock, just before
+// a relocation stripe takes its seq.
 func (m *Map) Current(e Extent, dst []Extent) ([]Extent, []PageRef) {
 	at := len(dst)
 	dst, need := m.Lookup(e.Range, dst)
@@ -75,7 +74,7 @@ func (g *gather) base(from, to uint64) {
 	}
 }
 
-// miss notes a missing page; ranges in order hit the same one in a row.
+// miss records a missing page. Ranges are visited in order, so duplicates are consecutive.
 func (g *gather) miss(ref PageRef) {
 	if n := len(g.need); n == 0 || g.need[n-1] != ref {
 		g.need = append(g.need, ref)
@@ -99,7 +98,7 @@ func (g *gather) leaf(n *node, from, to uint64) {
 	g.zeros(from, to)
 }
 
-// zeros emits a hole, in steps that a run can count.
+// zeros emits a hole, in pieces that are small enough for a run's count.
 func (g *gather) zeros(from, to uint64) {
 	for from < to {
 		n := min(to-from, 1<<31)

@@ -4,8 +4,8 @@ import (
 	"strake/internal/layout"
 )
 
-// Map is one volume's extent map. It is not safe for concurrent use: the shell
-// holds one lock around each call (Lookup too: it notes which pages it used).
+// Map is one volume's extent map. It is not safe for concurrent use. The shell holds one lock around each call,
+// including Lookup, which records the pages that it used.
 type Map struct {
 	layers  []*layer // newest first: the active one, then the frozen one of a checkpoint
 	applied layout.Seq
@@ -15,17 +15,17 @@ type Map struct {
 	root          PageRef // of the root page; zero Blocks: no root yet
 	loaded        bool    // the root page was read
 	extents, live tree
-	segments      sorted[change] // map segments: live page blocks, the root page's own not counted
+	segments      sorted[change] // live page blocks of each map segment, excluding the root page
 
 	cache      *cache
-	checkpoint *Checkpoint    // under way, or nil
+	checkpoint *Checkpoint    // in progress, or nil
 	vacate     sorted[change] // map segments to move all pages out of
-	limits     [2]int         // most bytes of a leaf and of an inner page; tests make them small
-	pieces     []run          // scratch of put
-	nothing    node           // scratch of empty
+	limits     [2]int         // size limits of a leaf and an inner page, in bytes; tests lower them
+	pieces     []run          // scratch space for put
+	nothing    node           // scratch space for empty
 }
 
-// New is the map of a volume that was never written.
+// New returns the map of a volume that was never written.
 func New() *Map {
 	m := &Map{layers: []*layer{{}}, cache: newCache(), loaded: true, limits: [2]int{leafLimit, innerLimit}}
 	m.extents.top.kind, m.live.top.kind = KindExtent, KindLive
@@ -39,9 +39,8 @@ func NewAfter(seq layout.Seq) *Map {
 	return m
 }
 
-// Open is the map that root describes. No page is loaded yet; the first call
-// that needs one asks for it. The headers after Covers are to be applied next.
-// Errors are of kind Corrupt or Version.
+// Open returns the map that root describes. No page is loaded yet; the first call that needs one requests it. The
+// caller must next apply the headers after Covers. Errors are of kind Corrupt or Version.
 func Open(root Root) (*Map, error) {
 	ref, err := decodeRoot(root)
 	if err != nil {
@@ -62,7 +61,7 @@ func (m *Map) Applied() layout.Seq { return m.applied }
 
 func (m *Map) active() *layer { return m.layers[0] }
 
-// frozen is the layer that a checkpoint is made of, or nil.
+// frozen returns the layer that the current checkpoint is writing, or nil.
 func (m *Map) frozen() *layer {
 	if len(m.layers) > 1 {
 		return m.layers[1]
@@ -70,8 +69,8 @@ func (m *Map) frozen() *layer {
 	return nil
 }
 
-// Install takes a page that was asked for. The error is Corrupt (or Version)
-// when it isn't the page that ref names; other shards may have it then.
+// Install adds a page that the map requested. It returns a Corrupt or Version error if b is not the page that ref
+// identifies. Other shards may still have the correct page.
 func (m *Map) Install(ref PageRef, b []byte) error {
 	if ref.Kind == KindRoot {
 		return m.installRoot(ref, b)
@@ -86,7 +85,7 @@ func (m *Map) Install(ref PageRef, b []byte) error {
 
 func (m *Map) installRoot(ref PageRef, b []byte) error {
 	if m.loaded || ref != m.root {
-		return nil // asked for twice, or of a root that is no longer ours
+		return nil // requested twice, or belongs to an earlier root
 	}
 	p, err := decodeRootPage(ref, b)
 	if err != nil {
@@ -100,9 +99,8 @@ func (m *Map) installRoot(ref PageRef, b []byte) error {
 	return nil
 }
 
-// Evict drops pages, the longest unused first, until MemoryBytes is at most
-// limit or none is left. Call it after a call went through, not between Install
-// and the repeat, or the repeat may miss again.
+// Evict drops pages, least recently used first, until MemoryBytes is at most limit or no page is left. Call it after an
+// operation has succeeded. If it is called between Install and the retry, the retry may miss again.
 func (m *Map) Evict(limit int64) (freed int64) {
 	over := m.MemoryBytes() - limit
 	for freed < over {
@@ -116,7 +114,7 @@ func (m *Map) Evict(limit int64) (freed int64) {
 	return freed
 }
 
-// MemoryBytes is what the map holds in memory: pages and recent changes.
+// MemoryBytes returns the memory used by the map's pages and recent changes.
 func (m *Map) MemoryBytes() int64 {
 	n := m.cache.bytes + int64(len(m.extents.top.bits)+len(m.live.top.bits))
 	for _, l := range m.layers {
@@ -130,15 +128,15 @@ func (l *layer) memoryBytes() int64 {
 		int64(len(l.delta.chunks))*chunkLen*changeBytes
 }
 
-// Dirty measures what a checkpoint would take over.
+// Dirty measures the changes that the next checkpoint would write.
 type Dirty struct {
 	Headers     int64
 	HeaderBytes int64
 	Runs        int   // entries of the layer of recent changes
-	MemoryBytes int64 // what they take
+	MemoryBytes int64 // memory used by those entries
 }
 
-// Dirty is what was applied since the newest Freeze.
+// Dirty returns the amount of changes applied since the last Freeze.
 func (m *Map) Dirty() Dirty {
 	l := m.active()
 	return Dirty{l.headers, l.bytes, l.runs.n, l.memoryBytes()}
@@ -150,5 +148,5 @@ const (
 	DueBytes   = 64 << 20
 )
 
-// Due tells whether a replay of these headers is as much as an open should take.
+// Due reports whether these headers have reached the most that opening a volume should have to replay.
 func (d Dirty) Due() bool { return d.Headers >= DueHeaders || d.HeaderBytes >= DueBytes }

@@ -5,11 +5,10 @@ import (
 	"strake/proto/stripe"
 )
 
-// Moved says that a stripe that is not flushed was appended again elsewhere
-// (same seq and content): blocks that still lie in the old copy lie in the new
-// one from now on. Only layers can hold such a stripe, since a root covers
-// flushed stripes alone, so no page is needed. Moving a stripe that a
-// checkpoint already writes is a bug of the caller: Internal.
+// Moved notifies the map that an unflushed stripe was appended again elsewhere, with the same seq and content. Blocks
+// that still map to the old copy are remapped to the new one. A root covers only flushed stripes, so only the layers
+// can refer to such a stripe and no page is needed. Moving a stripe that a checkpoint is already writing is a bug in
+// the caller, and returns an Internal error.
 func (m *Map) Moved(old, new *stripe.Header) error {
 	if old.Seq != new.Seq || old.Blocks != new.Blocks {
 		return errs.New(errs.InvalidArgument, "move stripe", "seq %d with %d blocks becomes seq %d with %d blocks",
@@ -23,8 +22,8 @@ func (m *Map) Moved(old, new *stripe.Header) error {
 	}
 	add(&m.active().delta, uint64(new.Segment), 0)
 	if c := m.checkpoint; c != nil && old.Seq <= c.covers {
-		// Nobody replays what a root covers: only the root can tell a later writer of
-		// the segment, which is to be retired if nothing in it is live.
+		// Stripes that a root covers are never replayed, so a later writer can learn of the segment only from the root.
+		// It must retire the segment if nothing in it is live.
 		add(&m.frozen().delta, uint64(new.Segment), 0)
 	}
 	for i := len(m.layers) - 1; i >= 0; i-- {
@@ -57,8 +56,8 @@ func (m *Map) moveIn(layer int, from, to run, lo, hi uint64) {
 	}
 }
 
-// recountHidden: the active layer subtracted what it hides of r from the old
-// segment; from now on it is the new one's.
+// recountHidden corrects the counts for the parts of r that the active layer hides. They were subtracted from the old
+// segment, and must now be subtracted from the new one.
 func (m *Map) recountHidden(r run, old uint64) {
 	l := m.active()
 	l.walk(r.start, r.end(), func(over *run, lo, hi uint64) {

@@ -4,7 +4,7 @@ import (
 	"strake/internal/layout"
 )
 
-// Columns. A leaf of extents and an inner page share those of a place.
+// These are the column indexes. Extent leaves and inner pages use the same columns for a location.
 const (
 	colStart   = 0 // extent: first block
 	colFirst   = 0 // inner: first key of the child's part
@@ -48,7 +48,7 @@ func columns(kind Kind, level uint8) int {
 	return extentCols
 }
 
-// child gives the ref in row i of an inner node.
+// child returns the ref in row i of an inner node.
 func (n *node) child(i int) PageRef {
 	return refOf(n.row(i, innerCols), n.kind, n.level-1)
 }
@@ -68,7 +68,7 @@ func (r PageRef) row() row {
 		colMask: uint64(r.Shape.Data), colIndex: uint64(r.Index), colCRC: uint64(r.CRC)}
 }
 
-// run gives row i of a leaf of extents.
+// run returns row i of an extent leaf.
 func (n *node) run(i int) run {
 	return run{start: n.get(i, colStart), count: uint32(n.get(i, colCount)), segment: n.get(i, colSegment),
 		offset: uint32(n.get(i, colOffset)), unit: uint16(n.get(i, colUnit)),
@@ -103,7 +103,7 @@ func (n *node) check(first uint64) error {
 	return nil
 }
 
-// rowEnd checks one row by itself and gives the least key that may follow.
+// rowEnd validates a single row and returns the smallest key that may follow it.
 func (n *node) rowEnd(r row) (next uint64, ok bool) {
 	if n.level == 0 && n.kind == KindLive {
 		return r[colID] + 1, r[colID] != 0 && r[colID]+1 != 0 && r[colLive] <= maxSegmentBlocks

@@ -1,11 +1,9 @@
 package extent
 
-// packer cuts a stream of rows into pages as full as they get. Rows gather in a
-// head, which fits one page, and then in a tail. The head goes out once the
-// tail is worth a page of its own, so that a stream never ends in a sliver:
-// what is left at the end is one page, or two of about the same size. A lone
-// sliver would be merged with its full neighbour, whose rest is a sliver again,
-// and so on through the whole tree.
+// packer splits a stream of rows into pages that are as full as possible. Rows accumulate first in a head, which fits
+// in one page, and then in a tail. The head is emitted once the tail is large enough for a page of its own. A stream
+// therefore never ends in a tiny page: the remainder is one page, or two of about the same size. A tiny page would be
+// merged with its full neighbour, which would leave another tiny page, and so on through the whole tree.
 type packer struct {
 	cols, limit int
 	first       uint64 // first key of the head's part of the key space
@@ -31,7 +29,7 @@ func (k *packer) add(r row) {
 	grown := k.tail
 	grown.add(&r)
 	switch {
-	case !k.fits(&grown): // one odd row made all of them wide
+	case !k.fits(&grown): // one outlier widened the columns of all rows
 		k.ship()
 		k.tail = span{}
 		k.tail.add(&r)
@@ -46,7 +44,7 @@ func (k *packer) add(r row) {
 	k.rows = append(k.rows, r)
 }
 
-// ship emits the head; the tail takes its place.
+// ship emits the head, and the tail becomes the new head.
 func (k *packer) ship() {
 	k.emit(k.first, k.rows[:k.head.n])
 	k.rows = append(k.rows[:0], k.rows[k.head.n:]...)
@@ -54,12 +52,12 @@ func (k *packer) ship() {
 	k.first = k.rows[0][0]
 }
 
-// underfull tells that what was gathered is worth less than a quarter page.
+// underfull reports whether the accumulated rows fill less than a quarter of a page.
 func (k *packer) underfull() bool {
 	return k.tail.n == 0 && k.head.n > 0 && k.size(&k.head) < k.limit/4
 }
 
-// single tells that what was gathered fits one page.
+// single reports whether the accumulated rows fit in one page.
 func (k *packer) single() bool { return k.tail.n == 0 }
 
 // close emits what is left.

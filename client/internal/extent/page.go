@@ -26,10 +26,9 @@ import (
 // unit, data mask, payload index, CRC32C of the child. Offsets and units count
 // blocks of 4096 bytes.
 //
-// The page's CRC32C stands in its parent (for the root page: in the root
-// record), so that a stale or misdirected page is refused, not only a rotten
-// one; kind, level and first key must be what the parent says. A page names no
-// volume, since a clone shares its parent's pages.
+// A page's CRC32C is stored in its parent, and the root page's in the root record. This detects stale and misdirected
+// pages as well as corrupt ones. The kind, level and first key must also match the parent's entry. A page does not
+// identify its volume, because a clone shares its parent's pages.
 const (
 	pageMagic = 0x4d584b53 // "SKXM"
 	// PageVersion is the version of the pages that this program writes.
@@ -37,8 +36,8 @@ const (
 	pageHeader  = 16
 )
 
-// Most bytes of a page. Leaves are one block: a random 4 KiB write dirties no
-// more map than data. Inner pages are few, so they may be wide and the tree low.
+// These are the size limits of pages, in bytes. A leaf is one block, so that a random 4 KiB write dirties no more map
+// than data. There are few inner pages, so they can be wide, which keeps the tree shallow.
 const (
 	leafLimit  = layout.BlockSize
 	innerLimit = 4 * layout.BlockSize
@@ -60,23 +59,23 @@ func pad(b []byte) []byte {
 	return b
 }
 
-// isPadding tells whether b is what pad appends.
+// isPadding reports whether b is what pad appends.
 func isPadding(b []byte) bool { return len(b) < layout.BlockSize && allZero(b) }
 
-// sealPage gives the ref of a finished page, less its spot.
+// sealPage returns the ref of a finished page, without its location.
 func sealPage(b []byte, kind Kind, level uint8, first uint64) PageRef {
 	return PageRef{Blocks: uint32(len(b) / layout.BlockSize), CRC: crc32.Checksum(b, stripe.Castagnoli),
 		Kind: kind, Level: level, First: first}
 }
 
-// encodePage makes the page of rows.
+// encodePage encodes rows as a page.
 func encodePage(kind Kind, level uint8, first uint64, rows []row) []byte {
 	b := make([]byte, 0, leafLimit)
 	b = appendHeader(b, kind, level, first)
 	return pad(appendTable(b, rows, columns(kind, level)))
 }
 
-// openPage verifies a page against its ref and gives what follows the header.
+// openPage verifies a page against its ref and returns the bytes after the header.
 func openPage(ref PageRef, b []byte) ([]byte, error) {
 	switch {
 	case ref.Blocks == 0 || ref.Blocks > MaxPageBlocks || len(b) != ref.Bytes():
@@ -94,8 +93,8 @@ func openPage(ref PageRef, b []byte) ([]byte, error) {
 	return b[pageHeader:], nil
 }
 
-// decodePage gives the node in a page other than a root page. The node keeps a
-// copy of its rows only, so a page that is half full takes half the memory.
+// decodePage decodes any page other than a root page. The node keeps a copy of its rows only, so a page that is half
+// full takes half the memory.
 func decodePage(ref PageRef, b []byte) (node, error) {
 	n := node{kind: ref.Kind, level: ref.Level}
 	b, err := openPage(ref, b)

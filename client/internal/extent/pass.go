@@ -1,10 +1,8 @@
 package extent
 
-// pass makes the new pages of one level of one tree. It goes through the
-// changed parts of the level in key order. Neighbouring changed parts under one
-// parent form a stretch, which is packed afresh; a stretch that comes out
-// nearly empty takes in its next neighbour. Stretches end where the parent
-// ends, since a page must not reach beyond the parent that names it.
+// pass builds the new pages of one level of one tree. It visits the changed parts of the level in key order. Adjacent
+// changed parts under one parent form a stretch, which is repacked. A stretch that turns out nearly empty absorbs the
+// next part. A stretch ends where its parent ends, because a page must not extend beyond its parent's key range.
 type pass struct {
 	m     *Map
 	c     *Checkpoint
@@ -12,13 +10,13 @@ type pass struct {
 	level uint8
 	src   source
 	pack  packer
-	at    uint64 // first key not looked at
+	at    uint64 // first key not visited yet
 	up    uint64 // end of the stretch's parent
-	open  bool   // a stretch is under way
+	open  bool   // a stretch is in progress
 
 	result  childSource // what the level above has to change
-	emitted int         // pages made, placed or not
-	top     *node       // the tree's new top node, when the pass came to it
+	emitted int         // pages built, placed or not
+	top     *node       // the tree's new top node, if the pass reached it
 	done    bool
 }
 
@@ -29,7 +27,7 @@ func newPass(c *Checkpoint, t *tree, level uint8, src source) *pass {
 	return p
 }
 
-// step goes one part further, or returns the pages that are missing for it.
+// step processes the next part, or returns the pages that must be loaded first.
 func (p *pass) step() (need []PageRef, err error) {
 	key, ok, need := p.next()
 	if need != nil {
@@ -59,7 +57,7 @@ func (p *pass) step() (need []PageRef, err error) {
 	return nil, p.src.merge(part, &p.pack)
 }
 
-// next gives the next key whose part is to be made afresh.
+// next returns the next key whose part must be rebuilt.
 func (p *pass) next() (key uint64, ok bool, need []PageRef) {
 	if p.open && p.at < p.up && p.pack.underfull() {
 		return p.at, true, nil
@@ -90,7 +88,7 @@ func (p *pass) next() (key uint64, ok bool, need []PageRef) {
 // prefetch bounds the missing pages that one step asks for.
 const prefetch = 256
 
-// ahead gives the missing part's ref and those of the next changed parts.
+// ahead returns the refs of the missing part and of the next changed parts that are also missing.
 func (p *pass) ahead(missing part) []PageRef {
 	need := []PageRef{missing.ref}
 	for range prefetch - 1 {
@@ -106,7 +104,7 @@ func (p *pass) ahead(missing part) []PageRef {
 	return need
 }
 
-// endStretch makes the stretch's last pages. When the stretch is the whole
+// endStretch builds the stretch's last pages. When the stretch is the whole
 // level and fits one page it becomes the tree's top node instead.
 func (p *pass) endStretch() {
 	if !p.open {
@@ -125,8 +123,8 @@ func (p *pass) endStretch() {
 	p.top = p.lower(&top)
 }
 
-// lower takes an only child into the root page, as far as it is at hand: so a
-// map that got small has one page again.
+// lower replaces a top node that has only one child with that child, repeatedly, as long as the child is loaded. A map
+// that has shrunk thus fits in the root page again.
 func (p *pass) lower(top *node) *node {
 	for top.level > 0 && top.rows == 1 {
 		ref := top.child(0)

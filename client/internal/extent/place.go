@@ -4,9 +4,8 @@ import (
 	"strake/internal/layout"
 )
 
-// Place is where an extent's first block lies: payload block Index of the
-// stripe at Offset of Segment. Shape.Locate gives shard and block from there;
-// the geometry is the segment's and comes with its placement.
+// Place is the location of an extent's first block: payload block Index of the stripe at Offset in Segment.
+// Shape.Locate converts it to a shard and a block. The geometry belongs to the segment and is part of its placement.
 type Place struct {
 	Segment layout.SegmentID
 	Offset  layout.ShardOffset
@@ -21,7 +20,7 @@ type Extent struct {
 	Zero  bool  // reads as zeros: never written, discarded or zeroed
 }
 
-// Part gives n blocks of an extent from block i on.
+// Part returns the n blocks of the extent that start at its block i.
 func (e Extent) Part(i, n layout.BlockCount) Extent {
 	e.Start += layout.BlockNumber(i)
 	e.Count = n
@@ -31,10 +30,9 @@ func (e Extent) Part(i, n layout.BlockCount) Extent {
 	return e
 }
 
-// PageRef names one page of the map and where it lies: payload blocks
-// [Index, Index+Blocks) of the map stripe at Offset of Segment. It is a plain
-// value, comparable, and good as a map key. The shell fills Segment to Index
-// when it places a page, and passes all of it back to Install as it came.
+// PageRef identifies one page of the map and its location: payload blocks [Index, Index+Blocks) of the map stripe at
+// Offset in Segment. It is comparable and can be used as a map key. The shell sets Segment, Offset, Shape and Index
+// when it places a page, and passes the ref back to Install unchanged.
 type PageRef struct {
 	Segment layout.SegmentID
 	Offset  layout.ShardOffset
@@ -42,7 +40,7 @@ type PageRef struct {
 	Index   uint32
 	Blocks  uint32 // 1 to MaxPageBlocks
 	CRC     uint32 // CRC32C of the page's Blocks x 4096 bytes
-	Kind    Kind   // what the page must turn out to be
+	Kind    Kind   // the page's expected kind
 	Level   uint8  // 0: leaf
 	First   uint64 // the first key of the page's part of the key space
 }
@@ -62,8 +60,8 @@ const (
 // MaxPageBlocks bounds a page, in blocks: 64 KiB.
 const MaxPageBlocks = 16
 
-// Root is a checkpoint's entry point as the metadata service keeps it, opaque
-// there; at most MaxRoot bytes.
+// Root is a checkpoint's entry point, which the metadata service stores as opaque bytes. It is at most MaxRoot bytes
+// long.
 type Root []byte
 
 // MaxRoot bounds an encoded root, in bytes.

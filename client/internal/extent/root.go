@@ -63,11 +63,11 @@ func decodeRoot(b Root) (p PageRef, err error) {
 	return p, p.check()
 }
 
-// check tells whether the ref's spot is possible.
+// check verifies that the ref's location is valid.
 func (r PageRef) check() error {
 	inner := node{kind: KindExtent, level: 1}
 	spot := r
-	spot.First = 0 // any
+	spot.First = 0 // any key is valid
 	if _, ok := inner.rowEnd(spot.row()); !ok || r.Shape.Unit%layout.BlockSize != 0 || r.Offset < 0 || r.Offset%layout.BlockSize != 0 {
 		return badRoot("invalid page reference %+v", r)
 	}

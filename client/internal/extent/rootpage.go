@@ -2,8 +2,8 @@ package extent
 
 import "strake/internal/layout"
 
-// rootPage is what a root page holds. The map segments' table counts all pages
-// but the root page itself, so that its content doesn't depend on where it goes.
+// rootPage is the content of a root page. The table of map segments counts all pages except the root page itself, so
+// that the page's content does not depend on where it is placed.
 type rootPage struct {
 	extents, live node
 	segments      []row // map segments: id, live page blocks

@@ -6,7 +6,7 @@ import (
 	"strake/internal/layout"
 )
 
-// run is an extent in memory: 32 bytes without a pointer.
+// run is an extent in memory. It takes 32 bytes and has no pointers.
 type run struct {
 	start     uint64
 	segment   uint64 // 0: reads as zeros
@@ -15,7 +15,7 @@ type run struct {
 	unit      uint16 // blocks
 	mask      uint16
 	index     uint16
-	unsettled bool // what the base holds beneath is not yet subtracted (only in layers)
+	unsettled bool // the base's blocks under it have not been subtracted yet (only in layers)
 }
 
 func (r run) key() uint64 { return r.start }
@@ -31,11 +31,11 @@ func (r run) clip(lo, hi uint64) run {
 	return r
 }
 
-// sameStripe tells whether both lie in one stripe. A stripe with payload has its
-// offset in a segment for itself.
+// sameStripe reports whether r and o are in the same stripe. No two stripes with payload have the same offset in a
+// segment.
 func (r run) sameStripe(o run) bool { return r.segment == o.segment && r.offset == o.offset }
 
-// joins tells whether o goes on where r ends, in the volume and in the stripe.
+// joins reports whether o continues where r ends, both in the volume and in the stripe.
 func (r run) joins(o run) bool {
 	if r.end() != o.start || r.unsettled != o.unsettled || r.segment != o.segment {
 		return false
@@ -46,7 +46,7 @@ func (r run) joins(o run) bool {
 	return r.offset == o.offset && uint32(r.index)+r.count == uint32(o.index)
 }
 
-// push appends r to list, as part of the last run where it joins.
+// push appends r to list, merging it into the last run if they join.
 func push(list []run, r run) []run {
 	if n := len(list); n > 0 && list[n-1].joins(r) {
 		list[n-1].count += r.count

@@ -5,10 +5,9 @@ import "slices"
 // keyed is what sorted holds: pointer-free values with a key.
 type keyed interface{ key() uint64 }
 
-// sorted keeps values in key order in chunks of at most chunkLen, so that an
-// insert moves a few KiB and the garbage collector has next to nothing to scan.
-// A tree with more levels was not worth its pointers: a layer holds at most a
-// few million runs, that is some ten thousand chunks.
+// sorted keeps values in key order in chunks of at most chunkLen, so that an insert moves only a few KiB and the
+// garbage collector has almost nothing to scan. A deeper tree would not be worth its pointers: a layer holds at most a
+// few million runs, which is on the order of ten thousand chunks.
 type sorted[T keyed] struct {
 	chunks [][]T    // none is empty
 	firsts []uint64 // the chunks' first keys, together, so that a search stays in the processor's cache
@@ -17,10 +16,10 @@ type sorted[T keyed] struct {
 
 const chunkLen = 256
 
-// spot is a position in a sorted; it is void after a change.
+// spot is a position in a sorted. Any modification invalidates it.
 type spot struct{ c, i int }
 
-// seek gives the first position with a key of at least k.
+// seek returns the first position with a key of at least k.
 func (s *sorted[T]) seek(k uint64) spot {
 	lo, hi := 0, len(s.firsts)
 	for lo < hi {
@@ -54,7 +53,7 @@ func (s *sorted[T]) norm(p spot) spot {
 	return p
 }
 
-// at gives the value at p, nil past the end.
+// at returns the value at p, or nil if p is past the end.
 func (s *sorted[T]) at(p spot) *T {
 	if p.c >= len(s.chunks) {
 		return nil
@@ -64,7 +63,7 @@ func (s *sorted[T]) at(p spot) *T {
 
 func (s *sorted[T]) next(p spot) spot { return s.norm(spot{p.c, p.i + 1}) }
 
-// prev gives the position before p; ok is false at the start.
+// prev returns the position before p, or false if p is the first.
 func (s *sorted[T]) prev(p spot) (spot, bool) {
 	switch {
 	case p.i > 0:
@@ -75,7 +74,7 @@ func (s *sorted[T]) prev(p spot) (spot, bool) {
 	return p, false
 }
 
-// find gives the value of key k, nil when there is none.
+// find returns the value with key k, or nil if there is none.
 func (s *sorted[T]) find(k uint64) *T {
 	if v := s.at(s.seek(k)); v != nil && (*v).key() == k {
 		return v
@@ -83,7 +82,7 @@ func (s *sorted[T]) find(k uint64) *T {
 	return nil
 }
 
-// splice puts values in place of those in [from, to). The caller keeps the order.
+// splice replaces the values in [from, to). The caller must preserve the key order.
 func (s *sorted[T]) splice(from, to spot, values ...T) {
 	switch {
 	case len(s.chunks) == 0:
@@ -92,7 +91,7 @@ func (s *sorted[T]) splice(from, to spot, values ...T) {
 		from = spot{from.c - 1, len(s.chunks[from.c-1])}
 		to = from
 	}
-	if to.c > from.c && to.i == 0 { // the end of the chunk before, when that is near
+	if to.c > from.c && to.i == 0 { // use the equivalent position at the end of the previous chunk
 		to = spot{to.c - 1, len(s.chunks[to.c-1])}
 	}
 	if to.c > from.c {
@@ -146,7 +145,7 @@ func (s *sorted[T]) settleChunk(c int) {
 	s.firsts[c] = chunk[0].key()
 }
 
-// splitAt: the last chunk splits near its end, since keys often ascend.
+// splitAt returns the size at which to split chunk c. The last chunk splits near its end, because keys often ascend.
 func splitAt[T keyed](s *sorted[T], c int) int {
 	if c == len(s.chunks)-1 {
 		return chunkLen
@@ -154,7 +153,7 @@ func splitAt[T keyed](s *sorted[T], c int) int {
 	return chunkLen/2 + 1
 }
 
-// clone gives an independent copy.
+// clone returns an independent copy.
 func (s *sorted[T]) clone() sorted[T] {
 	c := sorted[T]{chunks: make([][]T, len(s.chunks)), firsts: slices.Clone(s.firsts), n: s.n}
 	for i, chunk := range s.chunks {

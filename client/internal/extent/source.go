@@ -2,15 +2,15 @@ package extent
 
 import "sort"
 
-// source is what changes the pages of one level.
+// source supplies the changes to the pages of one level.
 type source interface {
-	// next gives the first changed key from `from` on.
+	// next returns the first changed key that is not less than from.
 	next(from uint64) (key uint64, ok bool)
-	// merge feeds the rows of a part, changes applied, to the packer.
+	// merge feeds the rows of a part to the packer, with the changes applied.
 	merge(p part, out *packer) error
 }
 
-// runSource changes leaves of extents by a layer. It settles what it passes.
+// runSource applies a layer's runs to extent leaves. It also settles the runs that it merges.
 type runSource struct{ l *layer }
 
 func (s runSource) next(from uint64) (uint64, bool) {
@@ -61,10 +61,10 @@ func (s runSource) merge(p part, out *packer) error {
 	return nil
 }
 
-// liveSource changes leaves of live blocks by a layer's counts.
+// liveSource applies a layer's count changes to the leaves of the live tree.
 type liveSource struct {
 	delta *sorted[change]
-	c     *Checkpoint // told of segments without a live block
+	c     *Checkpoint // notified of segments without a live block
 }
 
 func (s liveSource) next(from uint64) (uint64, bool) {
@@ -114,7 +114,7 @@ func (s liveSource) merge(p part, out *packer) error {
 	}
 }
 
-// childSource changes inner pages: children went, others came.
+// childSource applies the removal and addition of children to inner pages.
 type childSource struct {
 	kind    Kind
 	removed []uint64  // first keys, ascending

@@ -7,13 +7,11 @@ import (
 	"strake/internal/errs"
 )
 
-// A table is rows of up to maxCols numbers, packed: each column is stored as
-// its least value and, per row, the difference to it in as few bits as the
-// largest difference takes. Rows have one width, so that any field of any row
-// is one load and a shift, and a binary search needs no decoding. Random 4 KiB
-// extents take 5 to 8 bytes each this way; a varint encoding takes 8 to 12 and
-// needs restart points. One odd value widens its column for the whole page,
-// which is why pages are small.
+// A table holds bit-packed rows of up to maxCols numbers. Each column is stored as its minimum value and, for each row,
+// the difference from that minimum, in as few bits as the largest difference needs. All rows have the same width, so
+// reading any field takes one load and a shift, and a binary search needs no decoding. Random 4 KiB extents take 5 to 8
+// bytes each this way; a varint encoding takes 8 to 12 and needs restart points. One outlier widens its column for the
+// whole page, which is why pages are small.
 //
 //	0  2    rows
 //	2  9c   columns: least value (8), bits per row (1)
@@ -45,7 +43,7 @@ const (
 	maxRows = 1 << 14
 )
 
-// get gives one field.
+// get returns one field.
 func (t *table) get(i, col int) uint64 {
 	c := &t.cols[col]
 	if c.width == 0 {
@@ -67,7 +65,7 @@ func (t *table) row(i, cols int) (r row) {
 	return r
 }
 
-// search gives the last row with a key (column 0) of at most k, -1 for none.
+// search returns the last row whose key (column 0) is at most k, or -1 if there is none.
 func (t *table) search(k uint64) int {
 	lo, hi := 0, t.rows
 	for lo < hi {
@@ -81,7 +79,7 @@ func (t *table) search(k uint64) int {
 	return lo - 1
 }
 
-// span is what a column's encoding depends on.
+// span holds the row count and each column's range of values, which determine a table's encoding.
 type span struct {
 	n      int
 	lo, hi row
@@ -141,8 +139,7 @@ func putBits(b []byte, bit int, v uint64, width int) {
 	}
 }
 
-// parseTable reads a table from the start of b and gives the bytes after it.
-// The rows stay where they are.
+// parseTable reads a table from the start of b and returns the bytes after it. It does not copy the rows.
 func parseTable(b []byte, cols int) (t table, rest []byte, err error) {
 	if len(b) < 2+cols*colHeader {
 		return t, nil, bad("%d bytes for a table of %d columns", len(b), cols)
@@ -165,7 +162,7 @@ func parseTable(b []byte, cols int) (t table, rest []byte, err error) {
 	return t, b[n:], nil
 }
 
-// canonical tells whether the table is what appendTable makes of its rows.
+// canonical reports whether the table is exactly what appendTable would produce from its rows.
 func (t *table) canonical(s *span, cols int) bool {
 	for c := range cols {
 		if t.cols[c].base != s.lo[c] || int(t.cols[c].width) != bits.Len64(s.hi[c]-s.lo[c]) {

@@ -2,16 +2,15 @@ package extent
 
 import "math"
 
-// tree is one of the map's two trees, extents or live blocks. Its top node is
-// part of the root page. The key space [0, 2^64) is cut in parts: a page holds
-// the keys from its First up to the next page's; keys before a node's first
-// row belong to no page and hold nothing.
+// tree is one of the map's two trees, extents or live blocks. Its top node is part of the root page. The key space [0,
+// 2^64) is divided into parts: a page holds the keys from its First up to the next page's. Keys before a node's first
+// row belong to no page and have no entries.
 type tree struct {
 	top node
 }
 
-// part is a page's share of the key space, [lo, hi). node is nil while the page
-// is missing; ref is the zero ref for a top node and where no page is.
+// part is a page's share of the key space, [lo, hi). node is nil while the page is not loaded. ref is zero for a top
+// node and for a range that has no page.
 type part struct {
 	node       *node
 	ref        PageRef
@@ -22,8 +21,8 @@ func (p part) missing() bool { return p.node == nil }
 
 const keyEnd = math.MaxUint64
 
-// find descends to the page of the given level that key belongs to. When a page
-// on the way is missing, the part is that page's.
+// find descends to the page of the given level that key belongs to. If a page on the path is not loaded, find returns
+// that page's part.
 func (m *Map) find(t *tree, key uint64, level uint8) part {
 	p := part{node: &t.top, hi: keyEnd, up: keyEnd}
 	if !m.loaded {
