@@ -78,7 +78,7 @@ func (a *readAhead) start(rd *Reader, r layout.Range, wide bool) {
 	c := &aheadChunk{r: r, wide: wide, left: r.Count, buf: rd.Shared.buffers.Get(int(r.Count.Bytes())), done: make(chan struct{})}
 	a.chunks = append(a.chunks, c)
 	a.some.Store(true)
-	c.buf.Retain() // the fetch's
+	c.buf.Retain() // the fetch's reference
 	if !rd.Shared.peers.Go(func() { rd.fetchAhead(c) }) {
 		c.buf.Release()
 		a.remove(len(a.chunks) - 1)

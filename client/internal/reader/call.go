@@ -29,8 +29,8 @@ var overloadBackoff = task.Backoff{First: 2 * time.Millisecond, Tries: 5}
 // reads of one class count, so that a lone inference read never waits for training reads.
 const crowd = 8
 
-// shardCall is one request of a fetcher. Each time it is sent, it is handed back exactly
-// once: by its connection, or by whoever failed to submit it.
+// shardCall is one request of a fetcher. Each time it is sent, it is handed back exactly once: by its connection, or by
+// the code that failed to submit it.
 type shardCall struct {
 	transport.Call
 	f    *fetcher
@@ -228,7 +228,7 @@ func (f *fetcher) cancel(ctx context.Context, id int) {
 		f.judge(c, f.rt.Now())
 		f.peers.Health.Expired(c.judged())
 	case c.late:
-		f.judge(c, f.rt.Now()) // The hedge is a witness.
+		f.judge(c, f.rt.Now()) // The hedge is a witness; see rule R3 of package lateness.
 		f.peers.Health.HedgeWon()
 	}
 }

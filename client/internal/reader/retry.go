@@ -100,7 +100,7 @@ func (f *fetcher) refreshAll(ctx context.Context) {
 	for _, s := range f.segments {
 		f.ids = append(f.ids, s.ID)
 	}
-	_ = f.session.Places.RefreshAll(ctx, f.ids) // the read's own error says more
+	_ = f.session.Places.RefreshAll(ctx, f.ids) // the read's own error is more informative
 }
 
 // sleep waits before a retry, and reports whether the read should go on.

@@ -13,22 +13,21 @@ import (
 type ActionKind uint8
 
 const (
-	// Send Request. Its reply, or the failure to send it, is told by Replied.
+	// Send asks the shell to send Request. It passes the reply, or the failure to send, to Replied.
 	Send ActionKind = iota + 1
-	// Cancel Request: when that is done its buffers are nobody's. Its end need
-	// not be told.
+	// Cancel asks the shell to cancel Request, after which its buffers are no longer in use. The shell need not report
+	// the request's result.
 	Cancel
-	// Decode a group; the result is told by Decoded. All Cancels before it must
-	// have returned.
+	// Decode asks the shell to decode a group and pass the result to Decoded. All earlier Cancels must have returned.
 	Decode
 	// Report a bad shard, so that it gets repaired. If Request is set, the evidence is a wrong block
 	// in its reply, which Err describes. The stored block may then be right.
 	Report
-	// Refresh a segment's placement; the end is told by Refreshed.
+	// Refresh asks the shell to look up a segment's placement again and then call Refreshed.
 	Refresh
-	// Done: the buffer holds the bytes. The Op may be started again.
+	// Done means that the buffer holds the bytes. The Op may be started again.
 	Done
-	// Fail with Err. The Op may be started again.
+	// Fail means that the read failed with Err. The Op may be started again.
 	Fail
 	// WrongMap is evidence, in Err, that the extent map is wrong. It blames no shard.
 	WrongMap
@@ -36,7 +35,7 @@ const (
 	Unexplained
 )
 
-// Action is one thing to do. Which fields count depends on Kind.
+// Action is one thing for the shell to do. Kind determines which fields are set.
 type Action struct {
 	Kind    ActionKind
 	Request *Request // Send, Cancel, Report
@@ -50,7 +49,7 @@ type Action struct {
 	Err     error
 }
 
-// String tells an action in one line, for golden tests and logs.
+// String describes an action in one line, for golden tests and logs.
 func (a Action) String() string {
 	switch a.Kind {
 	case Send:
@@ -75,7 +74,7 @@ func (a Action) String() string {
 	return "nothing"
 }
 
-// String tells a request in one line.
+// String describes a request in one line.
 func (r *Request) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d: shard %d/%d", r.ID, r.Segment, r.Shard)

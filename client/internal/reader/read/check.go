@@ -14,9 +14,9 @@ type Reply struct {
 	Bufs [][]byte // the payload, in range order; a block may span buffers
 }
 
-// Verdict is what became of a request.
+// Verdict is the outcome of a request.
 type Verdict struct {
-	Err      error             // it failed as a whole
+	Err      error             // the whole request failed
 	Bad      []int             // blocks, counted over all runs, that are not the wanted ones
 	Revision blocksum.Revision // of the shard, if the reply had sums
 
@@ -24,14 +24,14 @@ type Verdict struct {
 	damaged   int
 	damagedAt layout.ShardOffset
 	dispute   *dispute         // the first place where the shard contradicts the map
-	headers   []*stripe.Header // of a request for headers: one for each run
+	headers   []*stripe.Header // for a request for headers: one for each run
 }
 
 // ContradictsMap reports whether the shard does not have a block that the map names.
 func (v *Verdict) ContradictsMap() bool { return v.dispute != nil }
 
-// Check judges a reply, or the error that came in its place. It does not change the Op, so the
-// replies to different requests can be checked at once.
+// Check validates a reply, or takes the error that was returned instead. It does not change the Op, so the replies to
+// different requests can be checked concurrently.
 func (r *Request) Check(reply Reply, err error) (v Verdict) {
 	if err != nil {
 		return Verdict{Err: err}

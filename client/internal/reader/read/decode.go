@@ -11,10 +11,9 @@ type Coder interface {
 	Reconstruct(units [][]byte, have, zero, want layout.Mask) error
 }
 
-// Decode computes the group's runs into the caller's buffer and checks them by
-// the lost unit's checksums. bytes are the replies of Peers, by shard; the buffer
-// holds what Loans names. It changes nothing but the buffer, so that groups can be
-// decoded at once. The error is Corrupt.
+// Decode reconstructs the group's runs into the caller's buffer and verifies them against the lost unit's checksums.
+// bytes holds the replies to Peers, by shard, and buffer must hold the spans that Loans returns. Decode modifies only
+// the buffer, so groups can be decoded concurrently. The error is Corrupt.
 func (g *Group) Decode(c Coder, buffer []byte, bytes *[layout.MaxShards][]byte) error {
 	owner := g.group.owner
 	at := 0
@@ -50,7 +49,7 @@ func (g *Group) Decode(c Coder, buffer []byte, bytes *[layout.MaxShards][]byte) 
 	return nil
 }
 
-// decoded takes in the result of a Decode.
+// decoded handles the result of a Decode.
 func (o *Op) decoded(g *group, err error) {
 	if err != nil {
 		o.decodeFailed(g, err)

@@ -1,49 +1,42 @@
-// Package read plans reads and decides their way through failures. It is pure:
-// no I/O, no goroutine, no clock. The shell sends what it is told to, checks
-// replies with Request.Check, and reports what happened.
+// Package read plans reads and decides how they handle failures. It is pure: it does no I/O, starts no goroutine and
+// reads no clock. The shell sends the requests that the package asks for, checks the replies with Request.Check, and
+// reports the results.
 //
-// Story of a read. Start cuts the pieces of a read into runs (parts of one unit
-// of one stripe), groups them by shard, joins neighbours, and gives one Send
-// per request. Each reply is checked block by block, for content and
-// identity, against the sums that came with it (see package blocksum).
-// When all requests are good the read is Done, and nothing was
-// copied or allocated but what the caller's buffer holds.
+// Normal reads. Start splits the pieces of a read into runs (parts of one unit of one stripe), groups them by shard,
+// merges adjacent runs, and returns one Send per request. Each reply is checked block by block, for content and
+// identity, against the sums that came with it (see package blocksum). When all requests have succeeded the read is
+// Done. The data goes straight into the caller's buffer, without any other copy or allocation.
 //
 // Gaps. Overwrites leave holes between the runs of a shard. A request reads over
 // the short ones, so that the server makes one device read instead of many. If the
-// server calls such a request corrupt, it is sent again without its gaps.
+// server reports corruption, the request is sent again without its gaps.
 //
-// Degraded. The runs of a request that failed, and the blocks of one that came
-// back corrupt, are put into groups of runs with the same participants. A group
-// asks as many other participants as its stripes have data units for the same
-// rows, one of them with its stripe headers, which give the checksums of all
-// units; it asks another participant for each that fails. Data units outside the
-// mask are zeros and are not asked for. When enough units are right, the shell
-// decodes straight into the caller's buffer and checks the result by the lost
-// unit's own checksums. If that is wrong, a unit is of another stripe, and all are
-// asked for again with their headers, which tell whose. Blocks that the failed
-// decode took from the caller's buffer must then equal their second copies.
+// Degraded. The runs of a failed request, and the bad blocks of a corrupt reply, are put into groups of runs with the
+// same participants. A group requests the same rows from as many other participants as its stripes have data units, and
+// replaces each participant that fails with another. One participant also sends its stripe headers, which hold the
+// checksums of all units. Data units outside the mask are zeros and are not requested. When enough valid units have
+// arrived, the shell decodes straight into the caller's buffer and verifies the result against the lost unit's own
+// checksums. A mismatch means that some unit belongs to another stripe. All units are then requested again with their
+// headers, which identify their stripes. Blocks that the failed decode took from the caller's buffer must then equal
+// their second copies.
 //
-// Disputed. A shard that has another block at a place than the map names, or none,
-// is decoded around like a corrupt one. The headers of the others then show which
-// of the two is wrong.
+// Disputed. If a shard has no block at a location, or a different one than the map expects, the block is reconstructed
+// as if it were corrupt. The other shards' headers then show whether the shard or the map is wrong.
 //
-// Late. A request said to be late gets its groups while it stays under way. The
-// first to be complete wins and the other is canceled; the request is canceled
-// before anything is decoded into its buffer.
+// Late. When the shell reports a request as late, groups are started for it while it stays in flight. Whichever
+// completes first wins, and the other is canceled. The request is canceled before anything is decoded into its buffer.
 //
-// Moved. The first shard of a segment that answers 'not here' or 'stale
-// generation' makes one Refresh of that segment's placement, after which the
-// request is sent once more; the second such answer counts as a failure.
+// Moved. The first shard of a segment that answers 'not here' or 'stale generation' triggers one Refresh of that
+// segment's placement, after which the request is sent again. A second such answer counts as a failure.
 //
 // Invariants:
 //
-//	I1  Done is given only when every block matched its CRC, and its hash and tag if
+//	I1  Done is returned only when every block matched its CRC, and its hash and tag if
 //	    the server sent them. A decoded block has no hash, but its sources have.
-//	I2  Exactly one of Done and Fail is given, after a Cancel for every request
-//	    still under way; no action follows.
-//	I3  A group never waits for more units than it needs, but for late ones.
-//	I4  Equal pieces and events give equal actions.
+//	I2  Exactly one of Done and Fail is returned, after a Cancel for every request
+//	    still in flight; no action follows.
+//	I3  A group never waits for more units than it needs, except to hedge late ones.
+//	I4  Equal pieces and events produce equal actions.
 //	I5  A shard is never reported only because it contradicts a wrong map.
 //
 // # Design notes

@@ -12,8 +12,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// groupState: a group collects units, then is complete, then decoded; or is
-// stuck for want of units, or abandoned because it is not needed any more.
+// groupState is the state of a group. A group collects units, becomes complete, and is then decoded. It may instead get
+// stuck for lack of units, or be abandoned because it is no longer needed.
 type groupState uint8
 
 const (
@@ -25,34 +25,34 @@ const (
 	abandoned
 )
 
-// group decodes runs of one lost shard whose stripes have the same data units,
-// so that the same participants help. Its bounds are those of a request.
+// group decodes runs of one lost shard whose stripes have the same data units, so that the same participants serve all
+// of them. It has the same size limits as a request.
 type group struct {
 	id    int
 	owner *Request // the direct request that failed or is late
 	runs  []run
 	state groupState
-	need  int         // units
-	asked layout.Mask // participants asked, failed ones too
+	need  int         // number of units needed
+	asked layout.Mask // participants asked, including those that failed
 	gone  layout.Mask // participants that failed
-	good  layout.Mask // once complete: participants whose units are decoded from
-	why   []string    // reasons of the lost shard and of those that failed
-	kind  errs.Kind   // Deadline if anybody only lacked time, else Unavailable if anything may come back, else Corrupt
+	good  layout.Mask // once complete: the participants to decode from
+	why   []string    // why the lost shard and the failed participants failed
+	kind  errs.Kind   // Deadline if a shard only ran out of time, else Unavailable if one may recover, else Corrupt
 	mixed bool        // a participant failed in some blocks, not in all
 
-	loans   []loan       // of shards that are asked by direct requests
-	lent    layout.Mask  // of asked: those whose loan stands
-	bare    layout.Mask  // participants whose units came right and without a header
-	proud   bool         // borrows no more, and has every participant send its headers
+	loans   []loan       // from shards that direct requests read
+	lent    layout.Mask  // the subset of asked whose loans are still valid
+	bare    layout.Mask  // participants that sent valid units without a header
+	proud   bool         // the group no longer borrows, and requests headers from every participant
 	doubted []doubtedRun // loans from which a decode failed
 
 	peers    [layout.MaxShards]*Request
-	versions []version        // what right units say they are of; one, but for stale shards
+	versions []version        // the stripes that valid units belong to; only one unless a shard is stale
 	headers  []*stripe.Header // once complete: per run
 	public   Group
 }
 
-// version is a stripe as some participants know it.
+// version is a stripe as described by the headers of some participants.
 type version struct {
 	headers []*stripe.Header // per run
 	good    layout.Mask
@@ -64,7 +64,7 @@ type Group struct {
 	group *group
 }
 
-// String tells it in one line.
+// String describes the group in one line.
 func (g *Group) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "group %d: shard %d/%d from", g.ID, g.group.owner.Segment, g.group.owner.Shard)
@@ -79,11 +79,11 @@ func (g *Group) String() string {
 	return b.String()
 }
 
-// Geometry is the segment's.
+// Geometry returns the segment's geometry.
 func (g *Group) Geometry() layout.Geometry { return g.group.owner.Geometry }
 
-// Peers are the requests whose bytes Decode wants; what Loans gives is in the
-// caller's buffer.
+// Peers returns the requests whose bytes Decode needs. Its other inputs are in the caller's buffer, at the spans that
+// Loans returns.
 func (g *Group) Peers() (peers [layout.MaxShards]*Request) {
 	for p := g.group.good &^ g.group.lent; p != 0; p &= p - 1 {
 		s, _ := p.Nth(0)
@@ -92,13 +92,13 @@ func (g *Group) Peers() (peers [layout.MaxShards]*Request) {
 	return peers
 }
 
-// replace decodes runs of a request that failed, or is not sent at all.
+// replace starts reconstructing the runs of a request that failed or was never sent.
 func (o *Op) replace(r *Request, runs []run, err error) {
 	r.state = failed
 	o.split(r, runs, err)
 }
 
-// split makes groups of runs; err is nil when their request is only late.
+// split divides runs into groups. err is nil if their request is only late.
 func (o *Op) split(r *Request, runs []run, err error) {
 	first := len(o.groups)
 	var g *group
@@ -121,7 +121,7 @@ func (o *Op) split(r *Request, runs []run, err error) {
 	}
 }
 
-// newGroup makes an empty group for runs like p.
+// newGroup returns an empty group for runs like p.
 func (o *Op) newGroup(owner *Request, p run) *group {
 	n := len(o.groups)
 	if n < cap(o.groups) {
@@ -139,7 +139,7 @@ func (o *Op) newGroup(owner *Request, p run) *group {
 	return g
 }
 
-// scatter gives each of a group's parts a group of its own.
+// scatter replaces a group with one group for each of the parts.
 func (o *Op) scatter(g *group, parts []run) {
 	o.abandon(g)
 	g.owner.groups += len(parts) - 1
@@ -157,7 +157,7 @@ func (o *Op) scatter(g *group, parts []run) {
 	}
 }
 
-// blocks gives a group's single blocks.
+// blocks splits a group's runs into single blocks.
 func (g *group) blocks() (parts []run) {
 	for _, r := range g.runs {
 		for at := 0; at < r.length; at += layout.BlockSize {
@@ -174,8 +174,8 @@ func headerLen(p *run) int {
 	return (&stripe.Header{}).EncodedLen() + 16*blocks + 4*participants*unit + blocksum.EncodedLen(p.length/layout.BlockSize)
 }
 
-// recruit asks as many participants as are still needed: data shards first, and
-// before these those that the caller's own requests ask. Those on busy servers come last.
+// recruit asks as many more participants as the group needs. It prefers shards that direct requests already read, then
+// other data shards. Shards on busy servers come last.
 func (o *Op) recruit(g *group) {
 	r := &g.runs[0]
 	bad := o.know(r.segment).bad
@@ -193,7 +193,7 @@ func (o *Op) recruit(g *group) {
 		case g.wants() > 0:
 			o.starve(g)
 			return
-		default: // one that sends no headers is to send them too
+		default: // ask one of the participants again, this time with headers
 			s, _ = (g.asked &^ g.gone &^ g.lent).Nth(0)
 			g.bare = g.bare.Without(s)
 			o.drop(g.peers[s])
@@ -202,8 +202,8 @@ func (o *Op) recruit(g *group) {
 	}
 }
 
-// enlist asks one participant, and perhaps for its headers: one of them must say what
-// is to come out.
+// enlist sends a request to one participant, optionally for its headers too. At least one participant must send
+// headers, because they hold the checksums of the decoded blocks.
 func (o *Op) enlist(g *group, s layout.ShardIndex, headers bool) {
 	r := o.newRequest(g.owner.Segment, g.owner.Geometry, s)
 	r.group, r.Headers = g, g.proud || headers
@@ -215,7 +215,7 @@ func (o *Op) enlist(g *group, s layout.ShardIndex, headers bool) {
 	o.ask(r)
 }
 
-// vouched tells whether a participant sends headers or has sent them.
+// vouched reports whether a participant sends headers or has sent them.
 func (g *group) vouched() bool {
 	for p := g.asked &^ g.gone &^ g.lent; p != 0; p &= p - 1 {
 		s, _ := p.Nth(0)
@@ -226,9 +226,8 @@ func (g *group) vouched() bool {
 	return false
 }
 
-// starve: there are not enough participants. If some are bad in some blocks
-// only, each block may still find enough, and is tried alone. A group of a late
-// request may be saved by its owner.
+// starve handles a group that has too few participants. If some of them are bad in only some blocks, each block may
+// still have enough, so the blocks are tried separately. If the group's owner is only late, it may still succeed.
 func (o *Op) starve(g *group) {
 	if parts := g.blocks(); (g.mixed || len(g.versions) > 1) && len(parts) > 1 {
 		o.scatter(g, parts)
@@ -241,7 +240,7 @@ func (o *Op) starve(g *group) {
 	}
 }
 
-// dismiss cancels participants that were asked in vain.
+// dismiss cancels the requests to participants that are no longer needed.
 func (o *Op) dismiss(g *group, set layout.Mask) {
 	for ; set != 0; set &= set - 1 {
 		s, _ := set.Nth(0)
@@ -251,7 +250,7 @@ func (o *Op) dismiss(g *group, set layout.Mask) {
 	}
 }
 
-// failure names the segment, the shards and the reasons.
+// failure returns an error that names the segment, the failed shards and their reasons.
 func (g *group) failure(known *segment) error {
 	r := &g.runs[0]
 	kind, why := g.kind, g.why
@@ -269,15 +268,15 @@ func (g *group) failure(known *segment) error {
 		g.need, r.geometry.Participants(r.shape).Count(), len(why), strings.Join(why, "; "))
 }
 
-// blame notes why a shard is of no help.
+// blame records why a shard cannot be used.
 func (g *group) blame(s layout.ShardIndex, err error) {
 	g.kind = worse(g.kind, errs.KindOf(err))
 	g.why = append(g.why, fmt.Sprintf("shard %d %v (%v)", s, errs.KindOf(err), err))
 }
 
-// worse gives the kind of a read that lacks shards for two reasons, the first of
-// which is such a kind already: Deadline if one of them only lacked time, so that
-// more of it would have helped; else Unavailable if it may come back; else Corrupt.
+// worse combines the error kind of a read so far with that of another failed shard. The result is Deadline if either
+// shard only ran out of time, because more time would have helped. Otherwise it is Unavailable if either may recover,
+// and Corrupt if neither can.
 func worse(kind, other errs.Kind) errs.Kind {
 	switch {
 	case other == errs.Deadline:
@@ -288,8 +287,8 @@ func worse(kind, other errs.Kind) errs.Kind {
 	return errs.Unavailable
 }
 
-// spare asks one more participant when one is late. It sends its headers, since it
-// may be the last one to ask when the one that should send them turns out to hang.
+// spare asks one more participant when one is late. It requests headers too, because this may be the last participant
+// available and the one that should send them may turn out to hang.
 func (o *Op) spare(g *group, late *Request) {
 	if g.state != collecting {
 		return
@@ -301,7 +300,7 @@ func (o *Op) spare(g *group, late *Request) {
 	}
 }
 
-// spareBorrowers asks one more for each group that waits for a late request's rows.
+// spareBorrowers asks one more participant for each group that waits for a late request's rows.
 func (o *Op) spareBorrowers(late *Request) {
 	for i := 0; i < len(o.groups) && !o.over; i++ {
 		if g := o.groups[i]; g.borrows(late) {
@@ -310,7 +309,7 @@ func (o *Op) spareBorrowers(late *Request) {
 	}
 }
 
-// lose goes on without a participant.
+// lose continues a group without a participant that failed.
 func (o *Op) lose(g *group, r *Request, err error) {
 	g.gone = g.gone.With(r.Shard)
 	g.mixed = g.mixed || errs.KindOf(err) == errs.Corrupt
@@ -320,8 +319,8 @@ func (o *Op) lose(g *group, r *Request, err error) {
 	}
 }
 
-// arrive takes in a participant's good unit. The group is complete when it has
-// enough, and those that sent headers agree on what the stripe is.
+// arrive handles a valid unit from a participant. The group is complete when it has enough units, and the participants
+// that sent headers agree on the stripe.
 func (o *Op) arrive(g *group, r *Request, v *Verdict) {
 	if g.state != collecting {
 		return
@@ -338,12 +337,12 @@ func (o *Op) arrive(g *group, r *Request, v *Verdict) {
 	o.weigh(g, at)
 }
 
-// weigh completes the group if enough participants agree on a version, those that
-// lend or sent no header counted in: what is decoded from these is checked all the same.
+// weigh completes the group if enough participants agree on a version. Those that lend or sent no header count as
+// agreeing, because the decoded result is verified anyway.
 func (o *Op) weigh(g *group, at *version) {
 	good := at.good | g.paid() | g.bare
 	if good.Count() < g.need {
-		o.recruit(g) // if the last one disagrees with others
+		o.recruit(g) // in case the last unit disagrees with the others
 		return
 	}
 	g.state, g.good, g.headers = complete, at.good|firstOf(good&^at.good, g.need-at.good.Count()), at.headers
@@ -355,7 +354,7 @@ func (o *Op) weigh(g *group, at *version) {
 	o.advance(g.owner)
 }
 
-// firstOf gives the first n members of a set.
+// firstOf returns the first n members of a set.
 func firstOf(m layout.Mask, n int) (first layout.Mask) {
 	for ; n > 0; n-- {
 		s, _ := m.Nth(0)
@@ -364,8 +363,7 @@ func firstOf(m layout.Mask, n int) (first layout.Mask) {
 	return first
 }
 
-// versionOf finds or adds the version that headers belong to: all headers of one
-// stripe are equal but for the shard.
+// versionOf finds or adds the version that headers belong to. All headers of one stripe are equal except for the shard.
 func (g *group) versionOf(headers []*stripe.Header) *version {
 	same := func(a, b *stripe.Header) bool {
 		return a.Epoch == b.Epoch && a.Seq == b.Seq && a.Blocks == b.Blocks && slices.Equal(a.CRCs, b.CRCs)
@@ -390,7 +388,7 @@ func (g *group) most() *version {
 	return &g.versions[most]
 }
 
-// minority are the participants that disagree with the most.
+// minority returns the participants that disagree with the most common version.
 func (g *group) minority() (m layout.Mask) {
 	if len(g.versions) < 2 {
 		return 0
@@ -404,8 +402,8 @@ func (g *group) minority() (m layout.Mask) {
 	return m
 }
 
-// advance decodes what is complete. A request that is only late keeps its
-// buffer until all its groups are complete; then it is canceled.
+// advance decodes a request's complete groups. A request that is only late keeps its buffer until all its groups are
+// complete, and is then canceled.
 func (o *Op) advance(owner *Request) {
 	if owner.state != failed {
 		for _, g := range o.groups {
@@ -424,7 +422,7 @@ func (o *Op) advance(owner *Request) {
 	}
 }
 
-// ownerFailed goes on without a late request: its groups alone count.
+// ownerFailed handles the failure of a late request. The read now depends on its groups alone.
 func (o *Op) ownerFailed(r *Request, err error) {
 	for _, g := range o.groups {
 		if g.owner != r || o.over {

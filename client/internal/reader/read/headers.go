@@ -9,7 +9,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// checkHeaders finds the header of each run, and checks that it gives the run the wanted blocks.
+// checkHeaders finds the header of each run, and checks that it maps the run to the wanted blocks.
 // That is the only proof of identity that a decoded block has.
 func (r *Request) checkHeaders(meta []byte, v *Verdict) {
 	v.headers, v.Err = r.decodeHeaders(meta)
@@ -66,7 +66,7 @@ func (r *Request) identify(h *stripe.Header) error {
 	return nil
 }
 
-// contradiction returns nil if a header, which may be nil, says of a run what the map says.
+// contradiction returns nil if a header, which may be nil, agrees with the map about a run.
 func contradiction(h *stripe.Header, p run) *dispute {
 	if h == nil {
 		return &dispute{run: p}
@@ -84,7 +84,7 @@ func contradiction(h *stripe.Header, p run) *dispute {
 	return nil
 }
 
-// unitCRCs gives the checksums of a run's rows in a shard.
+// unitCRCs returns the checksums of a run's rows in a shard.
 func unitCRCs(h *stripe.Header, shard layout.ShardIndex, p *run) []uint32 {
 	from := int(p.offset-p.stripe) / layout.BlockSize
 	return h.UnitCRCs(shard)[from : from+p.length/layout.BlockSize]

@@ -5,20 +5,18 @@ import (
 	"strake/internal/layout"
 )
 
-// A direct request lends its rows to groups that need them: they are in the
-// caller's buffer, or will be, and need not be asked for a second time. A read of
-// whole stripes with one server gone asks for one unit of parity more, not for
-// all other units again. Only requests that are not late lend, so that no two
-// groups wait for each other.
+// A direct request lends its rows to groups that need them. The rows are in the caller's buffer, or will be, so they
+// need not be requested again. With one server down, a read of whole stripes therefore requests only one extra parity
+// unit, not all the other units a second time. Late requests do not lend, so that no two groups wait for each other.
 
 // loan is what a shard's direct requests lend to a group.
 type loan struct {
 	shard layout.ShardIndex
-	from  []*Request // by run of the group
-	at    []int64    // by run: where in the caller's buffer its rows are
+	from  []*Request // the lending request for each run of the group
+	at    []int64    // the offset of each run's rows in the caller's buffer
 }
 
-// borrow makes the loans that a group can have of the given shards.
+// borrow sets up the loans that a group can get from the given shards.
 func (o *Op) borrow(g *group, free layout.Mask) {
 	if g.proud {
 		return
@@ -32,13 +30,13 @@ func (o *Op) borrow(g *group, free layout.Mask) {
 	}
 }
 
-// wants is how many participants more a group has to ask.
+// wants returns how many more participants a group has to ask.
 func (g *group) wants() int {
 	return g.need - (g.asked &^ g.gone &^ g.minority()).Count()
 }
 
-// loanOf finds the rows of a group's runs in what was asked of a shard for the
-// caller; ok is false unless all of them are there.
+// loanOf finds the rows of a group's runs among the direct requests to a shard. ok is false unless it finds all of
+// them.
 func (o *Op) loanOf(g *group, s layout.ShardIndex) (l loan, ok bool) {
 	l = loan{shard: s}
 	for i := range g.runs {
@@ -51,8 +49,8 @@ func (o *Op) loanOf(g *group, s layout.ShardIndex) (l loan, ok bool) {
 	return l, true
 }
 
-// lender finds the direct request that has a run's rows of a shard, and where they
-// go in the caller's buffer; nil when there is none that may lend.
+// lender returns the direct request that reads a run's rows from a shard, and their offset in the caller's buffer. It
+// returns nil if no such request can lend.
 func (o *Op) lender(p *run, s layout.ShardIndex) (r *Request, at int64) {
 	for _, r := range o.requests[:o.direct] {
 		if r.Segment != p.segment || r.Shard != s || r.groups > 0 || r.state != asked && r.state != parked && r.state != good {
@@ -65,8 +63,8 @@ func (o *Op) lender(p *run, s layout.ShardIndex) (r *Request, at int64) {
 	return nil, 0
 }
 
-// place finds a run's rows among those of a request of another shard. Both are
-// sorted, and rows lie at one offset in all shards.
+// place finds a run's rows in a request to another shard, and returns their offset in the caller's buffer. The
+// request's runs are sorted, and a row has the same offset in all shards.
 func (r *Request) place(p *run) (at int64, ok bool) {
 	lo, hi := 0, len(r.runs)
 	for lo < hi {
@@ -85,7 +83,7 @@ func (r *Request) place(p *run) (at int64, ok bool) {
 
 func (r *run) end() layout.ShardOffset { return r.offset + layout.ShardOffset(r.length) }
 
-// paid are the shards whose loan is in the buffer.
+// paid returns the shards whose lent rows have arrived in the buffer.
 func (g *group) paid() (m layout.Mask) {
 	for i := range g.loans {
 		l := &g.loans[i]
@@ -100,7 +98,7 @@ func (g *group) paid() (m layout.Mask) {
 	return m
 }
 
-// borrows tells whether a group waits for a direct request's rows.
+// borrows reports whether a group waits for a direct request's rows.
 func (g *group) borrows(r *Request) bool {
 	if g.state != collecting || !g.lent.Has(r.Shard) {
 		return false
@@ -115,7 +113,7 @@ func (g *group) borrows(r *Request) bool {
 	return false
 }
 
-// pay tells groups that a direct request's bytes are in the buffer.
+// pay notifies groups that a direct request's bytes are in the buffer.
 func (o *Op) pay(r *Request) {
 	r.right = true
 	for i := 0; i < len(o.groups) && !o.over; i++ {
@@ -125,8 +123,8 @@ func (o *Op) pay(r *Request) {
 	}
 }
 
-// recall tells groups that a direct request will not lend after all. If some of its
-// blocks are rotten, those that a group wants need not be: the group asks for them.
+// recall notifies groups that a direct request will not lend after all. If it failed because of corrupt blocks, the
+// blocks that a group needs may still be intact, so the group requests them itself.
 func (o *Op) recall(r *Request, err error) {
 	for i := 0; i < len(o.groups) && !o.over; i++ {
 		g := o.groups[i]
@@ -158,5 +156,5 @@ func (g *Group) Loans() (spans []Span) {
 	return spans
 }
 
-// borrowed tells whether a complete group decodes from a shard's loan.
+// borrowed reports whether a complete group decodes from a shard's loan.
 func (g *group) borrowed(s layout.ShardIndex) bool { return g.lent.Has(s) && g.good.Has(s) }

@@ -6,21 +6,21 @@ import (
 	"strake/internal/plantedbug"
 )
 
-// state of a request.
+// state is the state of a request.
 type state uint8
 
 const (
 	unsent  state = iota // its shard is known to be down
-	asked                // under way
+	asked                // in flight
 	parked               // waits for a Refresh
-	good                 // its bytes are right
-	failed               // it gave nothing, or not all
+	good                 // its bytes are verified
+	failed               // it returned no valid data, or only some
 	dropped              // canceled: not needed any more
 )
 
-// Op is one read: a step machine. It is not safe for concurrent use; each event
-// gives the actions that follow, valid until the next event. The zero value is
-// ready, and may be started again after Done or Fail.
+// Op is the state machine of one read. Each event returns the resulting actions, which are valid until the next event.
+// An Op is not safe for concurrent use. The zero value is ready to use, and an Op may be started again after Done or
+// Fail.
 type Op struct {
 	// Load chooses the shards to decode from. If it is nil, they are taken in order.
 	Load Load
@@ -32,7 +32,7 @@ type Op struct {
 	segments []segment
 	disputes []*dispute
 	direct   int // how many of requests are direct; they come first
-	left     int // of these, whose bytes are not yet right
+	left     int // direct requests whose bytes are not verified yet
 	over     bool
 	actions  []Action
 }
@@ -47,7 +47,7 @@ type Load interface {
 type segment struct {
 	id      layout.SegmentID
 	bad     layout.Mask // shards that failed as a whole
-	kind    errs.Kind   // why, as a group's kind
+	kind    errs.Kind   // why they failed; see group.kind
 	refresh refresh
 }
 
@@ -59,7 +59,7 @@ const (
 	fresh
 )
 
-// Start plans a read of pieces in a cell (0: not checked).
+// Start plans a read of pieces in a cell. If cell is 0, the cell ID is not checked.
 func (o *Op) Start(cell layout.CellID, pieces []Piece) []Action {
 	o.cell, o.left, o.over = cell, 0, false
 	o.runs, o.requests, o.segments, o.groups = o.runs[:0], o.requests[:0], o.segments[:0], o.groups[:0]
@@ -85,7 +85,7 @@ func (o *Op) Start(cell layout.CellID, pieces []Piece) []Action {
 	return o.end()
 }
 
-// Replied tells what a request came to.
+// Replied reports the outcome of a request.
 func (o *Op) Replied(id int, v Verdict) []Action {
 	o.begin()
 	if r := o.requests[id]; !o.over && r.state == asked {
@@ -94,7 +94,7 @@ func (o *Op) Replied(id int, v Verdict) []Action {
 	return o.end()
 }
 
-// Late tells that a request takes longer than it should. It stays under way.
+// Late reports that a request is taking longer than it should. The request stays in flight.
 func (o *Op) Late(id int) []Action {
 	o.begin()
 	switch r := o.requests[id]; {
@@ -108,7 +108,7 @@ func (o *Op) Late(id int) []Action {
 	return o.end()
 }
 
-// Refreshed tells that a segment's placement was asked for.
+// Refreshed reports the result of a Refresh of a segment's placement.
 func (o *Op) Refreshed(id layout.SegmentID, err error) []Action {
 	o.begin()
 	if o.over {
@@ -129,7 +129,7 @@ func (o *Op) Refreshed(id layout.SegmentID, err error) []Action {
 	return o.end()
 }
 
-// Decoded tells whether a group's bytes are in the buffer and right.
+// Decoded reports the result of a Decode. A nil err means that the group's bytes are in the buffer and verified.
 func (o *Op) Decoded(g *Group, err error) []Action {
 	o.begin()
 	if !o.over && g.group.state == decoding {
@@ -138,8 +138,8 @@ func (o *Op) Decoded(g *Group, err error) []Action {
 	return o.end()
 }
 
-// Abort ends the read for a reason of the shell's: its context has ended, or a
-// shard said that the deadline can't be met and no other may be asked.
+// Abort ends the read at the shell's request. Either its context has ended, or a shard replied that it cannot meet the
+// deadline and no other shard may be asked.
 func (o *Op) Abort(err error) []Action {
 	o.begin()
 	if !o.over {
@@ -153,7 +153,7 @@ func (o *Op) begin() {
 	o.actions = o.actions[:0]
 }
 
-// end finishes an event: Done comes when nothing is left.
+// end finishes an event, and adds Done if nothing is left to read.
 func (o *Op) end() []Action {
 	if !o.over && o.left == 0 {
 		o.finish(Action{Kind: Done})
@@ -163,7 +163,7 @@ func (o *Op) end() []Action {
 
 func (o *Op) do(a Action) { o.actions = append(o.actions, a) }
 
-// finish cancels what is under way and gives the last action.
+// finish cancels the requests in flight and emits the last action.
 func (o *Op) finish(last Action) {
 	o.over = true
 	for _, r := range o.requests {
@@ -191,7 +191,7 @@ func (o *Op) ask(r *Request) {
 	o.do(Action{Kind: Send, Request: r})
 }
 
-// settle takes a request's outcome in.
+// settle handles a request's outcome.
 func (o *Op) settle(r *Request, v *Verdict) {
 	if v.Err == nil && len(v.Bad) == 0 {
 		r.state = good
@@ -232,7 +232,7 @@ func (o *Op) reportBlock(r *Request, at layout.ShardOffset, evidence error) {
 	o.do(Action{Kind: Report, Request: r, Segment: r.Segment, Shard: r.Shard, Reason: errs.Corrupt, Offset: at, InPlace: !r.Degraded(), Err: evidence})
 }
 
-// hopeless kinds are the reader's own fault: other shards would say the same.
+// hopeless reports whether an error kind is the reader's own fault, so that other shards would return it too.
 func hopeless(k errs.Kind) bool {
 	switch k {
 	case errs.InvalidArgument, errs.StaleEpoch, errs.LeaseLost, errs.Unauthenticated, errs.PermissionDenied, errs.Version:
@@ -251,13 +251,13 @@ func (o *Op) park(r *Request) {
 		o.do(Action{Kind: Refresh, Segment: r.Segment})
 	case asking:
 		r.state = parked
-	case fresh: // it was sent before the refresh came
+	case fresh: // it was sent before the refresh finished
 		r.resent = true
 		o.ask(r)
 	}
 }
 
-// succeed goes on after a good reply.
+// succeed handles a valid reply.
 func (o *Op) succeed(r *Request, v *Verdict) {
 	if r.group != nil {
 		o.arrive(r.group, r, v)
@@ -268,7 +268,7 @@ func (o *Op) succeed(r *Request, v *Verdict) {
 	o.pay(r)
 }
 
-// corrupt goes on after a reply with wrong blocks: only these are decoded.
+// corrupt handles a reply with bad blocks. Only those blocks are reconstructed.
 func (o *Op) corrupt(r *Request, v *Verdict) {
 	bad := r.badRuns(v.Bad)
 	if plantedbug.Is(plantedbug.FirstRotOnly) {
@@ -279,19 +279,19 @@ func (o *Op) corrupt(r *Request, v *Verdict) {
 	switch {
 	case r.group != nil:
 		o.lose(r.group, r, err)
-	default: // groups of a late request cover more than is bad
+	default: // the groups of a late request cover more than the bad blocks
 		o.abandonAll(r)
 		o.replace(r, bad, err)
 		o.recall(r, err)
 	}
 }
 
-// fail goes on after a request that gave nothing.
+// fail handles a request that returned no data.
 func (o *Op) fail(r *Request, err error) {
 	kind := errs.KindOf(err)
 	o.do(Action{Kind: Report, Segment: r.Segment, Shard: r.Shard, Reason: kind, Offset: r.runs[0].offset})
 	r.state = failed
-	if kind != errs.Corrupt { // which need not hold for the whole shard
+	if kind != errs.Corrupt { // corruption need not affect the whole shard
 		s := o.know(r.Segment)
 		s.bad, s.kind = s.bad.With(r.Shard), worse(s.kind, kind)
 	}
@@ -306,7 +306,7 @@ func (o *Op) fail(r *Request, err error) {
 	}
 }
 
-// know gives what is known of a segment.
+// know returns the read's state for a segment, and creates it if necessary.
 func (o *Op) know(id layout.SegmentID) *segment {
 	for i := range o.segments {
 		if o.segments[i].id == id {
@@ -317,7 +317,7 @@ func (o *Op) know(id layout.SegmentID) *segment {
 	return &o.segments[len(o.segments)-1]
 }
 
-// badRuns cuts the request's runs down to the given blocks, neighbours joined.
+// badRuns returns the parts of the request's runs that hold the given blocks, with adjacent blocks merged.
 func (r *Request) badRuns(blocks []int) (bad []run) {
 	first, i := 0, 0
 	for _, p := range r.runs {

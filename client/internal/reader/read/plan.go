@@ -9,20 +9,20 @@ import (
 	"strake/proto/frame"
 )
 
-// maxRequest bounds the bytes of one request. A shard's bytes beyond it are
-// split evenly, so that no request is smaller than half of it when there is more.
+// maxRequest limits the bytes of one request. A larger read from one shard is split evenly, so that none of its
+// requests is smaller than half the limit.
 const maxRequest = 1 << 20
 
-// Piece is a run of payload blocks of one stripe, as the extent map gives it.
+// Piece is a run of payload blocks of one stripe, as the extent map returns it.
 type Piece struct {
 	Segment  layout.SegmentID
-	Volume   layout.VolumeID // whose writer wrote the segment; 0: not checked
+	Volume   layout.VolumeID // the volume that wrote the segment; 0: not checked
 	Geometry layout.Geometry
 	Offset   layout.ShardOffset // the stripe's
 	Shape    layout.Shape
 	Index    layout.BlockCount // first payload block in the stripe
 	Count    layout.BlockCount
-	Tag      blocksum.Tag // that the first block must have
+	Tag      blocksum.Tag // the tag that the first block must have
 	Into     int64        // byte offset in the caller's buffer
 	Down     layout.Mask  // shards known to be unreachable: not asked
 }
@@ -45,13 +45,13 @@ type run struct {
 	offset   layout.ShardOffset
 	length   int
 	into     int64
-	tag      blocksum.Tag // that its first block must have
+	tag      blocksum.Tag // the tag that its first block must have
 	gap      int          // unwanted bytes before it that are read too
 }
 
 func (r *run) sameShard(other *run) bool { return r.segment == other.segment && r.shard == other.shard }
 
-// part gives length bytes of a run from byte skip on.
+// part returns the length bytes of a run that start at byte skip.
 func (r run) part(skip, length int) run {
 	r.offset += layout.ShardOffset(skip)
 	r.into += int64(skip)
@@ -75,7 +75,7 @@ func cut(runs []run, p *Piece) []run {
 	return runs
 }
 
-// sortRuns brings each shard's runs together, ascending.
+// sortRuns sorts runs by segment, shard and offset.
 func sortRuns(runs []run) {
 	slices.SortFunc(runs, func(a, b run) int {
 		switch {
@@ -88,7 +88,7 @@ func sortRuns(runs []run) {
 	})
 }
 
-// plan makes the requests of sorted runs.
+// plan builds the requests from the sorted runs.
 func (o *Op) plan() {
 	markGaps(o.runs)
 	for from := 0; from < len(o.runs); {
@@ -129,45 +129,42 @@ func (o *Op) planShard(runs []run, total int) {
 	}
 }
 
-// Request is what one shard is asked for. The shell reads its exported fields;
-// they don't change while it is under way.
+// Request is a read from one shard. The shell reads its exported fields, which do not change while it is in flight.
 type Request struct {
 	ID       int
 	Segment  layout.SegmentID
 	Geometry layout.Geometry
 	Shard    layout.ShardIndex
 	Ranges   []frame.ReadRange
-	// Scatter says where in the caller's buffer the bytes go, in range order.
-	// Empty for a degraded request: its bytes go to memory of the shell's own,
-	// which is kept until the read ends.
+	// Scatter says where in the caller's buffer the bytes go, in range order. It is empty for a degraded request, whose
+	// bytes go to memory that the shell owns and keeps until the read ends.
 	Scatter []Span
-	// Headers asks for stripe headers in place of block checksums; of a degraded
-	// request only.
+	// Headers asks for stripe headers instead of block checksums. Only a degraded request sets it.
 	Headers bool
 
 	runs    []run // in range order
 	bytes   int
-	gaps    int    // of bytes
-	lastGap int    // added since the last run
+	gaps    int    // how many of the bytes are gaps
+	lastGap int    // gap bytes added since the last run
 	joined  []byte // see blockReader
 	cell    layout.CellID
 	state   state
 	resent  bool   // after a refresh
-	group   *group // of a degraded request
-	groups  int    // of a direct request: groups not yet decoded, when it was replaced or is late
-	right   bool   // of a direct request: all its bytes are in the buffer and right
+	group   *group // set for a degraded request
+	groups  int    // for a direct request that was replaced or is late: groups not decoded yet
+	right   bool   // for a direct request: all its bytes are in the buffer and verified
 }
 
 // Bytes is the length of the reply's payload.
 func (r *Request) Bytes() int { return r.bytes }
 
-// Degraded tells whether the request asks for what another shard should have given.
+// Degraded reports whether the request fetches data to reconstruct another shard's blocks.
 func (r *Request) Degraded() bool { return r.group != nil }
 
-// down tells whether the request's shard is known to be unreachable.
+// down reports whether the request's shard is known to be unreachable.
 func (r *Request) down() bool { return r.runs[0].down.Has(r.Shard) }
 
-// add joins a run to the request.
+// add appends a run to the request.
 func (r *Request) add(p run) {
 	p.gap, r.lastGap = r.lastGap, 0
 	r.runs = append(r.runs, p)
@@ -192,7 +189,7 @@ func (r *Request) scatter(p run) {
 	r.Scatter = append(r.Scatter, Span{p.into, p.length})
 }
 
-// newRequest gives an empty request, an old one where there is one.
+// newRequest returns an empty request, reusing an old one if possible.
 func (o *Op) newRequest(segment layout.SegmentID, g layout.Geometry, shard layout.ShardIndex) *Request {
 	n := len(o.requests)
 	if n < cap(o.requests) {
