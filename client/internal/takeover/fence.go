@@ -14,7 +14,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// fenceTimeout bounds one server's answer, for which it drains, syncs and lists its shards.
+// fenceTimeout limits the wait for one server's answer. The server first drains, syncs and lists its shards.
 const fenceTimeout = 10 * time.Second
 
 // answer is one server's answer to a fence.
@@ -50,7 +50,7 @@ func (r *recoverer) fence(ctx context.Context) (superseded error) {
 	}
 	var grace recovery.Grace
 	for start, missing := r.rt.Now(), len(asked); missing > 0; {
-		// The calls end with ctx, so this wait need not.
+		// The calls end with ctx, so this wait does not need to watch it.
 		interval, cancel := r.rt.WithTimeout(context.Background(), recovery.PollInterval)
 		for ; missing > 0; missing-- {
 			a, err := answers.Next(interval)
@@ -122,8 +122,8 @@ func (r *recoverer) fenceServer(ctx context.Context, server layout.ServerID, ref
 	return a
 }
 
-// decodeStripe converts what a shard says of one stripe: it has the stripe, it can read only
-// the header, or it cannot tell.
+// decodeStripe converts a shard's report on one stripe: it has the stripe, it can read only the header, or it does not
+// know.
 func decodeStripe(s *pb.FencedStripe) recovery.Stripe {
 	out := recovery.Stripe{Seq: layout.Seq(s.Seq)}
 	if s.Kind != 0 {

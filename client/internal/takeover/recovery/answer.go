@@ -7,26 +7,26 @@ import (
 	"strake/proto/stripe"
 )
 
-// State is what a shard said as a whole.
+// State is the overall status of a shard's answer.
 type State uint8
 
 const (
-	// Silent: no answer, so not fenced either.
+	// Silent means that the shard did not answer, so it is not fenced either.
 	Silent State = iota
-	// Listed: fenced, store intact (right UUID, incarnation never went back):
-	// a stripe that is not in the list was never had.
+	// Listed means that the shard is fenced and its store is intact: it has the right UUID, and its incarnation never
+	// went back. The shard never had a stripe that is not in its list.
 	Listed
-	// CannotTell: fenced, but nothing follows from what it doesn't list: I/O
-	// error, missing file, unreadable index, wiped or rolled back, 'not here'.
+	// CannotTell means that the shard is fenced, but a stripe's absence from its list proves nothing. The causes are an
+	// I/O error, a missing file, an unreadable index, a wiped or rolled back store, and a 'not here' reply.
 	CannotTell
 )
 
-// Stripe is what a shard says of one stripe that it lists.
+// Stripe is a shard's report on one stripe that it lists.
 type Stripe struct {
 	Seq    layout.Seq
-	Header *stripe.Header // nil: unreadable, cannot tell
-	Doubt  bool           // the header can be read and the unit can't: cannot tell
-	Reason string         // why it can't tell
+	Header *stripe.Header // nil if unreadable; the stripe's state is then unknown
+	Doubt  bool           // the header is readable but the unit is not, so the state is unknown
+	Reason string         // why the state is unknown
 }
 
 // Shard is one shard's answer.
@@ -34,8 +34,8 @@ type Shard struct {
 	Server  layout.ServerID
 	Device  layout.DeviceID
 	State   State
-	Reason  string   // of Silent and CannotTell
-	Stripes []Stripe // ascending by seq; also CannotTell shards may list some
+	Reason  string   // set for Silent and CannotTell
+	Stripes []Stripe // ascending by seq; a CannotTell shard may list some too
 }
 
 // Segment is an unsealed data segment with its shards' answers.
@@ -46,44 +46,44 @@ type Segment struct {
 	Shards   []Shard // k+m
 }
 
-// Sealed is a sealed data segment: how many stripes of which seqs, both ends included.
+// Sealed describes a sealed data segment: the inclusive range of its seqs, and its number of stripes.
 type Sealed struct {
 	First, Last layout.Seq
-	Count       uint32 // Last-First+1: all of them
+	Count       uint32 // Last-First+1 if the segment holds every seq in the range
 }
 
-// Below is what the log's decided part is made of. Answers don't show that where a
-// segment is blind.
+// Below describes what the decided part of the log consists of. The shards' answers do not show that if a segment is
+// blind.
 type Below struct {
-	Named  []layout.SegmentID // in which the newest root's map has live blocks
-	Sealed []layout.Seq       // that sealed segments hold above Covers, any order
+	Named  []layout.SegmentID // segments in which the newest root's map has live blocks
+	Sealed []layout.Seq       // seqs above Covers that sealed segments hold, in any order
 }
 
-// holds tells whether the segment holds a seq for sure.
+// holds reports whether the segment is certain to hold seq.
 func (s Sealed) holds(seq layout.Seq) bool {
 	return s.First <= seq && seq <= s.Last && s.Last-s.First+1 == layout.Seq(s.Count)
 }
 
 // Input is all that a decision depends on.
 type Input struct {
-	LastCut  layout.Seq // the log stands up to here: a cut, the newest root, a live seal or a snapshot says so
-	Covers   layout.Seq // what may lie in segments that are listed nowhere here; at most LastCut
+	LastCut  layout.Seq // the log stands up to here, according to a cut, the newest root, a live seal or a snapshot
+	Covers   layout.Seq // seqs up to here may be in segments that this Input does not list; at most LastCut
 	Sealed   []Sealed   // data segments that hold seqs above Covers, any order
 	Flushed  layout.Seq // highest flushed seq known from elsewhere (sealed segments' headers), else 0
 	Segments []Segment  // every unsealed data segment of older epochs, empty ones too
-	// Restored says that segments may be missing which a metadata restore has forgotten. A header may call their stripes
-	// flushed, so only Flushed and the decided part must stand, and R7 does not apply.
+	// Restored says that segments may be missing because a metadata restore forgot them. A header may report their
+	// stripes as flushed, so only Flushed and the decided part must stand, and R7 does not apply.
 	Restored bool
-	// Accept is set when people give up whatever can't be decided above this seq.
+	// Accept is set when an operator accepts the loss of whatever cannot be decided above this seq.
 	Accept *layout.Seq
-	// Below must be there with Accept where the input is Blind.
+	// Below is required if Accept is set and the input is Blind.
 	Below Below
 }
 
-// Blind tells whether a stripe may lie in some segment that no answer shows (R6).
+// Blind reports whether some segment may hold a stripe that no answer shows (R6).
 func (in Input) Blind() bool { return len(blind(in.Segments)) > 0 }
 
-// SilentServers gives the servers that some segment's shard has no answer of, ascending.
+// SilentServers returns the servers that did not answer for some shard, in ascending order.
 func (in Input) SilentServers() (list []layout.ServerID) {
 	for _, s := range in.Segments {
 		for _, shard := range s.Shards {

@@ -18,17 +18,17 @@ const (
 	falls
 )
 
-// copyOf is one stripe in one segment.
+// copyOf is the copy of a stripe in one segment.
 type copyOf struct {
 	seg     *Segment
 	seq     layout.Seq
 	header  *stripe.Header // nil: unreadable
-	have    layout.Mask    // shards that have it for sure
-	verdict verdict        // with R2 applied: stands means that it counts
-	blocked []Blocker      // of an undecided one
+	have    layout.Mask    // shards that are certain to have it
+	verdict verdict        // after R2 is applied, so a copy that stands also counts
+	blocked []Blocker      // set if the copy is undecided
 }
 
-// copies gathers what any shard lists, ascending by seq.
+// copies returns the copies that any shard lists, ascending by seq.
 func (s *Segment) copies() ([]*copyOf, error) {
 	if len(s.Shards) != s.Geometry.Shards() || !s.Geometry.Valid() {
 		return nil, errs.New(errs.InvalidArgument, "recover volume", "segment %d: %d shards of %v", s.ID, len(s.Shards), s.Geometry)
@@ -55,7 +55,7 @@ func (s *Segment) copies() ([]*copyOf, error) {
 	return out, nil
 }
 
-// add notes what a shard's header says of the copy. All of them say the same.
+// add records one shard's header for the copy. The headers of all shards must agree.
 func (c *copyOf) add(st Stripe, i layout.ShardIndex) error {
 	h := st.Header
 	bad := h.Seq != c.seq || h.Segment != c.seg.ID || h.Geometry != c.seg.Geometry || !h.Participants().Has(i)
@@ -97,7 +97,7 @@ func (c *copyOf) judge() {
 	}
 }
 
-// find gives what the shard lists of a seq. Lists are ascending.
+// find returns the shard's entry for seq. The list is in ascending order.
 func (s *Shard) find(seq layout.Seq) (Stripe, bool) {
 	i, ok := slices.BinarySearchFunc(s.Stripes, seq, func(st Stripe, seq layout.Seq) int { return cmp.Compare(st.Seq, seq) })
 	if !ok {

@@ -9,7 +9,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// log is all that is known of a volume's unsealed stripes.
+// log holds all that is known about a volume's unsealed stripes.
 type log struct {
 	in       Input
 	decided  layout.Seq  // a cut, a root or a seal vouches for the log up to here
@@ -18,8 +18,8 @@ type log struct {
 	bySeq    map[layout.Seq][]*copyOf
 }
 
-// newLog sorts the sealed segments. Those above LastCut are of live seals, which hold
-// nothing that isn't flushed.
+// newLog returns a log with its sealed segments sorted. Those above LastCut were sealed by a live writer, so they hold
+// only flushed stripes.
 func newLog(in Input) *log {
 	if plantedbug.Is(plantedbug.LastCutTrusted) {
 		in.Covers = in.LastCut
@@ -83,7 +83,7 @@ func (l *log) end() (cut layout.Seq, blocked []Blocker) {
 	}
 }
 
-// behind is the next seq that stands; a planted bug goes on there.
+// behind returns the first standing seq after seq. Only a planted bug uses it, to continue past a gap.
 func (l *log) behind(seq layout.Seq) (next layout.Seq) {
 	for q := range l.bySeq {
 		if ok, _ := l.seqStands(q); ok && q > seq && (next == 0 || q < next) {
@@ -93,10 +93,10 @@ func (l *log) behind(seq layout.Seq) (next layout.Seq) {
 	return next
 }
 
-// unsure finds the first seq up to a given one, which is known to stand, of which only
-// shards that can't tell may have the copy that counts (R9). 0: there is none.
+// unsure checks the seqs up to upTo, which are known to stand. It returns the first whose counting copy may be only on
+// shards that do not know whether they have it (R9), or 0 if there is none.
 func (l *log) unsure(upTo layout.Seq) (first layout.Seq, blocked []Blocker) {
-	for seq := range l.bySeq { // the least is looked for: the order does not matter
+	for seq := range l.bySeq { // this finds a minimum, so the order does not matter
 		if plantedbug.Is(plantedbug.LastCutTrusted) && seq <= l.in.LastCut {
 			continue
 		}
@@ -104,7 +104,7 @@ func (l *log) unsure(upTo layout.Seq) (first layout.Seq, blocked []Blocker) {
 			continue
 		}
 		ok, b := l.seqStands(seq)
-		if c := l.newest(seq); seq <= l.in.Covers && c != nil { // the map names this copy, and no other
+		if c := l.newest(seq); seq <= l.in.Covers && c != nil { // the map refers only to this copy
 			ok, b = c.verdict == stands, c.blocked
 		}
 		if !ok && len(b) > 0 {
@@ -126,10 +126,9 @@ func (l *log) seqStands(seq layout.Seq) (ok bool, blocked []Blocker) {
 	return false, blocked
 }
 
-// whole tells whether a seal may hold a standing copy: every participant has it for
-// sure and nothing unseen lies before it, or it was all there when the writer called
-// it flushed. That is said of a seq's newest copy: older ones were left behind, as
-// they were.
+// whole reports whether a seal may include a standing copy. It may if every participant is certain to have the copy and
+// no unseen stripe can precede it, or if the writer reported it as flushed, at which point it was complete. A flush
+// applies only to the newest copy of a seq. Older copies were abandoned in whatever state they had.
 func (l *log) whole(c *copyOf) bool {
 	if c.seq <= l.flushed && c == l.newest(c.seq) && !l.in.holds(c.seq) && !l.abandoned(c) {
 		return true
@@ -143,8 +142,8 @@ func (l *log) abandoned(c *copyOf) bool {
 	return c.seq > l.in.Covers && slices.ContainsFunc(l.in.Segments, func(s Segment) bool { return s.Epoch < c.seg.Epoch })
 }
 
-// newest is the copy of a seq in the segment that was made last, of those that did
-// not fall: it may be the one that was flushed.
+// newest returns the copy of a seq in the most recently created segment, ignoring copies that fell. It may be the copy
+// that was flushed.
 func (l *log) newest(seq layout.Seq) (last *copyOf) {
 	for _, c := range l.bySeq[seq] {
 		if c.verdict != falls && (last == nil || c.seg.ID > last.seg.ID) {
@@ -154,7 +153,7 @@ func (l *log) newest(seq layout.Seq) (last *copyOf) {
 	return last
 }
 
-// latest is the standing copy of a seq that replay maps; nil: none stands.
+// latest returns the standing copy of a seq that replay would map, or nil if none stands.
 func (l *log) latest(seq layout.Seq) (last *copyOf) {
 	for _, c := range l.bySeq[seq] {
 		if c.verdict == stands && (last == nil || later(c.header, last.header)) {
@@ -177,7 +176,7 @@ func (l *log) sealed(i int, cut layout.Seq) []*copyOf {
 	return copies
 }
 
-// standing gives a segment's prefix of standing copies up to the cut.
+// standing returns a segment's prefix of standing copies up to the cut.
 func (l *log) standing(i int, cut layout.Seq) []*copyOf {
 	copies := l.segments[i]
 	for n, c := range copies {
@@ -188,7 +187,7 @@ func (l *log) standing(i int, cut layout.Seq) []*copyOf {
 	return copies
 }
 
-// seals ends each segment at what it is to hold.
+// seals returns a seal for each segment, covering the copies that hold returns for it.
 func (l *log) seals(cut layout.Seq, hold func(i int, cut layout.Seq) []*copyOf) []stripe.Seal {
 	out := make([]stripe.Seal, len(l.segments))
 	for i := range l.segments {
@@ -220,7 +219,7 @@ func (l *log) lost(cut layout.Seq) (lost Lost) {
 	return lost
 }
 
-// holds tells whether a sealed segment holds a seq for sure.
+// holds reports whether some sealed segment is certain to hold seq.
 func (in *Input) holds(seq layout.Seq) bool {
 	return slices.ContainsFunc(in.Sealed, func(s Sealed) bool { return s.holds(seq) })
 }

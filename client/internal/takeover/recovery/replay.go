@@ -8,16 +8,15 @@ import (
 	"strake/proto/stripe"
 )
 
-// Cut says: of epochs older than Before, replay takes stripes up to Seq only.
+// Cut limits replay: from epochs older than Before, it takes only the stripes up to Seq.
 type Cut struct {
 	Before layout.Epoch
 	Seq    layout.Seq
 }
 
-// Replay gives the stripes to map, ascending by seq: those within the cuts,
-// and of several copies of a seq the latest epoch's, then the latest segment's.
-// Headers are those that seals (or live segments up to the flushed seq) list;
-// it sorts them in place and returns a prefix.
+// Replay returns the stripes to map, ascending by seq. It drops those beyond the cuts. Of several copies of a seq it
+// keeps the one from the latest epoch, and then from the latest segment. headers must be those that seals list, or that
+// live segments list up to the flushed seq. Replay sorts them in place and returns a prefix.
 func Replay(headers []*stripe.Header, cuts []Cut) []*stripe.Header {
 	headers = slices.DeleteFunc(headers, func(h *stripe.Header) bool { return beyond(h, cuts) })
 	slices.SortFunc(headers, func(a, b *stripe.Header) int {
@@ -26,8 +25,7 @@ func Replay(headers []*stripe.Header, cuts []Cut) []*stripe.Header {
 	return slices.CompactFunc(headers, func(a, b *stripe.Header) bool { return a.Seq == b.Seq })
 }
 
-// LastOf gives, for each segment that holds some of a replayed log's stripes after one
-// seq and up to another, the last of them.
+// LastOf returns each segment's last seq among the stripes of a replayed log in the range (after, upTo].
 func LastOf(log []*stripe.Header, after, upTo layout.Seq) map[layout.SegmentID]layout.Seq {
 	last := map[layout.SegmentID]layout.Seq{}
 	for _, h := range log { // ascending
@@ -38,7 +36,7 @@ func LastOf(log []*stripe.Header, after, upTo layout.Seq) map[layout.SegmentID]l
 	return last
 }
 
-// beyond tells whether recovery cut the stripe off.
+// beyond reports whether recovery cut the stripe off.
 func beyond(h *stripe.Header, cuts []Cut) bool {
 	for _, c := range cuts {
 		if h.Epoch < c.Before && h.Seq > c.Seq {
@@ -48,7 +46,7 @@ func beyond(h *stripe.Header, cuts []Cut) bool {
 	return false
 }
 
-// later tells whether copy a is mapped rather than copy b of the same seq.
+// later reports whether replay prefers copy a to copy b of the same seq.
 func later(a, b *stripe.Header) bool {
 	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Segment, b.Segment)) > 0
 }
