@@ -11,18 +11,18 @@ import (
 )
 
 const (
-	// smallestBuffer is the least size, in bytes, of what is kept for reuse.
+	// smallestBuffer is the size, in bytes, of the smallest buffer that is kept for reuse.
 	smallestBuffer = layout.BlockSize
-	// bufferClasses are the sizes kept: each twice the one before, up to 16 MiB.
+	// bufferClasses is the number of size classes. Each is twice the size of the one before, up to 16 MiB.
 	bufferClasses = 13
-	// smallBuffers are the classes below 128 KiB, which are taken often.
+	// smallBuffers is the number of classes below 128 KiB, which are used often.
 	smallBuffers = 5
 )
 
 // Pool keeps buffers for reuse. The zero value is ready, and safe for concurrent use.
 type Pool struct {
 	small [smallBuffers]sync.Pool
-	large [bufferClasses]bufpool.List[*Buffer] // from smallBuffers on
+	large [bufferClasses]bufpool.List[*Buffer] // only the classes from smallBuffers up are used
 }
 
 // Buffer is reference-counted memory. It returns to its pool with the last Release.

@@ -45,7 +45,7 @@ type Compactor struct {
 	measured map[uint64]measure                     // by data segment
 	pages    map[uint64]map[layout.SegmentID]uint64 // by snapshot: its blocks in each map segment
 	packed   map[uint64]layout.BlockCount           // see notePacked
-	avoid    []layout.ServerID                      // that failed in the last round
+	avoid    []layout.ServerID                      // servers that failed in the last round
 }
 
 // New returns a Compactor. It does nothing in the background.
@@ -131,9 +131,9 @@ func (c *Compactor) holders(s *pb.HeldSegment) []*pb.HoldingSnapshot {
 	return c.snapshots[s.FirstHolder:][:s.Holders]
 }
 
-// witnesses returns the views whose references to a data segment include all others': its holders
-// up to the first that is newer than its last stripe, or else all of them and the head. With next
-// it adds the view after those, which shows what the last of them alone refers to.
+// witnesses returns the views that together have every reference to a data segment. These are its holders up to the
+// first that is newer than its last stripe, or else all its holders and the head. If next is set, it also returns the
+// following view, which shows the blocks that only the last witness refers to.
 func (c *Compactor) witnesses(s *pb.HeldSegment, next bool) (views []int) {
 	end := int(s.FirstHolder + s.Holders)
 	for view := int(s.FirstHolder); view < end; view++ {

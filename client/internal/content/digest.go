@@ -13,7 +13,7 @@ import (
 // LeafBlocks is the span of a leaf.
 const LeafBlocks = 1 << 16
 
-// The first byte of a leaf's input, by version. That of the root's is one more.
+// These are the first byte of a leaf's hash input, by version. The root's first byte is one greater.
 const (
 	leafV1 = 0
 	leafV2 = 2
@@ -38,7 +38,7 @@ func (d *Digest) Add(block layout.BlockNumber, crc uint32) {
 // Sum returns the digest and how many blocks are not zero. Nothing may be added afterwards.
 func (d *Digest) Sum() (digest [sha256.Size]byte, blocks uint64) { return d.tree.sum(leafV1) }
 
-// EndLeaf is like that of DigestV2.
+// EndLeaf is like [DigestV2.EndLeaf].
 func (d *Digest) EndLeaf() (leaf [sha256.Size]byte, blocks uint64) { return d.tree.endLeaf() }
 
 // AddLeaf takes a result of EndLeaf in place of the leaf's blocks.

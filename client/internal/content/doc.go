@@ -1,6 +1,6 @@
-// Package content computes the digest of a volume's content: of what its blocks
-// hold, not of where they lie. Two volumes with the same bytes have the same
-// digest, whatever was written, cleaned, rebuilt or cloned in between. It is pure.
+// Package content computes the digest of a volume's content. The digest depends on what the blocks hold, not on where
+// they are stored. Two volumes with the same bytes have the same digest, whatever was written, cleaned, rebuilt or
+// cloned in between. The package is pure.
 //
 // A digest is a two-level tree of SHA-256 over the 4 KiB blocks that are not zero, so
 // holes, written zeros and the volume's size do not affect it. A leaf covers 65,536 blocks

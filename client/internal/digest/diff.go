@@ -154,7 +154,7 @@ func (d *differ) compareRun(ctx context.Context, first layout.BlockNumber, run l
 	return nil
 }
 
-// add takes a block that differs.
+// add records a block that differs.
 func (d *differ) add(at layout.BlockNumber) error {
 	if d.run.Count > 0 && d.run.End() == at {
 		d.run.Count++

@@ -45,7 +45,7 @@ type Headers interface {
 // order once, and those of a fragmented one once for each window.
 type summer struct {
 	from   Headers
-	room   *semaphore.Weighted // for headers, in bytes
+	room   *semaphore.Weighted // limits the memory of headers, in bytes
 	pieces []piece             // of the window, so far
 }
 

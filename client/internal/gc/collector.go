@@ -124,9 +124,9 @@ type Round struct {
 // Report is the result of a collection. Sizes are in bytes.
 type Report struct {
 	Moved      int64 // live data that was relocated, without parity
-	Segments   int   // that were emptied
-	Garbage    int64 // that remains, with parity
-	Needed     int64 // by the live data
+	Segments   int   // segments that were emptied
+	Garbage    int64 // garbage that remains, with parity
+	Needed     int64 // space that the live data needs
 	Blocked    int64 // in segments that snapshots need
 	Inherits   int64 // live data in segments of ancestors
 	Unreadable int   // victims with a live block that could not be read
@@ -150,7 +150,7 @@ type Collector struct {
 	writes     activity       // the application's
 	consumed   write.Consumed // by the application, when the last round began
 	scan       scan           // for blocks that are out of order
-	avoiding   bool           // at the last report, a failure kept the writer off a server, and so off its space
+	avoiding   bool           // at the last report, the writer was avoiding a failed server and could not use its space
 	// disputed lists the segments whose data and parity disagree.
 	disputed []layout.SegmentID
 	// failedSurveys counts how often in a row the snapshots could not be measured.
@@ -193,7 +193,7 @@ func (c *Collector) Collect(ctx context.Context) (Report, error) {
 type collection struct {
 	background bool       // no caller waits for the result
 	busy       bool       // the application writes
-	reordered  bool       // reordering has had its turn
+	reordered  bool       // reordering has already run
 	sealed     bool       // wasteful open segments have been sealed
 	measured   layout.Seq // where the log ended when the last measurement began
 	surveyErr  error      // why that measurement is incomplete, if a caller must know
@@ -203,7 +203,7 @@ type collection struct {
 // round is a round in progress.
 type round struct {
 	collect.Round
-	done     Round // what RoundDone gets
+	done     Round // passed to RoundDone
 	failures int   // victims that could not be read
 }
 

@@ -20,8 +20,8 @@ type usage struct {
 	collect.Usage
 	data, pages []extent.SegmentLive // all of the map's segments
 	blocked     int64                // bytes in segments that snapshots need
-	survey      compact.Survey       // of those
-	pressed     bool                 // the cell is filling up, which is all that a leader without reports says
+	survey      compact.Survey       // the survey of those segments
+	pressed     bool                 // the cell is filling up; a leader without space reports says only this
 }
 
 // describe completes a usage with what the metadata service says of the volume.
@@ -106,8 +106,8 @@ func (c *Collector) measure(ctx context.Context, held layout.Held) (u usage, err
 	return u, nil
 }
 
-// add files a data segment. One that a snapshot holds is needed however little of it is
-// live, unless the snapshot is likely to be removed.
+// add classifies a data segment. A segment that a snapshot holds is needed however little of it is live, unless the
+// snapshot is likely to be removed.
 func (u *usage) add(s extent.SegmentLive, info segmentInfo, held layout.Held) {
 	segment := collect.Segment{ID: s.Segment, Live: layout.BlockCount(s.Blocks), Stored: info.stored, Shards: info.shards, Last: info.last}
 	switch {
@@ -144,8 +144,7 @@ type segmentInfo struct {
 	stored      int64 // bytes on all shards
 }
 
-// updateCache makes the cache hold those of the listed segments that exist, and has the map
-// forget the others.
+// updateCache makes the cache hold the listed segments that still exist, and tells the map to forget the others.
 func (c *Collector) updateCache(ctx context.Context, list []extent.SegmentLive) error {
 	listed := map[layout.SegmentID]bool{}
 	var unknown []layout.SegmentID

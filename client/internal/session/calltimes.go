@@ -29,7 +29,7 @@ func (r *callReport) next(calls *calltime.Counts) []*objectivepb.CallCount {
 	return r.counts
 }
 
-// final returns all that the leader may not have.
+// final returns all counts that the leader may not have received.
 func (r *callReport) final(calls *calltime.Counts) []*objectivepb.CallCount {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -52,7 +52,7 @@ func (r *callReport) collect(calls *calltime.Counts) {
 	}
 }
 
-// learnObjectives sets what calls are measured against. A leader of an earlier release names nothing.
+// learnObjectives sets the objectives that calls are measured against. A leader of an earlier release sends none.
 func (s *Session) learnObjectives(list []*objectivepb.Objective) {
 	objectives := map[layout.Class]qos.SLO{}
 	for _, o := range list {

@@ -18,7 +18,7 @@ import (
 const (
 	// maxSleep is the longest sleep, after which a request sees a new share.
 	maxSleep = 100 * time.Millisecond
-	// usedUp is the part of its share from which a session asks for more.
+	// usedUp is the fraction of its share at which a session asks for more.
 	usedUp = 0.8
 )
 
@@ -35,11 +35,11 @@ type Volume struct {
 
 	mu         sync.Mutex // guards all below
 	limit      qos.Rate
-	lines      map[string]*task.Semaphore // by the class of reads; "" has the writes
+	lines      map[string]*task.Semaphore // queues by read class; "" is the queue of writes
 	bytes, ops Bucket
 	active     bool // it has been used since it last reported no demand
 	reported   time.Duration
-	before     qos.Rate // admitted by then
+	before     qos.Rate // the total admitted as of reported
 }
 
 // Class returns the volume's default class.
@@ -50,8 +50,8 @@ func (v *Volume) Limited() bool { return v != nil && v.limited.Load() }
 
 // Wait blocks until the limit allows some work, or the volume is closed. That time does not count towards an I/O timeout.
 //
-// The reads of each class form a line, and so do the writes. Only the first request of a line is in the buckets,
-// one slice at a time, so a long line does not hold up the others.
+// The reads of each class form a queue, and so do the writes. Only the first request of a queue is in the buckets, one
+// slice at a time, so a long queue does not hold up the others.
 func (v *Volume) Wait(ctx context.Context, work qos.Rate) error {
 	const op = "wait for the volume's rate limit"
 	defer iotimeout.Pause(ctx)(false)
@@ -122,7 +122,7 @@ func (v *Volume) refund(work qos.Rate) {
 	v.ops.refund(work.Ops)
 }
 
-// demand returns the rate that the session wants, and false if the leader need not hear of it.
+// demand returns the rate that the session wants, and false if it need not be reported to the leader.
 func (v *Volume) demand() (wanted qos.Rate, report bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -131,7 +131,7 @@ func (v *Volume) demand() (wanted qos.Rate, report bool) {
 	switch {
 	case !v.active:
 		return wanted, false
-	case elapsed < qos.ShareInterval/2: // too soon to tell
+	case elapsed < qos.ShareInterval/2: // too soon to measure
 		return v.limit, true
 	}
 	unit := func(b *Bucket, before *int64, limit int64) int64 {

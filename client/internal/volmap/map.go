@@ -24,7 +24,8 @@ type Config struct {
 	ReadPage func(ctx context.Context, dst []byte, where extent.Extent) error
 	// Reopen returns the current state of a snapshot that is open. It is nil for other maps.
 	Reopen func(ctx context.Context) (*pb.OpenVolumeReply, error)
-	// WriteOnce says that a block never has two contents. A follower can then do without a log or a page that is lost.
+	// WriteOnce says that a block is never overwritten with different content. A follower can then tolerate a lost log
+	// or page.
 	WriteOnce bool
 	// Salvage makes such a follower count unreachable servers as lost.
 	Salvage bool

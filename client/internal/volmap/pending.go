@@ -14,7 +14,7 @@ type Payload struct {
 	Range  stripe.Range   // of a relocation, only Count and Kind are set
 	Buf    *buffer.Buffer // starts with the blocks; nil for a discard or write-zeroes
 	Sums   []uint32       // of a relocation: the hashes that its blocks must keep
-	Waiter any            // the writer's own
+	Waiter any            // private to the writer
 
 	uncut     uint32            // blocks that are in no stripe yet
 	unflushed layout.BlockCount // blocks of Buf that are in no flushed stripe yet

@@ -32,7 +32,7 @@ type Roots struct {
 
 // NewRoots continues the roots of a Map that was loaded from view.
 func NewRoots(m *Map, view *pb.OpenVolumeReply) *Roots {
-	var sealed []layout.SegmentID // one whose stripes all have newer copies is not in the tree
+	var sealed []layout.SegmentID // a segment whose stripes all have newer copies is not in the tree
 	for _, s := range view.Segments {
 		if s.Seal != nil && !s.Map {
 			sealed = append(sealed, layout.SegmentID(s.Id))

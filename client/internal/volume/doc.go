@@ -8,7 +8,7 @@
 //
 //   - A Set has at most one working writer for each volume. The metadata service lets a
 //     session take a lease that it already holds, so the Set has to enforce this.
-//   - An open or a close that fails gives up the lease.
+//   - An open or a close that fails releases the lease.
 //   - A Handle's parts stop from the top: collector, writer, map.
 //
 // # Locking

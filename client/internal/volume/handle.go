@@ -142,7 +142,7 @@ func (h *Handle) WithClass(ctx context.Context, class layout.Class) context.Cont
 	return readclass.With(ctx, h.set.Session.ClassName(class))
 }
 
-// WithClassAt is WithClass for n bytes at off. It also does without a new context if their map pages are loaded.
+// WithClassAt is WithClass for n bytes at off. It also avoids a new context if their map pages are loaded.
 func (h *Handle) WithClassAt(ctx context.Context, class layout.Class, off int64, n int) context.Context {
 	if h.Reader.Limit.Limited() || class != h.Class() && h.lacksPages(off, n) {
 		return h.WithClass(ctx, class)
@@ -222,7 +222,7 @@ func (h *Handle) startWriter(g takeover.Grant) {
 		}})
 }
 
-// stopWriter ends their tasks. Writes and flushes in flight get err.
+// stopWriter ends the tasks of the writer and the collector. Writes and flushes in flight get err.
 func (h *Handle) stopWriter(err error) {
 	h.Writer.Abort(err)
 	h.GC.Stop(context.Background())
@@ -256,7 +256,7 @@ func (h *Handle) Close(ctx context.Context) error {
 func (h *Handle) closeWriter(ctx context.Context) error {
 	defer h.set.unregister(h)
 	defer h.set.Session.BeginWait("close "+h.Name, "flushing its writes and sealing its segments")()
-	_ = h.Writer.AwaitSubmitted(ctx) // they may need the collector for space; Close reports an error
+	_ = h.Writer.AwaitSubmitted(ctx) // the writes may need the collector for space; Close reports any error
 	h.GC.Stop(ctx)
 	err := h.Writer.Close(ctx)
 	h.stopWriter(errs.New(errs.Closed, "", "the volume was closed"))

@@ -20,7 +20,7 @@ type Completion struct {
 	finished atomic.Bool // finish was called
 	err      error       // set before done is ready
 
-	// Of a write from WriteAsync: where it is counted when it ends, and as what.
+	// For a write from WriteAsync: the tally that counts it when it ends, its start time and its size.
 	tally *stats.Tally
 	began time.Time
 	bytes int

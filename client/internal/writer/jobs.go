@@ -14,15 +14,15 @@ const (
 	// smallJob is the largest stripe payload, in bytes, that a connection's goroutine encodes
 	// and sends itself. A larger one goes to a worker, which costs a goroutine hop.
 	smallJob = 128 << 10
-	// usualJobs is how many jobs one event rarely exceeds.
+	// usualJobs is a number of jobs that one event rarely exceeds.
 	usualJobs = 8
 )
 
 // job is an action of a core that runs outside the lock.
 type job struct {
 	kind       write.Kind
-	flight     *flight // of Cut, Move and Retry
-	core       core    // of the others: it gets the reply
+	flight     *flight // for Cut, Move and Retry
+	core       core    // for the other kinds: the core that gets the reply
 	sync       *write.Sync
 	allocation *write.Allocation
 	seal       *stripe.Seal

@@ -32,10 +32,10 @@ type pageState struct {
 	cut       []*write.Stripe                    // in this step, not sent yet
 	sent      []*write.Stripe                    // not flushed, in seq order
 	unflushed int                                // bytes
-	jobs      []job                              // of other actions that came during this step
+	jobs      []job                              // from other actions during this step
 	lists     []stripe.Seal                      // of the map segments, once all pages are durable
 	durable   bool
-	aborted   error // why the map writer gave the checkpoint up
+	aborted   error // why the map writer aborted the checkpoint
 
 	ended error // why the map writer has ended; it outlasts the checkpoint
 }
@@ -136,8 +136,8 @@ func (w *Writer) writeStep(c *extent.Checkpoint, bytes int) ([]extent.PageRef, e
 	return need, err
 }
 
-// placePages assigns places to pages of so many blocks each. The map writer has room, so it
-// cuts their stripes at once. Checkpoint.Next calls it, with the lock held.
+// placePages assigns locations to pages with the given sizes in blocks. The map writer has room, so it cuts their
+// stripes immediately. Checkpoint.Next calls it, with the lock held.
 func (w *Writer) placePages(blocks []uint32, refs []extent.PageRef) {
 	counts := make([]layout.BlockCount, len(blocks))
 	for i, n := range blocks {

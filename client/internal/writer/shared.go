@@ -30,22 +30,21 @@ type Shared struct {
 	completions, flights, syncCalls sync.Pool
 }
 
-// line is a queue in which large work waits before it competes for a slot, so that little of any one
-// line is ahead of another's work. Each class has its own. So do copies, because a stripe's timeout runs
-// from its cut, and its servers would be taken for slow if it waited behind them.
+// line identifies a queue in which large work waits before it competes for a slot, so that one queue's backlog cannot
+// get far ahead of another queue's work. Each class has its own queue. So do copies, because a stripe's timeout runs
+// from its cut, and its servers would appear slow if it waited behind them.
 type line struct {
 	class  layout.Class
 	copies bool
 }
 
-// NewShared returns the shared state for a process that runs on so many processors. The
-// Yielder may be nil.
+// NewShared returns the shared state for a process with the given number of processors. The Yielder may be nil.
 func NewShared(builder *build.Builder, y *cpuyield.Yielder, processors int) *Shared {
 	n := max(1, processors-1)
 	return &Shared{builder: builder, yield: y, workers: min(maxWorkers, processors), slots: make(chan struct{}, n), lines: map[line]chan struct{}{}}
 }
 
-// limit runs work on n bytes, in a slot unless they are few.
+// limit runs work, which processes n bytes. It takes a slot unless n is small.
 func (s *Shared) limit(l line, n int, work func()) {
 	if n > smallJob {
 		front := s.frontOf(l)
@@ -57,7 +56,7 @@ func (s *Shared) limit(l line, n int, work func()) {
 	work()
 }
 
-// frontOf returns the semaphore of a line's work that has a slot, or competes for one.
+// frontOf returns the semaphore that limits how much of a queue's work holds or competes for a slot.
 func (s *Shared) frontOf(l line) chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

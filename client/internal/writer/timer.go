@@ -13,7 +13,7 @@ type timer struct {
 	rt    task.Runtime
 	wake  chan struct{}
 	done  chan struct{}
-	clock *time.Timer // of sleep, on task.Real
+	clock *time.Timer // reused by sleep on task.Real
 
 	mu      sync.Mutex
 	at      time.Time // guarded by mu; zero: no request

@@ -36,7 +36,7 @@ func (w *Writer) WriteAt(ctx context.Context, p []byte, off int64, durable bool)
 	for i, piece := range pieces {
 		wait := ctx
 		if piece.done.finished.Load() {
-			wait = context.Background() // its own error says more than that of ctx
+			wait = context.Background() // the write's own error is more informative than that of ctx
 		}
 		if err := w.Await(wait, piece.done); err != nil {
 			for _, rest := range pieces[i+1:] {

@@ -42,7 +42,7 @@ type Peers interface {
 	SuspectServers(now time.Time) (unanswered, slow []layout.ServerID)
 }
 
-// Config is what a Writer is made from.
+// Config configures a Writer.
 type Config struct {
 	Lease   session.Lease
 	View    *pb.OpenVolumeReply // the volume after recovery
@@ -102,8 +102,8 @@ type Writer struct {
 	refused  error          // why the last allocation failed, or nil
 	actions  []write.Action // scratch
 	scratch  [1]stripe.Range
-	throttle throttle.Bucket // for lack of space
-	discards bool            // were submitted since the last map checkpoint began
+	throttle throttle.Bucket // slows writes when space is short
+	discards bool            // discards were submitted since the last map checkpoint began
 	failover failover
 
 	locks       rangeLock
@@ -169,7 +169,8 @@ func (w *Writer) Name() string { return w.name }
 // Geometry returns the volume's geometry.
 func (w *Writer) Geometry() layout.Geometry { return *w.geometry.Load() }
 
-// SetGeometry records a change of it. Each segment has its own, which the metadata service chooses.
+// SetGeometry records a change of the volume's geometry. Each segment has its own geometry, which the metadata service
+// chooses.
 func (w *Writer) SetGeometry(g layout.Geometry) { w.geometry.Store(&g) }
 
 // Lease returns the lease that the writer holds.
@@ -196,7 +197,7 @@ func (w *Writer) Err() error {
 	return w.err
 }
 
-// ServerDown makes the writer leave a chunk server that the cell has marked down.
+// ServerDown makes the writer stop using a chunk server that the cell has marked down.
 func (w *Writer) ServerDown(server layout.ServerID) {
 	w.inputBoth(func(c core, now time.Duration) { c.ServerDown(now, server) })
 }

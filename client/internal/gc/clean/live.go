@@ -8,13 +8,12 @@ import (
 	"strake/proto/stripe"
 )
 
-// batchRanges bounds the ranges of one relocation: a header names them all, on every
-// participant.
+// batchRanges limits the ranges of one relocation, because the header on every participant lists them all.
 const batchRanges = 1024
 
-// Live is a run of live blocks that is to be relocated, with their checksums as the
-// sealed header has them. These go with the blocks: bytes that don't match them are
-// never written. Sums is nil for blocks that were found in the map alone, until Sum.
+// Live is a run of live blocks to relocate, with their checksums from the sealed header. The checksums travel with the
+// blocks, and bytes that do not match them are never written. For blocks that were found only through the map, Sums is
+// nil until Sum is called.
 type Live struct {
 	extent.Extent
 	Sums []uint32
@@ -23,7 +22,7 @@ type Live struct {
 	Hashes []uint32
 }
 
-// Part returns n blocks from the i-th on.
+// Part returns the n blocks that start at block i.
 func (l Live) Part(i, n layout.BlockCount) Live {
 	if l.Sums == nil {
 		return Live{Extent: l.Extent.Part(i, n)}
@@ -31,7 +30,7 @@ func (l Live) Part(i, n layout.BlockCount) Live {
 	return Live{Extent: l.Extent.Part(i, n), Sums: l.Sums[i:][:n]}
 }
 
-// AppendWritten appends what a stripe wrote.
+// AppendWritten appends the runs of blocks that a stripe wrote.
 func AppendWritten(list []Live, h *stripe.Header) []Live {
 	index := uint32(0)
 	for _, r := range h.Ranges {
@@ -49,8 +48,8 @@ func AppendWritten(list []Live, h *stripe.Header) []Live {
 	return list
 }
 
-// AppendCurrent appends the parts of what was written that the map still names where
-// it was written. need are pages that are missing for it: then the list is of no use.
+// AppendCurrent appends the parts of written that the map still has at the location where they were written. If map
+// pages are missing, it returns them in need, and the list is invalid.
 func AppendCurrent(tree *extent.Map, list, written []Live) (found []Live, need []extent.PageRef) {
 	var now []extent.Extent
 	for _, e := range written {
@@ -64,8 +63,7 @@ func AppendCurrent(tree *extent.Map, list, written []Live) (found []Live, need [
 	return list, need
 }
 
-// Batch takes a batch of at most `most` blocks off the front of a list, which it
-// changes.
+// Batch removes a batch of up to most blocks from the front of list. It modifies list.
 func Batch(list []Live, most layout.BlockCount) (batch []Live, blocks layout.BlockCount, rest []Live) {
 	for len(list) > 0 && blocks < most && len(batch) < batchRanges {
 		e := list[0]

@@ -13,15 +13,14 @@ import (
 // service has not retired yet: most were not sealed when it was asked.
 type Retiring struct {
 	waiting map[layout.SegmentID]bool
-	asked   []layout.SegmentID // with the root under way
-	empty   []layout.SegmentID // of those waiting: without a live block when the map was frozen
+	asked   []layout.SegmentID // requested for the root in progress
+	empty   []layout.SegmentID // the waiting segments that had no live block when the map was frozen
 }
 
-// MaxRetired bounds the segments of one list that a root retires; the next one takes
-// the rest.
+// MaxRetired limits the segments in one list that a root retires. The next root retires the rest.
 const MaxRetired = 1024
 
-// NewRetiring begins with segments that may be empty.
+// NewRetiring returns a Retiring that starts with the given segments, which may be empty.
 func NewRetiring(ids ...layout.SegmentID) *Retiring {
 	r := &Retiring{waiting: map[layout.SegmentID]bool{}}
 	for _, id := range ids {
@@ -30,7 +29,7 @@ func NewRetiring(ids ...layout.SegmentID) *Retiring {
 	return r
 }
 
-// Add has the empty segments of a list wait.
+// Add adds the empty segments in list to the waiting set.
 func (r *Retiring) Add(list []extent.SegmentLive) {
 	for _, s := range list {
 		if s.Blocks == 0 {
@@ -39,9 +38,9 @@ func (r *Retiring) Add(list []extent.SegmentLive) {
 	}
 }
 
-// Look finds which of the segments that wait are empty now and take no more stripes:
-// one that was on its way already may move into a segment that does, so that a root
-// covers it and names it. need are pages that are missing for it.
+// Look finds the waiting segments that are empty now and accept no more stripes. A segment that still accepts stripes
+// is skipped, because a stripe that is already in flight may move into it, and a root would then cover that stripe and
+// refer to the segment. If map pages are missing, Look returns them.
 func (r *Retiring) Look(tree *extent.Map, appendable func(layout.SegmentID) bool) (need []extent.PageRef) {
 	r.empty = r.empty[:0]
 	for _, id := range slices.Sorted(maps.Keys(r.waiting)) {
@@ -51,9 +50,9 @@ func (r *Retiring) Look(tree *extent.Map, appendable func(layout.SegmentID) bool
 			if len(need) == 0 || need[len(need)-1] != missing[0] {
 				need = append(need, missing...)
 			}
-		case appendable(id): // the next root looks again
+		case appendable(id): // checked again for the next root
 		case n > 0:
-			delete(r.waiting, id) // the checkpoint that finds it empty tells
+			delete(r.waiting, id) // the checkpoint that finds it empty will report it
 		case len(r.empty) < MaxRetired:
 			r.empty = append(r.empty, id)
 		}
@@ -61,8 +60,8 @@ func (r *Retiring) Look(tree *extent.Map, appendable func(layout.SegmentID) bool
 	return need
 }
 
-// Wish gives the segments that a root retires: those it found empty itself, and
-// those of the last Look.
+// Wish returns the segments that a root should retire: those that its checkpoint found empty, and those from the last
+// call of Look.
 func (r *Retiring) Wish(found []layout.SegmentID) []layout.SegmentID {
 	r.asked = append(slices.Clone(found), r.empty...)
 	slices.Sort(r.asked)
@@ -70,7 +69,7 @@ func (r *Retiring) Wish(found []layout.SegmentID) []layout.SegmentID {
 	return r.asked[:min(len(r.asked), MaxRetired)]
 }
 
-// Told takes in which of them are retired; the others wait.
+// Told records which of the segments from Wish were retired. The others keep waiting.
 func (r *Retiring) Told(gone []layout.SegmentID) {
 	for _, id := range r.asked {
 		r.waiting[id] = true

@@ -34,7 +34,7 @@ type Segment struct {
 	Geometry layout.Geometry
 	Length   layout.ShardOffset // bytes per shard
 	Shards   []Shard            // k+m
-	// Width is how many segments the writer may deal its large writes to, as of this grant. 0 means 1.
+	// Width is how many segments the writer may spread its large writes over, as of this grant. 0 means 1.
 	Width int
 }
 

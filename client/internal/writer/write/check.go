@@ -18,7 +18,7 @@ func (c *Core) Check() error {
 	return nil
 }
 
-// checkLog: I1, I2, I6.
+// checkLog verifies I1, I2 and I6.
 func (c *Core) checkLog() error {
 	if c.err != nil {
 		return nil
@@ -50,7 +50,7 @@ func (c *Core) checkLog() error {
 	return nil
 }
 
-// checkSegments: I3, I4.
+// checkSegments verifies I3 and I4.
 func (c *Core) checkSegments() error {
 	last, live, flight := map[*segment]*stripe.Header{}, map[*segment]int{}, map[*segment]int{}
 	for i := 0; i < c.log.Len(); i++ {
@@ -84,7 +84,7 @@ func (c *Core) checkSegments() error {
 	return nil
 }
 
-// checkHeld: I5.
+// checkHeld verifies I5.
 func (c *Core) checkHeld() error {
 	if c.err != nil {
 		return nil
@@ -104,7 +104,7 @@ func (c *Core) checkHeld() error {
 	return nil
 }
 
-// checkBounds: I7.
+// checkBounds verifies I7.
 func (c *Core) checkBounds() error {
 	limit := 2*c.cfg.MemoryCap + c.cfg.MaxWrite() + fullStripe(c.cfg.Geometry).Bytes()
 	switch {

@@ -19,12 +19,12 @@ type cold struct {
 	refused    error       // why the last request was refused; nil when it was not
 	retry      backoff
 	length     layout.ShardOffset // the shortest shard that the next request may get
-	asked      layout.ShardOffset // the same for the request that brought segment
+	asked      layout.ShardOffset // the same for the request that returned segment
 }
 
-// RelocationRoom returns how many blocks the next relocation may hold, in which geometry, and
-// whether Relocate would take it now. Without a segment the room is 0, and the core asks for one:
-// call again after each event. An error says why it was refused; a later call asks once more.
+// RelocationRoom returns the geometry of the next relocation, how many blocks it may hold, and whether Relocate would
+// accept it now. Without a segment the room is 0 and the core requests one, so the caller should call again after each
+// event. An error says why the request was refused. A later call then requests a segment again.
 func (c *Core) RelocationRoom(now time.Duration) (g layout.Geometry, room layout.BlockCount, ready bool, err error) {
 	switch {
 	case c.err != nil:
@@ -50,8 +50,8 @@ func (c *Core) RelocationRoom(now time.Duration) (g layout.Geometry, room layout
 // one at a time could free it.
 func (c *Core) coldDepth() int { return min(c.Width(), mostColdDepth) }
 
-// RelocationDepth returns how many relocations of some blocks to prepare at once. If that is more than
-// one, the open segment has room for all of them.
+// RelocationDepth returns how many relocations of the given size to prepare at once. If that is more than one, the open
+// segment has room for all of them.
 func (c *Core) RelocationDepth(blocks layout.BlockCount) int {
 	s := c.cold.segment
 	if s == nil {
@@ -61,9 +61,9 @@ func (c *Core) RelocationDepth(blocks layout.BlockCount) int {
 	return max(1, min(c.coldDepth(), int(int64(c.ColdUnused())/unit)))
 }
 
-// ReserveCold makes the next segment for relocations have shards of at least a length, and ends the
-// open one if less than that is left of it. An unused one that was asked for with that length
-// stays, because the cell allows no longer shard.
+// ReserveCold sets the minimum shard length of the next segment for relocations, and closes the open one if it has less
+// than that left. An unused segment that was already requested with that length stays open, because the cell allows no
+// longer shard.
 func (c *Core) ReserveCold(now time.Duration, length layout.ShardOffset) {
 	if s := c.cold.segment; s != nil && c.ColdUnused() < length && (s.stripes > 0 || c.cold.asked < length) {
 		c.CloseCold(now)

@@ -77,7 +77,7 @@ type Core struct {
 	freeSyncs   []*Sync
 }
 
-// New makes a core that writes under cfg.Epoch after cfg.LastSeq.
+// New returns a core that writes under cfg.Epoch after cfg.LastSeq.
 func New(cfg Config) *Core {
 	cfg = cfg.withDefaults()
 	return &Core{cfg: cfg, flushed: cfg.LastSeq, acked: cfg.LastSeq, lastSeq: cfg.LastSeq, limitedSince: -1}

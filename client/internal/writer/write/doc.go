@@ -33,12 +33,13 @@
 // abandoned segment is sealed at its flushed stripes, with retries until the metadata service accepts the
 // seal. After more than three failovers without progress the core pauses, longer each time.
 //
-// The core does not judge latencies. The shell looks at the outstanding requests (Scan), says which servers to
-// avoid (SetSuspects), and decides on a failover (Leave). A rejection for overload is retried, and stays outstanding.
+// The core does not judge latencies. The shell examines the outstanding requests (Scan), says which servers to avoid
+// (SetSuspects), and decides on a failover (Leave). A request that is rejected for overload is retried, and stays
+// outstanding.
 //
 // # Segments
 //
-// Normally one segment is open. Large writes are dealt to up to 16 (see wide.go).
+// Normally one segment is open. Large writes are spread over up to 16 (see wide.go).
 // The core also opens another, up to four, when all in-flight slots have been taken
 // for 20 ms while a full stripe was pending. From the first write on it keeps 2 to 64 spares: enough for ten
 // seconds at the rate of the last ten seconds or the last minute, whichever is higher. Spares on a server

@@ -33,7 +33,7 @@ const (
 	mapRecording          // between Checkpointed and Recorded
 )
 
-// NewMap makes a map writer.
+// NewMap returns a map writer.
 func NewMap(cfg Config) *MapWriter {
 	c := New(cfg)
 	c.mapped = true

@@ -11,7 +11,7 @@ import (
 
 // Cell simulates chunk servers, a metadata service and the messages in flight.
 type Cell struct {
-	Width    int // that grants allow
+	Width    int // the width that grants allow
 	Rand     *rand.Rand
 	Servers  []*Server // one device each
 	Segments map[layout.SegmentID]*Segment
@@ -54,7 +54,7 @@ type task struct {
 	run    func()
 }
 
-// NewCell makes a cell of n servers.
+// NewCell returns a cell of n servers.
 func NewCell(r *rand.Rand, n int) *Cell {
 	c := &Cell{Rand: r, Segments: map[layout.SegmentID]*Segment{}, Epoch: 1, Rows: 64}
 	for i := range n {

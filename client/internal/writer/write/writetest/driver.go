@@ -262,7 +262,7 @@ func (d *Driver) onAllocate(a *write.Allocation) {
 	})
 }
 
-// watch suspects and leaves servers at random, because safety must not depend on when that happens.
+// watch suspects servers and fails over from them at random, because safety must not depend on when that happens.
 func (d *Driver) watch() {
 	outstanding := d.Core.Scan(d.Now)
 	if len(outstanding) == 0 {
