@@ -46,7 +46,7 @@ func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (v *Volume,
 	if err := c.checkRDMA(); err != nil {
 		return nil, errs.Wrap(err, "open volume %s", name)
 	}
-	if o.salvage != nil { // it has given the servers up
+	if o.salvage != nil { // a salvage does not wait for servers that are down
 		return c.open(ctx, name, o)
 	}
 	err = c.session.RideOut(ctx, "open", name, func() (err error) {
@@ -95,7 +95,8 @@ func (c *Cell) open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 	return &Volume{c, h}, nil
 }
 
-// openNewestStep opens what the name of a standby's replica stands for, or else returns the refusal to open the volume itself.
+// openNewestStep opens the newest step of a standby's replica. If n has no such step, it returns refusal, the error
+// from opening the volume itself.
 func (c *Cell) openNewestStep(ctx context.Context, n layout.VolumeName, flow volume.Flow, refusal error) (*volume.Handle, error) {
 	replica, _ := standbypb.NewStandbysClient(leaderlink.Of(c)).GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: n.Tenant, Volume: n.Volume})
 	if replica.GetNewest() == nil {

@@ -24,12 +24,12 @@ type Recovered struct {
 	Cut uint64 `json:"cut"`
 	// Blocked says why recovery without loss is impossible, or is empty.
 	Blocked string `json:"blocked,omitempty"`
-	// LostStripes and LostBytes are what some server still showed above the cut;
-	// what no server that answered has seen is lost as well.
+	// LostStripes and LostBytes count what some server still had above the cut. Any data that no responding server has
+	// seen is lost as well.
 	LostStripes uint64 `json:"lost_stripes"`
 	LostBytes   uint64 `json:"lost_bytes"`
 	LastLost    uint64 `json:"last_lost_seq,omitempty"`
-	// Lost and LostHint are those of VolumeInfo: no recovery brings sealed segments back.
+	// Lost and LostHint are as in VolumeInfo. Recovery cannot restore lost sealed segments.
 	Lost     string `json:"lost,omitempty"`
 	LostHint string `json:"lost_hint,omitempty"`
 	// Done reports that the result has been recorded permanently.

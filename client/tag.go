@@ -131,7 +131,7 @@ func (c *Cell) DiffWith(ctx context.Context, from, to string, o DiffOptions, cha
 		return errs.Wrap(err, "%s", op)
 	}
 	defer b.Close()
-	var stopped error // the caller's own, returned as it is
+	var stopped error // the caller's own error, returned unwrapped
 	err = digest.Diff(ctx, c.volumes.Log, mapped{a}, mapped{b}, o.Progress, func(off, n int64) error {
 		stopped = changed(off, n)
 		return stopped

@@ -35,8 +35,8 @@ func (v *Volume) ReadAt(p []byte, off int64) (int, error) {
 // Stats returns the handle's counters.
 func (v *Volume) Stats() VolumeStats { return v.h.Stats.Load(uint64(v.h.Map.MemoryBytes())) }
 
-// Refresh brings a read-only handle up to what is durable now, and the size of
-// any handle. A writer's handle is always up to date, a snapshot never changes.
+// Refresh updates a read-only handle to show what is durable now, and updates the size of any handle. A writer's data
+// is always up to date, and a snapshot never changes.
 func (v *Volume) Refresh(ctx context.Context) error {
 	if v.h.Closed() {
 		return errs.New(errs.Closed, "refresh "+v.h.Name, "the volume is closed")

@@ -136,13 +136,13 @@ func (v *Volume) Flush(ctx context.Context) error {
 // CleanReport is the result of [Volume.Clean].
 type CleanReport struct {
 	Moved    int64 `json:"moved_bytes"`     // live data, parity not counted
-	Segments int   `json:"segments"`        // that were emptied
+	Segments int   `json:"segments"`        // segments that were emptied
 	Garbage  int64 `json:"garbage_bytes"`   // remaining, parity included
 	Needed   int64 `json:"needed_bytes"`    // what the live data needs
 	Blocked  int64 `json:"blocked_bytes"`   // in segments that snapshots need
 	Inherits int64 `json:"inherited_bytes"` // live data in segments of ancestors
-	// Unreadable are segments that were to be emptied, and hold a live block that
-	// could not be read. They are tried again after a minute, then after longer.
+	// Unreadable counts the segments that could not be emptied because a live block was unreadable. They are retried
+	// after a minute, and then at longer intervals.
 	Unreadable int `json:"unreadable_segments"`
 }
 

@@ -18,15 +18,15 @@ type Calibration struct {
 	Server     uint64 `json:"server"`
 	Device     uint64 `json:"device"`
 	ReadBytes  uint64 `json:"read_bytes_per_s"`  // in 256 KiB requests
-	WriteBytes uint64 `json:"write_bytes_per_s"` // the same, durable at the end
-	ReadOps    uint64 `json:"read_ops_per_s"`    // of 4 KiB
-	WriteOps   uint64 `json:"write_ops_per_s"`   // of 4 KiB, durable at the end
+	WriteBytes uint64 `json:"write_bytes_per_s"` // in 256 KiB requests, durable at the end
+	ReadOps    uint64 `json:"read_ops_per_s"`    // in 4 KiB requests
+	WriteOps   uint64 `json:"write_ops_per_s"`   // in 4 KiB requests, durable at the end
 	TookMs     uint64 `json:"took_ms"`
 	Error      string `json:"error,omitempty"` // why it was not measured; the rates are then 0
 }
 
 // Calibrate measures the devices of a chunk server, or of all if server is 0, while they
-// keep serving. It runs for at most most; 0 selects the maximum of 8 s. Admission
+// keep serving. most limits the duration; 0 selects the maximum of 8 s. Admission
 // control uses the results from the next heartbeat on. A device that could not be
 // measured is listed with an error. Errors: ErrNotFound, ErrPermissionDenied, and
 // ErrUnavailable if no device was measured.

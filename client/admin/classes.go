@@ -19,18 +19,19 @@ type Rate struct {
 // Class is a quality-of-service class. Its reservation and limit apply cell-wide, to
 // each tenant separately.
 type Class struct {
-	Number      uint32        `json:"number"`
-	Name        string        `json:"name"`
-	Builtin     bool          `json:"builtin"`
-	Weight      int64         `json:"weight"` // relative share of the unreserved capacity
-	Reservation Rate          `json:"reservation"`
-	Limit       Rate          `json:"limit"`
-	Target      time.Duration `json:"target_ns"` // of one request at a device while the class is in use; 0: none
-	SLO         time.Duration `json:"slo_p99_ns"`
-	SLOBytes    int64         `json:"slo_bytes"` // the objective is for requests of at most that; 0: any
-	Changed     uint64        `json:"changed"`   // the version of these settings; 0 for the built-in ones
-	DSCP        uint32        `json:"dscp"`      // marks the packets of its data connections, 0 to 63; 0: unmarked
-	Enforce     bool          `json:"enforce"`   // classes of lower weight are slowed to keep the SLO
+	Number      uint32 `json:"number"`
+	Name        string `json:"name"`
+	Builtin     bool   `json:"builtin"`
+	Weight      int64  `json:"weight"` // relative share of the unreserved capacity
+	Reservation Rate   `json:"reservation"`
+	Limit       Rate   `json:"limit"`
+	// Target is the latency target for one request at a device while the class is in use; 0 means none.
+	Target   time.Duration `json:"target_ns"`
+	SLO      time.Duration `json:"slo_p99_ns"`
+	SLOBytes int64         `json:"slo_bytes"` // the SLO applies to requests up to this size; 0: any size
+	Changed  uint64        `json:"changed"`   // the version of these settings; 0 for the built-in ones
+	DSCP     uint32        `json:"dscp"`      // marks the packets of its data connections, 0 to 63; 0: unmarked
+	Enforce  bool          `json:"enforce"`   // classes of lower weight are slowed to keep the SLO
 }
 
 // Classes lists the cell's classes, ordered by number.

@@ -15,7 +15,7 @@ type Event struct {
 	Name string    `json:"name"` // server-went-down, shard-replaced and so on
 	Text string    `json:"text"`
 
-	Sentence string `json:"sentence,omitempty"` // says it for people
+	Sentence string `json:"sentence,omitempty"` // a human-readable description
 	Volume   string `json:"volume,omitempty"`   // TENANT/VOLUME
 	User     string `json:"user,omitempty"`     // ROLE/NAME, if it caused the event through the current leader
 }

@@ -60,7 +60,7 @@ func (c *Client) ChangeServer(ctx context.Context, server uint64, change DeviceC
 	return c.changeDevices(ctx, pb.MetaClient.ChangeDevices, &pb.ChangeDevicesRequest{Server: server}, change)
 }
 
-// ChangeDevice changes one device. Errors as ChangeServer's.
+// ChangeDevice changes one device. It returns the same errors as ChangeServer.
 func (c *Client) ChangeDevice(ctx context.Context, device uint64, change DeviceChange) error {
 	_, err := c.changeDevices(ctx, pb.MetaClient.ChangeDevices, &pb.ChangeDevicesRequest{Devices: []uint64{device}}, change)
 	return err
@@ -97,7 +97,7 @@ func (c *Client) RemoveServer(ctx context.Context, server uint64) error {
 	return err
 }
 
-// Retired says what became of the certificates of a removed server.
+// Retired reports what happened to the certificates of a removed server.
 type Retired struct {
 	Revoked  []string // key IDs
 	Warnings []string // about the access that its machine keeps

@@ -23,7 +23,7 @@ type ServerFigures struct {
 	SLOs      []SLOFigures
 
 	NetworkIn, NetworkOut, Link uint64        // bytes; Link is bytes per second, or 0 if unknown
-	GCPauses                    time.Duration // together
+	GCPauses                    time.Duration // total pause time
 	BucketEnds                  []time.Duration
 }
 
@@ -55,7 +55,7 @@ type ClassFigures struct {
 type VolumeFigures struct {
 	Volume                               uint64
 	Reads, Writes, ReadBytes, WroteBytes uint64
-	Times                                []uint64 // histogram from receipt to reply, flushes too; see BucketEnds
+	Times                                []uint64 // histogram from receipt to reply, including flushes; see BucketEnds
 }
 
 // SLOFigures counts the requests that a class's latency objective covers, and those that

@@ -21,7 +21,7 @@ const (
 type RebalanceInfo struct {
 	Running        bool         `json:"running"`
 	SpreadPermille uint64       `json:"spread_permille"` // between the fullest device and the emptiest
-	GoalPermille   uint64       `json:"goal_permille"`   // at which a rebalance is done
+	GoalPermille   uint64       `json:"goal_permille"`   // the spread at which a rebalance is done
 	LeftBytes      uint64       `json:"left_bytes"`      // the minimum that must still move
 	Tasks          uint64       `json:"tasks"`           // moves in progress
 	MovedShards    uint64       `json:"moved_shards"`

@@ -21,7 +21,7 @@ type Reservation struct {
 	TTL    time.Duration `json:"ttl_ns"`
 	Left   time.Duration `json:"left_ns"` // until it expires
 	Served Rate          `json:"served"`  // the tenant's current cell-wide rate in the class
-	Tier   string        `json:"tier"`    // whose capacity it is admitted against; "" is hot
+	Tier   string        `json:"tier"`    // the tier whose capacity it is admitted against; "" is hot
 
 	// Bound reports whether I/O has named the job in about the last ten seconds, and Delivered
 	// is the current rate of that I/O at the chunk servers.
@@ -31,7 +31,8 @@ type Reservation struct {
 	// zero when the metadata leader changes.
 	Stall time.Duration `json:"stall_ns"`
 
-	// CheckpointBytes a second are reserved for the job's I/O in the class checkpoint, in addition to Rate.
+	// CheckpointBytes is the rate, in bytes per second, reserved for the job's I/O in the checkpoint class, in addition
+	// to Rate.
 	CheckpointBytes     int64 `json:"checkpoint_bytes_per_s,omitempty"`
 	CheckpointDelivered Rate  `json:"checkpoint_delivered,omitzero"`
 }
@@ -55,7 +56,7 @@ type Admission struct {
 // Capacity is the rate available for reservations, and the measurements behind it.
 type Capacity struct {
 	Total      Rate             `json:"total"`         // of the hot tier, excluding its largest server
-	Warm       Rate             `json:"warm,omitzero"` // the same of the warm tier
+	Warm       Rate             `json:"warm,omitzero"` // the same for the warm tier
 	Devices    []DeviceCapacity `json:"devices"`
 	Unmeasured int              `json:"unmeasured"`
 }
@@ -119,7 +120,7 @@ func (c *Client) Reserve(ctx context.Context, r Reservation, dry bool) (Admissio
 // RenewReservation restarts a reservation's TTL. A ttl of 0 keeps the current value.
 // Errors: ErrNotFound, ErrInvalidArgument.
 func (c *Client) RenewReservation(ctx context.Context, job string, ttl time.Duration) (Reservation, error) {
-	if ttl != 0 && ttl < time.Millisecond { // the wire has milliseconds, and 0 means another thing
+	if ttl != 0 && ttl < time.Millisecond { // the wire format has milliseconds, and 0 keeps the current TTL
 		return Reservation{}, errs.New(errs.InvalidArgument, "renew reservation of job "+job, "invalid TTL %v, want at least 1s", ttl)
 	}
 	request := &pb.RenewReservationRequest{Command: c.session.NewCommand(), Job: job, TtlMs: uint64(ttl.Milliseconds())}

@@ -124,7 +124,8 @@ func (c *Client) Scrub(ctx context.Context, start, deep bool) ([]ScrubInfo, erro
 	return c.scrub(ctx, &pb.ScrubRequest{Start: start, Deep: deep})
 }
 
-// StopScrub is Scrub that ends the cycles which run. The next cycle begins when it is due, and where this one stopped.
+// StopScrub is like Scrub, but stops the running cycles. The next cycle begins when it is due, and continues where this
+// one stopped.
 func (c *Client) StopScrub(ctx context.Context) ([]ScrubInfo, error) {
 	return c.scrub(ctx, &pb.ScrubRequest{Stop: true})
 }

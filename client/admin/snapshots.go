@@ -36,7 +36,7 @@ type SnapshotInfo struct {
 	// Evicted is set while a tag's data is in an archive and not on flash. EvictionEpoch is for EvictTag.
 	Evicted       *Eviction `json:"evicted,omitempty"`
 	EvictionEpoch uint64    `json:"-"`
-	// VolumeID is the ID that its volume had when it was taken, or that of the restore that made it.
+	// VolumeID is the ID that its volume had when it was taken, or the ID of the restore that created it.
 	VolumeID uint64 `json:"-"`
 
 	// The remaining fields are set only by Client.Snapshot, and the last three by SnapshotsWithSpace.

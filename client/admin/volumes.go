@@ -53,7 +53,7 @@ type VolumeInfo struct {
 	LostHint      string    `json:"lost_hint,omitempty"` // what to do about them
 	Losses        []Loss    `json:"accepted_losses,omitempty"`
 	RemovedAt     time.Time `json:"removed_at,omitzero"`
-	Snapshots     uint64    `json:"snapshots"`       // tags and automatic ones among them
+	Snapshots     uint64    `json:"snapshots"`       // including tags and automatic snapshots
 	SnapshotBytes uint64    `json:"snapshot_bytes"`  // space that only snapshots use; set only by Client.Volume
 	LiveBytes     uint64    `json:"live_bytes"`      // live data as of the newest map checkpoint, excluding parity
 	Inherited     uint64    `json:"inherited_bytes"` // the part of LiveBytes shared with the origin
@@ -76,15 +76,16 @@ type VolumeInfo struct {
 	FamilyID uint64 `json:"-"`
 	// Limit is the rate limit that SetVolumeQoS has set.
 	Limit Rate `json:"limit,omitzero"`
-	// FileSystem says that it stands for a file system. Size, StoredBytes, ReservedBytes and Health are then those of all of that.
+	// FileSystem reports that the volume represents a file system. Size, StoredBytes, ReservedBytes and Health then
+	// describe the whole file system.
 	FileSystem bool `json:"file_system,omitempty"`
 	// ReshapeBytes is what it and its snapshots still store in a former geometry, with parity.
 	ReshapeBytes uint64 `json:"reshape_bytes,omitempty"`
 	// WaitsFor says why a change of its geometry or tier cannot finish; advice follows after a newline.
 	// Only Client.Volume sets it, and the next three.
 	WaitsFor string `json:"waits_for,omitempty"`
-	// Tolerance is how many servers may be lost of the weakest segment that it reads. It is below M
-	// while data has a former geometry, or if data that it shares with its origin has fewer parity shards.
+	// Tolerance is how many server failures the weakest segment that it reads can survive. It is below M while data has
+	// a former geometry, or if data that it shares with its origin has fewer parity shards.
 	Tolerance int `json:"tolerance,omitempty"`
 	// Weakest is the geometry of that segment, such as 2+1, if Tolerance is below M.
 	Weakest string `json:"weakest,omitempty"`

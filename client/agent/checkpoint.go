@@ -28,7 +28,7 @@ func checkpointMethods() methods {
 	}
 }
 
-// runningSave is a save that dies with its handle, and so with its application.
+// runningSave is a save that ends when its handle is closed, and therefore when its application exits.
 type runningSave struct{ *checkpoint.Save }
 
 // Close implements io.Closer.
@@ -51,14 +51,14 @@ func (p stepParams) check() error {
 	return nil
 }
 
-// callerParams say who saves or removes.
+// callerParams identify the caller of a save or a removal.
 type callerParams struct{ Caller checkpoint.Caller }
 
-// caller makes a job of each process whose library does not identify it. The job in its hello
-// will not do, because that may be only the name of a program.
+// caller returns the caller's identity. If the client library sent none, each process counts as a job of its own. The
+// job name in its hello is not enough, because that may be only the name of a program.
 func (p callerParams) caller(c *session) checkpoint.Caller {
 	if p.Caller.Process == "" {
-		host, _ := os.Hostname() // the rest still tells most processes apart
+		host, _ := os.Hostname() // the other fields still distinguish most processes
 		p.Caller.Process = fmt.Sprintf("%s/%d/%d/%s", host, os.Getpid(), c.peer.pid, c.cell.Job())
 	}
 	return p.Caller
@@ -194,7 +194,8 @@ func removeCheckpoint(ctx context.Context, c *session, p struct {
 	return removal, err
 }
 
-// logWarnings records what a job did to another's checkpoints. Older libraries do not show it.
+// logWarnings logs the changes that a job made to another job's checkpoints. Older libraries do not show these
+// warnings.
 func (c *session) logWarnings(warnings []string) {
 	for _, text := range warnings {
 		c.server.log.Warn("a job has changed another job's checkpoints", "job", c.cell.Job(), "change", text)

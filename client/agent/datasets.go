@@ -70,7 +70,7 @@ func (t *datasets) attach(ctx context.Context, cell *client.Cell, v *volume) err
 	return nil
 }
 
-// share adds a user to the dataset with this key. If none is open it enters fresh, which may be nil.
+// share adds a user to the dataset with this key. If none is open, it registers fresh, which may be nil.
 func (t *datasets) share(key datasetKey, fresh *sharedDataset) *sharedDataset {
 	t.mu.Lock()
 	defer t.mu.Unlock()

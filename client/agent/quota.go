@@ -15,7 +15,7 @@ const (
 	buffers
 	mappedBytes
 	messageBytes
-	resources // their number
+	resources // the number of resources
 )
 
 // limit bounds a resource at three levels, so that a connection cannot use up its user's

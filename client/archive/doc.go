@@ -11,11 +11,11 @@
 // # Invariants
 //
 //   - An archive is listed only after all its objects are stored.
-//   - A name that was used again reads the version that had it last. The earlier ones stay, as NAME.ID.
+//   - A name that was reused refers to the last version that had it. The earlier versions remain, as NAME.ID.
 //   - A restore writes to a volume of its own, which gets its name only after its digest matched.
 //   - A tag is evicted only after a hold was written to the store, and the held archive was read
 //     back and has the tag's digest.
-//   - A policy removes only what policies have made, and tells the cell of each archive that it removes.
+//   - A policy removes only archives that policies created, and notifies the cell of each archive that it removes.
 //   - No plaintext is stored beside encrypted archives unless the caller asks for that, or a policy did so before.
 //   - A hold is removed only after the cell has promised never to evict the tag under it.
 package archive

@@ -77,7 +77,7 @@ type Info struct {
 	Content   int64     `json:"content_bytes"`    // in blocks that are not zero
 	Digest    string    `json:"digest,omitempty"` // the version 2 content digest; checkpoints have none
 	Cell      string    `json:"cell,omitempty"`   // the ID of the cell that it came from
-	// FileSystem says that the snapshot is one of a file system. It has no digest.
+	// FileSystem reports that the archive is a snapshot of a file system. It has no digest.
 	FileSystem bool `json:"file_system,omitempty"`
 	// Key is the ID of the key that it is encrypted with. Without that key, Digest is empty.
 	Key string `json:"key,omitempty"`
@@ -85,16 +85,17 @@ type Info struct {
 	// Only List sets the remaining fields.
 	Damaged bool `json:"damaged,omitempty"` // a reader has found one of its objects damaged
 	Evicted bool `json:"evicted,omitempty"` // a tag was evicted to it, so it may be the only copy
-	// Removed says that its volume has been removed, and RenamedTo is the volume's last name if that is another.
+	// Removed reports that its volume has been removed. RenamedTo is the volume's last name, if that differs.
 	Removed   bool   `json:"volume_removed,omitempty"`
 	RenamedTo string `json:"volume_renamed_to,omitempty"`
 	// ExpiresAt is the date that SetExpiry has given to the archive of a removed volume.
 	ExpiresAt time.Time `json:"expires_at,omitzero"`
 
-	// RestoresAs is the name of its tag in the source cell, after the @, if the archive has another. It can be read by both.
+	// RestoresAs is the name of its tag in the source cell, after the @, if the archive has a different name. It can be
+	// read under either name.
 	RestoresAs string `json:"restores_as,omitempty"`
 
-	// stored names the archive's objects. It differs from Name if that has gone to a later version.
+	// stored names the archive's objects. It differs from Name if a later version has taken that name.
 	stored  layout.VolumeName
 	summary versions.Archive
 	version versions.Version // among the archives of its directory, or of its holding
@@ -102,7 +103,7 @@ type Info struct {
 	superseded bool // another volume with archives has its volume's last name
 	origin     format.Origin
 	byPolicy   bool
-	policy     string // as in the manifest, like manual
+	policy     string // policy and manual are copied from the manifest
 	manual     bool
 	settings   string // JSON
 }
@@ -151,8 +152,8 @@ type Result struct {
 	Warning string `json:"warning,omitempty"`
 }
 
-// Progress is told how many bytes of a phase are done. It is called on the caller's goroutine,
-// and may be nil. A total of 0 is unknown.
+// Progress receives the number of bytes of a phase that are done. It is called on the caller's goroutine, and may be
+// nil. A total of 0 means unknown.
 type Progress func(phase string, done, total int64)
 
 // meter counts the bytes of one phase.
@@ -190,7 +191,7 @@ func (s *Store) List(ctx context.Context, name string) ([]Info, error) {
 	return inOrderTaken(slices.DeleteFunc(list, func(a Info) bool { return headOf(a.name()) != head && a.RenamedTo != head })), err
 }
 
-// listDirectories returns the archives that were made under some names, which are sorted by tenant.
+// listDirectories returns the archives that were created under the given names, which must be sorted by tenant.
 func (s *Store) listDirectories(ctx context.Context, volumes []layout.VolumeName) (list []Info, _ error) {
 	for _, tenant := range byTenant(volumes) {
 		var archives []Info
@@ -285,7 +286,7 @@ func (s *Store) findEvicted(ctx context.Context, tag layout.VolumeName, digest s
 	return s.choose(records, digest)
 }
 
-// choose returns the newest record that is complete and has a digest, unless that is empty.
+// choose returns the newest complete record that has the given digest. An empty digest matches any record.
 func (s *Store) choose(records []repo.Record, digest string) (_ repo.Record, err error) {
 	for _, r := range slices.Backward(records) {
 		if isComplete(r) && r.Manifest.Encrypted != nil {

@@ -23,19 +23,19 @@ package checkpoint
 //	ckpt.RUN.sSTEP.NONCE@manifest    the manifest; every load keeps it open
 //	ckpt.RUN.sSTEP.NONCE@buffered    exists while a buffered save may be published
 //	ckpt.RUN.sSTEP.NONCE@from.J.P.N  hashes of the [Caller]'s job and process, and its call
-//	ckpt.RUN.sSTEP.NONCE@held        the tag for holds, where an earlier release made @published no tag
+//	ckpt.RUN.sSTEP.NONCE@held        the tag for holds, if an earlier release created @published as a plain snapshot
 //	ckpt.RUN.sSTEP.NONCE.rN@data     the data of rank N
 //
 // # Invariants
 //
 //   - The coordinator holds the manifest volume's lease from Begin until after Commit has
-//     published it. A save that has lost that lease neither published nor buffered is dead and
+//     published it. A save that loses that lease before it is published or buffered is dead and
 //     stays dead.
 //   - Publishing a buffered save creates @published and then checks that @buffered exists. A
 //     removal removes @buffered first, so it never frees the data of a save that stays published.
 //   - Commit creates @published atomically, after all other snapshots.
 //   - A load opens @manifest and then checks that @published exists. A removal removes
-//     @published and then checks that nobody has @manifest open. At least one of them
+//     @published and then checks that no load has @manifest open. At least one of them
 //     sees the other, so a load that has started never loses its data.
 //   - A hold is placed and then checks that no later save of the step is published. A save is
 //     published and then checks that the step is not held. At least one of them backs out.

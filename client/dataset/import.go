@@ -243,7 +243,7 @@ func checkImport(ctx context.Context, cell *client.Cell, name string, o *ImportO
 	}
 	o.Workers = cmp.Or(o.Workers, defaultWorkers)
 	switch {
-	case n.Snapshot == "" || len(n.Snapshot) > layout.MaxName: // longer: a digest
+	case n.Snapshot == "" || len(n.Snapshot) > layout.MaxName: // a longer name is a digest
 		return n, errs.New(errs.InvalidArgument, "", "the name has no tag").WithHint("name the version, as in %s@v1", n.Volume)
 	case len(inputs) == 0 && o.Base == "":
 		return n, errs.New(errs.InvalidArgument, "", "there is nothing to import")

@@ -36,7 +36,7 @@ func (v *Volume) change(ctx context.Context, takesTurns bool, request func(conte
 			err := request(ctx, h)
 			if client.KindOf(err) != client.ErrNoSpace {
 				if err != nil && refusal != nil && ctx.Err() != nil {
-					return refusal // it says why the time ran out
+					return refusal // the refusal explains the timeout
 				}
 				return err
 			}
@@ -53,7 +53,7 @@ func (v *Volume) change(ctx context.Context, takesTurns bool, request func(conte
 	return err
 }
 
-// refused records a refusal, and returns the channel that tells of the next waiter to leave.
+// refused records a refusal, and returns a channel that is closed when the next waiter leaves.
 func (v *Volume) refused(err error, first bool) <-chan struct{} {
 	w := &v.full
 	w.mu.Lock()

@@ -41,7 +41,8 @@ type Options struct {
 	// Logger reports outages, and changes that were lost. Default: none.
 	Logger *slog.Logger
 	// Salvage opens what is left of a file system or snapshot whose index is damaged, for reading. It needs no name
-	// server. A file that the index has lost part of fails to read, and what has lost its name is in /lost+found.
+	// server. Reading a file fails if the index has lost part of it, and files that have lost their names are in
+	// /lost+found.
 	Salvage bool
 	// NodeCache, if not nil, reads files through the cache of an agent on this machine, whenever there is one.
 	NodeCache *NodeCache
@@ -199,8 +200,8 @@ func (f *FS) Remove(ctx context.Context, name string) error {
 	return iofs.PathError("remove", name, f.walker.Remove(ctx, name))
 }
 
-// Rename moves a file or a directory atomically, and replaces what has the new name. Unlike that of os.Rename,
-// its error is an *fs.PathError, which has the old name even if the new one is at fault.
+// Rename moves a file or a directory atomically, and replaces any entry that has the new name. Unlike os.Rename, it
+// returns an *fs.PathError, which has the old name even if the new one is at fault.
 func (f *FS) Rename(ctx context.Context, name, to string) error {
 	return iofs.PathError("rename", name, f.walker.Rename(ctx, name, to))
 }
@@ -224,7 +225,7 @@ type File struct {
 	closed atomic.Bool
 }
 
-// do runs an operation, unless the file is closed or has the access mode that rules it out.
+// do runs an operation, unless the file is closed or its access mode is wrongMode.
 func (f *File) do(op string, wrongMode int, off int64, run func() error) error {
 	switch {
 	case f.closed.Load() || f.flag&syscall.O_ACCMODE == wrongMode:
@@ -235,7 +236,7 @@ func (f *File) do(op string, wrongMode int, off int64, run func() error) error {
 	return iofs.PathError(op, f.name, run())
 }
 
-// Size returns the size in bytes: that at the open, with this node's changes.
+// Size returns the size in bytes as of the open, including this node's later changes.
 func (f *File) Size() int64 {
 	a, _ := f.h.Attr()
 	return int64(a.Size)

@@ -69,7 +69,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// operations gives the calls of one kind, unless there were none.
+// operations emits the metrics for one kind of call, unless there were no such calls.
 func (c *collector) operations(ch chan<- prometheus.Metric, o client.Operations, labels ...string) {
 	if o.Done+o.Failed == 0 {
 		return

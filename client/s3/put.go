@@ -25,9 +25,9 @@ func (b *Bucket) Put(ctx context.Context, key string, parts ...[]byte) error {
 	return b.put(ctx, key, false, parts)
 }
 
-// PutNew is Put for a key that must not exist. It fails with ErrConflict if it does, which
-// may also be the work of an attempt whose reply was lost. If the store refuses conditional
-// writes, the error wraps [errors.ErrUnsupported].
+// PutNew is Put for a key that must not exist. It fails with ErrConflict if the key exists, which may also be the
+// result of an earlier attempt whose reply was lost. If the store refuses conditional writes, the error wraps
+// [errors.ErrUnsupported].
 func (b *Bucket) PutNew(ctx context.Context, key string, data []byte) error {
 	return b.put(ctx, key, true, [][]byte{data})
 }

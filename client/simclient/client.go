@@ -47,7 +47,7 @@ type Options struct {
 	Log       *slog.Logger // may be nil
 	// WaitForServers makes opens and reads wait out an outage, as those of a mount do.
 	WaitForServers bool
-	// The clients of one thread share these, because they are expensive to make.
+	// The clients of one thread share these, because they are expensive to create.
 	Builder *build.Builder
 	Coders  *erasure.Set
 	Pool    *fiber.Pool

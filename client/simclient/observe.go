@@ -12,16 +12,16 @@ import (
 
 // Observer sees what a client claims, at the moment of the claim.
 type Observer interface {
-	// Cut: a stripe got its seq; its blocks are the next ones that were submitted.
+	// Cut reports that a stripe got its seq. Its blocks are the next ones that were submitted.
 	Cut(v layout.VolumeID, e layout.Epoch, h *stripe.Header)
-	// Acked and Flushed: all stripes up to seq are.
+	// Acked and Flushed report that all stripes up to seq are acknowledged or flushed.
 	Acked(v layout.VolumeID, e layout.Epoch, seq layout.Seq)
 	Flushed(v layout.VolumeID, e layout.Epoch, seq layout.Seq)
-	// Moved: a stripe has a new copy.
+	// Moved reports that a stripe has a new copy.
 	Moved(v layout.VolumeID, e layout.Epoch, seq layout.Seq, to layout.SegmentID)
-	// Ended: the writer has stopped.
+	// Ended reports that the writer has stopped.
 	Ended(v layout.VolumeID, e layout.Epoch, err error)
-	// Decided: a recovery has decided, or failed to.
+	// Decided reports a recovery's decision, or its failure to reach one.
 	Decided(v layout.VolumeID, e layout.Epoch, d Decision, err error)
 	// Rare counts an event that seldom happens.
 	Rare(name string)
@@ -87,7 +87,7 @@ func (c *Client) observeDecision(l session.Lease, in *recovery.Input, p *recover
 	d := Decision{Cut: p.Cut, Flushed: p.Flushed, Tail: len(p.Tail), Standing: p.Standing}
 	fallen, unanswered := map[layout.Seq]bool{}, map[layout.SegmentID]int{}
 	for _, s := range in.Segments {
-		unanswered[s.ID] = -int(s.Geometry.M) // 0: as many as may be lost
+		unanswered[s.ID] = -int(s.Geometry.M) // reaches 0 when m shards have not answered
 		for _, shard := range s.Shards {
 			if shard.State != recovery.Listed {
 				unanswered[s.ID]++

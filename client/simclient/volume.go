@@ -88,7 +88,7 @@ func (v *Volume) Read(buf []byte, first layout.BlockNumber) error {
 // Place is where one block is stored.
 type Place = extent.Place
 
-// Places returns where those of the first n blocks are stored that hold data.
+// Places returns the location of each of the first n blocks that holds data.
 func (v *Volume) Places(n layout.BlockCount) (places []Place, err error) {
 	list, err := v.h.Map.Lookup(context.Background(), layout.Range{Count: n})
 	for _, e := range list {
@@ -127,7 +127,7 @@ func (v *Volume) submit(r stripe.Range, buf *buffer.Buffer, durable bool, done f
 	return err
 }
 
-// submission is a write or a discard, and who wants its outcome.
+// submission is a write or a discard, and the callback for its outcome.
 type submission struct {
 	completion *writer.Completion
 	done       func(error)

@@ -70,5 +70,5 @@ type ChunkReply struct {
 	Bytes       []byte // Read and List
 	Next        layout.Seq
 	Fenced      []*pb.FenceReply
-	Other       any // of requests that no client makes
+	Other       any // the reply to a request that no client makes
 }

@@ -32,20 +32,20 @@ type Usage struct {
 
 	Reads, Writes, Flushes, Clears Operations // calls made by the application
 
-	// The rest counts the library's own work too: reading ahead, the map, cleaning.
+	// The remaining fields also count the library's own work: read-ahead, map I/O and cleaning.
 	Hedged    uint64        // reads that sent hedged requests because a shard was slow
 	Degraded  uint64        // reads that reconstructed data from parity
-	Replies   uint64        // of chunk servers, to reads and appends
+	Replies   uint64        // replies from chunk servers to reads and appends
 	Queued    time.Duration // their total time in device queues
 	Throttled time.Duration // the part of Queued spent throttled by the class's limit
-	Paced     time.Duration // total time that writes were blocked by Config.MemoryCap
+	Paced     time.Duration // total time that writes were blocked by Config.MemoryCap or the volume's rate limit
 }
 
 // Operations counts calls of one kind. All fields except Failed cover successful calls
 // only.
 type Operations struct {
 	Done, Failed, Bytes uint64
-	Took                time.Duration // together
+	Took                time.Duration // total duration
 	Times               []uint64      // histogram from call to outcome, see BucketEnd
 }
 
@@ -125,7 +125,7 @@ func (t *Tally) Degraded() {
 	}
 }
 
-// PacedSince counts the time that a write was blocked by the memory cap.
+// PacedSince counts the time that a write was blocked by the memory cap or the rate limit.
 func (t *Tally) PacedSince(began time.Time) {
 	if t != nil {
 		t.paced.Add(int64(time.Since(began)))

@@ -16,22 +16,26 @@ type Volume struct {
 	ReadBytes     uint64 `json:"read_bytes"`
 	DegradedReads uint64 `json:"degraded_reads"` // reads that reconstructed data from parity
 	HedgedReads   uint64 `json:"hedged_reads"`   // reads that sent hedged requests because a shard was slow
-	ShardRequests uint64 `json:"shard_requests"` // sent to chunk servers by reads, those of the map's pages too
+	ShardRequests uint64 `json:"shard_requests"` // sent to chunk servers by reads, including reads of map pages
 	ExtraRequests uint64 `json:"extra_requests"` // the hedged and degraded requests among them
 	ExtraBytes    uint64 `json:"extra_bytes"`    // requested by ExtraRequests
-	CopiedBytes   uint64 `json:"copied_bytes"`   // payload copied between the caller's memory and the volume's own, beside what connections copy
-	AheadBytes    uint64 `json:"ahead_bytes"`    // fetched by read-ahead
-	AheadUsed     uint64 `json:"ahead_used"`     // the part of AheadBytes that was used
-	Writes        uint64 `json:"writes"`
-	WrittenBytes  uint64 `json:"written_bytes"`
-	Flushes       uint64 `json:"flushes"`
-	Moves         uint64 `json:"moves"`           // stripes that were appended again elsewhere
-	AppendedBytes uint64 `json:"appended_bytes"`  // in whole data units, by writes and by cleaning: over WrittenBytes it is the write amplification
-	Relocated     uint64 `json:"relocated_bytes"` // of these, by cleaning
+	// CopiedBytes counts the payload copied between the caller's memory and the volume's own, excluding the copies that
+	// connections make.
+	CopiedBytes  uint64 `json:"copied_bytes"`
+	AheadBytes   uint64 `json:"ahead_bytes"` // fetched by read-ahead
+	AheadUsed    uint64 `json:"ahead_used"`  // the part of AheadBytes that was used
+	Writes       uint64 `json:"writes"`
+	WrittenBytes uint64 `json:"written_bytes"`
+	Flushes      uint64 `json:"flushes"`
+	Moves        uint64 `json:"moves"` // stripes that were appended again elsewhere
+	// AppendedBytes counts the whole data units appended by writes and by cleaning. Its ratio to WrittenBytes is the
+	// write amplification.
+	AppendedBytes uint64 `json:"appended_bytes"`
+	Relocated     uint64 `json:"relocated_bytes"` // the part of AppendedBytes due to cleaning
 	Cleaned       uint64 `json:"segments_cleaned"`
 	MapPages      uint64 `json:"map_pages_loaded"`
 	MapRoots      uint64 `json:"map_roots"`
-	MapMemory     uint64 `json:"map_memory_bytes"` // of the extent map, now
+	MapMemory     uint64 `json:"map_memory_bytes"` // current size of the extent map
 }
 
 // Class is the number of a QoS class.

@@ -14,7 +14,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// A trace is a header and records of one length, version 1, little-endian, frozen:
+// A trace is a header followed by fixed-length records. This is version 1, which is little-endian and frozen:
 //
 //	 0  8  magic "STRKTRAC"
 //	 8  4  version (1)

@@ -27,8 +27,8 @@ type handshake struct {
 	exports  exports
 	conn     net.Conn
 	flags    uint32      // the client's
-	selected export.Disk // that base:allocation was selected for
-	option   uint32      // that is being answered
+	selected export.Disk // the disk for which base:allocation was selected
+	option   uint32      // the option being answered
 	out      []byte      // replies that are not sent yet
 	secure   bool        // TLS has been started
 	done     bool
@@ -139,8 +139,8 @@ func (h *handshake) lookUp(name string) export.Disk {
 	return nil
 }
 
-// admit refreshes a disk for a new client, and logs the remedy if it takes none. The disk does not return by
-// itself: a client that reconnects looks like a new one, and would go on with caches that are out of date.
+// admit refreshes a disk for a new client, and logs the remedy if the disk accepts no clients. The disk does not
+// recover by itself: a client that reconnects looks like a new one, and would continue with stale caches.
 func (h *handshake) admit(ctx context.Context, d export.Disk) error {
 	err := refresh(ctx, d)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// handshakeTimeout bounds negotiation, so that silent connections do not pile up.
+	// handshakeTimeout bounds negotiation, so that unresponsive connections do not pile up.
 	handshakeTimeout = 10 * time.Second
 	// acceptPause is the wait after a failed accept, for example at the open-file limit.
 	acceptPause = 100 * time.Millisecond

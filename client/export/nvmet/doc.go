@@ -2,9 +2,9 @@
 // the protocol; this package configures it through configfs and serves the block
 // devices behind it:
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
-//
 //	initiator --TCP or RDMA--> nvmet --> /dev/ublkbN or /dev/nbdN --> gate --> export.Volume
+//
+// This package is frozen and not for users: released names stay, and new code goes under internal.
 //
 // Each volume is a subsystem with one namespace. With multipath, several gateways export
 // the same subsystem, and the one that holds the volume's lease is the active path.

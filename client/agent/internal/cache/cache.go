@@ -20,7 +20,7 @@ const (
 
 	// diskTimeout is how long a read waits for the disk before it goes to the cell.
 	diskTimeout = 2 * time.Second
-	// retryInterval is how long the cache leaves a disk alone after an error.
+	// retryInterval is how long the cache stops using a disk after an error.
 	retryInterval = 30 * time.Second
 	// maxReadErrors is the number of failed reads in a row that suspends reads.
 	maxReadErrors = 8
@@ -50,7 +50,7 @@ type Cache struct {
 	readErrors  int       // in a row
 	readsResume time.Time // reads are suspended until then
 	fillsResume time.Time
-	problem     error // why
+	problem     error // the cause of the suspension
 }
 
 // Stats describes a cache. The counters start at Open.
@@ -130,7 +130,7 @@ func (c *Cache) loadIndex() error {
 }
 
 // Close finishes the fills and closes the files. No other call may be running. If the disk
-// does not respond, Close gives up and leaves the files open.
+// does not respond, Close stops waiting and leaves the files open.
 func (c *Cache) Close() error {
 	close(c.fills)
 	done := make(chan error, 1)

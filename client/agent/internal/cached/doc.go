@@ -1,3 +1,3 @@
-// Package cached reads volumes whose stored blocks never change through the node cache, and prefetches them. Those are
-// snapshots, and the data volumes of file systems.
+// Package cached reads and prefetches volumes through the node cache. It handles only volumes whose stored blocks never
+// change: snapshots, and the data volumes of file systems.
 package cached

@@ -35,8 +35,9 @@ type OpenData struct {
 	Secret []byte `json:"secret"`
 }
 
-// OpenData lets a mount read a file system's data by its addresses. That passes over the modes of files, so the caller must show
-// that its own credentials allow it too. It does so with the name server's secret, which no method of the agent reveals.
+// OpenData lets a mount read a file system's data by address. That bypasses file permissions, so the caller must prove
+// that its own credentials allow such access. It does so with the name server's secret, which no method of the agent
+// reveals.
 func (p *Pool) OpenData(ctx context.Context, c Caller, r OpenData) (*Data, error) {
 	op := "read the data of " + r.Name
 	name, err := layout.ParseVolumeNameIn(c.Cell.Tenant(), r.Name)
@@ -130,7 +131,7 @@ func (d *dataVolumes) hold(k dataKey) *dataVolume {
 	return v
 }
 
-// release ends a use. After one that has made the handle suspect, the next opens the volume anew.
+// release ends one use of a volume. If that use made the handle suspect, the next one reopens the volume.
 func (d *dataVolumes) release(v *dataVolume, k dataKey, suspect bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -156,7 +157,7 @@ func (d *dataVolumes) open(ctx context.Context, v *dataVolume, k dataKey, cell *
 	return err
 }
 
-// closeIdle closes the volumes that have failed, or that nobody has used for some time.
+// closeIdle closes the volumes that have failed, or that have been unused for the given time.
 func (d *dataVolumes) closeIdle(idle time.Duration) {
 	var due []*dataVolume
 	d.mu.Lock()

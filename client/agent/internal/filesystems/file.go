@@ -69,7 +69,7 @@ func (p *Pool) Open(ctx context.Context, c Caller, r Open) (f *File, err error) 
 	return f, err
 }
 
-// do runs a request, unless the file is closed or has the access mode that rules it out.
+// do runs a request, unless the file is closed or its access mode is wrongMode.
 func (f *File) do(verb string, wrongMode int, run func() error) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -103,7 +103,7 @@ func (f *File) Read(ctx context.Context, ranges []client.Range) error {
 	})
 }
 
-// read fetches ahead only of single ranges. A program that sends a batch has said what it needs.
+// read prefetches only for single ranges. A program that sends a batch has already said what it needs.
 func (f *File) read(ctx context.Context, ranges []client.Range) error {
 	if len(ranges) != 1 {
 		return f.h.ReadRanges(ctx, len(ranges), func(i int) ([]byte, uint64) { return ranges[i].Buf, uint64(ranges[i].Offset) })

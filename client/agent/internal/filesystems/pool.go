@@ -23,7 +23,7 @@ const (
 	// A node is closed after connectedIdle, or after goneIdle if all connections that used it have ended.
 	connectedIdle, goneIdle = time.Minute, time.Second
 	closeTimeout            = 20 * time.Second
-	// maxNodes bounds the nodes of one tenant. That of a snapshot holds its whole index.
+	// maxNodes limits the nodes of one tenant. A snapshot's node holds its whole index.
 	maxNodes = 256
 )
 
@@ -88,7 +88,7 @@ func (p *Pool) Close() {
 	p.data.closeIdle(0)
 }
 
-// idle runs under Pool.mu.
+// idle reports whether the node has been unused long enough to be closed. The caller holds Pool.mu.
 func (s *shared) idle() bool {
 	maps.DeleteFunc(s.callers, func(gone <-chan struct{}, _ bool) bool { return isClosed(gone) })
 	unused := time.Since(s.lastUse)

@@ -25,7 +25,8 @@ import (
 )
 
 const (
-	// A step of a prefetch looks for files for scanTime, or fetches stepRuns runs. Its caller shows the progress in between.
+	// One step of a prefetch scans for files for scanTime, or fetches stepRuns runs. The caller shows the progress
+	// between steps.
 	scanTime = 500 * time.Millisecond
 	stepRuns = 16
 	// maxPieces bounds the memory of a prefetch. It counts the extents of its files.
@@ -54,10 +55,10 @@ type Prefetch struct {
 type dataRun struct {
 	windows cached.Run
 	volume  files.VolumeNumber
-	flushed files.Position // past the writes of the windows
+	flushed files.Position // a position after all writes to the windows
 }
 
-// pendingPath is a file, a link, or what follows a name in a directory.
+// pendingPath is a file, a link, or the entries of a directory that follow a given name.
 type pendingPath struct {
 	path      string
 	directory bool
@@ -118,7 +119,7 @@ func (j *Prefetch) Step(ctx context.Context) (_ agentwire.Prefetching, err error
 	return j.progress, typed(err, "prefetch "+j.progress.Name)
 }
 
-// scan looks at pending paths for scanTime. It passes over those that are gone, and links that leave the file system.
+// scan processes pending paths for scanTime. It skips those that no longer exist, and links that leave the file system.
 func (j *Prefetch) scan(ctx context.Context) error {
 	for began := time.Now(); len(j.pending) > 0 && time.Since(began) < scanTime; {
 		next := j.pending[len(j.pending)-1]
@@ -151,7 +152,8 @@ func (j *Prefetch) list(ctx context.Context, dir pendingPath) (found []pendingPa
 	return found, err
 }
 
-// addFile notes the blocks of a file. It follows a link to one, because that is how the cache of a model hub names its files.
+// addFile records the blocks of a file. It follows symbolic links, because a model hub's cache names its files with
+// links.
 func (j *Prefetch) addFile(ctx context.Context, name string) error {
 	a, err := j.walker.Stat(ctx, name, true)
 	if err != nil || a.Mode&syscall.S_IFMT != syscall.S_IFREG {

@@ -61,7 +61,7 @@ func (s *Conn) TakeFile() int {
 	return fd
 }
 
-// CloseFiles closes the descriptors that nobody has taken.
+// CloseFiles closes the descriptors that TakeFile has not returned.
 func (s *Conn) CloseFiles() {
 	for len(s.files) > 0 {
 		if fd := s.TakeFile(); fd >= 0 {
@@ -93,7 +93,7 @@ func PeerOf(conn *net.UnixConn) (pid int32, user uint32, groups []uint32, err er
 	return pid, user, groups, err
 }
 
-// peerGroups returns the peer's supplementary groups, or none if the kernel does not tell.
+// peerGroups returns the peer's supplementary groups, or none if the kernel does not report them.
 func peerGroups(fd int) []uint32 {
 	for size := uint32(64 * 4); ; {
 		groups := make([]uint32, size/4)

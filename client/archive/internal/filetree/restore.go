@@ -22,8 +22,8 @@ const (
 	workers    = 32
 )
 
-// Restorer creates the files of an index in a file system. A file that already has its size and its time is complete,
-// so a second run continues the first.
+// Restorer creates the files of an index in a file system. A file that already has the right size and modification time
+// is complete, so a second run continues the first.
 type Restorer struct {
 	From *names.View
 	To   *node.FS
@@ -74,7 +74,8 @@ func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string,
 		return nil, err
 	}
 	slices.Sort(r.lost)
-	return r.lost, pipeline.Run(ctx, workers, 0, func(p *pipeline.Pipeline) (err error) { // last, because their entries change their times
+	// Directories come last, because adding entries changes their times.
+	return r.lost, pipeline.Run(ctx, workers, 0, func(p *pipeline.Pipeline) (err error) {
 		for _, d := range dirs {
 			if err = p.Go(func(ctx context.Context, _ []byte) error { return d.wrap(r.setAttributes(ctx, d.dir, d.attr)) }, nil); err != nil {
 				break
@@ -84,10 +85,10 @@ func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string,
 	})
 }
 
-// create makes an item, or starts the jobs that do. The item of a directory gets its own inode as dir.
+// create creates an item, or starts the jobs that do. For a directory, it sets it.dir to the directory's own inode.
 func (r *Restorer) create(ctx context.Context, p *pipeline.Pipeline, it *item, links *hardLinks) (err error) {
 	switch special := *it; {
-	case links.isFurtherName(*it): // addNames makes it.
+	case links.isFurtherName(*it): // addNames creates it.
 	case isDirectory(it.attr):
 		it.dir, err = r.directory(ctx, *it)
 	case kindOf(it.attr) == syscall.S_IFREG:
@@ -98,7 +99,7 @@ func (r *Restorer) create(ctx context.Context, p *pipeline.Pipeline, it *item, l
 	return err
 }
 
-// wrap gives an error the item's path.
+// wrap adds the item's path to an error.
 func (it item) wrap(err error) error {
 	if err == syscall.ENOSPC {
 		err = errs.New(errs.NoSpace, "", "the file system is full").WithHint("raise its size with `strake fs set`, and restore again")
@@ -149,7 +150,7 @@ type piece struct {
 
 func (r *Restorer) pieces(a *filespb.Attr) []piece { return piecesOf(extents(r.From, a), a.Size) }
 
-// piecesOf splits the extents of a file with a size.
+// piecesOf splits the extents of a file of the given size into pieces.
 func piecesOf(extents []*filespb.Extent, size uint64) (list []piece) {
 	for _, e := range extents {
 		start, end := e.Block*files.BlockSize, min((e.Block+e.Count)*files.BlockSize, size)
@@ -160,7 +161,7 @@ func piecesOf(extents []*filespb.Extent, size uint64) (list []piece) {
 	return list
 }
 
-// file starts the jobs of a regular file. Those of a large one read in parallel, and write in order.
+// file starts the jobs that restore a regular file. The jobs of a large file read in parallel and write in order.
 func (r *Restorer) file(ctx context.Context, p *pipeline.Pipeline, it item) error {
 	w, pieces := &writer{Restorer: r, item: it}, r.pieces(it.attr)
 	if it.attr.Size <= pieceBytes {
@@ -212,7 +213,7 @@ func (w *writer) open(ctx context.Context) error {
 	if err == nil && a.Size == w.attr.Size && a.Mtime == w.attr.Mtime {
 		return nil
 	}
-	if err == nil { // a new inode needs no lock of the process that was interrupted
+	if err == nil { // a new inode avoids any lock that the interrupted process holds
 		err = w.To.Remove(ctx, w.dir, w.name, false)
 	}
 	if err == nil || err == syscall.ENOENT {

@@ -16,8 +16,8 @@ const (
 	maxRegions = 24 << 10
 )
 
-// tarWriter adds sparse files to a tar.Writer, which can only read them. They have version 1.0 of the GNU format for PAX:
-// the content is a map of the regions that have data, and then those regions.
+// tarWriter adds sparse files to a tar.Writer; package tar can only read them. They use version 1.0 of the GNU format
+// for PAX: the content is a map of the regions that have data, followed by those regions.
 type tarWriter struct {
 	*tar.Writer
 	raw io.Writer // below Writer
@@ -65,8 +65,9 @@ func (w *tarWriter) beginFile(h *tar.Header, pieces []piece) (*tarContent, error
 	return &tarContent{to: w.raw, regions: regions, padding: padding(stored)}, err
 }
 
-// sparseHeader encodes the header of a sparse file whose map and regions have a size. A tar.Writer drops the records
-// of that format, so it gets them under a prefix of the same length, which is then replaced.
+// sparseHeader encodes the header of a sparse file whose map and regions together have the given size. A tar.Writer
+// drops the records of that format, so they are passed under a placeholder prefix of the same length, which is then
+// replaced.
 func sparseHeader(file *tar.Header, size int64) ([]byte, error) {
 	const standIn, prefix = "GNU.Sparse.", "GNU.sparse."
 	h := *file

@@ -1,6 +1,6 @@
-// Package follow makes the decisions of a standby's job. Given the archives in a store and what a replica has, it says what has
-// become of the source, and what to rename, copy, evict and prune. It is pure; package standby carries the decisions out. A job
-// that stops after any action leaves a state from which the next plan continues.
+// Package follow makes the decisions of a standby's job. Given the archives in a store and the contents of a replica,
+// it determines what happened to the source, and what to rename, copy, evict and prune. It is pure; package standby
+// carries out the decisions. A job that stops after any action leaves a state from which the next plan continues.
 //
 // # Invariants
 //

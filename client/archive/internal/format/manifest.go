@@ -13,8 +13,8 @@ import (
 	"strake/internal/layout"
 )
 
-// Version is the newest version of the format. A manifest has the lowest that it can: version 2 adds
-// file systems, and version 3 compression and encryption.
+// Version is the newest version of the format. A manifest uses the lowest version that it can: version 2 adds file
+// systems, and version 3 adds compression and encryption.
 const Version = 3
 
 // The address space of an image is divided into pages, leaves, chunks and blocks. The sizes are frozen.
@@ -82,11 +82,11 @@ type Manifest struct {
 	FileSystem *FileSystem `json:"file_system,omitempty"`
 	Hold       *Hold       `json:"hold,omitempty"`
 	Resumes    []string    `json:"resumes,omitempty"` // in a draft: the uploads that it may take over
-	Aborted    bool        `json:"aborted,omitempty"` // this is no archive, and keeps its draft from becoming one
+	Aborted    bool        `json:"aborted,omitempty"` // not an archive, but a marker that keeps its draft from becoming one
 	// ByPolicy marks the archive of a checkpoint that a policy's retention may remove.
 	ByPolicy bool `json:"by_policy,omitempty"`
-	// Policy is the name of the policy that has made the archive, and Manual says that none has. An archive
-	// from before release 0.4.0 has neither.
+	// Policy is the name of the policy that created the archive, and Manual says that no policy did. An archive from
+	// before release 0.4.0 has neither.
 	Policy string `json:"policy,omitempty"`
 	Manual bool   `json:"manual,omitempty"`
 	// SourceName is the name of the snapshot or tag in its cell, after the @. Releases before 0.5.0 did not record it.
@@ -108,7 +108,7 @@ func (m *Manifest) Key() string {
 	return m.Images[0].Key
 }
 
-// Origin identifies the snapshot that an archive was made of, because names can be used again.
+// Origin identifies the snapshot that an archive was created from, because names can be reused.
 type Origin struct {
 	Cell     string `json:"cell"`
 	Volume   uint64 `json:"volume"`

@@ -1,5 +1,5 @@
-// Package prefix keeps what concerns the archives of more than one volume: which cell owns them, whether they are
-// encrypted, what has become of their volumes, and when those of removed volumes expire.
+// Package prefix stores the state that concerns the archives of more than one volume: which cell owns them, whether
+// they are encrypted, what happened to their volumes, and when the archives of removed volumes expire.
 //
 //	_encrypted              the prefix has had encrypted archives
 //	TENANT/_volumes/CELL    the tenant's volumes that the cell had at a time

@@ -14,10 +14,10 @@ import (
 	"strake/client/archive/internal/format"
 )
 
-// minSaving is the fraction of a frame that compression must save.
+// Compression must save at least 1/minSaving of a frame.
 const minSaving = 32
 
-// maxCoders is as many chunks as an upload can have in flight.
+// maxCoders is the most chunks that an upload can have in flight.
 const maxCoders = 48
 
 // Codec holds the state of zstd. It is safe for concurrent use, and the zero value works.
@@ -101,9 +101,9 @@ type frameReader struct {
 	body  io.Reader
 	layer format.Layer
 	key   *crypt.Key
-	next  int    // the frame at which body is
-	skip  int64  // bytes of that frame
-	rest  []byte // of the previous frame
+	next  int    // the next frame in body
+	skip  int64  // bytes to skip in that frame
+	rest  []byte // unread bytes of the previous frame
 }
 
 // Read implements io.Reader.
@@ -156,7 +156,7 @@ func storedRange(l format.Layer, off, n int64) (int64, int64) {
 	return l.FrameStart(first), l.FrameStart(last+1) - l.FrameStart(first)
 }
 
-// decoded passes read the layer from off on, given its stored range in body.
+// decoded calls read with the decoded layer, starting at off. body must hold the layer's stored range.
 func (c *Codec) decoded(body io.Reader, l format.Layer, key *crypt.Key, off int64, read func(io.Reader) error) error {
 	if l.Frames == nil {
 		return read(body)

@@ -1,2 +1,3 @@
-// Package settings records in a manifest how the volume, its tenant and its policy were set up, so that a restore can repeat that.
+// Package settings records the settings of a volume, its tenant and its policy in a manifest, so that a restore can
+// reapply them.
 package settings

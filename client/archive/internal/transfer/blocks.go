@@ -9,10 +9,11 @@ import (
 	"strake/client/archive/internal/repo"
 )
 
-// windowBytes is what a small read downloads. The files that were written together are neighbours, and share it.
+// windowBytes is how much a small read downloads. Files that were written together are adjacent, so they share a
+// window.
 const windowBytes = 1 << 20
 
-// How many of each a Blocks keeps.
+// These are the sizes of a Blocks' caches, in entries.
 const (
 	cachedPages    = 16
 	cachedOverlays = 128

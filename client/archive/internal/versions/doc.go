@@ -1,5 +1,6 @@
-// Package versions decides which archive a name means, and which archives are of versions that their cell still has. A version is
-// a snapshot, a tag or a checkpoint. Listings, restores and standbys all ask this package, so they agree. It is pure.
+// Package versions decides which archive a name refers to, and which archives hold versions that their cell still has.
+// A version is a snapshot, a tag or a checkpoint. Listings, restores and standbys all use this package, so they agree.
+// It is pure.
 //
 // A store never renames an archive. If a version's name is taken there, its archive is stored as NAME.ID, and the manifest has the
 // real name. The cell also keeps a Catalog in the store. A version that is newer than the catalog counts as live, so the catalog may

@@ -1,5 +1,6 @@
-// Package nodecache reads the data of a file system through the cache of the node's agent. The node has a connection to the cell
-// of its own, so it never waits for an agent: while there is none, or that fails, it reads from the cell.
+// Package nodecache reads the data of a file system through the cache of the node's agent. The node has its own
+// connection to the cell, so it never waits for an agent. While the agent is missing or failing, the node reads from
+// the cell.
 package nodecache
 
 import (
@@ -24,9 +25,9 @@ const (
 	maxLanes = 16
 	// bufferBytes is the most that the kernel asks of a mount at once.
 	bufferBytes = 1 << 20
-	// answerWithin is how long the agent may take for a read. It gives up on its own drive after 2 s.
+	// answerWithin is how long the agent may take for a read. The agent's timeout for its own drive is 2 s.
 	answerWithin = 5 * time.Second
-	// retryAfter is how long an agent is left alone that is missing, has no cache, or has failed.
+	// retryAfter is how long to wait before retrying an agent that is missing, has no cache, or has failed.
 	retryAfter = 10 * time.Second
 )
 
@@ -148,7 +149,7 @@ func (c *Cache) put(l *lane) {
 	c.idle, c.working = append(c.idle, l), true
 }
 
-// fail leaves the agent alone for a while. The idle lanes have probably failed too.
+// fail stops using the agent for a while. It closes the idle lanes, which have probably failed too.
 func (c *Cache) fail(err error) {
 	c.mu.Lock()
 	if c.working {
@@ -182,7 +183,8 @@ func (c *Cache) connect(ctx context.Context, id uint64) (*lane, error) {
 	return l, nil
 }
 
-// openData shows the agent the name server's secret. The agent refuses that if the name now means another file system.
+// openData presents the name server's secret to the agent. The agent refuses it if the name now refers to another file
+// system.
 func (c *Cache) openData(ctx context.Context, l *lane, id uint64) error {
 	info, err := files.CellOf(c.cell).Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: id})
 	if err != nil {
@@ -191,7 +193,7 @@ func (c *Cache) openData(ctx context.Context, l *lane, id uint64) error {
 	return l.conn.Call(ctx, "fs.open_data", map[string]any{"name": info.Tenant + "/" + info.Name, "secret": info.GetServer().GetSecret()}, &l.handle)
 }
 
-// Close closes the idle connections, which after the last read are all.
+// Close closes the idle connections. After the last read, all connections are idle.
 func (c *Cache) Close() {
 	c.mu.Lock()
 	idle := c.idle
