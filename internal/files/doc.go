@@ -6,8 +6,8 @@
 //	journal    stores that map on the index volume
 //	locks      the rules of advisory locks
 //	lapse      the proof that the locks of an ended session can be reclaimed
-//	quota      what users and groups take, and may take
-//	changefeed the inodes that have changed of late
+//	quota      what users and groups use, and their limits
+//	changefeed the inodes that have changed recently
 //	namelease  the rules of the leases on names
 //	redo       the log of a file's uncommitted changes
 //	names      directories, files, sessions and garbage, as rows of the map; it does no I/O
@@ -15,14 +15,14 @@
 //	namecache  the names and attributes that a node may use without a call
 //	fsck       the check of an index and its files' blocks
 //	nameclient delivers a node's requests to the name server
-//	locktable  who holds the advisory locks of a file on one node
+//	locktable  which programs hold the advisory locks of a file on one node
 //	node       the client of a file system, which reads and writes the data
 //	prefetch   reads ahead for programs that have no mount
 //	paths      finds a node's files by path, for programs that have no mount
 //	mount      shows a node's file system through FUSE
 //	filestest  a cell in memory, for the tests of server and node
 //
-// The file system stands on the client's volumes, but does not import the client. It asks for a [Cell], which the client
+// The file system is built on the client's volumes, but does not import the client. It needs a [Cell], which the client
 // provides through a [Link], and the simulator in its own way. The metadata service and the client's internals use only
 // this package and filespb.
 //

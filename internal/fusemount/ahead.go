@@ -15,7 +15,7 @@ const chunkBytes = 1 << 20
 
 // File is the content of a file.
 type File struct {
-	ID   uint64 // no other content of the mount has it
+	ID   uint64 // unique among all file contents of the mount
 	Size int64
 	Source
 }
@@ -31,7 +31,7 @@ type Source interface {
 // readAhead reads files, and prefetches for sequential readers. The kernel cannot do that: its
 // window for read calls is also what it fetches for each page fault, so it is kept small.
 type readAhead struct {
-	begin   func() (context.Context, context.CancelFunc) // of a prefetch
+	begin   func() (context.Context, context.CancelFunc) // returns the context of a prefetch
 	running sync.WaitGroup
 
 	mu      sync.Mutex // guards all below
@@ -103,7 +103,7 @@ func (a *readAhead) start(file File, at span) {
 		ctx, cancel := a.begin()
 		defer cancel()
 		ctx = calltime.Begin(ctx, time.Now())             // it is never ended: the reads that it serves count instead
-		c.err = file.Prefetch(ctx, (*c.buf)[:size], from) // a reader fetches what has failed, and reports it
+		c.err = file.Prefetch(ctx, (*c.buf)[:size], from) // on failure, a reader refetches and reports the error
 		c.counter = calltime.CounterOf(ctx)
 		a.mu.Lock()
 		a.streams.notePressure(calltime.WasThrottled(ctx), calltime.WasCrowded(ctx))

@@ -28,7 +28,7 @@ type arrivals struct {
 	pending map[int]uint64
 	// appends has the unanswered appends, by their slots.
 	appends map[int]pendingAppend
-	// retrievals has those who wait for the kernel's answer to a notification, by its number.
+	// retrievals has the waiters for the kernel's answers to notifications, by notification number.
 	retrievals map[uint64]chan []byte
 	stopped    bool // No worker is reading.
 }
@@ -46,8 +46,8 @@ func newArrivals() *arrivals {
 // lacks, or to the file's end. It waits for no lock of a page. It reports false if the node is
 // forgotten, or the mount has paused or ended.
 func (k *Kernel) Retrieve(node, offset uint64, length uint32) (data []byte, ok bool) {
-	// The highest bit sets the number apart from those of requests, and chance from those of
-	// earlier processes.
+	// The highest bit distinguishes the number from those of requests, and the random bits from those of earlier
+	// processes.
 	number := rand.Uint64() | 1<<63
 	answer := k.arrivals.expect(number)
 	body := fuse.NotifyRetrieveOut{NotifyUnique: number, Nodeid: node, Offset: offset, Size: length}
@@ -83,7 +83,7 @@ func (k *Kernel) AwaitWriteBacks(node uint64) {
 // AwaitEarlierAppends waits until each append is answered that the kernel has sent for
 // a node before some request.
 func (k *Kernel) AwaitEarlierAppends(node, unique uint64) {
-	// Workers have taken those from the queue already, but may not have looked at them yet.
+	// Workers have already taken those appends from the queue, but may not have examined them yet.
 	last := k.arrivals.lastRead()
 	for round := 0; k.arrivals.isPending(last); round++ {
 		if round > mostReaders {
@@ -133,7 +133,7 @@ func (a *arrivals) beginRead(slot int) {
 	a.pending[slot] = a.reads
 }
 
-// settle says that the request in a slot is answered, or is no write-back.
+// settle records that the request in a slot has been answered, or is not a write-back.
 func (a *arrivals) settle(slot int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -172,7 +172,7 @@ func (a *arrivals) expect(number uint64) <-chan []byte {
 	return answer
 }
 
-// deliver hands the data in an answer to whoever still waits for it.
+// deliver passes the data in an answer to its waiter, if there still is one.
 func (a *arrivals) deliver(number uint64, data []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -6,10 +6,10 @@
 // A mount lasts as long as any process has its device open, so another process can serve it: see [Connection]. Package remount
 // starts those processes.
 //
-// The kernel hands each request out once, and before Linux 6.9 cannot be asked to do so again. So the server reads requests into
-// shared memory, where they stay until they are answered. The next process asks the kernel which of them it still waits for. It
-// serves writes again, and all that does no harm twice, and fails the others with EIO. That works
-// on every kernel.
+// The kernel delivers each request once, and before Linux 6.9 cannot be asked to resend it. So the server reads
+// requests into shared memory, where they stay until they are answered. The next process asks the kernel which of them
+// it still waits for. It serves writes and all idempotent requests again, and fails the others with EIO. That works on
+// every kernel.
 //
 // The next process may have to wait for the cell before it has a file system. [Connection.ServeInterim] runs the server meanwhile, so
 // that requests end by the same rules as in any outage.

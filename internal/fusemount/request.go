@@ -21,8 +21,8 @@ import (
 const (
 	// killInterval is how often a blocked request checks whether its process has been killed.
 	killInterval = 250 * time.Millisecond
-	// exitPatience is how long a process that exits normally waits for the commit of the files that it left open.
-	// It cannot wait for good, because the kernel ignores even SIGKILL for it. This is longer than a failover and
+	// exitPatience is how long a process that exits normally waits for the commit of the files that it left open. The
+	// wait must be limited, because the kernel ignores even SIGKILL during it. The limit is longer than a failover and
 	// than a node's session, and shorter than the minute after which Slurm drains a node.
 	exitPatience = 30 * time.Second
 	// repeatWindow is how soon after a failed request the kernel sends the one that follows from it.
@@ -37,7 +37,7 @@ type Requests struct {
 	// timedOut holds the files whose requests have just timed out. The kernel repeats a failed read-ahead page by
 	// page, which would multiply the timeout of the caller's one read.
 	timedOut recentSet
-	// released holds the exiting threads that have just run out of patience.
+	// released holds the exiting threads whose wait has just timed out.
 	released recentSet
 	callers  callers
 	stalls   *stall.Meter

@@ -129,7 +129,7 @@ func (s *server) run(unanswered []int) {
 	go s.work()
 }
 
-// work is a worker that has been counted.
+// work runs a worker that the caller has already counted in s.workers.
 func (s *server) work() {
 	for {
 		index, ok := s.beginRead()
@@ -140,8 +140,8 @@ func (s *server) work() {
 	}
 }
 
-// beginRead returns a slot for the next request. If the worker is not needed, it counts that as ended. A worker that finds no room
-// is not needed either, because the one that frees some reads next.
+// beginRead returns a slot for the next request. If the worker is not needed, beginRead counts it as ended. A worker
+// that finds no free slot is not needed either, because the worker that frees one reads next.
 func (s *server) beginRead() (index int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

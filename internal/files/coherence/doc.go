@@ -7,7 +7,7 @@
 // some of the facts below, and comments refer to both by name. Command mountmodel has the facts as
 // code, and shows that each rule is needed.
 //
-// One principle stands above the rules: a timeout may delay or fail a call, but never loses or
+// One principle overrides the rules: a timeout may delay or fail a call, but never loses or
 // misplaces acknowledged bytes. docs/guarantees.md lists the cases that the kernel leaves open.
 //
 // # What the kernel does

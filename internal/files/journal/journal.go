@@ -110,7 +110,8 @@ func (j *Journal) Checkpoint(ctx context.Context, tree *kv.Tree, at Point) error
 		return errs.New(errs.NoSpace, "", "the index has grown to %d bytes", next.length)
 	}
 	if err := j.writeTree(ctx, tree, areaStart(next.area)); err != nil {
-		// The log needs the room that the part which was written has taken. If that stays, the next checkpoint replaces it.
+		// Free the space of the partial checkpoint, because the log needs it. If the discard fails, the next checkpoint
+		// overwrites it.
 		_ = j.volume.Discard(ctx, areaStart(next.area), areaBytes)
 		return err
 	}

@@ -1,7 +1,6 @@
-// Package lapse keeps a name server's proof that the advisory locks of an ended session were not
-// missed. A lock has lapsed from the end of its session until its node reclaims it. If nothing that
-// the lock would have prevented has happened meanwhile, no program can tell that from a lock that was
-// held all along.
+// Package lapse keeps a name server's proof that the loss of an ended session's advisory locks had no effect. A lock is
+// lapsed from the end of its session until its node reclaims it. If nothing that the lock would have prevented has
+// happened meanwhile, no program can distinguish it from a lock that was held all along.
 //
 // The table is in memory. Package names also leaves the undisturbed locks in the index, from which the next
 // name server fills its table. Forgetting a proof is always safe: the lock is then lost.

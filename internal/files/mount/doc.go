@@ -16,8 +16,8 @@
 //
 // # Other processes
 //
-// Another process can take the mount over. For a planned restart, suspend.go hands it all that the
-// mount knows, so the rules go on holding. For a crash, records.go keeps a ledger of the open
-// files, which says who has lost changes or locks. The next process knows nothing of the other
-// inodes, and counts each as changed behind the kernel when it first meets it.
+// Another process can take the mount over. For a planned restart, suspend.go hands it all of the mount's state, so the
+// rules continue to hold. For a crash, records.go keeps a ledger of the open files, which shows which of them have lost
+// changes or locks. The next process knows nothing of the other inodes. When it first sees one, it assumes that the
+// inode has changed without the kernel's knowledge.
 package mount

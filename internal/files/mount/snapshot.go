@@ -23,7 +23,7 @@ const (
 )
 
 // snapshot answers the kernel's requests for a file system that cannot change. The kernel caches
-// all names, their absence, attributes, listings and pages for good, and opens files by itself. So
+// all names, their absence, attributes, listings and pages indefinitely, and opens files by itself. So
 // none of the package's rules is needed, and a node ID is the inode number, except for the top
 // directory.
 type snapshot struct {
@@ -75,7 +75,7 @@ func (s *snapshot) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.Dir
 	return s.live.listWithAttributes(in, out, forever, func(e node.Entry, _ time.Duration, out *fuse.EntryOut) { s.describe(e.Attr, out) })
 }
 
-// Open tells the kernel to do without it, which saves two requests for each file.
+// Open returns ENOSYS, which makes the kernel open files without asking. That saves two requests for each file.
 func (s *snapshot) Open(<-chan struct{}, *fuse.OpenIn, *fuse.OpenOut) fuse.Status { return fuse.ENOSYS }
 
 func (s *snapshot) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (result fuse.ReadResult, _ fuse.Status) {
@@ -101,8 +101,8 @@ func (s *snapshot) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (result 
 	return result, fuse.OK
 }
 
-// keep takes over a handle. It keeps one for each file that needs several reads, in place of any
-// other if it has too many.
+// keep takes ownership of a handle. It keeps one handle for each file that needs several reads, and closes an arbitrary
+// other one if it has too many.
 func (s *snapshot) keep(ctx context.Context, h *node.Handle) {
 	a, _ := h.Attr()
 	s.mu.Lock()

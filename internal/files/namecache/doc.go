@@ -5,7 +5,7 @@
 //
 // # Invariants
 //
-//	C1  It answers only during a lease, which counts from the start of the call that has brought it.
+//	C1  It answers only during a lease, which counts from the start of the call that obtained it.
 //	C2  All that it has belongs to the term of that lease. It never returns to a term that it has reported as dropped.
 //	C3  It does not answer for the names and inodes of the node's own change while that may take effect. Afterwards it
 //	    has nothing of them that is older than the change.

@@ -7,7 +7,8 @@
 // names in a directory, the absence of all others, and the attributes, extents and targets of most of their inodes.
 //
 // All that a node holds belongs to one term, which has one lease. Each reply to a read renews the lease, and may add to
-// the term. Heartbeats do not renew it, so an idle node delays nobody, and its next call revalidates all that it holds.
+// the term. Heartbeats do not renew it, so an idle node delays no other node, and its next call revalidates all that it
+// holds.
 //
 // A change ends the terms that it would make wrong. If such a term's lease is running, the name server recalls it through
 // the node's Watch, and the change waits until the node confirms or the lease ends. Safety thus rests on the lease, and

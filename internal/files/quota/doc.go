@@ -1,8 +1,8 @@
-// Package quota counts what the users and groups of a file system take, and compares that with their
-// limits. It does no I/O, keeps no time, and is not safe for concurrent use.
+// Package quota counts the usage of a file system's users and groups, and compares it with their limits. It does no
+// I/O, keeps no time, and is not safe for concurrent use.
 //
-// The limits are in the cell's metadata. The name server counts the files when it loads the index, so
-// that has nothing about quotas. It refuses new names itself.
+// The limits are in the cell's metadata. The name server counts the files when it loads the index, so the index stores
+// nothing about quotas. The name server itself refuses new names that exceed a limit.
 //
 // Bytes are refused by the node at the write, and never at the commit. Each node reports by how much
 // its open files have grown, and learns how much room their owners have left. It uses that

@@ -162,7 +162,7 @@ func (s *Server) start(index files.Volume) error {
 // install makes a loaded index the server's state. Each session in it gets its full time to find the new server.
 func (s *Server) install(j *journal.Journal, tree *kv.Tree) {
 	view := names.NewView(tree, names.Settings{})
-	state := names.NewState(view) // It counts all files, which must not hold the reports up.
+	state := names.NewState(view) // This counts all files, so it runs before the lock, which the reports need.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	view.Settings, state.Settings = s.settings, s.settings
@@ -190,7 +190,7 @@ func (s *Server) announce() {
 	_, _ = s.report(ctx, 0) // the periodic report follows
 }
 
-// failToLoad ends the server. If another would fail too, it first tells the nodes for a while.
+// failToLoad ends the server. If another server would fail too, it first returns the error to the nodes for a while.
 func (s *Server) failToLoad(err error) {
 	switch errs.KindOf(err) {
 	case errs.Corrupt:

@@ -129,8 +129,7 @@ func (l *Ledger) Files() []*os.File {
 // No key may begin with a plus sign.
 func (l *Ledger) Put(key string, value []byte) error { return l.Extend(key, value, 0) }
 
-// Extend is Put for a value that begins with the key's present one, of the length kept. It writes only
-// the rest.
+// Extend is Put for a value that begins with the key's current value, whose length is kept. It writes only the rest.
 func (l *Ledger) Extend(key string, value []byte, kept int) error {
 	recordKey := key
 	if kept > 0 {
@@ -177,7 +176,7 @@ func (l *Ledger) GetJSON(key string, into any) (found bool, err error) {
 	return true, json.Unmarshal(encoded, into)
 }
 
-// Keys returns those that begin with a prefix, in order.
+// Keys returns the keys that begin with prefix, in order.
 func (l *Ledger) Keys(prefix string) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,3 +1,3 @@
-// Package background counts the work of a mount that goes on after its request, so that a restart
-// can wait until the mount is idle.
+// Package background counts a mount's work that outlives its request, so that a restart can wait until the mount is
+// idle.
 package background

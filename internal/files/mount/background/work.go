@@ -6,8 +6,8 @@ import (
 	"strake/internal/task"
 )
 
-// Work counts the work that goes on after its request, so that the mount knows when it is
-// idle. It is safe for concurrent use.
+// Work counts the work that outlives its request, so that the mount knows when it is idle. It is safe for concurrent
+// use.
 type Work struct {
 	rt task.Runtime
 
@@ -36,7 +36,7 @@ func (b *Work) done() {
 	b.running--
 }
 
-// UnlessStopped runs a timer's work, and waits for it.
+// UnlessStopped runs a timer's work and waits for it, unless StopIfIdle has stopped the timers.
 func (b *Work) UnlessStopped(work func()) {
 	b.mu.Lock()
 	stopped := b.stopped

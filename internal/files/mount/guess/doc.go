@@ -4,5 +4,5 @@
 // Both are best effort. A wrong yes refuses a call that would have been safe. A wrong no leaves a
 // program without a safeguard: a database with other file names is not kept to one node, and a
 // process that does not descend from a lock's holder can change files after that lock is lost.
-// Who has inherited a lock is a guess only if a fusemount.Prober cannot find that out.
+// The mount guesses which processes inherited a lock only if a fusemount.Prober cannot determine that.
 package guess

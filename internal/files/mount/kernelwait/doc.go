@@ -1,5 +1,5 @@
 // Package kernelwait bounds the waits of a mount for its notifications to the kernel.
 //
-// A request that needs a notification to keep its promise fails if that takes too long (Require).
-// It goes on without the notification only if no byte of the file depends on that (Prefer).
+// A request that needs a notification for correctness fails if the notification takes too long (Require). It continues
+// without the notification only if no byte of the file depends on it (Prefer).
 package kernelwait

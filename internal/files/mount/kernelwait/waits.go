@@ -21,7 +21,7 @@ type Goal string
 const (
 	DroppingPages Goal = "drop cached pages"
 	RaisingSize   Goal = "raise the size"
-	// It is routine for this wait to expire: the page goes as soon as its write returns.
+	// This wait often expires, which is harmless: the page is dropped as soon as its write returns.
 	DroppingLockedPage Goal = "drop the last page of a write"
 )
 
@@ -52,7 +52,7 @@ func (w *Waits) Require(ctx context.Context, what Goal, inode uint64, wait func(
 		WithHint("check whether the machine is overloaded, and repeat the call")
 }
 
-// Prefer waits until a channel is closed, for some time at most, or until ctx ends.
+// Prefer waits until done is closed, limit has passed, or ctx ends.
 func (w *Waits) Prefer(ctx context.Context, done <-chan struct{}, limit time.Duration, what Goal, inode uint64) {
 	inTime := task.WaitFor(ctx, w.rt, done, limit)
 	if !inTime {
@@ -60,8 +60,7 @@ func (w *Waits) Prefer(ctx context.Context, done <-chan struct{}, limit time.Dur
 	}
 }
 
-// expire counts a wait that was given up. It logs the first with each goal, and then each time that
-// their number has doubled.
+// expire counts a wait that timed out. For each goal it logs the first one, and then again each time the count doubles.
 func (w *Waits) expire(what Goal, inode uint64) {
 	w.mu.Lock()
 	w.expired[what]++

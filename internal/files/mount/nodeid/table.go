@@ -49,7 +49,7 @@ type heldDirectory struct {
 	lookups uint64 // the replies that gave the kernel this ID, less those that it has forgotten
 }
 
-// NewTable returns the table of a mount. Earlier processes may have used so many aliases.
+// NewTable returns the table of a mount. aliases is the number of aliases that earlier processes may have used.
 func NewTable(top files.Inode, aliases uint64) *Table {
 	return &Table{
 		Top:     top,
@@ -158,7 +158,7 @@ func (n *Table) Renamed(from, to Place) {
 	}
 }
 
-// Forget takes the kernel's word that it has dropped a node ID, which so many replies gave it.
+// Forget records that the kernel has dropped the given number of lookups of a node ID.
 func (n *Table) Forget(id, lookups uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

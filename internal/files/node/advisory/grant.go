@@ -24,11 +24,13 @@ const (
 	WaitInQueue
 )
 
-// grantTime is how long an interrupted wait still awaits a lock that is being stored. If it gave the lock back at once, others
-// would see a lock that nobody has held, and a program that gets frequent signals would lose its turn again and again.
+// grantTime is how long an interrupted wait still awaits a lock that is being stored. If it released the lock
+// immediately, other nodes would see a lock that no program ever held, and a program that gets frequent signals would
+// repeatedly lose its place in the queue.
 const grantTime = time.Second
 
-// Lock asks the name server until that has no objection, and then stores the lock there. Another node can come in between.
+// Lock polls the name server until it reports no conflict, and then stores the lock there. Another node may take the
+// lock in between.
 func (t *Locks[H]) Lock(ctx context.Context, wanted locktable.Grant[H], wait Wait) error {
 	mode := filespb.AwaitLock_TRY
 	if wait == WaitInQueue {
@@ -102,7 +104,8 @@ func (t *Locks[H]) await(ctx context.Context, l locks.Lock, mode filespb.AwaitLo
 	return t.cfg.Conn.Call(ctx, &filespb.Request{Op: &filespb.Request_AwaitLock{AwaitLock: r}}, nil)
 }
 
-// acquire stores a lock at the name server, and then grants it unless the caller has given up. It fails with EAGAIN if the lock conflicts.
+// acquire stores a lock at the name server, and then grants it unless the caller has stopped waiting. It fails with
+// EAGAIN if the lock conflicts.
 func (t *Locks[H]) acquire(ctx context.Context, wanted locktable.Grant[H], wait Wait) error {
 	var granted, abandoned bool // guarded by mu
 	install := func(reply *filespb.Reply) {

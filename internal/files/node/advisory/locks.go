@@ -88,8 +88,8 @@ func (t *Locks[H]) Reclaimed(kept locks.Set) (lost locks.Set) {
 	return t.Keep(kept)
 }
 
-// Maintain gives up a delegation that is no longer used, and repeats a store that has failed. It reports
-// whether the Locks can be dropped. The caller holds mu.
+// Maintain returns a delegation that is no longer used, and retries a store that has failed. It reports whether the
+// Locks can be dropped. The caller holds mu.
 func (t *Locks[H]) Maintain(now time.Time) (unused bool) {
 	idle := now.Sub(t.usedAt) >= DelegationAge
 	switch {

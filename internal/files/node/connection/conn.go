@@ -52,7 +52,7 @@ type Conn struct {
 	session   files.Session // 0 while the node has none
 	former    files.Session // while it has none, the one that it had, or 0
 	renewedAt time.Time     // when the last call began that has opened or renewed it
-	gone      error         // is set for good once the file system has been removed
+	gone      error         // set permanently once the file system has been removed
 
 	lastNumber uint64   // of a numbered request
 	ownChanges uint64   // counts the numbered requests that have ended
@@ -84,7 +84,7 @@ func New(cfg Config, mu *sync.Mutex, info *filespb.FileSystem) *Conn {
 	return c
 }
 
-// UseIndex has an index in the node's memory answer all calls. It must precede the first.
+// UseIndex makes an index in the node's memory answer all calls. It must precede the first call.
 func (c *Conn) UseIndex(index *names.View) { c.index = index }
 
 // ReadOnly reports whether UseIndex was called.
@@ -96,7 +96,7 @@ func (c *Conn) SharesLocks() bool { return c.shared }
 // Gone reports whether the file system is known to be removed. The caller holds mu.
 func (c *Conn) Gone() bool { return c.gone != nil }
 
-// noteGone takes the news that the file system has been removed.
+// noteGone records that the file system has been removed.
 func (c *Conn) noteGone(why error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

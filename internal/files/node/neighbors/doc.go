@@ -1,4 +1,4 @@
-// Package neighbors reads small files together that were written together.
+// Package neighbors batches the reads of small files that were written together.
 //
 // Such files lie next to each other in a data volume, and a program that reads a tree mostly takes them
 // in about that order. So a node fetches the whole aligned window around a small file, and keeps a

@@ -3,7 +3,7 @@
 //
 // All handles of an inode share one file, which has the extents as this node sees them. Writes
 // collect in its buffer, and go to fresh addresses in the background. Small changes also go into a redo
-// log, from which the node writes them again after a trouble (interruption.go). If that is not possible,
+// log, from which the node writes them again after an interruption (interruption.go). If that is not possible,
 // the file returns to its last commit, and each handle that was open for writing fails from then on.
 //
 // # States
@@ -16,7 +16,7 @@
 //	dirty         a data volume fails, or space runs out            interrupted  interrupt
 //	dirty or      the session ends, a commit's outcome is unknown,  undecided    interrupt,
 //	interrupted   or another process takes the redo log over                     restoreChanges
-//	dirty         any such trouble, with an incomplete redo log     failed       interrupt
+//	dirty         any such failure, with an incomplete redo log     failed       interrupt
 //	undecided     the write lock returns without a conflict         interrupted  regain
 //	undecided     the unknown commit has succeeded                  clean        reconcile
 //	undecided     a conflict, or an author has lost a lock          failed       regain

@@ -103,7 +103,7 @@ func (t *Table) openFiles() []*file {
 	return sortedValues(t.files)
 }
 
-// sortedValues keeps the order of a map from reaching the simulator's history.
+// sortedValues returns the values in key order, so that map iteration order cannot affect the simulation.
 func sortedValues[K cmp.Ordered, V any](m map[K]V) []V {
 	list := make([]V, 0, len(m))
 	for _, key := range slices.Sorted(maps.Keys(m)) {

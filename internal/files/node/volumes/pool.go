@@ -38,7 +38,7 @@ type Config struct {
 	Cell   files.Cell
 	Tenant string
 	ID     uint64 // of the file system
-	// NoWait makes reads give up at once on servers that are down.
+	// NoWait makes reads fail immediately instead of waiting for servers that are down.
 	NoWait bool
 	// Call asks the name server. It passes the reply to install before any heartbeat can omit what that grants.
 	Call func(ctx context.Context, r *filespb.Request, install func(*filespb.Reply)) (*filespb.Reply, error)
@@ -125,8 +125,8 @@ func (p *Pool) openVolume(ctx context.Context, number files.VolumeNumber, write 
 	return p.Open(ctx, p.cfg.Tenant+"/"+files.DataVolume(p.cfg.ID, number), options)
 }
 
-// throughOutage repeats a step that reads a volume's log while too many servers are down. The cell
-// waits for those only in reads and writes of data.
+// throughOutage retries a step that reads a volume's log for as long as too many servers are down. The cell itself
+// waits for servers only in reads and writes of data.
 func (p *Pool) throughOutage(ctx context.Context, step func() error) error {
 	for try := 1; ; try++ {
 		err := step()
@@ -141,9 +141,8 @@ func (p *Pool) throughOutage(ctx context.Context, step func() error) error {
 
 // Open opens any volume, which the caller must close.
 //
-// After a pause or a metadata restore, the cell refuses that until the
-// process has noticed the end of its session there, and has opened another. A volume that is not open
-// yet has lost nothing with that session, so the node waits.
+// After a pause or a metadata restore, the cell refuses opens until the process has noticed that its session ended and
+// has opened another. A volume that is not open yet has lost nothing with that session, so Open waits.
 func (p *Pool) Open(ctx context.Context, name string, options files.OpenOptions) (files.Volume, error) {
 	rt := p.cfg.RT
 	deadline := rt.Now().Add(cellSessionWait)
@@ -203,7 +202,7 @@ func (p *Pool) closeVolume(ctx context.Context, v *Volume) {
 	}
 }
 
-// byNumber keeps the order of a map from reaching the simulator's history.
+// byNumber returns the volumes sorted by number, so that map iteration order cannot affect the simulation.
 func byNumber(m map[files.VolumeNumber]*Volume) []*Volume {
 	return slices.SortedFunc(maps.Values(m), func(a, b *Volume) int { return cmp.Compare(a.number, b.number) })
 }

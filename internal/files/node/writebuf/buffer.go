@@ -8,7 +8,8 @@ import (
 	"strake/internal/files"
 )
 
-// A buffer grows to Small. Beyond that it takes one of a node's maxBig, which hold a full stripe each.
+// A buffer grows up to Small. Beyond that it needs one of a node's maxBig big buffers, each of which holds a full
+// stripe.
 const (
 	Small  = 256 << 10
 	Big    = 4 << 20
@@ -37,7 +38,7 @@ func (q *Quota) take() bool {
 type Buffer struct {
 	start uint64 // the offset of data in the file
 	data  []byte
-	array *[]byte // that data is in, or nil
+	array *[]byte // the array that holds data, or nil
 	quota *Quota  // nil unless the buffer is big
 }
 
@@ -101,7 +102,7 @@ func (b *Buffer) extend(p []byte) {
 	b.data = append(b.data, p...)
 }
 
-// reserve moves the data into an array of at least some size, unless it is in one.
+// reserve moves the data into an array of at least size bytes, unless its array is already that large.
 func (b *Buffer) reserve(size int) {
 	if size <= cap(b.data) {
 		return

@@ -15,7 +15,7 @@ const (
 	// up to maxFlights, which is 256 MiB.
 	OwnFlights = 16
 	maxFlights = 64
-	// A write has queued somewhere if it takes more than so many times as long as the fastest.
+	// A write counts as queued if it takes more than queuedAfter times as long as the fastest.
 	queuedAfter = 2
 )
 
@@ -49,7 +49,7 @@ func (w *Window) Acquire(ctx context.Context) error {
 	return w.rt.Wait(ctx, w.free)
 }
 
-// Release ends a write that has stored so many bytes in some time.
+// Release ends a write, given its size in bytes and its duration.
 func (w *Window) Release(bytes int, took time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -78,7 +78,7 @@ func (w *Window) grow() {
 	}
 }
 
-// shrink gives up a token that the caller has. The caller holds mu.
+// shrink removes a token that the caller has taken. The caller holds mu.
 func (w *Window) shrink() {
 	w.size--
 	w.budget.Add(Big)
@@ -102,7 +102,7 @@ func (w *Window) Close() {
 	w.giveBack()
 }
 
-// giveBack gives up the borrowed tokens that are free. The caller holds mu.
+// giveBack removes the borrowed tokens that are free. The caller holds mu.
 func (w *Window) giveBack() {
 	for w.size > OwnFlights {
 		select {
