@@ -10,7 +10,7 @@ import (
 // for concurrent use.
 type Bytes struct{ lists [bits.UintSize]List[[]byte] }
 
-// Get gives at least n bytes with anything in them; where none are kept, fresh makes them.
+// Get returns a buffer of at least n bytes, with arbitrary contents. If none is pooled, it calls fresh to allocate one.
 func (p *Bytes) Get(n int, fresh func(n int) []byte) []byte {
 	if b, ok := p.lists[power(n)].Get(); ok {
 		return b
@@ -18,7 +18,7 @@ func (p *Bytes) Get(n int, fresh func(n int) []byte) []byte {
 	return fresh(1 << power(n))
 }
 
-// Put takes back what Get gave, in its whole length.
+// Put returns a buffer from Get to the pool. b must have its full length.
 func (p *Bytes) Put(b []byte) {
 	poison.Released(b)
 	p.lists[power(len(b))].Put(b)

@@ -1,9 +1,7 @@
-// Package bufpool keeps large pieces of memory for reuse, for as long as they are in
-// use.
+// Package bufpool keeps large buffers for reuse, for as long as there is demand for them.
 //
-// A sync.Pool is emptied by the garbage collector. In a process that holds little
-// and moves much, as a chunk server does, that is many times a second, and each
-// large buffer that is made anew costs more than what is done with it: its zeroing,
-// the pages that the kernel has to find, and the next collection. A List keeps what
-// it is given until nobody has wanted it for a while.
+// The garbage collector empties a sync.Pool. In a process with a small heap and a high throughput, such as a chunk
+// server, that happens many times a second. Allocating a new large buffer then costs more than using it, because of the
+// zeroing, the page faults and the next collection. A List instead keeps its values until they have been unused for a
+// while.
 package bufpool

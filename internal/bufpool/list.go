@@ -6,23 +6,21 @@ import (
 	"weak"
 )
 
-// linger is how often a list looks for what was not wanted in all that time. Bursts
-// come seconds apart, and memory that the kernel has taken back costs ten times what a
-// read into it does.
+// linger is how often a list drops the values that were unused for the whole interval. Bursts arrive seconds apart, and
+// reusing memory that the kernel has reclaimed costs ten times as much as reading into it.
 const linger = 10 * time.Second
 
-// List holds values that can be used again. What lies idle is let go after 10 to
-// 20 seconds, and then the list costs nothing. The zero value is ready; safe for
-// concurrent use.
+// List holds values for reuse. It drops values that are idle for 10 to 20 seconds, so an unused list costs nothing. The
+// zero value is ready to use, and safe for concurrent use.
 type List[T any] struct {
 	mu    sync.Mutex // guards all below
-	free  []T        // the last one in is the first one out: it is still in the cache
-	idle  int        // so many of free, the first ones, were not wanted since the last look
+	free  []T        // a stack, because the most recent value is still in the CPU cache
+	idle  int        // how many values at the bottom of free were unused since the last call of look
 	timer *time.Timer
-	timed bool // the timer runs: as long as free holds anything
+	timed bool // the timer is running; true whenever free is not empty
 }
 
-// Get takes a value out; false when there is none.
+// Get removes a value from the list and returns it. It returns false if the list is empty.
 func (l *List[T]) Get() (v T, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -35,7 +33,7 @@ func (l *List[T]) Get() (v T, ok bool) {
 	return v, true
 }
 
-// Put hands a value over that nobody uses any more.
+// Put adds a value that is no longer in use.
 func (l *List[T]) Put(v T) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -57,7 +55,7 @@ func (l *List[T]) Put(v T) {
 	}
 }
 
-// look lets go of what lay idle since the last time.
+// look drops the values that have been idle since its last call.
 func (l *List[T]) look() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,4 +1,4 @@
-// Package cpuyield makes bulk work give up the CPU at short intervals while latency-sensitive requests
+// Package cpuyield makes bulk work yield the CPU at short intervals while latency-sensitive requests
 // are in flight.
 //
 // A thread that wakes up usually waits until the running thread has used its time slice. That takes

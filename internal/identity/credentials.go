@@ -116,8 +116,8 @@ func (c *Credentials) Trusts(keyID string) bool {
 // CAs returns the trusted CAs. The caller must not change the slice.
 func (c *Credentials) CAs() []*x509.Certificate { return c.current.Load().cas }
 
-// Certificate returns the certificate and key for a handshake. It first picks up files that
-// have changed, unless another goroutine is at it: a hung disk must not stop handshakes.
+// Certificate returns the certificate and key for a handshake. It first reloads files that have changed, unless another
+// goroutine is already doing so: a hung disk must not stop handshakes.
 func (c *Credentials) Certificate() *tls.Certificate {
 	if c.dir != "" && c.reloading.TryLock() {
 		if time.Since(c.looked) >= reloadEvery {

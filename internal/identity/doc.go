@@ -1,4 +1,4 @@
-// Package identity says who is at the other end of a connection.
+// Package identity identifies the peer at the other end of a connection.
 //
 // An [Identity] is a role, a name and, for clients and nodes, tenants. It travels in the URI
 // SAN of an X.509 certificate:
@@ -17,5 +17,5 @@
 //     one outside CA can serve several cells.
 //   - I3. Files that cannot be loaded never replace credentials that work.
 //   - I4. An open connection ends when its peer is revoked or its CA is no longer trusted.
-//     It does not end when the certificate expires, unless that has a [Sponsor]. It ends with the access.
+//     It does not end when the certificate expires, unless that has a [Sponsor]. It ends when the peer's access ends.
 package identity

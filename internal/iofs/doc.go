@@ -2,5 +2,5 @@
 // what those interfaces require of both: valid paths, the form of errors, a file's offset and a
 // directory's position. It caches no data, so a read sees exactly what the native call would.
 //
-// The standard interfaces take no context. The functions that callers pass in have one bound.
+// The standard interfaces take no context, so callers bind one into the functions that they pass in.
 package iofs

@@ -1,5 +1,5 @@
 // Package iotimeout is the timeout of a request to a drive, a disk or a mount. It works like context.WithTimeout, but its
-// clock stops during waits that are no failure: while the request waits for the volume's own rate limit, and while the
+// clock stops during waits that are not failures: while the request waits for the volume's own rate limit, and while the
 // process itself does not run, as after SIGSTOP or in a frozen container or machine.
 //
 // The context's Deadline therefore moves: it is when the context ends if there is no further pause. Work that runs during

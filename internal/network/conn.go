@@ -49,7 +49,7 @@ func ConnOf(c net.Conn) *Conn {
 	}
 }
 
-// Peer returns who is at the other end of a connection from ListenFor, DialServer or
+// Peer returns the identity of the other end of a connection from ListenFor, DialServer or
 // StartTLS. For an anonymous peer the error, Unauthenticated, says why. The peer of any other
 // connection is unrestricted unless the policy requires TLS.
 func (p Policy) Peer(c net.Conn) (identity.Peer, error) {
@@ -129,7 +129,7 @@ const unlimited = -1
 type socket struct {
 	net.Conn
 	budget atomic.Int64              // bytes that may still be read
-	ahead  []byte                    // what peek had to consume; the reader's alone
+	ahead  []byte                    // bytes that peek had to consume; used only by the reader
 	wire   io.ReadWriter             // see Redirect; may be nil
 	moved  atomic.Pointer[rdma.Conn] // see Move
 }
@@ -184,7 +184,7 @@ func (s *socket) peek() (byte, error) {
 	return first[0], err
 }
 
-// shutdown ends the connection without waiting for its users, who then close it.
+// shutdown ends the connection without waiting for its users, which then close it.
 func (s *socket) shutdown() {
 	if raw := s.rawConn(); raw != nil {
 		_ = raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_RDWR) }) // fails only if it has ended

@@ -8,7 +8,7 @@
 //
 // Daemons listen with [Policy.ListenFor], which runs the handshakes and limits what a peer
 // can cost before it is known. Their clients use [Policy.DialServer], which checks the
-// server's role. [Policy.Peer] says who is at the other end.
+// server's role. [Policy.Peer] identifies the other end.
 //
 // A data connection can [Move] to RDMA, which package rdma negotiates.
 //

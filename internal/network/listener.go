@@ -13,7 +13,7 @@ import (
 // The limits on pending connections, which are those that were accepted but not admitted.
 const (
 	pendingTimeout = 10 * time.Second
-	pendingBytes   = 16 << 10 // that the peer may send; a handshake takes 3 to 10 KiB
+	pendingBytes   = 16 << 10 // bytes that the peer may send; a handshake takes 3 to 10 KiB
 	maxPending     = 1024     // of one listener; one source may have a quarter
 	// evictionPace slows a full listener down to 4,000 connections a second, so that a burst
 	// of clients has time for its handshakes.

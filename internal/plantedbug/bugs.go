@@ -3,35 +3,35 @@ package plantedbug
 // Bug is a planted bug.
 type Bug uint8
 
-// The bugs, by what they do.
+// These are the bugs, each with its effect.
 const (
 	None                    Bug = iota
-	AckBeforeFsync              // a chunk server's Sync answers without a sync of the disk
-	FenceNotPersisted           // a fence stands in memory alone
-	FenceNotOnRecoveryReads     // a recoverer's reads are not held against the fence
-	NeverForCorrupt             // a fenced shard leaves out what it can't read, as if it never had it
-	StaleGenerationAccepted     // a shard answers for a generation that it is not
-	IncarnationIgnored          // a Sync is taken after a restart lost what it is to cover
-	SeqGapNotCut                // recovery goes on behind a missing seq
-	MovedBeforeDurable          // a shard's new place is recorded before the shard is made
-	DeletedBeforeProof          // a leftover goes before its segment is whole without it
-	PaddingNotZeroed            // what pads a stripe's last unit is not zeros
-	LeaseByWallClock            // a shard that was quiet for long is listed unfenced: the lease must be over
-	FlushErrorDropped           // a writer takes a failed sync for a good one
+	AckBeforeFsync              // a chunk server answers a Sync without syncing the disk
+	FenceNotPersisted           // a fence is kept only in memory
+	FenceNotOnRecoveryReads     // recovery reads are not checked against the fence
+	NeverForCorrupt             // a fenced shard omits the stripes that it cannot read, as if it never had them
+	StaleGenerationAccepted     // a shard answers requests for another generation
+	IncarnationIgnored          // a Sync succeeds although a restart lost the appends that it should cover
+	SeqGapNotCut                // recovery continues past a missing seq
+	MovedBeforeDurable          // a shard's new location is recorded before the shard is written
+	DeletedBeforeProof          // an orphaned shard is deleted before its segment is complete without it
+	PaddingNotZeroed            // the padding of a stripe's last unit is not zeroed
+	LeaseByWallClock            // a shard that was idle for long is listed unfenced, as if the lease had expired
+	FlushErrorDropped           // a writer treats a failed sync as successful
 	LastCutTrusted              // recovery does not look for what a closed epoch kept
 	RootBeforeFlush             // a map root is recorded, and retires segments, before what it covers is flushed
-	BarrierUnflushed            // a snapshot barrier is answered with what is acknowledged
-	FreedWhileReachable         // a segment that begins before a snapshot and ends after it is not needed by it
-	PinForgotten                // a removed snapshot goes while somebody reads it
-	RelocationBlind             // a relocation does not look for what was written meanwhile
-	SyncCoversLater             // a writer takes a sync to cover what was stored while it was under way
+	BarrierUnflushed            // a snapshot barrier is answered with the acknowledged seq instead of the flushed one
+	FreedWhileReachable         // a snapshot does not hold a segment that begins before it and ends after it
+	PinForgotten                // a removed snapshot is freed while a client reads it
+	RelocationBlind             // a relocation does not check for writes that happened meanwhile
+	SyncCoversLater             // a writer assumes that a sync covers appends stored while it was in flight
 	LogFreedBeforeSync          // units leave the append log before their data file is synced
-	StraddlerNotReplayed        // a sealed segment of which a map root covers a part is not replayed
-	FirstRotOnly                // of several wrong places in a reply only the first is decoded
+	StraddlerNotReplayed        // a sealed segment that a map root partly covers is not replayed
+	FirstRotOnly                // only the first of several corrupt ranges in a reply is reconstructed
 	RefusedWhileReclaiming      // a write fails for lack of space while other volumes' garbage can be collected
 	SnapshotsKeepGarbage        // segments that snapshots hold are never compacted
 	FreedUnderAClone            // a compaction frees segments before the clones have caught up
-	WrongExtent                 // the extent map names a neighbouring place; this and the next four must be caught by the product itself
+	WrongExtent                 // the map points to an adjacent place; the product itself must catch this and the next four
 	ShiftedReply                // a reply has the blocks and sums of the place before
 	StaleReadBuffer             // a part of a reply's buffer holds another block
 	StaleWriteBuffer            // a unit's buffer is reused between its encoding and its append
@@ -43,9 +43,9 @@ const (
 	SnapshotFileFreed           // garbage is discarded though a snapshot has it
 	ReplacedServerAnswers       // a name server answers lookups without its lease
 	LockGrantedTwice            // a name server stores a lock without looking at the other nodes'
-	LostLockIgnored             // a program goes on changing files after its lock has ended with the session
+	LostLockIgnored             // a program keeps changing files after its lock has ended with the session
 	UnlockBeforeCommit          // a lock is released before what was written under it is committed
-	TurnOnOldContent            // a node that gets its turn keeps the content that it had
+	TurnOnOldContent            // a node that gets the write lock keeps its stale content
 	ReplayOverConflict          // a node replays its redo log over what another node has written meanwhile
 	ChangeUnderLease            // a name server changes a name while another node may answer from its cache
 	last
@@ -62,13 +62,13 @@ var names = [...]string{"none", "ack before fsync", "fence not persisted", "fenc
 	"replaced name server answers", "lock granted twice", "lost lock ignored", "unlock before commit", "turn on old content",
 	"replay over a conflict", "change under a lease"}
 
-// String names it.
+// String returns the bug's name.
 func (b Bug) String() string { return names[b] }
 
-// InFileSystem reports whether only a seed with a file system can find it.
+// InFileSystem reports whether only a seed with a file system can find the bug.
 func (b Bug) InFileSystem() bool { return b >= CommitBeforeFlush }
 
-// GivesWrongBlock reports whether the product's own checks must catch it, whatever the data.
+// GivesWrongBlock reports whether the product's own checks must catch the bug, whatever the data.
 func (b Bug) GivesWrongBlock() bool { return b >= WrongExtent && b <= MisdirectedWrite }
 
 // All lists the bugs.

@@ -2,10 +2,10 @@
 
 package plantedbug
 
-// Possible tells whether this build can have bugs planted.
+// Possible reports whether this build can have bugs planted.
 const Possible = false
 
-// Is tells whether a bug is planted: no bug is.
+// Is reports whether a bug is planted. In this build it is always false.
 func Is(Bug) bool { return false }
 
 // Plant does nothing in this build.

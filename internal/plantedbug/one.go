@@ -2,13 +2,13 @@
 
 package plantedbug
 
-// Possible tells whether this build can have bugs planted.
+// Possible reports whether this build can have bugs planted.
 const Possible = true
 
 var planted Bug // set while nothing runs
 
-// Is tells whether a bug is planted.
+// Is reports whether a bug is planted.
 func Is(b Bug) bool { return planted == b }
 
-// Plant plants one bug in place of the one before. Nothing may run meanwhile.
+// Plant plants a bug, replacing the previous one. No other code may be running.
 func Plant(b Bug) { planted = b }

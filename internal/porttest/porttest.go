@@ -1,6 +1,6 @@
-// Package porttest keeps ports for a test. The kernel gives the port of a server that is
-// down to the next who asks for any, in any process: then the server can't start again, and
-// a stranger answers where connections were to be refused.
+// Package porttest reserves ports for a test. While a server is down, the kernel may assign its port to any process
+// that asks for a free one. The server then cannot restart, and an unrelated listener accepts connections that the test
+// expects to be refused.
 package porttest
 
 import (
@@ -12,9 +12,9 @@ import (
 // T is what Reserve needs of a *testing.T.
 type T interface{ Cleanup(func()) }
 
-// Reserve gives a loopback address that nobody else is given until the test ends. A socket
-// that is bound and does not listen holds it: a listener may share the port with that, and
-// without one connections are refused.
+// Reserve returns a loopback address that the kernel will not assign to anything else until the test ends. It holds the
+// port with a socket that is bound but does not listen. A listener may share the port with that socket, and without a
+// listener, connections are refused.
 func Reserve(t T) (string, error) {
 	socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {

@@ -3,16 +3,15 @@ package qos
 import "math/bits"
 
 const (
-	// Whole is all the time of all devices, in the parts that Part counts in.
+	// Whole is the total time of all devices, in the unit that Part returns.
 	Whole = 1_000_000
-	// far is more than any time, and two of it still fit an int64.
+	// far is larger than any real share of time, and twice its value still fits in an int64.
 	far = 1 << 60
 )
 
-// Part is how much of the devices' time work at a rate takes, in millionths and
-// rounded up, when capacity is the most bytes a second or the most operations a second
-// that they do: bytes and operations take the time from each other. Up to Whole fits;
-// what there is no capacity for never does.
+// Part returns the share of the devices' time that work at the rate want takes, in millionths, rounded up. capacity
+// holds the devices' maximum bytes per second and maximum operations per second. Bytes and operations compete for the
+// same time, so their shares add up. A result of at most Whole fits. Work in a unit that has no capacity never fits.
 func Part(want, capacity Rate) int64 {
 	return partOf(want.Bytes, capacity.Bytes) + partOf(want.Ops, capacity.Ops)
 }
@@ -32,21 +31,21 @@ func partOf(want, have int64) int64 {
 	return want/have*Whole + int64(part)
 }
 
-// scaled is n times a divided by b, rounded down; n or a is at most b.
+// scaled returns n*a/b, rounded down. Either n or a must be at most b.
 func scaled(n, a, b int64) int64 {
 	hi, lo := bits.Mul64(uint64(n), uint64(a))
 	q, _ := bits.Div64(hi, lo, uint64(b))
 	return int64(q)
 }
 
-// Free is what is left of a capacity beside what is reserved, of each unit while
-// nothing of the other is taken. It fits.
+// Free returns the capacity that is not reserved. Each unit's value assumes that none of the other unit is used, and
+// then fits.
 func Free(capacity, reserved Rate) Rate {
 	left := left(capacity, reserved)
 	return Rate{Bytes: scaled(max(0, capacity.Bytes), left, Whole), Ops: scaled(max(0, capacity.Ops), left, Whole)}
 }
 
-// Short is what of a wanted rate does not fit beside what is reserved; zero: it fits.
+// Short returns the part of want that does not fit in the unreserved capacity. It is zero if want fits.
 func Short(want, capacity, reserved Rate) Rate {
 	part, left := Part(want, capacity), left(capacity, reserved)
 	switch {
@@ -58,7 +57,7 @@ func Short(want, capacity, reserved Rate) Rate {
 	return Rate{Bytes: want.Bytes - scaled(want.Bytes, left, part), Ops: want.Ops - scaled(want.Ops, left, part)}
 }
 
-// left is the time that is not reserved.
+// left returns the share of time that is not reserved.
 func left(capacity, reserved Rate) int64 { return max(0, Whole-Part(reserved, capacity)) }
 
 // Plus adds two rates.

@@ -20,15 +20,15 @@ const (
 	MaxSLOBytes = 16 << 20
 )
 
-// SLO is what a class's users are promised: 99 of 100 requests of at most so many
-// bytes take no longer. The zero value promises nothing.
+// SLO is a class's latency objective: 99% of the requests of at most Bytes bytes take no longer than P99. The zero
+// value sets no objective.
 type SLO struct {
 	P99     time.Duration
-	Bytes   int64 // 0: of any size
+	Bytes   int64 // 0: requests of any size
 	Enforce bool  // classes of lower weight are slowed to keep it
 }
 
-// Check refuses what can't be meant. Errors: InvalidArgument.
+// Check validates the objective. Errors: InvalidArgument.
 func (s SLO) Check() error {
 	switch {
 	case s == SLO{}:
@@ -43,13 +43,13 @@ func (s SLO) Check() error {
 	return nil
 }
 
-// MinLimitBytes is the least limit of a whole cell. Below it work would hang rather
-// than go slowly: one piece of 256 KiB takes a second.
+// MinLimitBytes is the smallest cell-wide limit, in bytes per second. Below it, work would appear to hang rather than
+// run slowly: at this limit, one piece of 256 KiB already takes a second.
 const MinLimitBytes = 256 << 10
 
-// CheckLimit refuses a limit that holds work up for ever, or that the reservation is a way
-// past. It is asked for changes that people make; a device's part of a limit, and what is
-// on record, may be less. Errors: InvalidArgument.
+// CheckLimit rejects a limit that would stall work, or that the reservation would bypass. It applies to changes that
+// users request. A device's share of a limit, and a limit that is already stored, may be lower. Errors:
+// InvalidArgument.
 func (p Params) CheckLimit() error {
 	if p.Limit.Bytes > 0 && p.Limit.Bytes < MinLimitBytes {
 		return refuse("limit of %s, want at least %s", BytesText(p.Limit.Bytes), BytesText(MinLimitBytes)).WithHint("use 0 for no limit")
@@ -57,9 +57,9 @@ func (p Params) CheckLimit() error {
 	return p.Reservation.CheckUnits(p.Limit)
 }
 
-// CheckUnits refuses a reservation that leaves out a unit which is limited. What is
-// reserved is served before a limit is looked at, and operations alone may be of any
-// size, bytes alone in any number of operations. Error: InvalidArgument.
+// CheckUnits rejects a reservation that omits a unit which is limited. Reserved work is served before the limit is
+// checked. A reservation of only operations would thus allow any number of bytes, and one of only bytes any number of
+// operations. Error: InvalidArgument.
 func (r Rate) CheckUnits(limit Rate) error {
 	const hint = "reserve both bytes and operations; whichever runs out first applies"
 	switch {
@@ -71,7 +71,7 @@ func (r Rate) CheckUnits(limit Rate) error {
 	return nil
 }
 
-// Class is a class as the cell has it.
+// Class is a class as the cell stores it.
 type Class struct {
 	Number layout.Class // 1 to 255
 	Name   string
@@ -80,7 +80,7 @@ type Class struct {
 	DSCP   int64 // marks the packets of the class's data connections; 0: unmarked
 }
 
-// Check refuses a class that can't be meant. Errors: InvalidArgument.
+// Check validates the class. Errors: InvalidArgument.
 func (c Class) Check() error {
 	if c.Number == layout.ClassDefault {
 		return refuse("class number 0 is reserved for a volume's default class")
@@ -97,8 +97,7 @@ func (c Class) Check() error {
 	return c.SLO.Check()
 }
 
-// Builtin gives the classes that every cell has, as they are while nobody changed
-// them.
+// Builtin returns the classes that every cell has, with their default settings.
 func Builtin() (list []Class) {
 	for n := layout.ClassInference; n <= layout.ClassBackground; n++ {
 		list = append(list, Class{Number: n, Name: n.String(), Params: Defaults(n)})
@@ -106,7 +105,7 @@ func Builtin() (list []Class) {
 	return list
 }
 
-// IsBuiltin tells whether a class is one that can't be removed.
+// IsBuiltin reports whether a class is built in, and so cannot be removed.
 func IsBuiltin(n layout.Class) bool {
 	return n >= layout.ClassInference && n <= layout.ClassBackground
 }

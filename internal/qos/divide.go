@@ -1,13 +1,12 @@
 package qos
 
-// floorPart: of so many parts of an even share each device has one at least, so
-// that work which comes to an idle device finds something before the next division.
+// Each device gets at least 1/floorPart of an even share, so that an idle device can serve new work before the next
+// division.
 const floorPart = 50
 
-// Divide divides a figure for the whole cell (a reservation, a limit) among
-// devices by what each was asked for lately, in the same unit. The parts add up to
-// the total when it is at least one a device; a device gets at least a fiftieth of an
-// even share, and all of them even shares while nobody asks.
+// Divide splits a cell-wide reservation or limit among devices, in proportion to their recent demand, which is in the
+// same unit. The parts add up to total if that is at least 1 per device. Each device gets at least a fiftieth of an
+// even share. Without any demand, all get even shares.
 func Divide(total int64, demand []int64) []int64 {
 	n := int64(len(demand))
 	parts := make([]int64, n)
@@ -33,7 +32,7 @@ func Divide(total int64, demand []int64) []int64 {
 		}
 		left -= share
 	}
-	parts[last] += left // of rounding
+	parts[last] += left // the remainder from rounding
 	return parts
 }
 
@@ -53,13 +52,13 @@ func (r Rate) Divide(demand []Rate) []Rate {
 	return parts
 }
 
-// Toward smooths a demand: it moves half of the way to what was heard.
+// Toward smooths a demand: it returns the rate halfway between r and the reported rate heard.
 func (r Rate) Toward(heard Rate) Rate {
 	half := func(a, b int64) int64 { return a/2 + min(max(0, b), MaxBytes)/2 }
 	return Rate{Bytes: half(r.Bytes, heard.Bytes), Ops: half(r.Ops, heard.Ops)}
 }
 
-// Near tells whether two parts differ by an eighth at most, which is not worth a change.
+// Near reports whether two shares differ by at most an eighth, which is too little to be worth a change.
 func (r Rate) Near(o Rate) bool {
 	near := func(a, b int64) bool { return max(a, b)-min(a, b) <= max(a, b)/8 }
 	return near(r.Bytes, o.Bytes) && near(r.Ops, o.Ops)

@@ -1,9 +1,8 @@
-// Package qos holds what the metadata service, the chunk servers and the command
-// share of quality of service: what a class is, which ones are built in, which
-// figures can be meant, and how a figure for the whole cell is divided among its
-// devices. It is pure.
+// Package qos holds the quality-of-service definitions that the metadata service, the chunk servers and the command
+// share: what a class is, which classes are built in, which values are valid, and how a cell-wide rate is divided among
+// the devices. It is pure.
 //
-// A class's reservation and limit are for the whole cell: the limit for each tenant's
-// work in the class, the reservation for all of it; weight and latency target hold on each device. Device schedulers
-// (chunkd/sched/mclock) work with Params too, then with a device's part of them.
+// A class's reservation and limit are cell-wide. The limit applies to each tenant's work in the class, and the
+// reservation to all work in the class. The weight and the latency target apply on each device. Device schedulers
+// (chunkd/sched/mclock) also use Params, with the device's share of the rates.
 package qos

@@ -13,32 +13,31 @@ type Rate struct {
 	Ops   int64
 }
 
-// IsZero tells whether the rate leaves out both units.
+// IsZero reports whether the rate leaves out both units.
 func (r Rate) IsZero() bool { return r == Rate{} }
 
-// Params are what work is given. The zero value of each field stands for: no
-// reservation, no limit, the weight of the default class, no latency target.
+// Params are the scheduling parameters of a class. The zero value means no reservation, no limit, the weight of the
+// default class, and no latency target.
 type Params struct {
 	Reservation Rate
 	Limit       Rate
-	Weight      int           // share of what is not reserved, against all others' weights
+	Weight      int           // share of the unreserved capacity, relative to the other weights
 	Target      time.Duration // how long one request should take at the device while this class is in use
 }
 
-// Bounds of parameters. Beyond them a figure is a mistake.
+// These are the bounds of the parameters. A value beyond them is taken to be a mistake.
 const (
 	MaxWeight = 10000
-	MaxBytes  = 1 << 50 // a second, in a whole cell
-	MaxOps    = 1e12    // a second, in a whole cell
+	MaxBytes  = 1 << 50 // per second, cell-wide
+	MaxOps    = 1e12    // per second, cell-wide
 	MinTarget = 10 * time.Microsecond
 	MaxTarget = 10 * time.Second
 
-	// DefaultWeight is that of work whose class has none.
+	// DefaultWeight is the weight of work whose class sets none.
 	DefaultWeight = 100
 )
 
-// Check refuses parameters that contradict each other or can't be meant.
-// Errors: InvalidArgument, naming the figure.
+// Check rejects parameters that are out of range or contradict each other. Errors: InvalidArgument, naming the value.
 func (p Params) Check() error {
 	for _, r := range []struct {
 		name string
@@ -60,7 +59,7 @@ func (p Params) Check() error {
 	return nil
 }
 
-// check refuses a rate that can't be meant.
+// check rejects a rate that is negative or too large.
 func (r Rate) check(name string) error {
 	switch {
 	case r.Bytes < 0 || r.Ops < 0:
@@ -75,7 +74,7 @@ func refuse(format string, args ...any) *errs.Error {
 	return errs.New(errs.InvalidArgument, "", format, args...)
 }
 
-// Defaults gives the parameters of a class that nobody has set.
+// Defaults returns the default parameters of a class.
 func Defaults(class layout.Class) Params {
 	switch class {
 	case layout.ClassInference:

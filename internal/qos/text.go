@@ -7,7 +7,7 @@ import (
 	"strake/internal/layout"
 )
 
-// String writes the units that a rate has as people read them: `264 MiB/s and 4000 ops/s`.
+// String formats the units that the rate has: `264 MiB/s and 4000 ops/s`.
 func (r Rate) String() string {
 	switch {
 	case r.Ops == 0:
@@ -18,16 +18,16 @@ func (r Rate) String() string {
 	return BytesText(r.Bytes) + " and " + OpsText(r.Ops)
 }
 
-// Either writes a capacity, which can be spent in one unit or the other: `264 MiB/s or 4000 ops/s`.
+// Either formats a capacity, which can be spent in one unit or the other: `264 MiB/s or 4000 ops/s`.
 func (r Rate) Either() string { return BytesText(r.Bytes) + " or " + OpsText(r.Ops) }
 
-// BytesText writes bytes a second: `264 MiB/s`, `1.5 GiB/s`.
+// BytesText formats bytes per second: `264 MiB/s`, `1.5 GiB/s`.
 func BytesText(n int64) string { return sizeText(n) + "/s" }
 
-// OpsText writes operations a second.
+// OpsText formats operations per second.
 func OpsText(n int64) string { return fmt.Sprintf("%d ops/s", n) }
 
-// sizeText writes a size that somebody gave, so it may be negative and is often round.
+// sizeText formats a size that a user supplied, which may be negative and is often a round number.
 func sizeText(n int64) string {
 	sign, size := "", uint64(n)
 	if n < 0 {

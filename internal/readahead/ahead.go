@@ -7,10 +7,10 @@ import (
 )
 
 const (
-	// streams is how many places where a stream could go on are remembered.
+	// streams is the number of potential streams that a Detector tracks.
 	streams = 8
-	// reach is by how many reads of its own length a read may be ahead of its
-	// stream, or behind: goroutines that read together overtake each other.
+	// reach is how far a read may be ahead of or behind its stream, in multiples of its own length. Goroutines that
+	// read concurrently overtake each other.
 	reach = 4
 	// Chunk is the unit of fetching, in blocks: a mebibyte.
 	Chunk = layout.BlockCount(layout.MaxUnit / layout.BlockSize)
@@ -28,14 +28,13 @@ const (
 	CrowdedFor = 2 * time.Second
 )
 
-// Start is where reading ahead begins, before anything was seen of the stream.
+// Start holds the initial read-ahead settings, which apply before anything is known about a stream.
 type Start struct {
-	After int               // reads in sequence that make a stream; 0: never
+	After int               // sequential reads needed to detect a stream; 0: never
 	First layout.BlockCount // the first window
 }
 
-// StartOf gives a class's starting point. Classes that an administrator made begin
-// as training does.
+// StartOf returns a class's initial settings. Classes that an administrator created use those of the training class.
 func StartOf(class layout.Class) Start {
 	switch class {
 	case layout.ClassInference:
@@ -43,7 +42,7 @@ func StartOf(class layout.Class) Start {
 	case layout.ClassCheckpoint:
 		return Start{After: 2, First: 4 * Chunk}
 	case layout.ClassBackground:
-		return Start{} // it gets what others leave
+		return Start{} // background work gets only spare capacity
 	}
 	return Start{After: 3, First: Chunk / 2}
 }
@@ -55,11 +54,11 @@ type Detector struct {
 	tick uint64 // reads so far
 }
 
-// stream is a place where reads may go on.
+// stream is a position where sequential reads may continue.
 type stream struct {
 	first  layout.BlockNumber // where it began
 	next   layout.BlockNumber // the end of what was read
-	given  layout.BlockNumber // the end of what was given to be fetched
+	given  layout.BlockNumber // the end of what was returned for fetching
 	window layout.BlockCount  // the ordinary one
 	wide   growth
 	reads  int
@@ -77,7 +76,7 @@ type Request struct {
 	Busy layout.BlockCount
 	// Room is the memory that wide windows can get now.
 	Room layout.BlockCount
-	// Cores is how many the process may use.
+	// Cores is the number of cores that the process may use.
 	Cores int
 	// Throttled says that a server has held back a read of this class within ThrottledFor, while the class had a ceiling.
 	Throttled bool
@@ -197,7 +196,7 @@ func (s *stream) giveWide(room layout.BlockCount, limit layout.BlockNumber) layo
 	return layout.Range{Start: from, Count: layout.BlockCount(end - from)}
 }
 
-// Awaits reports whether a stream that still goes on has yet to read a range that it was given.
+// Awaits reports whether an active stream has yet to read a range that was fetched for it.
 func (d *Detector) Awaits(r layout.Range, now time.Duration) bool {
 	for i := range d.list {
 		if s := &d.list[i]; now-s.readAt < Idle && r.Start < s.given && s.next < r.End()+layout.BlockNumber(Most) {
@@ -207,8 +206,8 @@ func (d *Detector) Awaits(r layout.Range, now time.Duration) bool {
 	return false
 }
 
-// give gives what the window has room for, once the reader is past half of it: the
-// window is larger each time. It ends at a chunk's end where it has any.
+// give returns the next range of the ordinary window, once the reader has consumed half of it. The window grows each
+// time. If it is larger than a chunk, the range ends at a chunk boundary.
 func (s *stream) give(first, most layout.BlockCount, size layout.BlockNumber) layout.Range {
 	s.given = max(s.given, s.next)
 	if s.window > 0 && layout.BlockCount(s.given-s.next) > s.window/2 {
@@ -227,8 +226,8 @@ func (s *stream) give(first, most layout.BlockCount, size layout.BlockNumber) la
 	return r
 }
 
-// find gives the stream that a read goes on with, or was overtaken in; of two the
-// nearer one. The second read of a stream begins where the first ended.
+// find returns the stream that a read continues, or in which it was overtaken. If several match, it returns the
+// nearest. The second read of a stream must begin where the first ended.
 func (d *Detector) find(r layout.Range) (best *stream) {
 	least := ^layout.BlockNumber(0)
 	for i := range d.list {
@@ -248,8 +247,7 @@ func (d *Detector) find(r layout.Range) (best *stream) {
 	return best
 }
 
-// join makes one stream of those that have met: goroutines that read together begin
-// several.
+// join merges the streams that have met s. Goroutines that read concurrently start several streams.
 func (d *Detector) join(s *stream, slack layout.BlockNumber) {
 	for i := range d.list {
 		t := &d.list[i]

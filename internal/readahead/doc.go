@@ -3,15 +3,15 @@
 //
 // # Streams
 //
-// A stream is a series of reads of which each begins where the one before ended, or nearly so when
-// several goroutines read together. The last few places where a stream could go on are remembered.
-// Random reads push each other out of that list, and never become a stream. How many reads make one
-// depends on the class; see [StartOf].
+// A stream is a series of reads that each begin where the previous one ended, or nearly so when several goroutines read
+// concurrently. The Detector remembers the last few positions where a stream could continue. Random reads push each
+// other out of that list, and never become a stream. The number of reads that make a stream depends on the class; see
+// [StartOf].
 //
 // # The ordinary window
 //
-// It doubles each time that the stream has come through half of it, up to two rows of the volume's
-// geometry. It is not used for reads of a whole row or more, nor while the caller has half of it in flight.
+// The window doubles each time the stream has consumed half of it, up to two rows of the volume's geometry. It is not
+// used for reads of a whole row or more, nor while the caller has half of it in flight.
 //
 // # The wide window
 //

@@ -1,3 +1,3 @@
-// Package rpcpolicy says for each RPC who may call it, how it is confined to a tenant, and whether
+// Package rpcpolicy defines for each RPC which roles may call it, how it is confined to a tenant, and whether
 // it is audited. Packages rpc, tenancy and audit enforce that.
 package rpcpolicy

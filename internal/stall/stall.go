@@ -15,7 +15,7 @@ type Meter struct {
 
 	mu         sync.Mutex // guards all below
 	waiting    int
-	since      time.Time // while requests wait: up to when their time is in unreported
+	since      time.Time // while requests wait: the time up to which unreported includes their wait
 	unreported time.Duration
 	timer      *time.Timer // nil while there is nothing to report
 }

@@ -13,7 +13,7 @@ type Scope struct {
 
 	mu      sync.Mutex
 	running int           // guarded by mu
-	idle    chan struct{} // guarded by mu: made by Close, closed when no task runs any more
+	idle    chan struct{} // guarded by mu: created by Close, closed when no task runs any more
 }
 
 // Go starts f as a task. After Close it returns false and does not run f.

@@ -1,10 +1,9 @@
-// Package telemetry is what every process has of measurements: a Prometheus endpoint
-// with histograms, Go's own figures (GC pauses among them), and what the
-// machine's network does.
+// Package telemetry provides the metrics that all processes share: a Prometheus endpoint with histograms, the Go
+// runtime's metrics (including GC pauses), and the machine's network traffic.
 //
-// It owns the endpoint and the reading of the machine; each role makes its own
-// figures, as a prometheus.Collector that is asked at each scrape, so that nothing
-// is counted twice. There is no registry of the process: each endpoint has one.
+// It owns the endpoint and reads the machine's counters. Each role supplies its own metrics as a prometheus.Collector
+// that is called at each scrape, so that nothing is counted twice. There is no process-wide registry: each endpoint has
+// its own.
 //
 // All functions are safe for concurrent use.
 package telemetry

@@ -21,7 +21,7 @@ const (
 	maxScrapes    = 4 // at once
 )
 
-// Endpoint serves /metrics. Close it.
+// Endpoint serves /metrics. The caller must close it.
 type Endpoint struct {
 	listener net.Listener
 	server   *http.Server
@@ -29,7 +29,7 @@ type Endpoint struct {
 	done     chan struct{}
 }
 
-// Listen serves the figures of roles, Go's and the process's at HOST:PORT/metrics.
+// Listen serves the metrics of roles, the Go runtime and the process at HOST:PORT/metrics.
 // It follows the policy of every listener: beyond loopback it needs TLS, or the
 // insecure flag. Errors: InvalidArgument, Unavailable, and those of the policy.
 func Listen(ctx context.Context, policy network.Policy, addr string, log *slog.Logger, roles ...prometheus.Collector) (*Endpoint, error) {
@@ -75,10 +75,10 @@ func handlerFor(g prometheus.Gatherer) http.Handler {
 	return promhttp.HandlerFor(g, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, Timeout: scrapeTimeout})
 }
 
-// Address is where it listens.
+// Address returns the address that the endpoint listens on.
 func (e *Endpoint) Address() string { return e.listener.Addr().String() }
 
-// URL is what to scrape; a nil endpoint has none.
+// URL returns the URL to scrape, or "" for a nil endpoint.
 func (e *Endpoint) URL() string {
 	if e == nil {
 		return ""
@@ -86,8 +86,7 @@ func (e *Endpoint) URL() string {
 	return e.scheme + "://" + e.Address() + "/metrics"
 }
 
-// Close ends scrapes under way and waits for the endpoint's goroutine; a nil
-// endpoint has nothing to close.
+// Close ends the scrapes in flight and waits for the endpoint's goroutine. It does nothing for a nil endpoint.
 func (e *Endpoint) Close() {
 	if e == nil {
 		return
@@ -96,8 +95,8 @@ func (e *Endpoint) Close() {
 	<-e.done
 }
 
-// ListenOnLoopback is Listen for commands that lack the flag which its refusal of
-// other addresses recommends.
+// ListenOnLoopback is Listen for commands that have no insecure flag. Its error for other addresses therefore does not
+// recommend that flag.
 func ListenOnLoopback(ctx context.Context, address string, log *slog.Logger, roles ...prometheus.Collector) (*Endpoint, error) {
 	e, err := ListenAmongTenants(ctx, network.Policy{}, address, log, roles...)
 	if errs.KindOf(err) == errs.PermissionDenied {

@@ -8,8 +8,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// schema of the native histograms: two buckets for each doubling, as the devices'
-// own histograms have.
+// schema is the resolution of the native histograms: two buckets for each doubling, like the devices' own histograms.
 const schema = 1
 
 // Each classic bucket is a time series, so there are few. Their bounds double from firstBound
@@ -21,9 +20,9 @@ const (
 	lastBound  = time.Microsecond << 24 // 17 s
 )
 
-// Histogram makes a histogram, in seconds, of counts by bucket; end gives where each ends.
-// It has classic buckets, which every Prometheus reads, and the finer native ones. A source
-// bucket goes to the native one that holds its middle: at most half a bucket off.
+// Histogram converts counts by bucket to a histogram in seconds. end returns the upper bound of each bucket. The result
+// has classic buckets, which every Prometheus reads, and the finer native ones. A source bucket is added to the native
+// bucket that holds its midpoint, so it is at most half a bucket off.
 func Histogram(desc *prometheus.Desc, counts []uint64, sum time.Duration, end func(i int) time.Duration, labels ...string) prometheus.Metric {
 	buckets, total := map[int]int64{}, uint64(0)
 	begin := time.Duration(0)

@@ -11,18 +11,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Network is what the machine's interfaces did since its start, see readNetwork.
+// Network holds the traffic of the machine's interfaces since boot. See readNetwork.
 type Network struct {
 	In, Out uint64 // bytes
-	Link    uint64 // bytes a second of the fastest that tells; 0: none does
+	Link    uint64 // bytes per second of the fastest interface that reports its speed; 0 if none does
 }
 
-// ReadNetwork reads the interfaces; where there are none to read, all is 0.
+// ReadNetwork reads the interfaces' counters. If there are no interfaces to read, all fields are 0.
 func ReadNetwork() Network { return readNetwork("/sys/class/net") }
 
-// readNetwork reads those that are hardware: what goes through a bond, a bridge or a
-// container's end goes through one of them too, and would count twice. Only where
-// there is none, as inside a container, all but loopback count.
+// readNetwork reads only hardware interfaces. Traffic through a bond, a bridge or a container's virtual interface also
+// passes through one of them, and would count twice. If there are no hardware interfaces, as inside a container, it
+// counts all but loopback.
 func readNetwork(root string) (n Network) {
 	all, _ := filepath.Glob(root + "/*") // the pattern is well formed
 	hardware, _ := filepath.Glob(root + "/*/device")
@@ -40,8 +40,7 @@ func readNetwork(root string) (n Network) {
 	return n
 }
 
-// number reads a file that holds one; one below zero, as of a link that is down,
-// counts as 0.
+// number reads a file that holds a number. A negative number, such as the speed of a link that is down, counts as 0.
 func number(path string) uint64 {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -54,8 +53,8 @@ func number(path string) uint64 {
 	return n
 }
 
-// GCPauses is how long the garbage collector stopped this process since its start,
-// in ns, by the histogram that Go keeps: to within its buckets.
+// GCPauses returns the total time, in ns, for which the garbage collector has stopped this process. It uses the Go
+// runtime's histogram, so it is only as precise as its buckets.
 func GCPauses() uint64 {
 	sample := []metrics.Sample{{Name: "/sched/pauses/total/gc:seconds"}}
 	metrics.Read(sample)
@@ -65,7 +64,7 @@ func GCPauses() uint64 {
 	h, sum := sample[0].Value.Float64Histogram(), 0.0
 	for i, n := range h.Counts {
 		if n > 0 {
-			sum += float64(n) * max(0, h.Buckets[i]) // where the bucket begins
+			sum += float64(n) * max(0, h.Buckets[i]) // the bucket's lower bound
 		}
 	}
 	return uint64(sum * 1e9)

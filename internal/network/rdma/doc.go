@@ -5,8 +5,8 @@
 // the byte stream continues on a [Conn], beneath the same TLS session. If not, it continues on TCP, and
 // both ends know the [Fallback].
 //
-// The TCP connection stays open and silent. Its end tells the peer at once that this process has
-// closed the connection or died, which a queue pair would not.
+// The TCP connection stays open and idle. When it ends, the peer learns immediately that this process has closed the
+// connection or died, which a queue pair would not reveal.
 //
 // Data is copied once at each end, through buffers that belong to the connection. A caller's memory is
 // never the adapter's, so a canceled read returns its buffer at once, whatever arrives later.

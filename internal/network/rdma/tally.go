@@ -18,7 +18,7 @@ type Tally struct {
 
 // Count is the connections that use TCP for one reason, or RDMA if the reason is empty.
 type Count struct {
-	Fallback // of the latest
+	Fallback // that of the most recent connection
 	Peer     string
 	At       time.Time
 	Open     int
@@ -50,7 +50,7 @@ func (t *Tally) Add(peer string, why *Fallback) (closed func()) {
 	})
 }
 
-// Counts returns the kinds that there have been, RDMA first.
+// Counts returns a Count for each reason that has occurred, with RDMA first.
 func (t *Tally) Counts() (list []Count) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -18,6 +18,6 @@
 //   - I4 Stripes that fail over take a narrow segment from the reserve only if it holds all of
 //     them, and a writer has few unflushed stripes while space is scarce. They block their
 //     collector until they are stored, so they must not be left half done.
-//   - I5 A writer deals its writes to several segments only while they take a small part of
+//   - I5 A writer spreads its writes over several segments only while they take a small part of
 //     [AmpleRoom]. The floors allow for a writer with one.
 package backpressure

@@ -7,11 +7,12 @@ import (
 	"strake/internal/layout"
 )
 
-// MinGarbage is left alone, in bytes on all shards. A round costs a map root, which is not worth less.
+// MinGarbage is the amount of garbage that is never collected, in bytes on all shards. A round costs a map root, which
+// is not worthwhile for less.
 const MinGarbage = 4 << 20
 
-// Least gain of a victim, as a share of what it stores. One that is held comes back
-// only later, and what is moved is stored twice until then.
+// These are the minimum gain of a victim, as a fraction of what it stores. A held segment must gain more, because its
+// space is freed only later, and the moved blocks are stored twice until then.
 const (
 	LeastGain = 20 // one twentieth
 	heldGain  = 2  // half
@@ -20,25 +21,25 @@ const (
 // Segment is a sealed segment that can be emptied.
 type Segment struct {
 	ID     layout.SegmentID
-	Live   layout.BlockCount // that the map names
+	Live   layout.BlockCount // blocks that the map refers to
 	Stored int64             // bytes on all shards, parity included
 	Shards int
-	Last   layout.Seq // of its stripes
+	Last   layout.Seq // the seq of its last stripe
 	Held   bool       // a snapshot needs it for now
-	// Compact: snapshots hold it, and Live includes their blocks. Package compact empties it.
+	// Compact means that snapshots hold it, and that Live includes their blocks. Package compact empties it.
 	Compact bool
-	// Cloned: one of those snapshots has clones, so it is freed only once they have caught up.
+	// Cloned means that one of those snapshots has clones, so it is freed only once they have caught up.
 	Cloned bool
 }
 
-// Needs is what n blocks take on all shards when they lie in full stripes.
+// Needs returns the bytes that n blocks take on all shards when they are packed into full stripes.
 func Needs(n layout.BlockCount, g layout.Geometry) int64 {
 	rows := (n + layout.BlockCount(g.K) - 1) / layout.BlockCount(g.K)
 	return rows.Bytes() * int64(g.Shards())
 }
 
-// Gain is what emptying the segment gives back, less what its live blocks take
-// elsewhere; at least 0. A held one gains nothing before half of it is garbage.
+// Gain returns the bytes that emptying the segment frees, minus what its live blocks take elsewhere, and at least 0. A
+// held segment gains nothing until half of it is garbage.
 func (s *Segment) Gain(g layout.Geometry) int64 {
 	gain := max(0, s.Stored-Needs(s.Live, g))
 	if s.Held && gain < s.Stored/heldGain {
@@ -47,7 +48,7 @@ func (s *Segment) Gain(g layout.Geometry) int64 {
 	return gain
 }
 
-// Free are the segments that come back as soon as they are emptied.
+// Free returns the segments whose space is freed as soon as they are emptied.
 func Free(list []Segment) (free []Segment) {
 	for _, s := range list {
 		if !s.Held {
@@ -57,7 +58,7 @@ func Free(list []Segment) (free []Segment) {
 	return free
 }
 
-// Garbage adds up what the segments store in vain, and what they need.
+// Garbage returns the total garbage in the segments, and the total space that they need.
 func Garbage(list []Segment, g layout.Geometry) (garbage, needed int64) {
 	for i := range list {
 		gain := list[i].Gain(g)
@@ -66,9 +67,8 @@ func Garbage(list []Segment, g layout.Geometry) (garbage, needed int64) {
 	return garbage, needed
 }
 
-// Goal says how much garbage a volume may have, in thousandths of what it needs:
-// above Start it is cleaned, down to Stop. Least, in bytes on all shards, is left
-// alone.
+// Goal says how much garbage a volume may have, in thousandths of the space that it needs. Cleaning starts above Start
+// and continues down to Stop. Garbage of up to Least bytes on all shards is never collected.
 type Goal struct{ Start, Stop, Least int64 }
 
 // The goals. Moving a block costs most when segments are nearly full, so each tolerates as much
@@ -80,7 +80,7 @@ var (
 	Urgent  = Goal{0, 0, MinGarbage / 16} // while writes depend on the collection
 )
 
-// Excess is how much garbage is to be collected; 0: none.
+// Excess returns how much garbage should be collected, or 0 for none.
 func (o Goal) Excess(garbage, needed int64) int64 {
 	if garbage <= max(needed/1000*o.Start, o.Least) {
 		return 0
@@ -88,10 +88,9 @@ func (o Goal) Excess(garbage, needed int64) int64 {
 	return garbage - needed/1000*o.Stop
 }
 
-// Choose gives the segments of one round, in the order of what they are worth:
-// such that they give back excess, or, where that is less, such that most blocks
-// are moved. One segment is given at least if any gains enough. g is the geometry
-// that relocated blocks get, head the volume's last seq.
+// Choose returns the victims of one round, best first. It stops once they free excess bytes, or before they would move
+// more than most blocks. It returns at least one segment if any gains enough. g is the geometry that relocated blocks
+// get, and head is the volume's last seq.
 func Choose(list []Segment, g layout.Geometry, head layout.Seq, excess int64, most layout.BlockCount) []Segment {
 	oldest := head
 	var victims []Segment
@@ -130,7 +129,7 @@ func Reclaimable(list []Segment, g layout.Geometry) (bytes int64) {
 	return bytes
 }
 
-// Pages is a map segment: how many of its blocks are pages that the root names.
+// Pages describes a map segment. Live counts its blocks that hold pages of the current root.
 type Pages struct {
 	ID     layout.SegmentID
 	Live   layout.BlockCount
@@ -138,9 +137,8 @@ type Pages struct {
 	Shards int
 }
 
-// Vacate gives the map segments to move all pages out of, the emptiest first: as
-// long as more than half of what map segments store is garbage, and more than least
-// bytes, or there are more than most of them.
+// Vacate returns the map segments to move all pages out of, emptiest first. It keeps adding segments while the garbage
+// exceeds both least bytes and half of what the map segments store, or while more than most of them remain.
 func Vacate(list []Pages, g layout.Geometry, most int, least int64) (out []layout.SegmentID) {
 	var garbage, stored int64
 	gain := func(p *Pages) int64 { return max(0, p.Stored-Needs(p.Live, g)) }

@@ -1,19 +1,19 @@
 // Package collect makes the decisions of one volume's garbage collector: whether there is garbage
 // worth collecting, which segments to empty, how fast, how much the application may write
-// meanwhile, and when to give up. It is pure, and time is an argument. Package client/internal/gc
+// meanwhile, and when to stop trying. It is pure, and time is an argument. Package client/internal/gc
 // measures the volume for it and moves the blocks.
 //
 // # What garbage is
 //
 // A segment stores bytes on k+m shards. Its live blocks, packed into full stripes of the geometry
-// that relocations get now, would need fewer: the difference is its gain. So one figure stands for
+// that relocations get now, would need fewer: the difference is its gain. So one number covers
 // overwritten and discarded blocks, for narrow stripes, and for segments that were narrowed while
 // servers were missing.
 //
-// A segment that a snapshot needs gains nothing by relocation, unless snapshots are taken and
-// removed in turn (layout.Held.Rolls). The newest snapshot then always holds the old segments, and
-// such a volume once stored ten times its data. So they are emptied when half of them is garbage,
-// which pays for storing the moved blocks twice for a while. That stops while space is short.
+// A segment that a snapshot needs gains nothing by relocation, unless snapshots are taken and removed in rotation
+// (layout.Held.Rolls). The newest snapshot then always holds the old segments, and the volume can grow to store ten
+// times its data. So these segments are emptied when half of them is garbage, which pays for storing the moved blocks
+// twice for a while. That stops while space is short.
 //
 // # When it collects, and how far
 //
@@ -22,10 +22,10 @@
 //
 // # Which segments
 //
-// Cost and benefit, after Rosenblum and Ousterhout: what emptying a segment frees, for what must be
-// read and written for it. That is weighted by its age, because young segments lose more blocks by
-// themselves. The weight goes only from one half to one and a half, so that a young segment full of
-// garbage always comes before an old one with little.
+// Victims are chosen by cost and benefit, after Rosenblum and Ousterhout: the space that emptying a segment frees,
+// divided by the bytes that must be read and written to do so. That ratio is weighted by the segment's age, because
+// young segments lose more blocks by themselves. The weight ranges only from one half to one and a half, so that a
+// young segment full of garbage always comes before an old one with little.
 //
 // # Repacking
 //

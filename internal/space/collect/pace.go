@@ -15,25 +15,24 @@ const (
 	leastLimit = 1 << 20
 )
 
-// Pace works out how fast a volume may be written while its collector makes the room. The zero
-// value is ready.
+// Pace computes how fast a volume may be written while its collector frees space. The zero value is ready.
 //
-// With half of the headroom free, writes may store as much as the collector frees. They get more
-// with more room, without bound as the shortage ends, and less with less. So the room settles
-// near the middle even if the estimates are wrong.
+// With half of the headroom free, writes may store as much as the collector frees. With more room they may store more,
+// without bound as the shortage ends, and with less room they may store less. So the room settles near the middle even
+// if the estimates are wrong.
 type Pace struct {
 	moved, seconds  float64 // of recent rounds, decaying
 	payload, stored float64 // of recent writes, decaying
 }
 
-// Moved records a round that relocated so many bytes.
+// Moved records the bytes that a round relocated, and its duration.
 func (p *Pace) Moved(bytes int64, took time.Duration) {
 	if bytes >= measurable {
 		p.moved, p.seconds = p.moved/2+float64(bytes), p.seconds/2+max(took-roundOverhead, took/2).Seconds()
 	}
 }
 
-// Wrote records writes of so much payload, which took so much space.
+// Wrote records the payload bytes of some writes, and the space that they took.
 func (p *Pace) Wrote(payload, stored int64) {
 	if payload > 0 {
 		p.payload, p.stored = p.payload/2+float64(payload), p.stored/2+float64(stored)

@@ -17,8 +17,8 @@ type Usage struct {
 	Unsealed, UnsealedPages layout.BlockCount
 
 	Head          layout.Seq       // the log's last seq
-	Newest        layout.SegmentID // of all that the volume and its snapshots refer to
-	Stripes       int64            // that the application has written; they and Stamp change with all that makes garbage
+	Newest        layout.SegmentID // the newest that the volume or its snapshots refer to
+	Stripes       int64            // stripes written by the application; anything that creates garbage changes this or Stamp
 	Stamp         uint64           // of the volume's snapshots
 	Busy          bool             // the application writes, so more garbage is tolerated
 	FailedSurveys int              // how often in a row the snapshots could not be measured
@@ -97,9 +97,9 @@ type skipList map[layout.SegmentID]skipEntry
 
 type skipEntry struct {
 	failures  int
-	at        time.Time     // of the last
-	delay     time.Duration // from then
-	transient bool          // it is too early to give up on it
+	at        time.Time     // of the last failure
+	delay     time.Duration // how long to skip it after that
+	transient bool          // the failure may still be temporary
 }
 
 // Skip leaves a segment whose live blocks could not be read out of the next rounds.

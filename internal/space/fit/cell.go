@@ -30,8 +30,7 @@ func (l Load) As(g layout.Geometry) Load {
 	return Load{g, uint64(float64(l.Bytes) * growth)}
 }
 
-// Cell is the devices of one tier, and what has been promised of them. Its methods do not
-// change it.
+// Cell describes the devices of one tier, and the space that has been promised on them. Its methods do not change it.
 type Cell struct {
 	Devices []Device
 	// Single says that the cell has one server only, whose devices then stand for servers.
@@ -145,8 +144,8 @@ func (c Cell) Geometry(g layout.Geometry) layout.Geometry {
 	return g
 }
 
-// Reclaimed returns the cell after so many bytes of its shards were deleted. Each device frees
-// the same part of what it holds.
+// Reclaimed returns the cell after the given number of bytes of its shards were deleted. Each device frees the same
+// fraction of what it holds.
 func (c Cell) Reclaimed(bytes uint64) Cell {
 	var used uint64
 	for _, d := range c.Devices {

@@ -29,8 +29,8 @@ type Core struct {
 type Reported struct {
 	backpressure.Report
 	At time.Time
-	// FullSince is when the leader first saw no hope for the volume's waiting writes. It is zero
-	// again once the writer has a segment.
+	// FullSince is when the leader first expected no space for the volume's waiting writes. It is zero again once the
+	// writer has a segment.
 	FullSince time.Time
 
 	epoch  layout.Epoch
@@ -150,7 +150,7 @@ func (c *Core) Tick(now time.Time) (anyShort bool) {
 	return anyShort
 }
 
-// Short reports whether one of some scopes has just been short of space.
+// Short reports whether any of the scopes has recently been short of space.
 func (c *Core) Short(now time.Time, scopes [2]Scope) bool {
 	for _, of := range scopes {
 		if s := c.scopes[of]; s != nil && now.Sub(s.shortAt) < shortFor {

@@ -10,9 +10,8 @@
 // A tier keeps room for reservations, and for the [Work] that was accepted: drains, changes of
 // geometry and moves. Writes get only what is left beside both.
 //
-// A write that is refused waits. If its own collector cannot help, a shortage begins, in which
-// every writer returns its unused space and measures again. The write fails only when that has
-// brought nothing.
+// A write that is refused waits. If its own collector cannot help, a shortage begins, in which every writer returns its
+// unused space and measures again. The write fails only if that frees nothing.
 //
 // A [Core] keeps only the collectors' recent reports. A new leader gets them again.
 package govern

@@ -1,10 +1,9 @@
 // Command fuzz runs every fuzz target of the module, one after another, each for
 // -seconds; a failure does not stop the others.
 //
-// Go up to 1.26 sometimes fails a target whose time is up with a bare 'context
-// deadline exceeded' (go.dev/issue/75804: its coordinator looks at the context of
-// its workers before that has learnt of the deadline). Nothing was found then, and
-// no input was kept; such an end is told, and is none to fail for.
+// Go up to 1.26 sometimes fails a target whose time is up with a bare 'context deadline exceeded' (go.dev/issue/75804:
+// its coordinator checks the workers' context before the deadline has propagated to it). In that case nothing was found
+// and no input was kept, so the command reports it but does not fail.
 package main
 
 import (
@@ -18,8 +17,8 @@ import (
 	"strings"
 )
 
-// minimize bounds what Go spends on making an input smaller, during which it tries
-// no others: by default a minute, all that a short run has.
+// minimize limits the time that Go spends minimizing an input, during which it tries no others. The default of a minute
+// would use up all of a short run.
 const minimize = "1s"
 
 // longRun is the number of seconds from which dependencies are instrumented for coverage
@@ -50,7 +49,7 @@ func main() {
 
 var declared = regexp.MustCompile(`(?m)^func (Fuzz\w*)\(`)
 
-// find gives the targets of the module at root, by folder and place.
+// find returns the targets of the module at root, ordered by directory and position.
 func find(root string) (targets []target, err error) {
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -71,7 +70,7 @@ func find(root string) (targets []target, err error) {
 	return targets, err
 }
 
-// skip leaves out what the go command does: hidden folders, testdata, other modules.
+// skip skips the directories that the go command ignores: hidden ones, testdata, and other modules.
 func skip(root, path string) error {
 	name := filepath.Base(path)
 	if path == root {
@@ -130,7 +129,7 @@ func (t target) run(binary, corpus string, seconds int) bool {
 	return err == nil
 }
 
-// tee shows what it is given, and keeps it.
+// tee copies its input to standard output, and keeps it.
 type tee struct{ kept *strings.Builder }
 
 // Write implements io.Writer.
@@ -147,7 +146,7 @@ var (
 	found         = regexp.MustCompile(`(?m)Failing input written to|failure while testing seed corpus|^panic: |^fatal error: |WARNING: DATA RACE`)
 )
 
-// timeWasUp tells whether a failed run's output is that of a run whose time was up.
+// timeWasUp reports whether a failed run's output shows only that its time was up.
 func timeWasUp(output string) bool {
 	return deadlineAlone.MatchString(output) && !found.MatchString(output)
 }
