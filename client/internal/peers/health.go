@@ -57,7 +57,7 @@ func (s *Peers) Judge(r lateness.Request, tenant layout.TenantID, now time.Time)
 	h.mu.Unlock()
 	left := limit - now.Sub(start)
 	if left <= min(limit/2, pingWait) { // The ping starts early, so that a stopped server costs less than both waits.
-		left = max(left, s.Throttled(Flow{Server: r.Server, Class: r.Class, Tenant: tenant}, now))
+		left = max(left, s.Throttled(Flow{Server: r.Server, Class: r.Class, Tenant: tenant}, now.Sub(start), now))
 	}
 	if left > 0 {
 		return Verdict{NotBefore: left}

@@ -22,7 +22,7 @@ const (
 	// limitKnown is how long a reply's statement about a limit is valid. A limit outweighs
 	// replies without one for that long, because the servers learn of it one by one.
 	limitKnown = 10 * time.Second
-	// ThrottledFor is how long the answer to a ping is valid.
+	// ThrottledFor is how long the answer to a ping is valid at most.
 	ThrottledFor = 250 * time.Millisecond
 	// A late request polls for that answer every pollEvery. It gives up after pingWait, since a
 	// stopped server never answers.
@@ -126,15 +126,16 @@ func (s *Peers) askThrottled(flow Flow) bool {
 }
 
 // Throttled is askThrottled without blocking. It returns 0 if the flow is not throttled,
-// and otherwise, or while a ping is pending, when to ask again.
-func (s *Peers) Throttled(flow Flow, now time.Time) (again time.Duration) {
+// and otherwise, or while a ping is pending, when to ask again. waited is the age of the request. A young one
+// trusts an answer only briefly, because the server may have stopped just after it.
+func (s *Peers) Throttled(flow Flow, waited time.Duration, now time.Time) (again time.Duration) {
 	l := &s.limits
 	if l.none(flow.Class, now) {
 		return 0
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := l.answers[flow]
+	a, validFor := l.answers[flow], min(max(waited/2, pingWait/2), ThrottledFor)
 	switch {
 	case a == nil:
 		if len(l.answers) >= maxAnswers || l.answers == nil {
@@ -146,9 +147,9 @@ func (s *Peers) Throttled(flow Flow, now time.Time) (again time.Duration) {
 		return pollEvery
 	case a.pending:
 		return 0
-	case now.Sub(a.at) < ThrottledFor && a.throttled:
-		return ThrottledFor
-	case now.Sub(a.at) < ThrottledFor:
+	case a.throttled && now.Sub(a.at) < validFor:
+		return validFor
+	case !a.throttled && now.Sub(a.at) < ThrottledFor:
 		return 0
 	}
 	a.at = now

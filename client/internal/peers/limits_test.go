@@ -15,14 +15,14 @@ func TestAPingWithoutAnAnswerHoldsNoReadUpForLong(t *testing.T) {
 	now, flow := time.Now(), Flow{Server: 1, Class: layout.ClassInference}
 	s := &Peers{}
 	s.limits.answers = map[Flow]*throttleAnswer{flow: {pending: true, at: now}}
-	if s.Throttled(flow, now.Add(pingWait-1)) == 0 {
+	if s.Throttled(flow, 0, now.Add(pingWait-1)) == 0 {
 		t.Error("the server gets no time to answer")
 	}
-	if s.Throttled(flow, now.Add(pingWait)) != 0 {
+	if s.Throttled(flow, 0, now.Add(pingWait)) != 0 {
 		t.Error("a silent server is waited for")
 	}
 	s.limits.note(flow.Class, &frame.Reply{Limited: true, Throttled: true}, now)
-	if s.Throttled(flow, now.Add(pingWait)) != 0 {
+	if s.Throttled(flow, 0, now.Add(pingWait)) != 0 {
 		t.Error("a silent server is waited for, because others have throttled the class")
 	}
 }

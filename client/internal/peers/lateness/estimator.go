@@ -103,10 +103,15 @@ func (e *Estimator) Answered(r Request, queued time.Duration, now time.Time) {
 			d.charges, d.hold = fading{}, fading{} // R6
 		}
 	}
-	if !d.suspect(now) { // A slow device causes its own queue.
+	// An abandoned request is no sample of what is usual. Servers that were paused in turn would excuse the next.
+	p, isSample := &g.peers[s.slot], r.SentAt.After(d.abandonedAt)
+	if isSample {
+		p.worst.raise(now.Sub(r.SentAt), now, worstHalfLife)
+	}
+	if isSample && !d.suspect(now) { // A slow device causes its own queue.
 		g.queue.raise(queued, now, g.queueHalfLife())
 	}
-	g.peers[s.slot].answered(r.SentAt, d.charges, now)
+	p.newest, p.silentAt, p.charges = later(p.newest, r.SentAt), time.Time{}, d.charges
 	if r.Bytes >= Large {
 		s.completed(r, now)
 	}

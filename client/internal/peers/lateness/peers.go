@@ -53,11 +53,6 @@ func (e *Estimator) groupOf(r Request) *group {
 // queueHalfLife grows with the wait, because a class that others outweigh seldom gets a reply that renews it.
 func (g *group) queueHalfLife() time.Duration { return max(worstHalfLife, factor*g.queue.value) }
 
-func (p *peer) answered(sentAt time.Time, charges fading, now time.Time) {
-	p.worst.raise(now.Sub(sentAt), now, worstHalfLife)
-	p.newest, p.silentAt, p.charges = later(p.newest, sentAt), time.Time{}, charges
-}
-
 // usual returns the highest figure of a server's peers, without the worst quarter of those in use, and at
 // least without the worst one. Two bad parts therefore never excuse each other, while the busy servers of one
 // segment do, however idle the rest of the cell is.

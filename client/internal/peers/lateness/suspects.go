@@ -25,6 +25,7 @@ type device struct {
 	hold    fading // its time is the end of the hold
 	// unansweredUntil bounds the wait for a request that a writer has abandoned. It is zero after any reply.
 	unansweredUntil time.Time
+	abandonedAt     time.Time // when a writer last left it
 	expiredSince    time.Time // see Expired
 }
 
@@ -75,6 +76,8 @@ func (e *Estimator) Abandoned(r Request, now time.Time) {
 	if !d.suspect(now) {
 		e.beginHold(d, now)
 	}
+	// Its peers are compared with its charges, so each of several pauses would take longer to notice than the last.
+	d.charges, d.abandonedAt = fading{at: now}, now
 	d.unansweredUntil = now.Add(longestHold)
 }
 
