@@ -3,6 +3,7 @@ package filesystems
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -74,19 +75,30 @@ func inParallel(count int, work func(i int) error) error {
 	return errors.Join(errs...)
 }
 
-// BenchmarkWritersBesideReaders times writers while two other mounts keep listing and reading all that exists.
+// BenchmarkWritersBesideReaders times the writers of a tree while other mounts keep listing and reading all that exists.
 func BenchmarkWritersBesideReaders(b *testing.B) {
-	const readers, loggers, lines, savers, saves = 2, 4, 100, 64, 8
 	compare(b, func(p *processes) func(figures) {
 		archive := p.packTree()
 		return func(f figures) {
-			p.withMounts(readers+savers, nil, func(dirs []string) {
-				defer p.keepReading(dirs[:readers])()
-				writers := dirs[readers:]
+			p.withMounts(treeReaders+2, nil, func(dirs []string) {
+				defer p.keepReading(dirs[:treeReaders])()
+				writers := dirs[treeReaders:]
 				f.time("tar-x", func() { p.script(writers[0], "tar xf "+archive) })
 				time.Sleep(restTime)
 				f.time("rm-rf", func() { p.script(writers[1], "rm -rf crypto") })
+			})
+		}
+	})
+}
 
+// BenchmarkSaversBesideReaders does the same for nodes that share a log, and for nodes that save into one directory.
+func BenchmarkSaversBesideReaders(b *testing.B) {
+	const loggers, lines, savers, saves = 4, 100, 64, 8
+	compare(b, func(p *processes) func(figures) {
+		return func(f figures) {
+			p.withMounts(treeReaders+savers, nil, func(dirs []string) {
+				defer p.keepReading(dirs[:treeReaders])()
+				writers := dirs[treeReaders:]
 				p.script(writers[0], "mkdir logs saves; touch logs/log logs/{1..20} saves/{1..20}")
 				time.Sleep(restTime)
 				f.time("shared-log", func() {
@@ -101,12 +113,18 @@ func BenchmarkWritersBesideReaders(b *testing.B) {
 	})
 }
 
+const treeReaders = 2
+
+// readerPause is short enough that a reader's lease never ends. Without a pause, readers that answer from their caches take
+// more of this machine's processors from the writers, which readers on other nodes could not.
+var readerPause = flag.Duration("reader-pause", 100*time.Millisecond, "between two passes of a reader beside writers")
+
 // keepReading has some mounts read all their files, again and again. They ignore the names that disappear.
 func (p *processes) keepReading(dirs []string) (stop func()) {
 	ctx, cancel := context.WithCancel(p.b.Context())
 	var readers sync.WaitGroup
 	for _, dir := range dirs {
-		cmd := exec.CommandContext(ctx, "bash", "-c", `while :; do ls -lR "$0"; tar c "$0" | wc -c; sleep 0.01; done`, dir)
+		cmd := exec.CommandContext(ctx, "bash", "-c", `while :; do ls -lR "$0"; tar c "$0" | wc -c; sleep $1; done`, dir, fmt.Sprint(readerPause.Seconds()))
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 		must(p.b, cmd.Start())
