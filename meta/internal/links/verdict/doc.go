@@ -16,6 +16,9 @@
 //
 // The leader is also blamed if most of the servers whose heartbeats it gets do not answer its calls.
 //
+// A path that has failed is probed again in each round. If it keeps failing and neither end is blamed, it is
+// blocked. That is only reported, and moves no work.
+//
 // # Invariants
 //
 //	I1  A chunk server is blamed only by chunk servers, never by a client or the leader.

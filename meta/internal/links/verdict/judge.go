@@ -1,6 +1,10 @@
 package verdict
 
-import "time"
+import (
+	"maps"
+	"slices"
+	"time"
+)
 
 const (
 	// A link gains points in a round that blames it, and loses one in any other. It is faulty once
@@ -34,6 +38,7 @@ type Judge struct {
 	full    bool // the next round has several witnesses for each node
 	urgent  bool
 	records map[Node]*record
+	failed  failedPaths
 
 	usual        time.Duration // of a transfer, when that was last measured
 	nextTimed    uint64        // the first routine round that times transfers again
@@ -53,7 +58,7 @@ type record struct {
 
 // New returns a Judge without evidence. Its first round is a full one, because a bad link may have ended the last term.
 func New(limits Limits) *Judge {
-	return &Judge{limits: limits, full: true, urgent: true, records: map[Node]*record{}}
+	return &Judge{limits: limits, full: true, urgent: true, records: map[Node]*record{}, failed: failedPaths{}}
 }
 
 // Urgent reports whether a verdict is pending, so that the next round should follow soon.
@@ -66,6 +71,7 @@ func (j *Judge) LeaderBroken() bool { return j.leaderBroken }
 // of its hosts. A node that is not among those keeps its record.
 func (j *Judge) Decide(round Round, now time.Duration) (changes []Change) {
 	a := analyze(round, j.limits, j.usual)
+	j.failed.update(slices.Concat(a.Paths, a.repeats))
 	blamed, needed := a.blame(), j.tooFewLeft(a.servers)
 	j.schedule(a)
 	j.leaderBroken = a.points(round.Leader, blamed[round.Leader]) == brokenPoints
@@ -152,4 +158,7 @@ func (j *Judge) Suspected(n Node) bool {
 }
 
 // Forget drops the record of a server that has restarted, perhaps at other addresses.
-func (j *Judge) Forget(n Node) { delete(j.records, n) }
+func (j *Judge) Forget(n Node) {
+	delete(j.records, n)
+	maps.DeleteFunc(j.failed, func(e ends, _ failedPath) bool { return e.from == n || e.to == n })
+}

@@ -290,3 +290,38 @@ func TestALeaderIsIsolatedOnlyGivenSeveralWitnesses(t *testing.T) {
 		}
 	}
 }
+
+func TestPathsThatKeepFailingAreBlockedUnlessALinkExplainsIt(t *testing.T) {
+	amongServers := func(p *Path) bool { return p.To.Server != 0 }
+	for name, test := range map[string]struct {
+		broken  match
+		blocked bool
+	}{
+		"a firewall":           {amongServers, true},
+		"two halves":           {func(p *Path) bool { return amongServers(p) && p.From.Server%2 != p.To.Server%2 }, true},
+		"a quarter of a bond":  {func(p *Path) bool { return p.From == one && amongServers(p) && p.To.Server%4 == 2 }, true},
+		"one link":             {either(one), false},
+		"one round in a while": {func(*Path) bool { return false }, false},
+	} {
+		for _, servers := range []int{6, 24} {
+			c := newCell(servers)
+			c.run(1, world{path: fail(every, NoAnswer)})
+			c.run(1, world{})
+			c.run(30, world{path: fail(test.broken, NoData)})
+			for range 20 {
+				c.run(1, world{path: fail(test.broken, NoData)})
+				paths := c.Blocked()
+				if len(paths) > 0 != test.blocked || slices.ContainsFunc(paths, func(p Path) bool { return !test.broken(&p) || p.Symptom != NoData }) {
+					t.Fatalf("%s, %d servers, at %v: blocked are %v", name, servers, c.now, paths)
+				}
+			}
+			if plan := c.Plan(c.servers, nil, leader); len(plan) > (fullWitnesses+maxWatched)*servers {
+				t.Errorf("%s: a round of %d servers has %d probes", name, servers, len(plan))
+			}
+			c.run(1, world{})
+			if paths := c.Blocked(); len(paths) > 0 {
+				t.Errorf("%s, %d servers: after the repair, blocked are %v", name, servers, paths)
+			}
+		}
+	}
+}

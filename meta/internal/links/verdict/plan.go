@@ -52,7 +52,7 @@ func (j *Judge) Plan(servers, members []Node, leader Node) (plan []Path) {
 			plan = append(plan, Path{From: ring[(i*witnesses+w)%n], To: member, Attempts: attempts})
 		}
 	}
-	return plan
+	return append(plan, j.failed.repeats(plan, servers, members)...)
 }
 
 // effort returns how many witnesses each node has in the next round, and how many transfers each may time.

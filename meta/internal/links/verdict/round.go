@@ -44,7 +44,8 @@ const (
 // Path is a probe from a chunk server to another node, and its result.
 type Path struct {
 	From, To  Node
-	Attempts  int // how many transfers may be timed
+	Attempts  int  // how many transfers may be timed
+	Repeat    bool // it is probed only because it has failed before, so it is no fair witness of a link
 	Symptom   Symptom
 	RoundTrip time.Duration
 	Transfer  time.Duration // 0: none was timed
@@ -76,6 +77,7 @@ type Fault struct {
 // analysis is a Round with what follows from it.
 type analysis struct {
 	Round
+	repeats []Path // are not in Paths
 	limits  Limits
 	hosts   map[Node]Host
 	servers []Node        // the chunk servers
@@ -92,7 +94,16 @@ func analyze(r Round, limits Limits, usual time.Duration) *analysis {
 			a.servers = append(a.servers, h.Node)
 		}
 	}
-	a.Paths = slices.DeleteFunc(slices.Clone(r.Paths), func(p Path) bool { return !a.has(p.From) || !a.has(p.To) })
+	a.Paths = nil
+	for _, p := range r.Paths {
+		switch {
+		case !a.has(p.From) || !a.has(p.To):
+		case p.Repeat:
+			a.repeats = append(a.repeats, p)
+		default:
+			a.Paths = append(a.Paths, p)
+		}
+	}
 	var transfers []time.Duration
 	for _, p := range a.Paths {
 		if p.Transfer > 0 && p.To.Server != 0 {
