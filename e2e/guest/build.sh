@@ -123,7 +123,7 @@ build_systemd() {
   local root=$work/systemd name
   mkdir -p "$root"/{etc,usr/lib}
   cp -a "$tree"/usr/lib/{systemd,udev,sysusers.d} "$root/usr/lib/"
-  for name in systemctl journalctl udevadm systemd-{escape,sysusers,tmpfiles} fsck getent cryptsetup dmsetup chattr; do
+  for name in systemctl journalctl udevadm systemd-{escape,run,sysusers,tmpfiles} fsck getent cryptsetup dmsetup chattr; do
     add_program "$root" "$name"
   done
   for name in systemd systemd-{journald,fsck,shutdown,cryptsetup}; do add_libraries "$root" "$tree/usr/lib/systemd/$name"; done

@@ -23,6 +23,7 @@ func TestSystemdMounts(t *testing.T) {
 		step{name: "OutOfMemory", run: m.script(runOutOfMemory)},
 		step{name: "BothKilled", run: m.script(killBothProcesses)},
 		step{name: "Stop", run: m.script(stopTheUnit)},
+		step{name: "FromAService", run: m.script(mountFromAService)},
 		step{name: "Remove", run: m.script(removeThePackage)},
 	)
 }
@@ -146,6 +147,20 @@ systemctl stop $runs
 is_mounted /mnt/runs
 umount /mnt/runs
 systemctl start $runs
+`
+
+// autofs calls the mount helper like this, and its restart ends all processes of its unit.
+const mountFromAService = `
+ln -sf /usr/bin/strake /root/mount.strake
+mkdir -p /mnt/auto
+systemd-run --unit=automounter --service-type=oneshot --remain-after-exit /root/mount.strake runs /mnt/auto
+exec 4>>/mnt/auto/log
+systemctl stop automounter
+echo later >&4
+exec 4>&-
+expect "the log" "$(xargs </mnt/auto/log)" "before after later"
+systemctl list-units 'strake-mount-*.scope' | grep running
+within 60 umount /mnt/auto
 `
 
 const removeThePackage = `

@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -77,6 +78,9 @@ func (r *request) mount(stdout, stderr io.Writer) int {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, executable.Own(), r.arguments()...)
 	cmd.Args[0] = program
+	if scope := scopeCommand(ctx); scope != nil {
+		cmd = exec.CommandContext(ctx, scope[0], slices.Concat(scope[1:], cmd.Args)...)
+	}
 	cmd.Env, cmd.Stdout, cmd.Stderr = environment(), stdout, stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	err = cmd.Run()
