@@ -99,8 +99,9 @@ func expiredCheckpoints(p client.Policy, list []Info, saves []checkpoint.Info) [
 	return slices.DeleteFunc(expiredOf(list, p), func(a Info) bool { return slices.ContainsFunc(saves, a.isOf) })
 }
 
+// isOf reports whether an archive is of a checkpoint. If that has no readable manifest, any archive of its step may be.
 func (a Info) isOf(c checkpoint.Info) bool {
-	return a.Name == c.Run+"@"+format.StepName(c.Step) && a.TakenAt.Equal(c.CreatedAt)
+	return a.Name == c.Run+"@"+format.StepName(c.Step) && (c.CreatedAt.IsZero() || a.TakenAt.Equal(c.CreatedAt))
 }
 
 // archiveSave reports whether a checkpoint has an archive now. It replaces the policy's archive of an earlier save of the step.
@@ -109,6 +110,9 @@ func (s *Store) archiveSave(ctx context.Context, cell *client.Cell, p client.Pol
 		return true, nil
 	}
 	defer func() { err = errs.Wrap(err, "archive checkpoint %s step %d", info.Run, info.Step) }()
+	if info.Problem != "" {
+		return false, errs.New(errs.Corrupt, "", "%s", info.Problem).WithHint("see whether it can be brought back: strake status")
+	}
 	c, err := checkpoint.OpenID(ctx, cell, info.ID)
 	if errors.Is(err, errs.NotFound) { // its job has removed it
 		return false, nil

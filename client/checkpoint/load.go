@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"strake/client"
 )
@@ -98,45 +97,6 @@ func (c *Checkpoint) MetadataLocation() (snapshot string, offset int64) {
 
 // Close ends the load.
 func (c *Checkpoint) Close() error { return c.volume.Close() }
-
-// List returns the checkpoints of a run, oldest first. If name is empty, it returns those
-// of all runs.
-func List(ctx context.Context, cell *client.Cell, name string) ([]Info, error) {
-	const op = "list checkpoints"
-	var tenant, prefix string
-	if name != "" {
-		r, err := parseRun(op, cell.Tenant(), name)
-		if err != nil {
-			return nil, err
-		}
-		tenant, prefix = r.Tenant, r.prefix()
-	}
-	saves, err := scan(ctx, cell, tenant, prefix)
-	if err != nil {
-		return nil, client.WrapError(err, op)
-	}
-	list := []Info{}
-	for _, s := range slices.Backward(saves) {
-		if !s.listed {
-			continue
-		}
-		// Reading @published rather than @manifest keeps a listing from counting as a load.
-		c, err := readManifest(ctx, cell, s.id+publishedSuffix)
-		if errors.Is(err, client.ErrNotFound) {
-			continue // removed since the scan
-		}
-		if err == nil {
-			info := c.Info()
-			info.Held = s.held()
-			list = append(list, info)
-			err = c.Close()
-		}
-		if err != nil {
-			return nil, client.WrapError(err, "%s: %s", op, s.id)
-		}
-	}
-	return list, nil
-}
 
 func notFound(op, name string, step int64) error {
 	why := "the run has no checkpoints"

@@ -53,6 +53,9 @@ type Info struct {
 	Bytes     int64     `json:"bytes"`          // of all ranks, without parity
 	Job       string    `json:"job,omitempty"`  // that saved it
 	Held      bool      `json:"held,omitempty"` // set only by List
+	// Problem says why the checkpoint cannot be read now. Only List sets it. If even the manifest is unreadable,
+	// Ranks, Bytes, Job and CreatedAt are zero, and a long name in Run may be abbreviated.
+	Problem string `json:"problem,omitempty"`
 }
 
 // Info returns the manifest's summary.

@@ -21,6 +21,8 @@ type storedSave struct {
 	holdTag   string   // the tag of the manifest volume that Hold uses, if there is one yet
 	holders   []string // of any of that volume's tags
 
+	manifestUnreadable, rankUnreadable bool // the cell knows that too many shards are missing
+
 	// arrange sets these.
 	listed     bool        // it is the checkpoint of its step
 	replacedBy *storedSave // the more recent save that is listed in its place
@@ -45,9 +47,10 @@ func scan(ctx context.Context, cell *client.Cell, tenant, prefix string) ([]*sto
 		byID[n.id] = s
 		if n.isRank {
 			s.ranks = append(s.ranks, v.Name)
+			s.rankUnreadable = s.rankUnreadable || v.Health == "lost"
 			continue
 		}
-		s.began = v.ID
+		s.began, s.manifestUnreadable = v.ID, v.Health == "lost"
 		if v.Snapshots > 0 {
 			if err := s.readSnapshots(ctx, cell); err != nil {
 				return nil, err

@@ -97,8 +97,13 @@ func (p Prefix) matchTag(ctx context.Context, n layout.VolumeName, roots []repo.
 // RecordSaves is RecordTags for a run, which has these checkpoints, oldest first.
 func (p Prefix) RecordSaves(ctx context.Context, cell *client.Cell, n layout.VolumeName, saves []checkpoint.Info, seen uint64) error {
 	return p.updateCatalog(ctx, cell, n, func(c *versions.Catalog, roots []repo.Root) error {
+		recorded := c.Run.Saves
 		c.Run = versions.Run{Highest: max(c.Run.Highest, seen)}
 		for i, s := range saves {
+			// Without its manifest, a save keeps its recorded time. A standby would otherwise remove its intact copy.
+			if old := slices.IndexFunc(recorded, func(r versions.Save) bool { return r.Step == s.Step }); old >= 0 && s.CreatedAt.IsZero() {
+				s.CreatedAt = recorded[old].TakenAt
+			}
 			name := format.StepName(s.Step)
 			if slices.ContainsFunc(roots, func(r repo.Root) bool { return r.Snapshot == name }) {
 				c.Run.Saves = append(c.Run.Saves, versions.Save{Step: s.Step, TakenAt: s.CreatedAt, Held: s.Held, Latest: i == len(saves)-1})

@@ -3,6 +3,7 @@ package checkpointcmd
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strconv"
@@ -32,7 +33,7 @@ func (a *app) list() *cobra.Command {
 		Use: "ls [RUN]", Short: "list checkpoints",
 		Args: func(c *cobra.Command, args []string) error { return cli.ExactArgs(min(len(args), 1))(c, args) },
 		Long: `List the checkpoints of one run, or of all runs, oldest first. Saves that are in progress
-or have failed are not listed.`,
+or have failed are not listed. A checkpoint that is unreadable is listed with its problem.`,
 		Example: "  strake checkpoint ls\n  strake checkpoint ls run1\n  strake checkpoint ls run1 --removed",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var run string
@@ -62,10 +63,18 @@ func printTable(w io.Writer, list []checkpoint.Info) {
 		if c.Held {
 			held = "yes"
 		}
-		rows = append(rows, []string{c.Run, strconv.FormatInt(c.Step, 10), strconv.Itoa(c.Ranks), layout.SizeText(uint64(c.Bytes)), c.CreatedAt.Format(time.DateTime),
-			held, cmp.Or(c.Job, "-")})
+		ranks, size, created := strconv.Itoa(c.Ranks), layout.SizeText(uint64(c.Bytes)), c.CreatedAt.Format(time.DateTime)
+		if c.CreatedAt.IsZero() {
+			ranks, size, created = "-", "-", "-"
+		}
+		rows = append(rows, []string{c.Run, strconv.FormatInt(c.Step, 10), ranks, size, created, held, cmp.Or(c.Job, "-")})
 	}
 	cli.Table(w, []string{"RUN", "STEP", "RANKS", "SIZE", "CREATED (UTC)", "HELD", "JOB"}, rows)
+	for _, c := range list {
+		if c.Problem != "" {
+			fmt.Fprintf(w, "\n! step %d of %s is unreadable: %s\n", c.Step, c.Run, c.Problem)
+		}
+	}
 }
 
 // removal says which checkpoints of a run to remove.
