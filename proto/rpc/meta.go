@@ -284,12 +284,16 @@ type reasons struct {
 type reason struct {
 	addr       string
 	text       string
-	leaderless bool // it answered, and knows no leader
+	leaderless bool   // it answered, and knows no leader
+	advice     string // the hint of its refusal of the caller's certificate
 }
 
 // note records an address's last error.
 func (r *reasons) note(addr string, err error) {
-	now := reason{addr, err.Error(), errs.KindOf(err) == errs.NotLeader && leaderOf(err) == ""}
+	now := reason{addr: addr, text: err.Error(), leaderless: errs.KindOf(err) == errs.NotLeader && leaderOf(err) == ""}
+	if errs.KindOf(err) == errs.Unauthenticated {
+		now.advice = errs.HintOf(err)
+	}
 	for i := range r.list {
 		if r.list[i].addr == addr {
 			r.list[i] = now
@@ -310,6 +314,11 @@ func (r reasons) hint() string {
 	if slices.ContainsFunc(r.list, func(one reason) bool { return one.leaderless }) {
 		return "a majority of the cell's metadata servers must run and reach each other to elect a leader: start them; if " +
 			"they are permanently lost: strake meta recover --help"
+	}
+	for _, one := range r.list { // A server that refuses the caller matters more than one that is gone.
+		if one.advice != "" {
+			return one.advice
+		}
 	}
 	return "check that a metadata server listens there, or name another: --cell HOST:PORT[,HOST:PORT...]"
 }

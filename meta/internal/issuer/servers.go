@@ -109,7 +109,7 @@ func (s *Service) MemberAccess(ctx context.Context, address string) *pb.RemoveMe
 // warnings about the rest of its machine's access.
 func (s *Service) accessOf(view *state.View, server place, all []place) (keys, warnings []string) {
 	if serverKeys.Count(view, server.key("")) == 0 {
-		return nil, []string{"the cell does not know its certificate, which stays valid; revoke it: strake ca revoke ROLE/NAME"}
+		return nil, []string{"the cell does not know its certificate, which stays valid; find its key with `strake access ls`, and revoke that: strake ca revoke KEY-ID"}
 	}
 	others := slices.DeleteFunc(all, func(p place) bool { return p == server })
 	for _, h := range serverKeys.All(view, server.key("")) {
@@ -118,7 +118,7 @@ func (s *Service) accessOf(view *state.View, server place, all []place) (keys, w
 		case user != "":
 			warnings = append(warnings, fmt.Sprintf("the certificate of %s stays valid, because %s; once no server needs it: strake ca revoke %s", h.Name, user, h.KeyID))
 		default:
-			keys, warnings = append(keys, h.KeyID), append(warnings, s.otherRoles(h)...)
+			keys, warnings = append(keys, h.KeyID), append(warnings, s.otherRoles(view, h)...)
 		}
 	}
 	slices.Sort(warnings)
@@ -138,12 +138,33 @@ func otherUser(view *state.View, others []place, keyID string) string {
 	return ""
 }
 
-// otherRoles warns of the certificates that have a server's name and another role.
-func (s *Service) otherRoles(h holder) (warnings []string) {
+// otherRoles warns of the certificates that have a server's name and another role. It names keys, because
+// a replacement machine may have the same name, or may get it later.
+func (s *Service) otherRoles(view *state.View, h holder) (warnings []string) {
 	for _, role := range identity.RoleNames() {
-		if name := role + "/" + path.Base(h.Name); name != h.Name && len(s.unrevoked(name)) > 0 {
-			warnings = append(warnings, fmt.Sprintf("%s stays valid; if the whole machine is retired: strake ca revoke %[1]s", name))
+		name := role + "/" + path.Base(h.Name)
+		if name == h.Name {
+			continue
+		}
+		for _, other := range s.unrevoked(name) {
+			switch twin, found := issuedWith(view, other, h.Name); {
+			case !found:
+				warnings = append(warnings, fmt.Sprintf("%s stays valid, and may be this machine's; check its key %s with `strake ca show` on the others", name, other.KeyID))
+			case twin.KeyID == h.KeyID:
+				warnings = append(warnings, fmt.Sprintf("its certificate %s stays valid; if the whole machine is retired: strake ca revoke %s", name, other.KeyID))
+			}
 		}
 	}
 	return warnings
+}
+
+// issuedWith returns the holder of a name that was certified closest in time to h, if one command may have certified both.
+func issuedWith(view *state.View, h holder, name string) (twin holder, found bool) {
+	nearest := time.Minute
+	for _, other := range holders.All(view, name+"/") {
+		if apart := time.Duration(other.FirstIssued - h.FirstIssued).Abs(); apart < nearest && h.FirstIssued != 0 {
+			twin, found, nearest = other, true, apart
+		}
+	}
+	return twin, found
 }

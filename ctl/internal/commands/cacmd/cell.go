@@ -71,7 +71,7 @@ func (a *app) checkNames(ctx context.Context, meta *rpc.Meta, roles identity.Rol
 	}
 	id.Role = identity.Client
 	if roles&id.Role != 0 && id.Name != "" {
-		tenants, _, _ := tenantsOf(ctx, meta, id.String()) // it only serves a warning
+		tenants, _, _ := holdersOf(ctx, meta, id.String()) // it only serves a warning
 		if others := slices.DeleteFunc(tenants, id.ActsFor); len(others) > 0 {
 			a.Warnf("%s is also a user of %s; to revoke only this one, add --tenant %s", id, strings.Join(others, ", "), id.Tenants[0])
 		}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -15,8 +16,13 @@ import (
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
 	"strake/internal/network"
+	"strake/proto/pb"
+	"strake/proto/rpc"
 	"strake/proto/trust"
 )
+
+// revocationCheckTimeout is short, because a renewal with the CA's key needs no cell.
+const revocationCheckTimeout = 2 * time.Second
 
 const caFlagHelp = "directory with the CA's key (default: this machine's metadata server's)"
 
@@ -133,11 +139,35 @@ any metadata server signs; the cell needs no quorum.`,
 			if failed != nil {
 				return failed
 			}
+			if authority != nil {
+				a.warnIfRevoked(cmd.Context(), dirs)
+			}
 			return a.printCredentials(dirs...)
 		},
 	}
 	c.Flags().StringVar(&from, "ca", "", caFlagHelp)
 	return c
+}
+
+// warnIfRevoked asks the cell about certificates that were renewed without it. It says nothing if no cell answers at once.
+func (a *app) warnIfRevoked(ctx context.Context, dirs []string) {
+	ctx, cancel := context.WithTimeout(ctx, revocationCheckTimeout)
+	defer cancel()
+	for _, dir := range dirs {
+		own, err := identity.Load(dir)
+		if err != nil {
+			continue
+		}
+		meta, err := rpc.NewMeta(a.Config.Cell, network.Policy{Network: a.Program.Network, Credentials: own})
+		if err != nil {
+			return
+		}
+		_, err = pb.NewTrustClient(meta.Leader()).GetTrust(ctx, &pb.GetTrustRequest{})
+		meta.Close()
+		if own.RevokedBy(err) {
+			a.Warnf("%s in %s is revoked, so the cell refuses it although it is renewed\n  issue a new certificate under another name: strake ca issue --help", own.Identity(), dir)
+		}
+	}
 }
 
 // renew has the authority sign, or the cell if it is nil. Credentials that lie beside the

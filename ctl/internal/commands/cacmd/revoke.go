@@ -76,7 +76,8 @@ shards unavailable.`,
 
 func (a *app) revoke(ctx context.Context, meta *rpc.Meta, subject string, all, yes bool) error {
 	parts, whose := strings.Split(subject, "/"), "its holders"
-	tenants, known, err := tenantsOf(ctx, meta, strings.Join(parts[:min(2, len(parts))], "/"))
+	tenants, keys, err := holdersOf(ctx, meta, strings.Join(parts[:min(2, len(parts))], "/"))
+	known := len(keys) > 0
 	switch {
 	case err != nil:
 		return err
@@ -90,6 +91,9 @@ func (a *app) revoke(ctx context.Context, meta *rpc.Meta, subject string, all, y
 			WithHint("choose one with --tenant, or give --all-tenants")
 	default:
 		whose = "its holders in every tenant"
+	}
+	if len(keys) > 1 && len(parts) == 2 {
+		a.Warnf("%d keys have this name, and revoking it ends all of them: %s\n  to revoke only one, give its ID; `strake access ls` shows when each was last used", len(keys), strings.Join(keys, ", "))
 	}
 	if !yes {
 		return errs.New(errs.InvalidArgument, "", "%s would lose access at once and for good, with any writes that they have not flushed", whose).WithHint("repeat with --yes")
@@ -110,20 +114,20 @@ func (a *app) revoke(ctx context.Context, meta *rpc.Meta, subject string, all, y
 	})
 }
 
-// tenantsOf returns the tenants of the known holders of a ROLE/NAME, and whether there are holders.
-func tenantsOf(ctx context.Context, meta *rpc.Meta, name string) (tenants []string, known bool, err error) {
+// holdersOf returns the tenants and the keys of the known holders of a ROLE/NAME.
+func holdersOf(ctx context.Context, meta *rpc.Meta, name string) (tenants, keys []string, err error) {
 	if own := meta.Pool().Policy().Credentials; own == nil || !own.Identity().Is(identity.Admin) {
-		return nil, false, nil // the audit log should show the refusal of what the caller came for
+		return nil, nil, nil // the audit log should show the refusal of what the caller came for
 	}
 	reply, err := pb.NewTrustClient(meta.Leader()).ListHolders(ctx, &pb.ListHoldersRequest{Name: name})
 	if errs.KindOf(err) == errs.Version { // an older cell knows none
-		return nil, false, nil
+		return nil, nil, nil
 	}
 	for _, h := range reply.GetHolders() {
-		tenants = append(tenants, h.GetTenants()...)
+		tenants, keys = append(tenants, h.GetTenants()...), append(keys, h.GetKeyId())
 	}
 	slices.Sort(tenants)
-	return slices.Compact(tenants), len(reply.GetHolders()) > 0, err
+	return slices.Compact(tenants), keys, err
 }
 
 func (a *app) revokedCommand() *cobra.Command {
