@@ -37,7 +37,12 @@ func (p Pattern) Matches(n VolumeName) bool {
 }
 
 // Covers is Matches for volumes, and leaves out those that strake creates for itself.
-func (p Pattern) Covers(n VolumeName) bool { return ReservedFor(n.Volume) == "" && p.Matches(n) }
+func (p Pattern) Covers(n VolumeName) bool {
+	return ReservedFor(n.Volume) == "" && !strings.HasPrefix(n.Volume, BenchmarkPrefix) && p.Matches(n)
+}
+
+// BenchmarkPrefix begins the names of the scratch volumes of strake's benchmarks.
+const BenchmarkPrefix = "strake-bench."
 
 // Outranks reports whether p is more specific than q: it has more literal characters in the tenant, or else in the name.
 func (p Pattern) Outranks(q Pattern) bool {

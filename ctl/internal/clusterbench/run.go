@@ -76,7 +76,7 @@ func (r *runner) run(ctx context.Context) error {
 
 // introduce has rank 0 compare the nodes' settings, and describe the nodes and the cell.
 func (r *runner) introduce(ctx context.Context) error {
-	self := Node{Rank: r.group.Rank, Host: r.group.Host, Cores: runtime.GOMAXPROCS(0)}
+	self := Node{Rank: r.group.Rank, Host: r.group.Host, Cores: runtime.GOMAXPROCS(0), MachineCores: machineCores()}
 	all, err := rendezvous.Gather(ctx, r.group, introduction{self, r.Settings})
 	if err != nil || self.Rank != 0 {
 		return err

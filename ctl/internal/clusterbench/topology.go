@@ -3,6 +3,7 @@ package clusterbench
 import (
 	"context"
 	"errors"
+	"os"
 	"strings"
 
 	"strake/client"
@@ -14,6 +15,8 @@ type Node struct {
 	Rank  int    `json:"rank"`
 	Host  string `json:"host"`
 	Cores int    `json:"cores"` // that it may use
+	// MachineCores is 0 if it is unknown. Both count each hardware thread as a core.
+	MachineCores int `json:"machine_cores,omitempty"`
 }
 
 // Cell describes the cell when the benchmark began. Health and ServersDown also cover the end of each run.
@@ -63,4 +66,15 @@ func (c *Cell) recordProblems(ctx context.Context, cell *client.Cell) error {
 	}
 	c.ServersDown = max(c.ServersDown, int(status.ServersDown))
 	return nil
+}
+
+// machineCores counts the machine's online processors, whichever of them this process may use.
+func machineCores() (cores int) {
+	stat, _ := os.ReadFile("/proc/stat") // Without it, the count is unknown.
+	for line := range strings.Lines(string(stat)) {
+		if strings.HasPrefix(line, "cpu") && !strings.HasPrefix(line, "cpu ") {
+			cores++
+		}
+	}
+	return cores
 }

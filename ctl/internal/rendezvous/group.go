@@ -154,7 +154,7 @@ func (g *Group) DataVolume(rank, n int) string {
 	return fmt.Sprintf("%sdata-%d-%d", g.prefix(), rank, n)
 }
 
-func (g *Group) prefix() string              { return "strake-bench." + g.Name + "." }
+func (g *Group) prefix() string              { return layout.BenchmarkPrefix + g.Name + "." }
 func (g *Group) gateName() string            { return g.prefix() + "gate" }
 func (g *Group) mailboxName(rank int) string { return fmt.Sprintf("%snode-%d", g.prefix(), rank) }
 

@@ -13,6 +13,7 @@ import (
 	"strake/ctl/internal/iotrace"
 	"strake/ctl/internal/profile"
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 const (
@@ -44,7 +45,7 @@ func Run(ctx context.Context, cell *client.Cell, plan *Plan, recorded *profile.P
 	if err != nil {
 		return nil, err
 	}
-	o.Volume = cmp.Or(o.Volume, "replay-"+strings.ToLower(rand.Text()[:12]))
+	o.Volume = cmp.Or(o.Volume, layout.BenchmarkPrefix+"replay-"+strings.ToLower(rand.Text()[:12]))
 	info, err := cell.CreateVolume(ctx, o.Volume, client.VolumeOptions{Size: size, K: o.K, M: o.M, Class: o.Class, Overcommit: true})
 	if errs.KindOf(err) == errs.AlreadyExists {
 		return nil, errs.New(errs.AlreadyExists, "replay", "volume %s exists, and a replay writes only to a volume that it creates", o.Volume).

@@ -94,7 +94,7 @@ func benchFlags(c *cobra.Command, o *bench.Options) {
 	f.IntVar(&o.Metas, "metas", 1, "metadata servers in the temporary cell: 1, 3 or 5")
 	f.StringVar(&o.Dir, "dir", "", "data directory of the temporary cell (default: the system's temporary directory)")
 	f.StringVar(&o.Emulate, "emulate-device", "", "throttle the temporary cell's devices: read=60MiB,write=60MiB,iops=4000,latency=100us")
-	f.StringVar(&o.Volume, "volume", "", "with --cell: the volume to create, measure and remove")
+	f.StringVar(&o.Volume, "volume", "", "with --cell: the volume to create, measure and remove; patterns of policies skip a name that begins with strake-bench.")
 	f.BoolVar(&o.Overwrite, "yes", false, "overwrite the volume if it exists")
 	f.StringVar(&o.Profile, "profile", "", "write CPU profiles of the clients to this directory")
 	_ = f.MarkHidden("profile")

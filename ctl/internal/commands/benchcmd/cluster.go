@@ -32,13 +32,14 @@ begin each case together. Rank 0 prints the total, the slowest node and the topo
 It measures the cell that other commands use, and starts no temporary one. In the case
 hotstart, all nodes read one tag. In the others, each node has volumes of its own. They are
 named strake-bench.NAME.*, and are removed at the end, or by the next run if this one is killed.
+The patterns of policies and standbys skip them.
 
 In JSON, each case has the total and the percentiles of all clients. Its nodes have the same
 for each node, over that node's own time. start_spread_ms is an upper bound on the time
 between the first and the last node's start. With --repeat, runs_mib_per_s has the total of
 each run, and the other figures are those of the median run.`,
 		Example: "  strake bench cluster --nodes 2 --rank 0 --cell 10.0.0.1:7400\n" +
-			"  srun --nodes 16 --exclusive strake bench cluster\n" +
+			"  srun --nodes 16 --exclusive --whole strake bench cluster\n" +
 			"  mpirun -n 16 strake bench cluster --case hotstart --size 64GiB -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if clean {

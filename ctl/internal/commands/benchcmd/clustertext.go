@@ -40,10 +40,25 @@ func clusterText(w io.Writer, r *clusterbench.Report) {
 	}
 	fmt.Fprintln(w)
 	cli.Table(w, []string{"CASE", "TOTAL MiB/s", "IOPS", "p50 us", "p99 us", "SLOWEST NODE", "ITS MiB/s", "OF THE MEAN"}, rows)
-	if cores == 1 {
-		warnings = append(warnings, "a node may use only one core; give it more with srun --cpus-per-task, mpirun --bind-to none, or the pod's CPU limit")
+	cli.PrintWarnings(w, append(warnings, coreWarnings(r.Nodes)...))
+}
+
+// coreWarnings warns if a node has one core, or if the nodes of a host together have at most half of its cores.
+func coreWarnings(nodes []clusterbench.Node) []string {
+	const advice = "give it more with srun --whole, mpirun --bind-to none, or the pod's CPU limit"
+	onHost := map[string]int{}
+	for _, n := range nodes {
+		onHost[n.Host] += n.Cores
 	}
-	cli.PrintWarnings(w, warnings)
+	for _, n := range nodes {
+		switch {
+		case n.Cores == 1:
+			return []string{"a node may use only one core; " + advice}
+		case 2*onHost[n.Host] <= n.MachineCores:
+			return []string{fmt.Sprintf("the node on %s may use only %d of its machine's %d cores; %s", n.Host, n.Cores, n.MachineCores, advice)}
+		}
+	}
+	return nil
 }
 
 func counted(n int, noun string) string {

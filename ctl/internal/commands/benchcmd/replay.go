@@ -47,7 +47,7 @@ in a temporary cell unless --cell is on the command line.`,
 	f.Int64Var(&o.requests, "requests", 0, "replay only this many requests from the start (default: all)")
 	f.StringVar(&o.only, "only", "", cli.OnlyUsage)
 	f.Var(&o.size, "size", "refuse a trace whose working set is larger, because the cell has to store it")
-	f.StringVar(&o.Volume, "volume", "", "name of the volume to create and remove; it must not exist (default: replay- and random letters)")
+	f.StringVar(&o.Volume, "volume", "", "name of the volume to create and remove; it must not exist (default: strake-bench.replay- and random letters)")
 	f.StringVar(&o.Class, "class", "", "QoS class of the volume (default: training)")
 	f.IntVar(&o.K, "k", 0, "data shards (default: the cell's default, 4 with six servers)")
 	f.IntVar(&o.M, "m", 0, "parity shards (default: the cell's default, 2 with six servers)")
