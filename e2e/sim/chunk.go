@@ -20,6 +20,7 @@ import (
 
 // chunkServer is one chunk server with one device.
 type chunkServer struct {
+	rack string // zone/rack; empty in most seeds
 	des.Process
 	s         *Sim
 	number    int

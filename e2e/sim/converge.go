@@ -51,6 +51,9 @@ func (s *Sim) converge() {
 			s.letGo()
 		}
 	}
+	if s.opts.racks() && s.Err == nil {
+		s.checkRacks()
+	}
 	if s.Err == nil {
 		s.meta.agree()
 		s.CheckSeals(s.meta.view())

@@ -18,7 +18,7 @@
 // of the seeds the cell is nearly full, and in some a quota limits the volumes. Some have two tiers of eight
 // servers (tiers.go), some change geometries (geometry.go), and some have a second tenant (tenants.go). Then
 // the network heals, the servers that are down come back, and the cell must converge. Every decision comes
-// from the seed.
+// from the seed. A range of seeds has zones and racks, which fail as a whole (racks.go).
 //
 // With Options.Files, three nodes use a file system instead (files.go). Its name server and the nodes are
 // the shipped code too, and internal/filework has their workload and checks.

@@ -42,7 +42,7 @@ func (c *chunkServer) register() {
 	sb := c.store.Superblock()
 	c.heardBack = false
 	addr := strconv.Itoa(c.number)
-	c.ask(&pb.RegisterServerRequest{Cell: uint64(disk.CellID), Uuid: sb.Server[:], DataAddress: addr, ControlAddress: addr,
+	c.ask(&pb.RegisterServerRequest{Cell: uint64(disk.CellID), Uuid: sb.Server[:], DataAddress: addr, ControlAddress: addr, Domain: c.domain(),
 		Devices: []*pb.Device{{Uuid: sb.UUID[:], TotalBytes: disk.Bytes / c.s.scale, Incarnation: uint64(sb.Incarnation), Tier: uint32(c.tier())}}},
 		func(r any, err error) {
 			if err != nil || c.serving {

@@ -36,7 +36,7 @@ const (
 	wideServers   = 12
 )
 
-func (o Options) wide() bool { return o.Seed >= firstWideSeed }
+func (o Options) wide() bool { return o.Seed >= firstWideSeed && !o.racks() }
 
 // Result is the outcome of a run.
 type Result struct {
@@ -205,6 +205,7 @@ func (s *Sim) build() {
 			heldUp: map[layout.ShardKey]*simclient.Read{}}
 		s.chunks = append(s.chunks, c)
 	}
+	s.drawRacks()
 	s.setUp()
 	clients := workload.Rival + 1
 	if s.habits.branches {
@@ -270,6 +271,9 @@ func (s *Sim) work() {
 		c.Start()
 	}
 	s.faults()
+	if s.opts.racks() {
+		s.rackOutages()
+	}
 	if s.habits.tiers {
 		s.moveVolumes()
 	}

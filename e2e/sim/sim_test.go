@@ -109,6 +109,14 @@ func TestWideWritersUnderFaults(t *testing.T) {
 	}
 }
 
+func TestRacksUnderFaults(t *testing.T) {
+	b := &batch{next: firstRackSeed, end: firstRackSeed + 10, rare: map[string]int{}}
+	b.run(Options{})
+	for _, f := range b.failed {
+		t.Error(f)
+	}
+}
+
 func TestFileSystemSeeds(t *testing.T) {
 	runSeeds(t, Options{Files: true}, 30, []string{"a missing name answered from a node's cache",
 		"a name server replaced", "a node's session expired", "a file read from a snapshot", "a writer of a file is told of a failure",
