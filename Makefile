@@ -6,7 +6,7 @@ COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
 PREFIX  ?= /usr/local
 ARCHES  ?= amd64 arm64
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
-LDFLAGS_GO = -ldflags "-s -w -X strake/ctl.Version=$(VERSION) -X strake/ctl.Commit=$(COMMIT)"
+LDFLAGS_GO = -ldflags "-s -w -X strake/ctl.Version=$(VERSION) -X strake/internal/release.Version=$(VERSION) -X strake/ctl.Commit=$(COMMIT)"
 BUILD   = CGO_ENABLED=0 $(GO) build -trimpath $(LDFLAGS_GO)
 # The RDMA binary links libibverbs statically. Names, users and zstd stay in Go, as in the default one.
 RDMA_TAGS  = strake_rdma,netgo,osusergo,pebblegozstd
@@ -377,7 +377,7 @@ bench-files: build ## a name server's rate, memory and failover, handovers, a sh
 	$(GO) test ./e2e/filesystems ./internal/files/names -p 1 -run '^$$' -bench . -skip '$(NAME_BENCHMARKS)' -benchtime 1x -timeout 30m
 	bin/strake bench kv
 
-NAME_BENCHMARKS = Benchmark(Tree|ShuffledReads|WritersBesideReaders|Import|ManyImports)$$
+NAME_BENCHMARKS = Benchmark(Tree|ShuffledReads|WritersBesideReaders|SaversBesideReaders|Import|ManyImports)$$
 bench-names: build ## a tree of small files, Python's imports on 1,000 nodes, and writers beside readers; needs root: [BASELINE=binary] [RUN=benchmark]
 	$(GO) test ./e2e/filesystems -run '^$$' -bench '$(or $(RUN),$(NAME_BENCHMARKS))' -benchtime 1x -timeout 0 -v -args -baseline=$(abspath $(BASELINE))
 

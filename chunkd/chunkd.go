@@ -79,8 +79,8 @@ type Server struct {
 // restarts in place when a restored metadata service gives it new ids, and when a disk
 // that hung during the start responds.
 //
-// Unlike with Start and Close, the metadata leader counts the server as down by the time that Run
-// returns. That takes 3 s if the leader is unreachable, or older than release 0.6.0.
+// Unlike with Start and Close, writers get up to 5 s to leave the server, and the metadata leader counts
+// the server as down by the time that Run returns. That takes 3 s if the leader is unreachable, or older than release 0.6.0.
 func Run(ctx context.Context, cfg Config) error {
 	cfg.daemon = true
 	if cfg.Ready != nil {
@@ -101,6 +101,7 @@ func Run(ctx context.Context, cfg Config) error {
 		s.announceReady()
 		select {
 		case <-ctx.Done():
+			s.awaitWriters()
 			return s.Close()
 		case <-s.renumbered:
 			_ = s.Close() // the next Start reports any failed device
@@ -210,6 +211,7 @@ func (s *Server) checkMetricsAddress(ctx context.Context) error {
 func (s *Server) serve() {
 	cfg := server.Config{Cell: s.identity.cell, Server: s.id, Limits: s.cfg.Limits, Policy: s.cfg.Policy, Logger: s.log, Yield: s.cfg.yield}
 	keep := janitor.Config{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: transport.Dialer(s.cfg.Policy), RDMA: s.cfg.Policy.RDMA, Logger: s.log, Yield: s.cfg.yield, BlockHashes: s.storesBlockHashes,
+		Unhashed:    s.noteUnhashed,
 		RebuildRate: s.cfg.Upkeep.RebuildRate, ScrubRate: s.cfg.Upkeep.ScrubRate, ScrubCycle: s.cfg.Upkeep.ScrubCycle, SweepEvery: s.cfg.Upkeep.SweepEvery}
 	for _, d := range s.devices {
 		cfg.Devices = append(cfg.Devices, server.Device{ID: d.store.Superblock().Device, Path: d.dir, Store: d.store, Sched: d.sched, Engine: d.engine,

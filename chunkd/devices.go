@@ -38,6 +38,8 @@ type device struct {
 	// closeStore closes the store once. The store stays set: a measurement may still be using it.
 	closeStore func() error
 
+	unhashed atomic.Uint64 // shards without block hashes, as the scrub counts them
+
 	// Found with the superblock.
 	absolute, resolved string // its path, before and after following symbolic links
 	metas              []string

@@ -1,6 +1,9 @@
 package chunkd
 
-import "strake/internal/formatlevel"
+import (
+	"strake/internal/formatlevel"
+	"strake/internal/layout"
+)
 
 // levelFile holds the format level that a device may hold, encoded like restoredFile. It exists
 // once the cell is finalized, so that the level outlasts a restore of older metadata. If it is
@@ -11,6 +14,15 @@ const levelFile = "LEVEL"
 // open. It is up to date before the server takes writes, and changes only from false to true.
 func (s *Server) storesBlockHashes() bool {
 	return formatlevel.Level(s.level.Load()) >= formatlevel.BlockHashes
+}
+
+// noteUnhashed takes the number of a device's shards that lack block hashes, for the heartbeats.
+func (s *Server) noteUnhashed(id layout.DeviceID, shards int) {
+	for _, d := range s.devices {
+		if d.store.Superblock().Device == id {
+			d.unhashed.Store(uint64(shards))
+		}
+	}
 }
 
 // learnLevel raises the server's level to one that the cell has reached, as far as this program

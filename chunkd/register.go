@@ -144,7 +144,7 @@ func (s *Server) report() []*pb.Device {
 		}
 		list = append(list, &pb.Device{Id: uint64(super.Device), Uuid: super.UUID[:], TotalBytes: usage.Total, UsedBytes: usage.Stored,
 			ReservedBytes: usage.Reserved - min(usage.Reserved, usage.Stored), OtherBytes: usage.Other, Incarnation: uint64(super.Incarnation), Path: d.dir, State: state, Tier: uint32(s.cfg.Tier),
-			FileSystem: d.condition.fileSystem.Load(), Fault: d.fault(state)})
+			FileSystem: d.condition.fileSystem.Load(), Fault: d.fault(state), ShardsWithoutHashes: d.unhashed.Load()})
 	}
 	return list
 }
@@ -191,9 +191,14 @@ func (s *Server) heartbeats(ctx context.Context) {
 	}
 }
 
+// bareHeartbeat returns a heartbeat without measurements.
+func (s *Server) bareHeartbeat() *pb.HeartbeatRequest {
+	return &pb.HeartbeatRequest{Server: uint64(s.id), Devices: s.report(), DataAddress: s.dataAddress, Restored: s.restored.Load(),
+		NewestLevel: uint32(formatlevel.Newest), FormatLevel: s.level.Load()}
+}
+
 func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err error) {
-	req := &pb.HeartbeatRequest{Server: uint64(s.id), Devices: s.report(), DataAddress: s.dataAddress, Restored: s.restored.Load()}
-	req.NewestLevel, req.FormatLevel = uint32(formatlevel.Newest), s.level.Load()
+	req := s.bareHeartbeat()
 	for _, b := range s.unused {
 		req.Unused = append(req.Unused, &pb.UnusedDevice{Path: b.dir, Reason: b.err.Error(), Hint: errs.HintOf(b.err)})
 	}

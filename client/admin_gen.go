@@ -57,7 +57,7 @@ type VolumeOptions = admin.VolumeOptions
 //		LostHint      string // what to do about them
 //		Losses        []Loss
 //		RemovedAt     time.Time
-//		Snapshots     uint64 // tags and automatic ones among them
+//		Snapshots     uint64 // including tags and automatic snapshots
 //		SnapshotBytes uint64 // space that only snapshots use; set only by Cell.Volume
 //		LiveBytes     uint64 // live data as of the newest map checkpoint, excluding parity
 //		Inherited     uint64 // the part of LiveBytes shared with the origin
@@ -80,15 +80,16 @@ type VolumeOptions = admin.VolumeOptions
 //		FamilyID uint64
 //		// Limit is the rate limit that SetVolumeQoS has set.
 //		Limit Rate
-//		// FileSystem says that it stands for a file system. Size, StoredBytes, ReservedBytes and Health are then those of all of that.
+//		// FileSystem reports that the volume represents a file system. Size, StoredBytes, ReservedBytes and Health then
+//		// describe the whole file system.
 //		FileSystem bool
 //		// ReshapeBytes is what it and its snapshots still store in a former geometry, with parity.
 //		ReshapeBytes uint64
 //		// WaitsFor says why a change of its geometry or tier cannot finish; advice follows after a newline.
 //		// Only Cell.Volume sets it, and the next three.
 //		WaitsFor string
-//		// Tolerance is how many servers may be lost of the weakest segment that it reads. It is below M
-//		// while data has a former geometry, or if data that it shares with its origin has fewer parity shards.
+//		// Tolerance is how many server failures the weakest segment that it reads can survive. It is below M while data has
+//		// a former geometry, or if data that it shares with its origin has fewer parity shards.
 //		Tolerance int
 //		// Weakest is the geometry of that segment, such as 2+1, if Tolerance is below M.
 //		Weakest string
@@ -203,7 +204,7 @@ func (c Cell) UndeleteVolume(ctx context.Context, name string, id uint64) (Volum
 //		// Evicted is set while a tag's data is in an archive and not on flash. EvictionEpoch is for EvictTag.
 //		Evicted       *Eviction
 //		EvictionEpoch uint64
-//		// VolumeID is the ID that its volume had when it was taken, or that of the restore that made it.
+//		// VolumeID is the ID that its volume had when it was taken, or the ID of the restore that created it.
 //		VolumeID uint64
 //
 //		// The remaining fields are set only by Cell.Snapshot, and the last three by SnapshotsWithSpace.
@@ -401,12 +402,13 @@ type Rate = admin.Rate
 //		Weight      int64 // relative share of the unreserved capacity
 //		Reservation Rate
 //		Limit       Rate
-//		Target      time.Duration // of one request at a device while the class is in use; 0: none
-//		SLO         time.Duration
-//		SLOBytes    int64  // the objective is for requests of at most that; 0: any
-//		Changed     uint64 // the version of these settings; 0 for the built-in ones
-//		DSCP        uint32 // marks the packets of its data connections, 0 to 63; 0: unmarked
-//		Enforce     bool   // classes of lower weight are slowed to keep the SLO
+//		// Target is the latency target for one request at a device while the class is in use; 0 means none.
+//		Target   time.Duration
+//		SLO      time.Duration
+//		SLOBytes int64  // the SLO applies to requests up to this size; 0: any size
+//		Changed  uint64 // the version of these settings; 0 for the built-in ones
+//		DSCP     uint32 // marks the packets of its data connections, 0 to 63; 0: unmarked
+//		Enforce  bool   // classes of lower weight are slowed to keep the SLO
 //	}
 type Class = admin.Class
 
@@ -447,7 +449,7 @@ func (c Cell) SetVolumeQoS(ctx context.Context, name string, change QoSChange) (
 //		TTL    time.Duration
 //		Left   time.Duration // until it expires
 //		Served Rate          // the tenant's current cell-wide rate in the class
-//		Tier   string        // whose capacity it is admitted against; "" is hot
+//		Tier   string        // the tier whose capacity it is admitted against; "" is hot
 //
 //		// Bound reports whether I/O has named the job in about the last ten seconds, and Delivered
 //		// is the current rate of that I/O at the chunk servers.
@@ -457,7 +459,8 @@ func (c Cell) SetVolumeQoS(ctx context.Context, name string, change QoSChange) (
 //		// zero when the metadata leader changes.
 //		Stall time.Duration
 //
-//		// CheckpointBytes a second are reserved for the job's I/O in the class checkpoint, in addition to Rate.
+//		// CheckpointBytes is the rate, in bytes per second, reserved for the job's I/O in the checkpoint class, in addition
+//		// to Rate.
 //		CheckpointBytes     int64
 //		CheckpointDelivered Rate
 //	}
@@ -485,7 +488,7 @@ type Admission = admin.Admission
 //
 //	type Capacity struct {
 //		Total      Rate // of the hot tier, excluding its largest server
-//		Warm       Rate // the same of the warm tier
+//		Warm       Rate // the same for the warm tier
 //		Devices    []DeviceCapacity
 //		Unmeasured int
 //	}
@@ -574,6 +577,8 @@ func (c Cell) Reservations(ctx context.Context, job string) ([]Reservation, Capa
 //		// level, or else of one host: "yes", "no" or "unknown". MetadataCoverText says that in words.
 //		MetadataCovered   string
 //		MetadataCoverText string
+//		// ShardsWithoutHashes counts the shards from before the cell was finalized that a scrub has yet to give block hashes.
+//		ShardsWithoutHashes uint64
 //	}
 type CellStatus = admin.CellStatus
 

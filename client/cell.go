@@ -192,8 +192,9 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	}
 	c := &Cell{cfg: cfg.withJob(), rdmaWorks: new(atomic.Bool)}
 	c.linkBackend()
+	host, _ := os.Hostname() // Without a name, the leader shows the address.
 	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
-		session.Config{Owner: cfg.Owner, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, MismatchLog: *privatefield.In(&cfg.mismatchLog),
+		session.Config{Owner: cfg.Owner, Host: host, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, MismatchLog: *privatefield.In(&cfg.mismatchLog),
 			Waiting: cfg.Waiting, WaitForServers: cfg.WaitForServers})
 	if err != nil {
 		return nil, cfg.adviseVariables(cfg.explainLogin(err))

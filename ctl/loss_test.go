@@ -123,21 +123,22 @@ func TestLossIsToldAndHasAWayOut(t *testing.T) {
 			c.down(c.at(layout.ServerID(p.Server)))
 		}
 		c.comesToSay("status", 2, "3 down", "in volumes v, w\n  bring back chunk servers",
-			"\n  failing that:\n    1. save what can be read: strake volume export NAME FILE --salvage\n    2. remove")
+			"!has lost", "unreadable while too many shards are offline", "\n  only if that is impossible:\n    1. save what can be read: strake volume export NAME FILE --salvage\n    2. remove")
 		if n := c.devices("up"); n != 3 {
 			t.Errorf("%d devices are up on three servers", n)
 		}
 		for _, name := range []string{"v", "w"} {
 			way := "export " + name + " FILE --salvage"
-			c.says("volume recover "+name, 1, "1 segment has lost", way)
+			c.says("volume recover "+name, 1, "1 segment is unreadable", way)
 			c.says("volume recover "+name+" --accept-loss-after 0 --yes", 1, way)
 			c.says("volume show "+name, 0, way, "!idle")
 			c.says("explain volume "+name, 0, way, "!all their shards")
 			c.salvaged(name, content, 0, 2<<20)
 		}
-		c.says("volume export v@s "+filepath.Join(t.TempDir(), "out"), 1, "strake explain volume v\n", "export v@s FILE --salvage")
+		c.says("volume export v@s "+filepath.Join(t.TempDir(), "out"), 1, "strake explain volume v\n", "!--salvage")
 		c.salvaged("v@s", content, 3<<20+5, 1<<20-5)
-		c.says("volume ls", 0, "lost", "idle")
+		c.says("volume ls", 0, "unreadable", "!lost", "idle")
+		c.says("volume ls -o json", 0, `"state": "lost"`)
 		c.says("volume recover sound", 0, "nothing is lost")
 		c.says("volume export sound - --bytes 1 --salvage", 0)
 		c.says(fmt.Sprint("device replace --yes --at-risk ", gone[0].Device), 1, "--salvage")
@@ -173,7 +174,7 @@ func TestRotCostsASalvageItsBlocksAloneAndBlamesNoServer(t *testing.T) {
 			must(t, f.Close())
 		}
 		c.salvaged("v", content, 0, 9*layout.BlockSize)
-		c.says("status", 2, "1 lost", "damaged", "--salvage", "!bring")
+		c.says("status", 2, "1 unreadable", "1 segment has lost", "damaged", "--salvage", "!bring")
 		c.says("explain volume v", 0, "damaged", "!bring")
 		c.says("rebuild status", 0, "!bring")
 		c.says("volume rm v --now --yes", 0)

@@ -188,7 +188,7 @@ func TestErrorsAsJSONHaveTheirShape(t *testing.T) {
 // compares the table with the command tree.
 var verbs = []string{
 	"dev", "meta serve", "meta add", "meta rm", "chunkd serve",
-	"status", "health", "cell ls", "cell show", "cell set", "cell finalize", "server ls", "server drain", "server undrain", "server rm", "server calibrate",
+	"status", "health", "cell ls", "cell show", "cell set", "cell releases", "cell finalize", "server ls", "server drain", "server undrain", "server rm", "server calibrate",
 	"device replace", "rebuild status", "rebalance start", "rebalance status", "rebalance stop", "rebalance pause", "rebalance resume", "scrub start", "scrub status",
 	"fs create", "fs ls", "fs show", "fs usage", "fs locks", "fs set", "fs upgrade", "fs rm", "fs check", "fs repair",
 	"fs quota set", "fs quota ls", "fs quota rm",

@@ -124,7 +124,7 @@ func TestWhatCannotBeDecidedIsExplainedAndCanBeGivenUp(t *testing.T) {
 			blames(t, r.Stderr, segments, down)
 			r = strake(t, c, 0, "explain", "volume", "v")
 			blames(t, r.Stdout, segments, down)
-			for _, want := range []string{"not healthy", "can't be recovered", "which is down", "writes are stalled"} {
+			for _, want := range []string{"not healthy", "waits for its recovery", "which is down", "writes are stalled"} {
 				if !strings.Contains(r.Stdout, want) {
 					t.Errorf("explain does not say %q:\n%s", want, r.Stdout)
 				}

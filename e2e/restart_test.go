@@ -75,3 +75,24 @@ func TestServersReportReadinessWithAndWithoutALeader(t *testing.T) {
 		expect("READY=1")
 	}
 }
+
+func TestWritersLeaveAServerBeforeItStops(t *testing.T) {
+	c := start(t, cluster.Options{Chunkds: 6})
+	create(t, c, "v", volumeBlocks)
+	cell, err := client.Dial(t.Context(), client.Config{Addresses: c.Cell})
+	check(t, err)
+	defer cell.Close()
+	v, err := cell.Open(t.Context(), "v", client.OpenOptions{Write: true})
+	check(t, err)
+	_, err = v.WriteAt(make([]byte, 256<<10), 0) // It is not flushed, so a failover would send it again.
+	check(t, err)
+	check(t, c.Chunkds[0].Stop())
+	_, err = v.WriteAt(make([]byte, 256<<10), 0)
+	check(t, err)
+	check(t, v.Flush(t.Context()))
+	gaveUp := strings.Contains(c.Chunkds[0].Tail(20), "stopping although")
+	if moved := v.Stats().Moves; moved != 0 && !gaveUp { // On a very slow machine, the 5 s may pass.
+		t.Errorf("the writer has failed over %d times", moved)
+	}
+	check(t, v.Close())
+}

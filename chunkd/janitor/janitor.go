@@ -33,7 +33,9 @@ type Config struct {
 	SweepEvery  time.Duration     // how often to look for orphan shards; 0: every hour
 	Yield       *cpuyield.Yielder // the server's; may be nil
 	Logger      *slog.Logger
-	BlockHashes func() bool // reports whether deep scrubs add block hashes to older shards; may be nil
+	BlockHashes func() bool // reports whether scrubs add block hashes to older shards; may be nil
+	// Unhashed is called when the number of a device's shards that lack them has changed. It may be nil.
+	Unhashed func(device layout.DeviceID, shards int)
 }
 
 // Defaults of Config.
@@ -52,7 +54,7 @@ type Janitor struct {
 func New(cfg Config) *Janitor {
 	r := rebuild.New(rebuild.Config{Cell: cfg.Cell, Devices: cfg.Devices, Dial: cfg.Dial, RDMA: cfg.RDMA, Made: cfg.Made, Rate: cfg.RebuildRate, Yield: cfg.Yield})
 	return &Janitor{r, scrub.New(scrub.Config{Server: cfg.Server, Devices: cfg.Devices, Meta: cfg.Meta, Rebuilder: r, Gone: cfg.Gone,
-		Rate: cfg.ScrubRate, Cycle: cfg.ScrubCycle, SweepEvery: cfg.SweepEvery, Logger: cfg.Logger, BlockHashes: cfg.BlockHashes})}
+		Rate: cfg.ScrubRate, Cycle: cfg.ScrubCycle, SweepEvery: cfg.SweepEvery, Logger: cfg.Logger, BlockHashes: cfg.BlockHashes, Unhashed: cfg.Unhashed})}
 }
 
 // RebuildShards implements pb.ChunkServer.

@@ -67,6 +67,8 @@ type CellStatus struct {
 	// level, or else of one host: "yes", "no" or "unknown". MetadataCoverText says that in words.
 	MetadataCovered   string `json:"metadata_covered,omitempty"`
 	MetadataCoverText string `json:"metadata_cover_text,omitempty"`
+	// ShardsWithoutHashes counts the shards from before the cell was finalized that a scrub has yet to give block hashes.
+	ShardsWithoutHashes uint64 `json:"shards_without_hashes,omitempty"`
 }
 
 // MemberStatus is one metadata server.
@@ -127,6 +129,7 @@ func (c *Client) Status(ctx context.Context) (CellStatus, error) {
 		FormatLevel: r.FormatLevel, Finalized: r.Finalized, RollbackTo: r.RollbackTo, FeaturesOff: r.FeaturesOff,
 		DataBytes: r.DataBytes, RoomBytes: r.RoomBytes, RoomGeometry: r.RoomGeometry,
 		CanLose: r.CanLose, CanLoseText: r.CanLoseText, MetadataCovered: r.MetadataCovered, MetadataCoverText: r.MetadataCoverText,
+		ShardsWithoutHashes: r.ShardsWithoutHashes,
 	}
 	for _, m := range r.Members {
 		s.Members = append(s.Members, MemberStatus{m.Address, m.Leader, m.Voter, m.Reachable, m.Lag})

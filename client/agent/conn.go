@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/internal/errs"
+	"strake/internal/privatefield"
 	wire "strake/proto/agent"
 )
 
@@ -44,7 +45,12 @@ type Options struct {
 	WaitForAgent bool
 	// Logger, if not nil, reports what a request is waiting for after 10 s, and then every minute.
 	Logger *slog.Logger
+
+	mountRelease
 }
+
+// mountRelease lets strake's own mount command name its release to the agent.
+type mountRelease = privatefield.Value[string]
 
 // Conn is a connection to an agent. It runs one request at a time and is not safe for
 // concurrent use. A context that ends during a request may break the connection.
@@ -79,7 +85,8 @@ func connect(ctx context.Context, path string, o Options) (*Conn, error) {
 		o.Cell = ""
 	}
 	o.Socket = path
-	if err := c.Call(ctx, "hello", wire.Hello{Version: wire.Version, Cell: o.Cell, Job: o.Job, Class: o.Class}, &c.Agent); err != nil {
+	hello := wire.Hello{Version: wire.Version, Cell: o.Cell, Job: o.Job, Class: o.Class, MountRelease: *privatefield.In(&o)}
+	if err := c.Call(ctx, "hello", hello, &c.Agent); err != nil {
 		_ = c.Close()
 		return nil, errs.Wrap(err, "connect to the agent at %s", path)
 	}

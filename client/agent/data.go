@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"strake/client"
+	"strake/internal/agentwire"
 	"strake/internal/calltime"
 	"strake/internal/errs"
 	wire "strake/proto/agent"
@@ -58,10 +59,14 @@ func (c *session) read(ctx context.Context, r *request) error {
 	if err == nil {
 		err = t.volume.reader.ReadBatchIn(ctx, t.class, r.batch)
 	}
-	if err == nil {
-		r.value = total
+	if err != nil {
+		return err
 	}
-	return err
+	r.value = total
+	if r.Flags&agentwire.ReportPressure != 0 {
+		r.result = encodePressure(ctx)
+	}
+	return nil
 }
 
 func (c *session) write(ctx context.Context, r *request) error {

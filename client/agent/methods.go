@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"strake/internal/errs"
+	"strake/internal/rpcnotice"
 	wire "strake/proto/agent"
 )
 
@@ -70,11 +71,26 @@ func (c *session) call(ctx context.Context, r *request) error {
 	if run == nil {
 		return errs.New(errs.InvalidArgument, "", "unknown method %.64q", call.Method).WithHint("check that the library is not newer than the agent")
 	}
+	ctx, notices := rpcnotice.Collect(ctx)
 	result, err := run(ctx, c, call.Params)
 	if err != nil {
 		return err
 	}
-	return r.setResult(result)
+	return r.setResult(withNotices(result, notices.Texts()))
+}
+
+// withNotices adds the metadata leader's notices to a result, such as that the call has created a tenant.
+func withNotices(result any, notices []string) any {
+	if len(notices) == 0 {
+		return result
+	}
+	var fields map[string]json.RawMessage
+	encoded, err := json.Marshal(result)
+	if err != nil || json.Unmarshal(encoded, &fields) != nil || fields == nil {
+		return result
+	}
+	fields["notices"], _ = json.Marshal(notices) // strings always encode
+	return fields
 }
 
 func (r *request) setResult(result any) (err error) {
@@ -112,6 +128,7 @@ func (c *session) hello(ctx context.Context, r *request) error {
 	}
 	c.cell = c.cell.ForJob(p.Job, "")
 	c.class, c.job = p.Class, c.server.jobs.join(p.Job)
+	c.noteMount(p)
 	return r.setResult(wire.Welcome{Version: wire.Version, Release: cfg.Release, Cell: cfg.Client.Addresses, CellID: c.cell.ID(),
 		PID: os.Getpid(), Cache: c.server.cache.enabled(), Private: cfg.IdleTimeout > 0,
 		Optional: cfg.CacheDir == "" && !c.server.metered.Load()})

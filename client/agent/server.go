@@ -117,6 +117,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	s.running.Go(func() { s.accept(ctx, s.listener, "") })
 	s.running.Go(func() { s.serveTenantSockets(ctx) })
 	s.running.Go(func() { s.watch(ctx) })
+	s.running.Go(func() { s.reportMounts(ctx) })
 	return s, nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
+	"strake/internal/pb/opspb"
 	wire "strake/proto/agent"
 )
 
@@ -49,6 +50,7 @@ type session struct {
 	cell  *client.Cell
 	job   *job
 	class string
+	mount atomic.Pointer[opspb.Mount] // nil unless the program is a mount
 
 	slots   chan struct{} // one element for each concurrent request
 	running sync.WaitGroup

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/agentwire"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
 	"strake/internal/privatefield"
@@ -212,13 +213,15 @@ func (s *Shared) read(ctx context.Context, l *lane, ranges []client.Range) error
 	var body []byte
 	var targets [][]byte
 	used := 0
-	request := wire.Request{Op: wire.OpRead, Handle: l.handle.Handle, Buffer: l.buffer.Number}
+	request := wire.Request{Op: wire.OpRead, Handle: l.handle.Handle, Buffer: l.buffer.Number, Flags: agentwire.ReportPressure}
 	send := func() (err error) {
+		var pressure []byte
 		if iotimeout.Has(ctx) {
-			err = s.doExcludingLimit(ctx, l.conn, request, body)
+			pressure, err = s.doExcludingLimit(ctx, l.conn, request, body)
 		} else {
-			_, _, err = l.conn.Do(ctx, request, body)
+			_, pressure, err = l.conn.Do(ctx, request, body)
 		}
+		notePressure(ctx, pressure)
 		for i, from := 0, l.buffer.Bytes; err == nil && i < len(targets); i++ {
 			from = from[copy(targets[i], from):]
 		}

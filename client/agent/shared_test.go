@@ -3,13 +3,18 @@ package agent
 import (
 	"context"
 	"net"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"strake/client"
+	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
+	"strake/internal/leaderlink"
+	"strake/internal/pb/opspb"
+	"strake/internal/privatefield"
 	"strake/internal/task"
 	wire "strake/proto/agent"
 )
@@ -70,4 +75,76 @@ func TestAnIOTimeoutEndsAReadFromAStuckAgent(t *testing.T) {
 	ctx, cancel := iotimeout.With(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	n.refused("a read", shared.ReadBatch(ctx, []client.Range{{Buf: make([]byte, 1)}}), errs.Deadline)
+}
+
+func TestAMountBehindTheAgentIsListedWithItsRelease(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, 0)
+	n.importFiles("d@v1", map[string][]byte{"f": {1}})
+	for job, release := range map[string]string{"trainer": "", "models": "9.9"} {
+		o := Options{Socket: n.cfg.Socket, Job: job}
+		*privatefield.In(&o) = release
+		shared, err := OpenShared(t.Context(), "d@v1", o)
+		n.must(err)
+		defer shared.Close()
+	}
+	leader := opspb.NewOperationsClient(leaderlink.Of(n.admin))
+	_, err := leader.ReportMounts(t.Context(), &opspb.ReportMountsRequest{Host: "gpu7", Mounts: n.server.mounts()})
+	n.must(err)
+	reply, err := leader.ListReleases(t.Context(), &opspb.ListReleasesRequest{})
+	n.must(err)
+	mounts := slices.DeleteFunc(reply.Programs, func(p *opspb.Program) bool { return p.Host != "gpu7" })
+	if len(mounts) != 1 || mounts[0].Release != "9.9" {
+		t.Errorf("the mounts are %v, want one of release 9.9", mounts)
+	}
+}
+
+func TestACallThatCreatesATenantSaysSo(t *testing.T) {
+	t.Parallel()
+	a := startNode(t, 0).connect("")
+	for _, want := range []int{1, 0} {
+		var result struct {
+			Handle  uint32
+			Notices []string
+		}
+		a.must(a.call("checkpoint.begin", map[string]any{"name": "visoin/run", "step": want}, &result))
+		if result.Handle == 0 || len(result.Notices) != want {
+			t.Errorf("got %+v, want a handle and %d notices", result, want)
+		}
+	}
+}
+
+func TestAMountLearnsOfACrowdThroughTheAgent(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, 0)
+	n.importFiles("d@v1", map[string][]byte{"f": randomBytes(1 << 20)})
+	shared, err := OpenShared(t.Context(), "d@v1", Options{Socket: n.cfg.Socket})
+	n.must(err)
+	defer shared.Close()
+	read := func() context.Context {
+		ctx := calltime.Begin(t.Context(), time.Now())
+		n.must(shared.ReadBatch(ctx, []client.Range{{Buf: make([]byte, 4096)}}))
+		return ctx
+	}
+	if ctx := read(); calltime.WasCrowded(ctx) || calltime.WasThrottled(ctx) {
+		t.Error("an idle cell has asked for restraint")
+	}
+	n.server.mu.Lock()
+	for s := range n.server.sessions {
+		if v, err := held[*volume](s, 1); err == nil {
+			v.reader = crowdedReader{v.reader}
+		}
+	}
+	n.server.mu.Unlock()
+	if ctx := read(); !calltime.WasCrowded(ctx) || calltime.WasThrottled(ctx) {
+		t.Error("the crowd has not reached the mount")
+	}
+}
+
+// crowdedReader stands for chunk servers that report a crowd, which takes dozens of readers.
+type crowdedReader struct{ batchReader }
+
+func (r crowdedReader) ReadBatchIn(ctx context.Context, class string, ranges []client.Range) error {
+	calltime.NoteCrowded(ctx)
+	return r.batchReader.ReadBatchIn(ctx, class, ranges)
 }

@@ -95,7 +95,7 @@ func askWhy(ctx context.Context, o Options, name string) string {
 
 // doExcludingLimit is Do for a context of package iotimeout. Only the agent knows when a request waits for the volume's
 // limit, so it runs the clock, and this side only checks that the agent still answers.
-func (s *Shared) doExcludingLimit(ctx context.Context, conn *Conn, r wire.Request, body []byte) (err error) {
+func (s *Shared) doExcludingLimit(ctx context.Context, conn *Conn, r wire.Request, body []byte) (result []byte, err error) {
 	resume := iotimeout.Pause(ctx)
 	defer func() { resume(errors.Is(err, errs.Deadline)) }()
 	deadline, _ := ctx.Deadline()
@@ -106,11 +106,11 @@ func (s *Shared) doExcludingLimit(ctx context.Context, conn *Conn, r wire.Reques
 	defer stopGreeting()
 	defer time.AfterFunc(interval, func() { stop(s.awaitSilence(greeting, interval)) }).Stop()
 	r.Flags |= wire.ExcludeLimit
-	_, _, err = conn.Do(watching, r, body)
+	_, result, err = conn.Do(watching, r, body)
 	if ctx.Err() == nil && watching.Err() != nil {
-		return context.Cause(watching) // even after a reply, because the connection may be closed
+		return nil, context.Cause(watching) // even after a reply, because the connection may be closed
 	}
-	return err
+	return result, err
 }
 
 // awaitSilence greets the agent at an interval, until it takes that long to answer or ctx ends.

@@ -33,7 +33,13 @@ func TestHashesProtectAReleasesShardsAndClients(t *testing.T) {
 
 		c.replace(c.current, c.Servers()...)
 		c.finalize("")
-		c.awaitComparedParity(c.current, volumeSize)
+		lacksHashes := func() bool { return strings.Contains(c.try(c.current, "status").Stdout, "no block hashes yet") }
+		c.eventually(lacksHashes)
+		c.eventually(func() bool { // The segment that needs a repair takes a second cycle.
+			c.run(c.current, "scrub start")
+			c.comparedParity(c.current)
+			return !lacksHashes()
+		})
 		c.eventually(func() bool { return c.readsRight("damaged") })
 
 		holder := c.misdirect("whole")

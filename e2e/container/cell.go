@@ -38,6 +38,7 @@ type Options struct {
 	Images  Images
 	Meta    int  // metadata servers, default 3
 	Chunkds int  // chunk servers, default 8
+	Racks   int  // that the chunk servers are dealt to in turn; 0: they name none
 	Etcd    bool // they find each other there; else by a list of addresses
 	Secure  bool // etcd wants certificates and a password
 	// Credentials gives each server an empty volume for them.
@@ -125,8 +126,12 @@ func (c *Cell) define() {
 	}
 	for i := range c.opts.Chunkds {
 		name := fmt.Sprintf("chunkd-%d", i+1)
-		c.Chunkds = append(c.Chunkds, c.server(name, []string{"chunkd", "serve", "--device", data, "--listen", "0.0.0.0:7410", "--" + network.InsecureFlag,
-			"--advertise", name + ":7410", "--advertise-control", name + ":8410"}))
+		args := []string{"chunkd", "serve", "--device", data, "--listen", "0.0.0.0:7410", "--" + network.InsecureFlag,
+			"--advertise", name + ":7410", "--advertise-control", name + ":8410"}
+		if c.opts.Racks > 0 {
+			args = append(args, "--domain", fmt.Sprintf("zone/rack%d/%s", i%c.opts.Racks, name))
+		}
+		c.Chunkds = append(c.Chunkds, c.server(name, args))
 	}
 }
 

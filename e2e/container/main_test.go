@@ -102,8 +102,9 @@ type load struct {
 	cell    *container.Cell
 	node    *container.Node
 	plan    []string
-	checker string // the image of the program that checks the volume
-	rolling bool   // no read may take over 2 s, with -bars: servers are restarted or replaced in turn
+	check   []string // the arguments that verify its volume, once it has ended
+	checker string   // the image of the program that checks the volume
+	rolling bool     // no read may take over 2 s, with -bars: servers are restarted or replaced in turn
 }
 
 var volumes struct {
@@ -178,7 +179,8 @@ func (l *load) end() {
 	if *bars && l.rolling && slowest > 2000 {
 		l.t.Errorf("a read took %d ms", slowest)
 	}
-	l.verify(append([]string{"check", "--last", fmt.Sprint(began)}, l.plan...))
+	l.check = append([]string{"check", "--last", fmt.Sprint(began)}, l.plan...)
+	l.verify(l.check)
 }
 
 // crash kills the workload; the volume must hold a prefix with all that was flushed.

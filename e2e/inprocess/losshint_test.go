@@ -33,7 +33,7 @@ func TestARestoredCellAdvisesToStartServersThatItDoesNotKnow(t *testing.T) {
 		}
 		KillAll(s.Chunkds[3:]...)
 		restore()
-		s.advises("the backup does not know.*failing that:.*strake volume export")
+		s.advises("the backup does not know.*only if that is impossible:.*strake volume export")
 	})
 }
 

@@ -81,6 +81,10 @@ type Gap struct{ After, Before Clock }
 
 // IndexDamaged returns the error for a file system or snapshot whose index cannot be loaded.
 func IndexDamaged(name string, cause error) error {
+	if errs.KindOf(cause) == errs.Undecided { // Programs have always got Corrupt for this.
+		return errs.As(cause, errs.Corrupt, "its index waits for its recovery").(*errs.Error).
+			WithHint("see which servers it needs: strake status")
+	}
 	return errs.As(cause, errs.Corrupt, "its index is damaged").(*errs.Error).
 		WithHint("read the files that are left: strake mount %s DIR --salvage", name)
 }

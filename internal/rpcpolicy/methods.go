@@ -129,6 +129,8 @@ var methods = map[string]Policy{
 	"Objectives/ReportLatency":    {meta, chunk, Refused, routine},
 
 	"Operations/FinalizeCell":   {meta, admins, Refused, lasting},
+	"Operations/ListReleases":   {meta, admins, Refused, reading},
+	"Operations/ReportMounts":   {meta, users, Allowed, reading},
 	"Operations/RenameVolume":   {meta, users, OwnVolume, lasting},
 	"Operations/SetGeometry":    {meta, users, OwnVolume | ByRequest, audited},
 	"Operations/SetMaintenance": {meta, admins, Refused, audited},

@@ -27,6 +27,15 @@ func (o operations) FinalizeCell(ctx context.Context, r *opspb.FinalizeCellReque
 	return o.s.upgrade.Finalize(ctx, r)
 }
 
+func (o operations) ListReleases(ctx context.Context, _ *opspb.ListReleasesRequest) (*opspb.ListReleasesReply, error) {
+	return o.s.upgrade.Releases(ctx)
+}
+
+func (o operations) ReportMounts(ctx context.Context, r *opspb.ReportMountsRequest) (*opspb.ReportMountsReply, error) {
+	o.s.upgrade.Clients.ReportMounts(ctx, r, o.s.store.Runtime.Now())
+	return &opspb.ReportMountsReply{}, nil
+}
+
 func (o operations) RenameVolume(ctx context.Context, r *opspb.RenameVolumeRequest) (*opspb.RenameVolumeReply, error) {
 	reply, id, ref := &opspb.RenameVolumeReply{}, state.CommandID(r.GetCommand()), wire.RefIn(r.GetTenant(), r.GetName(), 0)
 	for _, name := range []string{r.GetName(), r.GetNewName()} {

@@ -39,6 +39,7 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 	s.leader.Objectives.Clients.Report(s.store.Runtime.Now(), s.store.View(), id, !r.GetTimesCalls(), r.GetCalls())
 	s.issuer.NoteSession(ctx, id)
 	s.leader.OldReaders.Saw(id, r.GetFollowsCompaction())
+	s.upgrade.Clients.Renewed(ctx, r, s.store.Runtime.Now())
 	s.recordOldReader(ctx, id)
 	events, err := s.leader.Sessions.Keep(ctx, id, r.GetSeenEvent(), wait)
 	if err != nil {

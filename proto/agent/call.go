@@ -60,6 +60,8 @@ type Hello struct {
 	Cell    string `json:"cell,omitempty"`
 	Job     string `json:"job,omitempty"`
 	Class   string `json:"class,omitempty"`
+	// MountRelease is set by a mount, so that the cell can list it.
+	MountRelease string `json:"mount_release,omitempty"`
 }
 
 // Welcome is the result of the hello method.

@@ -2423,6 +2423,7 @@ type ScrubDevice struct {
 	Queued         bool                   `protobuf:"varint,16,opt,name=queued,proto3" json:"queued,omitempty"`                                       // one was asked for, and follows the one that runs
 	Skipped        uint64                 `protobuf:"varint,17,opt,name=skipped,proto3" json:"skipped,omitempty"`                                     // shards that a cycle could not verify, or whose parity it could not compare, since the start
 	Failed         bool                   `protobuf:"varint,18,opt,name=failed,proto3" json:"failed,omitempty"`                                       // the device has failed: no cycle runs, and none is due
+	Hashed         bool                   `protobuf:"varint,19,opt,name=hashed,proto3" json:"hashed,omitempty"`                                       // only in the device's history file: every shard has block hashes
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2579,6 +2580,13 @@ func (x *ScrubDevice) GetSkipped() uint64 {
 func (x *ScrubDevice) GetFailed() bool {
 	if x != nil {
 		return x.Failed
+	}
+	return false
+}
+
+func (x *ScrubDevice) GetHashed() bool {
+	if x != nil {
+		return x.Hashed
 	}
 	return false
 }
@@ -3064,7 +3072,7 @@ const file_chunk_proto_rawDesc = "" +
 	"\x04stop\x18\x03 \x01(\bR\x04stop\">\n" +
 	"\n" +
 	"ScrubReply\x120\n" +
-	"\adevices\x18\x01 \x03(\v2\x16.strake.v1.ScrubDeviceR\adevices\"\x89\x04\n" +
+	"\adevices\x18\x01 \x03(\v2\x16.strake.v1.ScrubDeviceR\adevices\"\xa1\x04\n" +
 	"\vScrubDevice\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\bR\arunning\x12\x12\n" +
@@ -3085,7 +3093,8 @@ const file_chunk_proto_rawDesc = "" +
 	"\tnext_unix\x18\x0f \x01(\x03R\bnextUnix\x12\x16\n" +
 	"\x06queued\x18\x10 \x01(\bR\x06queued\x12\x18\n" +
 	"\askipped\x18\x11 \x01(\x04R\askipped\x12\x16\n" +
-	"\x06failed\x18\x12 \x01(\bR\x06failed\"\xb1\x01\n" +
+	"\x06failed\x18\x12 \x01(\bR\x06failed\x12\x16\n" +
+	"\x06hashed\x18\x13 \x01(\bR\x06hashed\"\xb1\x01\n" +
 	"\fScrubFinding\x12)\n" +
 	"\x05shard\x18\x01 \x01(\v2\x13.strake.v1.ShardRefR\x05shard\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x18\n" +

@@ -573,12 +573,13 @@ type StatusReply struct {
 	RoomGeometry          string                 `protobuf:"bytes,112,opt,name=room_geometry,json=roomGeometry,proto3" json:"room_geometry,omitempty"`                        // what room_bytes assumes of the hot tier, such as 4+2; empty before release 0.5.0
 	// How many domains of each named level may be lost now: zone, rack, host, server. Empty before release 0.6.0,
 	// for a tenant, in a cell without data, and while a large cell is being surveyed.
-	CanLose           map[string]uint32 `protobuf:"bytes,120,rep,name=can_lose,json=canLose,proto3" json:"can_lose,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	CanLoseText       string            `protobuf:"bytes,121,opt,name=can_lose_text,json=canLoseText,proto3" json:"can_lose_text,omitempty"`                   // the same for people
-	MetadataCovered   string            `protobuf:"bytes,122,opt,name=metadata_covered,json=metadataCovered,proto3" json:"metadata_covered,omitempty"`         // whether the metadata majority survives the widest of those: yes, no or unknown
-	MetadataCoverText string            `protobuf:"bytes,123,opt,name=metadata_cover_text,json=metadataCoverText,proto3" json:"metadata_cover_text,omitempty"` // the same for people
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	CanLose             map[string]uint32 `protobuf:"bytes,120,rep,name=can_lose,json=canLose,proto3" json:"can_lose,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	CanLoseText         string            `protobuf:"bytes,121,opt,name=can_lose_text,json=canLoseText,proto3" json:"can_lose_text,omitempty"`                          // the same for people
+	MetadataCovered     string            `protobuf:"bytes,122,opt,name=metadata_covered,json=metadataCovered,proto3" json:"metadata_covered,omitempty"`                // whether the metadata majority survives the widest of those: yes, no or unknown
+	MetadataCoverText   string            `protobuf:"bytes,123,opt,name=metadata_cover_text,json=metadataCoverText,proto3" json:"metadata_cover_text,omitempty"`        // the same for people
+	ShardsWithoutHashes uint64            `protobuf:"varint,124,opt,name=shards_without_hashes,json=shardsWithoutHashes,proto3" json:"shards_without_hashes,omitempty"` // on the servers that are up
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *StatusReply) Reset() {
@@ -863,6 +864,13 @@ func (x *StatusReply) GetMetadataCoverText() string {
 	return ""
 }
 
+func (x *StatusReply) GetShardsWithoutHashes() uint64 {
+	if x != nil {
+		return x.ShardsWithoutHashes
+	}
+	return 0
+}
+
 type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Address       string                 `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
@@ -1116,23 +1124,24 @@ func (x *RemoveMemberReply) GetWarnings() []string {
 }
 
 type Device struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Uuid          []byte                 `protobuf:"bytes,2,opt,name=uuid,proto3" json:"uuid,omitempty"` // 16 bytes
-	TotalBytes    uint64                 `protobuf:"varint,3,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
-	UsedBytes     uint64                 `protobuf:"varint,4,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`             // stored
-	ReservedBytes uint64                 `protobuf:"varint,5,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"` // promised to shards beyond what is stored
-	Incarnation   uint64                 `protobuf:"varint,6,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Path          string                 `protobuf:"bytes,7,opt,name=path,proto3" json:"path,omitempty"`
-	State         string                 `protobuf:"bytes,8,opt,name=state,proto3" json:"state,omitempty"`                               // up, limping, down, dead, draining; in ListServers also drained: no shard is left
-	Note          string                 `protobuf:"bytes,9,opt,name=note,proto3" json:"note,omitempty"`                                 // for people: what is odd about it, empty when nothing is
-	OtherBytes    uint64                 `protobuf:"varint,10,opt,name=other_bytes,json=otherBytes,proto3" json:"other_bytes,omitempty"` // on the disk, but neither stored nor promised: logs, index, others' files
-	Capacity      *DeviceCapacity        `protobuf:"bytes,11,opt,name=capacity,proto3" json:"capacity,omitempty"`                        // what it was measured to do; ListServers alone tells
-	FileSystem    *FileSystem            `protobuf:"bytes,12,opt,name=file_system,json=fileSystem,proto3" json:"file_system,omitempty"`  // in heartbeats; absent when unknown
-	Fault         string                 `protobuf:"bytes,13,opt,name=fault,proto3" json:"fault,omitempty"`                              // in heartbeats: why it is down or, while it is up, why it cannot create shards
-	Tier          uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`                               // 0 hot, 1 warm
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	Id                  uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Uuid                []byte                 `protobuf:"bytes,2,opt,name=uuid,proto3" json:"uuid,omitempty"` // 16 bytes
+	TotalBytes          uint64                 `protobuf:"varint,3,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	UsedBytes           uint64                 `protobuf:"varint,4,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`             // stored
+	ReservedBytes       uint64                 `protobuf:"varint,5,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"` // promised to shards beyond what is stored
+	Incarnation         uint64                 `protobuf:"varint,6,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Path                string                 `protobuf:"bytes,7,opt,name=path,proto3" json:"path,omitempty"`
+	State               string                 `protobuf:"bytes,8,opt,name=state,proto3" json:"state,omitempty"`                                                            // up, limping, down, dead, draining; in ListServers also drained: no shard is left
+	Note                string                 `protobuf:"bytes,9,opt,name=note,proto3" json:"note,omitempty"`                                                              // for people: what is odd about it, empty when nothing is
+	OtherBytes          uint64                 `protobuf:"varint,10,opt,name=other_bytes,json=otherBytes,proto3" json:"other_bytes,omitempty"`                              // on the disk, but neither stored nor promised: logs, index, others' files
+	Capacity            *DeviceCapacity        `protobuf:"bytes,11,opt,name=capacity,proto3" json:"capacity,omitempty"`                                                     // what it was measured to do; ListServers alone tells
+	FileSystem          *FileSystem            `protobuf:"bytes,12,opt,name=file_system,json=fileSystem,proto3" json:"file_system,omitempty"`                               // in heartbeats; absent when unknown
+	Fault               string                 `protobuf:"bytes,13,opt,name=fault,proto3" json:"fault,omitempty"`                                                           // in heartbeats: why it is down or, while it is up, why it cannot create shards
+	Tier                uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`                                                            // 0 hot, 1 warm
+	ShardsWithoutHashes uint64                 `protobuf:"varint,51,opt,name=shards_without_hashes,json=shardsWithoutHashes,proto3" json:"shards_without_hashes,omitempty"` // in heartbeats, once the cell stores block hashes
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Device) Reset() {
@@ -1259,6 +1268,13 @@ func (x *Device) GetFault() string {
 func (x *Device) GetTier() uint32 {
 	if x != nil {
 		return x.Tier
+	}
+	return 0
+}
+
+func (x *Device) GetShardsWithoutHashes() uint64 {
+	if x != nil {
+		return x.ShardsWithoutHashes
 	}
 	return 0
 }
@@ -2007,6 +2023,7 @@ type HeartbeatRequest struct {
 	NewestLevel   uint32                 `protobuf:"varint,34,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"` // see RegisterServerRequest
 	FormatLevel   uint32                 `protobuf:"varint,35,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`
 	Stopping      bool                   `protobuf:"varint,40,opt,name=stopping,proto3" json:"stopping,omitempty"` // this is the last heartbeat of a server that no longer serves
+	Leaving       bool                   `protobuf:"varint,41,opt,name=leaving,proto3" json:"leaving,omitempty"`   // this extra heartbeat asks the writers to leave a server that is about to stop
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2142,6 +2159,13 @@ func (x *HeartbeatRequest) GetFormatLevel() uint32 {
 func (x *HeartbeatRequest) GetStopping() bool {
 	if x != nil {
 		return x.Stopping
+	}
+	return false
+}
+
+func (x *HeartbeatRequest) GetLeaving() bool {
+	if x != nil {
+		return x.Leaving
 	}
 	return false
 }
@@ -2500,23 +2524,24 @@ func (x *DeviceLatency) GetBytesPerS() uint64 {
 }
 
 type HeartbeatReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	IntervalMs    uint32                 `protobuf:"varint,1,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
-	QosVersion    uint64                 `protobuf:"varint,2,opt,name=qos_version,json=qosVersion,proto3" json:"qos_version,omitempty"`
-	Classes       []*QosClass            `protobuf:"bytes,3,rep,name=classes,proto3" json:"classes,omitempty"`                          // all of them, when the server's version is another
-	Shares        []*ClassShare          `protobuf:"bytes,4,rep,name=shares,proto3" json:"shares,omitempty"`                            // of this server's devices in what is reserved or limited
-	Refused       []*RefusedDevice       `protobuf:"bytes,5,rep,name=refused,proto3" json:"refused,omitempty"`                          // a later incarnation registered: these must stop answering
-	Probe         []uint64               `protobuf:"varint,6,rep,packed,name=probe,proto3" json:"probe,omitempty"`                      // devices that limp: measure them before the next heartbeat
-	Members       []string               `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`                          // addresses of the metadata servers, where there are several
-	Restored      uint64                 `protobuf:"varint,8,opt,name=restored,proto3" json:"restored,omitempty"`                       // a higher number after each restore, 0 before the first
-	NowUnixMs     int64                  `protobuf:"varint,30,opt,name=now_unix_ms,json=nowUnixMs,proto3" json:"now_unix_ms,omitempty"` // the leader's clock, by which block tokens expire
-	Jobs          []*JobKey              `protobuf:"bytes,31,rep,name=jobs,proto3" json:"jobs,omitempty"`                               // all that have a reservation; sent together with classes
-	JobShares     []*JobShare            `protobuf:"bytes,32,rep,name=job_shares,json=jobShares,proto3" json:"job_shares,omitempty"`    // of this server's devices, where a job has had work lately
-	FlowLimits    []*FlowLimit           `protobuf:"bytes,33,rep,name=flow_limits,json=flowLimits,proto3" json:"flow_limits,omitempty"`
-	FormatLevel   uint32                 `protobuf:"varint,34,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"` // of the cell; 0 before release 0.5.0
-	Stopped       bool                   `protobuf:"varint,40,opt,name=stopped,proto3" json:"stopped,omitempty"`                            // the leader counts the stopping server as down; false before release 0.6.0
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	IntervalMs      uint32                 `protobuf:"varint,1,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
+	QosVersion      uint64                 `protobuf:"varint,2,opt,name=qos_version,json=qosVersion,proto3" json:"qos_version,omitempty"`
+	Classes         []*QosClass            `protobuf:"bytes,3,rep,name=classes,proto3" json:"classes,omitempty"`                          // all of them, when the server's version is another
+	Shares          []*ClassShare          `protobuf:"bytes,4,rep,name=shares,proto3" json:"shares,omitempty"`                            // of this server's devices in what is reserved or limited
+	Refused         []*RefusedDevice       `protobuf:"bytes,5,rep,name=refused,proto3" json:"refused,omitempty"`                          // a later incarnation registered: these must stop answering
+	Probe           []uint64               `protobuf:"varint,6,rep,packed,name=probe,proto3" json:"probe,omitempty"`                      // devices that limp: measure them before the next heartbeat
+	Members         []string               `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`                          // addresses of the metadata servers, where there are several
+	Restored        uint64                 `protobuf:"varint,8,opt,name=restored,proto3" json:"restored,omitempty"`                       // a higher number after each restore, 0 before the first
+	NowUnixMs       int64                  `protobuf:"varint,30,opt,name=now_unix_ms,json=nowUnixMs,proto3" json:"now_unix_ms,omitempty"` // the leader's clock, by which block tokens expire
+	Jobs            []*JobKey              `protobuf:"bytes,31,rep,name=jobs,proto3" json:"jobs,omitempty"`                               // all that have a reservation; sent together with classes
+	JobShares       []*JobShare            `protobuf:"bytes,32,rep,name=job_shares,json=jobShares,proto3" json:"job_shares,omitempty"`    // of this server's devices, where a job has had work lately
+	FlowLimits      []*FlowLimit           `protobuf:"bytes,33,rep,name=flow_limits,json=flowLimits,proto3" json:"flow_limits,omitempty"`
+	FormatLevel     uint32                 `protobuf:"varint,34,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`               // of the cell; 0 before release 0.5.0
+	Stopped         bool                   `protobuf:"varint,40,opt,name=stopped,proto3" json:"stopped,omitempty"`                                          // the leader counts the stopping server as down; false before release 0.6.0
+	SegmentsToLeave uint32                 `protobuf:"varint,41,opt,name=segments_to_leave,json=segmentsToLeave,proto3" json:"segments_to_leave,omitempty"` // that writers still have open on the leaving server
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *HeartbeatReply) Reset() {
@@ -2645,6 +2670,13 @@ func (x *HeartbeatReply) GetStopped() bool {
 		return x.Stopped
 	}
 	return false
+}
+
+func (x *HeartbeatReply) GetSegmentsToLeave() uint32 {
+	if x != nil {
+		return x.SegmentsToLeave
+	}
+	return 0
 }
 
 type RefusedDevice struct {
@@ -3651,6 +3683,8 @@ type KeepSessionRequest struct {
 	Calls             []*objectivepb.CallCount `protobuf:"bytes,31,rep,name=calls,proto3" json:"calls,omitempty"`
 	TimesCalls        bool                     `protobuf:"varint,32,opt,name=times_calls,json=timesCalls,proto3" json:"times_calls,omitempty"`                      // false from releases before 0.5.0
 	FollowsCompaction bool                     `protobuf:"varint,90,opt,name=follows_compaction,json=followsCompaction,proto3" json:"follows_compaction,omitempty"` // as in OpenSessionRequest, for a new leader
+	Release           string                   `protobuf:"bytes,91,opt,name=release,proto3" json:"release,omitempty"`                                               // of the client; empty before release 0.6.0
+	Host              string                   `protobuf:"bytes,92,opt,name=host,proto3" json:"host,omitempty"`                                                     // likewise
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -3732,6 +3766,20 @@ func (x *KeepSessionRequest) GetFollowsCompaction() bool {
 		return x.FollowsCompaction
 	}
 	return false
+}
+
+func (x *KeepSessionRequest) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+func (x *KeepSessionRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
 }
 
 // JobStall is how long a job has waited for data since the session's last report.
@@ -11973,8 +12021,7 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"data_bytes\x18\b \x01(\x04R\tdataBytes\x12\x1d\n" +
 	"\n" +
-	"room_bytes\x18\t \x01(\x04R\troomBytes\"\xf3\n" +
-	"\n" +
+	"room_bytes\x18\t \x01(\x04R\troomBytes\"\xa7\v\n" +
 	"\vStatusReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12+\n" +
 	"\amembers\x18\x02 \x03(\v2\x11.strake.v1.MemberR\amembers\x12\x1d\n" +
@@ -12022,7 +12069,8 @@ const file_meta_proto_rawDesc = "" +
 	"\bcan_lose\x18x \x03(\v2#.strake.v1.StatusReply.CanLoseEntryR\acanLose\x12\"\n" +
 	"\rcan_lose_text\x18y \x01(\tR\vcanLoseText\x12)\n" +
 	"\x10metadata_covered\x18z \x01(\tR\x0fmetadataCovered\x12.\n" +
-	"\x13metadata_cover_text\x18{ \x01(\tR\x11metadataCoverText\x1a:\n" +
+	"\x13metadata_cover_text\x18{ \x01(\tR\x11metadataCoverText\x122\n" +
+	"\x15shards_without_hashes\x18| \x01(\x04R\x13shardsWithoutHashes\x1a:\n" +
 	"\fCanLoseEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\x80\x01\n" +
@@ -12039,7 +12087,7 @@ const file_meta_proto_rawDesc = "" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\"H\n" +
 	"\x11RemoveMemberReply\x12\x17\n" +
 	"\akey_ids\x18\x01 \x03(\tR\x06keyIds\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xad\x03\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xe1\x03\n" +
 	"\x06Device\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04uuid\x18\x02 \x01(\fR\x04uuid\x12\x1f\n" +
@@ -12059,7 +12107,8 @@ const file_meta_proto_rawDesc = "" +
 	"\vfile_system\x18\f \x01(\v2\x15.strake.v1.FileSystemR\n" +
 	"fileSystem\x12\x14\n" +
 	"\x05fault\x18\r \x01(\tR\x05fault\x12\x12\n" +
-	"\x04tier\x182 \x01(\rR\x04tier\"p\n" +
+	"\x04tier\x182 \x01(\rR\x04tier\x122\n" +
+	"\x15shards_without_hashes\x183 \x01(\x04R\x13shardsWithoutHashes\"p\n" +
 	"\n" +
 	"FileSystem\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -12125,7 +12174,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\x04R\x06server\x12+\n" +
 	"\adevices\x18\x03 \x03(\v2\x11.strake.v1.DeviceR\adevices\x12!\n" +
-	"\fformat_level\x18\x04 \x01(\rR\vformatLevel\"\x94\x05\n" +
+	"\fformat_level\x18\x04 \x01(\rR\vformatLevel\"\xae\x05\n" +
 	"\x10HeartbeatRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12+\n" +
 	"\adevices\x18\x02 \x03(\v2\x11.strake.v1.DeviceR\adevices\x12\x1f\n" +
@@ -12145,7 +12194,8 @@ const file_meta_proto_rawDesc = "" +
 	"\ttransport\x18! \x01(\v2\x14.strake.v1.TransportR\ttransport\x12!\n" +
 	"\fnewest_level\x18\" \x01(\rR\vnewestLevel\x12!\n" +
 	"\fformat_level\x18# \x01(\rR\vformatLevel\x12\x1a\n" +
-	"\bstopping\x18( \x01(\bR\bstopping\"\xdb\x02\n" +
+	"\bstopping\x18( \x01(\bR\bstopping\x12\x18\n" +
+	"\aleaving\x18) \x01(\bR\aleaving\"\xdb\x02\n" +
 	"\tTransport\x12\x1f\n" +
 	"\vrdma_device\x18\x01 \x01(\tR\n" +
 	"rdmaDevice\x12-\n" +
@@ -12174,7 +12224,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x17\n" +
 	"\aread_ns\x18\x02 \x01(\x04R\x06readNs\x12\x19\n" +
 	"\bwrite_ns\x18\x03 \x01(\x04R\awriteNs\x12\x1e\n" +
-	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\x9f\x04\n" +
+	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\xcb\x04\n" +
 	"\x0eHeartbeatReply\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\rR\n" +
 	"intervalMs\x12\x1f\n" +
@@ -12193,7 +12243,8 @@ const file_meta_proto_rawDesc = "" +
 	"\vflow_limits\x18! \x03(\v2\x14.strake.v1.FlowLimitR\n" +
 	"flowLimits\x12!\n" +
 	"\fformat_level\x18\" \x01(\rR\vformatLevel\x12\x18\n" +
-	"\astopped\x18( \x01(\bR\astopped\"i\n" +
+	"\astopped\x18( \x01(\bR\astopped\x12*\n" +
+	"\x11segments_to_leave\x18) \x01(\rR\x0fsegmentsToLeave\"i\n" +
 	"\rRefusedDevice\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +
@@ -12272,7 +12323,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06tenant\x18\x04 \x01(\tR\x06tenant\x12>\n" +
 	"\n" +
 	"objectives\x18\x05 \x03(\v2\x1e.strake.objective.v1.ObjectiveR\n" +
-	"objectives\"\x99\x02\n" +
+	"objectives\"\xc7\x02\n" +
 	"\x12KeepSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x17\n" +
 	"\await_ms\x18\x02 \x01(\rR\x06waitMs\x12\x1d\n" +
@@ -12282,7 +12333,9 @@ const file_meta_proto_rawDesc = "" +
 	"\x05calls\x18\x1f \x03(\v2\x1e.strake.objective.v1.CallCountR\x05calls\x12\x1f\n" +
 	"\vtimes_calls\x18  \x01(\bR\n" +
 	"timesCalls\x12-\n" +
-	"\x12follows_compaction\x18Z \x01(\bR\x11followsCompaction\"7\n" +
+	"\x12follows_compaction\x18Z \x01(\bR\x11followsCompaction\x12\x18\n" +
+	"\arelease\x18[ \x01(\tR\arelease\x12\x12\n" +
+	"\x04host\x18\\ \x01(\tR\x04host\"7\n" +
 	"\bJobStall\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x19\n" +
 	"\bstall_ns\x18\x02 \x01(\x04R\astallNs\"\x85\x02\n" +

@@ -58,14 +58,39 @@ func AddHashes(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, bu
 	return added, nil
 }
 
+// LacksHashes reports whether a finalized shard still needs AddHashes. It looks at two stripes: the first lacks
+// hashes if any was written without them, and the last if AddHashes was interrupted.
+func LacksHashes(st Store, shard store.Stat) (bool, error) {
+	sums, ok := st.(sumStore)
+	if !ok || shard.Stored == 0 {
+		return false, nil
+	}
+	first, _, _, err := st.List(shard.Ref, 1, 1)
+	if err != nil || len(first) == 0 {
+		return false, err
+	}
+	h, _, err := stripe.Decode(first)
+	if err != nil {
+		return false, err
+	}
+	if lacks, err := lacksHashes(st, shard.Ref, h); lacks || err != nil {
+		return lacks, err
+	}
+	return rangeLacksHashes(sums, shard.Ref, frame.ReadRange{Offset: shard.Length - layout.BlockSize, Length: layout.BlockSize})
+}
+
 // lacksHashes reports whether a block of a stripe's unit has no hash.
 func lacksHashes(st Store, ref frame.ShardRef, h *stripe.Header) (bool, error) {
 	sums, ok := st.(sumStore)
 	if !ok || h.Shape.Unit == 0 {
 		return false, nil
 	}
+	return rangeLacksHashes(sums, ref, frame.ReadRange{Offset: h.Offset, Length: h.Shape.Unit})
+}
+
+func rangeLacksHashes(sums sumStore, ref frame.ShardRef, r frame.ReadRange) (bool, error) {
 	var src store.Source
 	defer src.Close()
-	err := sums.OpenSource(&src, ref, []frame.ReadRange{{Offset: h.Offset, Length: h.Shape.Unit}}, false)
+	err := sums.OpenSource(&src, ref, []frame.ReadRange{r}, false)
 	return slices.ContainsFunc(src.Sums, func(s blocksum.Sum) bool { return s.Hash == blocksum.NoHash }), err
 }

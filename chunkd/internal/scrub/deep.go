@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"strake/chunkd/internal/rebuild"
-	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -17,19 +16,6 @@ import (
 
 // placementTimeout bounds the question where a segment's shards are.
 const placementTimeout = 30 * time.Second
-
-// addHashes gives a finalized shard the block hashes that it lacks, if the cell stores them.
-func (s *deviceScrub) addHashes(ctx context.Context, ref frame.ShardRef) {
-	if permitted := s.owner.cfg.BlockHashes; permitted == nil || !permitted() || s.state(ref) != store.StateFinalized {
-		return
-	}
-	_, err := rebuild.AddHashes(s.dev.Store, ref, s.pacedReader(ctx, ref))
-	// The verification that follows reports a corrupt shard, and its repair adds the hashes.
-	if err != nil && errs.KindOf(err) != errs.Corrupt && ctx.Err() == nil && s.state(ref) != 0 {
-		s.skip(1)
-		s.owner.log.Warn("block hashes not added", "segment", ref.Segment, "shard", ref.Shard, "err", err)
-	}
-}
 
 // errDamaged says why a segment's rows could not all be compared.
 var errDamaged = errs.New(errs.Corrupt, "", "the segment has damaged blocks; repeat the deep scrub once they are repaired")
@@ -41,10 +27,10 @@ func (s *deviceScrub) compares(ref frame.ShardRef) bool {
 	return err == nil && int(ref.Shard) == int(st.Geometry.K)
 }
 
-// compare checks a segment's parity against its data, and ends a dispute about it if it can.
-func (s *deviceScrub) compare(ctx context.Context, ref frame.ShardRef) {
+// compare checks a segment's parity against its data, and ends a dispute about it if it can. It reports whether they agree.
+func (s *deviceScrub) compare(ctx context.Context, ref frame.ShardRef) (agrees bool) {
 	var placed *pb.GetSegmentsReply
-	agrees := s.compareAt(ctx, ref, s.owner.cfg.Rebuilder.Work(&s.dev, false), func() (_ *pb.RebuildShard, err error) {
+	agrees = s.compareAt(ctx, ref, s.owner.cfg.Rebuilder.Work(&s.dev, false), func() (_ *pb.RebuildShard, err error) {
 		placed, err = s.owner.locate(ctx, ref.Segment)
 		if err != nil {
 			return nil, err
@@ -52,15 +38,14 @@ func (s *deviceScrub) compare(ctx context.Context, ref frame.ShardRef) {
 		return comparisonOf(placed, ref), nil
 	})
 	if !agrees || !placed.Segments[0].Disputed {
-		return
+		return agrees
 	}
 	// A shard of a later generation may have been decoded, and then agrees with wrong sources too.
-	if slices.ContainsFunc(placed.Segments[0].Placements, func(p *pb.Placement) bool { return p.Generation > 1 }) {
-		return
-	}
-	if !s.owner.send(ctx, &pb.ReportShardsRequest{Settled: uint64(ref.Segment)}) {
+	rebuilt := slices.ContainsFunc(placed.Segments[0].Placements, func(p *pb.Placement) bool { return p.Generation > 1 })
+	if !rebuilt && !s.owner.send(ctx, &pb.ReportShardsRequest{Settled: uint64(ref.Segment)}) {
 		s.skip(1)
 	}
+	return true
 }
 
 // compareTries bounds how often a comparison is begun because shards moved under it.

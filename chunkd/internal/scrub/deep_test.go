@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"strake/chunkd/format"
@@ -114,4 +115,33 @@ func TestAnEarlierReleasesAdviceToRemoveAVolumeIsWithdrawn(t *testing.T) {
 	if got := sc.scrubs[0].status().Findings[0].Message; strings.Contains(got, " rm ") || !strings.Contains(got, "from seq 2 on") {
 		t.Errorf("got %q, want the finding without the advice", got)
 	}
+}
+
+func TestAnOrdinaryCycleAddsTheHashesThatAreCounted(t *testing.T) {
+	r := olderSegment(t)
+	r.Hashes.Store(true)
+	var left atomic.Int64
+	start := func() (*deviceScrub, *listener) {
+		heard := &listener{}
+		device := rebuild.Device{ID: 1, Store: r.Stores[0], Dir: r.Disks[0], Sched: &shardtest.Scheduler{Bytes: 1 << 20}}
+		sc := startScrubber(Config{Devices: []rebuild.Device{device}, Meta: heard, Cycle: -1, BlockHashes: r.Hashes.Load,
+			Unhashed: func(_ layout.DeviceID, shards int) { left.Store(int64(shards)) }})
+		t.Cleanup(sc.Close)
+		<-sc.scrubs[0].loaded
+		return sc.scrubs[0], heard
+	}
+	s, heard := start()
+	if done := s.surveyHashes(t.Context()); done || left.Load() != 1 {
+		t.Fatalf("the survey has counted %d shards without hashes, want 1", left.Load())
+	}
+	s.cycle(t.Context())
+	if left.Load() != 0 {
+		t.Errorf("after a cycle, %d shards lack hashes", left.Load())
+	}
+	if restarted, _ := start(); !restarted.hashed.Load() {
+		t.Error("after a restart, the device would be surveyed again")
+	}
+	misdirect(r)
+	s.cycle(t.Context())
+	expectFindings(r, s, heard, "corrupt 5/0.1 device 1 at 4096")
 }

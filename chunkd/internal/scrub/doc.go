@@ -1,6 +1,6 @@
 // Package scrub checks a chunk server's devices in the background. A scrub reads every shard
-// once per cycle and verifies its checksums; a deep scrub also compares parity with data, and
-// adds block hashes to older shards.
+// once per cycle and verifies its checksums; a deep scrub also compares parity with data. Both
+// add block hashes to older shards, and compare the segments of those.
 // A sweep compares a device's shards with the metadata, removes orphans and reports missing
 // shards. Findings go to the metadata leader, which orders the repairs.
 //
@@ -19,6 +19,6 @@
 // A cycle reads as fast as it must to end in time, or at Config.Rate when an operator
 // requested it, always in the background class.
 //
-// Each device has one goroutine that scrubs and one that resends its reports. One more
-// sweeps all devices. Close cancels them and waits.
+// Each device has one goroutine that scrubs, one that resends its reports, and one that counts
+// its shards without hashes. One more sweeps all devices. Close cancels them and waits.
 package scrub

@@ -38,6 +38,7 @@ func (s *deviceScrub) load() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.hashed.Store(h.Hashed)
 	s.stats.Found, s.stats.FinishedUnix = h.Found, h.FinishedUnix
 	for _, f := range h.Findings {
 		s.findings = append(s.findings, finding{shard: f.Shard, at: layout.ShardOffset(f.Offset), kind: errs.Kind(f.Kind), text: withoutRemovalAdvice(f.Message),
@@ -53,7 +54,7 @@ func (s *deviceScrub) save() {
 	s.saving.Lock()
 	defer s.saving.Unlock()
 	s.mu.Lock()
-	h := &pb.ScrubDevice{Found: s.stats.Found, FinishedUnix: s.stats.FinishedUnix, Findings: findingsToPB(s.findings)}
+	h := &pb.ScrubDevice{Found: s.stats.Found, FinishedUnix: s.stats.FinishedUnix, Findings: findingsToPB(s.findings), Hashed: s.hashed.Load()}
 	s.mu.Unlock()
 	if err := writeHistory(s.dev.Dir, h); err != nil {
 		s.owner.log.Warn("cannot save scrub findings", "device", s.dev.ID, "err", err)

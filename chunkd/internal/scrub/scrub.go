@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"strake/chunkd/internal/rebuild"
@@ -42,6 +43,8 @@ type deviceScrub struct {
 	unreported []*pb.ShardReport // of the last check, see retell; only the cycle touches it
 	loaded     chan struct{}     // closed once the history has been read
 	saving     sync.Mutex        // held while the history is written; taken before mu
+	unhashed   unhashed
+	hashed     atomic.Bool // every shard has block hashes
 
 	mu       sync.Mutex // guards all below
 	forced   bool       // the next cycle, or the one in flight, goes as fast as it may
@@ -65,6 +68,7 @@ func (s *deviceScrub) run() {
 	s.load()
 	close(s.loaded)
 	s.owner.done.Go(s.follow)
+	s.owner.done.Go(s.watchHashes)
 	for {
 		timer := (<-chan time.Time)(nil)
 		if s.owner.cfg.Cycle > 0 {
@@ -129,6 +133,7 @@ func (s *deviceScrub) cycle(ctx context.Context) {
 	s.mu.Unlock()
 	s.dev.Store.CheckDirectory()
 	s.dev.Store.MoveLog()
+	s.surveyHashes(ctx)
 	list, asked := s.begin()
 	if asked {
 		s.sweep(ctx)
@@ -253,7 +258,11 @@ func (s *deviceScrub) check(ctx context.Context, ref frame.ShardRef) (through bo
 	s.mu.Lock()
 	deep := s.stats.Deep
 	s.mu.Unlock()
-	if deep {
+	// A hash proves only that a block has not changed since, so a segment that gets hashes is also compared. The shard
+	// that leads to the comparison gets its own last, so that a later cycle repeats a comparison that has failed.
+	lacksHashes := s.lacksHashes(ref)
+	compares := (deep || lacksHashes) && s.compares(ref)
+	if deep || lacksHashes && !compares {
 		s.addHashes(ctx, ref)
 	}
 	n, at, err := s.verify(ctx, ref)
@@ -264,10 +273,11 @@ func (s *deviceScrub) check(ctx context.Context, ref frame.ShardRef) (through bo
 	s.stats.Shards++
 	s.stats.Bytes += uint64(n)
 	s.mu.Unlock()
-	compares := deep && s.compares(ref)
 	switch kind := errs.KindOf(err); {
 	case err == nil && compares:
-		s.compare(ctx, ref)
+		if s.compare(ctx, ref) && !deep {
+			s.addHashes(ctx, ref)
+		}
 	case kind == errs.OK, kind == errs.NotHere, kind == errs.StaleGeneration: // it has moved, or it is healthy
 	case kind == errs.Version: // a newer build wrote it: nothing to repair, and not for this one to judge
 		s.owner.log.Warn("shard not verified", "segment", ref.Segment, "shard", ref.Shard, "err", err)

@@ -34,8 +34,10 @@ type Config struct {
 	Meta      Meta
 	Rebuilder *rebuild.Rebuilder                               // claims shards, and reads other servers' for a deep scrub
 	Gone      func(ref frame.ShardRef, device layout.DeviceID) // is called for each removed orphan; may be nil
-	// BlockHashes reports whether a deep scrub adds hashes to the shards that lack them. It may be nil.
+	// BlockHashes reports whether a scrub adds hashes to the shards that lack them. It may be nil.
 	BlockHashes func() bool
+	// Unhashed is called when the number of a device's shards that lack them has changed. It may be nil.
+	Unhashed func(device layout.DeviceID, shards int)
 
 	Rate       int64         // of requested scrubs, in bytes a second of each device, unless the cycle needs more
 	Cycle      time.Duration // in which each device is read once; negative: only on request

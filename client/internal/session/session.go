@@ -13,6 +13,7 @@ import (
 	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/release"
 	"strake/internal/task"
 	"strake/proto/pb"
 	"strake/proto/rpc"
@@ -47,6 +48,7 @@ type Writer interface {
 // Config configures a Session. Every field is optional.
 type Config struct {
 	Owner      string               // names the client in messages
+	Host       string               // names its machine in the list of releases
 	Tenant     string               // confines the session; Open replaces it by the tenant that the cell confines it to
 	Janitor    bool                 // other clients may take this session's leases without force
 	Log        *slog.Logger         // receives operational events
@@ -212,7 +214,7 @@ func (s *Session) renew(seen uint64) (*pb.KeepSessionReply, error) {
 	ctx, cancel := s.RT.WithTimeout(s.ctx, wait+s.ttlPart(3))
 	defer cancel()
 	request := &pb.KeepSessionRequest{Session: s.id.Load(), WaitMs: uint32(wait.Milliseconds()), SeenEvent: seen, Stalls: s.stalls.take(), FollowsCompaction: true,
-		Calls: s.callReport.next(&s.Calls), TimesCalls: true}
+		Calls: s.callReport.next(&s.Calls), TimesCalls: true, Release: release.Version, Host: s.Host}
 	return DoWithin(ctx, s.Meta, wait+s.ttlPart(4), pb.MetaClient.KeepSession, request)
 }
 

@@ -2,6 +2,7 @@ package takeover
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -81,13 +82,26 @@ func (r *recoverer) decide(ctx context.Context) (plan recovery.Plan, err error) 
 		return undecided, err
 	})
 	if undecided {
-		var reasons []string
-		for _, b := range plan.Blocked[:min(len(plan.Blocked), 8)] {
-			reasons = append(reasons, b.String())
-		}
-		r.recordBlocked(ctx, strings.Join(reasons, "; "))
+		r.recordBlocked(ctx, describeBlockers(plan.Blocked))
 	}
 	return plan, err
+}
+
+// describeBlockers names the first shards that block a recovery, and the servers among theirs that did not answer.
+func describeBlockers(blockers []recovery.Blocker) string {
+	const most = 8
+	var reasons []string
+	var silent []layout.ServerID
+	for _, b := range blockers {
+		if len(reasons) < most {
+			reasons = append(reasons, b.String())
+		}
+		if b.Silent && len(silent) < most && !slices.Contains(silent, b.Server) {
+			silent = append(silent, b.Server)
+		}
+	}
+	slices.Sort(silent)
+	return layout.BlockedBySilence(silent, strings.Join(reasons, "; "))
 }
 
 // apply copies the tail, then records the cut and a seal for every unsealed segment in one

@@ -133,7 +133,7 @@ class Cell:
         return self._query("tag.release", {"name": name, "by": by})
 
     def checkpoints(self, run: str | None = None) -> list[Record]:
-        """List the checkpoints of a run, or of all runs, oldest first."""
+        """List the checkpoints of a run, or of all runs, oldest first. One that is unreadable has a "problem"."""
         with self._aside() as cell:
             return list(cell._query("checkpoint.list", {"name": run})["checkpoints"])
 

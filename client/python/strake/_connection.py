@@ -17,7 +17,7 @@ import weakref
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from . import _signals, _wait, errors
+from . import _diagnostics, _signals, _wait, errors
 from ._buffer import Buffer
 from ._wait import Wait
 
@@ -93,6 +93,8 @@ class Connection:
     def call(self, method: str, params: dict[str, Any]) -> dict[str, Any]:
         undo = self._close_late_handle if method.endswith("open") else None
         result: dict[str, Any] = json.loads(self.request(CALL, _encode_call(method, params), undo=undo)[1])
+        for notice in result.pop("notices", ()) if result else ():
+            _diagnostics.warn(f"strake: {notice}")
         return result
 
     def _close_late_handle(self, reply: Reply) -> None:

@@ -12,6 +12,7 @@ import (
 
 	"strake/ctl/internal/activity"
 	"strake/ctl/internal/console/chart"
+	"strake/ctl/internal/statustext"
 )
 
 // none stands for a value that does not exist.
@@ -19,25 +20,26 @@ const none = "–"
 
 // functions are those that templates can call. The ones for numbers take any numeric type.
 var functions = template.FuncMap{
-	"size":     func(n any) string { return sizeText(number(n)) },
-	"rate":     func(n any) string { return unlessZero(number(n), chart.Throughput.Text) },
-	"latency":  func(n any) string { return unlessZero(number(n), chart.Latency.Text) },
-	"ops":      func(n any) string { return unlessZero(number(n), countText) },
-	"count":    func(n any) string { return countText(number(n)) },
-	"plural":   func(n any, noun string) string { return plural(number(n), noun) },
-	"percent":  percentText,
-	"burn":     activity.BurnText,
-	"caveats":  activity.Caveats,
-	"ratio":    func(part, whole any) float64 { return ratio(number(part), number(whole)) },
-	"width":    func(fraction float64) string { return fmt.Sprintf("%.1f%%", 100*min(fraction, 1)) },
-	"duration": durationText,
-	"seconds":  func(n uint64) string { return durationText(time.Duration(n) * time.Second) },
-	"clock":    func(t time.Time) string { return t.Local().Format(time.TimeOnly) },
-	"date":     dateText,
-	"tone":     tone,
-	"join":     strings.Join,
-	"color":    classColor,
-	"spans":    spans,
+	"size":      func(n any) string { return sizeText(number(n)) },
+	"rate":      func(n any) string { return unlessZero(number(n), chart.Throughput.Text) },
+	"latency":   func(n any) string { return unlessZero(number(n), chart.Latency.Text) },
+	"ops":       func(n any) string { return unlessZero(number(n), countText) },
+	"count":     func(n any) string { return countText(number(n)) },
+	"plural":    func(n any, noun string) string { return plural(number(n), noun) },
+	"percent":   percentText,
+	"burn":      activity.BurnText,
+	"caveats":   activity.Caveats,
+	"ratio":     func(part, whole any) float64 { return ratio(number(part), number(whole)) },
+	"width":     func(fraction float64) string { return fmt.Sprintf("%.1f%%", 100*min(fraction, 1)) },
+	"duration":  durationText,
+	"seconds":   func(n uint64) string { return durationText(time.Duration(n) * time.Second) },
+	"clock":     func(t time.Time) string { return t.Local().Format(time.TimeOnly) },
+	"date":      dateText,
+	"tone":      tone,
+	"stateText": statustext.State,
+	"join":      strings.Join,
+	"color":     classColor,
+	"spans":     spans,
 }
 
 func number(n any) float64 { return reflect.ValueOf(n).Convert(reflect.TypeFor[float64]()).Float() }

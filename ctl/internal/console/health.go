@@ -57,7 +57,7 @@ func healthOf(s client.CellStatus) health {
 	h := health{Label: "Healthy", Tone: "good", Summary: "All servers are up, and all data has its full redundancy."}
 	switch {
 	case s.SegmentsLost > 0:
-		h = health{Label: "Data unavailable", Tone: "bad", Summary: "Some data has lost more shards than its parity covers."}
+		h = health{Label: "Data unavailable", Tone: "bad", Summary: "Some data is missing more shards than its parity covers."}
 	case s.Health == "at-risk":
 		h = health{Label: "Data at risk", Tone: "bad", Summary: "Some data has no redundancy left. One more failure would make it unreadable."}
 	case s.Health != "healthy":

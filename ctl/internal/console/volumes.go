@@ -5,6 +5,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/console/watch"
+	"strake/ctl/internal/statustext"
 	"strake/internal/errs"
 )
 
@@ -28,9 +29,11 @@ type volumeLists struct {
 
 func volumesView(p *page) any {
 	volumes := filter(p.volumes(), func(v volumeRow) bool {
-		return !v.FileSystem && p.matches(v.Name, v.Health, v.State, v.Class, v.Tier, v.Holder)
+		return !v.FileSystem && p.matches(v.Name, v.Health, statustext.State(v.Health), v.State, v.Class, v.Tier, v.Holder)
 	})
-	fileSystems := filter(p.FileSystems.Value, func(f client.FileSystemInfo) bool { return p.matches(f.Name, f.Health, f.State, f.Class, f.Tier) })
+	fileSystems := filter(p.FileSystems.Value, func(f client.FileSystemInfo) bool {
+		return p.matches(f.Name, f.Health, statustext.State(f.Health), f.State, f.Class, f.Tier)
+	})
 	return volumeLists{paginate(p, "page", pageRows, volumes), paginate(p, "fs", pageRows, fileSystems)}
 }
 

@@ -52,3 +52,11 @@ func CanLose(s client.CellStatus) string {
 	}
 	return s.CanLoseText + "; " + s.MetadataCoverText
 }
+
+// State returns a volume's state or health as people see it. Programs get "lost" also while servers are merely offline.
+func State(state string) string {
+	if state == "lost" {
+		return "unreadable"
+	}
+	return state
+}

@@ -180,6 +180,8 @@ func whyLost(err error) string {
 	switch {
 	case errors.Is(err, files.ErrHole):
 		return files.ErrHole.Error()
+	case errs.KindOf(err) == errs.Undecided:
+		return "its storage waits for a recovery"
 	case files.Damaged(err):
 		return "more shards are damaged or missing than parity covers"
 	case errors.Is(err, files.ErrUnreachable):

@@ -981,6 +981,302 @@ func (x *FinalizeCellReply) GetSkipped() []uint64 {
 	return nil
 }
 
+type ListReleasesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListReleasesRequest) Reset() {
+	*x = ListReleasesRequest{}
+	mi := &file_operations_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListReleasesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListReleasesRequest) ProtoMessage() {}
+
+func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_operations_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListReleasesRequest.ProtoReflect.Descriptor instead.
+func (*ListReleasesRequest) Descriptor() ([]byte, []int) {
+	return file_operations_proto_rawDescGZIP(), []int{17}
+}
+
+type ListReleasesReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	LeaderRelease string                 `protobuf:"bytes,1,opt,name=leader_release,json=leaderRelease,proto3" json:"leader_release,omitempty"`
+	Programs      []*Program             `protobuf:"bytes,2,rep,name=programs,proto3" json:"programs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListReleasesReply) Reset() {
+	*x = ListReleasesReply{}
+	mi := &file_operations_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListReleasesReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListReleasesReply) ProtoMessage() {}
+
+func (x *ListReleasesReply) ProtoReflect() protoreflect.Message {
+	mi := &file_operations_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListReleasesReply.ProtoReflect.Descriptor instead.
+func (*ListReleasesReply) Descriptor() ([]byte, []int) {
+	return file_operations_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ListReleasesReply) GetLeaderRelease() string {
+	if x != nil {
+		return x.LeaderRelease
+	}
+	return ""
+}
+
+func (x *ListReleasesReply) GetPrograms() []*Program {
+	if x != nil {
+		return x.Programs
+	}
+	return nil
+}
+
+type Program struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // metadata server, chunk server or client
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Host          string                 `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
+	Release       string                 `protobuf:"bytes,4,opt,name=release,proto3" json:"release,omitempty"` // a version, "before" and a version, or "unknown"
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Program) Reset() {
+	*x = Program{}
+	mi := &file_operations_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Program) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Program) ProtoMessage() {}
+
+func (x *Program) ProtoReflect() protoreflect.Message {
+	mi := &file_operations_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Program.ProtoReflect.Descriptor instead.
+func (*Program) Descriptor() ([]byte, []int) {
+	return file_operations_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Program) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Program) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Program) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *Program) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+type ReportMountsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	Mounts        []*Mount               `protobuf:"bytes,2,rep,name=mounts,proto3" json:"mounts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportMountsRequest) Reset() {
+	*x = ReportMountsRequest{}
+	mi := &file_operations_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportMountsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportMountsRequest) ProtoMessage() {}
+
+func (x *ReportMountsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_operations_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportMountsRequest.ProtoReflect.Descriptor instead.
+func (*ReportMountsRequest) Descriptor() ([]byte, []int) {
+	return file_operations_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ReportMountsRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *ReportMountsRequest) GetMounts() []*Mount {
+	if x != nil {
+		return x.Mounts
+	}
+	return nil
+}
+
+type Mount struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Pid           int32                  `protobuf:"varint,1,opt,name=pid,proto3" json:"pid,omitempty"`
+	Release       string                 `protobuf:"bytes,2,opt,name=release,proto3" json:"release,omitempty"` // empty before release 0.6.0
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Mount) Reset() {
+	*x = Mount{}
+	mi := &file_operations_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Mount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Mount) ProtoMessage() {}
+
+func (x *Mount) ProtoReflect() protoreflect.Message {
+	mi := &file_operations_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Mount.ProtoReflect.Descriptor instead.
+func (*Mount) Descriptor() ([]byte, []int) {
+	return file_operations_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Mount) GetPid() int32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *Mount) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+type ReportMountsReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportMountsReply) Reset() {
+	*x = ReportMountsReply{}
+	mi := &file_operations_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportMountsReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportMountsReply) ProtoMessage() {}
+
+func (x *ReportMountsReply) ProtoReflect() protoreflect.Message {
+	mi := &file_operations_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportMountsReply.ProtoReflect.Descriptor instead.
+func (*ReportMountsReply) Descriptor() ([]byte, []int) {
+	return file_operations_proto_rawDescGZIP(), []int{22}
+}
+
 var File_operations_proto protoreflect.FileDescriptor
 
 const file_operations_proto_rawDesc = "" +
@@ -1051,11 +1347,27 @@ const file_operations_proto_rawDesc = "" +
 	"\x0eprevious_level\x18\x01 \x01(\rR\rpreviousLevel\x12!\n" +
 	"\fformat_level\x18\x02 \x01(\rR\vformatLevel\x12\x1a\n" +
 	"\bfeatures\x18\x03 \x03(\tR\bfeatures\x12\x18\n" +
-	"\askipped\x18\x04 \x03(\x04R\askipped2\xb7\x01\n" +
+	"\askipped\x18\x04 \x03(\x04R\askipped\"\x15\n" +
+	"\x13ListReleasesRequest\"n\n" +
+	"\x11ListReleasesReply\x12%\n" +
+	"\x0eleader_release\x18\x01 \x01(\tR\rleaderRelease\x122\n" +
+	"\bprograms\x18\x02 \x03(\v2\x16.strake.ops.v1.ProgramR\bprograms\"_\n" +
+	"\aProgram\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04host\x18\x03 \x01(\tR\x04host\x12\x18\n" +
+	"\arelease\x18\x04 \x01(\tR\arelease\"W\n" +
+	"\x13ReportMountsRequest\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\tR\x04host\x12,\n" +
+	"\x06mounts\x18\x02 \x03(\v2\x14.strake.ops.v1.MountR\x06mounts\"3\n" +
+	"\x05Mount\x12\x10\n" +
+	"\x03pid\x18\x01 \x01(\x05R\x03pid\x12\x18\n" +
+	"\arelease\x18\x02 \x01(\tR\arelease\"\x13\n" +
+	"\x11ReportMountsReply2\xb7\x01\n" +
 	"\x06Access\x12N\n" +
 	"\n" +
 	"ListAccess\x12 .strake.ops.v1.ListAccessRequest\x1a\x1e.strake.ops.v1.ListAccessReply\x12]\n" +
-	"\x0fCancelJoinToken\x12%.strake.ops.v1.CancelJoinTokenRequest\x1a#.strake.ops.v1.CancelJoinTokenReply2\x8a\x04\n" +
+	"\x0fCancelJoinToken\x12%.strake.ops.v1.CancelJoinTokenRequest\x1a#.strake.ops.v1.CancelJoinTokenReply2\xb6\x05\n" +
 	"\n" +
 	"Operations\x12T\n" +
 	"\fRenameVolume\x12\".strake.ops.v1.RenameVolumeRequest\x1a .strake.ops.v1.RenameVolumeReply\x12Q\n" +
@@ -1063,7 +1375,9 @@ const file_operations_proto_rawDesc = "" +
 	"\x0eSetMaintenance\x12$.strake.ops.v1.SetMaintenanceRequest\x1a\".strake.ops.v1.SetMaintenanceReply\x12E\n" +
 	"\aMayStop\x12\x1d.strake.ops.v1.MayStopRequest\x1a\x1b.strake.ops.v1.MayStopReply\x12Z\n" +
 	"\x0ePauseRackMoves\x12$.strake.ops.v1.PauseRackMovesRequest\x1a\".strake.ops.v1.PauseRackMovesReply\x12T\n" +
-	"\fFinalizeCell\x12\".strake.ops.v1.FinalizeCellRequest\x1a .strake.ops.v1.FinalizeCellReplyB\x1aZ\x18strake/internal/pb/opspbb\x06proto3"
+	"\fFinalizeCell\x12\".strake.ops.v1.FinalizeCellRequest\x1a .strake.ops.v1.FinalizeCellReply\x12T\n" +
+	"\fListReleases\x12\".strake.ops.v1.ListReleasesRequest\x1a .strake.ops.v1.ListReleasesReply\x12T\n" +
+	"\fReportMounts\x12\".strake.ops.v1.ReportMountsRequest\x1a .strake.ops.v1.ReportMountsReplyB\x1aZ\x18strake/internal/pb/opspbb\x06proto3"
 
 var (
 	file_operations_proto_rawDescOnce sync.Once
@@ -1077,7 +1391,7 @@ func file_operations_proto_rawDescGZIP() []byte {
 	return file_operations_proto_rawDescData
 }
 
-var file_operations_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_operations_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_operations_proto_goTypes = []any{
 	(*ListAccessRequest)(nil),      // 0: strake.ops.v1.ListAccessRequest
 	(*ListAccessReply)(nil),        // 1: strake.ops.v1.ListAccessReply
@@ -1096,30 +1410,42 @@ var file_operations_proto_goTypes = []any{
 	(*PauseRackMovesReply)(nil),    // 14: strake.ops.v1.PauseRackMovesReply
 	(*FinalizeCellRequest)(nil),    // 15: strake.ops.v1.FinalizeCellRequest
 	(*FinalizeCellReply)(nil),      // 16: strake.ops.v1.FinalizeCellReply
+	(*ListReleasesRequest)(nil),    // 17: strake.ops.v1.ListReleasesRequest
+	(*ListReleasesReply)(nil),      // 18: strake.ops.v1.ListReleasesReply
+	(*Program)(nil),                // 19: strake.ops.v1.Program
+	(*ReportMountsRequest)(nil),    // 20: strake.ops.v1.ReportMountsRequest
+	(*Mount)(nil),                  // 21: strake.ops.v1.Mount
+	(*ReportMountsReply)(nil),      // 22: strake.ops.v1.ReportMountsReply
 }
 var file_operations_proto_depIdxs = []int32{
 	2,  // 0: strake.ops.v1.ListAccessReply.grants:type_name -> strake.ops.v1.Grant
-	0,  // 1: strake.ops.v1.Access.ListAccess:input_type -> strake.ops.v1.ListAccessRequest
-	3,  // 2: strake.ops.v1.Access.CancelJoinToken:input_type -> strake.ops.v1.CancelJoinTokenRequest
-	5,  // 3: strake.ops.v1.Operations.RenameVolume:input_type -> strake.ops.v1.RenameVolumeRequest
-	7,  // 4: strake.ops.v1.Operations.SetGeometry:input_type -> strake.ops.v1.SetGeometryRequest
-	9,  // 5: strake.ops.v1.Operations.SetMaintenance:input_type -> strake.ops.v1.SetMaintenanceRequest
-	11, // 6: strake.ops.v1.Operations.MayStop:input_type -> strake.ops.v1.MayStopRequest
-	13, // 7: strake.ops.v1.Operations.PauseRackMoves:input_type -> strake.ops.v1.PauseRackMovesRequest
-	15, // 8: strake.ops.v1.Operations.FinalizeCell:input_type -> strake.ops.v1.FinalizeCellRequest
-	1,  // 9: strake.ops.v1.Access.ListAccess:output_type -> strake.ops.v1.ListAccessReply
-	4,  // 10: strake.ops.v1.Access.CancelJoinToken:output_type -> strake.ops.v1.CancelJoinTokenReply
-	6,  // 11: strake.ops.v1.Operations.RenameVolume:output_type -> strake.ops.v1.RenameVolumeReply
-	8,  // 12: strake.ops.v1.Operations.SetGeometry:output_type -> strake.ops.v1.SetGeometryReply
-	10, // 13: strake.ops.v1.Operations.SetMaintenance:output_type -> strake.ops.v1.SetMaintenanceReply
-	12, // 14: strake.ops.v1.Operations.MayStop:output_type -> strake.ops.v1.MayStopReply
-	14, // 15: strake.ops.v1.Operations.PauseRackMoves:output_type -> strake.ops.v1.PauseRackMovesReply
-	16, // 16: strake.ops.v1.Operations.FinalizeCell:output_type -> strake.ops.v1.FinalizeCellReply
-	9,  // [9:17] is the sub-list for method output_type
-	1,  // [1:9] is the sub-list for method input_type
-	1,  // [1:1] is the sub-list for extension type_name
-	1,  // [1:1] is the sub-list for extension extendee
-	0,  // [0:1] is the sub-list for field type_name
+	19, // 1: strake.ops.v1.ListReleasesReply.programs:type_name -> strake.ops.v1.Program
+	21, // 2: strake.ops.v1.ReportMountsRequest.mounts:type_name -> strake.ops.v1.Mount
+	0,  // 3: strake.ops.v1.Access.ListAccess:input_type -> strake.ops.v1.ListAccessRequest
+	3,  // 4: strake.ops.v1.Access.CancelJoinToken:input_type -> strake.ops.v1.CancelJoinTokenRequest
+	5,  // 5: strake.ops.v1.Operations.RenameVolume:input_type -> strake.ops.v1.RenameVolumeRequest
+	7,  // 6: strake.ops.v1.Operations.SetGeometry:input_type -> strake.ops.v1.SetGeometryRequest
+	9,  // 7: strake.ops.v1.Operations.SetMaintenance:input_type -> strake.ops.v1.SetMaintenanceRequest
+	11, // 8: strake.ops.v1.Operations.MayStop:input_type -> strake.ops.v1.MayStopRequest
+	13, // 9: strake.ops.v1.Operations.PauseRackMoves:input_type -> strake.ops.v1.PauseRackMovesRequest
+	15, // 10: strake.ops.v1.Operations.FinalizeCell:input_type -> strake.ops.v1.FinalizeCellRequest
+	17, // 11: strake.ops.v1.Operations.ListReleases:input_type -> strake.ops.v1.ListReleasesRequest
+	20, // 12: strake.ops.v1.Operations.ReportMounts:input_type -> strake.ops.v1.ReportMountsRequest
+	1,  // 13: strake.ops.v1.Access.ListAccess:output_type -> strake.ops.v1.ListAccessReply
+	4,  // 14: strake.ops.v1.Access.CancelJoinToken:output_type -> strake.ops.v1.CancelJoinTokenReply
+	6,  // 15: strake.ops.v1.Operations.RenameVolume:output_type -> strake.ops.v1.RenameVolumeReply
+	8,  // 16: strake.ops.v1.Operations.SetGeometry:output_type -> strake.ops.v1.SetGeometryReply
+	10, // 17: strake.ops.v1.Operations.SetMaintenance:output_type -> strake.ops.v1.SetMaintenanceReply
+	12, // 18: strake.ops.v1.Operations.MayStop:output_type -> strake.ops.v1.MayStopReply
+	14, // 19: strake.ops.v1.Operations.PauseRackMoves:output_type -> strake.ops.v1.PauseRackMovesReply
+	16, // 20: strake.ops.v1.Operations.FinalizeCell:output_type -> strake.ops.v1.FinalizeCellReply
+	18, // 21: strake.ops.v1.Operations.ListReleases:output_type -> strake.ops.v1.ListReleasesReply
+	22, // 22: strake.ops.v1.Operations.ReportMounts:output_type -> strake.ops.v1.ReportMountsReply
+	13, // [13:23] is the sub-list for method output_type
+	3,  // [3:13] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_operations_proto_init() }
@@ -1133,7 +1459,7 @@ func file_operations_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_operations_proto_rawDesc), len(file_operations_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

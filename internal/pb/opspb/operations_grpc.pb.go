@@ -169,6 +169,8 @@ const (
 	Operations_MayStop_FullMethodName        = "/strake.ops.v1.Operations/MayStop"
 	Operations_PauseRackMoves_FullMethodName = "/strake.ops.v1.Operations/PauseRackMoves"
 	Operations_FinalizeCell_FullMethodName   = "/strake.ops.v1.Operations/FinalizeCell"
+	Operations_ListReleases_FullMethodName   = "/strake.ops.v1.Operations/ListReleases"
+	Operations_ReportMounts_FullMethodName   = "/strake.ops.v1.Operations/ReportMounts"
 )
 
 // OperationsClient is the client API for Operations service.
@@ -185,6 +187,10 @@ type OperationsClient interface {
 	PauseRackMoves(ctx context.Context, in *PauseRackMovesRequest, opts ...grpc.CallOption) (*PauseRackMovesReply, error)
 	// FinalizeCell raises the cell to the newest format level. It may be repeated.
 	FinalizeCell(ctx context.Context, in *FinalizeCellRequest, opts ...grpc.CallOption) (*FinalizeCellReply, error)
+	// ListReleases returns the servers and the connected clients, each with its release.
+	ListReleases(ctx context.Context, in *ListReleasesRequest, opts ...grpc.CallOption) (*ListReleasesReply, error)
+	// ReportMounts names the mounts that read through an agent, which have no session. The agent repeats it.
+	ReportMounts(ctx context.Context, in *ReportMountsRequest, opts ...grpc.CallOption) (*ReportMountsReply, error)
 }
 
 type operationsClient struct {
@@ -255,6 +261,26 @@ func (c *operationsClient) FinalizeCell(ctx context.Context, in *FinalizeCellReq
 	return out, nil
 }
 
+func (c *operationsClient) ListReleases(ctx context.Context, in *ListReleasesRequest, opts ...grpc.CallOption) (*ListReleasesReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListReleasesReply)
+	err := c.cc.Invoke(ctx, Operations_ListReleases_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *operationsClient) ReportMounts(ctx context.Context, in *ReportMountsRequest, opts ...grpc.CallOption) (*ReportMountsReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportMountsReply)
+	err := c.cc.Invoke(ctx, Operations_ReportMounts_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // OperationsServer is the server API for Operations service.
 // All implementations must embed UnimplementedOperationsServer
 // for forward compatibility.
@@ -269,6 +295,10 @@ type OperationsServer interface {
 	PauseRackMoves(context.Context, *PauseRackMovesRequest) (*PauseRackMovesReply, error)
 	// FinalizeCell raises the cell to the newest format level. It may be repeated.
 	FinalizeCell(context.Context, *FinalizeCellRequest) (*FinalizeCellReply, error)
+	// ListReleases returns the servers and the connected clients, each with its release.
+	ListReleases(context.Context, *ListReleasesRequest) (*ListReleasesReply, error)
+	// ReportMounts names the mounts that read through an agent, which have no session. The agent repeats it.
+	ReportMounts(context.Context, *ReportMountsRequest) (*ReportMountsReply, error)
 	mustEmbedUnimplementedOperationsServer()
 }
 
@@ -296,6 +326,12 @@ func (UnimplementedOperationsServer) PauseRackMoves(context.Context, *PauseRackM
 }
 func (UnimplementedOperationsServer) FinalizeCell(context.Context, *FinalizeCellRequest) (*FinalizeCellReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method FinalizeCell not implemented")
+}
+func (UnimplementedOperationsServer) ListReleases(context.Context, *ListReleasesRequest) (*ListReleasesReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListReleases not implemented")
+}
+func (UnimplementedOperationsServer) ReportMounts(context.Context, *ReportMountsRequest) (*ReportMountsReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportMounts not implemented")
 }
 func (UnimplementedOperationsServer) mustEmbedUnimplementedOperationsServer() {}
 func (UnimplementedOperationsServer) testEmbeddedByValue()                    {}
@@ -426,6 +462,42 @@ func _Operations_FinalizeCell_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Operations_ListReleases_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListReleasesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(OperationsServer).ListReleases(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Operations_ListReleases_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(OperationsServer).ListReleases(ctx, req.(*ListReleasesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Operations_ReportMounts_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportMountsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(OperationsServer).ReportMounts(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Operations_ReportMounts_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(OperationsServer).ReportMounts(ctx, req.(*ReportMountsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Operations_ServiceDesc is the grpc.ServiceDesc for Operations service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -456,6 +528,14 @@ var Operations_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FinalizeCell",
 			Handler:    _Operations_FinalizeCell_Handler,
+		},
+		{
+			MethodName: "ListReleases",
+			Handler:    _Operations_ListReleases_Handler,
+		},
+		{
+			MethodName: "ReportMounts",
+			Handler:    _Operations_ReportMounts_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

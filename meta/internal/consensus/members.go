@@ -98,9 +98,8 @@ func (s *Store) CheckedMembers(ctx context.Context) []replica.Member {
 	return members
 }
 
-// MembersBelow asks all members in parallel. It returns those that support less than
-// version, and those that did not answer.
-func (s *Store) MembersBelow(ctx context.Context, version uint32) (older, unreachable []string) {
+// PeekMembers asks all members in parallel to describe themselves. The reply of one that does not answer is nil.
+func (s *Store) PeekMembers(ctx context.Context) ([]replica.Member, []*pb.PeekReply) {
 	members := s.Replica.Members()
 	replies := make([]*pb.PeekReply, len(members))
 	group := task.NewGroup(s.Runtime)
@@ -111,6 +110,12 @@ func (s *Store) MembersBelow(ctx context.Context, version uint32) (older, unreac
 		})
 	}
 	_ = group.Wait() // a failed call leaves its reply nil
+	return members, replies
+}
+
+// MembersBelow returns the members that support less than version, and those that do not answer.
+func (s *Store) MembersBelow(ctx context.Context, version uint32) (older, unreachable []string) {
+	members, replies := s.PeekMembers(ctx)
 	for i, m := range members {
 		if p := replies[i]; p == nil {
 			unreachable = append(unreachable, m.Address)

@@ -44,6 +44,7 @@ type DeviceStats struct {
 
 	FileSystem *pb.FileSystem // nil: unknown
 	Fault      string         // why it is down, or cannot create shards
+	Unhashed   uint64         // shards without block hashes
 }
 
 // StatsIn converts the devices of a heartbeat.
@@ -56,7 +57,7 @@ func StatsIn(devices []*pb.Device) ([]DeviceStats, error) {
 		}
 		list = append(list, DeviceStats{DeviceUpdate: state.DeviceUpdate{
 			Device: layout.DeviceID(d.GetId()), Total: d.GetTotalBytes(), Used: d.GetUsedBytes(), Reserved: d.GetReservedBytes(), State: st,
-		}, Other: d.GetOtherBytes(), FileSystem: d.GetFileSystem(), Fault: wire.Bounded(d.GetFault())})
+		}, Other: d.GetOtherBytes(), FileSystem: d.GetFileSystem(), Fault: wire.Bounded(d.GetFault()), Unhashed: d.GetShardsWithoutHashes()})
 	}
 	return list, nil
 }

@@ -65,6 +65,10 @@ func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
 	if len(reply.Refused) > len(moved) {
 		return reply, nil
 	}
+	if r.GetLeaving() {
+		reply.SegmentsToLeave = l.leave(view, &srv)
+		return reply, nil
+	}
 	if r.GetStopping() {
 		l.log.Info("chunk server has stopped", "server", srv.ID)
 		l.Alive.Stopped(srv.ID)

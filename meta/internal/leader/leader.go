@@ -65,7 +65,7 @@ type Leader struct {
 	OldReaders *oldreaders.Registry
 	Allocator  *alloc.Allocator
 	Reports    repair.Reports
-	Vacating   rackmoves.Vacating
+	Vacating   session.Vacating
 	Shards     *repair.Shards
 	Orphans    *repair.Orphans
 	Rebuilder  *repair.Rebuilder
@@ -81,6 +81,7 @@ type Leader struct {
 	wake        chan struct{} // buffer of one: the control loop may have work
 	leading     atomic.Bool
 	probesLinks bool
+	leavers     leavers
 
 	mu   sync.Mutex
 	down map[layout.ServerID]bool // guarded by mu: servers whose writers must be told of a failure
@@ -92,6 +93,7 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	limits := t.limits()
 	limits.GarbageLeast = cmp.Or(cfg.MinGarbage, limits.GarbageLeast)
 	l := &Leader{Timing: t, Store: store, rt: rt, log: store.Log, superseded: cfg.Superseded, wake: make(chan struct{}, 1), down: map[layout.ServerID]bool{}}
+	l.leavers.byID = map[layout.ServerID]*leaver{}
 	l.Planner = plan.New(rt, limits, max(t.ServerSilence/2, 2*t.Control))
 	l.Alive = fleet.NewLiveness(rt, t.ServerSilence)
 	l.Links = links.New(links.Config{Store: store, Alive: l.Alive, EventLog: &l.EventLog, Policy: cfg.Policy, Silence: t.ServerSilence, Hold: t.LimpingHold,
@@ -110,7 +112,7 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l.Space.FaultyLink = l.Links.Faulty
 	l.OldReaders = oldreaders.New(store)
 	l.Allocator = alloc.New(store, l.Alive, l.Chunks, l.Prober, l.Space)
-	l.Allocator.Avoid = l.Links.FaultyServers
+	l.Allocator.Avoid = func() []layout.ServerID { return append(l.Links.FaultyServers(), l.Leaving()...) }
 	l.Allocator.Misplaced = l.Planner.TierChanged
 	l.Shards = repair.NewShards(store, l.Chunks, &l.Reports)
 	l.Orphans = repair.NewOrphans(store, l.Alive, l.Planner)
@@ -192,6 +194,7 @@ func (l *Leader) Applied(at time.Time, events []state.Event) {
 			l.Prober.Forget(&srv)
 			l.Links.Forget(srv.ID)
 			l.Alive.Restarted(srv.ID)
+			l.leavers.forget(srv.ID)
 			l.heard(e.Server, nil)
 		case state.ServerWentDown:
 			l.noteDown(e.Server)

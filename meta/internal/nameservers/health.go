@@ -53,9 +53,12 @@ func (c *Controller) Health(view *state.View) (list []status.FileSystemHealth) {
 		case down && away != "":
 			h.Problem = fmt.Sprintf("file system %s is not served, because its index needs %s\n"+
 				"bring that back; if it is gone for good, read the files that are left: strake mount %[1]s DIR --salvage", v.FullName(), away)
+		case down && c.status.IndexUnreached(view, v) != "":
+			h.Problem = fmt.Sprintf("file system %s is not served, because its name server cannot reach %s\n"+
+				"check the network and the firewall between the chunk servers", v.FullName(), c.status.IndexUnreached(view, v))
 		case down || report.GetProblem() != "":
 			h.Problem = fmt.Sprintf("file system %s is not served: %s", v.FullName(),
-				cmp.Or(report.GetProblem(), "no chunk server has started its name server\nsee the chunk servers' logs, and check that all run this release"))
+				cmp.Or(report.GetProblem(), "its name server has not started\ncheck that the chunk servers reach each other and run this release, and see their logs"))
 		case v.FileSystem.Cache:
 		case float64(used) >= nearlyFull*float64(v.FileSystem.Bytes):
 			h.Warning = fmt.Sprintf("file system %s uses %s of %s\nremove files, or raise its size: strake fs set %[1]s --size SIZE",

@@ -55,7 +55,7 @@ func (c *Controller) describe(view *state.View, v *state.Volume) *filespb.FileSy
 		fs.DataVolumeIds = append(fs.DataVolumeIds, uint64(data.ID))
 	}
 	fs.IndexDamage, fs.BackedUpSeq = c.indexDamage(view, v), backedUpSeq(view, v)
-	fs.IndexWaitsFor = c.indexWaitsFor(view, v)
+	fs.IndexWaitsFor = cmp.Or(c.indexWaitsFor(view, v), c.status.IndexUnreached(view, v))
 	fs.Unchecked = unchecked(view, v)
 	fs.Format, fs.OldServers = c.format(view, v), oldServers(view)
 	return fs

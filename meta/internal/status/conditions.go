@@ -20,6 +20,7 @@ const (
 	kindServerRejected        = "server_rejected"
 	kindServerUnreachable     = "server_unreachable"
 	kindLinkFaulty            = "link_faulty"
+	kindPathsBlocked          = "paths_blocked"
 	kindDeviceFailed          = "device_failed"
 	kindDeviceSlow            = "device_slow"
 	kindDeviceCopied          = "device_copied"
@@ -42,6 +43,7 @@ const (
 	kindNamesUnreachable   = "name_server_unreachable"
 	kindStoreUnreachable   = "store_unreachable"
 	kindUpgradeUnfinished  = "upgrade_unfinished"
+	kindHashesMissing      = "hashes_missing"
 	kindNoServers          = "no_servers"
 	kindNoRDMA             = "no_rdma"
 	kindRDMAFallback       = "rdma_fallback"
@@ -55,11 +57,11 @@ const (
 // problemKinds and warningKinds are exported as metrics even while their count is 0.
 var (
 	problemKinds = []string{kindLost, kindAtRisk, kindDegraded, kindBadShards, kindRebuildStuck, kindRecoveryBlocked, kindWritesBlocked,
-		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable, kindLinkFaulty,
+		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable, kindLinkFaulty, kindPathsBlocked,
 		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
 	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
 		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindConnectionLimit, kindOutageBlocksWrites, kindStandbyBehind, kindUpgradeUnfinished,
-		kindNamesUnreachable, kindStoreUnreachable, kindDomainLoss}
+		kindNamesUnreachable, kindStoreUnreachable, kindDomainLoss, kindHashesMissing}
 )
 
 // conditions collects what is wrong with a cell, for status and for the metrics.

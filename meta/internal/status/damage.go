@@ -55,7 +55,7 @@ func (rp *Reporter) addHealth(view *state.View, d damage, v *state.Volume, out *
 		}
 	}
 	if len(damaged) > 0 {
-		out.Lost, out.LostHint = lossText(len(lost)), rp.lossHint(view, lost, fileSystemSteps(view, damaged))
+		out.Lost, out.LostHint = rp.lossText(view, lost), rp.lossHint(view, lost, fileSystemSteps(view, damaged))
 	}
 }
 

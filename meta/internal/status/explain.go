@@ -92,12 +92,9 @@ func (e *explanation) blocked(w session.Blocked) *pb.Blocked {
 // recovery says whether the volume needs a recovery, and what blocks it.
 func (e *explanation) recovery() {
 	switch {
-	case e.v.Undecided != "" && (e.v.IsIndex() || e.v.IsData()):
-		text, hint := blockedRecovery(e.view, e.v)
-		e.wrong(hint, "%s", text)
 	case e.v.Undecided != "":
-		e.wrong("bring back the servers named, with their devices; to see what recovering without them would lose: strake volume recover "+e.name+" --accept-loss-after 0",
-			"it can't be recovered: %s", e.v.Undecided)
+		text, hint := blockedRecovery(e.view, e.v, "it")
+		e.wrong(hint, "%s", text)
 	case e.v.Holder == 0 && e.v.Unsealed > 0:
 		e.wrong("the next writer or reader recovers it immediately; otherwise the cell does within a minute",
 			"its last writer left %s unsealed", layout.CountText(e.v.Unsealed, "segment", "segments"))

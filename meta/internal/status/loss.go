@@ -19,7 +19,7 @@ func (rp *Reporter) addLoss(view *state.View, lost state.LostSegments, v *state.
 	if len(own) == 0 {
 		return
 	}
-	out.Lost, out.LostHint = lossText(len(own)), rp.lossHint(view, own, stepsFor(view, v.FullName(), *v))
+	out.Lost, out.LostHint = rp.lossText(view, own), rp.lossHint(view, own, stepsFor(view, v.FullName(), *v))
 	if holder, _ := view.Session(v.Holder); out.State == "idle" || out.State == "open" && holder.Janitor {
 		out.State = "lost"
 	}
@@ -41,7 +41,7 @@ func (rp *Reporter) cellLoss(view *state.View) string {
 	lost := view.Lost(rp.Alive.Present)
 	volumes, list := affected(view, lost)
 	all := lost.All()
-	text, out := lossText(len(all)), stepsFor(view, "NAME", volumes...)
+	text, out := rp.lossText(view, all), stepsFor(view, "NAME", volumes...)
 	if len(list) > 0 { // else only the reader of a removed snapshot needs them
 		text += ", in " + names(view, list)
 	}
@@ -81,8 +81,28 @@ func affected(view *state.View, segments state.LostSegments) (volumes []state.Vo
 const snapshotSteps = "\n  1. save what can be read: strake volume export NAME@SNAPSHOT FILE --salvage" +
 	"\n  2. remove the snapshot (the volume itself is intact): strake snapshot rm NAME@SNAPSHOT"
 
-func lossText(segments int) string {
-	return layout.CountText(segments, "segment has", "segments have") + " lost more shards than parity covers"
+// lossText describes unreadable segments. It calls none lost that an offline server or device could bring back.
+func (rp *Reporter) lossText(view *state.View, segments []*state.Segment) string {
+	offline := 0
+	for _, seg := range segments {
+		offline += count(slices.ContainsFunc(seg.Placements, func(p state.Placement) bool {
+			server, device := rp.isAway(view, p.Device)
+			return server || device
+		}))
+	}
+	var parts []string
+	if lost := len(segments) - offline; lost > 0 {
+		parts = append(parts, layout.CountText(lost, "segment has", "segments have")+" lost more shards than parity covers")
+	}
+	if offline > 0 {
+		parts = append(parts, layout.CountText(offline, "segment is", "segments are")+" unreadable while too many shards are offline")
+	}
+	return strings.Join(parts, ", and ")
+}
+
+// unreadableText is for a tenant, who is not told about servers.
+func unreadableText(segments int) string {
+	return layout.CountText(segments, "segment is", "segments are") + " unreadable, because more shards are missing than parity covers"
 }
 
 // stepsFor returns what to do about lost segments of some volumes. name stands for the plain ones among them.
@@ -139,7 +159,7 @@ func (rp *Reporter) lossHint(view *state.View, lost []*state.Segment, out string
 	if len(hopes) == 0 {
 		return "the shards are damaged or missing, and no offline server has them:" + out
 	}
-	return strings.Join(hopes, "\n") + "\nfailing that:" + out
+	return strings.Join(hopes, "\n") + "\n" + goneForGood + out
 }
 
 // awayWith names the offline servers and devices that hold shards of the segments.
@@ -147,12 +167,12 @@ func (rp *Reporter) awayWith(view *state.View, lost []*state.Segment) string {
 	servers, devices := map[uint64]bool{}, map[uint64]bool{}
 	for _, seg := range lost {
 		for _, p := range seg.Placements {
-			switch d, _ := view.Device(p.Device); {
-			case d.Wish == state.WishRemoved: // it is never taken back
-			case !rp.Alive.Present(d.Server):
+			switch server, device := rp.isAway(view, p.Device); {
+			case server:
+				d, _ := view.Device(p.Device)
 				servers[uint64(d.Server)] = true
-			case d.State == state.DeviceDown || d.State == state.DeviceDead:
-				devices[uint64(d.ID)] = true
+			case device:
+				devices[uint64(p.Device)] = true
 			}
 		}
 	}
@@ -166,8 +186,20 @@ func (rp *Reporter) awayWith(view *state.View, lost []*state.Segment) string {
 	return strings.Join(away, " and ")
 }
 
-// numbered lists things of a kind by their ids.
+// isAway reports whether a device's server is offline, and whether the device is. One that was replaced never returns.
+func (rp *Reporter) isAway(view *state.View, id layout.DeviceID) (server, device bool) {
+	d, _ := view.Device(id)
+	if d.Wish == state.WishRemoved {
+		return false, false
+	}
+	return !rp.Alive.Present(d.Server), d.State == state.DeviceDown || d.State == state.DeviceDead
+}
+
+// numbered lists things of a kind by their ids. It returns "" for none.
 func numbered(noun string, ids map[uint64]bool) string {
+	if len(ids) == 0 {
+		return ""
+	}
 	var list []string
 	for _, id := range slices.Sorted(maps.Keys(ids)) {
 		list = append(list, strconv.FormatUint(id, 10))

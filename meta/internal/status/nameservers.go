@@ -1,7 +1,6 @@
 package status
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -82,23 +81,19 @@ func fileSystemSteps(view *state.View, volumes []state.Volume) string {
 	return numberedSteps(steps)
 }
 
-// blockedRecovery describes a volume of a file system whose recovery is blocked, and says what to do.
-func blockedRecovery(view *state.View, v *state.Volume) (text, hint string) {
-	part := "part of the data"
-	if v.IsIndex() {
-		part = "the index"
-	}
-	return fmt.Sprintf("%s of %s can't be recovered: %s", part, wire.Subject(view, v), v.Undecided),
-		"bring back the servers named, with their devices; failing that:" + fileSystemSteps(view, []state.Volume{*v})
-}
-
 // IndexDamage says why no name server can load an index, or returns "" if that may end when a server returns.
 func (rp *Reporter) IndexDamage(view *state.View, index *state.Volume) string {
 	segments, damage := rp.unreadableIndex(view, index)
-	if len(segments) == 0 || rp.awayWith(view, segments) != "" {
+	if len(segments) == 0 || rp.awayWith(view, segments) != "" || rp.IndexUnreached(view, index) != "" {
 		return ""
 	}
 	return damage
+}
+
+// IndexUnreached names the servers that are up, but did not answer the last recovery of an index, or returns "".
+func (rp *Reporter) IndexUnreached(view *state.View, index *state.Volume) string {
+	running, _ := silentServers(view, index)
+	return running
 }
 
 // IndexWaitsFor names the servers and devices whose return could make an index readable, or returns "".
@@ -110,7 +105,7 @@ func (rp *Reporter) IndexWaitsFor(view *state.View, index *state.Volume) string 
 // unreadableIndex returns the segments that keep an index from being loaded, and describes them.
 func (rp *Reporter) unreadableIndex(view *state.View, index *state.Volume) (segments []*state.Segment, damage string) {
 	segments = view.Lost(rp.Alive.Present).InHead(index)
-	damage = lossText(len(segments))
+	damage = rp.lossText(view, segments)
 	if index.Undecided != "" {
 		damage = "its log can't be recovered: " + index.Undecided
 		for s := range view.AllOfVolume(index.ID) {

@@ -57,6 +57,6 @@ func (e *explanation) damage(lost state.LostSegments) {
 		e.wrong(badParityRemedy, "%s", badParityText(len(bad)))
 	}
 	if list := lost.Snapshots(e.v); len(list) > 0 && len(lost.InHead(e.v)) == 0 {
-		e.wrong("see what could bring the data back: strake status", "its current content is intact, but data is lost in %s", listed("snapshot", list))
+		e.wrong("see what could bring the data back: strake status", "its current content is intact, but data is unreadable in %s", listed("snapshot", list))
 	}
 }

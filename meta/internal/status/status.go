@@ -114,6 +114,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 	r.Rdma = rp.checkRDMA(view, c)
 	rp.checkConnections(view, c)
 	rp.checkUpgrade(view, r, c)
+	rp.checkHashes(view, r, c)
 	return c
 }
 
@@ -127,6 +128,21 @@ func (rp *Reporter) checkUpgrade(view *state.View, r *pb.StatusReply, c *conditi
 	r.RollbackTo, r.FeaturesOff = report.RollbackTo, report.Level.Off()
 	if text := report.Warning(); text != "" {
 		c.warning(kindUpgradeUnfinished, "%s", text)
+	}
+}
+
+// checkHashes counts the shards from before the cell was finalized that still lack block hashes.
+func (rp *Reporter) checkHashes(view *state.View, r *pb.StatusReply, c *conditions) {
+	for _, srv := range view.Servers() {
+		for _, id := range srv.Devices {
+			if stats, _ := rp.Alive.Stats(id); stats.Unhashed > 0 && rp.Alive.Up(srv.ID) {
+				r.ShardsWithoutHashes += stats.Unhashed
+			}
+		}
+	}
+	if r.ShardsWithoutHashes > 0 {
+		c.warning(kindHashesMissing, "%s no block hashes yet, so a misdirected write could go unnoticed there\n"+
+			"the periodic scrub adds them; to do that now: strake scrub start", layout.CountText(r.ShardsWithoutHashes, "older shard has", "older shards have"))
 	}
 }
 
@@ -230,21 +246,4 @@ func afterDevice(view *state.View, d *state.Device, loss bool) string {
 		return fmt.Sprintf(" and holds no shards\nretire it permanently: strake device replace %d --yes", d.ID)
 	}
 	return "\nfollow the rebuild of its shards: strake rebuild status"
-}
-
-// checkRecoveries reports the volumes whose recovery is blocked.
-func checkRecoveries(view *state.View, c *conditions) {
-	page, _ := view.Unrecovered(0, maxProblems)
-	for _, v := range page {
-		if v.Undecided != "" {
-			c.about(v.Tenant, func() {
-				if v.IsIndex() || v.IsData() {
-					text, hint := blockedRecovery(view, &v)
-					c.problem(kindRecoveryBlocked, "%s\n%s", text, hint)
-					return
-				}
-				c.problem(kindRecoveryBlocked, "volume %s/%s can't be recovered: %s", v.Tenant, v.Name, v.Undecided)
-			})
-		}
-	}
 }

@@ -13,7 +13,7 @@ import (
 	"strake/meta/state"
 )
 
-// MayStop refuses servers whose absence, with that of those in maintenance, would make data unreadable.
+// MayStop refuses servers whose absence, with that of those in maintenance or about to stop, would make data unreadable.
 // Unless atRisk is set, it also refuses if data would have no redundancy. Open segments count too.
 func (rp *Reporter) MayStop(view *state.View, servers []layout.ServerID, atRisk bool) error {
 	var own []layout.DeviceID
@@ -26,6 +26,10 @@ func (rp *Reporter) MayStop(view *state.View, servers []layout.ServerID, atRisk 
 		if other, _ := view.Server(id); !slices.Contains(servers, id) {
 			away, others = append(away, other.Devices...), "end the maintenance of the others, "
 		}
+	}
+	for _, id := range rp.Leaving() {
+		other, _ := view.Server(id)
+		away = append(away, other.Devices...)
 	}
 	beyond := func(spare int) []string {
 		return volumesOn(view, own, func(seg *state.Segment) bool {

@@ -27,7 +27,7 @@ func (rp *Reporter) Tenant(ctx context.Context, view *state.View, tenant string)
 		}
 	})
 	d := rp.damage(view)
-	r.SegmentsLost = c.segmentsOf(view, own, d.lost, kindLost, lossText)
+	r.SegmentsLost = c.segmentsOf(view, own, d.lost, kindLost, unreadableText)
 	r.SegmentsAtRisk = c.segmentsOf(view, own, d.atRisk, kindAtRisk, atRiskText)
 	r.SegmentsDegraded = r.SegmentsLost + r.SegmentsAtRisk + c.segmentsOf(view, own, d.degraded, kindDegraded, degradedText)
 	r.Segments = max(r.Segments, r.SegmentsDegraded) // which counts inherited ones

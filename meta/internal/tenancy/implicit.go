@@ -22,6 +22,6 @@ func AnnounceImplicit(ctx context.Context, before, after *state.View, request an
 		return
 	}
 	if _, explicit := tenant.Records.Get(after, name); !explicit {
-		rpcnotice.Send(ctx, fmt.Sprintf("this command has created the tenant %s, without quotas; `strake tenant ls` lists the tenants", name))
+		rpcnotice.Send(ctx, fmt.Sprintf("this has created the tenant %s, without quotas; `strake tenant ls` lists the tenants", name))
 	}
 }

@@ -32,6 +32,8 @@ type Service struct {
 	// They carry no version, because their calls must succeed while a metadata server is old or down.
 	NeedsLastAutomatic func(*state.View) bool
 
+	Clients Clients
+
 	announced atomic.Uint32 // the level of the latest event
 }
 

@@ -49,6 +49,7 @@ type Blocker struct {
 	Server  layout.ServerID
 	Seq     layout.Seq // 0: the shard as a whole
 	Reason  string
+	Silent  bool // its server did not answer
 }
 
 // String names server, shard and reason.
@@ -195,7 +196,7 @@ func (s *Segment) block(out []Blocker, m layout.Mask, seq layout.Seq) []Blocker 
 	for ; m != 0; m &= m - 1 {
 		i, _ := m.Nth(0)
 		sh := &s.Shards[i]
-		b := Blocker{Segment: s.ID, Shard: i, Server: sh.Server, Seq: seq, Reason: sh.Reason}
+		b := Blocker{Segment: s.ID, Shard: i, Server: sh.Server, Seq: seq, Reason: sh.Reason, Silent: sh.State == Silent}
 		if st, listed := sh.find(seq); listed {
 			b.Reason = st.Reason
 		} else {

@@ -17,7 +17,7 @@ import (
 )
 
 func (a *app) cellCommand() *cobra.Command {
-	return cli.Group("cell", "list the cells of a fleet, manage a cell's settings, and finalize its upgrade", a.cellList(), a.cellShow(), a.cellSet(), a.cellFinalize())
+	return cli.Group("cell", "list the cells of a fleet, manage a cell's settings, and finalize its upgrade", a.cellList(), a.cellShow(), a.cellSet(), a.cellReleases(), a.cellFinalize())
 }
 
 func (a *app) cellList() *cobra.Command {

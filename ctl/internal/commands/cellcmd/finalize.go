@@ -87,7 +87,7 @@ func (f finalization) print(w io.Writer) {
 	default:
 		fmt.Fprintf(w, "finalized the cell, and turned on: %s\n", features)
 		if formatlevel.Level(f.PreviousLevel) < formatlevel.BlockHashes {
-			fmt.Fprintln(w, "to add block hashes to the existing data:  strake scrub start --deep")
+			fmt.Fprintln(w, "the periodic scrub adds block hashes to the existing data; to do that now:  strake scrub start")
 		}
 	}
 	for _, id := range f.Skipped {

@@ -151,7 +151,7 @@ func statusText(w io.Writer, s shownStatus) {
 		{"tenant", scope},
 		{"data", dataText(s.CellStatus)},
 		{"volumes", strconv.FormatUint(s.Volumes, 10)},
-		{"segments", fmt.Sprintf("%d: %d degraded, %d at risk, %d lost", s.Segments, s.SegmentsDegraded, s.SegmentsAtRisk, s.SegmentsLost)},
+		{"segments", fmt.Sprintf("%d: %d degraded, %d at risk, %d unreadable", s.Segments, s.SegmentsDegraded, s.SegmentsAtRisk, s.SegmentsLost)},
 		{"space", space + " (raw, with parity)"}, {"guaranteed", guaranteed},
 		{"can lose", statustext.CanLose(s.CellStatus)},
 		{"resilience", resilienceText(s.CellStatus)},

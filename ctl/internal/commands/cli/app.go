@@ -42,6 +42,7 @@ type App struct {
 	meter    *client.Meter // --metrics: where they are counted; nil: nowhere
 	Config   config
 	own      *client.Credentials // of the daemon; nil: a client finds its own
+	command  string              // the verb that runs, such as "strake agent serve"
 	began    bool                // a verb runs: from here on, an error is no wrong usage
 	Exit     int                 // set by a verb that ends with something else than 0 (status)
 	bars     bars                // on the terminal
@@ -152,6 +153,7 @@ func (a *App) root() *cobra.Command {
 
 // prepare checks the global flags and reads the configuration.
 func (a *App) prepare(cmd *cobra.Command) (err error) {
+	a.command = cmd.CommandPath()
 	a.Format = strings.ToLower(a.Format)
 	if a.Format != "text" && a.Format != "json" {
 		return usageError{errs.New(errs.InvalidArgument, "", "unknown output format %q", a.Format).WithHint("use -o text or -o json")}

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"os"
 	"strings"
 
 	"strake/client"
@@ -68,6 +70,10 @@ func (a *App) ClientConfig() client.Config {
 		Credentials: own, CredentialsDir: a.Config.Credentials, TrustedFabric: a.Config.TrustedFabric,
 		RDMA: string(a.Config.RDMA.Mode), RDMADevice: a.Config.all["rdma-device"], RDMAMemory: a.Config.RDMA.Memory,
 		RDMAFallback: func(err error) { a.Warnf("%v\n  %s", err, errs.HintOf(err)) }}
+	if a.command != "" {
+		host, _ := os.Hostname()
+		cfg.Owner = fmt.Sprintf("%s on %s, pid %d", a.command, host, os.Getpid())
+	}
 	if !a.JSON() { // Programs expect nothing but the error on standard error, as one JSON value.
 		*privatefield.In(&cfg) = a.Logger()
 	}

@@ -120,3 +120,11 @@ func MemberTable(w io.Writer, members []client.MemberStatus) {
 	}
 	Table(w, []string{"METADATA SERVER", "ROLE", "STATE", "LAG"}, rows)
 }
+
+// Printable quotes a text that a user chose, if it has characters that a terminal would not just show.
+func Printable(text string) string {
+	if quoted := strconv.Quote(text); quoted[1:len(quoted)-1] != text {
+		return quoted
+	}
+	return text
+}

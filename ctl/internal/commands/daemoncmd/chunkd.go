@@ -55,7 +55,7 @@ func (a *app) chunkdServe() *cobra.Command {
 				cfg.AcceptStale = append(cfg.AcceptStale, uint64(id))
 			}
 			asClient := a.ClientConfig()
-			asClient.Logger = cfg.Logger
+			asClient.Logger, asClient.Owner = cfg.Logger, "" // Each job names itself.
 			recoverer := client.NewJanitor(asClient)
 			defer recoverer.Close()
 			cfg.Recoverer = jobs.Server{Janitor: recoverer}

@@ -189,6 +189,7 @@ func (a *app) openForMount(ctx, session context.Context, o mountOptions, f serve
 		}
 		options := agent.Options{Cell: a.Config.Cell, AnyCell: !a.CellChosen(), Job: cmp.Or(a.Config.Job, "mount"), Class: o.class,
 			SkipPrivate: true, WaitForAgent: true, Logger: a.Logger().With("dataset", o.name)}
+		*privatefield.In(&options) = a.Program.Version
 		switch shared, err := agent.OpenShared(ctx, a.NameForAgent(o.name), options); {
 		case err == nil: // the process ends with the mount, which closes the connections
 			if d, cell := a.aroundAgent(ctx, shared, o.name); d != nil {

@@ -11,6 +11,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
+	"strake/ctl/internal/statustext"
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/layout"
@@ -121,7 +122,7 @@ func printList(w io.Writer, list []client.FileSystemInfo) {
 	}
 	var rows [][]string
 	for _, fs := range list {
-		rows = append(rows, []string{fs.Name, kind(fs), sizeText(fs.Size), reported(fs, sizeText(fs.UsedBytes)), reported(fs, fs.Names), reported(fs, fs.Nodes), fs.Class, fs.State, fs.Health})
+		rows = append(rows, []string{fs.Name, kind(fs), sizeText(fs.Size), reported(fs, sizeText(fs.UsedBytes)), reported(fs, fs.Names), reported(fs, fs.Nodes), fs.Class, fs.State, statustext.State(fs.Health)})
 	}
 	cli.Table(w, []string{"NAME", "KIND", "SIZE", "USED", "NAMES", "NODES", "CLASS", "STATE", "HEALTH"}, rows)
 }
@@ -151,7 +152,7 @@ func (a *app) show(ctx context.Context, cell *client.Cell, name string) error {
 			{"name", fs.Name}, {"kind", kind(fs)}, {"size", sizeText(fs.Size)}, {"used", reported(fs, sizeText(fs.UsedBytes))},
 			{"stored", sizeText(fs.StoredBytes) + " in sealed segments, with parity"}, {"names", reported(fs, fs.Names)}, {"nodes", reported(fs, fs.Nodes)},
 			{"snapshots", fmt.Sprint(fs.Snapshots)}, {"geometry", fmt.Sprintf("%d+%d", fs.K, fs.M)}, {"class", fs.Class}, {"tier", fs.Tier},
-			{"format", formatText(fs)}, {"health", fs.Health}, {"state", fs.State}, {"name server", reported(fs, fmt.Sprint("on chunk server ", fs.Server))},
+			{"format", formatText(fs)}, {"health", statustext.State(fs.Health)}, {"state", fs.State}, {"name server", reported(fs, fmt.Sprint("on chunk server ", fs.Server))},
 		}
 		lines = append(lines, out.openSpace.lines()...)
 		if fs.Problem != "" {

@@ -114,7 +114,7 @@ func showLocks(list []*filespb.Lock, nodes map[uint64]*filespb.Node) []shownLock
 func printLocks(w io.Writer, list lockList) {
 	var rows [][]string
 	for _, f := range list.Files {
-		path := printable(f.Path)
+		path := cli.Printable(f.Path)
 		if path == "" {
 			path = fmt.Sprintf("(removed, inode %d)", f.Inode)
 		}
@@ -134,12 +134,12 @@ func printLocks(w io.Writer, list lockList) {
 		fmt.Fprintln(w, "\nthere are more locks than can be listed")
 	}
 	for _, node := range list.UnsharedNodes {
-		fmt.Fprintf(w, "not listed: the locks of %s, which hold only there\n", printable(node))
+		fmt.Fprintf(w, "not listed: the locks of %s, which hold only there\n", cli.Printable(node))
 	}
 }
 
 func (l shownLock) row(path, state string) []string {
-	mode, bytes, pid, node := "shared", "all", "-", printable(l.Node)
+	mode, bytes, pid, node := "shared", "all", "-", cli.Printable(l.Node)
 	if l.Exclusive {
 		mode = "exclusive"
 	}

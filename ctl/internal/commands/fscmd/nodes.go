@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strconv"
 	"time"
 
 	"strake/client"
@@ -86,7 +85,7 @@ func printNodes(w io.Writer, list []shownNode) {
 		}
 		var paths []string
 		for _, path := range n.Writing {
-			paths = append(paths, printable(path))
+			paths = append(paths, cli.Printable(path))
 		}
 		if more := n.WritingCount - uint64(len(paths)); more > 0 {
 			paths = append(paths, fmt.Sprintf("and %d more", more))
@@ -94,7 +93,7 @@ func printNodes(w io.Writer, list []shownNode) {
 		if len(paths) == 0 {
 			paths = []string{"-"}
 		}
-		rows = append(rows, []string{printable(n.Owner), state, locks, paths[0]})
+		rows = append(rows, []string{cli.Printable(n.Owner), state, locks, paths[0]})
 		for _, path := range paths[1:] {
 			rows = append(rows, []string{"", "", "", path})
 		}
@@ -103,12 +102,4 @@ func printNodes(w io.Writer, list []shownNode) {
 		fmt.Fprintln(w)
 		cli.Table(w, []string{"NODE", "STATE", "LOCKS", "WRITING"}, rows)
 	}
-}
-
-// printable quotes a text that a user chose, if it has characters that a terminal would not just show.
-func printable(text string) string {
-	if quoted := strconv.Quote(text); quoted[1:len(quoted)-1] != text {
-		return quoted
-	}
-	return text
 }

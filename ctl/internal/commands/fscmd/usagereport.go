@@ -118,7 +118,7 @@ func largerFirst(a, b usage) int {
 }
 
 func (r *usageReport) print(w io.Writer) {
-	fmt.Fprintf(w, "%s: %s used by %s, %s\n", printable(path.Join(r.Name, string(r.Path))), sizeText(r.UsedBytes),
+	fmt.Fprintf(w, "%s: %s used by %s, %s\n", cli.Printable(path.Join(r.Name, string(r.Path))), sizeText(r.UsedBytes),
 		layout.CountText(r.Files, "file", "files"), layout.CountText(r.Names, "name", "names"))
 	cli.Pairs(w, r.lines())
 	var users, directories [][]string
@@ -134,7 +134,7 @@ func (r *usageReport) print(w io.Writer) {
 		users = append(users, row)
 	}
 	for _, dir := range r.Directories {
-		directories = append(directories, dir.row(printable(string(dir.Path))))
+		directories = append(directories, dir.row(cli.Printable(string(dir.Path))))
 	}
 	printUsageTable(w, users, []string{"UID", "USER"}, further)
 	printUsageTable(w, directories, []string{"DIRECTORY"}, nil)

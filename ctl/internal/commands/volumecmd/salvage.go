@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"slices"
 	"strings"
 
 	"strake/client"
@@ -55,16 +54,20 @@ func (v entire) Extents(ctx context.Context, off, n int64) iter.Seq2[client.Exte
 	}
 }
 
-// salvageHint returns what to do about shards that can't be read. What is unavailable and
-// has advice of its own, as the metadata service has, keeps that.
+// salvageHint returns what to do about shards that can't be read. Servers that do not answer are no reason
+// for a salvage, and an error that has advice of its own about that keeps it.
 func salvageHint(err error, name string) error {
-	kinds := []errs.Kind{errs.Unavailable, errs.Corrupt, errs.NotHere, errs.StaleGeneration, errs.Undecided}
-	if kind := errs.KindOf(err); !slices.Contains(kinds, kind) || kind == errs.Unavailable && errs.HintOf(err) != "" {
+	volume, _, _ := strings.Cut(name, "@")
+	hint := "see what is missing and how to restore it: strake explain volume " + volume
+	switch kind := errs.KindOf(err); {
+	case kind == errs.Unavailable && errs.HintOf(err) == "", kind == errs.Undecided:
+		hint = "check the servers and the network, and try again\nor " + hint
+	case kind == errs.Corrupt, kind == errs.NotHere, kind == errs.StaleGeneration:
+		hint += "\nor save the readable data: strake volume export " + name + " FILE --salvage"
+	default:
 		return err
 	}
-	volume, _, _ := strings.Cut(name, "@")
-	return errs.As(err, errs.KindOf(err), "").(*errs.Error).
-		WithHint("see what is missing and how to restore it: strake explain volume %s\nor save the readable data: strake volume export %s FILE --salvage", volume, name)
+	return errs.As(err, errs.KindOf(err), "").(*errs.Error).WithHint("%s", hint)
 }
 
 // gaps is what a salvaged copy lacks.

@@ -133,7 +133,7 @@ func (a *app) listSnapshots(ctx context.Context, cell *client.Cell, volume strin
 		}
 		// The cell knows which segments are lost, but only a snapshot's index says whether its files need them.
 		if isFileSystem && fs.Health == "lost" && len(all) > 0 {
-			fmt.Fprintf(w, "\n! the file system has lost data; list a snapshot's lost files: strake fs check %s@NAME\n", volume)
+			fmt.Fprintf(w, "\n! the file system has unreadable data; list a snapshot's affected files: strake fs check %s@NAME\n", volume)
 		}
 	})
 }
@@ -156,7 +156,7 @@ func snapshotTable(w io.Writer, volume string, list []client.SnapshotInfo, tags 
 
 func kindText(s client.SnapshotInfo) string {
 	if s.Lost {
-		return s.Kind + " (lost)"
+		return s.Kind + " (unreadable)"
 	}
 	return s.Kind
 }

@@ -15,6 +15,7 @@ import (
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/standbys"
+	"strake/ctl/internal/statustext"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -175,7 +176,7 @@ func volumeTable(w io.Writer, list []listedVolume, removed bool) {
 			continue
 		}
 		row := []string{v.Name, layout.SizeText(uint64(v.Size)), fmt.Sprintf("%d+%d", v.K, v.M), v.Class,
-			v.stateColumn(), liveColumn(v.VolumeInfo), layout.SizeText(v.StoredBytes), cmp.Or(v.Health, "-"), v.Tier, v.Holder}
+			statustext.State(v.stateColumn()), liveColumn(v.VolumeInfo), layout.SizeText(v.StoredBytes), cmp.Or(statustext.State(v.Health), "-"), v.Tier, v.Holder}
 		if limited {
 			row = slices.Insert(row, len(row)-1, cmp.Or(limitText(v.VolumeInfo), "-"))
 		}
@@ -220,7 +221,8 @@ func volumePairs(w io.Writer, v client.VolumeInfo) {
 		{"size", fmt.Sprintf("%s (%d bytes)", layout.SizeText(uint64(v.Size)), v.Size)},
 		{"geometry", geometryText(v)},
 		{"rewriting", reshapeText(v)}, {"waits", waitText(v)},
-		{"class", v.Class}, {"limit", limitText(v)}, {"tier", tierText(v)}, {"state", v.State}, {"health", v.Health}, {"undecided", v.Undecided}, {"blocked", v.Blocked}, {"writer", v.Holder},
+		{"class", v.Class}, {"limit", limitText(v)}, {"tier", tierText(v)}, {"state", statustext.State(v.State)}, {"health", statustext.State(v.Health)},
+		{"undecided", v.Undecided}, {"blocked", v.Blocked}, {"writer", v.Holder},
 		{"epoch", strconv.FormatUint(v.Epoch, 10)},
 		{"segments", fmt.Sprintf("%d (%d unsealed)", v.Segments, v.Unsealed)},
 		{"live", liveText(v)},

@@ -54,6 +54,19 @@ settled() {
 		[ "$(echo "$status" | grep -c '"reachable": false')" -le "$dead_meta" ]
 }
 
+# may_stop is settled, once the cell has had a new heartbeat from each server, and has found that it can do without
+# the pod's chunk server. settled demands full redundancy, so --at-risk lets only volumes with one parity shard pass.
+# A release before 0.6.0 has no such check, and a server that has never joined needs none.
+may_stop() {
+	if [ "$name" = strake-chunkd ] && [ -n "$node" ]; then
+		asked=$(pods live meta "$@" | head -n 1)
+		verdict=$(kubectl "$@" exec "$asked" -- /strake server ok-to-stop "$node" --at-risk -o json 2>&1) ||
+			echo "$verdict" | grep -qE 'unknown (command|flag)|"kind": *"(version|not-found)"' ||
+			{ echo "$verdict"; return 1; }
+	fi
+	settled "$@"
+}
+
 check_quorum() {
 	live=$(pods live meta "$@" | wc -l) dead=$(pods dead meta "$@" | wc -l)
 	if [ "$dead" -gt 0 ] && [ $((live - 1)) -le $(((live + dead) / 2)) ]; then
@@ -79,7 +92,7 @@ roll_statefulset() {
 		fi
 		if ! server_is_updated "$@"; then
 			[ "$name" != strake-meta ] || check_quorum "$@"
-			await "the cell can spare a server" settled "$@"
+			await "the cell can spare $pod" may_stop "$@"
 			kubectl "$@" delete "pod/$pod"
 			await "$pod is recreated" server_is_updated "$@"
 		fi

@@ -1,0 +1,129 @@
+package scrub
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"strake/chunkd/internal/rebuild"
+	"strake/chunkd/store"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/task"
+	"strake/proto/frame"
+)
+
+// Shards from before a cell was finalized lack block hashes. Once hashes are permitted, a survey finds those
+// shards in the index, and each cycle adds hashes to the ones that it reads. No new shard lacks them, so a device
+// that has none left records that in its history, and is never surveyed again.
+
+const (
+	// permitPoll is how often a device checks whether hashes are permitted yet.
+	permitPoll = time.Second
+	// resurveyEvery is how often it looks for shards that were sealed, repaired or deleted meanwhile.
+	resurveyEvery = 10 * time.Minute
+)
+
+// unhashed has the shards of a device that may lack hashes.
+type unhashed struct {
+	mu sync.Mutex // held during a survey; taken before deviceScrub.saving
+	// shards is nil before the first survey. A value is true if the shard lacks hashes, and false until it is finalized.
+	shards map[layout.ShardKey]bool // guarded by mu
+	count  int                      // guarded by mu: of the true values
+}
+
+func (s *deviceScrub) hashesPermitted() bool {
+	permitted := s.owner.cfg.BlockHashes
+	return permitted != nil && permitted()
+}
+
+// watchHashes keeps the count current until every shard has hashes.
+func (s *deviceScrub) watchHashes() {
+	for wait := time.Duration(0); task.Real.Sleep(s.owner.ctx, wait) == nil; {
+		wait = permitPoll
+		if s.hashesPermitted() {
+			wait = resurveyEvery
+		}
+		if s.owner.cfg.BlockHashes == nil || s.surveyHashes(s.owner.ctx) {
+			return
+		}
+	}
+}
+
+// surveyHashes looks at every shard the first time, and later at those that were left. It reports whether none is left.
+func (s *deviceScrub) surveyHashes(ctx context.Context) (done bool) {
+	u := &s.unhashed
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if done := s.hashed.Load(); done || !s.hashesPermitted() || s.dev.Store.Err() != nil {
+		return done
+	}
+	var candidates []store.Stat
+	s.dev.Store.Each(func(st store.Stat) bool {
+		if _, left := u.shards[st.Ref.ShardKey]; Scrubbed(st) && (left || u.shards == nil) {
+			candidates = append(candidates, st)
+		}
+		return true
+	})
+	left, count := map[layout.ShardKey]bool{}, 0
+	for _, st := range candidates {
+		if ctx.Err() != nil {
+			return false
+		}
+		if st.State != store.StateFinalized {
+			left[st.Ref.ShardKey] = false
+		} else if lacks, err := rebuild.LacksHashes(s.dev.Store, st); lacks || err != nil {
+			left[st.Ref.ShardKey] = lacks
+			count += countOf(lacks)
+		}
+	}
+	u.shards, u.count = left, count
+	s.publishUnhashed()
+	return len(left) == 0
+}
+
+func countOf(yes bool) int {
+	if yes {
+		return 1
+	}
+	return 0
+}
+
+// publishUnhashed reports the count, and records that no shard is left. The caller holds unhashed.mu.
+func (s *deviceScrub) publishUnhashed() {
+	if report := s.owner.cfg.Unhashed; report != nil {
+		report(s.dev.ID, s.unhashed.count)
+	}
+	if len(s.unhashed.shards) == 0 {
+		s.hashed.Store(true)
+		s.save()
+	}
+}
+
+// lacksHashes reports whether the last survey found a shard without hashes.
+func (s *deviceScrub) lacksHashes(ref frame.ShardRef) bool {
+	s.unhashed.mu.Lock()
+	defer s.unhashed.mu.Unlock()
+	return s.unhashed.shards[ref.ShardKey]
+}
+
+// addHashes gives a finalized shard the block hashes that it lacks, if the cell stores them.
+func (s *deviceScrub) addHashes(ctx context.Context, ref frame.ShardRef) {
+	if !s.hashesPermitted() || s.state(ref) != store.StateFinalized {
+		return
+	}
+	_, err := rebuild.AddHashes(s.dev.Store, ref, s.pacedReader(ctx, ref))
+	// A verification reports a corrupt shard, and its repair adds the hashes.
+	if err != nil && errs.KindOf(err) != errs.Corrupt && ctx.Err() == nil && s.state(ref) != 0 {
+		s.skip(1)
+		s.owner.log.Warn("block hashes not added", "segment", ref.Segment, "shard", ref.Shard, "err", err)
+	}
+	u := &s.unhashed
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if err == nil && u.shards[ref.ShardKey] {
+		delete(u.shards, ref.ShardKey)
+		u.count--
+		s.publishUnhashed()
+	}
+}

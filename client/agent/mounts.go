@@ -1,0 +1,55 @@
+package agent
+
+import (
+	"context"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"strake/internal/leaderlink"
+	"strake/internal/pb/opspb"
+	"strake/internal/task"
+	wire "strake/proto/agent"
+)
+
+const (
+	reportMountsEvery = 10 * time.Second
+	// defaultMountJob is all that identifies a mount of a release before 0.6.0.
+	defaultMountJob = "mount"
+)
+
+// noteMount remembers a connection's release if it is a mount's.
+func (c *session) noteMount(hello wire.Hello) {
+	if hello.MountRelease != "" || hello.Job == defaultMountJob {
+		const longest = 64
+		c.mount.Store(&opspb.Mount{Pid: c.peer.pid, Release: strings.ToValidUTF8(hello.MountRelease[:min(len(hello.MountRelease), longest)], "")})
+	}
+}
+
+// reportMounts tells the metadata leader about the mounts that read through this agent, until ctx ends.
+func (s *Server) reportMounts(ctx context.Context) {
+	host, _ := os.Hostname() // Without a name, the leader shows the address.
+	for task.Real.Sleep(ctx, reportMountsEvery) == nil {
+		if mounts := s.mounts(); len(mounts) > 0 {
+			call, cancel := context.WithTimeout(ctx, reportMountsEvery)
+			// A leader may be absent, or too old for the call. The next report tries again.
+			_, _ = opspb.NewOperationsClient(leaderlink.Of(s.cell)).ReportMounts(call, &opspb.ReportMountsRequest{Host: host, Mounts: mounts})
+			cancel()
+		}
+	}
+}
+
+// mounts lists each mount once, however many connections it has.
+func (s *Server) mounts() []*opspb.Mount {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	byProcess := map[int32]*opspb.Mount{}
+	for c := range s.sessions {
+		if m := c.mount.Load(); m != nil {
+			byProcess[m.Pid] = m
+		}
+	}
+	return slices.Collect(maps.Values(byProcess))
+}

@@ -1,0 +1,39 @@
+package agent
+
+import (
+	"context"
+
+	"strake/internal/agentwire"
+	"strake/internal/calltime"
+)
+
+// A mount reads ahead less while the chunk servers throttle its class or report a crowd. Behind an agent it
+// sees no reply of theirs, so the agent passes that on.
+
+// encodePressure returns the body of the reply to a read with agentwire.ReportPressure.
+func encodePressure(ctx context.Context) []byte {
+	var bits byte
+	if calltime.WasThrottled(ctx) {
+		bits |= agentwire.Throttled
+	}
+	if calltime.WasCrowded(ctx) {
+		bits |= agentwire.Crowded
+	}
+	if bits == 0 {
+		return nil
+	}
+	return []byte{bits}
+}
+
+// notePressure records such a body for the request of ctx.
+func notePressure(ctx context.Context, body []byte) {
+	if len(body) == 0 {
+		return
+	}
+	if body[0]&agentwire.Throttled != 0 {
+		calltime.NoteThrottled(ctx)
+	}
+	if body[0]&agentwire.Crowded != 0 {
+		calltime.NoteCrowded(ctx)
+	}
+}
