@@ -8,8 +8,8 @@ import (
 )
 
 // Fault wraps a file system and makes chosen calls fail, hang, or hit a power cut. It numbers the calls to every
-// method of FS and File except Close and Fd, in the order in which they begin, starting with 1. A failed call does
-// not reach the file system below, except that a failed Sync loses the unsynced data in a memfs.FS. All methods
+// method of FS and File except Close, Fd and Sector, in the order in which they begin, starting with 1. A failed call
+// does not reach the file system below, except that a failed Sync loses the unsynced data in a memfs.FS. All methods
 // are safe for concurrent use.
 type Fault struct {
 	below FS

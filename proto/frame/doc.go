@@ -12,7 +12,8 @@
 //	 3  1  kind; bit 7 set in replies
 //	 4  4  length of meta, at most MaxMeta
 //	 8  4  length of payload, at most MaxPayload
-//	12  1  class (DSCP in replies)  13  1  flags      14  2  status (an errs.Kind; replies only)
+//	12  1  class (DSCP in replies)  13  1  flags
+//	14  2  in requests: late replies (see Request.Late); in replies: status (an errs.Kind)
 //	16  8  request id
 //	       in requests                       in replies
 //	24  8  epoch of the writer, else 0       incarnation of the device

@@ -15,7 +15,7 @@ import (
 // TestScripts runs scripts that illustrate the tags. Times are in ms. Costs are fixed at 1 ms per request plus 1
 // ms for each 64 KiB. The commands are:
 //
-//	class CLASS [reserve=OPS] [reserve-bytes=B] [limit=OPS] [weight=N]
+//	class id=CLASS [at=MS] [reserve=OPS] [reserve-bytes=B] [limit=OPS] [weight=N]
 //	enqueue at=MS class=C [tenant=N] [n=COUNT] [bytes=B] [deadline=MS] [part]
 //	next at=MS [n=COUNT]       dispatches requests; each completes at once unless `hold` is given
 //	done at=MS took=MS         completes the oldest held request
