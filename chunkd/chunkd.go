@@ -93,7 +93,7 @@ func Run(ctx context.Context, cfg Config) error {
 			switch errs.KindOf(err) {
 			case errs.Unavailable, errs.Canceled, errs.Deadline:
 				if ctx.Err() != nil {
-					return nil // asked to stop while it waited for the metadata service
+					return nil // stopped while waiting for the metadata service
 				}
 			}
 			return err
@@ -194,8 +194,8 @@ func (s *Server) listen(ctx context.Context) (err error) {
 	return err
 }
 
-// checkMetricsAddress fails if the metrics cannot be served. They start only after the registration,
-// and a server that failed then would count as up for a moment in each attempt to start it.
+// checkMetricsAddress fails if the metrics cannot be served. The metrics endpoint starts only after registration, so
+// without this check the server would briefly count as up on every failed attempt to start.
 func (s *Server) checkMetricsAddress(ctx context.Context) error {
 	if s.cfg.Metrics == "" {
 		return nil

@@ -38,22 +38,22 @@ type device struct {
 	// closeStore closes the store once. The store stays set: a measurement may still be using it.
 	closeStore func() error
 
-	unhashed atomic.Uint64 // shards without block hashes, as the scrub counts them
+	unhashed atomic.Uint64 // number of shards without block hashes, as counted by the scrub
 
-	// Found with the superblock.
+	// These fields are set when the superblock is read.
 	absolute, resolved string // its path, before and after following symbolic links
 	metas              []string
 	restored           uint64
 	level              formatlevel.Level
 
-	// Found before the store is opened.
+	// These fields are set before the store is opened.
 	capacity int64
 	depth    int
 	disk     disk.Disk // unknown for an emulated device
 	engine   *vfs.Engine
 	sizes    sizing.Device
 
-	// From the metadata leader.
+	// These fields come from the metadata leader.
 	registered layout.Incarnation // before this start
 	id         layout.DeviceID    // 0 until this start is registered
 

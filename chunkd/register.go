@@ -79,8 +79,8 @@ func (s *Server) findCell(ctx context.Context) (cell layout.CellID, err error) {
 	return cell, err
 }
 
-// enroll registers the open devices for the first time, and records on them the ids and
-// the server that they now have. After a refusal their new incarnations are withdrawn.
+// enroll registers the open devices for the first time, and records on each its ID and its server. If the registration
+// is refused, it withdraws their new incarnations.
 func (s *Server) enroll(ctx context.Context) error {
 	ids, refused, err := s.register(ctx)
 	if refused {
@@ -130,7 +130,7 @@ func (s *Server) register(ctx context.Context) (ids []layout.DeviceID, refused b
 	return ids, false, nil
 }
 
-// refusals are the kinds of error with which a registration has certainly not taken effect.
+// refusals are the error kinds that guarantee that a registration did not take effect.
 var refusals = []errs.Kind{errs.Conflict, errs.Busy, errs.WrongCell, errs.InvalidArgument, errs.Version}
 
 // report returns each device's identity, state and space usage.

@@ -23,25 +23,25 @@ type Config struct {
 	Devices []Device
 	Meta    Meta
 	Dial    func(ctx context.Context, addr string) (net.Conn, error) // connects to other servers' data addresses
-	RDMA    *rdma.Host                                               // of those connections; may be nil
+	RDMA    *rdma.Host                                               // used for those connections; may be nil
 	// Made and Gone are called for each shard that is added to a device or removed from it.
 	Made, Gone func(ref frame.ShardRef, device layout.DeviceID)
 
-	RebuildRate int64             // limit of rebuilds, in bytes written a second; 0: none
-	ScrubRate   int64             // of requested scrubs, in bytes a second of each device, unless the cycle needs more
-	ScrubCycle  time.Duration     // in which each device is read once; negative: only on request
+	RebuildRate int64             // limit on rebuild writes, in bytes per second; 0: none
+	ScrubRate   int64             // bytes per second per device for requested scrubs, unless the cycle needs more
+	ScrubCycle  time.Duration     // period in which each device is read once; negative: only on request
 	SweepEvery  time.Duration     // how often to look for orphan shards; 0: every hour
-	Yield       *cpuyield.Yielder // the server's; may be nil
+	Yield       *cpuyield.Yielder // shared with the server; may be nil
 	Logger      *slog.Logger
 	BlockHashes func() bool // reports whether scrubs add block hashes to older shards; may be nil
-	// Unhashed is called when the number of a device's shards that lack them has changed. It may be nil.
+	// Unhashed is called when the number of a device's shards without block hashes changes. It may be nil.
 	Unhashed func(device layout.DeviceID, shards int)
 }
 
 // Defaults of Config.
 const (
-	DefaultScrubRate  = scrub.DefaultRate  // bytes a second of each device
-	DefaultScrubCycle = scrub.DefaultCycle // in which each device is read once
+	DefaultScrubRate  = scrub.DefaultRate  // bytes per second per device
+	DefaultScrubCycle = scrub.DefaultCycle // period in which each device is read once
 )
 
 // Janitor runs a chunk server's rebuilds, scrubs and sweeps. Safe for concurrent use.
@@ -70,7 +70,7 @@ func (j *Janitor) Scrub(ctx context.Context, req *pb.ScrubRequest) (*pb.ScrubRep
 // SweepSoon starts a sweep of all devices.
 func (j *Janitor) SweepSoon() { j.scrubber.SweepSoon() }
 
-// Restored takes the number of the cell's last restore, 0 for none. A new one starts a sweep.
+// Restored records the number of the cell's last restore, or 0 if there was none. A new number starts a sweep.
 func (j *Janitor) Restored(number uint64) { j.scrubber.Restored(number) }
 
 // Close cancels all work and waits for it.

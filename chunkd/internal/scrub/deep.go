@@ -14,20 +14,21 @@ import (
 	"strake/proto/pb"
 )
 
-// placementTimeout bounds the question where a segment's shards are.
+// placementTimeout bounds the lookup of a segment's shard locations.
 const placementTimeout = 30 * time.Second
 
 // errDamaged says why a segment's rows could not all be compared.
 var errDamaged = errs.New(errs.Corrupt, "", "the segment has damaged blocks; repeat the deep scrub once they are repaired")
 
-// compares reports whether a segment is compared when the scrub reaches this shard. That is its first
-// parity shard, so that each segment is compared once.
+// compares reports whether the scrub compares a segment's parity when it reaches this shard. It does so only at the
+// first parity shard, so that each segment is compared once.
 func (s *deviceScrub) compares(ref frame.ShardRef) bool {
 	st, err := s.dev.Store.Stat(ref)
 	return err == nil && int(ref.Shard) == int(st.Geometry.K)
 }
 
-// compare checks a segment's parity against its data, and ends a dispute about it if it can. It reports whether they agree.
+// compare checks a segment's parity against its data, and reports whether they agree. It also
+// settles a dispute about the segment if it can.
 func (s *deviceScrub) compare(ctx context.Context, ref frame.ShardRef) (agrees bool) {
 	var placed *pb.GetSegmentsReply
 	agrees = s.compareAt(ctx, ref, s.owner.cfg.Rebuilder.Work(&s.dev, false), func() (_ *pb.RebuildShard, err error) {
@@ -40,7 +41,7 @@ func (s *deviceScrub) compare(ctx context.Context, ref frame.ShardRef) (agrees b
 	if !agrees || !placed.Segments[0].Disputed {
 		return agrees
 	}
-	// A shard of a later generation may have been decoded, and then agrees with wrong sources too.
+	// A shard of a later generation may have been decoded from the others, so it matches them even if they are wrong.
 	rebuilt := slices.ContainsFunc(placed.Segments[0].Placements, func(p *pb.Placement) bool { return p.Generation > 1 })
 	if !rebuilt && !s.owner.send(ctx, &pb.ReportShardsRequest{Settled: uint64(ref.Segment)}) {
 		s.skip(1)
@@ -48,11 +49,11 @@ func (s *deviceScrub) compare(ctx context.Context, ref frame.ShardRef) (agrees b
 	return true
 }
 
-// compareTries bounds how often a comparison is begun because shards moved under it.
+// compareTries bounds the attempts at a comparison when shards move while it runs.
 const compareTries = 3
 
-// compareAt compares a segment where locate finds it, and reports what is wrong with it. It
-// returns whether it has compared all rows and found them right.
+// compareAt compares the segment whose shards locate returns, and reports any findings. It returns true if it compared
+// all rows and found them correct.
 func (s *deviceScrub) compareAt(ctx context.Context, ref frame.ShardRef, w rebuild.Work, locate func() (*pb.RebuildShard, error)) (agrees bool) {
 	w.Pace = s.limiter.Wait
 	compared := func(bytes uint64) {
@@ -98,7 +99,7 @@ func parityFindings(checks []rebuild.ShardCheck, volume uint64) (found []finding
 	return found
 }
 
-// notCompared counts a shard as skipped, unless the state has no such finalized segment.
+// notCompared counts a shard as skipped, unless the metadata has no such finalized segment.
 func (s *deviceScrub) notCompared(ctx context.Context, ref frame.ShardRef, err error) {
 	if ctx.Err() == nil && errs.KindOf(err) != errs.NotFound {
 		s.skip(1)

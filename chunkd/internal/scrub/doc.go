@@ -1,6 +1,6 @@
 // Package scrub checks a chunk server's devices in the background. A scrub reads every shard
 // once per cycle and verifies its checksums; a deep scrub also compares parity with data. Both
-// add block hashes to older shards, and compare the segments of those.
+// add block hashes to older shards, and compare parity with data in those shards' segments.
 // A sweep compares a device's shards with the metadata, removes orphans and reports missing
 // shards. Findings go to the metadata leader, which orders the repairs.
 //

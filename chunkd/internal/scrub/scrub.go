@@ -17,19 +17,18 @@ import (
 )
 
 const (
-	// firstScrub is how long after the start the first cycle begins.
+	// firstScrub is the delay between startup and the first cycle.
 	firstScrub = time.Minute
-	// minRate is the least that a cycle reads, in bytes a second.
+	// minRate is a cycle's minimum read rate, in bytes per second.
 	minRate = 1 << 20
-	// lateAfter is the part of a cycle's time after which its pace reports whether it will
-	// end late.
+	// lateAfter delays the estimate of how late a cycle will end until 1/lateAfter of the cycle's time has passed.
 	lateAfter = 20
-	// keptFindings bounds the findings that are remembered for people.
+	// keptFindings bounds the number of findings that are kept for operators.
 	keptFindings = 64
 	// loadTimeout limits the wait for findings from before a restart: a disk may hang.
 	loadTimeout = time.Second
-	// retryDelay is how long a cycle waits, when it is through, before it looks again
-	// at the shards that could not be read then; it doubles, retryRounds times.
+	// retryDelay is how long a cycle waits after its first pass before it retries the shards that it could not read.
+	// The delay doubles in each of up to retryRounds rounds.
 	retryDelay  = time.Second
 	retryRounds = 8
 )
@@ -39,21 +38,21 @@ type deviceScrub struct {
 	owner      *Scrubber
 	dev        rebuild.Device
 	limiter    rebuild.Limiter
-	kick       chan struct{}     // a place for one: begin now
-	unreported []*pb.ShardReport // of the last check, see retell; only the cycle touches it
+	kick       chan struct{}     // capacity 1; requests a cycle now
+	unreported []*pb.ShardReport // from the last check, see resend; used only by the cycle
 	loaded     chan struct{}     // closed once the history has been read
 	saving     sync.Mutex        // held while the history is written; taken before mu
 	unhashed   unhashed
 	hashed     atomic.Bool // every shard has block hashes
 
 	mu       sync.Mutex // guards all below
-	forced   bool       // the next cycle, or the one in flight, goes as fast as it may
-	deep     bool       // the same compares parity
+	forced   bool       // the next cycle was requested, and runs at the rate for requested scrubs
+	deep     bool       // that cycle also compares parity
 	running  bool
 	cancel   context.CancelFunc // ends the cycle in flight
 	began    time.Time
-	due      time.Time // of the next cycle, if they begin by themselves
-	needed   int64     // bytes a second that the cycle in flight needs to end in its time
+	due      time.Time // when the next cycle starts, if cycles are periodic
+	needed   int64     // bytes per second that the running cycle needs to finish on time
 	stats    pb.ScrubDevice
 	findings []finding
 }
@@ -62,7 +61,7 @@ func newScrub(sc *Scrubber, d rebuild.Device) *deviceScrub {
 	return &deviceScrub{owner: sc, dev: d, kick: make(chan struct{}, 1), loaded: make(chan struct{}), due: time.Now().Add(firstScrub)}
 }
 
-// run begins a cycle when the last one's time is over, or when it is asked to.
+// run starts a cycle whenever one is due or requested.
 func (s *deviceScrub) run() {
 	ctx := s.owner.ctx
 	s.load()
@@ -84,14 +83,14 @@ func (s *deviceScrub) run() {
 	}
 }
 
-// untilDue is the wait for the next cycle, a second at least.
+// untilDue returns the time until the next cycle, but at least one second.
 func (s *deviceScrub) untilDue() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return max(time.Second, time.Until(s.due))
 }
 
-// start asks for a cycle now; one in flight hurries up, and the new one follows it.
+// start requests a cycle now. If a cycle is running, it speeds up, and the new one follows it.
 func (s *deviceScrub) start(deep bool) {
 	s.mu.Lock()
 	s.forced, s.deep = true, s.deep || deep
@@ -122,9 +121,8 @@ func (s *deviceScrub) stop() {
 	s.running, s.forced, s.deep = false, false, false
 }
 
-// cycle checks every shard once, from the cursor on, so that a server
-// that restarts often gets everywhere in time. A shard that another task works on,
-// or that the device was too busy for, is looked at again at the end.
+// cycle checks every shard once. It starts at the cursor, so that a server that restarts often still reaches every
+// shard eventually. A shard is retried at the end if another task was working on it or the device was too busy.
 func (s *deviceScrub) cycle(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -172,8 +170,8 @@ func (s *deviceScrub) finish(ctx context.Context) bool {
 	return true
 }
 
-// firstRound is a round that advances the cursor. It passes the first shard beforehand: the
-// server may have crashed while reading it, and might do so on every start.
+// firstRound is a round that advances the cursor. It moves the cursor past the first shard before reading it, because
+// the server may have crashed while reading that shard, and might do so on every start.
 func (s *deviceScrub) firstRound(ctx context.Context, list []frame.ShardRef) (again []frame.ShardRef) {
 	if len(list) == 0 || s.dev.Store.Err() != nil {
 		return nil
@@ -192,7 +190,7 @@ func (s *deviceScrub) firstRound(ctx context.Context, list []frame.ShardRef) (ag
 	return again
 }
 
-// round checks shards one after the other and gives those to be looked at again.
+// round checks shards one at a time and returns those that must be retried.
 func (s *deviceScrub) round(ctx context.Context, list []frame.ShardRef) (again []frame.ShardRef) {
 	for _, ref := range list {
 		if ctx.Err() != nil || s.dev.Store.Err() != nil {
@@ -206,7 +204,7 @@ func (s *deviceScrub) round(ctx context.Context, list []frame.ShardRef) (again [
 	return again
 }
 
-// begin lists what the cycle will check, sets its pace, and reports whether it was asked for.
+// begin lists the shards that the cycle will check, sets its rate, and reports whether the cycle was requested.
 func (s *deviceScrub) begin() (list []frame.ShardRef, asked bool) {
 	var bytes int64
 	s.dev.Store.Each(func(st store.Stat) bool {
@@ -219,7 +217,7 @@ func (s *deviceScrub) begin() (list []frame.ShardRef, asked bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
-	case <-s.kick: // this is the cycle that was asked for
+	case <-s.kick: // this cycle satisfies the request
 	default:
 	}
 	s.needed = neededRate(bytes, s.owner.cfg.Cycle)
@@ -235,31 +233,32 @@ func (s *deviceScrub) begin() (list []frame.ShardRef, asked bool) {
 	return list, asked
 }
 
-// Scrubbed reports whether a cycle reads a shard: not one that is known to be bad, nor one that a
-// rebuild has not finished. Nothing counts on that, and the next try must not wait for a scrub.
+// Scrubbed reports whether a cycle reads a shard. A cycle skips shards that are known to be bad, and those whose
+// rebuild is unfinished. Nothing depends on an unfinished shard, and the next rebuild attempt must not wait for a
+// scrub.
 func Scrubbed(st store.Stat) bool {
 	return st.State == store.StateFinalized || st.State != store.StateIncomplete && st.Ref.Generation == 1
 }
 
-// neededRate returns the bytes a second at which a cycle ends in three quarters of its time,
-// which leaves room for busy periods. To lower the load, lengthen the cycle.
+// neededRate returns the rate, in bytes per second, at which a cycle ends in three quarters of its time. That leaves
+// room for busy periods. To lower the load, lengthen the cycle.
 func neededRate(bytes int64, cycle time.Duration) int64 {
 	return max(minRate, bytes/3*4/max(1, int64(cycle/time.Second)))
 }
 
-// check reads one shard and reports what is wrong with it. It reports whether the
-// cycle is through with it.
+// check reads one shard and reports any findings. It returns false if the shard must be retried.
 func (s *deviceScrub) check(ctx context.Context, ref frame.ShardRef) (through bool) {
 	end, err := s.owner.cfg.Rebuilder.Claim(ref.ShardKey)
 	if err != nil {
-		return false // it is being worked on, or the server shuts down
+		return false // another task has claimed it, or the server is shutting down
 	}
 	defer end()
 	s.mu.Lock()
 	deep := s.stats.Deep
 	s.mu.Unlock()
-	// A hash proves only that a block has not changed since, so a segment that gets hashes is also compared. The shard
-	// that leads to the comparison gets its own last, so that a later cycle repeats a comparison that has failed.
+	// A hash proves only that a block has not changed since it was hashed, so a segment that gets hashes is also
+	// compared. The shard that triggers the comparison gets its hashes only afterwards, so that a later cycle repeats a
+	// failed comparison.
 	lacksHashes := s.lacksHashes(ref)
 	compares := (deep || lacksHashes) && s.compares(ref)
 	if deep || lacksHashes && !compares {
@@ -279,7 +278,7 @@ func (s *deviceScrub) check(ctx context.Context, ref frame.ShardRef) (through bo
 			s.addHashes(ctx, ref)
 		}
 	case kind == errs.OK, kind == errs.NotHere, kind == errs.StaleGeneration: // it has moved, or it is healthy
-	case kind == errs.Version: // a newer build wrote it: nothing to repair, and not for this one to judge
+	case kind == errs.Version: // a newer build wrote it, so this build can neither verify nor repair it
 		s.owner.log.Warn("shard not verified", "segment", ref.Segment, "shard", ref.Shard, "err", err)
 		s.skip(1)
 	default:
@@ -291,15 +290,15 @@ func (s *deviceScrub) check(ctx context.Context, ref frame.ShardRef) (through bo
 	return true
 }
 
-// skip counts shards of which a cycle can't say whether they are healthy.
+// skip counts shards whose health the cycle could not determine.
 func (s *deviceScrub) skip(shards int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stats.Skipped += uint64(shards)
 }
 
-// transient reports whether an error says nothing of the shard: the device was busy, or
-// this server shuts down.
+// transient reports whether an error is unrelated to the shard's health: the device was busy,
+// or the server is shutting down.
 func transient(err error) bool {
 	switch errs.KindOf(err) {
 	case errs.Overloaded, errs.Deadline, errs.Canceled, errs.Closed, errs.Busy, errs.Unavailable:
@@ -308,8 +307,8 @@ func transient(err error) bool {
 	return false
 }
 
-// verify checks every durable unit of a shard against its header. One that is finalized
-// meanwhile drops what lies beyond its seal, which then reads wrong: it counts as busy.
+// verify checks every durable unit of a shard against its header. A shard that is finalized during the check drops the
+// data beyond its seal, which makes reads of that data fail. verify returns Busy in that case.
 func (s *deviceScrub) verify(ctx context.Context, ref frame.ShardRef) (n int64, at layout.ShardOffset, err error) {
 	before := s.state(ref)
 	n, at, err = rebuild.Verify(&s.dev, ref, s.pacedReader(ctx, ref))
@@ -329,7 +328,7 @@ func (s *deviceScrub) pacedReader(ctx context.Context, ref frame.ShardRef) func(
 	}
 }
 
-// state is a shard's; 0 when it is gone.
+// state returns a shard's state, or 0 if the shard is gone.
 func (s *deviceScrub) state(ref frame.ShardRef) store.State {
 	st, _ := s.dev.Store.Stat(ref)
 	return st.State

@@ -15,7 +15,7 @@ import (
 	"strake/proto/pb"
 )
 
-// Meta calls the metadata leader; *rpc.Meta is one.
+// Meta calls the metadata leader. *rpc.Meta implements it.
 type Meta interface {
 	Do(ctx context.Context, call func(context.Context, pb.MetaClient) error) error
 }
@@ -32,15 +32,15 @@ type Config struct {
 	Server    layout.ServerID
 	Devices   []rebuild.Device
 	Meta      Meta
-	Rebuilder *rebuild.Rebuilder                               // claims shards, and reads other servers' for a deep scrub
+	Rebuilder *rebuild.Rebuilder                               // claims shards, and reads remote ones for a deep scrub
 	Gone      func(ref frame.ShardRef, device layout.DeviceID) // is called for each removed orphan; may be nil
 	// BlockHashes reports whether a scrub adds hashes to the shards that lack them. It may be nil.
 	BlockHashes func() bool
-	// Unhashed is called when the number of a device's shards that lack them has changed. It may be nil.
+	// Unhashed is called when the number of a device's shards without block hashes changes. It may be nil.
 	Unhashed func(device layout.DeviceID, shards int)
 
-	Rate       int64         // of requested scrubs, in bytes a second of each device, unless the cycle needs more
-	Cycle      time.Duration // in which each device is read once; negative: only on request
+	Rate       int64         // bytes per second per device for requested scrubs, unless the cycle needs more
+	Cycle      time.Duration // period in which each device is read once; negative: only on request
 	SweepEvery time.Duration // how often to look for orphans
 	Logger     *slog.Logger
 }

@@ -2,8 +2,8 @@ package mclock
 
 import "time"
 
-// Hit counts work that the read cache has served without a turn. It changes no tag and
-// no cost, because the device did nothing. At the limit of flows it may count nothing.
+// Hit counts work that the read cache has served without a dispatch slot. It changes no tag and
+// no cost, because the device did nothing. It may count nothing if the number of flows is at its limit.
 func (c *Core) Hit(now time.Duration, k Key, served Rate) {
 	const jobAndParent = 2
 	if c.flows[k] == nil && len(c.order)+jobAndParent > c.opts.Flows {

@@ -9,14 +9,14 @@ import (
 
 // A job has a flow inside the flow of its tenant and class, its parent. It has its own queue, gate
 // and reservation. Weight and limit stay the parent's, so a tenant gains nothing by having many
-// jobs. The turns that the parent gets go evenly to its jobs and to its own queue.
+// jobs. The parent's dispatch slots are shared evenly among its jobs and its own queue.
 
 const (
-	// jobGates is how many gates of jobs hold as much as the gate of a tenant.
+	// jobGates is the capacity of a tenant's gate divided by the capacity of a job's gate.
 	jobGates = 4
 	// jobDepths is how many full queues a tenant's jobs may have together.
 	jobDepths = 4
-	// jobIdle is how long an idle job's flow is sure to keep its statistics.
+	// jobIdle is the minimum time for which an idle job's flow keeps its statistics.
 	jobIdle = time.Minute
 	// jobDebt bounds how far reservations of jobs push their parent's L tag ahead. They may
 	// exceed a limit that was set later, and must not block the tenant after they end.
@@ -42,7 +42,7 @@ func (f *flow) root() *flow {
 	return f
 }
 
-// newJob makes the flow of a job, or returns nil if there are too many flows.
+// newJob creates the flow of a job, or returns nil if there are too many flows.
 func (c *Core) newJob(now time.Duration, k Key) *flow {
 	c.drop(func(f *flow) bool {
 		return f.parent != nil && now-max(f.idleSince, f.stat.hitAt) > jobIdle && f.evictable(now, c.behind)
@@ -51,7 +51,7 @@ func (c *Core) newJob(now time.Duration, k Key) *flow {
 	if parent == nil {
 		return nil
 	}
-	parent.children++ // first, or newFlow could forget it
+	parent.children++ // first, so that newFlow cannot evict the parent
 	f := c.newFlow(now, k)
 	if f == nil {
 		parent.children--
@@ -75,7 +75,7 @@ func (c *Core) drop(gone func(*flow) bool) {
 	})
 }
 
-// served returns the flow whose queue is served when it is f's turn.
+// served returns the flow whose queue is served when f gets a dispatch slot.
 func (f *flow) served() *flow {
 	if job, start := f.jobs.top(); job != nil && (f.queue.n == 0 || start < f.siblingTag) {
 		return job
@@ -83,7 +83,7 @@ func (f *flow) served() *flow {
 	return f
 }
 
-// chargeSibling charges one of f's turns to the flow that it served. Tags are compared only among
+// chargeSibling charges one of f's dispatch slots to the flow that it served. Tags are compared only among
 // siblings, and would take centuries of device time to overflow.
 func (f *flow) chargeSibling(served *flow, cost int64) {
 	f.servedTag = served.siblingTag
