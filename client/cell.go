@@ -81,7 +81,8 @@ type Config struct {
 	// STRAKE_RDMA_PKEY overrides the InfiniBand partition.
 	RDMA, RDMADevice string
 	RDMAMemory       int64
-	// RDMAFallback, if there is no Logger, is told once for each reason why connections cannot use RDMA. It must not block.
+	// RDMAFallback is called once for each reason why connections cannot use RDMA, if there is
+	// no Logger. It must not block.
 	RDMAFallback func(error)
 	// Network carries the connections. Default: TCP.
 	Network Network

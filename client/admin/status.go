@@ -31,9 +31,10 @@ type CellStatus struct {
 	Tiers            []TierStatus   `json:"tiers,omitempty"` // empty while all devices are hot
 	// Tenant is set for a confined caller. Volumes, segments, and used and reserved bytes are then its own.
 	Tenant string `json:"tenant,omitempty"`
-	// RDMA is nil while no chunk server or client wants it.
+	// RDMA is nil if no chunk server or client asks for RDMA.
 	RDMA *RDMAStatus `json:"rdma,omitempty"`
-	// GuaranteedBytes is the space of the volumes that have reserved theirs. ReservedBytes is what open segments may take.
+	// GuaranteedBytes is the space set aside for volumes with reserved space. ReservedBytes, in contrast, is the space
+	// that open segments may still use.
 	GuaranteedBytes uint64 `json:"guaranteed_bytes,omitempty"`
 	// LiveBytes is what the volumes of the hot tier store, with parity and without garbage. Up to
 	// OverwriteLimitBytes of it, overwrites continue with any one server down.
@@ -55,11 +56,11 @@ type CellStatus struct {
 	DataBytes uint64 `json:"data_bytes"`
 	RoomBytes uint64 `json:"room_bytes"`
 	// RoomGeometry is the geometry that RoomBytes assumes for the hot tier, such as 4+2. It is empty, and
-	// the two figures are zero, while the metadata leader runs a release before 0.5.0.
+	// DataBytes and RoomBytes are zero, while the metadata leader runs a release before 0.5.0.
 	RoomGeometry string `json:"room_geometry,omitempty"`
-	// CanLose has how many domains of a level may be lost now, whichever they are, without making data unreadable.
-	// Its keys are "server", and those of "zone", "rack" and "host" into which the cell is divided. It is empty
-	// for a confined caller, without data, while a large cell is being surveyed, and before release 0.6.0.
+	// CanLose holds, for each level, how many arbitrary failure domains can be lost now without making data unreadable.
+	// Its keys are "server", and those of "zone", "rack" and "host" into which the cell is divided. It is empty for a
+	// confined caller, in a cell without data, while a large cell is being surveyed, and before release 0.6.0.
 	CanLose map[string]uint32 `json:"can_lose,omitempty"`
 	// CanLoseText says that in words, such as "any 1 rack, or any 2 servers".
 	CanLoseText string `json:"can_lose_text,omitempty"`
@@ -67,7 +68,8 @@ type CellStatus struct {
 	// level, or else of one host: "yes", "no" or "unknown". MetadataCoverText says that in words.
 	MetadataCovered   string `json:"metadata_covered,omitempty"`
 	MetadataCoverText string `json:"metadata_cover_text,omitempty"`
-	// ShardsWithoutHashes counts the shards from before the cell was finalized that a scrub has yet to give block hashes.
+	// ShardsWithoutHashes counts the shards that were written before the cell was finalized, and to which a scrub has
+	// not yet added block hashes.
 	ShardsWithoutHashes uint64 `json:"shards_without_hashes,omitempty"`
 }
 
@@ -91,7 +93,7 @@ type ServerInfo struct {
 	SilentMs uint64       `json:"silent_ms"`
 	Version  string       `json:"version,omitempty"`
 	Devices  []DeviceInfo `json:"devices"`
-	// MaintenanceUntil is set while its absence starts no rebuild.
+	// MaintenanceUntil is set while the server is in maintenance, during which its absence starts no rebuild.
 	MaintenanceUntil time.Time `json:"maintenance_until,omitzero"`
 	// Transport is nil for a server that is down, or of an earlier release.
 	Transport *TransportInfo `json:"transport,omitempty"`

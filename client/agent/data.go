@@ -15,7 +15,7 @@ import (
 // target is what the header of a data request refers to.
 type target struct {
 	volume *volume
-	buffer *mapping // to be released
+	buffer *mapping // the caller must release it
 	class  string
 }
 

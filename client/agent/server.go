@@ -30,7 +30,7 @@ type Config struct {
 	// Socket is the path to listen on.
 	Socket string
 	// TenantSockets, if set, is a private directory. For each directory TENANT in it, the agent
-	// listens on TENANT/agent.sock, and confines everybody who connects there to that tenant.
+	// listens on TENANT/agent.sock, and confines every connection on that socket to that tenant.
 	TenantSockets string
 	// Replace takes Socket over from a running agent, which keeps its connections.
 	Replace bool
@@ -42,8 +42,8 @@ type Config struct {
 	// CacheDir and CacheBytes configure the node cache. Without CacheDir there is none.
 	CacheDir   string
 	CacheBytes int64
-	// PinPercent is how much a mapped tenant may pin of what others have not pinned, if several
-	// are mapped or TenantSockets is set. Default: 50.
+	// PinPercent is the percentage that a mapped tenant may pin of the cache space that other tenants have not pinned.
+	// It applies if several tenants are mapped or TenantSockets is set. Default: 50.
 	PinPercent int
 	// BufferDir and BufferBytes configure the burst buffer for checkpoints. Without BufferDir
 	// there is none.
@@ -70,7 +70,7 @@ type Server struct {
 	jobs     jobs
 	datasets datasets
 	files    *filesystems.Pool
-	metered  atomic.Bool // somebody reads its metrics
+	metered  atomic.Bool // its metrics have a consumer
 
 	socketTenants socketTenants
 
@@ -177,7 +177,7 @@ func (s *Server) serve(ctx context.Context, conn *net.UnixConn, tenant string) {
 	s.mu.Unlock()
 }
 
-// watch cancels the requests of applications that have gone, and detects idleness.
+// watch cancels the requests of applications that have disconnected, and detects idleness.
 // A session notices a closed socket by itself only while it reads from it.
 func (s *Server) watch(ctx context.Context) {
 	ticker := time.NewTicker(hangupInterval)

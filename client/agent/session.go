@@ -43,7 +43,7 @@ type session struct {
 	gone   <-chan struct{}    // closed by cancel
 	busy   atomic.Bool        // its goroutine is not reading from the socket
 	peer   peer
-	tenant string // that its user is mapped to, if any
+	tenant string // the tenant that its user is mapped to, if any
 	quota  quota
 
 	// hello sets these before any other request runs.
@@ -57,7 +57,7 @@ type session struct {
 	sending sync.Mutex // serializes replies
 
 	mu      sync.Mutex
-	last    uint32               // guarded by mu: the newest number of a handle or a buffer
+	last    uint32               // guarded by mu: the last number assigned to a handle or a buffer
 	handles map[uint32]io.Closer // guarded by mu
 	buffers map[uint32]*mapping  // guarded by mu
 	classes []string             // guarded by mu
@@ -68,7 +68,7 @@ type request struct {
 	wire.Request
 	received time.Time
 	body     []byte
-	charged  int64 // against the quota of messageBytes, until the reply is sent
+	charged  int64 // bytes charged to the messageBytes quota until the reply is sent
 	file     int   // the descriptor of a REGISTER
 	ranges   []wire.Range
 	batch    []client.Range

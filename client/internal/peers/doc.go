@@ -3,7 +3,7 @@
 // [Peers] owns the data connections: one per server, tenant and class, opened on first
 // use, and up to three more for large reads. It follows a server to a new address.
 //
-// [Health] shares one estimator of lateness (package lateness) among all readers and writers, and has
+// [Health] shares one estimator of lateness (package lateness) among all readers and writers, and holds
 // the budget for hedged reads.
 //
 // # Invariants

@@ -28,26 +28,26 @@ func NewHealth() *Health {
 		reads: readTimes{queues: map[layout.ServerID]time.Duration{}}}
 }
 
-// unlock ends a change of the estimator.
+// unlock updates anySuspect after a change to the estimator, and releases mu.
 func (h *Health) unlock(now time.Time) {
 	h.anySuspect.Store(h.estimator.AnySuspect(now))
 	h.mu.Unlock()
 }
 
-// Verdict is what Judge says of an outstanding request.
+// Verdict is Judge's result for an outstanding request.
 type Verdict struct {
 	// NotBefore is 0 if the request is late, and otherwise says when to ask again.
 	NotBefore time.Duration
 	// Waited is how long a late request has seen no progress, and Suspect whether its device is suspect.
 	Waited  time.Duration
 	Suspect bool
-	// Fresh says that this request has just made it so.
+	// Fresh is set if this request has just made the device suspect.
 	Fresh bool
-	// Excused says that a healthy device may well take as long.
+	// Excused is set if a healthy device could take just as long.
 	Excused bool
 }
 
-// Judge says whether an outstanding request is late. One that waits for its class's rate limit is not.
+// Judge reports whether an outstanding request is late. A request that waits for its class's rate limit is not late.
 // It does not block. The caller asks about a late request again about every lateness.MinLate.
 func (s *Peers) Judge(r lateness.Request, tenant layout.TenantID, now time.Time) Verdict {
 	h := s.Health
@@ -75,7 +75,7 @@ func (s *Peers) Ended(r lateness.Request, reply frame.Reply, err error, now time
 	h := s.Health
 	h.mu.Lock()
 	defer h.unlock(now)
-	// An abandoned append may find its shard sealed or deleted. It has crossed the link all the same.
+	// An abandoned append may find its shard sealed or deleted. It has still crossed the link.
 	kind := errs.KindOf(err)
 	arrived := r.Op == lateness.Append && (kind == errs.Sealed || kind == errs.NotHere || kind == errs.StaleGeneration)
 	switch {
@@ -93,7 +93,8 @@ func (s *Peers) Ended(r lateness.Request, reply frame.Reply, err error, now time
 	}
 }
 
-// reportSlow tells the metadata service if a request's time at the drive alone made it late. Health.mu is held.
+// reportSlow reports a device to the metadata service if a request's time at the drive alone
+// made it late. The caller holds Health.mu.
 func (s *Peers) reportSlow(r lateness.Request, atDrive time.Duration) {
 	if start, limit := s.Health.estimator.Clock(r); atDrive >= limit {
 		usual, _ := s.Health.estimator.Usual(r, start)

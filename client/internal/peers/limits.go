@@ -19,8 +19,8 @@ import (
 // throttling the class. Classes without a limit hedge as quickly as ever.
 
 const (
-	// limitKnown is how long a reply's statement about a limit is valid. A limit outweighs
-	// replies without one for that long, because the servers learn of it one by one.
+	// limitKnown is how long a reply's information about a limit is valid. For that long, a reply with a limit
+	// overrides replies without one, because the servers learn of a new limit at different times.
 	limitKnown = 10 * time.Second
 	// ThrottledFor is how long the answer to a ping is valid at most.
 	ThrottledFor = 250 * time.Millisecond
@@ -42,8 +42,8 @@ type limits struct {
 	answers map[Flow]*throttleAnswer // guarded by mu
 }
 
-// classLimit holds when the latest reply in a class came, the latest that mentioned a
-// limit, the latest that was Slowed, and the latest that reported a crowd. Times are Unix ns; 0 means never.
+// classLimit holds the times of a class's latest reply of any kind, the latest that mentioned a limit, the latest that
+// was Slowed, and the latest that had Crowded set. Times are Unix ns; 0 means never.
 type classLimit struct{ any, limited, slowed, crowded atomic.Int64 }
 
 // Flow is one tenant's requests in one class to one server.
@@ -57,7 +57,7 @@ type Flow struct {
 type throttleAnswer struct {
 	pending   bool // the ping is in flight
 	throttled bool
-	at        time.Time // when the ping was sent, or once it is answered, when that was
+	at        time.Time // when the ping was answered or, while it is pending, when it was sent
 }
 
 // NoteReply records what a reply says about its class's limit and about other readers.
@@ -77,7 +77,7 @@ func (s *Peers) SinceSlowed(class layout.Class, now time.Time) time.Duration {
 	return time.Duration(now.UnixNano() - s.limits.classes[class].slowed.Load())
 }
 
-// SinceCrowded returns how long ago a reply in the class last reported a crowd.
+// SinceCrowded returns how long ago a reply in the class last had Crowded set.
 func (s *Peers) SinceCrowded(class layout.Class, now time.Time) time.Duration {
 	return time.Duration(now.UnixNano() - s.limits.classes[class].crowded.Load())
 }
@@ -109,7 +109,7 @@ func (l *limits) none(class layout.Class, now time.Time) bool {
 	return !l.has(class) && now.UnixNano()-l.classes[class].any.Load() < int64(limitKnown)
 }
 
-// Unresponsive reports whether a server fails to answer a ping in time. One that is only slow answers.
+// Unresponsive reports whether a server fails to answer a ping in time. A server that is merely slow still answers.
 func (s *Peers) Unresponsive(ctx context.Context, server layout.ServerID) bool {
 	_, err := s.ping(ctx, Flow{Server: server, Class: layout.ClassInference})
 	return errs.KindOf(err) == errs.Deadline
@@ -125,9 +125,9 @@ func (s *Peers) askThrottled(flow Flow) bool {
 	return reply.Throttled
 }
 
-// Throttled is askThrottled without blocking. It returns 0 if the flow is not throttled,
-// and otherwise, or while a ping is pending, when to ask again. waited is the age of the request. A young one
-// trusts an answer only briefly, because the server may have stopped just after it.
+// Throttled is askThrottled without blocking. It returns 0 if the flow is not throttled. If it is throttled, or a ping
+// is pending, it returns how long to wait before asking again. waited is the age of the request. A recent request
+// trusts an answer only briefly, because the server may have stopped just after answering.
 func (s *Peers) Throttled(flow Flow, waited time.Duration, now time.Time) (again time.Duration) {
 	l := &s.limits
 	if l.none(flow.Class, now) {

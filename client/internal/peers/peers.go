@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// windowRetry is the delay before a call is submitted again to a full connection. It grows by
-	// itself every 50 attempts, because a slow link can keep many calls waiting for long.
+	// windowRetry is the delay before a call is submitted again to a full connection. The delay grows by windowRetry
+	// every 50 attempts, because a slow link can keep many calls waiting for a long time.
 	windowRetry = 500 * time.Microsecond
 )
 
@@ -41,7 +41,7 @@ type Peers struct {
 	tasks    task.Scope   // calls that wait for a connection, pings and read-ahead
 	readAt   atomic.Int64 // Unix ns: when a server last reported foreground reads
 
-	// fastLinks says that a core may have been the limit of the last connection that was judged.
+	// fastLinks is set if the last connection that was evaluated may have been limited by a CPU core.
 	fastLinks atomic.Bool
 }
 
@@ -249,7 +249,7 @@ func (s *Peers) dial(ctx context.Context, server layout.ServerID, lane transport
 	if errs.KindOf(err) == errs.WrongCell {
 		return nil, errs.New(errs.Unavailable, "", "a server of another cell answers at %s", a.Data)
 	}
-	if errs.KindOf(err) == errs.Unauthenticated { // its certificate is bad; other servers may do
+	if errs.KindOf(err) == errs.Unauthenticated { // its certificate is bad, but other servers may work
 		return nil, errs.As(err, errs.Unavailable, "")
 	}
 	if err != nil {

@@ -14,19 +14,19 @@ import (
 )
 
 // Writes choose among a server's connections by device, because a writer's timeouts assume that each
-// device answers in order. A device uses the first connection until its own is open. As for reads,
-// further ones open only if the rate suggests that a core is the limit.
+// device answers in order. A device uses the first connection until its own is open. As with reads,
+// further connections open only if the rate suggests that a CPU core is the bottleneck.
 
-// uploadSample is over how many bytes the rate of writes to a server is measured. That is more than a
-// connection's window, so a burst into the buffers of a slow link does not count as fast.
+// uploadSample is the number of bytes over which the write rate to a server is measured. It exceeds a connection's
+// window, so that a burst into the buffers of a slow link does not count as fast.
 const uploadSample = 2 * transport.DefaultWindow
 
 // upload describes a process's writes to one server. It is safe for concurrent use.
 type upload struct {
 	mu      sync.Mutex        // guards all below
 	devices []layout.DeviceID // in the order of their first writes
-	bytes   int               // that connections have accepted in the current sample
-	began   time.Time         // of that sample
+	bytes   int               // bytes that connections have accepted in the current sample
+	began   time.Time         // when that sample began
 }
 
 func (s *Peers) uploadTo(server layout.ServerID) *upload {
@@ -76,12 +76,12 @@ func (s *Peers) sendWrite(conn transport.Conn, t Target, call *transport.Call) e
 	}
 	further := s.uploadTo(t.Server).sent(bytes, s.Session.RT.Now())
 	for _, pool := range s.bulk[:min(further, len(s.bulk))] {
-		s.Go(func() { _ = s.open(s.Session.Context(), pool, t.Server, lane) }) // Without it, the first one serves.
+		s.Go(func() { _ = s.open(s.Session.Context(), pool, t.Server, lane) }) // On failure, the first connection is used.
 	}
 	return nil
 }
 
-// indexOf numbers the server's devices from 0.
+// indexOf returns a device's index. The server's devices are numbered from 0 in the order of their first writes.
 func (u *upload) indexOf(device layout.DeviceID) int {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -69,7 +69,7 @@ type Session struct {
 	Leader grpc.ClientConnInterface // reaches the leader's other services, as Meta does; may be nil
 	Places *Placements
 	Tokens *Tokens         // nil if the client needs none
-	Calls  calltime.Counts // of the application; each renewal reports them, and so does Close
+	Calls  calltime.Counts // the application's calls; each renewal reports them, and so does Close
 
 	cell   layout.CellID
 	id     atomic.Uint64

@@ -14,7 +14,7 @@ import (
 	"strake/proto/pb"
 )
 
-// decideRetry is how a recovery asks the shards again when their answers decide nothing.
+// decideRetry is the backoff with which a recovery queries the shards again when their answers are inconclusive.
 var decideRetry = task.Backoff{First: 250 * time.Millisecond, Tries: 4}
 
 // recoverer is one recovery of one volume.
@@ -75,7 +75,7 @@ func (r *recoverer) decide(ctx context.Context) (plan recovery.Plan, err error) 
 			r.Decided(r.lease, &r.in, &plan, err)
 		}
 		kind := errs.KindOf(err)
-		if kind == errs.Corrupt { // the answers contradict each other, and will again
+		if kind == errs.Corrupt { // the answers contradict each other, so a retry cannot help
 			r.recordBlocked(ctx, err.Error())
 		}
 		undecided = kind == errs.Unavailable || kind == errs.Undecided
@@ -87,7 +87,7 @@ func (r *recoverer) decide(ctx context.Context) (plan recovery.Plan, err error) 
 	return plan, err
 }
 
-// describeBlockers names the first shards that block a recovery, and the servers among theirs that did not answer.
+// describeBlockers names the first few shards that block a recovery, and the blockers' servers that did not answer.
 func describeBlockers(blockers []recovery.Blocker) string {
 	const most = 8
 	var reasons []string

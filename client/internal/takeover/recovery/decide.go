@@ -10,36 +10,36 @@ import (
 	"strake/proto/stripe"
 )
 
-// Plan is what a recoverer does.
+// Plan describes the actions that a recoverer must take.
 type Plan struct {
 	Cut     layout.Seq    // the log's last seq
 	Flushed layout.Seq    // highest flushed seq in any header
 	Seals   []stripe.Seal // one for each input segment, in its order; for CloseEpoch
 	Tail    []Tail        // ascending by seq; append again and sync before CloseEpoch
-	Lost    Lost          // with Input.Accept
+	Lost    Lost          // set only with Input.Accept
 	// InPlace are the seals to use, with Input.Accept, if too few servers are left to copy the tail to. They keep
 	// the tail where it is, and the shards that lack it are rebuilt.
 	InPlace []stripe.Seal
-	// Blocked says, with an error, who must come back, and Standing which seq they keep
-	// out of reach that is known to stand; 0: it is not known of any.
+	// Blocked and Standing are set only with an error. Blocked lists the shards that must become available again.
+	// Standing is a seq that is known to stand but is unreachable without them, or 0 if none is known.
 	Blocked  []Blocker
 	Standing layout.Seq
 }
 
-// Lost is what some answer showed above the cut, and was given up. What no answer
-// showed is lost as well.
+// Lost describes the discarded stripes above the cut that appeared in some shard's answer. Stripes that appeared in no
+// answer are lost as well, but are not counted.
 type Lost struct {
 	Stripes uint64
 	Last    layout.Seq // 0: none
-	Blocks  uint64     // written by them, as far as a header could be read
+	Blocks  uint64     // blocks that those stripes wrote, counted from the readable headers
 }
 
-// Tail is a standing stripe that no seal holds (R8). The caller decodes it from Have and
+// Tail is a stripe that stands but is in no seal (R8). The caller decodes it from Have and
 // appends it again, with the same seq and the new epoch. It may be at or below Plan.Flushed.
 type Tail struct {
-	Header  *stripe.Header // of one of those that have it
+	Header  *stripe.Header // from one of the shards that have the stripe
 	Segment layout.SegmentID
-	Have    layout.Mask // shards that have it for sure
+	Have    layout.Mask // shards that are known to have the stripe
 }
 
 // Blocker is a shard that keeps a recovery from deciding.
@@ -52,7 +52,7 @@ type Blocker struct {
 	Silent  bool // its server did not answer
 }
 
-// String names server, shard and reason.
+// String returns the shard, its server and the reason.
 func (b Blocker) String() string {
 	s := fmt.Sprintf("shard %d/%d on server %d", b.Segment, b.Shard, b.Server)
 	if b.Seq != 0 {
@@ -61,16 +61,14 @@ func (b Blocker) String() string {
 	return s + ": " + b.Reason
 }
 
-// Decide tells what stands (R1 to R9). Errors: Unavailable when fewer
-// than k shards of a segment answered, Undecided when the first seq that does
-// not stand may yet stand or one that is known to stand may be out of reach,
-// Corrupt when two headers of a copy contradict each other or a flushed stripe fell.
-// With an error the plan holds only Blocked and Standing.
+// Decide determines which stripes stand, that is, are kept (R1 to R9). It returns Unavailable if fewer than k
+// shards of a segment answered. It returns Undecided if the first seq that does not stand may still turn out to, or if
+// a seq that is known to stand may be unreachable. It returns Corrupt if two headers of a copy contradict each other,
+// or a flushed stripe does not stand. With an error, the plan holds only Blocked and Standing.
 //
-// With Input.Accept the log ends at the last seq that stands, whatever is undecided
-// above it. What a cut, a root or a seal vouches for can't be given up, as nothing
-// could tell where in the log it is missing. Error: InvalidArgument when the log
-// ends lower than what was accepted.
+// With Input.Accept, the log ends at the last seq that stands, even if later ones are undecided. Stripes that an
+// earlier cut, a root or a seal covers cannot be discarded, because nothing would show where the log has a gap. Decide
+// returns InvalidArgument if the log ends below the accepted seq.
 func Decide(in Input) (Plan, error) {
 	away := append(unanswered(in.Segments), blind(in.Segments)...)
 	if in.Accept == nil {
@@ -112,7 +110,7 @@ func Decide(in Input) (Plan, error) {
 	return Plan{Cut: cut, Flushed: l.flushed, Seals: l.seals(cut, l.sealed), Tail: l.tail(cut)}, nil
 }
 
-// planWithLoss takes what stands, in order, and gives up the rest.
+// planWithLoss returns a plan that keeps the stripes up to the cut and discards the rest.
 func (l *log) planWithLoss(cut layout.Seq) (Plan, error) {
 	if cut < *l.in.Accept {
 		return Plan{}, errs.New(errs.InvalidArgument, "recover volume", "the log is recoverable only up to seq %d, but loss was accepted only after seq %d", cut, *l.in.Accept).
@@ -128,8 +126,8 @@ func (l *log) planWithLoss(cut layout.Seq) (Plan, error) {
 		Lost: l.lost(cut), InPlace: l.seals(cut, l.standing)}, nil
 }
 
-// unseen refuses a loss that would take stripes below the cut along, which no answer shows:
-// those that the root's map names in a blind segment, and those in the gaps of a seal's range.
+// unseen refuses a loss that would also drop stripes below the cut that appear in no answer. Those are the stripes that
+// the root's map references in a blind segment, and the stripes in the gaps of a seal's range.
 func (l *log) unseen(cut layout.Seq) (Plan, error) {
 	named := slices.DeleteFunc(slices.Clone(l.in.Segments), func(s Segment) bool { return !slices.Contains(l.in.Below.Named, s.ID) })
 	if blocked := blind(named); len(blocked) > 0 {
@@ -144,7 +142,7 @@ func (l *log) unseen(cut layout.Seq) (Plan, error) {
 	return Plan{}, nil
 }
 
-// refuse makes the error that names who must come back.
+// refuse returns an error that names the shards that must become available again.
 func refuse(kind errs.Kind, blocked []Blocker, format string, args ...any) (Plan, error) {
 	names := make([]string, 0, 4)
 	for i, b := range blocked {
@@ -158,7 +156,7 @@ func refuse(kind errs.Kind, blocked []Blocker, format string, args ...any) (Plan
 	return Plan{Blocked: blocked}, err.WithHint("bring the named servers back, with their devices")
 }
 
-// unanswered names the silent shards of segments of which fewer than k answered.
+// unanswered returns the unresponsive shards of each segment in which fewer than k shards answered.
 func unanswered(segments []Segment) (out []Blocker) {
 	for i := range segments {
 		s := &segments[i]
@@ -169,7 +167,7 @@ func unanswered(segments []Segment) (out []Blocker) {
 	return out
 }
 
-// blind names the shards of segments in which a stripe may lie unseen.
+// blind returns the shards with unknown contents in each segment that may hold a stripe that appears in no answer.
 func blind(segments []Segment) (out []Blocker) {
 	for i := range segments {
 		s, g := &segments[i], segments[i].Geometry
@@ -181,7 +179,7 @@ func blind(segments []Segment) (out []Blocker) {
 	return out
 }
 
-// shards is the set of those that match; shards that are missing are silent.
+// shards returns the set of shards that match. Shards without an answer have the state Silent.
 func (s *Segment) shards(match func(*Shard) bool) (m layout.Mask) {
 	for i := range s.Shards {
 		if match(&s.Shards[i]) {
