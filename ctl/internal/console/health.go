@@ -10,7 +10,7 @@ import (
 	"strake/internal/errs"
 )
 
-// shownFindings is how many problems the overview shows without being asked. It shows all warnings.
+// shownFindings is how many problems the overview shows before it is expanded. It shows all warnings.
 const shownFindings = 3
 
 // health is the cell's state in words.
@@ -20,18 +20,18 @@ type health struct {
 	NextStep    string
 	CanLose     string
 	Findings    []finding // the worst first
-	More        []finding // folded away
+	More        []finding // collapsed by default
 }
 
 // finding is a problem or a warning.
 type finding struct{ Tone, Text, Advice string }
 
-// isCause reports whether a problem is a failed server or device, from which others follow.
+// isCause reports whether a problem is a failed server or device, which causes other problems.
 func (f finding) isCause() bool { return failedPart.MatchString(f.Text) }
 
 var failedPart = regexp.MustCompile(`^(\d+ )?(chunk |metadata )?(servers?|devices?) .*\b(is|are) (down|dead)\b`)
 
-// Health describes the cell, or why that is impossible.
+// Health describes the cell's health, or why its status is unavailable.
 func (p *page) Health() health {
 	switch err := p.Status.Err; {
 	case p.Status.Denied() || errs.KindOf(err) == errs.Unauthenticated:

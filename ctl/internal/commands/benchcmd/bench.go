@@ -22,12 +22,12 @@ import (
 )
 
 const (
-	benchSize = cli.Size(512 << 20) // of the working set
+	benchSize = cli.Size(512 << 20) // size of the working set
 	benchSeed = 1
 
 	cacheUsage = "where reads come from: cold (the disk, verified) or warm (the servers' caches)"
 
-	// plainInShell are the characters that mean nothing to a shell.
+	// plainInShell holds the characters that need no quoting in a shell.
 	plainInShell = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_=+,./:@%"
 )
 
@@ -76,7 +76,7 @@ All clients run on this machine. To measure from many nodes, use strake bench cl
 	return a.withTLSFlag(c)
 }
 
-// benchFlags are the flags that the bench and its report share.
+// benchFlags adds the flags that `strake bench` and `strake bench report` share.
 func benchFlags(c *cobra.Command, o *bench.Options) {
 	f := c.Flags()
 	f.StringVar(&o.Cases, "case", "all", "names and patterns, comma-separated (see strake bench --list), or all: every case but limping-*, gap-*, aged-* and large-*")
@@ -101,7 +101,7 @@ func benchFlags(c *cobra.Command, o *bench.Options) {
 	c.PreRun = func(*cobra.Command, []string) { o.Size = int64(bytes) }
 }
 
-// bench measures as the flags say; the global --cell names a cell that is there.
+// bench runs the benchmark that the flags describe. The global --cell flag selects an existing cell.
 func (a *app) bench(cmd *cobra.Command, o bench.Options) (*report.Result, error) {
 	if err := a.benchOptions(cmd, &o); err != nil {
 		return nil, err
@@ -111,7 +111,7 @@ func (a *app) bench(cmd *cobra.Command, o bench.Options) (*report.Result, error)
 	return r, cli.InvalidAsUsage(err)
 }
 
-// benchOptions completes what the flags say by what every bench needs.
+// benchOptions fills in the options that every benchmark needs beyond its own flags.
 func (a *app) benchOptions(cmd *cobra.Command, o *bench.Options) error {
 	if err := a.RefuseTrace(); err != nil {
 		return err
@@ -127,7 +127,7 @@ func (a *app) benchOptions(cmd *cobra.Command, o *bench.Options) error {
 	if cmd.Flags().Changed("cell") {
 		o.Cell, credentials = a.Config.Cell, a.Config.Credentials
 	}
-	// These are also for the worker processes.
+	// The worker processes inherit these variables too.
 	if err := cmp.Or(os.Setenv(identity.Variable, credentials), os.Setenv(cli.VariableOf("trusted-fabric"), strconv.FormatBool(a.Config.TrustedFabric))); err != nil {
 		return errs.As(err, errs.InvalidArgument, "pass on the credentials")
 	}
@@ -139,7 +139,7 @@ func (a *app) benchOptions(cmd *cobra.Command, o *bench.Options) error {
 	return nil
 }
 
-// shellWords writes arguments so that a shell reads them back as they are.
+// shellWords joins arguments, quoted so that a shell reads them back unchanged.
 func shellWords(args []string) string {
 	words := make([]string, 0, len(args))
 	for _, a := range args {
@@ -151,7 +151,7 @@ func shellWords(args []string) string {
 	return strings.Join(words, " ")
 }
 
-// benchProgress tells on stderr what runs and what came out; nothing with -o json.
+// benchProgress returns a function that prints each run and its result to stderr. With -o json it prints nothing.
 func (a *app) benchProgress() func(bench.Event) {
 	if a.JSON() {
 		return func(bench.Event) {}
@@ -169,7 +169,7 @@ func (a *app) benchProgress() func(bench.Event) {
 	}
 }
 
-// benchWorker is the other end of the bench: the process that makes the load.
+// benchWorker returns the hidden command that a benchmark runs in a separate process to generate load.
 func (a *app) benchWorker() *cobra.Command {
 	return &cobra.Command{
 		Use: "worker", Short: "generate the load that the benchmark requests on stdin", Args: cli.ExactArgs(0), Hidden: true,

@@ -61,7 +61,7 @@ Exit codes:
 	}
 }
 
-// noQuorum returns an error that says so if err is due to a cell without a leader, else nil.
+// noQuorum returns an error that explains the lost quorum if err is due to a cell without a leader, and otherwise nil.
 func (a *app) noQuorum(ctx context.Context, err error) error {
 	if errs.KindOf(err) != errs.Unavailable {
 		return nil

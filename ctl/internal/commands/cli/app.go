@@ -41,18 +41,18 @@ type App struct {
 	trace    string        // --trace: where reads and writes are recorded; empty: nowhere
 	meter    *client.Meter // --metrics: where they are counted; nil: nowhere
 	Config   config
-	own      *client.Credentials // of the daemon; nil: a client finds its own
-	command  string              // the verb that runs, such as "strake agent serve"
-	began    bool                // a verb runs: from here on, an error is no wrong usage
-	Exit     int                 // set by a verb that ends with something else than 0 (status)
-	bars     bars                // on the terminal
+	own      *client.Credentials // the daemon's credentials; nil: a client finds its own
+	command  string              // the running command, such as "strake agent serve"
+	began    bool                // the command has started, so later errors are not usage errors by default
+	Exit     int                 // set by a command that exits with a nonzero code, such as status
+	bars     bars                // progress bars on the terminal
 
 	login  agentLogin
 	hidden error // why the daemon may not read its credentials
 
-	WaitForServers bool // set by a verb whose reads wait out an outage
+	WaitForServers bool // set by a command whose reads wait until an outage ends
 
-	checks map[*cobra.Command]func(*slog.Logger) error // of the daemons' settings
+	checks map[*cobra.Command]func(*slog.Logger) error // validate the daemons' settings
 
 	notices atomic.Pointer[rpcnotice.List] // from the cell that was dialled last
 
@@ -100,7 +100,7 @@ func (a *App) execute(ctx context.Context, root *cobra.Command, args []string) i
 	return ExitFailed
 }
 
-// asksJSON finds -o json in a command line that could not be parsed.
+// asksJSON reports whether a command line contains -o json. It works even if the line could not be parsed.
 func asksJSON(args []string) bool {
 	for i, arg := range args {
 		if slices.Contains([]string{"-ojson", "-o=json", "--output=json"}, arg) ||
@@ -164,8 +164,7 @@ func (a *App) prepare(cmd *cobra.Command) (err error) {
 	return cmp.Or(a.checkRDMA(cmd), a.checkTenantFlag())
 }
 
-// markBegin has a verb record that it runs, after the command line
-// was found to be in order.
+// markBegin wraps a command so that it sets a.began when it starts, which is after the command line was validated.
 func (a *App) markBegin(c *cobra.Command) {
 	if run := c.RunE; run != nil {
 		c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -175,7 +174,7 @@ func (a *App) markBegin(c *cobra.Command) {
 	}
 }
 
-// giveCompletionExamples completes what cobra says of its own command.
+// giveCompletionExamples adds a summary and examples to cobra's built-in completion command.
 func giveCompletionExamples(root *cobra.Command) {
 	for _, c := range root.Commands() {
 		if c.Name() != "completion" {

@@ -14,8 +14,7 @@ import (
 	"strake/internal/rpcnotice"
 )
 
-// ChooseCell settles which cell of a fleet is meant when --cell names etcd alone:
-// the only one there is.
+// ChooseCell selects the fleet's only cell if --cell names etcd but no cell. It fails unless there is exactly one.
 func (a *App) ChooseCell(ctx context.Context) error {
 	etcd, fleet, err := a.fleet()
 	if err != nil || !fleet {
@@ -37,8 +36,7 @@ func (a *App) ChooseCell(ctx context.Context) error {
 	return nil
 }
 
-// FindCell settles which cell of a fleet is meant when --cell names etcd alone:
-// the one that has the volume.
+// FindCell selects the cell of the fleet that has the volume, if --cell names etcd but no cell.
 func (a *App) FindCell(ctx context.Context, volume string) error {
 	_, fleet, err := a.fleet()
 	if err != nil || !fleet {
@@ -80,7 +78,7 @@ func (a *App) ClientConfig() client.Config {
 	return cfg
 }
 
-// WithCell dials the cell, runs f and closes.
+// WithCell dials the cell, runs f, and closes the connection.
 func (a *App) WithCell(ctx context.Context, f func(context.Context, *client.Cell) error) error {
 	if err := a.ChooseCell(ctx); err != nil {
 		return err
@@ -108,9 +106,8 @@ func (a *App) withTracedCell(ctx context.Context, trace *client.Trace, f func(co
 	return err
 }
 
-// WithVolume is WithCell for a verb on one volume: a name that no volume can have
-// is refused before anything is dialled. In a fleet the cell that has the volume is
-// looked for; a new volume, and one that was removed, must be given its cell.
+// WithVolume is WithCell for a command on one volume. It rejects an invalid name before dialing. In a fleet, it looks
+// up the cell that has the volume. To create or undelete a volume, the user must specify the cell.
 func (a *App) WithVolume(ctx context.Context, op, name string, f func(context.Context, *client.Cell) error) error {
 	if _, err := layout.ParseVolumeName(name); err != nil {
 		return errs.As(err, errs.InvalidArgument, "%s", op).(*errs.Error).

@@ -19,7 +19,7 @@ import (
 	"strake/internal/network"
 )
 
-// minCapacity is the least that --capacity takes, in bytes.
+// minCapacity is the minimum of --capacity, in bytes.
 const minCapacity = 128 << 20
 
 func (a *app) chunkdCommand() *cobra.Command {
@@ -105,9 +105,9 @@ func limitCapacity(cfg *chunkd.Config, capacity cli.Size) error {
 	return nil
 }
 
-// upkeepFlags are the paces of a chunk server's own work.
+// upkeepFlags holds the flags that pace a chunk server's rebuilds and scrubs.
 type upkeepFlags struct {
-	rebuildRate, scrubRate cli.Size // bytes a second
+	rebuildRate, scrubRate cli.Size // bytes per second
 	scrubCycle             time.Duration
 }
 
@@ -121,7 +121,7 @@ func (u *upkeepFlags) add(f *pflag.FlagSet) {
 	f.DurationVar(&u.scrubCycle, "scrub-cycle", u.scrubCycle, "period in which each device is scrubbed once; 0: only on 'strake scrub start'")
 }
 
-// into hands the flags over. Error: InvalidArgument for what can't be.
+// into copies the flags' values into to. It returns InvalidArgument if they are out of range.
 func (u *upkeepFlags) into(to *chunkd.Upkeep) error {
 	if u.scrubRate == 0 || u.scrubCycle < 0 || u.scrubCycle > 0 && u.scrubCycle < time.Minute {
 		return errs.New(errs.InvalidArgument, "serve chunks", "a scrub of %s a second in %v", u.scrubRate.String(), u.scrubCycle).
@@ -134,7 +134,7 @@ func (u *upkeepFlags) into(to *chunkd.Upkeep) error {
 	return nil
 }
 
-// qosSwitch is the flag --qos=on|off; it is true when that is off.
+// qosSwitch is the flag --qos=on|off. Its value is true for off.
 type qosSwitch bool
 
 func (q *qosSwitch) String() string {

@@ -13,7 +13,7 @@ import (
 	"strake/internal/layout"
 )
 
-// exportable is what an export reads: all of a volume, or what is left of it.
+// exportable is the source of an export: a whole volume, or the part of it that can be salvaged.
 type exportable interface {
 	transfer.Readable
 	Name() string
@@ -22,7 +22,7 @@ type exportable interface {
 	Close() error
 }
 
-// openExport opens a volume to be copied out; cut is that of client.Salvage.
+// openExport opens a volume for export. With --salvage, cut is the Cut of the salvaged volume.
 func openExport(ctx context.Context, cell *client.Cell, name string, o exportOptions) (_ exportable, cut *uint64, err error) {
 	if !o.salvage {
 		vol, err := cell.Open(ctx, name, client.OpenOptions{Class: o.class})
@@ -35,7 +35,7 @@ func openExport(ctx context.Context, cell *client.Cell, name string, o exportOpt
 	return s, s.Cut, nil
 }
 
-// entire is a volume of which every byte is wanted.
+// entire is a volume that must be exported in full, without gaps.
 type entire struct {
 	*client.Volume
 	asked string // its name on the command line
@@ -54,8 +54,8 @@ func (v entire) Extents(ctx context.Context, off, n int64) iter.Seq2[client.Exte
 	}
 }
 
-// salvageHint returns what to do about shards that can't be read. Servers that do not answer are no reason
-// for a salvage, and an error that has advice of its own about that keeps it.
+// salvageHint adds advice to an error about unreadable shards. It does not suggest a salvage for unresponsive servers,
+// and it keeps any hint that such an error already has.
 func salvageHint(err error, name string) error {
 	volume, _, _ := strings.Cut(name, "@")
 	hint := "see what is missing and how to restore it: strake explain volume " + volume
@@ -70,13 +70,13 @@ func salvageHint(err error, name string) error {
 	return errs.As(err, errs.KindOf(err), "").(*errs.Error).WithHint("%s", hint)
 }
 
-// gaps is what a salvaged copy lacks.
+// gaps describes the data that is missing from a salvaged copy.
 type gaps struct {
-	Unreadable []client.Span `json:"unreadable,omitempty"` // ascending, each as long as can be
-	Cut        *uint64       `json:"as_of_seq,omitempty"`  // later writes may be missing, wherever they went
+	Unreadable []client.Span `json:"unreadable,omitempty"` // ascending; adjacent ranges are merged
+	Cut        *uint64       `json:"as_of_seq,omitempty"`  // later writes may be missing, at any offset
 }
 
-// add takes ranges behind those that it has.
+// add appends ranges that follow those already recorded, and merges adjacent ones.
 func (g *gaps) add(list []client.Span) {
 	for _, s := range list {
 		if n := len(g.Unreadable) - 1; n >= 0 && g.Unreadable[n].Offset+g.Unreadable[n].Bytes == s.Offset {
@@ -95,7 +95,7 @@ func (g *gaps) list(w io.Writer) {
 	}
 }
 
-// failure keeps a copy with gaps from passing for a success.
+// failure returns an error if the copy has gaps, so that it is not mistaken for a success.
 func (g *gaps) failure(name string) error {
 	if g.none() {
 		return nil

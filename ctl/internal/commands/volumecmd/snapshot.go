@@ -20,7 +20,7 @@ func (a *app) snapshotCommand() *cobra.Command {
 		a.snapshotCreate(), a.snapshotList(), a.showCommand("snapshot", "train@monday"), a.removeCommand("snapshot", "a snapshot or a tag", "train@monday"), a.snapshotRollback(), a.snapshotDiff())
 }
 
-// checkSnapshots refuses what no snapshot can be called, before anything is dialled.
+// checkSnapshots rejects invalid snapshot names. It runs before the cell is dialed.
 func checkSnapshots(op string, names ...string) error {
 	for _, name := range names {
 		n, err := layout.ParseVolumeName(name)
@@ -34,8 +34,8 @@ func checkSnapshots(op string, names ...string) error {
 	return nil
 }
 
-// withSnapshots is WithCell for a verb on snapshots of one cell's volumes. In a fleet
-// the cell that has the first of the volumes is looked for.
+// withSnapshots is WithCell for a command on snapshots of volumes in one cell. In a fleet, it
+// looks up the cell that has the first volume.
 func (a *app) withSnapshots(ctx context.Context, op string, names []string, f func(context.Context, *client.Cell) error) error {
 	if err := checkSnapshots(op, names...); err != nil {
 		return err
@@ -43,8 +43,7 @@ func (a *app) withSnapshots(ctx context.Context, op string, names []string, f fu
 	return a.withCellOf(ctx, names[0], f)
 }
 
-// withCellOf is WithCell, in a fleet with the cell that has the volume of a snapshot,
-// or the volume.
+// withCellOf is WithCell for the name of a volume or a snapshot. In a fleet, it looks up the cell that has the volume.
 func (a *app) withCellOf(ctx context.Context, name string, f func(context.Context, *client.Cell) error) error {
 	volume, _, _ := strings.Cut(name, "@")
 	if err := a.FindCell(ctx, volume); err != nil {
@@ -76,7 +75,7 @@ first; if it does not respond within 5 s, the command fails and names it.`,
 	}
 }
 
-// someArgs takes at least 1 argument.
+// someArgs requires at least one argument.
 func someArgs(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return cli.Usagef("%s takes at least 1 argument: %s", cmd.CommandPath(), cmd.UseLine())
@@ -106,7 +105,7 @@ frees, with parity. Data that several snapshots share counts for none of them.`,
 	return c
 }
 
-// listSnapshots prints a volume's snapshots, or its tags alone.
+// listSnapshots prints a volume's snapshots, or only its tags.
 func (a *app) listSnapshots(ctx context.Context, cell *client.Cell, volume string, after uint64, most int, tags bool) error {
 	var all []client.SnapshotInfo
 	next := after
@@ -161,7 +160,7 @@ func kindText(s client.SnapshotInfo) string {
 	return s.Kind
 }
 
-// readiness is a tag's digest, shortened, or that it is being computed.
+// readiness returns a tag's shortened digest, or "not ready" while the digest is being computed.
 func readiness(s client.SnapshotInfo) string {
 	switch {
 	case s.Kind != "tag":
@@ -208,7 +207,7 @@ func (a *app) showSnapshot(ctx context.Context, cell *client.Cell, name string) 
 	})
 }
 
-// freesText returns what the removal of a snapshot gives back, or what must go first.
+// freesText describes the space that removing a snapshot frees, or what prevents that.
 func freesText(s *client.SnapshotInfo) string {
 	switch {
 	case len(s.Clones) > 0:

@@ -86,7 +86,7 @@ func overcommitHint(err error, overcommit bool) error {
 	return errs.As(err, errs.NoSpace, "").(*errs.Error).WithHint("%s", hint)
 }
 
-// created tells of a new volume and what to do next.
+// created prints a new volume's description and suggests the next commands.
 func created(w io.Writer, v client.VolumeInfo, geometryGiven bool) {
 	fmt.Fprintf(w, "created %s: %s, %d+%d, class %s\n\n", v.Name, layout.SizeText(uint64(v.Size)), v.K, v.M, v.Class)
 	if !geometryGiven && v.K+v.M < 4+2 {
@@ -118,7 +118,7 @@ func checkVolume(op string, bytes int64, k, m int, geometryGiven bool) error {
 	return nil
 }
 
-// nextSize is the nearest size that is allowed, as a flag's value.
+// nextSize returns the nearest valid size, formatted as a flag value.
 func nextSize(bytes int64) string {
 	s := cli.Size(min(max(layout.Blocks(min(bytes, layout.MaxVolumeBytes)).Bytes(), layout.MinVolumeBytes), layout.MaxVolumeBytes))
 	return s.String()
@@ -236,7 +236,7 @@ func volumePairs(w io.Writer, v client.VolumeInfo) {
 	lostLines(w, v.Lost, v.LostHint)
 }
 
-// geometryText gives the tolerance of the weakest segment that a volume reads.
+// geometryText describes a volume's geometry, and the fault tolerance of the weakest segment that it reads.
 func geometryText(v client.VolumeInfo) string {
 	if v.Weakest == "" {
 		return fmt.Sprintf("%d+%d: up to %d of a segment's %d servers may be lost", v.K, v.M, v.M, v.K+v.M)
@@ -251,7 +251,7 @@ func geometryText(v client.VolumeInfo) string {
 // waitText says on one line why a change of geometry or tier cannot finish, and what to do.
 func waitText(v client.VolumeInfo) string { return strings.ReplaceAll(v.WaitsFor, "\n", "; ") }
 
-// lostLines tells of a volume's lost segments, if it has any.
+// lostLines prints a notice about a volume's lost segments, if it has any.
 func lostLines(w io.Writer, lost, hint string) {
 	if lost != "" {
 		fmt.Fprintf(w, "\n! %s\n", lost)
@@ -259,7 +259,7 @@ func lostLines(w io.Writer, lost, hint string) {
 	}
 }
 
-// liveText returns what is live, as far as the map was written.
+// liveText describes the amount of live data as of the latest map checkpoint.
 func liveText(v client.VolumeInfo) string {
 	if v.MapRoot == 0 {
 		return "" // never counted
@@ -267,7 +267,7 @@ func liveText(v client.VolumeInfo) string {
 	return layout.SizeText(v.LiveBytes) + " of data as of the latest map checkpoint"
 }
 
-// liveColumn is what is live as a column of a table tells it.
+// liveColumn formats the amount of live data for a table column.
 func liveColumn(v client.VolumeInfo) string {
 	if v.MapRoot == 0 {
 		return "-"
@@ -294,7 +294,7 @@ func originText(v client.VolumeInfo) string {
 	return fmt.Sprintf("%s, sharing %s with it", v.Origin, layout.SizeText(v.Inherited))
 }
 
-// snapshotsText returns how many snapshots a volume has, and what only they need.
+// snapshotsText returns how many snapshots a volume has, and the space that they hold exclusively.
 func snapshotsText(v client.VolumeInfo) string {
 	switch {
 	case v.Snapshots == 0 && v.SnapshotBytes == 0:
