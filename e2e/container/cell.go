@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// Patience bounds every wait for a state. It judges no speed: a machine may be
-	// busy, and what hangs hangs for longer.
+	// Patience is the timeout of every wait for a state. It is not a performance check: it is long enough for a busy
+	// machine, and a real hang still exceeds it.
 	Patience    = 3 * time.Minute
 	keepTimeout = 2 * time.Minute
 	pollEvery   = 200 * time.Millisecond
@@ -38,12 +38,12 @@ type Options struct {
 	Images  Images
 	Meta    int  // metadata servers, default 3
 	Chunkds int  // chunk servers, default 8
-	Racks   int  // that the chunk servers are dealt to in turn; 0: they name none
-	Etcd    bool // they find each other there; else by a list of addresses
-	Secure  bool // etcd wants certificates and a password
-	// Credentials gives each server an empty volume for them.
+	Racks   int  // racks that the chunk servers are assigned to round-robin; 0: none
+	Etcd    bool // servers find each other through etcd instead of a list of addresses
+	Secure  bool // etcd requires certificates and a password
+	// Credentials gives each server an empty volume for its credentials.
 	Credentials bool
-	// Dirs are folders of the host that stand in for the volumes of some nodes.
+	// Dirs maps node names to host directories that replace those nodes' volumes.
 	Dirs map[string]string
 }
 
@@ -51,17 +51,17 @@ type Options struct {
 type Cell struct {
 	Metas, Chunkds []*Node
 	Etcd           *Node      // nil: none
-	Address        string     // as --cell takes it, inside the network
-	Seed           uint64     // of Rand
-	Rand           *rand.Rand // for choices of the test
+	Address        string     // the value of --cell inside the network
+	Seed           uint64     // the seed of Rand
+	Rand           *rand.Rand // for the test's random choices
 	RunFlags       []string   // added to the commands of Run
 
-	t       testing.TB // the one that waits now
-	owner   testing.TB // the one that the cell ends with
+	t       testing.TB // the current test or subtest, which a failed wait fails
+	owner   testing.TB // the test whose cleanup removes the cell
 	engine  *Engine
 	opts    Options
 	prefix  string
-	keys    []string // options that mount what a Secure etcd asks for
+	keys    []string // options that mount the files that a Secure etcd requires
 	metas   string   // the metadata servers' addresses
 	network string
 	others  []*Node
@@ -71,8 +71,8 @@ type Cell struct {
 	nets    int
 }
 
-// Start starts a cell that ends with the test, and waits until all its servers
-// are up. A test that failed shows seed, timeline and logs.
+// Start starts a cell and waits until all its servers are up. The cell is removed when the test ends. If the test
+// fails, it logs the seed, the timeline and the nodes' logs.
 func (e *Engine) Start(t testing.TB, seed uint64, opts Options) *Cell {
 	t.Helper()
 	if opts.Meta == 0 {
@@ -102,10 +102,10 @@ func (e *Engine) Start(t testing.TB, seed uint64, opts Options) *Cell {
 	return c
 }
 
-// Under makes a subtest the one that fails when a wait does.
+// Under directs later failures, such as a wait that times out, to the subtest t.
 func (c *Cell) Under(t testing.TB) { c.t = t }
 
-// define says what each node is.
+// define sets up the nodes and their command lines, without starting them.
 func (c *Cell) define() {
 	var list []string
 	for i := range c.opts.Meta {
@@ -148,7 +148,7 @@ func (c *Cell) ShareCredentials(n *Node) {
 	c.keys = append(slices.Clip(c.keys), "-v", n.Container()+"-credentials:"+identity.SystemDir)
 }
 
-// volume gives the options that mount a node's data.
+// volume creates a node's volume, unless Options.Dirs replaces it, and returns the options that mount it.
 func (c *Cell) volume(name, at string) []string {
 	source := c.prefix + "-" + name
 	if dir := c.opts.Dirs[name]; dir != "" {
@@ -160,7 +160,7 @@ func (c *Cell) volume(name, at string) []string {
 	return []string{"-v", source + ":" + at}
 }
 
-// newNetwork makes a network and makes it the cell's.
+// newNetwork creates a network and sets it as the cell's current one.
 func (c *Cell) newNetwork(ctx context.Context) error {
 	c.nets++
 	c.network = fmt.Sprintf("%s-net-%d", c.prefix, c.nets)
@@ -168,14 +168,14 @@ func (c *Cell) newNetwork(ctx context.Context) error {
 	return err
 }
 
-// Move puts every node, workloads too, onto another network: all addresses change.
+// Move moves every node, including workloads, to a new network, so that all addresses change.
 func (c *Cell) Move(ctx context.Context) {
 	c.t.Helper()
 	old := c.network
 	c.must(c.newNetwork(ctx))
 	c.Note("move to network %s", c.network)
-	// All at once: one after another takes the engine many seconds, in which the
-	// last can't reach the first.
+	// Move all nodes concurrently. Moving them one by one takes the engine many seconds,
+	// during which the last node cannot reach the first.
 	var moves errgroup.Group
 	for _, n := range c.all() {
 		moves.Go(func() error { return n.move(ctx, old) })
@@ -183,10 +183,10 @@ func (c *Cell) Move(ctx context.Context) {
 	c.must(moves.Wait())
 }
 
-// Servers are the metadata and the chunk servers.
+// Servers returns the metadata servers and the chunk servers.
 func (c *Cell) Servers() []*Node { return append(append([]*Node{}, c.Metas...), c.Chunkds...) }
 
-// Loads are the workloads, also those that have ended.
+// Loads returns the workloads, including those that have ended.
 func (c *Cell) Loads() []*Node { return slices.Clone(c.others) }
 
 func (c *Cell) all() []*Node {
@@ -213,8 +213,8 @@ func (c *Cell) LoadOf(ctx context.Context, image, name string, args ...string) *
 	return n
 }
 
-// Run runs the strake command inside the first metadata server that runs. The cell
-// is named by its addresses: etcd may be what was harmed.
+// Run runs the strake command inside the first running metadata server. It passes the cell's addresses directly,
+// because the test may have disrupted etcd.
 func (c *Cell) Run(ctx context.Context, args ...string) (string, error) {
 	args = slices.Concat(args, []string{"--cell", c.metas}, c.RunFlags)
 	for _, m := range c.Metas {
@@ -225,7 +225,7 @@ func (c *Cell) Run(ctx context.Context, args ...string) (string, error) {
 	return "", fmt.Errorf("no metadata server runs")
 }
 
-// Status asks for the cell's status.
+// Status returns the cell's status.
 func (c *Cell) Status(ctx context.Context) (s client.CellStatus, err error) {
 	out, err := c.Run(ctx, "status", "-o", "json")
 	if out == "" && err != nil {
@@ -260,7 +260,7 @@ func (c *Cell) WaitMembers() {
 	})
 }
 
-// WaitStatus waits until the cell's status is as wanted.
+// WaitStatus waits until ok accepts the cell's status.
 func (c *Cell) WaitStatus(what string, ok func(client.CellStatus) bool) {
 	c.t.Helper()
 	var s client.CellStatus
@@ -272,7 +272,8 @@ func (c *Cell) WaitStatus(what string, ok func(client.CellStatus) bool) {
 	c.Note("%s", what)
 }
 
-// Eventually polls until ok, or fails the test; last may tell more.
+// Eventually polls until ok returns true, and fails the test after Patience. If last is not
+// nil, its result is added to the failure message.
 func (c *Cell) Eventually(what string, ok func() bool, last func() string) {
 	c.t.Helper()
 	for deadline := time.Now().Add(Patience); !ok(); time.Sleep(pollEvery) {
@@ -286,7 +287,7 @@ func (c *Cell) Eventually(what string, ok func() bool, last func() string) {
 	}
 }
 
-// Leader gives the metadata server that leads.
+// Leader waits until there is a metadata leader, and returns it.
 func (c *Cell) Leader() *Node {
 	c.t.Helper()
 	var leader *Node
@@ -317,7 +318,7 @@ func (c *Cell) must(err error) {
 	}
 }
 
-// end shows what a failed test needs to be understood, and removes the cell.
+// end logs diagnostics if the test failed, and removes the cell.
 func (c *Cell) end() {
 	ctx, cancel := context.WithTimeout(context.Background(), Patience)
 	defer cancel()
@@ -339,8 +340,8 @@ func (c *Cell) end() {
 	}
 }
 
-// keep writes all that the nodes logged into a folder, with the goroutines of those
-// that run, which ends them: what failed may be one that hangs.
+// keep saves the nodes' complete logs in a directory. Because the failure may be a hang, it first sends SIGQUIT to the
+// running nodes, which makes them dump their goroutines and exit.
 func (c *Cell) keep() {
 	ctx, cancel := context.WithTimeout(context.Background(), keepTimeout)
 	defer cancel()
@@ -359,7 +360,7 @@ func (c *Cell) keep() {
 	c.owner.Logf("all logs, with the goroutines of those that ran: %s (%v)", dir, errors.Join(err, group.Wait()))
 }
 
-// combined runs a program and gives all that it wrote.
+// combined runs a program and returns its combined stdout and stderr.
 func combined(ctx context.Context, program string, args ...string) (string, error) {
 	out, err := exec.CommandContext(ctx, program, args...).CombinedOutput()
 	return string(out), err

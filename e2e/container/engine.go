@@ -11,17 +11,17 @@ import (
 	"syscall"
 )
 
-// label marks all that belongs to a process of this package; its value is the pid.
+// label marks every Docker object that this package creates. Its value is the PID of the owning process.
 const label = "strake-e2e"
 
-// Engine is Docker, as this process uses it. Safe for concurrent use.
+// Engine is this process's handle on Docker. It is safe for concurrent use.
 type Engine struct {
 	prefix string
 	cells  atomic.Int32
 }
 
-// Open finds the engine and removes what dead processes left behind. The error
-// says why there is none.
+// Open checks that Docker is available, and removes the objects that dead processes left behind. If Docker is
+// unavailable, the error says why.
 func Open(ctx context.Context) (*Engine, error) {
 	e := &Engine{prefix: fmt.Sprintf("%s-%d", label, os.Getpid())}
 	if _, err := e.docker(ctx, "version", "--format", "{{.Server.Version}}"); err != nil {
@@ -30,12 +30,12 @@ func Open(ctx context.Context) (*Engine, error) {
 	return e, e.sweep(ctx, func(pid int) bool { return pid != os.Getpid() && syscall.Kill(pid, 0) == syscall.ESRCH })
 }
 
-// Close removes all that this process made.
+// Close removes all Docker objects that this process created.
 func (e *Engine) Close(ctx context.Context) error {
 	return e.sweep(ctx, func(pid int) bool { return pid == os.Getpid() })
 }
 
-// sweep removes what belongs to processes that gone tells.
+// sweep removes the Docker objects of the processes for which gone returns true.
 func (e *Engine) sweep(ctx context.Context, gone func(pid int) bool) error {
 	for _, kind := range []struct {
 		list, remove []string
@@ -62,12 +62,12 @@ func (e *Engine) sweep(ctx context.Context, gone func(pid int) bool) error {
 	return nil
 }
 
-// label gives the options that mark something as this process's.
+// label returns the options that mark an object as owned by this process.
 func (e *Engine) label() []string {
 	return []string{"--label", label + "=" + strconv.Itoa(os.Getpid())}
 }
 
-// docker runs one command of the client and gives its trimmed output.
+// docker runs one docker command and returns its trimmed output.
 func (e *Engine) docker(ctx context.Context, args ...string) (string, error) {
 	var bad strings.Builder
 	cmd := exec.CommandContext(ctx, "docker", args...)

@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	keysAt   = "/keys" // where a Secure etcd's certificate, key and password lie in containers
+	keysAt   = "/keys" // container directory with a Secure etcd's certificate, key and password
 	etcdData = "/var/lib/etcd"
 )
 
-// defineEtcd says what the node etcd is, and the cell's address in it.
+// defineEtcd sets up the etcd node, and sets the cell's address to its etcd URL.
 func (c *Cell) defineEtcd() {
 	scheme := "http"
 	c.Address = "etcd://etcd:2379/e2e"
@@ -35,7 +35,7 @@ func (c *Cell) defineEtcd() {
 	c.Etcd = &Node{Name: "etcd", cell: c, image: c.opts.Images.Etcd, mounts: append(c.volume("etcd", etcdData), c.keys...), args: args}
 }
 
-// lockEtcd starts etcd and makes it ask for certificate and password.
+// lockEtcd starts etcd and configures it to require a certificate and a password.
 func (c *Cell) lockEtcd(ctx context.Context) {
 	c.t.Helper()
 	c.must(c.Etcd.run(ctx))

@@ -12,14 +12,14 @@ import (
 	"strake/internal/discovery/etcdtest"
 )
 
-// Images are what a cell is made of.
+// Images names the container images of a cell.
 type Images struct {
 	Strake string // the command, as /strake
 	Etcd   string // as /etcd
 	Loader string // the workload, as /loader
 }
 
-// Build builds the images from the working tree. dir is a folder to work in.
+// Build builds the images from the working tree. dir is a scratch directory.
 func (e *Engine) Build(ctx context.Context, dir string) (Images, error) {
 	root, err := moduleRoot()
 	if err != nil {
@@ -62,7 +62,7 @@ func (e *Engine) BuildPrevious(ctx context.Context, dir string) (images Images, 
 	return images, commit, e.buildTree(ctx, tree, recipe, filepath.Join(dir, "previous"), images)
 }
 
-// buildTree builds strake and the workload from a tree of their source into images.
+// buildTree builds the strake and workload images from a source tree.
 func (e *Engine) buildTree(ctx context.Context, tree, recipe, dir string, images Images) error {
 	strake, loader := filepath.Join(dir, "strake"), filepath.Join(dir, "loader")
 	if err := goBuild(ctx, tree, filepath.Join(strake, "strake"), "./cmd/strake"); err != nil {
@@ -86,7 +86,7 @@ func goBuild(ctx context.Context, tree, binary, pkg string) error {
 	return nil
 }
 
-// imageFrom makes an image by a recipe that lies elsewhere.
+// imageFrom builds an image from dir, using the Dockerfile at the path recipe.
 func (e *Engine) imageFrom(ctx context.Context, dir, image, recipe string) error {
 	b, err := os.ReadFile(recipe)
 	if err != nil {
@@ -95,7 +95,8 @@ func (e *Engine) imageFrom(ctx context.Context, dir, image, recipe string) error
 	return e.image(ctx, dir, image, string(b))
 }
 
-// image makes an image from what lies in dir, and an empty folder.
+// image builds an image from the Dockerfile text in recipe. The build context is dir, to which
+// it adds an empty directory.
 func (e *Engine) image(ctx context.Context, dir, image, recipe string) error {
 	if err := os.MkdirAll(filepath.Join(dir, "empty"), 0o755); err != nil {
 		return err
@@ -120,7 +121,7 @@ func copyFile(from, to string) error {
 	return os.WriteFile(to, b, 0o755)
 }
 
-// moduleRoot is the folder of strake's go.mod, from here upwards.
+// moduleRoot returns the directory of strake's go.mod, searching upwards from the working directory.
 func moduleRoot() (string, error) {
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
 	return strings.TrimSpace(string(out)), err

@@ -11,12 +11,12 @@ import (
 	"strake/internal/network"
 )
 
-// stopWithin is how long a process may take to end that was asked to.
+// stopWithin is how long a process may take to exit after SIGTERM.
 const stopWithin = 90 * time.Second
 
 // Node is one container: a server, etcd or a workload.
 type Node struct {
-	Name string // meta-1, chunkd-3, etcd, or what a test called it: its name in the cell's network
+	Name string // host name in the cell's network: meta-1, chunkd-3, etcd, or a name that the test chose
 
 	cell   *Cell
 	image  string
@@ -26,10 +26,10 @@ type Node struct {
 	old    string   // logs of containers that are gone
 }
 
-// Container is the container's name.
+// Container returns the container's name.
 func (n *Node) Container() string { return n.cell.prefix + "-" + n.Name }
 
-// run makes the container and starts it.
+// run creates the container and starts it.
 func (n *Node) run(ctx context.Context) error {
 	args := append([]string{"run", "-d", "--name", n.Container(), "--hostname", n.Name, "--network", n.cell.network, "--network-alias", n.Name,
 		"--read-only", "--cap-drop", "ALL", "--no-healthcheck"}, n.cell.engine.label()...)
@@ -45,15 +45,15 @@ func (n *Node) docker(ctx context.Context, args ...string) (string, error) {
 	return n.cell.engine.docker(ctx, args...)
 }
 
-// Kill ends its process at once.
+// Kill sends SIGKILL to the node's process.
 func (n *Node) Kill(ctx context.Context) error {
 	n.cell.Note("kill %s", n.Name)
 	_, err := n.docker(ctx, "kill", "-s", "KILL", n.Container())
 	return err
 }
 
-// Stop asks its process to end, which it must do within stopWithin. One that does
-// not is left as it is, to be looked into.
+// Stop sends SIGTERM to the node's process, which must exit within stopWithin. A process that
+// does not exit is left running for inspection.
 func (n *Node) Stop(ctx context.Context) error {
 	n.cell.Note("stop %s", n.Name)
 	if _, err := n.docker(ctx, "kill", "-s", "TERM", n.Container()); err != nil {
@@ -71,14 +71,14 @@ func (n *Node) Stop(ctx context.Context) error {
 	return err
 }
 
-// Start starts it again, in the same container.
+// Start restarts the node in the same container.
 func (n *Node) Start(ctx context.Context) error {
 	n.cell.Note("start %s", n.Name)
 	_, err := n.docker(ctx, "start", n.Container())
 	return err
 }
 
-// Replace stops it and starts a new container of another image on its volume.
+// Replace stops the node and starts a new container from another image on the same volume.
 func (n *Node) Replace(ctx context.Context, image string) error {
 	n.cell.Note("replace %s by %s", n.Name, image)
 	if err := n.Stop(ctx); err != nil {
@@ -92,41 +92,41 @@ func (n *Node) Replace(ctx context.Context, image string) error {
 	return n.run(ctx)
 }
 
-// RequireTLS removes the insecure flag, from the next Replace on.
+// RequireTLS removes the insecure flag. The change takes effect at the next Replace.
 func (n *Node) RequireTLS() {
 	n.args = slices.DeleteFunc(n.args, func(arg string) bool { return arg == "--"+network.InsecureFlag })
 }
 
-// Pause stops it from running, its connections open; Resume lets it go on.
+// Pause suspends the node until Resume. Its connections stay open.
 func (n *Node) Pause(ctx context.Context) error {
 	n.cell.Note("pause %s", n.Name)
 	_, err := n.docker(ctx, "pause", n.Container())
 	return err
 }
 
-// Resume lets a paused node go on.
+// Resume resumes a paused node.
 func (n *Node) Resume(ctx context.Context) error {
 	n.cell.Note("resume %s", n.Name)
 	_, err := n.docker(ctx, "unpause", n.Container())
 	return err
 }
 
-// Disconnect takes it off the network; Connect puts it back, under its name and
-// most likely under another address.
+// Disconnect takes the node off the network. Connect reattaches it with the same name, but
+// most likely with a different address.
 func (n *Node) Disconnect(ctx context.Context) error {
 	n.cell.Note("disconnect %s", n.Name)
 	_, err := n.docker(ctx, "network", "disconnect", n.cell.network, n.Container())
 	return err
 }
 
-// Connect puts it on the cell's network.
+// Connect attaches the node to the cell's network.
 func (n *Node) Connect(ctx context.Context) error {
 	_, err := n.docker(ctx, "network", "connect", "--alias", n.Name, n.cell.network, n.Container())
 	n.cell.Note("connect %s", n.Name)
 	return err
 }
 
-// move takes it from one network to the cell's, if it runs.
+// move moves the node from the given network to the cell's current one, if the node is running.
 func (n *Node) move(ctx context.Context, from string) error {
 	if !n.Running(ctx) {
 		return nil
@@ -137,7 +137,7 @@ func (n *Node) move(ctx context.Context, from string) error {
 	return n.Connect(ctx)
 }
 
-// Pid is its process's number on the host.
+// Pid returns the host PID of the node's process.
 func (n *Node) Pid(ctx context.Context) (int, error) {
 	out, err := n.docker(ctx, "inspect", "-f", "{{.State.Pid}}", n.Container())
 	if err != nil {
@@ -150,18 +150,18 @@ func (n *Node) Pid(ctx context.Context) (int, error) {
 	return pid, err
 }
 
-// IP is its address in the cell's network.
+// IP returns the node's address in the cell's network.
 func (n *Node) IP(ctx context.Context) (string, error) {
 	return n.docker(ctx, "inspect", "-f", `{{with index .NetworkSettings.Networks "`+n.cell.network+`"}}{{.IPAddress}}{{end}}`, n.Container())
 }
 
-// Running tells whether its process runs.
+// Running reports whether the node's process is running.
 func (n *Node) Running(ctx context.Context) bool {
 	out, err := n.docker(ctx, "inspect", "-f", "{{.State.Running}}", n.Container())
 	return err == nil && out == "true"
 }
 
-// Wait waits until its process has ended and gives its exit code.
+// Wait waits until the node's process has exited, and returns its exit code.
 func (n *Node) Wait(ctx context.Context) (int, error) {
 	out, err := n.docker(ctx, "wait", n.Container())
 	if err != nil {
@@ -170,17 +170,17 @@ func (n *Node) Wait(ctx context.Context) (int, error) {
 	return strconv.Atoi(out)
 }
 
-// Exec runs the strake command inside it.
+// Exec runs the strake command inside the node's container.
 func (n *Node) Exec(ctx context.Context, args ...string) (string, error) {
 	return n.docker(ctx, append([]string{"exec", n.Container(), "/strake"}, args...)...)
 }
 
-// Stdout is what its process wrote to its standard output.
+// Stdout returns the last lines of the node's standard output.
 func (n *Node) Stdout(ctx context.Context, lines int) (string, error) {
 	return n.docker(ctx, "logs", "--tail", strconv.Itoa(lines), n.Container())
 }
 
-// Log is the end of what it wrote, in all of its containers.
+// Log returns the last lines of the node's output, preceded by the saved output of its earlier containers.
 func (n *Node) Log(ctx context.Context, lines int) string {
 	out, err := combined(ctx, "docker", "logs", "--tail", strconv.Itoa(lines), n.Container())
 	if err != nil {
