@@ -47,7 +47,7 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 	}
 	view := s.store.View()
 	own, ok := view.Session(id)
-	if !ok { // its end is applied, but has not reached the table yet
+	if !ok { // the session has ended in the state, but not yet in the session table
 		return nil, session.ErrEnded(id)
 	}
 	var removed []uint64
@@ -74,8 +74,8 @@ func (s *Server) CloseSession(ctx context.Context, r *pb.CloseSessionRequest) (*
 	return &pb.CloseSessionReply{}, err
 }
 
-// recordOldReader records the open snapshots of a session of an earlier release. A failure does not
-// fail the client's call: the pins protect it while it lives, and each renewal tries again.
+// recordOldReader records the open snapshots of a session of an earlier release. A failure does not fail the client's
+// call, because the session's pins protect the snapshots while it lasts, and each renewal tries again.
 func (s *Server) recordOldReader(ctx context.Context, id layout.SessionID) {
 	if !s.leader.OldReaders.IsOld(id) {
 		return

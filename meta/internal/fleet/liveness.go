@@ -14,23 +14,22 @@ import (
 	"strake/proto/pb"
 )
 
-// Forever is the silence of a server that was not heard in this term.
+// Forever is what Silence returns for a server that has sent no heartbeat in this term.
 const Forever = time.Duration(1<<63 - 1)
 
-// Liveness tracks the heartbeats of one term. A server is up once this leader has heard it,
-// because its registered address may be out of date. It is gone after a silence that counts
-// from the start of the term. Until either happens it is awaited. A server that reports its
-// own stop is gone at once.
+// Liveness tracks the heartbeats of one term. A server counts as up only once this leader has heard from it, because
+// its registered address may be out of date. It counts as down after a timeout without heartbeats, which runs from the
+// start of the term. Until either happens, the server is awaited. A server that reports its own stop is down at once.
 type Liveness struct {
 	rt      task.Runtime
 	silence time.Duration
 	short   [len(layout.Tiers)]Summary[bool] // see ShortOfSpace
 
 	mu         sync.Mutex
-	begun      time.Time                         // guarded by mu: the term
+	begun      time.Time                         // guarded by mu: when the term began
 	arrivals   uint64                            // guarded by mu: see Arrivals
 	lastHeard  map[layout.ServerID]time.Time     // guarded by mu: in this term
-	stoppedAt  map[layout.ServerID]time.Time     // guarded by mu: of servers that have stopped and not returned
+	stoppedAt  map[layout.ServerID]time.Time     // guarded by mu: servers that stopped and have not returned
 	stats      map[layout.DeviceID]DeviceStats   // guarded by mu: from the last heartbeat
 	refused    map[layout.DeviceID]refusal       // guarded by mu: older incarnations that still send heartbeats
 	transports map[layout.ServerID]*pb.Transport // guarded by mu: from the last heartbeat; never changed
@@ -73,7 +72,7 @@ type refusal struct {
 	text string
 }
 
-// NewLiveness returns a Liveness that takes a server for gone after the given silence.
+// NewLiveness returns a Liveness that considers a server down once it has sent no heartbeat for the duration silence.
 func NewLiveness(rt task.Runtime, silence time.Duration) *Liveness {
 	l := &Liveness{rt: rt, silence: silence}
 	l.Begin()
@@ -91,7 +90,7 @@ func (l *Liveness) Begin() {
 	l.levels = map[layout.ServerID]Levels{}
 }
 
-// Report records a sign of life, with the statistics that came with it.
+// Report records that a server is alive, along with its devices' statistics.
 func (l *Liveness) Report(id layout.ServerID, devices []DeviceStats) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -130,14 +129,14 @@ func (l *Liveness) SetTransport(id layout.ServerID, t *pb.Transport) {
 	l.transports[id] = t
 }
 
-// Transport returns that, or nil.
+// Transport returns what SetTransport last recorded for a server, or nil.
 func (l *Liveness) Transport(id layout.ServerID) *pb.Transport {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.transports[id]
 }
 
-// Arrivals counts how often a server was heard for the first time in a term.
+// Arrivals returns how many times a server has reported for the first time in a term.
 func (l *Liveness) Arrivals() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -153,7 +152,7 @@ func (l *Liveness) Forget(devices []layout.DeviceID) {
 	}
 }
 
-// Silence returns the time since a server was last heard, or Forever.
+// Silence returns the time since a server last reported, or Forever.
 func (l *Liveness) Silence(id layout.ServerID) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -164,7 +163,7 @@ func (l *Liveness) Silence(id layout.ServerID) time.Duration {
 	return l.rt.Now().Sub(at)
 }
 
-// Up reports whether a server was heard recently, and has not stopped since.
+// Up reports whether a server has reported recently, and has not stopped since.
 func (l *Liveness) Up(id layout.ServerID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -173,10 +172,10 @@ func (l *Liveness) Up(id layout.ServerID) bool {
 	return heard && !stopped && l.rt.Now().Sub(at) < l.silence
 }
 
-// newsPoll is how often AwaitNews looks.
+// newsPoll is the polling interval of AwaitNews.
 const newsPoll = 20 * time.Millisecond
 
-// AwaitNews waits until each of some servers has been heard since the call, or is no longer up.
+// AwaitNews waits until each of the servers has reported since the call began, or is no longer up.
 func (l *Liveness) AwaitNews(ctx context.Context, servers []layout.ServerID) error {
 	began := l.rt.Now()
 	for _, id := range servers {
@@ -189,7 +188,7 @@ func (l *Liveness) AwaitNews(ctx context.Context, servers []layout.ServerID) err
 	return nil
 }
 
-// awaited reports whether a server has not been heard in this term, and still has time.
+// awaited reports whether a server has not reported in this term, and its timeout has not yet expired.
 func (l *Liveness) awaited(id layout.ServerID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -236,8 +235,8 @@ func (l *Liveness) Charge(id layout.DeviceID, bytes uint64) {
 	l.adjust(id, func(d *DeviceStats) { d.Reserved += bytes })
 }
 
-// Free notes that a device has freed space, until its next heartbeat. If the last one already showed
-// that, the chunk server refuses what does not fit.
+// Free subtracts freed space from a device's statistics, until its next heartbeat. If the last heartbeat already
+// reflected the change, the free space is overestimated, and the chunk server refuses shards that do not fit.
 func (l *Liveness) Free(id layout.DeviceID, bytes uint64) {
 	l.adjust(id, func(d *DeviceStats) {
 		reserved := min(d.Reserved, bytes) // only their sum matters

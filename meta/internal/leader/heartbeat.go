@@ -22,10 +22,9 @@ func (l *Leader) heartbeatInterval(view *state.View) time.Duration {
 	return l.Timing.ServerSilence / 6
 }
 
-// Heartbeat takes a chunk server's heartbeat. It proposes nothing: the control loop records what has
-// changed much. A device whose incarnation is older than the registered one is refused with
-// Conflict, because a later process has registered it. Such a heartbeat does not show that
-// the registered server is alive.
+// Heartbeat handles a chunk server's heartbeat. It proposes no command, because the control loop records significant
+// changes. A device whose incarnation is older than the registered one is refused with Conflict, because a later
+// process has registered it. Such a heartbeat does not show that the registered server is alive.
 func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
 	view := l.Store.View()
 	srv, ok := view.Server(layout.ServerID(r.GetServer()))
@@ -48,7 +47,7 @@ func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
 			return nil, errs.New(errs.NotFound, "heartbeat", "device %d is not registered", u.Device).WithHint("register again")
 		}
 		reported := r.GetDevices()[i].GetIncarnation()
-		if reported > uint64(d.Incarnation) { // a restore forgot its registration, and its addresses with it
+		if reported > uint64(d.Incarnation) { // a restore lost its registration, including its addresses
 			return nil, errs.New(errs.NotFound, "heartbeat", "incarnation %d of device %d is not registered", reported, d.ID).WithHint("register again")
 		}
 		if d.Server != srv.ID {
@@ -89,7 +88,7 @@ func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
 	return reply, nil
 }
 
-// heard records a sign of life of a chunk server.
+// heard records that a chunk server is alive.
 func (l *Leader) heard(id layout.ServerID, devices []fleet.DeviceStats) {
 	l.Alive.Report(id, devices)
 	l.Planner.With(func(p *reconcile.Planner, now time.Duration) {

@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// downAfter is how long a file system may lack a name server before status says so. A failover takes less.
+	// downAfter is how long a file system may lack a name server before the status reports it.
+	// A failover takes less time.
 	downAfter = 30 * time.Second
-	// nearlyFull is the part of its size or its names at which status warns.
+	// nearlyFull is the fraction of a file system's size or name limit at which the status warns.
 	nearlyFull = 0.9
 )
 

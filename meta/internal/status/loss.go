@@ -12,8 +12,8 @@ import (
 	"strake/proto/pb"
 )
 
-// addLoss adds to a volume's description that its current content needs lost segments. Segments
-// that only its snapshots need do not count.
+// addLoss notes in a volume's description whether its current content needs lost segments. Segments that only its
+// snapshots need do not count.
 func (rp *Reporter) addLoss(view *state.View, lost state.LostSegments, v *state.Volume, out *pb.Volume) {
 	own := lost.InHead(v)
 	if len(own) == 0 {
@@ -36,7 +36,7 @@ func (rp *Reporter) MarkLost(view *state.View, volume layout.VolumeID, list ...*
 	}
 }
 
-// cellLoss says what the cell has lost, whose it is, and what to do.
+// cellLoss describes the cell's lost segments, the volumes that they affect, and what to do.
 func (rp *Reporter) cellLoss(view *state.View) string {
 	lost := view.Lost(rp.Alive.Present)
 	volumes, list := affected(view, lost)
@@ -54,8 +54,8 @@ func (rp *Reporter) cellLoss(view *state.View) string {
 	return text + "\n" + rp.lossHint(view, all, out)
 }
 
-// affected returns the volumes whose current content needs some segments. The list has their names,
-// and those of other volumes' snapshots that need the segments. A data volume has its file system's name.
+// affected returns the volumes whose current content needs any of the segments. The list has their names, and those of
+// other volumes' snapshots that need the segments. A data volume is listed under its file system's name.
 func affected(view *state.View, segments state.LostSegments) (volumes []state.Volume, list []string) {
 	for _, v := range segments.Volumes() {
 		known := v
@@ -77,11 +77,12 @@ func affected(view *state.View, segments state.LostSegments) (volumes []state.Vo
 	return volumes, list
 }
 
-// snapshotSteps is wayOut when only snapshots are affected.
+// snapshotSteps replaces the result of stepsFor when only snapshots are affected.
 const snapshotSteps = "\n  1. save what can be read: strake volume export NAME@SNAPSHOT FILE --salvage" +
 	"\n  2. remove the snapshot (the volume itself is intact): strake snapshot rm NAME@SNAPSHOT"
 
-// lossText describes unreadable segments. It calls none lost that an offline server or device could bring back.
+// lossText describes unreadable segments. It does not call a segment lost if an offline server
+// or device could bring it back.
 func (rp *Reporter) lossText(view *state.View, segments []*state.Segment) string {
 	offline := 0
 	for _, seg := range segments {
@@ -100,12 +101,13 @@ func (rp *Reporter) lossText(view *state.View, segments []*state.Segment) string
 	return strings.Join(parts, ", and ")
 }
 
-// unreadableText is for a tenant, who is not told about servers.
+// unreadableText describes unreadable segments to a tenant, without revealing anything about servers.
 func unreadableText(segments int) string {
 	return layout.CountText(segments, "segment is", "segments are") + " unreadable, because more shards are missing than parity covers"
 }
 
-// stepsFor returns what to do about lost segments of some volumes. name stands for the plain ones among them.
+// stepsFor returns the steps that deal with the volumes' lost segments. The commands use name for the volumes that are
+// not part of a file system.
 func stepsFor(view *state.View, name string, volumes ...state.Volume) string {
 	var plain, files []state.Volume
 	for _, v := range volumes {
@@ -132,8 +134,8 @@ func numberedSteps(steps []string) (out string) {
 	return out
 }
 
-// abandonSteps returns the steps to abandon volumes, one on each line. A volume whose log has no end yet
-// is recovered first if possible, because a salvage leaves out what it cannot list.
+// abandonSteps returns the steps to abandon volumes, one on each line. A volume whose log has not been closed is
+// recovered first if possible, because a salvage omits the data that it cannot list.
 func abandonSteps(name string, volumes ...state.Volume) string {
 	steps := []string{
 		"save what can be read: strake volume export " + name + " FILE --salvage",
@@ -145,7 +147,7 @@ func abandonSteps(name string, volumes ...state.Volume) string {
 	return numberedSteps(steps)
 }
 
-// lossHint says what could bring lost segments back, and then gives the steps to abandon them.
+// lossHint describes what could bring lost segments back, followed by the steps to abandon them.
 func (rp *Reporter) lossHint(view *state.View, lost []*state.Segment, out string) string {
 	var hopes []string
 	if away := rp.awayWith(view, lost); away != "" {
@@ -186,7 +188,8 @@ func (rp *Reporter) awayWith(view *state.View, lost []*state.Segment) string {
 	return strings.Join(away, " and ")
 }
 
-// isAway reports whether a device's server is offline, and whether the device is. One that was replaced never returns.
+// isAway reports whether a device's server is offline, and whether the device is. A replaced
+// device never returns, so it counts as neither.
 func (rp *Reporter) isAway(view *state.View, id layout.DeviceID) (server, device bool) {
 	d, _ := view.Device(id)
 	if d.Wish == state.WishRemoved {

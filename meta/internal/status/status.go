@@ -72,7 +72,7 @@ func (rp *Reporter) status(view *state.View, members []replica.Member) (*pb.Stat
 	return r, c
 }
 
-// conditions finds everything that an operator should look at, the worst first.
+// conditions finds everything that needs an operator's attention, the worst first.
 func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions {
 	c, o := &conditions{}, rp.overview(view)
 	if r.SegmentsLost > 0 {
@@ -178,8 +178,8 @@ func (rp *Reporter) checkServers(view *state.View, loss bool, c *conditions) {
 	}
 }
 
-// successor returns the server that has taken the place of one whose devices were all replaced,
-// or 0. A server's identity is on its drives, so with only new ones it joins as a new server.
+// successor returns the server that has taken the place of one whose devices were all replaced, or 0. A server's
+// identity is stored on its drives, so a machine with only new drives joins as a new server.
 func successor(view *state.View, old *state.Server) layout.ServerID {
 	inService := func(id layout.DeviceID) bool {
 		d, _ := view.Device(id)
@@ -225,8 +225,8 @@ func (rp *Reporter) unplaceable() (n int) {
 	return n
 }
 
-// afterServer returns the next step for a server that is down. While segments are lost, only their
-// advice is given: a restored cell does not know everything that a server holds.
+// afterServer returns the next step for a server that is down. While segments are lost, it returns nothing and leaves
+// the advice to the loss report, because a restored cell does not know everything that a server holds.
 func afterServer(view *state.View, srv *state.Server, loss bool) string {
 	switch {
 	case loss:
@@ -237,7 +237,7 @@ func afterServer(view *state.View, srv *state.Server, loss bool) string {
 	return "\nstart it again, or follow the rebuild of its shards: strake rebuild status"
 }
 
-// afterDevice is the same for a device that is down or dead, unless its server's step covers it.
+// afterDevice returns the next step for a device that is down or dead, unless the step for its server covers it.
 func afterDevice(view *state.View, d *state.Device, loss bool) string {
 	switch srv, _ := view.Server(d.Server); {
 	case loss || !srv.Up:
