@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	// attemptTimeout bounds one try at one server, so that a hung one does not
-	// hold up the others. Calls that wait on purpose pass their own.
+	// attemptTimeout bounds one attempt at one server, so that a hung server does not delay trying the others. Calls
+	// that block on purpose pass their own timeout.
 	attemptTimeout = 2 * time.Second
-	// retryPause is the wait after all servers were tried in vain.
+	// retryPause is the wait after an attempt at every server has failed.
 	retryPause = 100 * time.Millisecond
 	// maxReasons bounds the addresses that an error names.
 	maxReasons = 9
@@ -40,19 +40,19 @@ type Meta struct {
 	Tenant string
 
 	pool     *Pool
-	static   []string            // the addresses as given, or
-	follower *discovery.Follower // who knows them
+	static   []string            // the configured addresses, unless follower is set
+	follower *discovery.Follower // tracks the addresses in etcd; may be nil
 
 	mu      sync.Mutex
-	members []string  // guarded by mu, never changed in place: as the leader named them last
+	members []string  // guarded by mu, never changed in place: the leader's latest list of members
 	leader  string    // guarded by mu: where the last call succeeded; empty at first
 	refused time.Time // guarded by mu: when a server last answered that it is not the leader
 	heard   heard     // guarded by mu
-	trouble Trouble   // guarded by mu: of the attempts since the last success
+	trouble Trouble   // guarded by mu: describes the failed attempts since the last success
 }
 
-// NewMeta makes a Meta for a cell: its addresses, comma-separated, or an etcd URL
-// (see discovery.Address). It does not wait for a connection. Error: InvalidArgument.
+// NewMeta returns a Meta for a cell. addresses is a comma-separated list or an etcd URL (see discovery.Address).
+// NewMeta does not wait for a connection. It returns InvalidArgument if addresses is malformed.
 func NewMeta(addresses string, policy network.Policy) (*Meta, error) {
 	if discovery.IsURL(addresses) {
 		return followed(addresses, policy)
@@ -76,7 +76,7 @@ func NewMeta(addresses string, policy network.Policy) (*Meta, error) {
 	return &Meta{pool: NewPool(policy), static: list}, nil
 }
 
-// followed makes a Meta whose addresses etcd knows.
+// followed returns a Meta that gets its addresses from etcd.
 func followed(url string, policy network.Policy) (*Meta, error) {
 	a, err := discovery.Parse(url)
 	if err != nil {
@@ -90,11 +90,11 @@ func followed(url string, policy network.Policy) (*Meta, error) {
 	return &Meta{pool: NewPool(policy), follower: f}, nil
 }
 
-// Bind has all later calls served by one cell alone; 0: by any. Servers of another are
-// passed over, and where there are only such the error is WrongCell.
+// Bind restricts all later calls to one cell, or allows any cell if cell is 0. Calls skip the servers of other cells,
+// and fail with WrongCell if all servers belong to other cells.
 func (m *Meta) Bind(cell uint64) { m.pool.Bind(cell) }
 
-// Pool is the pool that Meta's connections live in; callers may share it.
+// Pool returns the pool that holds Meta's connections. Callers may share it.
 func (m *Meta) Pool() *Pool { return m.pool }
 
 // Close closes all connections.
@@ -105,15 +105,15 @@ func (m *Meta) Close() {
 	m.pool.Close()
 }
 
-// Do runs call against the leader. It follows not-leader answers and retries
-// Unavailable, and servers that don't answer in time, until ctx ends; every other
-// error comes back at once, typed. When ctx's deadline passes first, the error is
-// Unavailable and names the addresses tried and the reasons.
+// Do runs call against the leader. It follows not-leader redirects, and retries after Unavailable errors and timeouts
+// until ctx ends. After WrongCell or Unauthenticated it tries the remaining servers, unless the caller's credentials
+// were revoked. It returns any other error at once, as a typed error. If ctx's deadline passes first, the error is
+// Unavailable and lists the addresses tried and why each failed.
 func (m *Meta) Do(ctx context.Context, call func(context.Context, pb.MetaClient) error) error {
 	return m.DoWithin(ctx, attemptTimeout, call)
 }
 
-// DoWithin is Do with another bound for one attempt.
+// DoWithin is Do with a custom timeout for each attempt.
 func (m *Meta) DoWithin(ctx context.Context, attempt time.Duration, call func(context.Context, pb.MetaClient) error) error {
 	return m.do(ctx, attempt, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		return call(ctx, pb.NewMetaClient(conn))
@@ -146,7 +146,7 @@ func (m *Meta) do(ctx context.Context, attempt time.Duration, call connCall) err
 			err = errs.New(errs.Unavailable, "", "no answer within %v", time.Since(begun).Round(100*time.Millisecond))
 		case m.pool.policy.Credentials.RevokedBy(err):
 			return err
-		case kind == errs.WrongCell || kind == errs.Unauthenticated: // final if every server says so
+		case kind == errs.WrongCell || kind == errs.Unauthenticated: // final if every server returns such an error
 			foreign = union(foreign, []string{addr})
 			if len(union(foreign, addresses)) == len(foreign) {
 				return err
@@ -156,7 +156,7 @@ func (m *Meta) do(ctx context.Context, attempt time.Duration, call connCall) err
 		case kind != errs.Unavailable:
 			return err
 		}
-		if !tried.has(addr) || !task.Expired(ctx, task.Real) && !slices.Contains(foreign, addr) { // else an earlier try says more
+		if !tried.has(addr) || !task.Expired(ctx, task.Real) && !slices.Contains(foreign, addr) { // otherwise the earlier error is more informative
 			tried.note(addr, err)
 		}
 		m.failed(begun, tried)
@@ -183,7 +183,7 @@ func (m *Meta) try(ctx context.Context, attempt time.Duration, addr string, call
 	return m.pool.explain(to, pb.FromStatus(call(pb.AsTenant(m.pool.policy.WithIssuer(attemptCtx), m.Tenant), conn)))
 }
 
-// first is where a call begins: where the last one succeeded.
+// first returns the address that a call tries first, normally the one where the last call succeeded.
 func (m *Meta) first(addresses []string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -193,8 +193,7 @@ func (m *Meta) first(addresses []string) string {
 	return m.leader
 }
 
-// again gives the addresses for the next try. After a whole round in vain etcd is
-// asked anew.
+// again returns the addresses for the next attempt. After a whole round has failed, it queries etcd again.
 func (m *Meta) again(addresses []string, tries int) []string {
 	if m.follower == nil {
 		return union(m.static, m.Known())
@@ -218,7 +217,7 @@ type heard struct {
 	at   time.Time
 }
 
-// Heard tells which server answered last, and how long ago; empty: none did yet.
+// Heard returns which server answered last, and how long ago. addr is empty if none has answered yet.
 func (m *Meta) Heard() (addr string, ago time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -235,15 +234,15 @@ func (m *Meta) notLeader() {
 }
 
 // FollowerAnswered reports whether a server has answered since t that it is not the
-// leader. If calls fail all the same, the cell is there and may be electing a leader.
+// leader. If calls still fail, the cell is reachable and may be electing a leader.
 func (m *Meta) FollowerAnswered(t time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.refused.After(t)
 }
 
-// hung makes the next call begin elsewhere: at a server that took the whole time
-// of one call in vain it would lose as much again.
+// hung makes the next call start at another server. A server that timed out once would
+// probably waste as much time again.
 func (m *Meta) hung(addr, next string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -252,7 +251,7 @@ func (m *Meta) hung(addr, next string) {
 	}
 }
 
-// failed notes an attempt that failed.
+// failed records a failed attempt.
 func (m *Meta) failed(begun time.Time, tried reasons) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -262,21 +261,20 @@ func (m *Meta) failed(begun time.Time, tried reasons) {
 	m.trouble.Reason = "metadata service at " + tried.String()
 }
 
-// Trouble is why no call succeeds.
+// Trouble describes why calls are failing.
 type Trouble struct {
-	Since  time.Time // when the first attempt began that failed
-	Reason string    // the addresses tried and what came of it
+	Since  time.Time // when the first failed attempt began
+	Reason string    // the addresses tried and their errors
 }
 
-// Trouble tells why no call has succeeded since when; ok is false while the last
-// one did.
+// Trouble returns why calls are failing, and since when. ok is false if no attempt has failed since the last success.
 func (m *Meta) Trouble() (t Trouble, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.trouble, !m.trouble.Since.IsZero()
 }
 
-// reasons are the last error of each address that one call tried, in order.
+// reasons holds the last error of each address that one call tried, in order.
 type reasons struct {
 	list []reason
 }
@@ -285,7 +283,7 @@ type reason struct {
 	addr       string
 	text       string
 	leaderless bool   // it answered, and knows no leader
-	advice     string // the hint of its refusal of the caller's certificate
+	advice     string // the error's hint, if the server rejected the caller's certificate
 }
 
 // note records an address's last error.
@@ -309,7 +307,7 @@ func (r reasons) has(addr string) bool {
 	return slices.ContainsFunc(r.list, func(one reason) bool { return one.addr == addr })
 }
 
-// hint says what people can do about them.
+// hint returns advice for the user about these errors.
 func (r reasons) hint() string {
 	if slices.ContainsFunc(r.list, func(one reason) bool { return one.leaderless }) {
 		return "a majority of the cell's metadata servers must run and reach each other to elect a leader: start them; if " +
@@ -331,7 +329,7 @@ func (r reasons) String() string {
 	return strings.Join(parts, "; ")
 }
 
-// after is the address to try when addr was no help.
+// after returns the address to try after addr has failed.
 func after(addresses []string, addr string) string {
 	for i, a := range addresses {
 		if a == addr {
@@ -341,7 +339,7 @@ func after(addresses []string, addr string) string {
 	return addresses[0]
 }
 
-// roundEnds tells whether all addresses were tried since the last pause.
+// roundEnds reports whether all addresses were tried since the last pause.
 func roundEnds(tries, round int) bool { return (tries+1)%max(round, 2) == 0 }
 
 // pause waits after each full round; it reports false when ctx ended.
