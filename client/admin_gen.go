@@ -541,9 +541,10 @@ func (c Cell) Reservations(ctx context.Context, job string) ([]Reservation, Capa
 //		Tiers            []TierStatus // empty while all devices are hot
 //		// Tenant is set for a confined caller. Volumes, segments, and used and reserved bytes are then its own.
 //		Tenant string
-//		// RDMA is nil while no chunk server or client wants it.
+//		// RDMA is nil if no chunk server or client asks for RDMA.
 //		RDMA *RDMAStatus
-//		// GuaranteedBytes is the space of the volumes that have reserved theirs. ReservedBytes is what open segments may take.
+//		// GuaranteedBytes is the space set aside for volumes with reserved space. ReservedBytes, in contrast, is the space
+//		// that open segments may still use.
 //		GuaranteedBytes uint64
 //		// LiveBytes is what the volumes of the hot tier store, with parity and without garbage. Up to
 //		// OverwriteLimitBytes of it, overwrites continue with any one server down.
@@ -565,11 +566,11 @@ func (c Cell) Reservations(ctx context.Context, job string) ([]Reservation, Capa
 //		DataBytes uint64
 //		RoomBytes uint64
 //		// RoomGeometry is the geometry that RoomBytes assumes for the hot tier, such as 4+2. It is empty, and
-//		// the two figures are zero, while the metadata leader runs a release before 0.5.0.
+//		// DataBytes and RoomBytes are zero, while the metadata leader runs a release before 0.5.0.
 //		RoomGeometry string
-//		// CanLose has how many domains of a level may be lost now, whichever they are, without making data unreadable.
-//		// Its keys are "server", and those of "zone", "rack" and "host" into which the cell is divided. It is empty
-//		// for a confined caller, without data, while a large cell is being surveyed, and before release 0.6.0.
+//		// CanLose holds, for each level, how many arbitrary failure domains can be lost now without making data unreadable.
+//		// Its keys are "server", and those of "zone", "rack" and "host" into which the cell is divided. It is empty for a
+//		// confined caller, in a cell without data, while a large cell is being surveyed, and before release 0.6.0.
 //		CanLose map[string]uint32
 //		// CanLoseText says that in words, such as "any 1 rack, or any 2 servers".
 //		CanLoseText string
@@ -577,7 +578,8 @@ func (c Cell) Reservations(ctx context.Context, job string) ([]Reservation, Capa
 //		// level, or else of one host: "yes", "no" or "unknown". MetadataCoverText says that in words.
 //		MetadataCovered   string
 //		MetadataCoverText string
-//		// ShardsWithoutHashes counts the shards from before the cell was finalized that a scrub has yet to give block hashes.
+//		// ShardsWithoutHashes counts the shards that were written before the cell was finalized, and to which a scrub has
+//		// not yet added block hashes.
 //		ShardsWithoutHashes uint64
 //	}
 type CellStatus = admin.CellStatus

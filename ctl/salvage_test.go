@@ -35,14 +35,14 @@ func TestListingsMarkLostSnapshots(t *testing.T) {
 		c.says("snapshot create v@empty", 0)
 		_, seg := c.imported("v", 1)
 		c.says("tag create v@t", 0)
-		c.says("snapshot ls v", 0, "!lost")
+		c.says("snapshot ls v", 0, "!unreadable")
 		for _, p := range seg.Placements[3:] {
 			c.down(c.at(layout.ServerID(p.Server)))
 		}
 		c.comesToSay("status", 2, "3 down")
-		c.says("snapshot ls v", 0, "tag (lost)", "!snapshot (lost)")
+		c.says("snapshot ls v", 0, "tag (unreadable)", "!snapshot (unreadable)")
 		c.says("tag ls v -o json", 0, `"lost": true`)
-		c.says("snapshot show v@t", 0, "tag (lost)")
+		c.says("snapshot show v@t", 0, "tag (unreadable)")
 	})
 }
 

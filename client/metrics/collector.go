@@ -38,7 +38,7 @@ func NewCollector(meter *client.Meter) prometheus.Collector {
 	c.replies = desc("replies_total", "Chunk server replies to reads and appends.")
 	c.queued = desc("queue_seconds_total", "Time that reads and appends spent in device queues, as reported by chunk servers.")
 	c.throttled = desc("throttled_seconds_total", "Device queue time during which the class was throttled by its limit.")
-	c.paced = desc("paced_seconds_total", "Time that writes were blocked by the memory limit.")
+	c.paced = desc("paced_seconds_total", "Time that writes were blocked by the memory limit or by the volume's rate limit.")
 	return c
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"strake/client"
@@ -61,12 +62,21 @@ func TestShardFilesThatLostTheirNamesAreFoundAndMadeAgain(t *testing.T) {
 	}
 }
 
+// removeAll removes a directory in which a running server may create files meanwhile.
+func removeAll(dir string) error {
+	for {
+		if err := os.RemoveAll(dir); !errors.Is(err, syscall.ENOTEMPTY) {
+			return err
+		}
+	}
+}
+
 func TestADeviceWhoseDirectoryIsGoneIsDown(t *testing.T) {
 	t.Parallel()
 	for name, harm := range map[string]func(dir string) error{
-		"removed":       os.RemoveAll,
+		"removed":       removeAll,
 		"moved":         func(dir string) error { return os.Rename(dir, dir+".old") },
-		"without index": func(dir string) error { return os.RemoveAll(filepath.Join(dir, "index")) },
+		"without index": func(dir string) error { return removeAll(filepath.Join(dir, "index")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

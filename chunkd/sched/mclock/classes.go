@@ -173,7 +173,7 @@ func (c *Core) untried(kind, n int) bool {
 const retrySizeAfter = time.Second
 
 // retryLargerSize discards old measurements of pieces twice as long as the finished one, if it contradicts them.
-// Otherwise one stall would policy that size out for ever.
+// Otherwise one stall would rule that size out for ever.
 func (c *Core) retryLargerSize(now time.Duration, r *Request, lat *latency) {
 	lat.at = now
 	kind := kindOf(r.Write)

@@ -94,7 +94,10 @@ func (e *Estimator) Waiting(r Request, start, now time.Time) (excused bool) {
 func (e *Estimator) Answered(r Request, queued time.Duration, now time.Time) {
 	g, s, d := e.groupOf(r), e.serverOf(r), e.deviceOf(r)
 	d.ended()
-	if now.Sub(r.SentAt) >= MinLate {
+	// A small request that was abandoned is neither a sample nor a new charge, or servers that were paused in turn
+	// would excuse the next. A large one counts, because it may be the only sign that the client's own link is slow.
+	isSample := r.Bytes >= Large || r.SentAt.After(d.abandonedAt)
+	if isSample && now.Sub(r.SentAt) >= MinLate {
 		start, limit := e.Clock(r)
 		start = later(start, r.SentAt.Add(queued))
 		if atDevice := now.Sub(start); atDevice >= limit {
@@ -103,8 +106,7 @@ func (e *Estimator) Answered(r Request, queued time.Duration, now time.Time) {
 			d.charges, d.hold = fading{}, fading{} // R6
 		}
 	}
-	// An abandoned request is no sample of what is usual. Servers that were paused in turn would excuse the next.
-	p, isSample := &g.peers[s.slot], r.SentAt.After(d.abandonedAt)
+	p := &g.peers[s.slot]
 	if isSample {
 		p.worst.raise(now.Sub(r.SentAt), now, worstHalfLife)
 	}

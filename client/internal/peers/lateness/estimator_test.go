@@ -190,3 +190,25 @@ func TestOnlyAReadThatHasWaitedInTheQueueClearsASuspect(t *testing.T) {
 		m.expect(t, want...)
 	}
 }
+
+func TestServersThatArePausedInTurnDoNotExcuseEachOther(t *testing.T) {
+	const servers = 7
+	m := newModel(servers)
+	var first time.Duration
+	for paused := range servers - 2 {
+		takes := slices.Repeat([]time.Duration{fast}, servers)
+		takes[paused] = never
+		stuck := m.request(paused)
+		noticed := m.round(takes...)
+		m.expect(t, paused)
+		if paused == 0 {
+			first = noticed
+		} else if noticed > first {
+			t.Errorf("pause %d was noticed after %v, and the first after %v", paused+1, noticed, first)
+		}
+		m.Abandoned(stuck, m.now)
+		m.now = m.now.Add(1500 * ms)
+		m.Answered(stuck, 0, m.now)
+		m.round(slices.Repeat([]time.Duration{fast}, servers)...)
+	}
+}
