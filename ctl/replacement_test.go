@@ -17,8 +17,8 @@ func TestAdviceToRevokeSparesAMachineOfTheSameName(t *testing.T) {
 		c.ok("new", "server join --name 2 --token "+c.ok("0", "ca token --role chunk,admin"))
 		dead, replacement := identity.KeyID(c.credentials("2", identity.Admin).Leaf()), identity.KeyID(c.credentials("new", identity.Admin).Leaf())
 		advice := c.ok("0", "server rm 3 --yes")
-		if !strings.Contains(advice, dead) || strings.Contains(advice, replacement) || strings.Contains(advice, "revoke admin/") {
-			t.Errorf("want advice about the key %s alone:\n%s", dead, advice)
+		if !strings.Contains(advice, "retired: strake ca revoke "+dead) || strings.Contains(advice, replacement) || strings.Contains(advice, "revoke admin/") {
+			t.Errorf("want only the key %s to be revoked:\n%s", dead, advice)
 		}
 		c.says("0", "ca revoke admin/2", "2 keys have this name")
 		c.ok("0", "ca revoke --yes "+dead)

@@ -140,8 +140,10 @@ func (s *Service) noteHolder(h holder) {
 // note queues a row unless it is stored. It may drop it, because holders call again.
 func (s *Service) note(at row, h holder) {
 	was, _ := at.table.Get(s.Store.View(), at.key)
-	h = was.merge(h).storable(s.Store.View())
-	if was.Expires >= h.Expires && was.Issuer == h.Issuer && was.Issued == h.Issued && h.LastUsed-was.LastUsed < useInterval {
+	h = was.merge(h)
+	// The whole row is queued, because a new cell raises its version before the row is stored.
+	now := h.storable(s.Store.View())
+	if was.Expires >= now.Expires && was.Issuer == now.Issuer && was.Issued == now.Issued && now.LastUsed-was.LastUsed < useInterval {
 		return
 	}
 	s.seen.Lock()
@@ -166,7 +168,7 @@ func (s *Service) saveSightings(ctx context.Context) error {
 		room := makeRoom(tx)
 		for at, h := range queued {
 			if _, known := at.table.Get(tx, at.key); room || known || at.table == serverKeys {
-				at.table.Put(tx, at.key, h)
+				at.table.Put(tx, at.key, h.storable(tx.View))
 				if h.creator != nil {
 					creators.Put(tx, h.KeyID, h.creator)
 				}

@@ -149,7 +149,7 @@ func (s *Service) otherRoles(view *state.View, h holder) (warnings []string) {
 		for _, other := range s.unrevoked(name) {
 			switch twin, found := issuedWith(view, other, h.Name); {
 			case !found:
-				warnings = append(warnings, fmt.Sprintf("%s stays valid, and may be this machine's; check its key %s with `strake ca show` on the others", name, other.KeyID))
+				warnings = append(warnings, fmt.Sprintf("%s stays valid, and may be this machine's; unless `strake ca show` prints its key on another machine: strake ca revoke %s", name, other.KeyID))
 			case twin.KeyID == h.KeyID:
 				warnings = append(warnings, fmt.Sprintf("its certificate %s stays valid; if the whole machine is retired: strake ca revoke %s", name, other.KeyID))
 			}
