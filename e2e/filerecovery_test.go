@@ -163,7 +163,7 @@ func (admin administrator) loseAnIndexBlockAndSalvage() {
 		check(t, s.Restart())
 	}
 	admin.shell(1, "runs DIR --salvage", "strake mount runs /mnt/runs")
-	admin.shell(1, "the index has lost 1 block", "strake fs check runs")
+	admin.shell(1, "1 block of the index cannot be read", "strake fs check runs")
 	salvage := manualBlocks(t, "Salvage a file system", 1)[0]
 	// A mount ends its session just after umount returns, which a person who types does not notice.
 	admin.shell(0, "", strings.Replace(salvage, "strake volume rename", `until strake fs show rescued -o json | grep -q 'node_list": \[\]'; do sleep 0.1; done; strake volume rename`, 1))

@@ -47,6 +47,11 @@ func (o operations) SetMaintenance(ctx context.Context, r *opspb.SetMaintenanceR
 	reply := &opspb.SetMaintenanceReply{UntilUnix: w.UntilUnix}
 	if err == nil && w.UntilUnix != 0 {
 		reply.Warnings = o.s.status.StopWarnings(view, servers)
+		// The request does not say whether the whole machine will stop, so this is only a warning.
+		if _, refusal := status.MayStopMachines(view, servers, o.s.store.CheckedMembers(ctx)); refusal != nil {
+			reply.Warnings = append(reply.Warnings, "the metadata servers would have no majority without this machine\n"+
+				"stop only its chunk server, or first bring back the metadata servers that are unreachable")
+		}
 	}
 	return reply, err
 }

@@ -119,11 +119,11 @@ func (c *checker) checkFile(ctx context.Context, path string, inode files.Inode)
 	fs, r := c.fs, &c.report
 	if fs.Salvaged != nil && fs.Salvaged.Damaged[inode] {
 		r.Lost = append(r.Lost, path)
-		r.problem("%q: the index has lost where its data is", path)
+		r.problem("%q: the part of the index that locates its data is unreadable", path)
 		return nil
 	}
 	if fs.Salvaged != nil && fs.Salvaged.Uncertain[inode] {
-		r.problem("%q: it was written before and after a lost part of the index, so some of its blocks may be out of date", path)
+		r.problem("%q: it was written before and after an unreadable part of the index, so some of its blocks may be out of date", path)
 	}
 	reply := fs.Index.Extents(inode)
 	fs.Learn(reply.Positions)

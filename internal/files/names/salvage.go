@@ -114,7 +114,7 @@ func (s *salvager) mend(dir, number files.Inode, kind uint32, path string) bool 
 		s.set(inodeKey(number), in.encode())
 	case errno != 0 || !in.is(kind) || kind == syscall.S_IFLNK && !hasTarget:
 		if len(s.out.Problems) < maxProblems {
-			s.out.Problems = append(s.out.Problems, fmt.Sprintf("%q: the index has lost all but its name", path))
+			s.out.Problems = append(s.out.Problems, fmt.Sprintf("%q: only its name can be read from the index", path))
 		}
 		return false
 	case kind == syscall.S_IFREG && !s.reached[number]:

@@ -1,7 +1,9 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -57,12 +59,33 @@ func (s *shape) shortage(l topology.Level, tier layout.Tier, g layout.Geometry) 
 	if room >= g.Shards() {
 		return ""
 	}
-	text := fmt.Sprintf("a %v may have only %d of a segment's %d shards, and the %s can then take only %d\nuse %s with at least %s each",
-		l, m, g.Shards(), l.Counted(len(s.tree.Domains[l])), room, l.Counted((g.Shards()+m-1)/m), topology.Server.Counted(m))
+	text := fmt.Sprintf("a %v may have only %d of a segment's %d shards, and the %s can then take only %d\n%s\nuse %s with at least %s each",
+		l, m, g.Shards(), l.Counted(len(s.tree.Domains[l])), room, s.smallestDomains(l), l.Counted((g.Shards()+m-1)/m), topology.Server.Counted(m))
 	if room > m {
 		text += fmt.Sprintf(", or a geometry of --k %d --m %d", room-m, m)
 	}
 	return text
+}
+
+// smallestDomains lists the domains of a level that have the fewest servers, so that a mistyped name stands out.
+func (s *shape) smallestDomains(l topology.Level) string {
+	servers, seen := map[string]int{}, map[layout.ServerID]bool{}
+	for _, d := range s.devices {
+		if !seen[d.Server] {
+			seen[d.Server] = true
+			servers[topology.Place{Server: d.Server, Path: d.Domain}.Domain(l).Path]++
+		}
+	}
+	paths := slices.SortedFunc(maps.Keys(servers), func(a, b string) int { return cmp.Or(servers[a]-servers[b], cmp.Compare(a, b)) })
+	var parts []string
+	for _, path := range paths[:min(len(paths), namedAtMost)] {
+		if path == "" {
+			parts = append(parts, fmt.Sprintf("no %v is named for %s", l, topology.Server.Counted(servers[path])))
+		} else {
+			parts = append(parts, fmt.Sprintf("%q has %s", path, topology.Server.Counted(servers[path])))
+		}
+	}
+	return strings.Join(parts, ", ")
 }
 
 // checkCrowdedDomains reports the segments that are not in place, although the cell's shape allows that.

@@ -6,6 +6,7 @@ import (
 
 	"strake/internal/layout"
 	"strake/internal/topology"
+	"strake/meta/placement"
 	"strake/meta/replica"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -63,5 +64,26 @@ func TestAMachineMayNotStopIfTheMetadataMajorityNeedsIt(t *testing.T) {
 		if warnings, err := MayStopMachines(view, []layout.ServerID{1}, c.members); (len(warnings) > 0) != c.warned || (err != nil) != c.refused {
 			t.Errorf("%+v: %q, %v", c, warnings, err)
 		}
+	}
+}
+
+func TestMachinesThatHoldTheMetadataMajorityMayNotStopTogether(t *testing.T) {
+	var members []replica.Member
+	for _, host := range []string{"h1", "h3", "h5"} {
+		members = append(members, replica.Member{Address: host + ":7400", Voter: true, Reachable: true})
+	}
+	if _, err := MayStopMachines(sixHosts(t), []layout.ServerID{1, 3}, members); err == nil {
+		t.Error("two of three metadata servers may stop")
+	}
+}
+
+func TestAMistypedDomainIsListedFirst(t *testing.T) {
+	var cluster placement.Cluster
+	for i, domain := range []string{"z/r1/a", "z/r1/b", "z/r2/c", "z/r2/d", "z/rr2/e"} {
+		cluster.Devices = append(cluster.Devices, placement.Device{ID: layout.DeviceID(i + 1), Server: layout.ServerID(i + 1), Domain: domain})
+	}
+	const want = `"z/rr2" has 1 server, "z/r1" has 2 servers, "z/r2" has 2 servers`
+	if got := shapeOf(cluster, nil).smallestDomains(topology.Rack); got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -69,14 +69,14 @@ func fileSystemSteps(view *state.View, volumes []state.Volume) string {
 	if slices.ContainsFunc(volumes, func(v state.Volume) bool { return wire.UserName(view, &v) != name }) {
 		name = "NAME"
 	}
-	steps := []string{"list the files that are lost: strake fs check " + name}
+	steps := []string{"list the files that cannot be read: strake fs check " + name}
 	if slices.ContainsFunc(volumes, func(v state.Volume) bool { return v.IsData() }) {
 		steps = append(steps, "remove or replace those files, and remove the snapshots that have them",
-			"move the other files out of the damaged storage: strake fs repair "+name)
+			"move the other files out of that storage: strake fs repair "+name)
 	}
 	if slices.ContainsFunc(volumes, func(v state.Volume) bool { return v.IsIndex() }) {
-		steps = append(steps, "if its index is damaged, copy the files that are left into a new file system: strake mount "+name+" DIR --salvage",
-			"then remove the damaged one: strake fs rm "+name+" --now --force")
+		steps = append(steps, "if its index is unreadable, copy the files that are left into a new file system: strake mount "+name+" DIR --salvage",
+			"then remove the old one: strake fs rm "+name+" --now --force")
 	}
 	return numberedSteps(steps)
 }

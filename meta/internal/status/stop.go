@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -13,8 +14,12 @@ import (
 	"strake/meta/state"
 )
 
-// MayStop refuses servers whose absence, with that of those in maintenance or about to stop, would make data unreadable.
-// Unless atRisk is set, it also refuses if data would have no redundancy. Open segments count too.
+// namedAtMost bounds the servers or domains that one message lists.
+const namedAtMost = 6
+
+// MayStop refuses servers whose absence would make data unreadable. Servers that are in maintenance, about to stop,
+// or behind a faulty link count as absent too. Unless atRisk is set, it also refuses if data would have no redundancy.
+// Open segments count too.
 func (rp *Reporter) MayStop(view *state.View, servers []layout.ServerID, atRisk bool) error {
 	var own []layout.DeviceID
 	for _, id := range servers {
@@ -27,9 +32,19 @@ func (rp *Reporter) MayStop(view *state.View, servers []layout.ServerID, atRisk 
 			away, others = append(away, other.Devices...), "end the maintenance of the others, "
 		}
 	}
-	for _, id := range rp.Leaving() {
-		other, _ := view.Server(id)
-		away = append(away, other.Devices...)
+	unsure := slices.Concat(rp.Leaving(), rp.Links.FaultyServers())
+	var absent []uint64
+	for _, other := range view.Servers() {
+		if slices.Contains(servers, other.ID) || len(view.DevicesInService(&other)) == 0 {
+			continue
+		}
+		if slices.Contains(unsure, other.ID) || !other.Up || !rp.Alive.Up(other.ID) {
+			away, absent = append(away, other.Devices...), append(absent, uint64(other.ID))
+		}
+	}
+	bringBack := "bring back what is down"
+	if len(absent) > 0 {
+		bringBack += fmt.Sprintf(" or cut off (chunk servers %v)", strings.Trim(fmt.Sprint(absent[:min(len(absent), namedAtMost)]), "[]"))
 	}
 	beyond := func(spare int) []string {
 		return volumesOn(view, own, func(seg *state.Segment) bool {
@@ -37,7 +52,7 @@ func (rp *Reporter) MayStop(view *state.View, servers []layout.ServerID, atRisk 
 			return missing > int(seg.Geometry.M)-spare
 		})
 	}
-	while, hint := "while the server is down", others+"bring back what is down, or wait for the rebuild (strake rebuild status)"
+	while, hint := "while the server is down", others+bringBack+", or wait for the rebuild (strake rebuild status)"
 	if len(servers) > 1 {
 		while, hint = "while those servers are down", "stop fewer at once, "+hint
 	}
@@ -56,10 +71,11 @@ func (rp *Reporter) MayStop(view *state.View, servers []layout.ServerID, atRisk 
 	return nil
 }
 
-// MayStopMachines refuses chunk servers whose machines run metadata servers that the majority needs. A cell that
-// could not spare those even if all were up gets a warning instead, because no wait would help it.
+// MayStopMachines refuses chunk servers whose machines run metadata servers that the majority needs. If the majority
+// runs on one machine, it warns instead, because that machine could otherwise never be restarted.
 func MayStopMachines(view *state.View, servers []layout.ServerID, members []replica.Member) (warnings []string, _ error) {
 	var voters, reachable, stopped, stoppedAndReachable int
+	stoppedHosts := map[string]bool{}
 	for _, m := range members {
 		if !m.Voter {
 			continue
@@ -70,8 +86,14 @@ func MayStopMachines(view *state.View, servers []layout.ServerID, members []repl
 		reachable += count(m.Reachable)
 		stopped += count(!stays)
 		stoppedAndReachable += count(!stays && m.Reachable)
+		if !stays {
+			stoppedHosts[hostOf(m.Address)] = true
+		}
 	}
 	switch majority := voters/2 + 1; {
+	case voters-stopped < majority && len(stoppedHosts) > 1:
+		return nil, errs.New(errs.Conflict, "", "a majority of the metadata servers runs on those machines").
+			WithHint("stop fewer at once; to stop only chunk servers, give their IDs")
 	case voters-stopped < majority:
 		return []string{"the metadata service stops if those machines do, because a majority of its servers runs there\nrestart only the chunk servers, or add metadata servers elsewhere"}, nil
 	case reachable-stoppedAndReachable < majority:

@@ -20,10 +20,11 @@ type shape struct {
 	devices []placement.Device
 	index   map[layout.DeviceID]int // in devices, and in tree
 	tree    *topology.Tree
+	cutOff  []layout.ServerID // the servers whose links are faulty
 }
 
-func shapeOf(cluster placement.Cluster) *shape {
-	s := &shape{devices: cluster.Devices, index: make(map[layout.DeviceID]int, len(cluster.Devices))}
+func shapeOf(cluster placement.Cluster, cutOff []layout.ServerID) *shape {
+	s := &shape{devices: cluster.Devices, cutOff: cutOff, index: make(map[layout.DeviceID]int, len(cluster.Devices))}
 	places := make([]topology.Place, len(s.devices))
 	for i, d := range s.devices {
 		s.index[d.ID], places[i] = i, topology.Place{Server: d.Server, Path: d.Domain}
@@ -33,11 +34,14 @@ func shapeOf(cluster placement.Cluster) *shape {
 }
 
 // answers reports whether the shards of a device can be read.
-func (s *shape) answers(i int) bool { return s.devices[i].Up && s.devices[i].State != state.DeviceDown }
+func (s *shape) answers(i int) bool {
+	d := &s.devices[i]
+	return d.Up && d.State != state.DeviceDown && !slices.Contains(s.cutOff, d.Server)
+}
 
 // sameOutage reports whether two shapes have the same devices, and the same ones are reachable.
 func (s *shape) sameOutage(other *shape) bool {
-	return slices.EqualFunc(s.devices, other.devices, func(a, b placement.Device) bool {
+	return slices.Equal(s.cutOff, other.cutOff) && slices.EqualFunc(s.devices, other.devices, func(a, b placement.Device) bool {
 		return a.ID == b.ID && a.Domain == b.Domain && a.Up == b.Up && (a.State == state.DeviceDown) == (b.State == state.DeviceDown)
 	})
 }

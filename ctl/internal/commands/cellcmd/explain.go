@@ -10,6 +10,7 @@ import (
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/commands/qoscmd"
+	"strake/ctl/internal/statustext"
 )
 
 func (a *app) explainCommand() *cobra.Command {
@@ -37,7 +38,7 @@ func explained(w io.Writer, e client.Explanation) {
 	if !e.Healthy {
 		state = "not healthy"
 	}
-	fmt.Fprintf(w, "%s is %s (%s)\n\n", e.Volume.Name, state, e.Volume.State)
+	fmt.Fprintf(w, "%s is %s (%s)\n\n", e.Volume.Name, state, statustext.State(e.Volume.State))
 	for _, f := range e.Findings {
 		mark := " "
 		if f.Bad {

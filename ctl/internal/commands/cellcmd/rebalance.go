@@ -31,7 +31,8 @@ func (a *app) rackMovesVerb(verb, short string, paused bool) *cobra.Command {
 		Use: verb, Short: short, Args: cli.ExactArgs(0), Example: "  strake rebalance " + verb,
 		Long: `The cell moves shards by itself if a segment could survive the loss of a zone or rack, but does not as
 it lies. "pause" stops that until "resume", also across restarts. New segments are still placed well,
-and rebuilds, drains, tier moves and a rebalance that you have started go on.`,
+and rebuilds, drains, tier moves and a rebalance that you have started go on. "strake status" counts the
+segments that are left, and says whether their moves are paused.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				_, err := opspb.NewOperationsClient(leaderlink.Of(cell)).PauseRackMoves(ctx, &opspb.PauseRackMovesRequest{Paused: paused})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 
@@ -16,6 +17,7 @@ import (
 	"strake/internal/layout"
 	"strake/internal/leaderlink"
 	"strake/internal/pb/opspb"
+	"strake/internal/release"
 )
 
 // releases is the result of strake cell releases.
@@ -49,7 +51,12 @@ reached this leader yet.`,
 					return errs.Wrap(err, "list the releases")
 				}
 				result := releases{LeaderRelease: reply.LeaderRelease, Programs: []program{}}
+				self := a.ClientConfig().Owner
 				for _, p := range reply.Programs {
+					if p.Name == self { // This command may not have renewed its session yet.
+						p.Release = release.Version
+						p.Host, _ = os.Hostname()
+					}
 					if !onlyOthers || p.Release != reply.LeaderRelease {
 						result.Programs = append(result.Programs, program{p.Kind, p.Name, p.Host, p.Release})
 					}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 
 	"strake/client"
 	"strake/internal/errs"
@@ -73,6 +74,9 @@ func (a *App) Waiting(w client.Waiting) {
 // PrintError writes an error to stderr, as text or as one line of JSON.
 func (a *App) PrintError(err error, asJSON bool) {
 	kind, message, hint := errs.KindOf(err), HideTokens(err.Error()), HideTokens(errs.HintOf(err))
+	if kind == errs.Version && hint == "" && strings.Contains(message, "unknown method") {
+		hint = "the servers run an older release, which lacks this; upgrade them first"
+	}
 	if asJSON {
 		var f errs.JSON
 		f.Error.Kind, f.Error.Message, f.Error.Hint = kind.String(), message, hint

@@ -53,9 +53,9 @@ func (x *Index) Damage() string {
 	const costs = "files may be missing, in /lost+found, or as they were earlier"
 	switch {
 	case x.damage.Blocks > 0:
-		return fmt.Sprintf("the index has lost %s: %s", layout.CountText(x.damage.Blocks, "block", "blocks"), costs)
+		return fmt.Sprintf("%s of the index cannot be read: %s", layout.CountText(x.damage.Blocks, "block", "blocks"), costs)
 	case len(x.damage.Gaps) > 0:
-		return "the index may have lost part of its log: " + costs
+		return "part of the index's log may be unreadable: " + costs
 	}
 	return ""
 }
