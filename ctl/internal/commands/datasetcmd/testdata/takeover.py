@@ -220,16 +220,16 @@ def restart_with_true(directory):
 
 def rollback_without_space():
     """Like release 0.4.0, the program true prints nothing in its trial."""
-    strake("fs", "create", "small", "--size", "1MiB")
-    pid = mount("small", "a")
+    pid = mount("runs", "a")  # It has no open segment.
+    mount("runs", "b")
+    write("b/filler", os.urandom(24 << 20))
+    strake("tenant", "set", "default", "--quota-stored", "1MiB")
     kept = os.open("a/kept", os.O_WRONLY | os.O_CREAT)
-    os.ftruncate(kept, 4)
-    write("a/filler", b"x" * (1 << 20))
-    os.write(kept, b"kept")  # It fills a hole, so only its commit is refused.
+    os.write(kept, b"kept")  # The file system has room, so only the commit is refused.
     assert error_of(os.fsync, kept) == errno.ENOSPC
     assert b"uncommitted writes" in restart_with_true("a")
     assert remount("a") == pid
-    strake("fs", "set", "small", "--size", "1GiB")
+    strake("tenant", "set", "default", "--quota-stored", "1GiB")
     until(lambda: error_of(os.fsync, kept) != errno.ENOSPC)
     os.close(kept)
     assert read("a/kept") == b"kept"
