@@ -23,7 +23,7 @@ const (
 )
 
 var rules = []rule{
-	{"progress", estimator + "peers.go", "c.class == class", "$ && !OFF", "uneven-links,writer,6x1"},
+	{"progress", estimator + "peers.go", "c.Class == class", "$ && !OFF", "uneven-links,writer,6x1"},
 	{"peers", estimator + "estimator.go", "if !known", "if OFF { usual = 0 }; $", "full-links,unaligned-reads,6x1"},
 	{"witness", estimator + "suspects.go", "!g.hasWitness(", "!OFF && $", "all-stall,large-reads,6x1"},
 	{"queues", estimator + "estimator.go", "e.Suspect(r.Device, now)", "OFF || $", "hot-drive,small-reads,7x1-weak"},

@@ -8,7 +8,8 @@
 // # Rules
 //
 //	R1  A request's clock starts when it is sent, and again whenever its server completes an earlier
-//	    large request. A backlog always gathers at one server, which is not that server's fault.
+//	    large request. A backlog always gathers at one server, which is not that server's fault. For the
+//	    same reason, a small write among large ones gets as long as they do.
 //	R2  A request is late when its clock shows several times what the peers have lately needed at worst,
 //	    and several times the worst recent wait in a server's queue.
 //	R3  A late request is charged to its device only if there is a witness: a fast peer that has answered

@@ -63,7 +63,24 @@ func (e *Estimator) Clock(r Request) (start time.Time, limit time.Duration) {
 	if !known {
 		return start, defaultLate
 	}
-	return start, min(max(factor*usual, MinLate), maxLate)
+	return start, min(max(factor*usual, e.largeAppendAhead(r, start), MinLate), maxLate)
+}
+
+// largeAppendAhead returns the limit of a large append if a small append or a sync may be waiting behind one on its
+// connection, and otherwise 0. It assumes so while the server keeps completing large appends of that class (R1).
+func (e *Estimator) largeAppendAhead(r Request, start time.Time) time.Duration {
+	if r.Op == Read || r.Bytes >= Large {
+		return 0
+	}
+	last := e.serverOf(r).lastAppend(r.Class)
+	if last.at.IsZero() {
+		return 0
+	}
+	usual, _ := e.Usual(last.Request, start)
+	if start.Sub(last.at) > factor*usual {
+		return 0
+	}
+	return factor * usual
 }
 
 // Usual returns what the peers of a request's server had lately needed at worst, as of some time.

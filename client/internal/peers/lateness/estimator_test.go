@@ -212,3 +212,28 @@ func TestServersThatArePausedInTurnDoNotExcuseEachOther(t *testing.T) {
 		m.round(slices.Repeat([]time.Duration{fast}, servers)...)
 	}
 }
+
+func TestASyncBehindALargeAppendIsNotLate(t *testing.T) {
+	m := newModel(5)
+	send := func(server int, op Op, bytes int) Request {
+		r := m.request(server)
+		r.Op, r.Bytes = op, bytes
+		return r
+	}
+	for range 10 {
+		var appends []Request
+		for server := range 5 {
+			appends = append(appends, send(server, Append, 1<<20))
+		}
+		m.now = m.now.Add(20 * ms)
+		stuck := send(0, Sync, 0)
+		for server := 1; server < 5; server++ {
+			m.Answered(appends[server], 0, m.now)
+			m.Answered(send(server, Sync, 0), 0, m.now)
+		}
+		m.now = m.now.Add(10 * ms)
+		m.Answered(stuck, 0, m.now) // Its reply overtakes that of the append, which still needs the drive.
+		m.Answered(appends[0], 0, m.now)
+		m.expect(t)
+	}
+}

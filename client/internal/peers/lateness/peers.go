@@ -100,8 +100,8 @@ type server struct {
 }
 
 type completion struct {
-	class      layout.Class // each has its own connection
-	sentAt, at time.Time
+	Request // Each class has its own connection.
+	at      time.Time
 }
 
 func (e *Estimator) serverOf(r Request) *server {
@@ -114,15 +114,25 @@ func (e *Estimator) serverOf(r Request) *server {
 }
 
 func (s *server) completed(r Request, now time.Time) {
-	s.latest[s.next] = completion{r.Class, r.SentAt, now}
+	s.latest[s.next] = completion{r, now}
 	s.next = (s.next + 1) % remembered
+}
+
+// lastAppend returns the latest large append of a class, or the zero value.
+func (s *server) lastAppend(class layout.Class) (last completion) {
+	for i := range s.latest {
+		if c := &s.latest[i]; c.Op == Append && class == c.Class && c.at.After(last.at) {
+			last = *c
+		}
+	}
+	return last
 }
 
 // progressAhead is R1.
 func (s *server) progressAhead(class layout.Class, sentAt time.Time) time.Time {
 	start := sentAt
 	for _, c := range s.latest {
-		if c.class == class && !c.sentAt.After(sentAt) {
+		if c.Class == class && !c.SentAt.After(sentAt) {
 			start = later(start, c.at)
 		}
 	}
