@@ -1,8 +1,11 @@
 package scaleout
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -76,7 +79,7 @@ func (c rebuildCase) run(t *testing.T) (got rebuildResult) {
 		for _, d := range drives {
 			d.SetModel(model)
 		}
-		got = b.rebuild(cell.Chunkds[0].ID(), v)
+		got = b.rebuild(b.fullestServer(), v)
 		got.rate *= shrink
 	})
 	return got
@@ -100,6 +103,18 @@ func (c rebuildCase) start(t *testing.T) (cell *inprocess.Cell, drives []*hardwa
 		}})
 	cell.WaitUp(cell.Dial(), c.servers+1)
 	return cell, drives
+}
+
+// fullestServer returns the server with the most shards. In so small a cell the others can have a third fewer, and
+// the pause before a rebuild would then decide its rate.
+func (b *bench) fullestServer() layout.ServerID {
+	info, err := b.node().Rebalance(b.t.Context(), 0)
+	b.must(err)
+	held := map[uint64]uint64{}
+	for _, d := range info.Devices {
+		held[d.Server] += d.HeldBytes
+	}
+	return layout.ServerID(slices.MaxFunc(slices.Sorted(maps.Keys(held)), func(a, b uint64) int { return cmp.Compare(held[a], held[b]) }))
 }
 
 // fillForRebuild writes a volume, and opens it for reading.
