@@ -45,7 +45,7 @@ func clusterText(w io.Writer, r *clusterbench.Report) {
 
 // coreWarnings warns if a node has one core, or if the nodes of a host together have at most half of its cores.
 func coreWarnings(nodes []clusterbench.Node) []string {
-	const advice = "give it more with srun --whole, mpirun --bind-to none, or the pod's CPU limit"
+	const advice = "give it more with srun --cpus-per-task, mpirun --bind-to none, or the pod's CPU limit"
 	onHost := map[string]int{}
 	for _, n := range nodes {
 		onHost[n.Host] += n.Cores
