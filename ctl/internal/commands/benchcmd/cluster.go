@@ -39,7 +39,7 @@ for each node, over that node's own time. start_spread_ms is an upper bound on t
 between the first and the last node's start. With --repeat, runs_mib_per_s has the total of
 each run, and the other figures are those of the median run.`,
 		Example: "  strake bench cluster --nodes 2 --rank 0 --cell 10.0.0.1:7400\n" +
-			"  srun --nodes 16 --exclusive strake bench cluster    # inside a job, without --exclusive\n" +
+			"  salloc --nodes 16 --exclusive srun strake bench cluster\n" +
 			"  mpirun -n 16 strake bench cluster --case hotstart --size 64GiB -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if clean {
