@@ -85,7 +85,7 @@ func connect(ctx context.Context, path string, o Options) (*Conn, error) {
 		o.Cell = ""
 	}
 	o.Socket = path
-	hello := wire.Hello{Version: wire.Version, Cell: o.Cell, Job: o.Job, Class: o.Class, MountRelease: *privatefield.In(&o)}
+	hello := wire.Hello{Version: wire.Version, Cell: o.Cell, Job: o.Job, Class: o.Class, MountRelease: *privatefield.In(&o.mountRelease)}
 	if err := c.Call(ctx, "hello", hello, &c.Agent); err != nil {
 		_ = c.Close()
 		return nil, errs.Wrap(err, "connect to the agent at %s", path)
