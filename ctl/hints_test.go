@@ -26,7 +26,7 @@ var (
 	// clauseEnd matches where prose continues after a command that is not in backticks.
 	clauseEnd = regexp.MustCompile(`\.( |$)| (or|and|then|with|--) `)
 	// foreignCommand matches a command of another program, whose flags cannot be checked.
-	foreignCommand = regexp.MustCompile("\\b(tar|systemctl|docker|kubectl|nvme|journalctl|qemu-img|srun|mpirun) [^`;,\n]*|--dhchap-\\S+")
+	foreignCommand = regexp.MustCompile("\\b(tar|systemctl|docker|kubectl|nvme|journalctl|qemu-img|salloc|srun|mpirun) [^`;,\n]*|--dhchap-\\S+")
 	// advisedFlag matches a flag, and the word after it if that makes it the prefix of several.
 	advisedFlag = regexp.MustCompile("[ `(]--([a-z][a-z0-9-]*[a-z0-9])( flags|[^-_%*a-z0-9]|$)")
 )

@@ -148,7 +148,11 @@ func TestAMountLearnsOfACrowdThroughTheAgent(t *testing.T) {
 	n.server.mu.Lock()
 	for s := range n.server.sessions {
 		if v, err := held[*volume](s, 1); err == nil {
-			v.reader = crowdedReader{v.reader}
+			crowded := *v
+			crowded.reader = crowdedReader{v.reader}
+			s.mu.Lock()
+			s.handles[1] = &crowded
+			s.mu.Unlock()
 		}
 	}
 	n.server.mu.Unlock()
