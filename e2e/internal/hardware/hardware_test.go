@@ -1,10 +1,14 @@
 package hardware
 
 import (
+	"errors"
 	"io"
 	"math"
+	"net"
+	"os"
 	"sync"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 
@@ -21,15 +25,20 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// connect sends transferBytes from one host to another, and returns the function that receives them.
-func connect(t *testing.T, from, to *Host) func() {
+func pair(t *testing.T, from, to *Host) (sender, receiver net.Conn) {
 	l, err := to.Listen(t.Context(), "127.0.0.1:0")
 	must(t, err)
-	sender, err := from.Dial(t.Context(), l.Addr().String())
+	sender, err = from.Dial(t.Context(), l.Addr().String())
 	must(t, err)
-	receiver, err := l.Accept()
+	receiver, err = l.Accept()
 	must(t, err)
-	_, err = sender.Write(make([]byte, transferBytes))
+	return sender, receiver
+}
+
+// connect sends transferBytes from one host to another, and returns the function that receives them.
+func connect(t *testing.T, from, to *Host) func() {
+	sender, receiver := pair(t, from, to)
+	_, err := sender.Write(make([]byte, transferBytes))
 	must(t, err)
 	return func() {
 		if _, err := io.ReadFull(receiver, make([]byte, transferBytes)); err != nil {
@@ -97,5 +106,28 @@ func TestFlashMakesReadsWaitForBufferedWritesAndForDiscards(t *testing.T) {
 		expectDuration(t, "a read after most of it is cut off", 76*ms, read)
 		must(t, written.Close())
 		expectDuration(t, "a read after it is closed", 26*ms, read)
+	})
+}
+
+func TestADeadlineEndsAReadFromAFrozenHostAndLosesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := NewSwitch(memnet.New(), GB)
+		from, to := s.AddHost(GB), s.AddHost(GB)
+		sender, receiver := pair(t, from, to)
+		from.Freeze(time.Minute)
+		_, err := io.WriteString(sender, "reply")
+		must(t, err)
+		must(t, sender.Close())
+		time.AfterFunc(time.Second, func() { _ = receiver.SetReadDeadline(time.Now()) })
+		expectDuration(t, "a read until its deadline", time.Second, func() { _, err = receiver.Read(make([]byte, 100)) })
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("the read returned %v", err)
+		}
+		must(t, receiver.SetReadDeadline(time.Time{}))
+		var got []byte
+		expectDuration(t, "the next reads", 59*time.Second, func() { got, err = io.ReadAll(iotest.OneByteReader(receiver)) })
+		if string(got) != "reply" || err != nil {
+			t.Errorf("the next reads returned %q, %v", got, err)
+		}
 	})
 }

@@ -2,11 +2,9 @@ package hardware
 
 import (
 	"context"
-	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"strake/internal/network/memnet"
@@ -56,6 +54,15 @@ func (s *Switch) AddHost(link Rate) *Host {
 
 // SetRate changes the speed of the host's link.
 func (h *Host) SetRate(link Rate) { h.rate.Store(int64(link)) }
+
+// piece returns how many bytes of one connection the host's link moves at a time.
+func (h *Host) piece() int {
+	rate := h.rate.Load()
+	if rate == 0 {
+		return largestPiece
+	}
+	return min(max(int(float64(rate)*pieceTime.Seconds()), smallestPiece), largestPiece)
+}
 
 // Pause holds up what the host sends for some time, as a wait for retransmissions would.
 func (h *Host) Pause(d time.Duration) { h.out.reserve(d) }
@@ -118,79 +125,4 @@ func (l *listener) Accept() (net.Conn, error) {
 	caller := l.callers[0]
 	l.callers = l.callers[1:]
 	return newConn(inner, l.host, caller, route{caller, l.host, l.Addr().String()}), nil
-}
-
-// conn is one end of a connection.
-type conn struct {
-	net.Conn
-	local, remote *Host
-	route         route
-	// ended is closed by end, when the connection is closed or a write has failed.
-	ended chan struct{}
-	end   func()
-}
-
-func newConn(inner net.Conn, local, remote *Host, r route) net.Conn {
-	ended := make(chan struct{})
-	c := &conn{Conn: inner, local: local, remote: remote, route: r, ended: ended, end: sync.OnceFunc(func() { close(ended) })}
-	if r.dialer.Queued > 0 {
-		return newQueuedConn(c, r.dialer.Queued)
-	}
-	return c
-}
-
-func (c *conn) Close() error {
-	c.end()
-	return c.Conn.Close()
-}
-
-// Write also ends a pending Read if the peer is gone, as a TCP reset does. gRPC spins until then, which would stop fake time.
-func (c *conn) Write(p []byte) (int, error) {
-	n, err := c.Conn.Write(p)
-	if errors.Is(err, syscall.EPIPE) {
-		c.end()
-	}
-	return n, err
-}
-
-// Read returns one piece, once it has crossed both links. A deadline does not cut that short.
-func (c *conn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p[:min(len(p), c.local.piece(), c.remote.piece())])
-	if n == 0 {
-		return 0, err
-	}
-	if err := c.route.deliver(n, c.ended); err != nil {
-		c.Close()
-		return 0, err
-	}
-	select {
-	case <-time.After(c.reserve(n)):
-	case <-c.ended:
-	}
-	c.remote.sent.Add(int64(n))
-	c.local.received.Add(int64(n))
-	return n, err
-}
-
-// reserve queues a piece on both links, and returns how long it takes to arrive.
-func (c *conn) reserve(n int) time.Duration {
-	sending := c.remote.out.reserve(Rate(c.remote.rate.Load()).timeFor(n))
-	receiving := c.local.in.reserve(Rate(c.local.rate.Load()).timeFor(n))
-	return max(sending, receiving, c.local.sw.connectionRate.timeFor(n))
-}
-
-// piece returns how many bytes of one connection the host's link moves at a time.
-func (h *Host) piece() int {
-	rate := h.rate.Load()
-	if rate == 0 {
-		return largestPiece
-	}
-	return min(max(int(float64(rate)*pieceTime.Seconds()), smallestPiece), largestPiece)
-}
-
-func (c *conn) RemoteAddr() net.Addr {
-	if c.remote.Source != nil {
-		return c.remote.Source
-	}
-	return c.Conn.RemoteAddr()
 }
