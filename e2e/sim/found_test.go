@@ -64,6 +64,8 @@ var found = []struct {
 	{57016394, "the checker counted the room of a lost server as free, and so expected a flatten to fit"},
 	{59000522, "the checker added up the free space of uneven servers, and so expected a flatten to fit"},
 	{59014040, "a compaction freed a map segment whose seal the writer had not seen confirmed: its next root listed it, and the writer ended"},
+	{2000000265, "a segment that avoided a rack which had just returned kept two shards in another for ten minutes"},
+	{2000001133, "the same"},
 }
 
 func TestAPinThatOutlivesItsHandleIsReleased(t *testing.T) {

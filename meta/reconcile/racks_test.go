@@ -139,3 +139,14 @@ func TestARebalanceExposesNoSegment(t *testing.T) {
 		t.Errorf("%d moves have put %d shards beyond the cap", n, w.beyondCap())
 	}
 }
+
+// A writer may avoid servers that the leader knows to be back, so no change of the cell announces such a segment.
+func TestASegmentThatIsMisplacedInAHealthyCellMovesOnceItIsSealed(t *testing.T) {
+	w := newRacked(t, 9)
+	w.moves()
+	s := w.open(1, 2, 3, 4, 5, 6)
+	w.must(state.SealSegments{Volume: w.volume, Epoch: w.epoch, Seals: []state.Seal{w.sealed(s, 1)}})
+	if n := w.moves(); n != 2 || w.beyondCap() != 0 {
+		t.Errorf("%d moves have left %d shards beyond the cap", n, w.beyondCap())
+	}
+}

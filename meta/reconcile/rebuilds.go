@@ -182,11 +182,7 @@ func (b *builder) taskInAnyRack(s *state.Segment, j *judgement) bool {
 	if goal := b.pl.p.racks.goalOf(v.Tier, s.Geometry); goal.Apart == goal.Capped { // No cap has narrowed the choice.
 		return false
 	}
-	started := (&builder{pl: b.pl, anyRack: true}).task(s, j)
-	if started {
-		b.pl.p.tiering.revisit(v.ID)
-	}
-	return started
+	return (&builder{pl: b.pl, anyRack: true}).task(s, j)
 }
 
 // choose decides which shard to rebuild and where. It takes the first shard that can be placed. After two failures it
@@ -233,7 +229,7 @@ func (b *builder) place(t *Rebuild, s *state.Segment, j *judgement) bool {
 	}
 	d, _ := b.pl.view.Device(t.Device)
 	t.Server = d.Server
-	if v, _ := b.pl.view.Volume(s.Volume); v.Tier != d.Tier {
+	if v, _ := b.pl.view.Volume(s.Volume); v.Tier != d.Tier || b.pl.p.racks.exposing(s, t.Old.Device)(t.Device) {
 		b.pl.p.tiering.revisit(v.ID)
 	}
 	return true

@@ -41,6 +41,7 @@ func (pl *plan) finalizes() {
 		}
 		if shards, all := pl.shards(&s); (all || pl.endangered(&s)) && len(shards) >= int(s.Geometry.K) {
 			pl.add(Finalize{Segment: s.ID, Shards: shards})
+			pl.revisitIfMisplaced(&s)
 		}
 	}
 	if !more {

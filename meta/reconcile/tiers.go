@@ -41,6 +41,14 @@ func (t *tiering) revisit(id layout.VolumeID) {
 	}
 }
 
+// revisitIfMisplaced includes a new segment's volume in the next pass, if a zone or rack has too many of its shards.
+// That happens in a healthy cell too, because a writer avoids the servers that it has found slow or down.
+func (pl *plan) revisitIfMisplaced(s *state.Segment) {
+	if v, _ := pl.view.Volume(s.Volume); pl.p.racks.excess(s, v.Tier) != 0 {
+		pl.p.tiering.revisit(v.ID)
+	}
+}
+
 // TierChanged has all volumes scanned at the next plan.
 func (p *Planner) TierChanged() { p.tiering.scanAt = 0 }
 
