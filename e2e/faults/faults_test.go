@@ -63,6 +63,10 @@ var (
 		host := w.Hosts[w.victim().server]
 		w.repeat(3*time.Second, func() { host.Freeze(time.Second) })
 	}}
+	// Each pause ends before the next begins.
+	pausedOneByOne = fault{"paused-one-by-one", func(w *world) {
+		w.repeat(2500*ms, func() { w.Hosts[w.victim().server].Freeze(1500 * ms) })
+	}}
 	// A deaf server goes on sending heartbeats.
 	deaf = fault{"deaf", func(w *world) {
 		host := w.Hosts[w.victim().server]
@@ -149,6 +153,15 @@ var (
 		w.repeat(150*ms, func() { w.Drives[w.random.IntN(w.servers)].Pause(time.Duration(w.random.Int64N(int64(60 * ms)))) })
 	}}
 )
+
+// tightened gives the loads' class a limit that they do not reach, and lowers it once they know of it.
+func tightened(rate int64) fault {
+	return fault{"tightened", func(w *world) {
+		w.limitClass(100 * 1024 * mib)
+		time.Sleep(3 * time.Second)
+		w.limitClass(rate)
+	}}
+}
 
 // overload makes all drives slower than the load needs them to be.
 func overload(rate hardware.Rate) fault {

@@ -47,6 +47,7 @@ var (
 	largeReads      = load{name: "large-reads", callers: reads(mib, 16), every: 400 * ms}
 	wideWriter      = load{name: "wide-writer", callers: writeBursts(256 * mib), every: 1500 * ms, streams: true}
 	shortWriter     = load{name: "writer", callers: writeBursts(32 * mib), every: 1000 * ms, streams: true}
+	longWriter      = load{name: "long-writer", callers: writeBursts(160 * mib), every: 2000 * ms, streams: true}
 	streamReader    = load{name: "stream-reader", callers: readBursts(256 * mib), every: 1000 * ms, streams: true}
 	fileSaves       = load{name: "file-system", callers: saves, every: 50 * ms}
 )

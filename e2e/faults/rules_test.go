@@ -24,6 +24,7 @@ const (
 
 var rules = []rule{
 	{"progress", estimator + "peers.go", "c.Class == class", "$ && !OFF", "uneven-links,writer,6x1"},
+	{"behind-large-appends", estimator + "estimator.go", "r.Op == Read || r.Bytes >= Large", "OFF || $", "uneven-links,long-writer,6x1"},
 	{"peers", estimator + "estimator.go", "if !known", "if OFF { usual = 0 }; $", "full-links,unaligned-reads,6x1"},
 	{"witness", estimator + "suspects.go", "!g.hasWitness(", "!OFF && $", "all-stall,large-reads,6x1"},
 	{"queues", estimator + "estimator.go", "e.Suspect(r.Device, now)", "OFF || $", "hot-drive,small-reads,7x1-weak"},
@@ -31,9 +32,10 @@ var rules = []rule{
 	{"charges-of-peers", estimator + "suspects.go", "if d.charges.value >=", "if OFF { usual = 0 }; $", "noise,small-reads,7x1"},
 	{"doubling", estimator + "suspects.go", "d.hold, e.suspects =", "if OFF { hold = firstHold }; $", "slow-link,stream-reader,24x1"},
 	{"unanswered", estimator + "suspects.go", "d.unansweredUntil = now.Add(longestHold)", "if !OFF { $ }", "deaf+later-hung,1-busy,7x1"},
+	{"no-excuse-once-left", estimator + "suspects.go", "d.charges, d.abandonedAt = fading{at: now}, now", "if !OFF { $ }", "paused-one-by-one,1-idle,7x1"},
 	{"cleared-by-queue", estimator + "estimator.go", "queued > atDevice", "$ && !OFF", "outweighed,medium-reads,7x1-weak"},
 	{"deadlines", estimator + "estimator.go", "!since.IsZero()", "$ && !OFF", "hung,reads-with-deadlines,6x1"},
-	{"throttling", "client/internal/peers/health.go", "left <= min(limit/2, pingWait)", "$ && !OFF", "throttled,large-reads,6x1"},
+	{"throttling", "client/internal/peers/health.go", "left <= min(limit/2, pingWait)", "$ && !OFF", "tightened,unaligned-reads,6x1"},
 	{"hedge-budget", "client/internal/peers/hedge.go", "h.budget.reserve(bytes)", "OFF || $", "all-stall,large-reads,6x1"},
 	{"trials", "client/internal/peers/budget.go", "waited < trialAfter", "OFF || $", "paused,small-reads,6x8"},
 	{"lone-straggler", failover, "c.HasSpare(now)", "$ && !OFF", "hung+paused,100-idle,24x1"},

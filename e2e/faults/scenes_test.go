@@ -88,7 +88,8 @@ var fixedScenes = []scene{
 	{six, fileSaves, hung, bounds{worst: 200 * ms, rate: 0.9}},
 
 	{large, idleVolumes, both(hung, paused), bounds{worst: time.Second, rate: 0.9}},
-	{seven, busyVolume, both(hung, slowerBy(50*ms)), bounds{worst: time.Second, rate: 0.9}},
+	{seven, busyVolume, both(hung, slowerBy(50*ms)), quick},
+	{seven, idleVolume, pausedOneByOne, quick},
 	{large, busyVolume, both(allStallOnce, after(3*time.Second, both(hung, hung))), bounds{worst: 3 * time.Second, rate: 0.9}},
 	{seven, busyVolume, both(deaf, after(3*time.Second, hung)), quick},
 	{six, smallReads, both(hung, hung), bounds{worst: 500 * ms, rate: 0.9}},
@@ -105,8 +106,11 @@ var fixedScenes = []scene{
 	{weakSeven, smallReads, hotDrive, blameless},
 	{weakSeven, mediumReads, outweighed, blameless},
 	{six, edgeReads, fullLinks, blameless},
-	{six, largeReads, throttled, bounds{bytes: 1}}, // A hedge would use up the limit.
+	{six, largeReads, throttled, blameless},
 	{seven, shortWriter, throttled, blameless},
+	{six, largeReads, tightened(16 * mib), bounds{bytes: 1}}, // A hedge would use up the limit.
+	{six, edgeReads, tightened(mib), bounds{bytes: 1.03}},
+	{six, longWriter, unevenLinks, bounds{bytes: 1.03}},
 	{seven, largeReads, overload(4e6), blameless},
 	{seven, busyVolumes, overload(1e6), bounds{bytes: 1.15, segments: 100}},
 	{seven, busyVolume, pausedClient, bounds{bytes: 1.15, segments: 4}},

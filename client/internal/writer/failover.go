@@ -34,18 +34,25 @@ type failover struct {
 	useSlowUntil time.Duration
 }
 
-// watch judges a core's outstanding requests, and leaves the servers that hold them up. The lock is held.
+// watch judges a core's outstanding requests, and leaves a server that holds one up. The lock is held.
 func (w *Writer) watch(c core, now time.Duration) {
-	for _, o := range c.Scan(now) {
-		verdict := w.cfg.Peers.Judge(w.judged(o), w.tenant, w.began.Add(now))
-		if verdict.Waited < minWait {
+	// All are judged first, so that a failover does not lead from one bad server to another.
+	outstanding := c.Scan(now)
+	waits := make([]time.Duration, len(outstanding))
+	for i, o := range outstanding {
+		waits[i] = w.cfg.Peers.Judge(w.judged(o), w.tenant, w.began.Add(now)).Waited
+	}
+	for i, o := range outstanding {
+		if waits[i] < minWait {
 			continue
 		}
 		w.shareSuspects(c, now)
-		switch avoidable := c.CanAvoid(o.Server); {
-		case avoidable && c.Unflushed() <= littleUnflushed && c.HasSpare(now):
+		avoidable := c.CanAvoid(o.Server)
+		if avoidable && c.Unflushed() <= littleUnflushed && c.HasSpare(now) {
 			w.leave(c, o, now)
-		case avoidable || verdict.Waited >= maxWait:
+			break // The other requests may have been abandoned too, and must not use up the budget.
+		}
+		if avoidable || waits[i] >= maxWait {
 			w.requestMove(c, o)
 		}
 	}
