@@ -223,8 +223,8 @@ def rollback_without_space():
     pid = mount("runs", "a")  # It has no open segment.
     mount("runs", "b")
     write("b/filler", os.urandom(24 << 20))
+    kept = os.open("a/kept", os.O_WRONLY | os.O_CREAT)  # The name server refuses new names once it hears of the quota.
     strake("tenant", "set", "default", "--quota-stored", "1MiB")
-    kept = os.open("a/kept", os.O_WRONLY | os.O_CREAT)
     os.write(kept, b"kept")  # The file system has room, so only the commit is refused.
     assert error_of(os.fsync, kept) == errno.ENOSPC
     assert b"uncommitted writes" in restart_with_true("a")
