@@ -50,7 +50,7 @@ func (pl *plan) judge(s *state.Segment) (j judgement, needs bool) {
 		}
 		if lost {
 			j.lost = j.lost.With(at)
-		} else if d.State == state.DeviceDraining {
+		} else if isEmptying(&d) {
 			j.moving = j.moving.With(at)
 		}
 		if lost || !answers {
@@ -59,6 +59,11 @@ func (pl *plan) judge(s *state.Segment) (j judgement, needs bool) {
 	}
 	j.spare = int(s.Geometry.M) - missing
 	return j, j.lost|j.moving != 0
+}
+
+// isEmptying reports whether a device's shards must go elsewhere. A drain goes on if its device fails or hangs.
+func isEmptying(d *state.Device) bool {
+	return d.State == state.DeviceDead || d.State == state.DeviceDraining || d.Wish == state.WishDrained
 }
 
 // needsRebuild reports whether a segment has a shard that is lost or must move.

@@ -118,7 +118,7 @@ func (pl *plan) noteEmptying() {
 	r := &pl.p.rebuilds
 	r.emptying = nil
 	for d := range pl.view.AllDevices() {
-		if (d.State == state.DeviceDead || d.State == state.DeviceDraining) && !pl.view.Empty(d.ID) {
+		if isEmptying(&d) && !pl.view.Empty(d.ID) {
 			r.emptying = append(r.emptying, d.ID)
 		}
 	}

@@ -60,7 +60,7 @@ func (pl *plan) firstListing(s *state.Segment) (first layout.DeviceID) {
 	}
 	for _, p := range s.Placements {
 		d, _ := pl.view.Device(p.Device)
-		if (d.State == state.DeviceDead || d.State == state.DeviceDraining) && (first == 0 || d.ID < first) {
+		if isEmptying(&d) && (first == 0 || d.ID < first) {
 			first = d.ID
 		}
 	}

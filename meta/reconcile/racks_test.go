@@ -150,3 +150,13 @@ func TestASegmentThatIsMisplacedInAHealthyCellMovesOnceItIsSealed(t *testing.T) 
 		t.Errorf("%d moves have left %d shards beyond the cap", n, w.beyondCap())
 	}
 }
+
+func TestADrainGoesOnWhenItsDeviceGoesDown(t *testing.T) {
+	w := newRacked(t, 9)
+	w.seal(w.open(1, 2, 4, 5, 7, 8))
+	w.must(state.ChangeDevices{Devices: []layout.DeviceID{1}, Change: state.DrainDevice})
+	w.must(state.UpdateDevices{Devices: []state.DeviceUpdate{{Device: 1, Total: 1 << 40, State: state.DeviceDown}}})
+	if n := w.moves(); n != 1 || !w.state.View().Empty(1) {
+		t.Errorf("%d moves, want the device's one shard", n)
+	}
+}
