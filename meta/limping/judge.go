@@ -17,7 +17,7 @@ type Limits struct {
 	Fresh      time.Duration // 15 s: how long a report or a probe counts
 	OwnStreak  int           // 3: slow probes in a row that make a server a witness
 	OwnAlone   int           // 10: slow probes in a row that need no other witness
-	Quick      int           // 5: fast probes in a row that start the hold
+	Quick      int           // 5: fast probes that start the hold
 	Hold       time.Duration // 30 s: how long a slow device must stay fast
 	MostHold   time.Duration // 15 min: the limit of the doubled hold
 	Forget     time.Duration // 1 h: the time without a relapse that resets the hold
@@ -75,7 +75,8 @@ type record struct {
 	measured   Measure
 	measuredAt time.Duration
 	slow       int // slow probes in a row; those of one heartbeat count once
-	fast       int // fast probes in a row
+	fast       int // fast probes since the last streak of others
+	notFast    int // other probes in a row
 	slowText   string
 	history    history
 	stalls     string // set from history if a probe since the last Look revealed stalls
@@ -134,11 +135,14 @@ func (j *Judge) Measured(id layout.DeviceID, m Measure, now time.Duration) {
 	switch {
 	case slow && sameHeartbeat && r.slow > 0:
 	case slow:
-		r.slow, r.fast, r.slowText = r.slow+1, 0, text
+		r.slow, r.notFast, r.slowText = r.slow+1, r.notFast+1, text
 	case fast:
-		r.slow, r.fast = 0, r.fast+1
+		r.slow, r.notFast, r.fast = 0, 0, r.fast+1
 	default:
-		r.slow, r.fast = 0, 0
+		r.slow, r.notFast = 0, r.notFast+1
+	}
+	if r.notFast >= j.limits.OwnStreak { // A busy machine delays single probes of any device.
+		r.fast = 0
 	}
 }
 

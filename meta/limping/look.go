@@ -28,7 +28,11 @@ func (j *Judge) Look(devices []Device, now time.Duration) (list []Verdict) {
 			j.markSlow(r, parts, now)
 			list = append(list, Verdict{id, true, r.why})
 		case r.limps && j.tryRecover(r, blamed, now):
-			list = append(list, Verdict{id, false, fmt.Sprintf("it was fast for %v", now-r.cleanSince)})
+			list = append(list, Verdict{id, false, fmt.Sprintf("it was fast for %v", round(now-r.cleanSince))})
+		case r.limps && blamed:
+			r.why = strings.Join(parts, "; ")
+		case r.limps && now-r.cleanSince >= j.limits.Hold/3:
+			r.why = fmt.Sprintf("it has lately been fast, and is up again after %v without a relapse", r.hold)
 		}
 	}
 	return list
@@ -106,7 +110,7 @@ func (j *Judge) markSlow(r *record, parts []string, now time.Duration) {
 // tryRecover marks a slow device as up if its hold has passed, and reports whether it did.
 func (j *Judge) tryRecover(r *record, blamed bool, now time.Duration) bool {
 	unmeasured := now-r.measuredAt > j.limits.Fresh // its server sends no probes
-	if blamed || r.slow > 0 || r.fast < j.limits.Quick && !unmeasured {
+	if blamed || r.fast < j.limits.Quick && !unmeasured {
 		r.cleanSince = now
 	}
 	if now-r.cleanSince < r.hold {
