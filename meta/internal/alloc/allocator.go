@@ -147,6 +147,7 @@ type allocation struct {
 	failed      map[layout.DeviceID]error              // devices that could not create a shard, with the reason
 	refused     map[layout.DeviceID]layout.ShardOffset // the shortest shard for which each device had no space
 	again       bool                                   // the last attempt failed because of devices, so another may succeed
+	leftLate    bool                                   // an attempt has given up on a server that was late
 	copies      bool                                   // for a compaction: the chunk servers treat them as the data segments that they become
 	anyGeometry bool                                   // the writer follows a change of the geometry
 	wide        bool                                   // the writer keeps several segments open
@@ -242,13 +243,12 @@ func (a *allocation) create(ctx context.Context, view *state.View, ids []layout.
 		}
 	}
 	a.noteUnavoidable(view, todo)
-	failed := a.chunks.CreateShards(ctx, view, todo, a.createFor)
+	failed := a.chunks.CreateShards(ctx, view, todo, a.createFor, a.waiting())
 	if len(failed) > 0 && task.Expired(ctx, a.store.Runtime) { // the devices are not to blame
 		return nil, errs.Wrap(cmp.Or(ctx.Err(), context.DeadlineExceeded), "create shards")
 	}
 	a.prober.Created(todo, failed)
 	for _, f := range failed {
-		a.store.Log.Warn("shard creation failed", "segment", f.Segment.ID, "shard", f.Index, "device", f.Placement.Device, "err", f.Err)
 		a.note(f)
 		if !slices.Contains(dead, f.Segment.ID) {
 			dead = append(dead, f.Segment.ID)
@@ -262,6 +262,13 @@ func (a *allocation) create(ctx context.Context, view *state.View, ids []layout.
 // space for a shorter one.
 func (a *allocation) note(f fleet.Failure) {
 	id := f.Placement.Device
+	if kind := errs.KindOf(f.Err); !f.Answered && (kind == errs.Canceled || kind == errs.Deadline) {
+		a.leaveLate(f.Server)
+		if kind == errs.Canceled { // It has not had its whole timeout, so it may still be the last resort.
+			return
+		}
+	}
+	a.store.Log.Warn("shard creation failed", "segment", f.Segment.ID, "shard", f.Index, "device", id, "err", f.Err)
 	a.failed[id] = f.Err
 	if errs.KindOf(f.Err) != errs.NoSpace {
 		return
@@ -273,6 +280,9 @@ func (a *allocation) note(f fleet.Failure) {
 
 // refusal returns the error for an allocation in which every segment failed.
 func (a *allocation) refusal() error {
+	if len(a.failed) == 0 {
+		return errs.New(errs.Unavailable, "allocate segments", "a chunk server was too slow to create a shard")
+	}
 	kind := errs.NoSpace
 	var last error
 	for _, id := range slices.Sorted(maps.Keys(a.failed)) {

@@ -4,12 +4,38 @@ import (
 	"slices"
 
 	"strake/internal/layout"
+	"strake/meta/internal/fleet"
 	"strake/meta/placement"
 	"strake/meta/state"
 )
 
-// mostNarrowing is how many data shards a segment gives up to avoid slow devices.
-const mostNarrowing = 2
+const (
+	// mostNarrowing is how many data shards a segment gives up to avoid slow devices.
+	mostNarrowing = 2
+	// sparesAfterLate bounds the spares that avoid a server merely because it was late once. They may be narrower.
+	sparesAfterLate = 2
+)
+
+// waiting says whether this attempt leaves a lone straggler. Only one attempt does, and only if a write waits for it.
+func (a *allocation) waiting() fleet.Waiting {
+	if a.grant.Ample && !a.leftLate && a.ahead < uint64(a.cmd.Count) && a.purpose != layout.ForUpkeep {
+		return fleet.LeaveStraggler
+	}
+	return fleet.AwaitAll
+}
+
+// leaveLate makes the next attempts avoid a server that has not answered in time, with all its devices.
+func (a *allocation) leaveLate(server layout.ServerID) {
+	if !slices.Contains(a.avoid, uint64(server)) {
+		a.store.Log.Info("chunk server is late to create a shard", "server", server, "volume", a.cmd.Volume)
+		a.avoid = slices.Concat([]uint64{uint64(server)}, a.avoid)
+	}
+	a.leftLate = true
+	for a.ahead > sparesAfterLate && a.cmd.Count > 1 {
+		a.ahead--
+		a.cmd.Count--
+	}
+}
 
 // placeAvoidingSlow is placeOne, but prefers a narrower segment to one on a slow device while space is ample.
 func (a *allocation) placeAvoidingSlow(t *tierPlacer, view *state.View, req placement.Request, source placement.Source) (state.PlacedSegment, error) {

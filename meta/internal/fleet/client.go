@@ -80,14 +80,16 @@ type Failure struct {
 
 // callAll calls the servers of the shards in parallel, and returns the failures in the
 // order of segment and index.
-func (cl *Client) callAll(ctx context.Context, view *state.View, shards []Shard, call shardCall) []Failure {
+func (cl *Client) callAll(ctx context.Context, view *state.View, shards []Shard, waiting Waiting, call shardCall) []Failure {
 	byServer := map[layout.ServerID][]Shard{}
 	for _, shard := range shards {
 		byServer[shard.Server] = append(byServer[shard.Server], shard)
 	}
 	ids := slices.Sorted(maps.Keys(byServer))
 	failed := make([][]Failure, len(ids))
-	cl.parallel(len(ids), func(i int) { failed[i] = cl.callOne(ctx, view, ids[i], byServer[ids[i]], call) })
+	cl.callEach(ctx, len(ids), waiting, func(ctx context.Context, i int) {
+		failed[i] = cl.callOne(ctx, view, ids[i], byServer[ids[i]], call)
+	})
 	return slices.SortedFunc(slices.Values(slices.Concat(failed...)), func(a, b Failure) int {
 		return cmp.Or(cmp.Compare(a.Segment.ID, b.Segment.ID), cmp.Compare(a.Index, b.Index))
 	})
@@ -131,7 +133,7 @@ func (cl *Client) callOne(ctx context.Context, view *state.View, id layout.Serve
 
 // CreateShards creates the shards of segments, in the space for the given purpose. It skips devices
 // that no longer exist.
-func (cl *Client) CreateShards(ctx context.Context, view *state.View, segments []state.Segment, purpose layout.Purpose) []Failure {
+func (cl *Client) CreateShards(ctx context.Context, view *state.View, segments []state.Segment, purpose layout.Purpose, waiting Waiting) []Failure {
 	cell := uint64(view.Cell().ID)
 	var shards []Shard
 	for i := range segments {
@@ -141,7 +143,7 @@ func (cl *Client) CreateShards(ctx context.Context, view *state.View, segments [
 			}
 		}
 	}
-	return cl.callAll(ctx, view, shards, func(ctx context.Context, c pb.ChunkClient, list []Shard) ([]*pb.ShardResult, error) {
+	return cl.callAll(ctx, view, shards, waiting, func(ctx context.Context, c pb.ChunkClient, list []Shard) ([]*pb.ShardResult, error) {
 		req := &pb.CreateShardsRequest{}
 		for _, p := range list {
 			seg := p.Segment
@@ -158,7 +160,7 @@ func (cl *Client) CreateShards(ctx context.Context, view *state.View, segments [
 // FinalizeShards sends shards their seals.
 func (cl *Client) FinalizeShards(ctx context.Context, view *state.View, shards []Shard) []Failure {
 	cell := view.Cell()
-	return cl.callAll(ctx, view, shards, func(ctx context.Context, c pb.ChunkClient, list []Shard) ([]*pb.ShardResult, error) {
+	return cl.callAll(ctx, view, shards, AwaitAll, func(ctx context.Context, c pb.ChunkClient, list []Shard) ([]*pb.ShardResult, error) {
 		req := &pb.FinalizeRequest{}
 		for _, p := range list {
 			seal := &p.Segment.Seal
@@ -172,7 +174,7 @@ func (cl *Client) FinalizeShards(ctx context.Context, view *state.View, shards [
 
 // DeleteShards deletes shards. A shard that is not there counts as deleted.
 func (cl *Client) DeleteShards(ctx context.Context, view *state.View, shards []Shard) []Failure {
-	failed := cl.callAll(ctx, view, shards, func(ctx context.Context, c pb.ChunkClient, list []Shard) ([]*pb.ShardResult, error) {
+	failed := cl.callAll(ctx, view, shards, AwaitAll, func(ctx context.Context, c pb.ChunkClient, list []Shard) ([]*pb.ShardResult, error) {
 		req := &pb.DeleteShardsRequest{}
 		for _, p := range list {
 			req.Shards = append(req.Shards, p.ref())
