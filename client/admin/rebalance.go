@@ -29,6 +29,8 @@ type RebalanceInfo struct {
 	BytesPerSecond uint64       `json:"bytes_per_s"` // recent rate, rebuilds included
 	ETASeconds     uint64       `json:"eta_s"`       // 0: nothing to do, or unknown
 	Devices        []DeviceFill `json:"devices"`     // the fullest first
+	// RackMovesPaused reports whether the moves that spread segments over zones and racks are paused.
+	RackMovesPaused bool `json:"rack_moves_paused,omitempty"`
 }
 
 // DeviceFill is a device's usage once the moves in progress complete.
@@ -49,7 +51,8 @@ func (c *Client) Rebalance(ctx context.Context, change RebalanceChange) (Rebalan
 		return RebalanceInfo{}, err
 	}
 	info := RebalanceInfo{Running: r.Running, SpreadPermille: r.SpreadPermille, GoalPermille: r.GoalPermille, LeftBytes: r.LeftBytes, Tasks: r.Tasks,
-		MovedShards: r.MovedShards, MovedBytes: r.MovedBytes, BytesPerSecond: r.BytesPerSecond, ETASeconds: r.EtaS, Devices: []DeviceFill{}}
+		MovedShards: r.MovedShards, MovedBytes: r.MovedBytes, BytesPerSecond: r.BytesPerSecond, ETASeconds: r.EtaS, Devices: []DeviceFill{},
+		RackMovesPaused: r.RackMovesPaused}
 	for _, f := range r.Fills {
 		info.Devices = append(info.Devices, DeviceFill{f.Device, f.Server, f.TotalBytes, f.HeldBytes})
 	}

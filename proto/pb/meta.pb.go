@@ -10271,19 +10271,20 @@ func (x *RebalanceRequest) GetChange() RebalanceRequest_Change {
 }
 
 type RebalanceReply struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Running        bool                   `protobuf:"varint,1,opt,name=running,proto3" json:"running,omitempty"`
-	SpreadPermille uint64                 `protobuf:"varint,2,opt,name=spread_permille,json=spreadPermille,proto3" json:"spread_permille,omitempty"` // between the fullest device and the emptiest
-	GoalPermille   uint64                 `protobuf:"varint,3,opt,name=goal_permille,json=goalPermille,proto3" json:"goal_permille,omitempty"`       // at which a rebalance is done
-	LeftBytes      uint64                 `protobuf:"varint,4,opt,name=left_bytes,json=leftBytes,proto3" json:"left_bytes,omitempty"`                // that must move at least
-	Tasks          uint64                 `protobuf:"varint,5,opt,name=tasks,proto3" json:"tasks,omitempty"`                                         // moves under way
-	MovedShards    uint64                 `protobuf:"varint,6,opt,name=moved_shards,json=movedShards,proto3" json:"moved_shards,omitempty"`          // since this server leads
-	MovedBytes     uint64                 `protobuf:"varint,7,opt,name=moved_bytes,json=movedBytes,proto3" json:"moved_bytes,omitempty"`
-	BytesPerSecond uint64                 `protobuf:"varint,8,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"` // lately, rebuilds included
-	EtaS           uint64                 `protobuf:"varint,9,opt,name=eta_s,json=etaS,proto3" json:"eta_s,omitempty"`                                 // 0: nothing to do, or unknown
-	Fills          []*DeviceFill          `protobuf:"bytes,10,rep,name=fills,proto3" json:"fills,omitempty"`                                           // the fullest first
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Running         bool                   `protobuf:"varint,1,opt,name=running,proto3" json:"running,omitempty"`
+	SpreadPermille  uint64                 `protobuf:"varint,2,opt,name=spread_permille,json=spreadPermille,proto3" json:"spread_permille,omitempty"` // between the fullest device and the emptiest
+	GoalPermille    uint64                 `protobuf:"varint,3,opt,name=goal_permille,json=goalPermille,proto3" json:"goal_permille,omitempty"`       // at which a rebalance is done
+	LeftBytes       uint64                 `protobuf:"varint,4,opt,name=left_bytes,json=leftBytes,proto3" json:"left_bytes,omitempty"`                // that must move at least
+	Tasks           uint64                 `protobuf:"varint,5,opt,name=tasks,proto3" json:"tasks,omitempty"`                                         // moves under way
+	MovedShards     uint64                 `protobuf:"varint,6,opt,name=moved_shards,json=movedShards,proto3" json:"moved_shards,omitempty"`          // since this server leads
+	MovedBytes      uint64                 `protobuf:"varint,7,opt,name=moved_bytes,json=movedBytes,proto3" json:"moved_bytes,omitempty"`
+	BytesPerSecond  uint64                 `protobuf:"varint,8,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"` // lately, rebuilds included
+	EtaS            uint64                 `protobuf:"varint,9,opt,name=eta_s,json=etaS,proto3" json:"eta_s,omitempty"`                                 // 0: nothing to do, or unknown
+	Fills           []*DeviceFill          `protobuf:"bytes,10,rep,name=fills,proto3" json:"fills,omitempty"`                                           // the fullest first
+	RackMovesPaused bool                   `protobuf:"varint,11,opt,name=rack_moves_paused,json=rackMovesPaused,proto3" json:"rack_moves_paused,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RebalanceReply) Reset() {
@@ -10384,6 +10385,13 @@ func (x *RebalanceReply) GetFills() []*DeviceFill {
 		return x.Fills
 	}
 	return nil
+}
+
+func (x *RebalanceReply) GetRackMovesPaused() bool {
+	if x != nil {
+		return x.RackMovesPaused
+	}
+	return false
 }
 
 type DeviceFill struct {
@@ -12898,7 +12906,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06Change\x12\b\n" +
 	"\x04NONE\x10\x00\x12\t\n" +
 	"\x05START\x10\x01\x12\b\n" +
-	"\x04STOP\x10\x02\"\xdd\x02\n" +
+	"\x04STOP\x10\x02\"\x89\x03\n" +
 	"\x0eRebalanceReply\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\bR\arunning\x12'\n" +
 	"\x0fspread_permille\x18\x02 \x01(\x04R\x0espreadPermille\x12#\n" +
@@ -12912,7 +12920,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x10bytes_per_second\x18\b \x01(\x04R\x0ebytesPerSecond\x12\x13\n" +
 	"\x05eta_s\x18\t \x01(\x04R\x04etaS\x12+\n" +
 	"\x05fills\x18\n" +
-	" \x03(\v2\x15.strake.v1.DeviceFillR\x05fills\"|\n" +
+	" \x03(\v2\x15.strake.v1.DeviceFillR\x05fills\x12*\n" +
+	"\x11rack_moves_paused\x18\v \x01(\bR\x0frackMovesPaused\"|\n" +
 	"\n" +
 	"DeviceFill\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x16\n" +

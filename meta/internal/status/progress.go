@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/meta/internal/rackmoves"
 	"strake/meta/internal/repair"
 	"strake/meta/reconcile"
 	"strake/meta/state"
@@ -77,6 +78,9 @@ func (rp *Reporter) outlook(view *state.View, id layout.DeviceID, left time.Dura
 	case rp.MayDrain(view, ids) != nil:
 		return fmt.Sprintf("it will be marked lost in %v, but there is no rebuild target for some of its shards: bring it back, or add servers or devices", left)
 	}
+	if d, _ := view.Device(id); d.Wish == state.WishDrained {
+		return "its drain goes on from the other devices' shards"
+	}
 	return fmt.Sprintf("its shards will be rebuilt in %v; to start now: strake device replace %d --yes", left, id)
 }
 
@@ -118,7 +122,7 @@ func notBegun(health state.Health) string {
 
 // Rebalance returns the progress of rebalancing.
 func (rp *Reporter) Rebalance(view *state.View) *pb.RebalanceReply {
-	out := &pb.RebalanceReply{Running: view.Cell().Rebalancing != 0, GoalPermille: reconcile.BalanceGoal}
+	out := &pb.RebalanceReply{Running: view.Cell().Rebalancing != 0, GoalPermille: reconcile.BalanceGoal, RackMovesPaused: rackmoves.Paused(view)}
 	var inFlight uint64
 	rp.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
 		inFlight = p.Moving()

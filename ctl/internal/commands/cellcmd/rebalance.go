@@ -84,6 +84,9 @@ func rebalanceText(w io.Writer, r *client.RebalanceInfo) {
 		{"moved", fmt.Sprintf("%s, %s", layout.CountText(r.MovedShards, "shard", "shards"), layout.SizeText(r.MovedBytes))},
 		{"eta", eta},
 	})
+	if r.RackMovesPaused {
+		fmt.Fprintln(w, "\nthe moves between zones and racks are paused; resume them:  strake rebalance resume")
+	}
 	var rows [][]string
 	for _, d := range r.Devices {
 		fill := 100 * float64(d.HeldBytes) / float64(max(1, d.TotalBytes))
