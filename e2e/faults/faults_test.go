@@ -4,9 +4,12 @@ package faults
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"strake/client"
+	"strake/e2e/inprocess"
 	"strake/e2e/internal/hardware"
 )
 
@@ -62,6 +65,17 @@ var (
 	flapping   = fault{"flapping", func(w *world) {
 		host := w.Hosts[w.victim().server]
 		w.repeat(3*time.Second, func() { host.Freeze(time.Second) })
+	}}
+	// The first name server of a cell runs on server 1.
+	flappingNameServer = fault{"flapping-name-server", func(w *world) {
+		host := w.Hosts[slices.IndexFunc(w.Cell.Chunkds, func(c *inprocess.Chunkd) bool { return c.ID() == 1 })]
+		w.repeat(3*time.Second, func() { host.Freeze(time.Second) })
+		w.atEnd(func() {
+			status, err := w.admin.Status(w.t.Context())
+			if text := fmt.Sprint(status.Warnings); err != nil || strings.Count(text, "keeps pausing") != 1 {
+				w.t.Errorf("the warnings are %s, want one about pauses: %v", text, err)
+			}
+		})
 	}}
 	// Each pause ends before the next begins.
 	pausedOneByOne = fault{"paused-one-by-one", func(w *world) {

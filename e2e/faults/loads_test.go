@@ -37,6 +37,7 @@ var (
 	busyVolumes     = load{name: "100-busy", callers: commits(100, 0), every: 150 * ms}
 	idleVolumes     = load{name: "100-idle", callers: commits(100, 0), every: 2000 * ms}
 	unflushed       = load{name: "100-unflushed", callers: commits(100, mib), every: 3000 * ms}
+	newVolumes      = load{name: "new-volumes", callers: firstCommits, every: 400 * ms}
 	halfLoadCommits = load{name: "half-load-commits", callers: commits(30, 0)}
 	halfLoadReads   = load{name: "half-load-reads", callers: reads(4*kib, 32)}
 	smallReads      = load{name: "small-reads", callers: reads(4*kib, 1), every: 2 * ms}
@@ -64,6 +65,14 @@ func commits(volumes, before int) func(*world) []call {
 		}
 		return callers
 	}
+}
+
+// firstCommits each come from a new volume, which has no segment yet.
+func firstCommits(w *world) []call {
+	program := w.program()
+	return []call{func(random *rand.Rand) error {
+		return w.committer(w.create(program, fmt.Sprint("v", random.Uint64()), 4*mib), 0)(random)
+	}}
 }
 
 // commitsAfterThrottling has one volume, whose program has just been held up by its class's limit.

@@ -68,6 +68,8 @@ var fixedScenes = []scene{
 	{denseLarge, idleVolumes, hung, quick},
 	{six, idleVolumes, flapping, quick},
 	{six, unflushed, hung, quick},
+	{six, newVolumes, hung, quick},
+	{denseSeven, newVolumes, paused, quick},
 	{weakSeven, halfLoadCommits, slowerBy(50 * ms), steady},
 	{weakSeven, halfLoadReads, slowerBy(50 * ms), steady},
 	{six, smallReads, slowerBy(15 * ms), quick},
@@ -86,6 +88,7 @@ var fixedScenes = []scene{
 	{large, streamReader, slowerBy(50 * ms), streaming},
 	{large, streamReader, slowLink, streaming},
 	{six, fileSaves, hung, bounds{worst: 200 * ms, rate: 0.9}},
+	{seven, fileSaves, flappingNameServer, bounds{length: 2 * time.Minute, rate: 0.9}},
 
 	{large, idleVolumes, both(hung, paused), bounds{worst: time.Second, rate: 0.9}},
 	{seven, busyVolume, both(hung, slowerBy(50*ms)), quick},

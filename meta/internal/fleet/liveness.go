@@ -34,6 +34,7 @@ type Liveness struct {
 	refused    map[layout.DeviceID]refusal       // guarded by mu: older incarnations that still send heartbeats
 	transports map[layout.ServerID]*pb.Transport // guarded by mu: from the last heartbeat; never changed
 	levels     map[layout.ServerID]Levels        // guarded by mu: from the last registration or heartbeat
+	pauses     pauses                            // guarded by mu
 }
 
 // DeviceStats is what a heartbeat reported about a device.
@@ -87,6 +88,7 @@ func (l *Liveness) Begin() {
 	l.lastHeard, l.stats, l.refused = map[layout.ServerID]time.Time{}, map[layout.DeviceID]DeviceStats{}, map[layout.DeviceID]refusal{}
 	l.stoppedAt = map[layout.ServerID]time.Time{}
 	l.transports = map[layout.ServerID]*pb.Transport{}
+	l.pauses = pauses{byServer: map[layout.ServerID]serverPauses{}}
 	l.levels = map[layout.ServerID]Levels{}
 }
 
@@ -98,10 +100,13 @@ func (l *Liveness) Report(id layout.ServerID, devices []DeviceStats) {
 		return // This heartbeat was in flight when the server stopped.
 	}
 	delete(l.stoppedAt, id)
-	if _, heard := l.lastHeard[id]; !heard {
+	now := l.rt.Now()
+	if last, heard := l.lastHeard[id]; !heard {
 		l.arrivals++
+	} else if now.Sub(last) > l.silence/3 { // That is more than the interval of heartbeats.
+		l.pauses.add(id, len(l.lastHeard), now)
 	}
-	l.lastHeard[id] = l.rt.Now()
+	l.lastHeard[id] = now
 	for _, d := range devices {
 		l.stats[d.Device] = d
 	}
@@ -115,11 +120,19 @@ func (l *Liveness) Stopped(id layout.ServerID) {
 	l.lastHeard[id], l.stoppedAt[id] = now, now
 }
 
-// Restarted records that a server has registered, so that an earlier stop no longer counts.
+// Restarted records that a server has registered, so that its earlier stop and pauses no longer count.
 func (l *Liveness) Restarted(id layout.ServerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.stoppedAt, id)
+	delete(l.pauses.byServer, id)
+}
+
+// Pausing reports whether a server's heartbeats have lately stopped again and again, unlike those of the others.
+func (l *Liveness) Pausing(id layout.ServerID) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.pauses.pausing(id, l.rt.Now())
 }
 
 // SetTransport records what a heartbeat says about a server's connections.

@@ -60,7 +60,7 @@ func (s *SlowDevices) Slow(d *state.Device) (slow bool, why string) {
 	if s.judge.Knows(d.ID) {
 		return s.judge.Limps(d.ID)
 	}
-	return d.State == state.DeviceLimping, ""
+	return d.State == state.DeviceLimping, "this leader has not judged it yet"
 }
 
 // Evaluate weighs the evidence on all serving devices, and returns the verdicts that changed.

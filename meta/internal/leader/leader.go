@@ -163,7 +163,7 @@ func (l *Leader) Leading() bool { return l.leading.Load() }
 
 // TakesWork reports whether a chunk server may be given a name server or a job.
 func (l *Leader) TakesWork(srv *state.Server) bool {
-	return srv.Up && l.Alive.Up(srv.ID) && !l.Links.Faulty(srv.ID)
+	return srv.Up && l.Alive.Up(srv.ID) && !l.Alive.Pausing(srv.ID) && !l.Links.Faulty(srv.ID)
 }
 
 // Wake makes the control loop run soon.

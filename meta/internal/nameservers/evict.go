@@ -39,6 +39,9 @@ func (c *Controller) evictIfUnfit(ctx context.Context, view *state.View, index *
 	if unreached && len(c.candidates(view, index)) > 1 && c.canWriteElsewhere(view, index) {
 		reason = fmt.Sprintf("several client hosts cannot connect to chunk server %d", host)
 	}
+	if c.leader.Alive.Pausing(host) && c.canWriteElsewhere(view, index) {
+		reason = fmt.Sprintf("chunk server %d keeps pausing", host)
+	}
 	if c.leader.Links.Faulty(host) && len(c.candidates(view, index)) > 0 {
 		reason = "its chunk server's network link is faulty"
 	}

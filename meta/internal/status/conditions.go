@@ -48,6 +48,7 @@ const (
 	kindNoRDMA             = "no_rdma"
 	kindRDMAFallback       = "rdma_fallback"
 	kindConnectionLimit    = "connection_limit"
+	kindServerPausing      = "server_pausing"
 	kindDomainLoss         = "domain_loss"
 	kindSingleHost         = "single_host"
 	kindSharedFileSystem   = "shared_file_system"
@@ -61,7 +62,7 @@ var (
 		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
 	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
 		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindConnectionLimit, kindOutageBlocksWrites, kindStandbyBehind, kindUpgradeUnfinished,
-		kindNamesUnreachable, kindStoreUnreachable, kindDomainLoss, kindHashesMissing}
+		kindNamesUnreachable, kindStoreUnreachable, kindDomainLoss, kindHashesMissing, kindServerPausing}
 )
 
 // conditions collects what is wrong with a cell, for status and for the metrics.

@@ -96,7 +96,8 @@ func (rp *Reporter) Server(view *state.View, srv *state.Server) *pb.Server {
 		dev := wire.DeviceOut(&d)
 		dev.Note = rp.Alive.Refusal(id)
 		if dev.Note == "" && d.State == state.DeviceLimping {
-			_, dev.Note = rp.Slow.Slow(&d)
+			_, why := rp.Slow.Slow(&d)
+			dev.Note = fmt.Sprintf("device %d is slow (%s)", id, why)
 		}
 		if why, _ := rp.Prober.Refusing(&d); dev.Note == "" && why != "" {
 			dev.Note = fmt.Sprintf("device %d gets no new shards: %s", id, why)

@@ -93,6 +93,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 	rp.checkLinks(view, c)
 	checkMembers(r.Members, c)
 	rp.checkServers(view, r.SegmentsLost > 0, c)
+	rp.checkPauses(view, c)
 	rp.checkDevices(view, r.SegmentsLost > 0, c)
 	rp.checkParity(view, c)
 	rp.checkRejections(view, c)
@@ -196,6 +197,16 @@ func successor(view *state.View, old *state.Server) layout.ServerID {
 	return 0
 }
 
+// checkPauses warns of the servers that keep pausing, unless a faulty link explains that.
+func (rp *Reporter) checkPauses(view *state.View, c *conditions) {
+	for _, s := range view.Servers() {
+		if rp.Alive.Pausing(s.ID) && !rp.Links.Faulty(s.ID) {
+			c.warning(kindServerPausing, "chunk server %d at %s keeps pausing, so it runs no name servers or archive jobs\n"+
+				"check its machine for swapping, a CPU limit or a paused virtual machine, and check its network link", s.ID, s.DataAddress)
+		}
+	}
+}
+
 func (rp *Reporter) checkDevices(view *state.View, loss bool, c *conditions) {
 	for d := range view.AllDevices() {
 		if text := rp.Alive.Refusal(d.ID); text != "" {
@@ -203,8 +214,9 @@ func (rp *Reporter) checkDevices(view *state.View, loss bool, c *conditions) {
 		}
 		if d.State == state.DeviceLimping {
 			_, why := rp.Slow.Slow(&d)
-			c.problem(kindDeviceSlow, "device %d of server %d is slow (limping), and writers avoid it while the cell has room: %s\n"+
-				"check the drive %s and its machine's kernel log; if it stays slow, run `strake device drain %d`", d.ID, d.Server, why, d.Path, d.ID)
+			c.problem(kindDeviceSlow, "device %d of server %d is slow (limping), and writers avoid it while the cell has room (%s)\n"+
+				"check the drive %s and its machine's kernel log; if it stays slow, run `strake device drain %d`\n"+
+				"if no other device can take its shards, add one first, or swap the drive after `strake device replace %d`", d.ID, d.Server, why, d.Path, d.ID, d.ID)
 		}
 		if d.State == state.DeviceDown || d.State == state.DeviceDead && !replaced(view, &d) {
 			text := fmt.Sprintf("device %d of server %d is %s%s", d.ID, d.Server, d.State, afterDevice(view, &d, loss))
@@ -244,6 +256,8 @@ func afterDevice(view *state.View, d *state.Device, loss bool) string {
 		return ""
 	case view.Empty(d.ID):
 		return fmt.Sprintf(" and holds no shards\nretire it permanently: strake device replace %d --yes", d.ID)
+	case d.State == state.DeviceDown && d.Wish == state.WishNone:
+		return fmt.Sprintf("\ncheck the drive %s, and see when its shards will be rebuilt: strake rebuild status", d.Path)
 	}
 	return "\nfollow the rebuild of its shards: strake rebuild status"
 }
