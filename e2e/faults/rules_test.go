@@ -33,6 +33,8 @@ var rules = []rule{
 	{"doubling", estimator + "suspects.go", "d.hold, e.suspects =", "if OFF { hold = firstHold }; $", "slow-link,stream-reader,24x1"},
 	{"unanswered", estimator + "suspects.go", "d.unansweredUntil = now.Add(longestHold)", "if !OFF { $ }", "deaf+later-hung,1-busy,7x1"},
 	{"no-excuse-once-left", estimator + "suspects.go", "d.charges, d.abandonedAt = fading{at: now}, now", "if !OFF { $ }", "paused-one-by-one,1-idle,7x1"},
+	{"no-excuse-in-hold", estimator + "estimator.go", "r.SentAt.After(d.hold.at)", "OFF || $", "recovers+recovers+later-paused,small-reads,6x1"},
+	{"suspects-in-need", "client/internal/reader/hedge.go", "f.largest < lateness.Large", "!OFF && $", "recovers+recovers+later-paused,small-reads,6x1"},
 	{"cleared-by-queue", estimator + "estimator.go", "queued > atDevice", "$ && !OFF", "outweighed,medium-reads,7x1-weak"},
 	{"deadlines", estimator + "estimator.go", "!since.IsZero()", "$ && !OFF", "hung,reads-with-deadlines,6x1"},
 	{"throttling", "client/internal/peers/health.go", "left <= min(limit/2, pingWait)", "$ && !OFF", "tightened,unaligned-reads,6x1"},

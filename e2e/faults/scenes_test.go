@@ -96,6 +96,8 @@ var fixedScenes = []scene{
 	{large, busyVolume, both(allStallOnce, after(3*time.Second, both(hung, hung))), bounds{worst: 3 * time.Second, rate: 0.9}},
 	{seven, busyVolume, both(deaf, after(3*time.Second, hung)), quick},
 	{six, smallReads, both(hung, hung), bounds{worst: 500 * ms, rate: 0.9}},
+	// The first two drives are still avoided when the server pauses.
+	{six, smallReads, both(both(recovers, recovers), after(2100*ms, paused)), bounds{worst: 200 * ms}},
 	{six, busyVolume, both(hung, noLeader(2*time.Second)), bounds{worst: 8 * time.Second, rate: 0.9}},
 	{six, smallReads, both(hung, noLeader(2*time.Second)), quick},
 	{six, busyVolume, both(stalls, noLeader(8*time.Second)), bounds{worst: 500 * ms}},

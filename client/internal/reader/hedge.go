@@ -15,7 +15,7 @@ import (
 const (
 	// After recheckAfter, a late call's shard may have moved.
 	recheckAfter = 100 * time.Millisecond
-	// After avoidedFor, a read that is still late tries the suspect devices too.
+	// A read that is still late then tries the suspect devices too. A large one, which costs more to repeat, waits for avoidedFor.
 	avoidedFor = time.Second
 )
 
@@ -88,7 +88,7 @@ func (f *fetcher) stillLate(ctx context.Context, c *shardCall, waited time.Durat
 	case f.seen.Has(read.Moved) || f.session.Places.Outdated(f.segment(c.req.Segment)):
 		f.seen |= read.Moved
 		f.act(ctx, f.op.Abort(errs.New(errs.Unavailable, "", "server %d is unresponsive and its shards have moved", c.to.Server)))
-	case c.late && f.seen.Has(read.Avoided) && !f.reader.Salvage && waited >= avoidedFor:
+	case c.late && f.seen.Has(read.Avoided) && !f.reader.Salvage && (f.largest < lateness.Large || waited >= avoidedFor):
 		f.act(ctx, f.op.Abort(errs.New(errs.Unavailable, "", "server %d is unresponsive", c.to.Server)))
 	default:
 		f.session.Recheck(c.req.Segment)

@@ -16,8 +16,8 @@
 //	    a request which is no older. If several servers are silent, the witness must have come well after
 //	    the silence began.
 //	R4  Charges add up, and fade. A device is suspect when it has several times the charges of its peers.
-//	R5  A suspect device is avoided for a hold, which doubles with each quick relapse. If a writer has left it,
-//	    it is also avoided until it answers, and its past charges and abandoned small requests do not excuse its peers.
+//	R5  A suspect device is avoided for a hold, which doubles with each quick relapse. Its small requests of that
+//	    time do not excuse its peers. If a writer has left it, neither do its charges, and it is avoided until it answers.
 //	R6  A suspect device is cleared by a read that has mostly waited in the server's queue, and was then served in
 //	    time. Hedges cancel the reads that would show that, so a reader repeats one when a device becomes suspect.
 //

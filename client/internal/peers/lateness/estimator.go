@@ -124,7 +124,7 @@ func (e *Estimator) Answered(r Request, queued time.Duration, now time.Time) {
 		}
 	}
 	p := &g.peers[s.slot]
-	if isSample {
+	if isSample && (r.Bytes >= Large || r.SentAt.After(d.hold.at)) { // Nor does one that met a hold excuse the peers.
 		p.worst.raise(now.Sub(r.SentAt), now, worstHalfLife)
 	}
 	if isSample && !d.suspect(now) { // A slow device causes its own queue.
