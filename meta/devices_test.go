@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"strake/internal/errs"
 	"strake/proto/pb"
@@ -250,6 +251,23 @@ func TestEachRenewalNamesTheSegmentsToVacate(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+// A writer notices a failed device only if it writes there, and an open segment is never rebuilt.
+func TestAnOpenSegmentOnADeadDeviceIsVacated(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		n := newNode(t, addresses(t, 1)[0])
+		n.cfg.RebuildAfter = time.Second
+		c := api(t, n.start())
+		holder := startChunk(t, c, 1)
+		startChunk(t, c, 2)
+		w := write(c, "a", 1, 1)
+		open := must(c, pb.MetaClient.AllocateSegments, w.request(1)).Segments[0]
+		holder.fail()
+		eventually(t, "the writer is asked to seal its segment", func() bool {
+			return slices.Contains(must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session}).Vacate, open.Id)
+		})
 	})
 }
 

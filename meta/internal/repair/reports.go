@@ -124,7 +124,7 @@ func placedIn(view *state.View, shard *pb.ShardRef) (state.Segment, bool) {
 const maxVacate = 4096
 
 // ToVacate returns a session's open segments that have a corrupt shard, or one on a device
-// that is drained or replaced. No task moves open segments, so their writers must seal them.
+// that is drained, replaced or dead. No task moves open segments, so their writers must seal them.
 // The list is computed for each renewal: an event would be lost with its leader, and would
 // miss an allocation in flight.
 func (r *Reports) ToVacate(view *state.View, id layout.SessionID) []layout.SegmentID {
@@ -140,7 +140,7 @@ func ToVacateOrLeave(view *state.View, id layout.SessionID, r *Reports, shouldLe
 			}
 			unwanted := func(p state.Placement) bool {
 				d, _ := view.Device(p.Device)
-				return d.Wish != state.WishNone || d.State == state.DeviceLimping && shouldLeave(seg.ID, d.ID)
+				return d.Wish != state.WishNone || d.State == state.DeviceDead || d.State == state.DeviceLimping && shouldLeave(seg.ID, d.ID)
 			}
 			if seg.State == state.Open && (slices.ContainsFunc(seg.Placements, unwanted) || len(r.Corrupt(seg)) > 0) {
 				list = append(list, seg.ID)
