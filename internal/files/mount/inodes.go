@@ -352,6 +352,8 @@ func (in *inode) current() node.Attr {
 	a := in.attr
 	if h := in.exclusiveWriter(); h != nil {
 		a, _ = h.Attr()
+	} else if len(in.handles) > 0 && in.handles[0].HasPrivateChanges() { // They outlast their writer.
+		a, _ = in.handles[0].Attr()
 	}
 	a.Target = in.target
 	return a

@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"strake/internal/files"
 )
 
@@ -29,4 +31,30 @@ func TestAFailedWriteDoesNotRaiseTheSizeThatTheKernelIsThoughtToHave(t *testing.
 	if got := s.inodes.held(number).cache.Save().KernelSize; got != uint64(written) {
 		t.Errorf("the mount thinks that the kernel's size is %d, want %d", got, written)
 	}
+}
+
+// The mount has heard of a version that the node never fetches, so the node's write goes on top of an older one.
+func TestARemovedFileKeepsTheSizeOfItsLastWriteWhenTheWriterCloses(t *testing.T) {
+	withTwoMounts(t, func(dir string) {
+		must(t, os.WriteFile(dir+"/b/file", []byte("old"), 0o644))
+		reader, err := os.Open(dir + "/a/file")
+		must(t, err)
+		defer reader.Close()
+		writer, err := os.OpenFile(dir+"/a/file", os.O_WRONLY, 0)
+		must(t, err)
+		must(t, os.WriteFile(dir+"/b/file", []byte("newer"), 0o644))
+		_, err = os.Stat(dir + "/a/file")
+		must(t, err)
+		must(t, os.Remove(dir+"/b/file"))
+		_, err = writer.WriteAt([]byte("."), 99)
+		must(t, errors.Join(err, writer.Close()))
+
+		for range 100 { // The kernel reports the close in the background.
+			var got unix.Statx_t
+			must(t, unix.Statx(int(reader.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_STATX_FORCE_SYNC, unix.STATX_SIZE, &got))
+			if got.Size != 100 {
+				t.Fatalf("the size is %d, want 100", got.Size)
+			}
+		}
+	})
 }

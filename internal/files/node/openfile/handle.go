@@ -142,6 +142,13 @@ func (h *Handle) HasChanges() bool {
 	return h.f.changed && !h.f.removed() && !h.failed()
 }
 
+// HasPrivateChanges reports whether the file has changes that only this node will ever see, because it was removed.
+func (h *Handle) HasPrivateChanges() bool {
+	h.f.table.mu.Lock()
+	defer h.f.table.mu.Unlock()
+	return h.f.changed && h.f.removed()
+}
+
 // AwaitsSpace reports whether the redo log keeps the file's changes, because their commit was refused.
 func (h *Handle) AwaitsSpace() bool {
 	h.f.table.mu.Lock()
