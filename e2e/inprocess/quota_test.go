@@ -200,7 +200,8 @@ func TestAReservationMustFitTheQuotaAndTheTier(t *testing.T) {
 
 func TestAnAdministratorReleasesTheEmergencyReserveForATime(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c, ctx := start(t, Options{Chunkds: 2, DiskBytes: 128 * mib}), t.Context()
+		// The first release is 0.5% of the cell, less what others have already taken from the reserve.
+		c, ctx := start(t, Options{Chunkds: 2, DiskBytes: 192 * mib}), t.Context()
 		cell := c.Dial()
 		create(t, cell, "acme/v", 16*mib, 1, 1)
 		fillCell(t, cell, "filler")
