@@ -59,6 +59,11 @@ CHOSEN_PACKAGES = $(filter-out $(if $(filter 1,$(ALL)),,$(SLOW_PACKAGES)),$(TEST
 LONG_PACKAGES = $(filter $(shell grep -rlE --include='*_test.go' 'skiptest\.Long|testing\.Short|etcdtest\.Start' . | sed 's,^\.,strake,; s,/[^/]*$$,,'),$(TEST_PACKAGES))
 TESTED_PACKAGES = $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
 RACE_PACKAGES   = $(if $(ONLY),$(addprefix strake/,$(ONLY)),$(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(TESTED_PACKAGES)))
+# In Go 1.26, the race detector crashes if two threads receive from expired timers of one synctest bubble at once.
+# The modelled links make such timers all the time, so the packages that use them get one processor.
+RACE_ON_ONE     = $(filter $(addprefix strake/e2e/,badlinks internal/hardware internal/rig qos scaleout),$(RACE_PACKAGES))
+RACE_ON_ALL     = $(filter-out $(RACE_ON_ONE),$(RACE_PACKAGES))
+RACE_TEST   = CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 50m
 FAULTS_TEST = cd e2e/faults && $(GO) test -vet=off -tags faults -ldflags=-checklinkname=0 -timeout 0
 SECONDS ?= 20
 SEEDS   ?= 1000
@@ -203,7 +208,8 @@ lint-rdma: ## build the RDMA binary, with C warnings as errors, and lint the cod
 	CGO_ENABLED=1 "$$($(GO) tool -n staticcheck)" -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
 
 race: ## `make test ALL=1` under the race detector: [ONLY="folder..."]
-	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 50m $(RACE_PACKAGES)
+	@$(if $(RACE_ON_ALL),$(RACE_TEST) $(RACE_ON_ALL))
+	@$(if $(RACE_ON_ONE),$(RACE_TEST) -cpu 1 $(RACE_ON_ONE))
 	@# The tests of the watchers need etcd, which -short leaves out.
 	@$(if $(filter strake/internal/discovery,$(RACE_PACKAGES)),CGO_ENABLED=1 $(GO) test -vet=off -race ./internal/discovery)
 
