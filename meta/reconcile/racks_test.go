@@ -5,6 +5,7 @@ import (
 	"math/rand"
 	"slices"
 	"testing"
+	"time"
 
 	"strake/internal/layout"
 	"strake/meta/state"
@@ -158,5 +159,20 @@ func TestADrainGoesOnWhenItsDeviceGoesDown(t *testing.T) {
 	w.must(state.UpdateDevices{Devices: []state.DeviceUpdate{{Device: 1, Total: 1 << 40, State: state.DeviceDown}}})
 	if n := w.moves(); n != 1 || !w.state.View().Empty(1) {
 		t.Errorf("%d moves, want the device's one shard", n)
+	}
+}
+
+// A server that restarts in good order may be back before the planner has seen it down.
+func TestAnIdleWriterIsAskedToLeaveASegmentThatIsMisplacedInAHealthyCell(t *testing.T) {
+	w := newRacked(t, 9)
+	var vacated []layout.SegmentID
+	w.planner.Vacate = func(_ *state.View, id layout.SegmentID) { vacated = append(vacated, id) }
+	w.moves()
+	s := w.open(1, 2, 3, 4, 5, 6)
+	for end := w.now + time.Minute; w.now < end; {
+		w.moves()
+	}
+	if !slices.Contains(vacated, s) || len(vacated) > 2 {
+		t.Errorf("in a minute, the writer was asked to seal %v; want segment %d once or twice", vacated, s)
 	}
 }

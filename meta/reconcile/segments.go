@@ -41,7 +41,6 @@ func (pl *plan) finalizes() {
 		}
 		if shards, all := pl.shards(&s); (all || pl.endangered(&s)) && len(shards) >= int(s.Geometry.K) {
 			pl.add(Finalize{Segment: s.ID, Shards: shards})
-			pl.revisitIfMisplaced(&s)
 		}
 	}
 	if !more {

@@ -16,22 +16,24 @@ const (
 	tierRetry = 250 * time.Millisecond
 	// tierIdleRetry is that pause after a pass in which nothing could move.
 	tierIdleRetry = 5 * time.Second
-	// vacateRetry is how soon all volumes are scanned again after a writer was asked to leave a segment. It may still
-	// have avoided the servers that have just returned, and its new segments are then no better.
-	vacateRetry = 30 * time.Second
+	// vacateEvery is the time between the passes that ask writers to leave misplaced segments. A writer may still
+	// avoid the servers that have just returned, and its new segments are then no better.
+	vacateEvery = 30 * time.Second
 )
 
 // tiering is the search for shards that are outside their volume's tier, or too many for their zone or rack.
 type tiering struct {
-	warm    []layout.DeviceID // at the last plan
-	scanAt  time.Duration     // of all volumes
-	retryAt time.Duration     // of again
+	warm     []layout.DeviceID // at the last plan
+	scanAt   time.Duration     // of all volumes
+	retryAt  time.Duration     // of again
+	vacateAt time.Duration     // of the next pass that vacates
+	newest   layout.SegmentID  // the segments after it have not been looked at
 
-	queue []layout.VolumeID // that the current pass has yet to scan
-	after layout.SegmentID  // where it continues in the first of them
-	again []layout.VolumeID // in which it has found shards to move
-	busy  bool              // some of these are moving
-	whole bool              // the current pass is of all volumes
+	queue   []layout.VolumeID // that the current pass has yet to scan
+	after   layout.SegmentID  // where it continues in the first of them
+	again   []layout.VolumeID // in which it has found shards to move
+	busy    bool              // some of these are moving
+	vacates bool              // the current pass asks writers to leave misplaced segments
 }
 
 // revisit includes a volume in the next pass.
@@ -41,11 +43,16 @@ func (t *tiering) revisit(id layout.VolumeID) {
 	}
 }
 
-// revisitIfMisplaced includes a new segment's volume in the next pass, if a zone or rack has too many of its shards.
-// That happens in a healthy cell too, because a writer avoids the servers that it has found slow or down.
-func (pl *plan) revisitIfMisplaced(s *state.Segment) {
-	if v, _ := pl.view.Volume(s.Volume); pl.p.racks.excess(s, v.Tier) != 0 {
-		pl.p.tiering.revisit(v.ID)
+// noteNewSegments includes a new segment's volume in the next pass, if a zone or rack has too many of its shards.
+// That happens in a healthy cell too, because a segment avoids the servers that are slow, or about to restart.
+func (pl *plan) noteNewSegments() {
+	t := &pl.p.tiering
+	for left := pl.p.limits.Scan; left > 0 && t.newest < pl.view.LastSegment(); left-- {
+		t.newest++
+		s, exists := pl.view.Segment(t.newest)
+		if v, _ := pl.view.Volume(s.Volume); exists && pl.p.racks.excess(&s, v.Tier) != 0 {
+			t.revisit(v.ID)
+		}
 	}
 }
 
@@ -76,9 +83,8 @@ func (pl *plan) moveToTiers() {
 			// A move in flight may have begun for the volume's previous tier.
 			if (off|excess != 0 || pl.p.Rebuilds(s.ID)) && (s.Unsealed() || pl.view.Needed(s)) {
 				t.revisit(v.ID)
-				if excess != 0 && s.State == state.Open && t.whole && pl.p.Vacate != nil {
+				if excess != 0 && s.State == state.Open && t.vacates && pl.p.Vacate != nil {
 					pl.p.Vacate(pl.view, s.ID)
-					t.scanAt = min(t.scanAt, pl.now+vacateRetry)
 				}
 				if !b.moveIntoPlace(s, off|excess, excess != 0) {
 					return
@@ -104,13 +110,24 @@ func (pl *plan) startTierPass() bool {
 	switch {
 	case len(t.warm) == 0 && !pl.spreadsOverRacks(): // no shard has anywhere else to go
 		*t = tiering{}
+		return false
 	case len(t.queue) > 0:
 	case pl.now >= t.scanAt:
-		*t = tiering{warm: t.warm, scanAt: pl.now + tierScanEvery, queue: pl.view.VolumeIDs(), whole: true}
+		*t = tiering{warm: t.warm, scanAt: pl.now + tierScanEvery, newest: pl.view.LastSegment()}
+		t.beginPass(pl.view.VolumeIDs(), pl.now)
 	case pl.now >= t.retryAt:
-		t.queue, t.again, t.busy, t.whole = t.again, nil, false, false
+		t.beginPass(t.again, pl.now)
 	}
+	pl.noteNewSegments()
 	return len(t.queue) > 0
+}
+
+func (t *tiering) beginPass(volumes []layout.VolumeID, now time.Duration) {
+	t.queue, t.again, t.busy = volumes, nil, false
+	t.vacates = now >= t.vacateAt
+	if t.vacates {
+		t.vacateAt = now + vacateEvery
+	}
 }
 
 func (pl *plan) spreadsOverRacks() bool {
