@@ -124,3 +124,29 @@ func TestNoServerMayStopRightAfterAnotherWasKilled(t *testing.T) {
 		}
 	})
 }
+
+func TestANewLeaderPromisesNothingUntilItHasHeardFromTheServers(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{})
+		cell, v := volume(t, c, mib, 4, 2)
+		write(t, v, pattern(1, mib), 0)
+		closed(t, v)
+		if err := c.Metas[0].Stop(); err != nil {
+			t.Fatal(err)
+		}
+		for _, s := range c.Chunkds {
+			s.Kill()
+		}
+		c.Metas[0].Start()
+		c.Eventually("the leader has stopped waiting for the servers", func() error {
+			s, err := cell.Status(t.Context())
+			if s.CanLose["server"] > 0 {
+				t.Fatalf("with %d servers up, the cell can lose %s", s.ServersUp, s.CanLoseText)
+			}
+			if s.CanLoseText != "no server" {
+				return fmt.Errorf("it can lose %q (%v)", s.CanLoseText, err)
+			}
+			return nil
+		})
+	})
+}

@@ -145,6 +145,11 @@ func (rp *Reporter) checkSurvival(view *state.View, o *overview, r *pb.StatusRep
 	if found.segments == 0 {
 		return
 	}
+	awaited := func(s state.Server) bool { return s.Up && rp.Alive.Present(s.ID) && !rp.Alive.Up(s.ID) }
+	if r.ServersDown > 0 && slices.ContainsFunc(view.Servers(), awaited) {
+		r.CanLoseText = "not known yet, because some servers have not reported to the new metadata leader"
+		return
+	}
 	tree, tolerance := o.shape.tree, found.now
 	if r.SegmentsAtRisk > 0 { // The survey of a large cell may be older than a shard's loss.
 		tolerance = topology.Tolerance{}
