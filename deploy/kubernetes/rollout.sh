@@ -61,7 +61,7 @@ may_stop() {
 	if [ "$name" = strake-chunkd ] && [ -n "$node" ]; then
 		asked=$(pods live meta "$@" | head -n 1)
 		verdict=$(kubectl "$@" exec "$asked" -- /strake server ok-to-stop "$node" --at-risk -o json 2>&1) ||
-			echo "$verdict" | grep -qE 'unknown (command|flag)|"kind": *"(version|not-found)"' ||
+			echo "$verdict" | grep -qE 'unknown (command|flag)|"kind": *"version"|no chunk server is on a host' ||
 			{ echo "$verdict"; return 1; }
 	fi
 	settled "$@"

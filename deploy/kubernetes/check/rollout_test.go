@@ -31,7 +31,7 @@ func TestARolloutPassesDeadNodesOnlyWhereThatIsSafe(t *testing.T) {
 		"the quorum would end":             {workload: "strake-meta", dead: "n0", status: status(1, 0), exit: 1},
 		"the cell cannot spare the server": {workload: "strake-chunkd", refusal: `"ok": false`, exit: 1},
 		"a release without ok-to-stop":     {workload: "strake-chunkd", refusal: `unknown flag: --at-risk`, deleted: everyChunkServer},
-		"servers that never joined":        {workload: "strake-chunkd", refusal: `"kind": "not-found"`, deleted: everyChunkServer},
+		"servers that never joined":        {workload: "strake-chunkd", refusal: `"kind":"invalid-argument","message":"no chunk server is on a host"`, deleted: everyChunkServer},
 		"agents":                           {workload: "strake-agent", dead: "n1", deleted: "n0 n2"},
 		"broken agents":                    {workload: "strake-agent", dead: "n1", status: "unreachable", deleted: "n0", exit: 1},
 		"launchers":                        {workload: "strake-csi-launcher", exit: 2},
