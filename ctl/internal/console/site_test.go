@@ -212,7 +212,7 @@ func TestRepairShowsTheTimeLeft(t *testing.T) {
 	f.Cell.Rebuild = watch.Reading[client.RebuildInfo]{At: time.Now(), Value: client.RebuildInfo{LostShards: 2, LostBytes: 1 << 30, Running: 1, ETASeconds: 200}}
 	f.Cell.Scrub = watch.Reading[[]client.ScrubInfo]{At: time.Now(), Value: []client.ScrubInfo{{Running: true, ETASeconds: 7260}, {Running: true, ETASeconds: 5}, {}}}
 	got := textOf(request(f.site(t), "GET", "/repair").Body.String())
-	for _, want := range []string{"Rebuild running Time left 3 min 20 s Lost 2 shards, 1 GiB", "Scrub running Time left 2 h 1 min Running on 2 of 3 devices"} {
+	for _, want := range []string{"Rebuild running Time left 3 min 20 s To rebuild 2 shards, 1 GiB", "Scrub running Time left 2 h 1 min Running on 2 of 3 devices"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("want %q in %s", want, got)
 		}

@@ -31,7 +31,7 @@ func (a *app) rebuildCommand() *cobra.Command {
 
 func rebuildText(w io.Writer, r *client.RebuildInfo) {
 	lines := [][2]string{
-		{"lost", fmt.Sprintf("%s, %s", layout.CountText(r.LostShards, "shard", "shards"), layout.SizeText(r.LostBytes))},
+		{"to rebuild", fmt.Sprintf("%s, %s", layout.CountText(r.LostShards, "shard", "shards"), layout.SizeText(r.LostBytes))},
 		{"moving", fmt.Sprintf("%s, %s", layout.CountText(r.MovingShards, "shard", "shards"), layout.SizeText(r.MovingBytes))},
 		{"at risk", layout.CountText(r.AtRisk, "segment", "segments")},
 		{"running", fmt.Sprintf("%s, %s/s", layout.CountText(r.Running, "task", "tasks"), layout.SizeText(r.BytesPerSecond))},
@@ -46,7 +46,7 @@ func rebuildText(w io.Writer, r *client.RebuildInfo) {
 		fmt.Fprintf(w, "\nwaiting: %s\n", device)
 	}
 	if r.Lacking > 0 {
-		fmt.Fprintf(w, "\n! %s can't be rebuilt: fewer than k shards are available; run `strake status` for next steps\n", layout.CountText(r.Lacking, "segment", "segments"))
+		fmt.Fprintf(w, "\n! %s can't be rebuilt now: fewer than k shards are available; run `strake status` for next steps\n", layout.CountText(r.Lacking, "segment", "segments"))
 	}
 	if r.Homeless > 0 {
 		fmt.Fprintf(w, "\n! no device can take the shards of %s: add servers or devices\n", layout.CountText(r.Homeless, "segment", "segments"))
