@@ -222,6 +222,8 @@ func TestOKToStopPassesOnlyWhatTheCellCanSpare(t *testing.T) {
 		c.prints(1, "server ok-to-stop z/r/ --at-risk", "6 chunk servers", "unreadable")
 		c.prints(1, "server ok-to-stop 99 --wait", "not known")
 		c.prints(2, "server ok-to-stop nowhere --wait", "nowhere", "strake server ls")
+		c.prints(2, "server ok-to-stop nowhere -o json", "no chunk server is on a host") // rollout.sh looks for these words.
+		c.prints(0, "server maintenance H2/ --for 0")
 		c.prints(2, "server ok-to-stop")
 		c.prints(0, "server maintenance h1 --for 10s")
 		c.prints(1, "server ok-to-stop h2", "end the maintenance")

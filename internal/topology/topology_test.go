@@ -3,6 +3,7 @@ package topology
 import (
 	"math/bits"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -60,6 +61,15 @@ func TestWidestAgreesWithTryingEverySet(t *testing.T) {
 		}
 		if got, ok := tree.Widest(g, usable); ok != (want < Host) || ok && got.Capped != want {
 			t.Fatalf("%v on %v, usable %v: %+v, %v; want a cap on each %v", g, paths, usable, got, ok, want)
+		}
+	}
+}
+
+func TestOtherSpellingsOfAPathNameTheSameDomains(t *testing.T) {
+	clean := New([]Place{{1, "z/r1/h1"}, {2, "z/r1/h1"}, {3, "z/r2/h3"}})
+	for _, path := range []string{"z/R1/H1", "/z/r1/h1", "z/r1/h1/", " z / r1 / h1\r"} {
+		if typed := New([]Place{{1, "z/r1/h1"}, {2, path}, {3, "z/r2/h3"}}); !reflect.DeepEqual(typed, clean) {
+			t.Errorf("with %q, the domains are %v, want %v", path, typed.Domains, clean.Domains)
 		}
 	}
 }

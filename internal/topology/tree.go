@@ -31,9 +31,10 @@ type Place struct {
 	Path   string // the server's failure domain
 }
 
-// Domain returns the place's domain at a level, in which only one field is set. Paths are compared as written.
+// Domain returns the place's domain at a level, in which only one field is set. Its path is in the form of layout.CleanDomain.
 // One that is too short for the level counts whole, and all parts beyond the rack together name the host.
 func (p Place) Domain(l Level) Place {
+	p.Path = layout.CleanDomain(p.Path)
 	if l == Server || p.Path == "" {
 		return Place{Server: p.Server}
 	}
@@ -75,7 +76,7 @@ func New(places []Place) *Tree {
 				numbers[domain], t.Domains[l] = len(numbers), append(t.Domains[l], domain)
 			}
 			t.Of[l][i] = numbers[domain]
-			t.depth = max(t.depth, 1+strings.Count(p.Path, "/"))
+			t.depth = max(t.depth, 1+strings.Count(domain.Path, "/"))
 		}
 	}
 	return t

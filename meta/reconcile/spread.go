@@ -91,7 +91,7 @@ func (pl *plan) newSpreader() *spreader {
 			continue
 		}
 		srv, _ := pl.view.Server(d.Server)
-		at := seat{device: d.ID, server: srv.ID, host: srv.Domain, answers: pl.answers(&d)}
+		at := seat{device: d.ID, server: srv.ID, host: layout.CleanDomain(srv.Domain), answers: pl.answers(&d)}
 		if at.host == "" {
 			at.host = fmt.Sprint("/", srv.ID)
 		}

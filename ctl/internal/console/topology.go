@@ -84,6 +84,7 @@ func deviceOf(d client.DeviceInfo) device {
 }
 
 func serverOf(info client.ServerInfo, load watch.Load) server {
+	info.Domain = layout.CleanDomain(info.Domain)
 	cut := strings.LastIndex(info.Domain, "/")
 	s := server{ServerInfo: info, Rack: info.Domain[:max(cut, 0)], Host: info.Domain[cut+1:], Condition: "up", Traffic: load.Servers[info.ID]}
 	for _, d := range info.Devices {
@@ -174,7 +175,7 @@ type topology struct {
 }
 
 func topologyView(p *page) any {
-	domain := p.Param("domain")
+	domain := layout.CleanDomain(p.Param("domain"))
 	servers := filter(p.servers(), func(s server) bool {
 		return (domain == "" || strings.HasPrefix(s.Domain, domain+"/")) &&
 			p.matches(s.Domain, s.Address, s.Condition, s.Version, strconv.FormatUint(s.ID, 10))

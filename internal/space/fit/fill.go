@@ -61,7 +61,7 @@ func newFill(c Cell) fill {
 		if !known || c.Single {
 			n = len(paths)
 			numbers[d.Server] = n
-			paths = append(paths, d.Domain)
+			paths = append(paths, layout.CleanDomain(d.Domain))
 		}
 		f.server = append(f.server, n)
 		f.total = append(f.total, float64(d.Total))

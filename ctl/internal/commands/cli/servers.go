@@ -12,12 +12,15 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 // answersTo reports whether a name is a server's address, its host, or the last part of its failure domain.
 func answersTo(s *client.ServerInfo, name string) bool {
 	host, _, _ := net.SplitHostPort(s.Address) // empty if it has no port
-	return slices.ContainsFunc([]string{s.Address, s.Control, host, s.Domain, path.Base(s.Domain)}, func(own string) bool {
+	domain := layout.CleanDomain(s.Domain)
+	name = layout.CleanDomain(name)
+	return name != "" && slices.ContainsFunc([]string{s.Address, s.Control, host, domain, path.Base(domain)}, func(own string) bool {
 		short, _, _ := strings.Cut(own, ".")
 		return strings.EqualFold(name, own) || strings.EqualFold(name, short) && net.ParseIP(own) == nil && !strings.Contains(own, ":")
 	})
@@ -52,9 +55,9 @@ func ServersIn(ctx context.Context, cell *client.Cell, text string) (ids []uint6
 	if err != nil {
 		return nil, false, err
 	}
-	domain := "/" + strings.ToLower(strings.Trim(text, "/")) + "/"
+	domain := "/" + layout.CleanDomain(text) + "/"
 	for i := range list {
-		if s := &list[i]; answersTo(s, text) || s.Domain != "" && strings.Contains("/"+strings.ToLower(s.Domain)+"/", domain) {
+		if s := &list[i]; answersTo(s, text) || s.Domain != "" && strings.Contains("/"+layout.CleanDomain(s.Domain)+"/", domain) {
 			ids = append(ids, s.ID)
 		}
 	}
