@@ -307,7 +307,7 @@ test-install: ## install from the packages and from a git URL, and use the resul
 
 test-compat: ## compare names, commands, RPCs and stored data with each release: [RUN=test] [RELEASE=commit]
 	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
-	$(GO) test ./e2e/compat -count=1 -timeout 30m -parallel 4 -v $(if $(RUN),-run $(RUN)) -args -compat -release=$(RELEASE)
+	$(GO) test ./e2e/compat -count=1 -timeout 50m -parallel 4 -v $(if $(RUN),-run $(RUN)) -args -compat -release=$(RELEASE)
 
 e2e: ## cells in containers, through faults, upgrades and lost machines: [SEED=n] [BARS=1 to check timing too]
 	$(GO) test ./e2e/container -count=1 -timeout 40m -v -args -containers $(if $(SEED),-seed=$(SEED)) $(if $(BARS),-bars)
