@@ -128,8 +128,9 @@ func (c *Core) widen(now time.Duration, choices int) {
 	c.startUsing(best)
 }
 
-// nextInTurn returns the segment that has waited longest, among those whose devices have the least backlog and
-// whose servers are not avoided. Some devices are in more open segments than others.
+// nextInTurn returns the segment that has waited longest, among those whose busiest device has the least backlog and
+// whose servers are not avoided. Some devices are in more open segments than others. A finer measure would keep choosing
+// the same few segments, whose data shards are on too few devices for a fast reader.
 func (c *Core) nextInTurn(now time.Duration) (next *segment) {
 	c.resetLoads()
 	for _, e := range c.flight {
@@ -139,7 +140,7 @@ func (c *Core) nextInTurn(now time.Duration) (next *segment) {
 		if !c.takes(s) || !s.healthy(now) {
 			continue
 		}
-		if next == nil || s.load() < next.load() || s.load() == next.load() && s.last < next.last {
+		if next == nil || s.peakLoad() < next.peakLoad() || s.peakLoad() == next.peakLoad() && s.last < next.last {
 			next = s
 		}
 	}
@@ -173,6 +174,14 @@ func (s *segment) load() (sum int) {
 		sum += load * load
 	}
 	return sum
+}
+
+// peakLoad returns the load of a segment's busiest device.
+func (s *segment) peakLoad() (peak int) {
+	for i := range s.shards {
+		peak = max(peak, s.shards[i].device.load)
+	}
+	return peak
 }
 
 // noteCut counts a stripe towards its segment's turn.
