@@ -87,6 +87,7 @@ var fixedScenes = []scene{
 	{six, shortWriter, hung, bounds{worst: 500 * ms}},
 	{large, streamReader, slowerBy(50 * ms), streaming},
 	{large, streamReader, slowLink, streaming},
+	{cell{servers: 6, slowNodes: true}, streamReader, slowerBy(50 * ms), streaming},
 	{six, fileSaves, hung, bounds{worst: 200 * ms, rate: 0.9}},
 	{seven, fileSaves, flappingNameServer, bounds{length: 2 * time.Minute, rate: 0.9}},
 

@@ -33,6 +33,8 @@ type cell struct {
 	full    bool // 80% of its space holds data
 	// weak drives manage only about 1,000 small requests a second, so that a scene can afford to saturate them.
 	weak bool
+	// slowNodes receive only as much as two cores can decrypt, so that a stream's requests mostly wait for each other.
+	slowNodes bool
 }
 
 func (c cell) String() string {
@@ -42,6 +44,9 @@ func (c cell) String() string {
 	}
 	if c.weak {
 		name += "-weak"
+	}
+	if c.slowNodes {
+		name += "-slow-nodes"
 	}
 	return name
 }
@@ -76,6 +81,9 @@ func newWorld(t *testing.T, c cell, seed uint64) *world {
 		ServerLink: 100 * hardware.Gbit, NodeLink: 400 * hardware.Gbit, Connection: 2 * hardware.GB}
 	if c.full {
 		machines.DriveBytes = smallDrive
+	}
+	if c.slowNodes {
+		machines.NodeLink = 2 * hardware.GB
 	}
 	w := &world{cell: c, t: t, random: rand.New(rand.NewPCG(seed, 0)), model: c.drive()}
 	w.Rig = rig.Start(t, machines, inprocess.Options{ShardLength: shardLength, Seed: seed})

@@ -82,9 +82,9 @@ func (s *Peers) Ended(r lateness.Request, reply frame.Reply, err error, now time
 	case err != nil && !arrived:
 		h.estimator.Failed(r)
 	case reply.Throttled:
-		h.estimator.Answered(r, now.Sub(r.SentAt), now)
+		h.estimator.Answered(r, lateness.Reply{Queued: now.Sub(r.SentAt)}, now)
 	default:
-		h.estimator.Answered(r, reply.Queue, now)
+		h.estimator.Answered(r, lateness.Reply{Queued: reply.Queue, AtDrive: reply.Service}, now)
 		h.reads.add(r, &reply)
 		// Only the server's own clock can tell a slow drive from a slow link, or from the drive beside it.
 		if reply.Service >= lateness.MinLate && h.estimator.Relapsed(r.Device, now) {

@@ -20,6 +20,8 @@
 //	    time do not excuse its peers. If a writer has left it, neither do its charges, and it is avoided until it answers.
 //	R6  A suspect device is cleared by a read that has mostly waited in the server's queue, and was then served in
 //	    time. Hedges cancel the reads that would show that, so a reader repeats one when a device becomes suspect.
+//	R7  A read is charged without a witness if its drive alone has taken several times as long as the peers' drives,
+//	    and longer than their whole requests. A stream that waits for its own link or CPU would hide that from R2.
 //
 // After the hold, ordinary requests try the device, and cost at most one more threshold.
 //

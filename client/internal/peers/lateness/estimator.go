@@ -43,6 +43,12 @@ type Request struct {
 	SentAt time.Time
 }
 
+// Reply says where a request has spent its time, by the server's own clock.
+type Reply struct {
+	Queued  time.Duration
+	AtDrive time.Duration
+}
+
 // Estimator holds what a process knows of its devices. Its times must not go back.
 type Estimator struct {
 	groups   map[kind]*group
@@ -102,38 +108,57 @@ func (e *Estimator) Queued(r Request, start, now time.Time) time.Duration {
 // It reports whether the wait is excused because no peer has answered yet.
 func (e *Estimator) Waiting(r Request, start, now time.Time) (excused bool) {
 	e.groupOf(r).peers[e.serverOf(r).slot].silentAt = now
-	e.charge(r, start, now)
+	e.chargeIfWitnessed(r, start, now)
 	_, known := e.Usual(r, start)
 	return !known && now.Sub(start) < firstReplyWithin
 }
 
-// Answered records a reply, and the part of its time that the request spent in the server's queue.
-func (e *Estimator) Answered(r Request, queued time.Duration, now time.Time) {
+// Answered records a reply.
+func (e *Estimator) Answered(r Request, reply Reply, now time.Time) {
 	g, s, d := e.groupOf(r), e.serverOf(r), e.deviceOf(r)
 	d.ended()
 	// A small request that was abandoned is neither a sample nor a new charge, or servers that were paused in turn
 	// would excuse the next. A large one counts, because it may be the only sign that the client's own link is slow.
 	isSample := r.Bytes >= Large || r.SentAt.After(d.abandonedAt)
 	if isSample && now.Sub(r.SentAt) >= MinLate {
-		start, limit := e.Clock(r)
-		start = later(start, r.SentAt.Add(queued))
-		if atDevice := now.Sub(start); atDevice >= limit {
-			e.charge(r, start, now)
-		} else if d.suspect(now) && r.Op == Read && queued > atDevice {
-			d.charges, d.hold = fading{}, fading{} // R6
-		}
+		e.judgeReply(r, reply, now)
 	}
 	p := &g.peers[s.slot]
 	if isSample && (r.Bytes >= Large || r.SentAt.After(d.hold.at)) { // Nor does one that met a hold excuse the peers.
 		p.worst.raise(now.Sub(r.SentAt), now, worstHalfLife)
+		p.atDrive.raise(reply.AtDrive, now, worstHalfLife)
 	}
 	if isSample && !d.suspect(now) { // A slow device causes its own queue.
-		g.queue.raise(queued, now, g.queueHalfLife())
+		g.queue.raise(reply.Queued, now, g.queueHalfLife())
 	}
 	p.newest, p.silentAt, p.charges = later(p.newest, r.SentAt), time.Time{}, d.charges
 	if r.Bytes >= Large {
 		s.completed(r, now)
 	}
+}
+
+// judgeReply charges a device for a slow reply, or clears it after a timely one.
+func (e *Estimator) judgeReply(r Request, reply Reply, now time.Time) {
+	start, limit := e.Clock(r)
+	start = later(start, r.SentAt.Add(reply.Queued))
+	switch d, served := e.deviceOf(r), now.Sub(start); {
+	case e.slowAtDrive(r, reply.AtDrive, now):
+		e.charge(r, now.Add(-reply.AtDrive), now)
+	case served >= limit:
+		e.chargeIfWitnessed(r, start, now)
+	case d.suspect(now) && r.Op == Read && reply.Queued > served:
+		d.charges, d.hold = fading{}, fading{} // R6
+	}
+}
+
+// slowAtDrive is R7.
+func (e *Estimator) slowAtDrive(r Request, atDrive time.Duration, now time.Time) bool {
+	if r.Op != Read || atDrive < MinLate {
+		return false
+	}
+	inAll, known := e.Usual(r, now)
+	atTheirDrives, _ := e.groupOf(r).usual(e.serverOf(r).slot, now, func(p *peer) time.Duration { return p.atDrive.valueAt(now, worstHalfLife) })
+	return known && atDrive >= max(inAll, factor*atTheirDrives)
 }
 
 // Failed records an error or a refusal, whose latency says nothing.

@@ -53,7 +53,7 @@ func (m *model) round(takes ...time.Duration) time.Duration {
 		m.now = m.now.Add(step)
 		waiting = slices.DeleteFunc(waiting, func(r Request) bool {
 			if m.now.Sub(began) == takes[r.Device] {
-				m.Answered(r, 0, m.now)
+				m.Answered(r, Reply{}, m.now)
 				return true
 			}
 			m.poll(r)
@@ -112,7 +112,7 @@ func TestManyDeadServersDoNotExcuseEachOther(t *testing.T) {
 	for range 50 {
 		r := m.request(8)
 		m.now = m.now.Add(ms)
-		m.Answered(r, 0, m.now)
+		m.Answered(r, Reply{}, m.now)
 		for _, r := range dead {
 			m.poll(r)
 		}
@@ -129,10 +129,10 @@ func TestAStallThatBeginsBetweenTwoRepliesBlamesNobody(t *testing.T) {
 func TestAPauseOfTheClientBlamesNobody(t *testing.T) {
 	m := newModel(3)
 	first, second := m.request(0), m.request(1)
-	m.Answered(first, 0, m.now.Add(fast))
+	m.Answered(first, Reply{}, m.now.Add(fast))
 	m.now = m.now.Add(time.Second)
 	m.poll(second)
-	m.Answered(second, 0, m.now.Add(ms))
+	m.Answered(second, Reply{}, m.now.Add(ms))
 	m.expect(t)
 }
 
@@ -165,7 +165,7 @@ func TestAnAbandonedDeviceIsAvoidedUntilItAnswers(t *testing.T) {
 	if unanswered, _ := m.SuspectServers(m.now); !slices.Equal(unanswered, []layout.ServerID{1}) {
 		t.Errorf("the servers %v owe a reply", unanswered)
 	}
-	m.Answered(r, 0, m.now)
+	m.Answered(r, Reply{}, m.now)
 	m.expect(t)
 }
 
@@ -175,7 +175,7 @@ func TestHealthyDevicesDoNotHideASlowNeighbor(t *testing.T) {
 		m.round(15*ms, fast, fast)
 		neighbor := m.request(3)
 		neighbor.Server = 0
-		m.Answered(neighbor, 0, m.now)
+		m.Answered(neighbor, Reply{}, m.now)
 	}
 	m.expect(t, 0)
 }
@@ -186,8 +186,28 @@ func TestOnlyAReadThatHasWaitedInTheQueueClearsASuspect(t *testing.T) {
 		m.round(never, fast, fast)
 		r := m.request(0)
 		m.now = m.now.Add(100 * ms)
-		m.Answered(r, queued, m.now)
+		m.Answered(r, Reply{Queued: queued}, m.now)
 		m.expect(t, want...)
+	}
+}
+
+// Every read takes 40 ms or more, mostly on the client's own link, so none is late by its whole time.
+func TestADriveThatAloneTakesLongerThanItsPeersRequestsBecomesSuspect(t *testing.T) {
+	for _, c := range []struct {
+		atDrive, atOtherDrives time.Duration
+		want                   []int
+	}{{50 * ms, ms, []int{0}}, {20 * ms, ms, nil}, {50 * ms, 20 * ms, nil}} {
+		m := newModel(6)
+		for range 5 {
+			reads := []Request{m.request(0), m.request(1), m.request(2), m.request(3), m.request(4), m.request(5)}
+			m.now = m.now.Add(40 * ms)
+			for _, r := range reads[1:] {
+				m.Answered(r, Reply{AtDrive: c.atOtherDrives}, m.now)
+			}
+			m.now = m.now.Add(c.atDrive)
+			m.Answered(reads[0], Reply{AtDrive: c.atDrive}, m.now)
+		}
+		m.expect(t, c.want...)
 	}
 }
 
@@ -208,7 +228,7 @@ func TestServersThatArePausedInTurnDoNotExcuseEachOther(t *testing.T) {
 		}
 		m.Abandoned(stuck, m.now)
 		m.now = m.now.Add(1500 * ms)
-		m.Answered(stuck, 0, m.now)
+		m.Answered(stuck, Reply{}, m.now)
 		m.round(slices.Repeat([]time.Duration{fast}, servers)...)
 	}
 }
@@ -228,12 +248,12 @@ func TestASyncBehindALargeAppendIsNotLate(t *testing.T) {
 		m.now = m.now.Add(20 * ms)
 		stuck := send(0, Sync, 0)
 		for server := 1; server < 5; server++ {
-			m.Answered(appends[server], 0, m.now)
-			m.Answered(send(server, Sync, 0), 0, m.now)
+			m.Answered(appends[server], Reply{}, m.now)
+			m.Answered(send(server, Sync, 0), Reply{}, m.now)
 		}
 		m.now = m.now.Add(10 * ms)
-		m.Answered(stuck, 0, m.now) // Its reply overtakes that of the append, which still needs the drive.
-		m.Answered(appends[0], 0, m.now)
+		m.Answered(stuck, Reply{}, m.now) // Its reply overtakes that of the append, which still needs the drive.
+		m.Answered(appends[0], Reply{}, m.now)
 		m.expect(t)
 	}
 }

@@ -35,6 +35,7 @@ type group struct {
 // peer is how one server answers.
 type peer struct {
 	worst    fading    // its time is that of the latest reply
+	atDrive  fading    // the worst time at the drive alone
 	newest   time.Time // when the newest request that it has answered was sent
 	silentAt time.Time // when it last had a late request, if it has not answered since
 	charges  fading    // of the device that answered last, at that time

@@ -45,10 +45,18 @@ func (d *device) suspect(now time.Time) bool {
 	return now.Before(d.hold.at) || now.Before(d.unansweredUntil)
 }
 
-// charge is R3 and R4. Requests that wait at the same time count once.
+// chargeIfWitnessed is R3.
+func (e *Estimator) chargeIfWitnessed(r Request, start, now time.Time) {
+	if !e.groupOf(r).hasWitness(e.serverOf(r).slot, e.waitsSince(r), start, now) {
+		return
+	}
+	e.charge(r, start, now)
+}
+
+// charge is R4. Requests that wait at the same time count once.
 func (e *Estimator) charge(r Request, start, now time.Time) {
 	g, slot, d := e.groupOf(r), e.serverOf(r).slot, e.deviceOf(r)
-	if d.suspect(now) || !g.hasWitness(slot, e.waitsSince(r), start, now) {
+	if d.suspect(now) {
 		return
 	}
 	lost := min(max(now.Sub(later(start, d.charges.at)), 0), maxCharge)
