@@ -66,7 +66,7 @@ func (c *Client) observeRound(r gc.Round) {
 	c.rounds++
 	c.watch.Rare("a cleaner's round")
 	if r.Held {
-		c.watch.Rare("what snapshots hold for now was emptied")
+		c.watch.Rare("a segment that a snapshot still holds was emptied")
 	}
 	if r.Compacted {
 		c.watch.Rare("snapshots compacted")

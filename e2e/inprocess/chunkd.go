@@ -114,8 +114,8 @@ func (s *Chunkd) start() (err error) {
 		return err
 	}
 	if s.server, err = chunkd.Start(ctx, cfg); err == nil && !s.cell.o.Direct {
-		s.data.lead(cfg.Listen)
-		s.control.lead(cfg.Control)
+		s.data.setTarget(cfg.Listen)
+		s.control.setTarget(cfg.Control)
 	}
 	return err
 }

@@ -54,8 +54,8 @@ func (g *gate) open() error {
 	return nil
 }
 
-// lead sets the server's address.
-func (g *gate) lead(target string) {
+// setTarget sets the server's address.
+func (g *gate) setTarget(target string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.target = target

@@ -176,7 +176,7 @@ var mustReach = []string{
 	"a discard recovered with m servers gone", "a flush while stripes are in flight", "a silent server left without the budget",
 	"a shard moved by a rebalance", "a removed snapshot read on", "a clone flattened", "a volume cleaned by a janitor",
 	"a device failed and answered no more", "a call met a disk that hangs", "a disk hung until its device was down",
-	"what snapshots hold for now was emptied", "nothing left but what is live",
+	"a segment that a snapshot still holds was emptied", "nothing left but what is live",
 	"a log record's head rots", "a log record's body rots", "a stripe's record rots in the index",
 	"a clock jumped ahead", "a clock fell behind", "a writer told to vacate a segment",
 	"a rebuild resumed after a crash of the leader", "a rebuild resumed after a crash of a source", "a rebuild recalled",

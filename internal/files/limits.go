@@ -46,7 +46,7 @@ const (
 // QuotasAtOnce bounds the quotas that one call sets.
 const QuotasAtOnce = 500
 
-// QuotaXattr is an extended attribute that a mount makes up for each of its files. It has the quotas of the user who reads it.
+// QuotaXattr is a virtual extended attribute of every file in a mount. Reading it returns the caller's quotas.
 const QuotaXattr = "strake.quota"
 
 // Slots is the number of changes that a node can have in flight.
@@ -71,7 +71,8 @@ const LogStalled = "a write of its index makes no progress"
 // RestoreAnnotation identifies the archive that a file system came from. Its value begins with Restoring until all files are there.
 const RestoreAnnotation, Restoring = "restore", "incomplete:"
 
-// CheckedAnnotation records that a file system has passed a check since its index was last set back.
+// CheckedAnnotation records that a file system has passed a check since its index was last set back to an older
+// state, by a metadata restore or an accepted loss.
 const CheckedAnnotation = "checked"
 
 // FormatAnnotation holds the highest format version that the index may use, in decimal. Without it, that is FirstFormat.
@@ -89,8 +90,8 @@ func DataVolumeNumber(name string) (n VolumeNumber, ok bool) {
 	return n, err == nil
 }
 
-// RestoreEpochs is how many epochs of each volume a metadata restore skips at least. No volume uses that many, so a higher
-// epoch shows that the volume is older than a restore.
+// RestoreEpochs is the least by which a metadata restore advances each volume's epoch. Normal use never gets that far, so
+// an epoch of at least this value shows that the volume has been through a restore.
 const RestoreEpochs = 1 << 32
 
 // Blocks returns how many blocks hold so many bytes.

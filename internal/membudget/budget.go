@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// A process's budget is one part in share of the memory that it may use, and at most mostBytes.
-	// The share is small because the ranks of a job, often eight, have one control group, and Go's
+	// A process's budget is the memory that it may use divided by memoryDivisor, and at most mostBytes.
+	// It is small because the ranks of a job, often eight, have one control group, and Go's
 	// heap grows to twice what is in use.
-	share     = 32
-	mostBytes = 1 << 30
+	memoryDivisor = 32
+	mostBytes     = 1 << 30
 )
 
 // Budget is an amount of memory that its users borrow. The zero value has none.
@@ -26,7 +26,7 @@ var Process = sync.OnceValue(func() *Budget {
 })
 
 func sizeFor(root fs.FS) int64 {
-	return min(MachineMemory(root)/share, GroupLimit(root)/share, mostBytes)
+	return min(MachineMemory(root)/memoryDivisor, GroupLimit(root)/memoryDivisor, mostBytes)
 }
 
 // Free returns how many bytes can be taken now.

@@ -78,7 +78,7 @@ func (c *conn) readOnce() bool {
 // readLimit returns the offset up to which a read may fill the buffer.
 func (c *conn) readLimit() int {
 	r := &c.recv
-	if calls := c.calls.Load(); calls > 0 && c.inBytes.Load()/calls >= largeReply && !(r.left > 0 && r.throw) {
+	if calls := c.calls.Load(); calls > 0 && c.inBytes.Load()/calls >= largeReply && !(r.left > 0 && r.discard) {
 		return min(len(r.buf), max(r.hi+readAhead, r.lo+r.need))
 	}
 	return len(r.buf)
@@ -109,7 +109,7 @@ func (c *conn) takeBuffered() {
 // destination appends the caller's buffers for the rest of the payload. It appends none if the payload is being
 // discarded. mu is held.
 func (r *receiver) destination(pieces [][]byte) [][]byte {
-	if r.left == 0 || r.throw || r.flight.call == nil {
+	if r.left == 0 || r.discard || r.flight.call == nil {
 		return pieces
 	}
 	left, at := r.left, r.at

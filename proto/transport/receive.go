@@ -40,7 +40,7 @@ type receiver struct {
 	flight          *flight
 	reply           frame.Reply
 	left, piece, at int
-	throw           bool // discard the payload, because the reply is an error
+	discard         bool // the reply is an error, so its payload is not kept
 	need            int  // the number of unread bytes that fill is waiting for
 	// waitingSince is when the wait for more of the payload began, which may outlast errWoken.
 	waitingSince time.Time
@@ -154,7 +154,7 @@ func (c *conn) begin(f *flight, reply *frame.Reply, meta []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.flight, r.left, r.piece, r.at = f, reply.Payload, 0, 0
-	r.throw = reply.Status != errs.OK
+	r.discard = reply.Status != errs.OK
 	call := f.call
 	if call == nil {
 		return nil
@@ -163,7 +163,7 @@ func (c *conn) begin(f *flight, reply *frame.Reply, meta []byte) error {
 		return errs.New(errs.Corrupt, "match reply", "a reply to %v answers %v", reply.Kind, call.Request.Kind)
 	}
 	// A list's length is not known beforehand: it may be less than there is room for.
-	if !r.throw && reply.Payload != f.in && (reply.Kind != frame.List || reply.Payload > f.in) {
+	if !r.discard && reply.Payload != f.in && (reply.Kind != frame.List || reply.Payload > f.in) {
 		return errs.New(errs.Corrupt, "match reply", "%v returned %d bytes, requested %d", reply.Kind, reply.Payload, f.in)
 	}
 	c.route.observe(&call.Request, reply.DSCP)

@@ -23,7 +23,7 @@ const (
 	controlDevice = "/dev/loop-control"
 	// label marks the loop devices that are strake's.
 	label = "strake:"
-	// sectorSize is also the physical size, which a loop device can't set apart. A larger one
+	// sectorSize is also the physical sector size, which a loop device cannot set separately. A larger one
 	// would break file systems and partition tables that were made with any of the drivers.
 	sectorSize = 512
 	maxRequest = 1 << 20

@@ -11,7 +11,7 @@ const (
 	quietFor = 500 * time.Millisecond
 	// A listing is not leased for shortestBackoff after its first conflict, and for longestBackoff at most.
 	shortestBackoff, longestBackoff = time.Second, time.Minute
-	// A node gets no lease for pauseFactor times as long as it has made a change wait, and for longestPause at most.
+	// A node that has delayed a change gets no lease for pauseFactor times that delay, up to longestPause.
 	pauseFactor  = 20
 	longestPause = 4 * time.Second
 )
@@ -45,7 +45,8 @@ type backoff struct {
 	length time.Duration
 }
 
-// extended returns the backoff after a conflict. One change may meet many holders, which counts once.
+// extended returns the backoff after a conflict. Conflicts during a backoff do not extend it, so a
+// change that conflicts with many holders counts once.
 func (b backoff) extended(now time.Time) backoff {
 	if now.Before(b.until) {
 		return b
@@ -54,7 +55,8 @@ func (b backoff) extended(now time.Time) backoff {
 	return backoff{now.Add(length), length}
 }
 
-// backOff follows the end of a term that was recalled.
+// backOff is called when a recalled term ends. It denies the node leases in proportion to the delay that it has caused,
+// and leases on listings for shortestBackoff.
 func (h *holder) backOff(now time.Time) {
 	if h.until.Before(now) {
 		now = h.until

@@ -9,7 +9,7 @@ import (
 
 const (
 	// The last server of a call is a straggler if it lags behind the others by stragglerFactor times what they
-	// needed, plus one part in stragglerShare of the call's timeout.
+	// needed, plus the call's timeout divided by stragglerShare.
 	stragglerFactor = 4
 	stragglerShare  = 40
 )
@@ -24,7 +24,7 @@ const (
 	LeaveStraggler Waiting = true
 )
 
-// callEach is parallel for calls to n servers.
+// callEach calls n servers concurrently. With LeaveStraggler, it cancels the last call if that lags far behind.
 func (cl *Client) callEach(ctx context.Context, n int, waiting Waiting, call func(ctx context.Context, i int)) {
 	if waiting == AwaitAll || n < 3 { // One peer is too few for a comparison.
 		cl.parallel(n, func(i int) { call(ctx, i) })

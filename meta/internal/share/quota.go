@@ -15,8 +15,8 @@ import (
 )
 
 // withinQuota refuses a reservation that fits the cell but not its tenant's part of it, and
-// corrects the reply. Without a quota, a tenant that asks by itself gets half of what the
-// others have left, so that there is always room for one more.
+// corrects the reply. Without a quota, a caller that is confined to a tenant may reserve half of
+// what other tenants have not reserved, which always leaves room for another tenant.
 func (ctl *Controller) withinQuota(view *state.View, want state.Reservation, confined bool, reply *pb.ReserveReply) error {
 	op, name := "reserve for job "+want.Job, cmp.Or(want.Tenant, layout.DefaultTenant)
 	var has qos.Rate

@@ -64,7 +64,8 @@ func (s *Volume) AppendKeys(ctx context.Context, keys []cache.Key, w Window) (_ 
 // Reserved reports whether Reserve has succeeded.
 func (s *Volume) Reserved() bool { return s.plan.Load() != nil }
 
-// Reserve has reserve check that a whole snapshot fits in the cache. A prefetch of more would evict what it had just fetched.
+// Reserve passes all of a snapshot's cache keys to a callback, which checks that they fit in the cache. A prefetch of more
+// would evict what it had just fetched.
 func (s *Volume) Reserve(ctx context.Context, reserve func([]cache.Key) error) error {
 	windows, _, err := s.storedWindows(ctx, 0, s.Size())
 	var keys []cache.Key

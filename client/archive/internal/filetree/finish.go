@@ -23,15 +23,15 @@ func (u *Updater) finish(ctx context.Context) error {
 		local *filespb.Attr
 	}
 	queue := []pair{{item{attr: getAttr(u.From, files.RootInode).Attr}, getAttr(result, files.RootInode).Attr}}
-	isFurtherName := map[uint64]bool{}
+	isExtraLink := map[uint64]bool{}
 	return pipeline.Run(ctx, files.Slots, 0, func(p *pipeline.Pipeline) error {
 		for ; len(queue) > 0; queue = queue[1:] {
 			it, local := queue[0].item, queue[0].local
-			if isFurtherName[local.GetInode()] {
+			if isExtraLink[local.GetInode()] {
 				continue
 			}
 			if local.GetExtraLinks() > 0 {
-				isFurtherName[local.Inode] = true
+				isExtraLink[local.Inode] = true
 			}
 			if err := u.correct(p, it, result, local); err != nil {
 				return err

@@ -9,28 +9,28 @@ import (
 
 // hardLinks tracks the inodes that have several names. The first name that is met gets the content.
 type hardLinks struct {
-	first   map[uint64]item // by the archived inode
-	further []item
+	first map[uint64]item // by the archived inode
+	extra []item
 }
 
-// isFurtherName reports whether an item's inode has been met under another name. It remembers the item either way.
-func (l *hardLinks) isFurtherName(it item) bool {
+// isExtraLink reports whether an item's inode has been met under another name. It remembers the item either way.
+func (l *hardLinks) isExtraLink(it item) bool {
 	if it.attr.ExtraLinks == 0 {
 		return false
 	}
 	_, met := l.first[it.attr.Inode]
 	if met {
-		l.further = append(l.further, it)
+		l.extra = append(l.extra, it)
 	} else {
 		l.first[it.attr.Inode] = it
 	}
 	return met
 }
 
-// addNames makes the further names, once the first ones are complete.
+// addNames creates the extra hard links, once the files are complete under their first names.
 func (r *Restorer) addNames(ctx context.Context, links *hardLinks) error {
 	return pipeline.Run(ctx, workers, 0, func(p *pipeline.Pipeline) error {
-		for _, it := range links.further {
+		for _, it := range links.extra {
 			add := func(ctx context.Context, _ []byte) error {
 				return it.wrap(r.addName(ctx, links.first[it.attr.Inode], it))
 			}

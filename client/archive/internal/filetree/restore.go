@@ -88,7 +88,7 @@ func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string,
 // create creates an item, or starts the jobs that do. For a directory, it sets it.dir to the directory's own inode.
 func (r *Restorer) create(ctx context.Context, p *pipeline.Pipeline, it *item, links *hardLinks) (err error) {
 	switch special := *it; {
-	case links.isFurtherName(*it): // addNames creates it.
+	case links.isExtraLink(*it): // addNames creates it.
 	case isDirectory(it.attr):
 		it.dir, err = r.directory(ctx, *it)
 	case kindOf(it.attr) == syscall.S_IFREG:

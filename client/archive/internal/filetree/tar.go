@@ -37,7 +37,7 @@ func (r *Restorer) WriteTar(ctx context.Context, w io.Writer) (lost []string, _ 
 	}
 	slices.Sort(r.lost)
 	lost = slices.Compact(r.lost)
-	for _, it := range links.further {
+	for _, it := range links.extra {
 		if slices.Contains(lost, "/"+links.first[it.attr.Inode].path) {
 			lost = append(lost, "/"+it.path)
 		}
@@ -74,7 +74,7 @@ func (r *Restorer) tarHeader(it item, links *hardLinks) *tar.Header {
 	a := it.attr
 	h := &tar.Header{Format: tar.FormatPAX, Typeflag: tar.TypeReg, Name: it.path, Mode: int64(a.Mode &^ syscall.S_IFMT),
 		Uid: int(a.Uid), Gid: int(a.Gid), ModTime: time.Unix(0, a.Mtime), PAXRecords: map[string]string{}}
-	if links.isFurtherName(it) {
+	if links.isExtraLink(it) {
 		h.Typeflag, h.Linkname = tar.TypeLink, links.first[a.Inode].path
 		return h
 	}

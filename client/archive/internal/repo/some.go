@@ -9,8 +9,9 @@ import (
 	"strake/client/archive/internal/format"
 )
 
-// ReadSome reads some blocks of a chunk into their places in buf, which begins at the block first. None of them may be zero. Blocks
-// that lie less than a frame apart in a layer share a request, so no frame is downloaded twice.
+// ReadSome reads some blocks of a chunk into their places in buf, which starts at block number first. The caller
+// must leave out the blocks that hold only zeros. Blocks that lie less than a frame apart in a layer share a request,
+// so no frame is downloaded twice.
 func (r Repo) ReadSome(ctx context.Context, o *format.Overlay, blocks []int, first int, buf []byte) error {
 	blocks = slices.Clone(blocks)
 	slices.SortFunc(blocks, func(a, b int) int {

@@ -11,7 +11,7 @@ import (
 const (
 	// In a cell with more than so many servers, several count as one peer. That bounds the cost of a comparison.
 	slots = 32
-	// A worst latency halves in worstHalfLife, and also loses one part in worstSamples with each reply. For a
+	// A worst latency halves in worstHalfLife, and also loses 1/worstSamples of its value with each reply. For a
 	// busy client it is therefore a high percentile, and a single stall is soon forgotten.
 	worstHalfLife = 2 * time.Second
 	worstSamples  = 32

@@ -39,15 +39,15 @@ func (c *Core) allocate(now time.Duration) {
 	if c.need {
 		needed = 1
 	}
-	if !c.mapped && !c.releasing && c.ordSubmit > 0 && spare && len(c.allocations) == 0 {
-		healthy, length := c.wantedSpares(now)
-		want := c.wantSpares(now, healthy, length)
+	if !c.forMap && !c.releasing && c.ordSubmit > 0 && spare && len(c.allocations) == 0 {
+		healthy, length := c.usableSpares(now)
+		want := c.targetSpares(now, healthy, length)
 		ahead = max(0, want-healthy)
-		if healthy >= want && c.Width() > 1 { // Only new segments can use the devices that the unwanted ones leave idle.
+		if healthy >= want && c.Width() > 1 { // Only new segments can use the devices that the unusable ones leave idle.
 			ahead = len(c.spares) - healthy
 		}
 		if healthy >= want || len(c.spares)+needed+ahead > MaxSpare {
-			c.returnUnwanted(now)
+			c.returnUnusable(now)
 		}
 	}
 	if c.need && c.spareRoom() == 0 && len(c.spares) > 0 { // no spare fits, so make room for one that does
@@ -58,7 +58,7 @@ func (c *Core) allocate(now time.Duration) {
 		return
 	}
 	c.requests++
-	a := &Allocation{Request: c.requests, Map: c.mapped, Count: count, Ahead: count - min(count, needed), MinLength: c.needLength,
+	a := &Allocation{Request: c.requests, Map: c.forMap, Count: count, Ahead: count - min(count, needed), MinLength: c.needLength,
 		Wide: c.Width() > 1, Avoid: c.peers.avoided(now), failures: c.failures}
 	if c.urgent() {
 		a.Urgent, a.Count, a.Ahead = true, 1, 0
@@ -104,9 +104,9 @@ func (c *Core) displaced() (sum layout.ShardOffset) {
 	return sum
 }
 
-// wantSpares returns how many spares ten seconds of writing need, between MinSpare and MaxSpare. The
+// targetSpares returns how many spares ten seconds of writing need, between MinSpare and MaxSpare. The
 // arguments are the number of healthy spares and their total shard length.
-func (c *Core) wantSpares(now time.Duration, healthy int, ahead layout.ShardOffset) int {
+func (c *Core) targetSpares(now time.Duration, healthy int, ahead layout.ShardOffset) int {
 	n, length := healthy, max(c.lastLength, layout.FirstShardLength)
 	for lacking := c.rate.tenSeconds(now) - ahead; lacking > 0 && n < MaxSpare; n++ {
 		length = min(2*length, layout.MaxShardLength) // assume doubling; a later call corrects a shortfall
@@ -115,10 +115,10 @@ func (c *Core) wantSpares(now time.Duration, healthy int, ahead layout.ShardOffs
 	return min(max(n, MinSpare+c.sparesToWiden()), MaxSpare)
 }
 
-// wantedSpares counts the spares that need no replacement, and their length.
-func (c *Core) wantedSpares(now time.Duration) (n int, length layout.ShardOffset) {
+// usableSpares counts the spares that need no replacement, and their length.
+func (c *Core) usableSpares(now time.Duration) (n int, length layout.ShardOffset) {
 	for _, s := range c.spares {
-		if c.wanted(now, s) {
+		if c.usable(now, s) {
 			n++
 			length += s.pub.Length
 		}
@@ -126,10 +126,10 @@ func (c *Core) wantedSpares(now time.Duration) (n int, length layout.ShardOffset
 	return n, length
 }
 
-// returnUnwanted closes the other spares, so that they are sealed empty.
-func (c *Core) returnUnwanted(now time.Duration) {
+// returnUnusable closes the spares that need a replacement, so that they are sealed empty.
+func (c *Core) returnUnusable(now time.Duration) {
 	for i := len(c.spares) - 1; i >= 0; i-- {
-		if s := c.spares[i]; !c.wanted(now, s) {
+		if s := c.spares[i]; !c.usable(now, s) {
 			c.close(s, abandoned)
 		}
 	}
@@ -185,7 +185,7 @@ func (c *Core) notGranted(now time.Duration, asked *Allocation, err error) {
 		c.spareRetry.refused(now, limit)
 		return
 	case errs.KindOf(err) != errs.NoSpace || !c.need:
-	case c.mapped:
+	case c.forMap:
 		c.abort(errs.Wrap(err, "write map pages"))
 	default:
 		c.noRoom = true
@@ -193,10 +193,10 @@ func (c *Core) notGranted(now time.Duration, asked *Allocation, err error) {
 			c.lastK = 0
 		}
 		if asked.unsynced { // servers count a unit as reserved and as used until it is synced
-			c.autoGoal = c.lastSeq
+			c.autoFlushSeq = c.lastSeq
 		}
 		if c.keepsWaiting(asked) {
-			c.autoGoal = c.lastSeq // only a sealed segment can be collected
+			c.autoFlushSeq = c.lastSeq // only a sealed segment can be collected
 		} else {
 			c.refuse(errs.Wrap(err, "write"), asked.Urgent && !asked.unsynced)
 		}

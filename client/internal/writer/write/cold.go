@@ -137,8 +137,8 @@ func (c *Core) grantedCold(now time.Duration, id RequestID, segments []Segment, 
 	return true
 }
 
-// warm returns the number of open segments for client writes.
-func (c *Core) warm() int {
+// openForWrites returns the number of open segments for client writes.
+func (c *Core) openForWrites() int {
 	if c.cold.segment != nil {
 		return len(c.open) - 1
 	}

@@ -12,7 +12,7 @@ import (
 // holds a mutex around each call and the Take that follows it.
 type Core struct {
 	cfg    Config
-	mapped bool // writes map pages for a MapWriter
+	forMap bool // writes map pages for a MapWriter
 	out    []Action
 	err    error // why the writer stopped; nil while it runs
 
@@ -58,9 +58,9 @@ type Core struct {
 	rate                 rate
 
 	// Syncs.
-	syncID   SyncID
-	round    []*device  // devices with an outstanding sync
-	autoGoal layout.Seq // seq up to which the core flushes without a Flush call
+	syncID       SyncID
+	round        []*device  // devices with an outstanding sync
+	autoFlushSeq layout.Seq // seq up to which the core flushes without a Flush call
 
 	// Failover.
 	moves      int           // failovers since acked or flushed last advanced
@@ -178,7 +178,7 @@ func (c *Core) flushOne() {
 
 // gate emits Wait when the held payload reaches the memory cap, and Resume when it drops below.
 func (c *Core) gate() {
-	if full := c.Full(); full != c.waiting && !c.mapped && c.err == nil {
+	if full := c.Full(); full != c.waiting && !c.forMap && c.err == nil {
 		c.waiting = full
 		kind := Resume
 		if full {

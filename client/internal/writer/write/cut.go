@@ -21,7 +21,7 @@ func (c *Core) build(now time.Duration) {
 // due reports whether the pending writes should be cut now.
 func (c *Core) due(now time.Duration, g layout.Geometry) bool {
 	switch {
-	case c.unresolved > 0, c.releasing, c.mapped:
+	case c.unresolved > 0, c.releasing, c.forMap:
 		return true
 	case c.pendBlocks >= fullStripe(g), c.freed && c.pendBlocks.Bytes() >= GatherLeast:
 		return true
@@ -50,7 +50,7 @@ func (c *Core) cut(now time.Duration, s *segment) {
 	st.Copy = 1
 	st.Header.Seq = seq
 	var shape layout.Shape
-	if c.mapped {
+	if c.forMap {
 		shape = c.gatherPages(s, st)
 	} else {
 		c.gather(s, st)

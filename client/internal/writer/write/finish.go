@@ -50,7 +50,7 @@ func (c *Core) end(err error) {
 		}
 	}
 	for c.pending.Len() > 0 {
-		if p := c.pending.Pop(); p.last && !c.mapped {
+		if p := c.pending.Pop(); p.last && !c.forMap {
 			c.do(Action{Kind: WriteDone, Write: p.write, Err: err})
 		}
 	}

@@ -36,7 +36,7 @@ const (
 // NewMap returns a map writer.
 func NewMap(cfg Config) *MapWriter {
 	c := New(cfg)
-	c.mapped = true
+	c.forMap = true
 	return &MapWriter{c: c}
 }
 
@@ -133,7 +133,7 @@ func (c *Core) record() {
 func (w *MapWriter) step(now time.Duration) {
 	c := w.c
 	if w.state == mapFinishing && c.pending.Len() == 0 {
-		c.autoGoal = c.lastSeq
+		c.autoFlushSeq = c.lastSeq
 	}
 	c.step(now)
 	switch {
@@ -169,7 +169,7 @@ func (c *Core) abort(err error) {
 	c.moving.Reset()
 	c.flight = c.flight[:0]
 	c.pendBlocks, c.held, c.need, c.unrecorded = 0, 0, false, false
-	c.flushed, c.acked, c.autoGoal = c.lastSeq, c.lastSeq, c.lastSeq
+	c.flushed, c.acked, c.autoFlushSeq = c.lastSeq, c.lastSeq, c.lastSeq
 	for i := len(c.open) - 1; i >= 0; i-- {
 		if s := c.open[i]; s.stripes != int(s.recorded.Count) {
 			c.close(s, abandoned)
@@ -185,7 +185,7 @@ func (c *Core) abort(err error) {
 
 // abortMap aborts a map checkpoint if any of its stripes was displaced.
 func (c *Core) abortMap() {
-	if c.mapped && c.moving.Len() > 0 {
+	if c.forMap && c.moving.Len() > 0 {
 		c.abort(errs.New(errs.Unavailable, "write map pages", "a participant of a map segment failed"))
 	}
 }

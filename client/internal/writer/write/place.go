@@ -66,7 +66,7 @@ func (c *Core) forMoved(now time.Duration, e *entry) *segment {
 // forNew returns a wide writer's choice, or else the open segment with the fewest stripes in flight. It opens a
 // spare if none is open, and returns nil if a new stripe must wait.
 func (c *Core) forNew(now time.Duration) *segment {
-	if c.mapped {
+	if c.forMap {
 		return c.forPage(now)
 	}
 	if c.Width() > 1 {
@@ -80,7 +80,7 @@ func (c *Core) forNew(now time.Duration) *segment {
 			best = s
 		}
 	}
-	if best == nil && c.warm() == 0 && c.Unflushed() < c.movable() {
+	if best == nil && c.openForWrites() == 0 && c.Unflushed() < c.movable() {
 		best = c.openSpare(now, 0, c.lastSeq+1, 0)
 		c.need = best == nil
 	}
@@ -94,8 +94,8 @@ func (c *Core) takes(s *segment) bool {
 	return !s.cold && s.flight < c.cfg.InFlight && (c.Unflushed() < c.movable() || c.Width() == 1)
 }
 
-// oldestWarm returns the oldest open segment for client writes. One must exist.
-func (c *Core) oldestWarm() *segment {
+// oldestForWrites returns the oldest open segment for client writes. One must exist.
+func (c *Core) oldestForWrites() *segment {
 	if c.open[0].cold {
 		return c.open[1]
 	}
@@ -116,8 +116,8 @@ func (c *Core) openSpare(now time.Duration, n layout.BlockCount, seq layout.Seq,
 
 // startUsing opens a spare, in the place of the oldest open segment if there are too many.
 func (c *Core) startUsing(s *segment) {
-	if c.warm() == c.mostOpen() {
-		c.close(c.oldestWarm(), full)
+	if c.openForWrites() == c.mostOpen() {
+		c.close(c.oldestForWrites(), full)
 	}
 	c.spares = remove(c.spares, s)
 	s.state = open
@@ -127,7 +127,7 @@ func (c *Core) startUsing(s *segment) {
 // limited opens another segment if the open ones have been saturated for openAfter, and reports whether it
 // did. They are saturated when all their in-flight slots are taken and a full stripe is pending.
 func (c *Core) limited(now time.Duration) bool {
-	limited := c.warm() > 0 && !c.mapped && c.pendBlocks >= fullStripe(c.oldestWarm().pub.Geometry) && c.Unflushed() < c.movable()
+	limited := c.openForWrites() > 0 && !c.forMap && c.pendBlocks >= fullStripe(c.oldestForWrites().pub.Geometry) && c.Unflushed() < c.movable()
 	for _, s := range c.open {
 		limited = limited && !c.takes(s)
 	}
@@ -136,7 +136,7 @@ func (c *Core) limited(now time.Duration) bool {
 		c.limitedSince = -1
 	case c.limitedSince < 0:
 		c.limitedSince = now
-	case now-c.limitedSince >= openAfter && c.warm() < MaxOpen:
+	case now-c.limitedSince >= openAfter && c.openForWrites() < MaxOpen:
 		c.limitedSince = -1
 		return c.openSpare(now, 0, c.lastSeq+1, 0) != nil
 	}
@@ -158,7 +158,7 @@ func (c *Core) assign(now time.Duration, e *entry, st *Stripe, s *segment, shape
 	h := st.Header
 	h.Cell, h.Volume, h.Epoch = c.cfg.Cell, c.cfg.Volume, c.cfg.Epoch
 	h.Segment, h.Geometry, h.Shape = s.pub.ID, s.pub.Geometry, shape
-	if !c.mapped {
+	if !c.forMap {
 		h.Flushed = c.flushed
 	}
 	h.Offset = s.take(h.Seq, shape.Unit)

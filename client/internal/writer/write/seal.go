@@ -46,7 +46,7 @@ func (c *Core) sealable(s *segment) bool {
 
 // sealOf returns the seal to record for s. A map segment is sealed as of the last recorded root.
 func (c *Core) sealOf(s *segment) stripe.Seal {
-	if c.mapped {
+	if c.forMap {
 		return s.recorded
 	}
 	return s.seal

@@ -54,7 +54,7 @@ const movableShards = 4
 // movable returns how much unflushed payload a failover is sure to find room for (I4 of package
 // backpressure). Only a lack of space makes shards shorter than those of a first segment.
 func (c *Core) movable() int64 {
-	if c.mapped || c.lastLength == 0 || c.lastLength >= layout.FirstShardLength {
+	if c.forMap || c.lastLength == 0 || c.lastLength >= layout.FirstShardLength {
 		return math.MaxInt64
 	}
 	return movableShards * int64(c.lastLength)
@@ -66,9 +66,9 @@ func (c *Core) Unflushed() int64 { return c.held - c.pendBlocks.Bytes() }
 // SyncAll makes the core flush every stripe that has a seq, and returns the last. Unlike Flush
 // it does not wait for pending writes, which may themselves wait for space.
 func (c *Core) SyncAll(now time.Duration) layout.Seq {
-	c.autoGoal = c.lastSeq
+	c.autoFlushSeq = c.lastSeq
 	c.step(now)
-	return c.autoGoal
+	return c.autoFlushSeq
 }
 
 // Unsealed describes a segment that the core holds. Sizes are in bytes on all shards.

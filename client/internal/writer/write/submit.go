@@ -130,7 +130,7 @@ func (c *Core) resolve() {
 func (c *Core) cutWhole(p part, seq layout.Seq, err error) {
 	c.begun = false
 	c.ordCut = p.ord
-	if !c.mapped {
+	if !c.forMap {
 		c.acks.Push(waiter{p.write, seq, p.durable, err})
 	}
 }
@@ -191,7 +191,7 @@ func (c *Core) refuse(err error, all bool) {
 
 // noPayload reports whether the rest of the first pending write has no payload, as with a discard.
 func (c *Core) noPayload() bool {
-	if c.mapped || c.pending.Len() == 0 {
+	if c.forMap || c.pending.Len() == 0 {
 		return false
 	}
 	for i := 0; i < c.pending.Len(); i++ {

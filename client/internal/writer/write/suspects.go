@@ -88,16 +88,16 @@ func (c *Core) Avoiding(now time.Duration) bool { return len(c.peers.avoided(now
 
 // replaceUnwanted closes an unwanted segment once a better spare can take its place, so no write waits for that.
 func (c *Core) replaceUnwanted(now time.Duration) {
-	unwanted := slices.IndexFunc(c.open, func(s *segment) bool { return !c.wanted(now, s) })
+	unwanted := slices.IndexFunc(c.open, func(s *segment) bool { return !c.usable(now, s) })
 	next := slices.IndexFunc(c.spares, func(s *segment) bool { return s.healthy(now) })
-	if unwanted >= 0 && next >= 0 && c.wanted(now, c.spares[next]) {
+	if unwanted >= 0 && next >= 0 && c.usable(now, c.spares[next]) {
 		c.close(c.open[unwanted], full)
 	}
 }
 
-// wanted reports whether a segment is healthy, and not narrow for the sake of a server that has returned.
+// usable reports whether a segment is healthy, and not narrow for the sake of a server that has returned.
 // Stripes of a few blocks take the same space at any width.
-func (c *Core) wanted(now time.Duration, s *segment) bool {
+func (c *Core) usable(now time.Duration, s *segment) bool {
 	returned := func(id layout.ServerID) bool { return !c.peers.server(id).avoided(now) }
 	wideStripes := c.consumed.Payload >= c.consumed.Stripes*int64(c.cfg.Geometry.K)*layout.BlockSize
 	return s.healthy(now) && !(wideStripes && slices.ContainsFunc(s.narrowedFor, returned))

@@ -36,12 +36,12 @@ func (c *Core) sync(now time.Duration) {
 // writer) or half the memory cap, when half of what a failover may have to move is unflushed, when the oldest stripe is SyncAfter old, or
 // during a release.
 func (c *Core) autoFlush(now time.Duration) {
-	if c.autoGoal > c.flushed || c.log.Len() == 0 {
+	if c.autoFlushSeq > c.flushed || c.log.Len() == 0 {
 		return
 	}
 	large := c.held >= min(c.cfg.MemoryCap/2, max(SyncBytes, int64(c.Width())*syncBytesPerSegment)) || c.Unflushed() >= c.movable()/2
 	if large || now-(*c.log.At(0)).cutAt >= SyncAfter || c.releasing {
-		c.autoGoal = c.lastSeq
+		c.autoFlushSeq = c.lastSeq
 	}
 }
 
@@ -53,7 +53,7 @@ func (c *Core) goal() layout.Seq {
 			goal = seq
 		}
 	}
-	want(c.autoGoal)
+	want(c.autoFlushSeq)
 	if c.durables.Len() > 0 {
 		want(c.durables.At(0).seq)
 	}

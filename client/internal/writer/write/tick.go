@@ -45,7 +45,7 @@ func (c *Core) NextTick() (at time.Duration, ok bool) {
 			want(d.resendAt)
 		}
 	}
-	if c.log.Len() > 0 && c.autoGoal <= c.flushed {
+	if c.log.Len() > 0 && c.autoFlushSeq <= c.flushed {
 		want((*c.log.At(0)).cutAt + SyncAfter)
 	}
 	c.placeTick(want)

@@ -77,16 +77,16 @@ func (c *Core) allowWidth(allowed int) {
 
 // narrowFrom closes the oldest segments if the width has fallen, which returns their unused space.
 func (c *Core) narrowFrom(former int) {
-	for c.Width() < former && c.warm() > c.Width() {
-		c.close(c.oldestWarm(), full)
+	for c.Width() < former && c.openForWrites() > c.Width() {
+		c.close(c.oldestForWrites(), full)
 	}
 }
 
 // forWide returns the segment for a wide writer's next stripe, or nil if it has no preference.
 func (c *Core) forWide(now time.Duration) *segment {
 	if !c.pending.At(0).large { // Small writes stay together, so that their flushes reach few devices.
-		if c.warm() > 0 && c.takes(c.oldestWarm()) {
-			return c.oldestWarm()
+		if c.openForWrites() > 0 && c.takes(c.oldestForWrites()) {
+			return c.oldestForWrites()
 		}
 		return nil
 	}
@@ -95,7 +95,7 @@ func (c *Core) forWide(now time.Duration) *segment {
 		return s
 	}
 	// The last spares are kept for a failover, whose stripes no segment with higher seqs can take.
-	if spares, _ := c.wantedSpares(now); c.warm() < c.Width() && spares > MinSpare && !c.awaitsReplacements() {
+	if spares, _ := c.usableSpares(now); c.openForWrites() < c.Width() && spares > MinSpare && !c.awaitsReplacements() {
 		c.widen(now, spares-MinSpare)
 	}
 	w.turn, w.turnUsed = c.nextInTurn(now), 0
@@ -108,7 +108,7 @@ func (c *Core) awaitsReplacements() bool {
 	return len(c.allocations) > 0 && !slices.ContainsFunc(c.spares, placedSince)
 }
 
-// widen opens one of the oldest wanted spares: the one that shares the least with the open segments. The metadata service
+// widen opens one of the oldest usable spares: the one that shares the least with the open segments. The metadata service
 // places segments so that consecutive ones complement each other, but a failover leaves gaps in that order.
 func (c *Core) widen(now time.Duration, choices int) {
 	c.resetLoads()
@@ -117,7 +117,7 @@ func (c *Core) widen(now time.Duration, choices int) {
 	}
 	var best *segment
 	for _, s := range c.spares {
-		if choices == 0 || !c.wanted(now, s) {
+		if choices == 0 || !c.usable(now, s) {
 			continue
 		}
 		choices--
@@ -197,7 +197,7 @@ func (c *Core) sparesToWiden() int {
 	if c.Width() == 1 {
 		return 0
 	}
-	return max(0, c.Width()-c.warm()) + 1
+	return max(0, c.Width()-c.openForWrites()) + 1
 }
 
 // mostOpen bounds the open segments for client writes.

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// A cache in a full cell evicts one part in evictShare of its data, and gives the space evictDelay to come back.
+	// A cache in a full cell evicts 1/evictShare of its data, and gives the space evictDelay to come back.
 	evictShare = 16
 	evictDelay = 5 * time.Second
 	// maxEmptyEvictions is how often a write may find nothing to evict before it fails.
