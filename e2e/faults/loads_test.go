@@ -28,6 +28,9 @@ type load struct {
 	every time.Duration
 	// streams says that each call moves much data. Its rate counts only the time in calls.
 	streams bool
+	// longerBy extends both periods in which the rate is measured. A rate that depends on the placement of a
+	// few segments is otherwise the ratio of two single draws.
+	longerBy time.Duration
 }
 
 var (
@@ -46,7 +49,7 @@ var (
 	edgeReads       = load{name: "unaligned-reads", callers: unalignedReads, every: 200 * ms}
 	opens           = load{name: "opens", callers: opensVolume, every: 500 * ms}
 	largeReads      = load{name: "large-reads", callers: reads(mib, 16), every: 400 * ms}
-	wideWriter      = load{name: "wide-writer", callers: writeBursts(256 * mib), every: 1500 * ms, streams: true}
+	wideWriter      = load{name: "wide-writer", callers: writeBursts(256 * mib), every: 1500 * ms, streams: true, longerBy: 20 * time.Second}
 	shortWriter     = load{name: "writer", callers: writeBursts(32 * mib), every: 1000 * ms, streams: true}
 	longWriter      = load{name: "long-writer", callers: writeBursts(160 * mib), every: 2000 * ms, streams: true}
 	streamReader    = load{name: "stream-reader", callers: readBursts(256 * mib), every: 1000 * ms, streams: true}

@@ -31,7 +31,7 @@ var rules = []rule{
 	{"charges-add-up", estimator + "suspects.go", "lost := ", "if OFF { d.charges.value = 0 }; $", "slow-15ms,small-reads,6x1"},
 	{"charges-of-peers", estimator + "suspects.go", "if d.charges.value >=", "if OFF { usual = 0 }; $", "noise,small-reads,7x1"},
 	{"doubling", estimator + "suspects.go", "d.hold, e.suspects =", "if OFF { hold = firstHold }; $", "slow-link,stream-reader,24x1"},
-	{"unanswered", estimator + "suspects.go", "d.unansweredUntil = now.Add(longestHold)", "if !OFF { $ }", "deaf+later-hung,1-busy,7x1"},
+	{"unanswered", estimator + "suspects.go", "d.unansweredUntil = now.Add(longestHold)", "if !OFF { $ }", "hung,1-busy,6x1-full"},
 	{"no-excuse-once-left", estimator + "suspects.go", "d.charges, d.abandonedAt = fading{at: now}, now", "if !OFF { $ }", "paused-one-by-one,1-idle,7x1"},
 	{"no-excuse-in-hold", estimator + "estimator.go", "r.SentAt.After(d.hold.at)", "OFF || $", "recovers+recovers+later-paused,small-reads,6x1"},
 	{"suspects-in-need", "client/internal/reader/hedge.go", "f.largest < lateness.Large", "!OFF && $", "recovers+recovers+later-paused,small-reads,6x1"},

@@ -50,12 +50,12 @@ func (s scene) run(t *testing.T, seed uint64) (o outcome) {
 			every = 2 * time.Second * time.Duration(len(callers)) / time.Duration(len(w.drive(callers, 0, time.Second)))
 		}
 		moved, traffic := w.moved(), w.traffic()
-		healthy := w.drive(callers, every, healthyFor)
+		healthy := w.drive(callers, every, healthyFor+s.load.longerBy)
 		healthyBytes := float64(w.moved()-moved) / float64(len(healthy))
 		w.rankDrives(traffic)
 
 		// The fault meets calls in flight.
-		lead, length := min(every, time.Second), cmp.Or(s.length, faultyFor)
+		lead, length := min(every, time.Second), cmp.Or(s.length, faultyFor+s.load.longerBy)
 		segments, began := w.segments(), time.Now().Add(lead)
 		moved, w.end = w.moved(), began.Add(length)
 		time.AfterFunc(lead, func() { s.fault.begin(w) })
