@@ -48,8 +48,11 @@ func (c *inodes) cacheName(in *inode, a node.Attr) time.Duration {
 			return 0
 		}
 		in.cached = append(in.cached, in.name)
+		if !isDirectory(a) {
+			c.recordNames(a.Inode)
+		}
 	}
-	if a.Mode&syscall.S_IFMT == syscall.S_IFDIR {
+	if isDirectory(a) {
 		return min(c.cacheNames, maxDirectoryLifetime)
 	}
 	if c.isNoticed(a.Inode) {
@@ -57,6 +60,8 @@ func (c *inodes) cacheName(in *inode, a node.Attr) time.Duration {
 	}
 	return c.cacheNames
 }
+
+func isDirectory(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFDIR }
 
 // isLink reports whether an inode is a symbolic link. The name of one is never cached: programs
 // publish a new version by replacing a link, and only its lookup shows that the path of an open has

@@ -18,6 +18,6 @@
 //
 // Another process can take the mount over. For a planned restart, suspend.go hands it all of the mount's state, so the
 // rules continue to hold. For a crash, records.go keeps a ledger of the open files, which shows which of them have lost
-// changes or locks. The next process knows nothing of the other inodes. When it first sees one, it assumes that the
+// changes or locks. Of the other inodes, the next process knows only the cached names. When it first sees one, it assumes that the
 // inode has changed without the kernel's knowledge.
 package mount

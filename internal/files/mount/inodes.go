@@ -33,6 +33,7 @@ type inodes struct {
 	afterCrash bool
 	// unknownNames says that the kernel may use cached names of which this process has no record.
 	unknownNames bool
+	records      *records // nil if no process can take the mount over
 
 	mu       sync.Mutex // guards the maps, their inodes, and the changing fields of all handles
 	byNumber map[files.Inode]*inode
@@ -397,6 +398,9 @@ func (c *inodes) renamed(from, to entryName) {
 	}
 	if i := slices.Index(in.cached, from); i >= 0 { // The kernel moves a name with its lifetime.
 		in.cached[i] = to
+		if !isDirectory(in.attr) {
+			c.recordNames(in.attr.Inode)
+		}
 	}
 	delete(c.byName, from)
 	c.setName(in, to)
@@ -424,6 +428,7 @@ func (c *inodes) forget(number files.Inode, lookups uint64) {
 	defer c.mu.Unlock()
 	in := c.byNumber[number]
 	if in == nil || number == files.RootInode {
+		c.dropRecordedNames(number)
 		return
 	}
 	in.lookups -= min(in.lookups, lookups)
@@ -431,6 +436,7 @@ func (c *inodes) forget(number files.Inode, lookups uint64) {
 		return
 	}
 	delete(c.byNumber, number)
+	c.dropRecordedNames(number)
 	c.dropName(in, in.name)
 	for _, n := range in.cached {
 		c.dropName(in, n)

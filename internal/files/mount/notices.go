@@ -3,7 +3,6 @@ package mount
 import (
 	"maps"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -99,6 +98,7 @@ func (c *inodes) applyNotices() (dirs []files.Inode) {
 		for number := range c.byNumber {
 			changed = append(changed, uint64(number))
 		}
+		changed = append(changed, c.inheritedFiles()...)
 		unnamed = changed
 	}
 	c.mu.Unlock()
@@ -126,11 +126,7 @@ func (c *inodes) dropAttributes(number files.Inode) {
 func (c *inodes) queueNames(number files.Inode) (newDirs []files.Inode) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	in := c.byNumber[number]
-	if in == nil || in.attr.Mode&syscall.S_IFMT == syscall.S_IFDIR {
-		return nil
-	}
-	for _, n := range in.cached {
+	for _, n := range c.namesInKernel(number) {
 		if c.expiring[n.dir] == nil {
 			c.expiring[n.dir] = map[string]files.Inode{}
 			newDirs = append(newDirs, n.dir)

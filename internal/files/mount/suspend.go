@@ -237,6 +237,7 @@ func (f *fileSystem) inherit(o Options) error {
 		return nil
 	}
 	f.records = &records{Ledger: o.Connection.Ledger, started: make(chan struct{})}
+	f.inodes.records = f.records
 	if err := f.recordRestarts(); err != nil {
 		return err
 	}

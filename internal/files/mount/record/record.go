@@ -21,6 +21,7 @@ const (
 	FileKeys       = "file/"
 	RedoKeys       = "redo/"
 	RestartKeys    = "restart/"
+	NameKeys       = "names/"
 	LockKeys       = fusemount.Maintained + "locks/"
 	// AllLocksKey is present while LockKeys has all advisory locks.
 	AllLocksKey = fusemount.Maintained + "all-locks"
@@ -41,6 +42,12 @@ type Handle struct {
 	// Unreported says that no program knows of its uncommitted lines. Kept says that only those keep it open.
 	Unreported bool `json:",omitempty"`
 	Kept       bool `json:",omitempty"`
+}
+
+// Name is a name that the kernel may have cached. Each file with such names has a list of them under NameKeys.
+type Name struct {
+	Dir  files.Inode
+	Name []byte // It need not be UTF-8.
 }
 
 // RedoLogs returns those that a ledger has.
