@@ -111,6 +111,8 @@ func (w Walker) find(ctx context.Context, path string, follow bool) (place, erro
 			if err != nil {
 				return place{}, err
 			}
+		case last && is(p.attr, syscall.S_IFDIR):
+			return p, mayAllSearch(guides, p.attr)
 		case last:
 			return p, nil
 		case !is(p.attr, syscall.S_IFDIR):
@@ -119,13 +121,13 @@ func (w Walker) find(ctx context.Context, path string, follow bool) (place, erro
 			dirs = append(dirs, p.attr)
 		}
 	}
-	return place{attr: dirs[len(dirs)-1]}, nil
+	return place{attr: dirs[len(dirs)-1]}, mayAllSearch(guides, dirs[len(dirs)-1])
 }
 
 func mayAllSearch(linkOwners []User, dir node.Attr) error {
 	for _, owner := range linkOwners {
 		if owner.may(dir, search) != nil {
-			return errs.New(errs.PermissionDenied, "", "a symbolic link of user %d leads through a directory which that user may not enter", owner.UID).
+			return errs.New(errs.PermissionDenied, "", "a symbolic link of user %d leads into a directory which that user may not enter, with the groups that this machine lists", owner.UID).
 				WithHint("if that is intended, give the path without the link")
 		}
 	}

@@ -38,6 +38,12 @@ func TestQuotasAreSetListedAndSeenThroughTheMount(t *testing.T) {
 		refuses 1 "a cache has no quotas" strake fs quota set kv --default --names 1
 		refuses 1 "not in the mount" strake fs quota ls /
 		refuses 2 "exactly one" strake fs quota set runs --user 1 --default --names 1
+		refuses 2 "exactly one" strake fs quota set runs --user 1 --user 2 --names 1
+		refuses 2 "less than a byte" strake fs quota set runs --user 1 --bytes 0.4
+		refuses 0 "names 1500000" strake fs quota set runs --user 1 --names 1.5M
+		refuses 0 '"file_system": "runs"' strake fs quota set runs --user 1 --names 1 -o json
+		refuses 2 "not the path of a mount" strake fs quota set ./a --default --names 1
+		refuses 2 "not the path of a mount" strake fs quota rm $PWD/a --default
 		refuses 2 "--bytes" strake fs quota set runs --default`)
 }
 
@@ -54,6 +60,6 @@ func TestASubdirectoryIsNotReachedByALinkThatItsOwnerCannotFollow(t *testing.T) 
 		install -d -o 61002 -m 700 a/private; mkdir -p a/private/jobs/one
 		link() { ln -s $1 a/$2; chown -h $3:$3 a/$2; }
 		link private/jobs direct 61001; link private above 61001; link private/jobs own 61002; link own indirect 61001
-		for path in direct above/jobs indirect; do refuses 1 "link of user 61001" strake mount runs b --subdir $path; done
+		for path in direct above above/jobs indirect; do refuses 1 "link of user 61001" strake mount runs b --subdir $path; done
 		strake mount runs b --subdir own; test -d b/one`)
 }

@@ -27,33 +27,6 @@ func (a *app) quotaCommand() *cobra.Command {
 	return cli.Group("quota", "limit the space of a file system's users and groups", a.quotaSetCommand(), a.quotaListCommand(), a.quotaRemoveCommand())
 }
 
-// accountFlags name whose quota a command changes.
-type accountFlags struct {
-	user, group string
-	isDefault   bool
-}
-
-func (f *accountFlags) addTo(c *cobra.Command) {
-	c.Flags().StringVar(&f.user, "user", "", "a user's name or ID")
-	c.Flags().StringVar(&f.group, "group", "", "a group's name or ID")
-	c.Flags().BoolVar(&f.isDefault, "default", false, "the default for each user")
-}
-
-func (f accountFlags) account(ctx context.Context) (a quota.Account, err error) {
-	switch {
-	case f == accountFlags{isDefault: true}:
-	case f.user != "" && f == accountFlags{user: f.user}:
-		a.Kind = filespb.Account_USER
-		a.ID, err = idOf(ctx, a.KindName(), f.user)
-	case f.group != "" && f == accountFlags{group: f.group}:
-		a.Kind = filespb.Account_GROUP
-		a.ID, err = idOf(ctx, a.KindName(), f.group)
-	default:
-		err = cli.Usagef("give exactly one of --user, --group and --default")
-	}
-	return a, err
-}
-
 func accountText(a quota.Account) string {
 	if a.Kind == filespb.Account_DEFAULT {
 		return "default quota"
@@ -63,10 +36,10 @@ func accountText(a quota.Account) string {
 
 func (a *app) quotaSetCommand() *cobra.Command {
 	var whose accountFlags
-	var bytes cli.Size
-	var count uint64
+	var bytes byteLimit
+	var count nameLimit
 	c := &cobra.Command{
-		Use: "set NAME", Short: "set the quota of a user or a group, or the default for users", Long: quotaSetHelp, Args: cli.ExactArgs(1),
+		Use: "set NAME", Short: "set the quota of a user or a group, or the default for users", Long: quotaSetHelp, Args: oneFileSystem,
 		Example: "  strake fs quota set home --default --bytes 100GiB --names 1000000\n  strake fs quota set home --user ada --bytes 2TiB",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			account, err := whose.account(cmd.Context())
@@ -75,10 +48,10 @@ func (a *app) quotaSetCommand() *cobra.Command {
 			}
 			q := &filespb.Quota{Account: account.Message()}
 			if cmd.Flags().Changed("bytes") {
-				q.Bytes = new(files.Blocks(uint64(bytes)) * files.BlockSize)
+				q.Bytes = new(files.Blocks(uint64(bytes.Size)) * files.BlockSize)
 			}
 			if cmd.Flags().Changed("names") {
-				q.Names = &count
+				q.Names = new(uint64(count))
 			}
 			if q.Bytes == nil && q.Names == nil {
 				return cli.Usagef("give --bytes, --names or both")
@@ -90,14 +63,14 @@ func (a *app) quotaSetCommand() *cobra.Command {
 	}
 	whose.addTo(c)
 	c.Flags().Var(&bytes, "bytes", "limit for the data of the files, such as 100GiB; 0 is none")
-	c.Flags().Uint64Var(&count, "names", 0, "limit for the number of files, directories and links; 0 is none")
+	c.Flags().Var(&count, "names", "limit for the number of files, directories and links, such as 1M; 0 is none")
 	return c
 }
 
 func (a *app) quotaRemoveCommand() *cobra.Command {
 	var whose accountFlags
 	c := &cobra.Command{
-		Use: "rm NAME", Short: "remove a quota; the default then applies to its user", Args: cli.ExactArgs(1),
+		Use: "rm NAME", Short: "remove a quota; the default then applies to its user", Args: oneFileSystem,
 		Example: "  strake fs quota rm home --user ada",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			account, err := whose.account(cmd.Context())
@@ -141,7 +114,7 @@ func (a *app) changeQuota(ctx context.Context, cell *client.Cell, name string, q
 		return err
 	}
 	now := quota.Show(after.Balance(account))
-	out := map[string]any{"name": fs.Name, "kind": now.Kind, "id": now.ID, "quota_bytes": now.QuotaBytes, "quota_names": now.QuotaNames}
+	out := map[string]any{"file_system": fs.Name, "kind": now.Kind, "id": now.ID, "quota_bytes": now.QuotaBytes, "quota_names": now.QuotaNames}
 	return a.Print(out, func(w io.Writer) {
 		fmt.Fprintf(w, "%s in %s: bytes %s, names %s\n", accountText(account), fs.Name, bytesLimitText(now.QuotaBytes), namesLimitText(now.QuotaNames))
 	})

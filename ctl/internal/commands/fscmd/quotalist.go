@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -38,7 +37,7 @@ func (a *app) quotaListCommand() *cobra.Command {
 		Use: "ls NAME|DIR", Short: "list the quotas and their usage", Long: quotaListHelp, Args: cli.ExactArgs(1),
 		Example: "  strake fs quota ls home\n  strake fs quota ls /home",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if strings.HasPrefix(args[0], "/") || strings.HasPrefix(args[0], ".") {
+			if isPath(args[0]) {
 				list, err := ownQuotas(args[0])
 				if err != nil {
 					return err
