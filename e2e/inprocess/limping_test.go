@@ -73,29 +73,69 @@ func TestALimpingDeviceGetsNoSegmentUntilItIsQuickAgain(t *testing.T) {
 func TestTwoClientsConvictADevice(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := start(t, Options{Chunkds: 4})
-		cell := c.Dial()
-		servers, err := cell.Servers(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		device := servers[2].Devices[0].ID
-		var sessions []uint64
-		for i := range uint64(2) {
+		convict(t, c, c.Dial(), 2)
+	})
+}
+
+// convict has two sessions report the device of a server until the cell calls it slow.
+func convict(t *testing.T, c *Cell, cell *client.Cell, server int) {
+	servers, err := cell.Servers(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	device := servers[server].Devices[0].ID
+	var sessions []uint64
+	for i := range uint64(2) {
+		ask(t, c, func(ctx context.Context, m pb.MetaClient) error {
+			r, err := m.OpenSession(ctx, &pb.OpenSessionRequest{Command: 77 + 2*device + i, Owner: "witness"})
+			sessions = append(sessions, r.GetSession())
+			return err
+		})
+	}
+	c.Eventually("the device limps", func() error {
+		for _, s := range sessions {
 			ask(t, c, func(ctx context.Context, m pb.MetaClient) error {
-				r, err := m.OpenSession(ctx, &pb.OpenSessionRequest{Command: 77 + i, Owner: "witness"})
-				sessions = append(sessions, r.GetSession())
+				_, err := m.ReportShards(ctx, &pb.ReportShardsRequest{Session: s, Devices: []*pb.DeviceReport{{Device: device, TookNs: 9e7, OthersNs: 1e6}}})
 				return err
 			})
 		}
-		c.Eventually("the device limps", func() error {
-			for _, s := range sessions {
-				ask(t, c, func(ctx context.Context, m pb.MetaClient) error {
-					_, err := m.ReportShards(ctx, &pb.ReportShardsRequest{Session: s, Devices: []*pb.DeviceReport{{Device: device, TookNs: 9e7, OthersNs: 1e6}}})
-					return err
-				})
+		return stateOf(t, cell, servers[server].ID, "limping")
+	})
+}
+
+func TestTheCellSaysWhatItDoesAboutSlowDevices(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 6})
+		cell, v := volume(t, c, 16*mib, 4, 2)
+		write(t, v, pattern(1, 8*mib), 0)
+		closed(t, v)
+		convict(t, c, cell, 0)
+		create(t, cell, "narrow", 16*mib, 4, 2)
+		narrow := open(t, cell, "narrow", writing)
+		write(t, narrow, pattern(1, 8*mib), 0)
+		closed(t, narrow)
+		for name, want := range map[string]string{"v": "is slow", "narrow": "narrower than 4+2"} {
+			e, err := cell.ExplainVolume(t.Context(), name)
+			if text := fmt.Sprint(e.Findings); err != nil || !e.Healthy || !strings.Contains(text, want) {
+				t.Errorf("the findings about %s are %s, want a healthy volume and %q: %v", name, text, want, err)
 			}
-			return stateOf(t, cell, servers[2].ID, "limping")
-		})
+		}
+		says := func(want string) {
+			s, err := cell.Status(t.Context())
+			if text := fmt.Sprint(s.Problems); err != nil || !strings.Contains(text, want) {
+				t.Errorf("the problems are %s, want %q: %v", text, want, err)
+			}
+		}
+		says("writers avoid it")
+		says("--at-risk") // The cell has exactly k+m servers.
+
+		convict(t, c, cell, 1)
+		convict(t, c, cell, 2)
+		create(t, cell, "wide", 16*mib, 4, 2)
+		wide := open(t, cell, "wide", writing)
+		write(t, wide, pattern(1, 8*mib), 0)
+		closed(t, wide)
+		says("writers could not avoid it")
 	})
 }
 

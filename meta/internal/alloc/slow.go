@@ -74,6 +74,13 @@ func (al *Allocator) noteUnavoidable(view *state.View, segments []state.Segment)
 	}
 }
 
+// WasUnavoidable reports whether a new segment has had to use a device while that was slow.
+func (al *Allocator) WasUnavoidable(slow layout.DeviceID) bool {
+	al.mu.Lock()
+	defer al.mu.Unlock()
+	return al.unavoidable[slow] != 0
+}
+
 // ShouldLeave reports whether a writer should seal a segment because one of its devices is slow. It should not
 // if the segment was placed there in spite of that, because the next would be too.
 func (al *Allocator) ShouldLeave(segment layout.SegmentID, slow layout.DeviceID) bool {

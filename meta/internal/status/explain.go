@@ -107,6 +107,7 @@ func (e *explanation) recovery() {
 type shortfall struct {
 	degraded, risk, lost int
 	missing              map[layout.ServerID]int // shards, by their server
+	onSlow               map[layout.DeviceID]int // shards, by their limping device
 	looked               int                     // at so many segments
 }
 
@@ -121,7 +122,7 @@ func (e *explanation) countShortfall(v *state.Volume, d damage, sum *shortfall) 
 		if !e.view.Needed(seg) {
 			continue
 		}
-		n := e.missing(seg, sum.missing)
+		n := e.missing(seg, sum)
 		switch m := int(seg.Geometry.M); {
 		case n > m:
 			sum.lost++
@@ -137,7 +138,7 @@ func (e *explanation) countShortfall(v *state.Volume, d damage, sum *shortfall) 
 
 // segments reports the segments of some volumes that lack shards, and the missing shards by server.
 func (e *explanation) segments(described *pb.Volume, d damage, volumes []*state.Volume) {
-	sum := &shortfall{missing: map[layout.ServerID]int{}}
+	sum := &shortfall{missing: map[layout.ServerID]int{}, onSlow: map[layout.DeviceID]int{}}
 	for _, v := range volumes {
 		e.countShortfall(v, d, sum)
 	}
@@ -158,16 +159,20 @@ func (e *explanation) segments(described *pb.Volume, d damage, volumes []*state.
 			e.wrong("", "%s missing on chunk server %d at %s, which is %s", layout.CountText(n, "of its shards is", "of its shards are"), srv.ID, srv.DataAddress, e.stateOf(&srv))
 		}
 	}
+	e.slowDevices(sum.onSlow)
+	e.narrowSegments(volumes)
 }
 
-// missing counts a segment's unreadable shards, and adds them to their servers' counts.
-func (e *explanation) missing(seg *state.Segment, by map[layout.ServerID]int) (n int) {
+// missing counts a segment's unreadable shards, and adds them and its slow ones to a sum.
+func (e *explanation) missing(seg *state.Segment, sum *shortfall) (n int) {
 	for i, p := range seg.Placements {
 		d, _ := e.view.Device(p.Device)
 		gone := d.State == state.DeviceDown || d.State == state.DeviceDead || !e.serves(d.Server)
 		if gone || seg.Lost.Has(layout.ShardIndex(i)) {
 			n++
-			by[d.Server]++
+			sum.missing[d.Server]++
+		} else if d.State == state.DeviceLimping {
+			sum.onSlow[d.ID]++
 		}
 	}
 	return n

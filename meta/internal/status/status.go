@@ -213,10 +213,7 @@ func (rp *Reporter) checkDevices(view *state.View, loss bool, c *conditions) {
 			c.problem(kindDeviceCopied, "%s", text)
 		}
 		if d.State == state.DeviceLimping {
-			_, why := rp.Slow.Slow(&d)
-			c.problem(kindDeviceSlow, "device %d of server %d is slow (limping), and writers avoid it while the cell has room (%s)\n"+
-				"check the drive %s and its machine's kernel log; if it stays slow, run `strake device drain %d`\n"+
-				"if no other device can take its shards, add one first, or swap the drive after `strake device replace %d`", d.ID, d.Server, why, d.Path, d.ID, d.ID)
+			rp.checkSlowDevice(&d, c)
 		}
 		if d.State == state.DeviceDown || d.State == state.DeviceDead && !replaced(view, &d) {
 			text := fmt.Sprintf("device %d of server %d is %s%s", d.ID, d.Server, d.State, afterDevice(view, &d, loss))
