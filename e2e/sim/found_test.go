@@ -66,6 +66,7 @@ var found = []struct {
 	{59014040, "a compaction freed a map segment whose seal the writer had not seen confirmed: its next root listed it, and the writer ended"},
 	{2000000265, "a segment that avoided a rack which had just returned kept two shards in another for ten minutes"},
 	{2000001133, "the same"},
+	{2027010502340, "a repair kept the zeros of a place that was never written, because the right parity had their CRC"},
 }
 
 func TestAPinThatOutlivesItsHandleIsReleased(t *testing.T) {

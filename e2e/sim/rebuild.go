@@ -11,6 +11,7 @@ import (
 	"strake/chunkd/sched"
 	"strake/chunkd/store"
 	"strake/client/simclient"
+	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task/fiber"
@@ -118,9 +119,16 @@ func (r remote) call(addr string, request any) (reply *simclient.ChunkReply, err
 
 // Read implements janitor.Remote.
 func (r remote) Read(_ context.Context, addr string, ref frame.ShardRef, ranges []frame.ReadRange, buf []byte) error {
-	reply, err := r.call(addr, &simclient.Read{Ref: ref, Ranges: ranges, Bare: true})
+	reply, err := r.call(addr, &simclient.Read{Ref: ref, Ranges: ranges, Bare: true, Sums: true})
 	if err == nil && copy(buf, reply.Bytes) != len(buf) {
 		err = errs.New(errs.Unavailable, "", "a payload of %d bytes, want %d", len(reply.Bytes), len(buf))
+	}
+	if err != nil || !reply.Sums {
+		return err
+	}
+	sums, _, err := blocksum.DecodeReply(reply.Meta, len(buf), true)
+	for i := 0; err == nil && i < len(buf)/layout.BlockSize; i++ {
+		sums.At(i).SpoilUnwritten(buf[i*layout.BlockSize:][:layout.BlockSize])
 	}
 	return err
 }

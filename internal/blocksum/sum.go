@@ -91,3 +91,11 @@ func (s Sum) Spoil(block []byte, at Place) bool {
 	block[0] ^= 1
 	return true
 }
+
+// SpoilUnwritten flips one bit of a block of zeros that no stripe covers. Such a place was never written, but
+// would pass for any block that has the CRC of zeros, as the parity of blocks with equal CRCs can.
+func (s Sum) SpoilUnwritten(block []byte) {
+	if s.IsHole() && [layout.BlockSize]byte(block) == [layout.BlockSize]byte{} {
+		block[0] ^= 1
+	}
+}

@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"context"
 	"slices"
 
 	"strake/chunkd/store"
@@ -13,6 +14,23 @@ import (
 // sumStore is a Store that shows its blocks' sums; *store.Store is one.
 type sumStore interface {
 	OpenSource(src *store.Source, ref frame.ShardRef, ranges []frame.ReadRange, checksums bool) error
+}
+
+// readOwnBlocks reads the target's device, for a caller that checks the blocks against the CRCs in other
+// shards' headers. The shard may have lost a stripe without a trace, so unwritten places must fail those.
+func (t *operation) readOwnBlocks(ctx context.Context, ref frame.ShardRef, at layout.ShardOffset, buf []byte) error {
+	err := t.Device.Read(ctx, ref, at, buf)
+	sums, ok := t.Device.Store.(sumStore)
+	if err != nil || !ok {
+		return err
+	}
+	var src store.Source
+	defer src.Close()
+	err = sums.OpenSource(&src, ref, []frame.ReadRange{{Offset: at, Length: uint32(len(buf))}}, false)
+	for row, sum := range src.Sums {
+		sum.SpoilUnwritten(blockOf(buf, row))
+	}
+	return err
 }
 
 // hashesOf returns the hashes of a unit's blocks, except those of its holes.

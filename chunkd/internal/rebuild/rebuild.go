@@ -267,7 +267,7 @@ func (t *operation) readOwn(ctx context.Context, batch []*stripeFetch) error {
 			continue
 		}
 		buf := t.memory.bytes(n)
-		err := t.Device.Read(ctx, t.ref(), w.header.Offset, buf)
+		err := t.readOwnBlocks(ctx, t.ref(), w.header.Offset, buf)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

@@ -156,7 +156,7 @@ func (t *operation) readBlocks(ctx context.Context, src *source, r *rows) (answe
 func (t *operation) ownBlocks(ctx context.Context, ref frame.ShardRef, r *rows) (answered bool) {
 	unit := t.memory.bytes(int(r.header.Shape.Unit))
 	for row := range r.blocks {
-		switch err := t.Device.Read(ctx, ref, r.header.Offset+layout.ShardOffset(row*layout.BlockSize), blockOf(unit, row)); {
+		switch err := t.readOwnBlocks(ctx, ref, r.header.Offset+layout.ShardOffset(row*layout.BlockSize), blockOf(unit, row)); {
 		case err == nil:
 			r.add(ref.Shard, row, blockOf(unit, row))
 		case errs.KindOf(err) != errs.Corrupt:

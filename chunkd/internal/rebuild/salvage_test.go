@@ -9,6 +9,7 @@ import (
 
 	"strake/chunkd/format"
 	"strake/chunkd/internal/shardtest"
+	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -72,13 +73,17 @@ func TestRowsBeyondParityLeaveHolesThatALaterRepairFills(t *testing.T) {
 	r.Must(r.Stores[0].Check())
 }
 
-func TestAHoleNeverPassesForABlockWithTheChecksumOfZeros(t *testing.T) {
+func blockWithTheChecksumOfZeros(t *testing.T) []byte {
 	block := make([]byte, layout.BlockSize)
 	copy(block, []byte{0xf1, 0x76, 0xec, 0x05, 0x01}) // CRC32C's polynomial
 	if stripe.BlockCRC(block) != stripe.BlockCRC(make([]byte, layout.BlockSize)) {
 		t.Fatal("the block does not have the checksum of zeros")
 	}
-	r := wideRow(t, 0, bytes.Repeat(block, 8))
+	return block
+}
+
+func TestAHoleNeverPassesForABlockWithTheChecksumOfZeros(t *testing.T) {
+	r := wideRow(t, 0, bytes.Repeat(blockWithTheChecksumOfZeros(t), 8))
 	flipBlock(r, 1, 2)
 	expectHoles(r, rebuildPartly(r, workFor(r), false), 2)
 }
@@ -152,4 +157,13 @@ func TestADataShardThatIsIntactIsClearedWithoutAnyParity(t *testing.T) {
 	if got := workFor(r).Rebuild(t.Context(), q).Result; got.Kind != 0 {
 		t.Error(got.Message)
 	}
+}
+
+// A server that has lost a record of its append log has no trace of that stripe, and its file has zeros there.
+func TestARepairDoesNotTakeAnUnwrittenPlaceForABlockWithTheChecksumOfZeros(t *testing.T) {
+	r := wideRow(t, 0, bytes.Repeat(blockWithTheChecksumOfZeros(t), 8))
+	r.Must(r.Stores[0].Create(store.ShardSpec{Key: r.Ref(0, 2).ShardKey, Generation: 2, Cell: shardtest.Cell, Volume: 1, Epoch: 1,
+		Geometry: shardtest.Geometry, Length: 1 << 20}))
+	flipBlock(r, 1, 2) // No comparison of that row can then correct the mistake.
+	expectHoles(r, rebuildPartly(r, workFor(r), true), 2)
 }

@@ -118,7 +118,7 @@ func (r *Read) End(data []byte, err error) {
 		block := r.first + layout.BlockNumber(i)
 		got, ok := VersionOf(data[i*layout.BlockSize:(i+1)*layout.BlockSize], h.Stamp, block)
 		if !ok {
-			h.o.Fail("P3: volume %d, block %d: torn or foreign bytes, version %d", h.ID, block, got)
+			h.o.Fail("P3: volume %d, block %d: torn or foreign bytes, version %d, want %d, beginning with %x", h.ID, block, got, want, data[i*layout.BlockSize:][:stampLen])
 			return
 		}
 		if got != want && !r.submittedMeanwhile(block, got) {

@@ -91,12 +91,13 @@ func (s Shard) ReadUnits(ranges []frame.ReadRange, buf []byte, record func(block
 	return nil
 }
 
-// spoil makes the wrong blocks of a reply fail their CRCs, and returns their places.
+// spoil makes the wrong and the unwritten blocks of a reply fail their CRCs, and returns the places of the wrong ones.
 func (s Shard) spoil(ranges []frame.ReadRange, buf []byte, sums *blocksum.Reply) (wrong []blocksum.Place) {
 	i := 0
 	for _, g := range ranges {
 		for row := range int(g.Length / layout.BlockSize) {
 			sum, block, at := sums.At(i), buf[i*layout.BlockSize:][:layout.BlockSize], s.place(g.Offset).Plus(row)
+			sum.SpoilUnwritten(block)
 			if !sum.IsHole() && !sum.Matches(block, at) {
 				sum.Spoil(block, at)
 				wrong = append(wrong, at)

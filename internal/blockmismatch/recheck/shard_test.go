@@ -1,0 +1,31 @@
+package recheck
+
+import (
+	"testing"
+
+	"strake/internal/blockmismatch"
+	"strake/internal/blocksum"
+	"strake/internal/layout"
+	"strake/proto/frame"
+	"strake/proto/stripe"
+	"strake/proto/transport"
+)
+
+// Parity can have the CRC of zeros, and the caller checks only CRCs.
+func TestZerosThatNoStripeCoversFailTheirCRC(t *testing.T) {
+	ofZeros := stripe.BlockCRC(make([]byte, layout.BlockSize))
+	shard := Shard{Do: func(call *transport.Call) error {
+		call.Reply.Sums, call.ReplyMeta = true, blocksum.AppendReply(nil, []blocksum.Sum{{CRC: ofZeros}, {}}, 0)
+		return nil
+	}}
+	buf := make([]byte, 2*layout.BlockSize)
+	if err := shard.ReadUnits([]frame.ReadRange{{Length: uint32(len(buf))}}, buf, func(blockmismatch.Event) {}); err != nil {
+		t.Fatal(err)
+	}
+	if stripe.BlockCRC(buf[:layout.BlockSize]) != ofZeros {
+		t.Error("the zeros that were written fail their CRC")
+	}
+	if stripe.BlockCRC(buf[layout.BlockSize:]) == ofZeros {
+		t.Error("the place that was never written passes for a block")
+	}
+}
