@@ -32,14 +32,14 @@ type fakeChunk struct {
 	slow      bool                 // guarded by mu: calls of Finalize time out
 	timedOut  int                  // guarded by mu: so many did
 	refuse    errs.Kind            // guarded by mu: what CreateShards answers
-	longest   uint64               // guarded by mu: the longest shard for which there is room; 0: any
+	longest   uint64               // guarded by mu: the longest shard for which there is room; 0 means any
 	creates   func() errs.Kind     // guarded by mu: called before each CreateShards, without mu; its kind refuses
 	recovered []uint64             // guarded by mu: volumes
 	rebuild   *pb.RebuildShard     // guarded by mu: the last that was asked for
 	heard     string               // guarded by mu: the metadata server that it says answered last
 	restored  uint64               // guarded by mu: the latest restore that it knows of
 	heardAgo  time.Duration        // guarded by mu
-	capacity  *pb.Rate             // guarded by mu: what heartbeats tell of the device; nil: nothing
+	capacity  *pb.Rate             // guarded by mu: what heartbeats tell of the device; nil means nothing
 	stopBeat  context.CancelFunc
 	beats     sync.WaitGroup
 }

@@ -39,7 +39,7 @@ type Config struct {
 	Directory string
 	Bootstrap int
 
-	// Metrics is the HOST:PORT of the Prometheus endpoint; empty: none.
+	// Metrics is the HOST:PORT of the Prometheus endpoint; empty means none.
 	Metrics string
 
 	// RenewExpired has the server renew certificates that have expired, to revive a cell.
@@ -50,8 +50,8 @@ type Config struct {
 	Policy      network.Policy
 	Logger      *slog.Logger
 	Version     string        // of the program, for display
-	ShardLength int64         // for a new cell, in bytes; 0: layout.DefaultShardLength
-	SessionTTL  time.Duration // 0: 6 s
+	ShardLength int64         // for a new cell, in bytes; 0 means layout.DefaultShardLength
+	SessionTTL  time.Duration // 0 means 6 s
 	// RebuildAfter is how long a chunk server may be down before its shards are rebuilt elsewhere. 0
 	// means 10 minutes.
 	RebuildAfter time.Duration

@@ -50,8 +50,8 @@ type survivorSearch struct {
 
 	// mu guards the fields below while the queries run.
 	mu sync.Mutex
-	// doubtful lists the addresses that could be neither confirmed nor ruled out.
-	doubtful []string
+	// unconfirmed lists the addresses that could be neither confirmed nor ruled out.
+	unconfirmed []string
 	// reasons has a line for each of those addresses, which says why.
 	reasons []string
 }
@@ -82,7 +82,7 @@ func checkCellIsGone(ctx context.Context, cfg Config, about backup.About, view *
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	return s.checkNoDoubts()
+	return s.checkAllRuledOut()
 }
 
 // listedServers returns the metadata servers that a cell address stands for. In etcd, it also takes those
@@ -142,7 +142,7 @@ func (s *survivorSearch) askChunkServers(ctx context.Context, view *state.View) 
 	}
 	anyKnown := slices.ContainsFunc(contacts, func(c contact) bool { return c.known })
 	if len(servers) > 0 && !anyKnown {
-		s.doubt(AnyChunkServer, errs.New(errs.Unavailable, "", "none of %d reports whether it reaches a metadata server", len(servers)))
+		s.markUnconfirmed(AnyChunkServer, errs.New(errs.Unavailable, "", "none of %d reports whether it reaches a metadata server", len(servers)))
 	}
 	return addresses, nil
 }
@@ -189,7 +189,7 @@ func (s *survivorSearch) lastContact(ctx context.Context, chunkServer string) co
 }
 
 // probe returns a Conflict error if a metadata server of the cell answers at an address.
-// If it cannot find out, it records a doubt.
+// If it cannot find out, it marks the address unconfirmed.
 func (s *survivorSearch) probe(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
 	defer cancel()
@@ -198,18 +198,18 @@ func (s *survivorSearch) probe(ctx context.Context, address string) error {
 		return nil
 	}
 	if err != nil {
-		s.doubt(address, err)
+		s.markUnconfirmed(address, err)
 		return nil
 	}
 	reply, err := peekAt(ctx, s.pool, address)
 	switch {
 	case err != nil:
-		s.doubt(address, err)
+		s.markUnconfirmed(address, err)
 	case layout.CellID(reply.GetCell()) == s.cell:
 		return errs.New(errs.Conflict, "", "the cell is still running: a metadata server of it answers at %s", address).
 			WithHint("add servers to it instead: strake meta add ADDRESS; if a majority is permanently lost, stop the others, then: strake meta recover")
 	case reply.GetCell() == 0 && reply.GetFormed():
-		s.doubt(address, errs.New(errs.Unavailable, "", "a metadata server is starting there and has not reported its cell yet"))
+		s.markUnconfirmed(address, errs.New(errs.Unavailable, "", "a metadata server is starting there and has not reported its cell yet"))
 	}
 	return nil
 }
@@ -225,26 +225,26 @@ func (s *survivorSearch) tryConnect(ctx context.Context, address string) error {
 	return nil
 }
 
-// doubt records that a metadata server of the cell may be at an address, unless that is declared gone.
-func (s *survivorSearch) doubt(address string, why error) {
+// markUnconfirmed records that a metadata server of the cell may be at an address, unless that is declared gone.
+func (s *survivorSearch) markUnconfirmed(address string, why error) {
 	if slices.Contains(s.gone, address) {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.doubtful = append(s.doubtful, address)
+	s.unconfirmed = append(s.unconfirmed, address)
 	s.reasons = append(s.reasons, fmt.Sprintf("%s: %v", address, why))
 }
 
-// checkNoDoubts returns a Conflict error if any address is in doubt. All queries must have ended.
-func (s *survivorSearch) checkNoDoubts() error {
-	if len(s.doubtful) == 0 {
+// checkAllRuledOut returns a Conflict error if any address is unconfirmed. All queries must have ended.
+func (s *survivorSearch) checkAllRuledOut() error {
+	if len(s.unconfirmed) == 0 {
 		return nil
 	}
-	slices.Sort(s.doubtful)
+	slices.Sort(s.unconfirmed)
 	slices.Sort(s.reasons)
 	return errs.New(errs.Conflict, "", "the cell may still be running: %s", strings.Join(s.reasons, "; ")).
-		WithHint("if these are permanently lost, add --gone %s", strings.Join(slices.Concat(s.doubtful, s.gone), ","))
+		WithHint("if these are permanently lost, add --gone %s", strings.Join(slices.Concat(s.unconfirmed, s.gone), ","))
 }
 
 // peekAt asks the metadata server at an address for its own state. It need not be the leader.

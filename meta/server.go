@@ -39,9 +39,9 @@ type Server struct {
 	machine *server.Machine
 	replica *replica.Replica
 	api     *server.Server
-	listing *discovery.Registrar // nil: there is no etcd
+	listing *discovery.Registrar // nil means that there is no etcd
 
-	metrics *telemetry.Endpoint // nil: none
+	metrics *telemetry.Endpoint // nil means none
 
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup // join and the gRPC server

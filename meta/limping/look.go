@@ -10,11 +10,11 @@ import (
 	"strake/internal/layout"
 )
 
-// Look judges the devices in service, in the order of their IDs, and returns the
+// Look evaluates the devices in service, in the order of their IDs, and returns the
 // verdicts that are new.
 func (j *Judge) Look(devices []Device, now time.Duration) (list []Verdict) {
 	j.track(devices, now)
-	trusted := j.credible(now)
+	trusted := j.trustedSessions(now)
 	for _, id := range j.order {
 		r := j.devices[id]
 		parts := r.against(trusted, &j.limits)
@@ -63,9 +63,9 @@ func (j *Judge) track(devices []Device, now time.Duration) {
 	})
 }
 
-// credible drops expired reports, and returns the sessions that count. One that blames more
+// trustedSessions drops expired reports, and returns the sessions that count. One that blames more
 // than a quarter of the devices does not.
-func (j *Judge) credible(now time.Duration) map[uint64]bool {
+func (j *Judge) trustedSessions(now time.Duration) map[uint64]bool {
 	blames := map[uint64]int{}
 	for _, r := range j.devices {
 		maps.DeleteFunc(r.reports, func(_ uint64, w report) bool { return now-w.at > j.limits.Fresh })

@@ -29,7 +29,7 @@ func (d *Device) takes() bool {
 	return d.Up && (d.State == state.DeviceUp || d.State == state.DeviceLimping)
 }
 
-func (d *Device) limps() bool { return d.State == state.DeviceLimping }
+func (d *Device) isSlow() bool { return d.State == state.DeviceLimping }
 
 // free returns the bytes that are still available for a purpose.
 func (d *Device) free(p layout.Purpose) uint64 {

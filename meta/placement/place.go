@@ -32,7 +32,7 @@ type Request struct {
 	// Hopeful ignores the devices' reported free space. That may be one heartbeat old, and the chunk
 	// servers know the current value.
 	Hopeful bool
-	Scatter int // minimum scatter width; 0: use ScatterFor
+	Scatter int // minimum scatter width; 0 selects ScatterFor
 	// Load counts, by device, the shards of the segments that will be in use together with this one.
 	// Among the groups that are drawn, the one with the least of it is preferred to the emptiest.
 	Load map[layout.DeviceID]int
@@ -95,7 +95,7 @@ func (p *Placer) Place(req Request, rnd Source) ([]layout.DeviceID, layout.Geome
 		return p.settle(members, &req, rnd), req.Geometry, nil
 	}
 	for _, avoid := range req.avoidance() {
-		if usable := p.sound(&req, p.usable(&req, avoid, true)); usable != nil {
+		if usable := p.withoutSlow(&req, p.usable(&req, avoid, true)); usable != nil {
 			if members, g, ok := p.choose(&req, p.spareOverfull(&req, usable), rnd); ok {
 				return p.settle(members, &req, rnd), g, nil
 			}
@@ -212,9 +212,9 @@ func (req *Request) tooLong(d *Device) bool {
 	return !req.Hopeful && d.free(req.Purpose) < uint64(req.ShardLength)
 }
 
-// sound removes the slow devices from the usable ones, if the segment can do without them.
-func (p *Placer) sound(req *Request, usable []bool) []bool {
-	return p.without(req, usable, func(i int) bool { return p.c.Devices[i].limps() })
+// withoutSlow removes the slow devices from the usable ones, if the segment can do without them.
+func (p *Placer) withoutSlow(req *Request, usable []bool) []bool {
+	return p.without(req, usable, func(i int) bool { return p.c.Devices[i].isSlow() })
 }
 
 // without removes the unwanted devices from the usable ones, unless that would narrow the segment or force its shards
@@ -282,7 +282,7 @@ func (p *Placer) pick(sep separation, n int, req *Request, usable []bool, rnd So
 	most := uint64(0)
 	for range req.draws() {
 		i, _ := slices.BinarySearch(sums, rnd.Uint64()%sum+1)
-		if room := p.leastRoom(whole[i], req); p.prefers(req, whole[i], best, room > most) {
+		if room := p.minRoom(whole[i], req); p.prefers(req, whole[i], best, room > most) {
 			best, most = whole[i], room
 		}
 	}
@@ -321,7 +321,7 @@ func (p *Placer) even(sep separation, req *Request, candidates, group []int, lea
 	return members
 }
 
-func (p *Placer) leastRoom(members []int, req *Request) uint64 {
+func (p *Placer) minRoom(members []int, req *Request) uint64 {
 	return p.least(members, func(d *Device) uint64 { return d.room(req.Purpose) })
 }
 

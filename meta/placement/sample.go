@@ -78,7 +78,7 @@ func (p *Placer) sample(req *Request, rnd Source) []int {
 func (p *Placer) sampleAt(sep separation, req *Request, rnd Source) (best []int) {
 	usable := func(i int) bool {
 		d := &p.c.Devices[i]
-		return req.allows(d, req.AvoidServers, true) && !d.limps()
+		return req.allows(d, req.AvoidServers, true) && !d.isSlow()
 	}
 	sets, most := p.copysets(sep, req.Geometry.Shards(), req.Scatter), uint64(0)
 	for range req.draws() {
@@ -94,7 +94,7 @@ func (p *Placer) sampleAt(sep separation, req *Request, rnd Source) (best []int)
 			best, most = members, room
 		}
 	}
-	least := p.leastRoom(best, req)
+	least := p.minRoom(best, req)
 	if least >= evenBelow {
 		return best
 	}
@@ -132,7 +132,7 @@ func (p *Placer) sampleSubstitutes(req *Substitution, rnd Source) (fit []int) {
 		if isCapped && p.nearlyFull(i, req.Length) {
 			continue
 		}
-		if d := &p.c.Devices[i]; sep.admits(others, i) && req.allows(d) && req.fits(d) && !d.limps() {
+		if d := &p.c.Devices[i]; sep.admits(others, i) && req.allows(d) && req.fits(d) && !d.isSlow() {
 			fit = append(fit, i)
 		}
 	}

@@ -48,7 +48,7 @@ func TestASampleIsAsFarApartAsAFullSearch(t *testing.T) {
 			t.Fatalf("no sample for %v in %d racks", req.Geometry, racks)
 		}
 		for _, i := range members {
-			if d := &p.c.Devices[i]; !req.allows(d, req.AvoidServers, true) || d.limps() {
+			if d := &p.c.Devices[i]; !req.allows(d, req.AvoidServers, true) || d.isSlow() {
 				t.Fatalf("the sample has %+v", d)
 			}
 		}

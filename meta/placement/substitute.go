@@ -82,7 +82,7 @@ func (p *Placer) belowCap(candidates []int, req *Substitution) []int {
 	overfull := p.overfull(req.Length, func(d *Device) bool { return d.takes() && d.Tier == req.Tier })
 	for l := spacing.Capped; l < levelHost; l++ {
 		below := slices.DeleteFunc(slices.Clone(candidates), func(i int) bool {
-			return p.c.Devices[i].limps() || overfull[i] && spacing.Apart != spacing.Capped || p.tree.Sharing(l, others, i) >= spacing.Most
+			return p.c.Devices[i].isSlow() || overfull[i] && spacing.Apart != spacing.Capped || p.tree.Sharing(l, others, i) >= spacing.Most
 		})
 		if len(below) > 0 {
 			return below
@@ -114,9 +114,9 @@ func (p *Placer) reserve(i int, req *Substitution) layout.DeviceID {
 
 // preferred omits the slow devices, unless all are slow.
 func (p *Placer) preferred(fit []int) []int {
-	limps := func(i int) bool { return p.c.Devices[i].limps() }
-	if sound := slices.DeleteFunc(slices.Clone(fit), limps); len(sound) > 0 {
-		return sound
+	isSlow := func(i int) bool { return p.c.Devices[i].isSlow() }
+	if withoutSlow := slices.DeleteFunc(slices.Clone(fit), isSlow); len(withoutSlow) > 0 {
+		return withoutSlow
 	}
 	return fit
 }

@@ -19,11 +19,11 @@ const (
 // balancing is the state of a running rebalance: the bytes on each device according to its last heartbeat and the
 // moves since, and where the scan for segments resumes.
 type balancing struct {
-	holds  map[layout.DeviceID]uint64 // bytes stored
-	moving map[layout.DeviceID]int64  // net bytes that moves in flight add to the device
-	leaves map[layout.DeviceID]int    // number of moves in flight from the device
-	after  map[layout.DeviceID]layout.SegmentID
-	vain   map[layout.DeviceID]bool // scanned completely without finding a movable segment
+	holds     map[layout.DeviceID]uint64 // bytes stored
+	moving    map[layout.DeviceID]int64  // net bytes that moves in flight add to the device
+	leaves    map[layout.DeviceID]int    // number of moves in flight from the device
+	after     map[layout.DeviceID]layout.SegmentID
+	exhausted map[layout.DeviceID]bool // scanned completely without finding a movable segment
 }
 
 func newBalancing() balancing {
@@ -82,7 +82,7 @@ type Balance struct {
 	Bytes  uint64 // the minimum that must move
 }
 
-// BalanceOf judges how even devices are, given the fullest first. Each tier is balanced by
+// BalanceOf measures how even devices are, given the fullest first. Each tier is balanced by
 // itself; the spread and the mean are those of the least even one.
 func BalanceOf(fills []Fill) (b Balance) {
 	var bytes uint64
@@ -130,7 +130,7 @@ func (pl *plan) rebalance() {
 	b, began := &pl.p.balance, pl.view.Cell().Rebalancing
 	if began == 0 {
 		clear(b.after)
-		clear(b.vain)
+		clear(b.exhausted)
 		return
 	}
 	if met, _ := pl.p.Progress(); pl.p.rebuilds.waiting.count() > 0 || met.Shards+met.Moving > 0 {
@@ -152,9 +152,9 @@ func (pl *plan) rebalance() {
 		own := fillsIn(fills, tier)
 		mover.aim(own)
 		for _, from := range own {
-			if mover.goal.Spread > BalanceGoal && from.share() > mover.goal.Mean && !b.vain[from.Device] {
+			if mover.goal.Spread > BalanceGoal && from.share() > mover.goal.Mean && !b.exhausted[from.Device] {
 				mover.empty(from)
-				open = open || !b.vain[from.Device]
+				open = open || !b.exhausted[from.Device]
 			}
 		}
 	}
@@ -190,7 +190,7 @@ func (b *balancing) done(t *Rebuild, ok bool) {
 			delete(b.moving, device)
 		}
 	}
-	clear(b.vain) // a target may have a free slot now
+	clear(b.exhausted) // a target may have a free slot now
 	b.leaves[t.Old.Device]--
 	if b.leaves[t.Old.Device] == 0 {
 		delete(b.leaves, t.Old.Device)

@@ -27,7 +27,7 @@ const rewriteRetry = 3 * time.Second
 
 // cleaning tracks the volumes that chunk servers clean.
 type cleaning struct {
-	idle   sightings[layout.VolumeID]       // volumes that need cleaning and have no writer
+	idle   ageTracker[layout.VolumeID]      // volumes that need cleaning and have no writer
 	ended  map[layout.VolumeID]bool         // cleaned since the last plan
 	left   map[layout.VolumeID]cleanState   // their state after the last cleaning, which reclaimed all it could
 	began  map[layout.VolumeID]compactState // their state when their cleaning was first planned
@@ -35,7 +35,7 @@ type cleaning struct {
 	// repackable has the volumes with narrow or small segments that could be repacked now.
 	repackable map[layout.VolumeID]repackState
 	// after is where the next plan resumes in each of the three lists. passed says which of them have ended since the
-	// last call of idle.passed.
+	// last call of idle.endPass.
 	after  [3]state.Volume
 	passed [3]bool
 	// outlived has, for each branch, the seq of the newest snapshot that was removed in this term while
@@ -70,7 +70,7 @@ type compactState struct {
 	release string            // of the server that cleans it; older ones do not compact
 }
 
-func (c cleanState) stands(now cleanState) bool {
+func (c cleanState) unchanged(now cleanState) bool {
 	firstSnapshot := c.held.Newest == 0 && now.held.Newest == c.last && c.compact.cloned == now.compact.cloned // it holds no garbage
 	return c.root == now.root && c.last == now.last && c.held.Newest <= now.held.Newest && c.held.Outlived == now.held.Outlived && c.flattening == now.flattening && c.geometry == now.geometry &&
 		c.evacuate >= now.evacuate && (c.short || !now.short) && (c.compact == now.compact || firstSnapshot)
@@ -85,7 +85,7 @@ func (c cleanState) retry(v *state.Volume) time.Duration {
 }
 
 func newCleaning() cleaning {
-	return cleaning{idle: newSightings[layout.VolumeID](), ended: map[layout.VolumeID]bool{}, left: map[layout.VolumeID]cleanState{},
+	return cleaning{idle: newAgeTracker[layout.VolumeID](), ended: map[layout.VolumeID]bool{}, left: map[layout.VolumeID]cleanState{},
 		began: map[layout.VolumeID]compactState{}, former: map[layout.VolumeID]uint64{}, repackable: map[layout.VolumeID]repackState{},
 		outlived: map[layout.VolumeID]state.Outlived{}, weighed: map[layout.VolumeID]stand{}}
 }
@@ -158,7 +158,7 @@ func (pl *plan) cleans() {
 		if reason != "" {
 			delete(c.left, v.ID)
 		}
-		if reason == "" || pl.p.cleaning.idle.see(v.ID, pl.now) < pl.p.limits.CleanAfter && !pl.p.short(v) && v.FormerSegments == 0 {
+		if reason == "" || pl.p.cleaning.idle.observe(v.ID, pl.now) < pl.p.limits.CleanAfter && !pl.p.short(v) && v.FormerSegments == 0 {
 			continue
 		}
 		t := Clean{Volume: v.ID, Reason: reason}
@@ -170,7 +170,7 @@ func (pl *plan) cleans() {
 	}
 	if c.passed == [3]bool{true, true, true} {
 		c.passed = [3]bool{}
-		c.idle.passed()
+		c.idle.endPass()
 		forgetGone(pl.view, c.outlived)
 		forgetGone(pl.view, c.began)
 		forgetGone(pl.view, c.former)
@@ -296,7 +296,7 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 	case !dirty && !flattening && !lost && !v.Behind && !scattered && !reshaping:
 		delete(pl.p.cleaning.left, v.ID)
 		return ""
-	case cleaned && left.stands(pl.cleanState(v)) && !(pl.now-left.at >= left.retry(v) && (reshaping || pl.canCatchUp(v))):
+	case cleaned && left.unchanged(pl.cleanState(v)) && !(pl.now-left.at >= left.retry(v) && (reshaping || pl.canCatchUp(v))):
 		return ""
 	case v.Behind:
 		return "its origin was compacted"
@@ -315,10 +315,10 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 }
 
 // A map page lists some hundreds of runs. With fewer than blocksPerPage blocks for each page, the average run is
-// below 256 KiB. A map of fewer than leastPages is mostly its fixed part.
-const blocksPerPage, leastPages = 16384, 8
+// below 256 KiB. A map of fewer than minPages is mostly its fixed part.
+const blocksPerPage, minPages = 16384, 8
 
 // scattered reports whether a volume may have blocks that its collector would reorder.
 func (pl *plan) scattered(v *state.Volume) bool {
-	return v.Root.Pages >= leastPages && v.Root.Own < v.Root.Pages*blocksPerPage && pl.view.FrozenSeq(v.ID) < v.LastSeq
+	return v.Root.Pages >= minPages && v.Root.Own < v.Root.Pages*blocksPerPage && pl.view.FrozenSeq(v.ID) < v.LastSeq
 }

@@ -220,7 +220,7 @@ func TestFailuresOutlastALongLine(t *testing.T) {
 	limits := DefaultLimits()
 	limits.PerTarget, limits.MaxBackoff = 1, time.Second
 	w := newWorld(t, limits, 4)
-	const segments = misses + 30
+	const segments = maxSkipped + 30
 	for _, id := range w.stored(segments, func(int) []layout.DeviceID { return []layout.DeviceID{1, 2, 3} }) {
 		w.must(state.MarkLost{Shards: []state.ShardAt{{Segment: id, Shard: 0, Generation: 1}}})
 	}

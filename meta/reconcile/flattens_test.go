@@ -10,7 +10,7 @@ func TestABranchIsNotFlattenedInVain(t *testing.T) {
 	const all = 3 * 1024 // the origin's blocks
 	for name, c := range map[string]struct {
 		tag, rotated bool
-		inherited    uint64 // 0: the branch is not counted
+		inherited    uint64 // 0 means that the branch is not counted
 		want         bool
 	}{
 		"uncounted, with a tag":          {tag: true},

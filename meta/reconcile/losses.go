@@ -8,7 +8,7 @@ import (
 const (
 	// maxLoss limits the lost segments that are remembered of one volume.
 	maxLoss = 256
-	// lossTries is how often in a row a cleaning for the sake of lost segments may fail.
+	// lossTries is how often in a row a cleaning for lost segments may fail.
 	lossTries = 2
 )
 
@@ -39,7 +39,7 @@ func (p *Planner) NoteLost(view *state.View, lost []*state.Segment) {
 			l.since = v.LastSeq
 		}
 		l.Segments = append(l.Segments, s.ID)
-		if j, _ := pl.judge(s); j.lost.Count() > int(s.Geometry.M) {
+		if j, _ := pl.healthOf(s); j.lost.Count() > int(s.Geometry.M) {
 			l.Evacuate = append(l.Evacuate, s.ID)
 		}
 		p.losses[s.Volume] = l
@@ -49,7 +49,7 @@ func (p *Planner) NoteLost(view *state.View, lost []*state.Segment) {
 // LossOf gives a volume's lost segments as they were noted last.
 func (p *Planner) LossOf(id layout.VolumeID) Loss { return p.losses[id] }
 
-// mayBeReadable reports whether a janitor should check that a volume still needs its lost
+// mayBeReadable reports whether a chunk server should check that a volume still needs its lost
 // segments. An outage alone is no reason, unless the volume was written during it.
 func (pl *plan) mayBeReadable(v *state.Volume) bool {
 	l, lost := pl.p.losses[v.ID]

@@ -8,17 +8,17 @@ import (
 )
 
 // rebuilds tracks the segments that need a rebuild. Repeated passes over the segments with lost shards find them, and
-// their tasks are issued in order of danger.
+// their tasks are issued in order of priority.
 type rebuilds struct {
 	waiting waiting
 
-	// answered has the devices that were reachable at the last plan, and ceased those that have become unreachable
-	// since. The segments on those are now in more danger, and are examined before the pass continues.
-	answered map[layout.DeviceID]bool
-	ceased   []layout.DeviceID
-	seen     layout.SegmentID // where the scan of ceased[0] resumes
+	// answered has the devices that were reachable at the last plan, and unreachable those that have stopped answering
+	// since. The segments on those are now more urgent, and are examined before the pass continues.
+	answered    map[layout.DeviceID]bool
+	unreachable []layout.DeviceID
+	seen        layout.SegmentID // where the scan of unreachable[0] resumes
 
-	emptying []layout.DeviceID        // dead or draining, and not empty, at the last survey
+	emptying []layout.DeviceID        // dead or draining, and not empty, at the last full scan
 	listings []listing                // listings that the current pass has yet to read, round-robin
 	listed   map[layout.DeviceID]bool // the devices that are part of that pass
 
@@ -32,8 +32,8 @@ type listing struct {
 	after  layout.SegmentID
 }
 
-// turn is how many segments are read from one listing before the scan moves to the next.
-const turn = 32
+// scanBatch is how many segments are read from one listing before the scan moves to the next.
+const scanBatch = 32
 
 func (l listing) next(view *state.View, most int) (page []state.Segment, more bool) {
 	if l.device == 0 {
@@ -46,35 +46,35 @@ func newRebuilds(most int) rebuilds {
 	return rebuilds{waiting: newWaiting(most), answered: map[layout.DeviceID]bool{}}
 }
 
-// scanCeased examines up to Scan segments on devices that have become unreachable. Those that had already lost a
+// scanUnreachable examines up to Scan segments on devices that have become unreachable. Those that had already lost a
 // shard move ahead in the queue.
-func (pl *plan) scanCeased() {
+func (pl *plan) scanUnreachable() {
 	r := &pl.p.rebuilds
-	for left := pl.p.limits.Scan; left > 0 && len(r.ceased) > 0; {
-		page, more := pl.view.SegmentsOnDevice(r.ceased[0], r.seen, left)
+	for left := pl.p.limits.Scan; left > 0 && len(r.unreachable) > 0; {
+		page, more := pl.view.SegmentsOnDevice(r.unreachable[0], r.seen, left)
 		left -= len(page) + 1
 		for i := range page {
 			r.seen = page[i].ID
-			if j, needs := pl.judge(&page[i]); needs {
+			if j, needs := pl.healthOf(&page[i]); needs {
 				pl.enqueue(&page[i], &j)
 			}
 		}
 		if !more {
-			r.ceased, r.seen = r.ceased[1:], 0
+			r.unreachable, r.seen = r.unreachable[1:], 0
 		}
 	}
 }
 
-// noteCeased records which devices are reachable. While the rebuild queue is empty, an unreachable device changes no
-// priorities and is not added to ceased.
-func (pl *plan) noteCeased() {
+// recordUnreachable records which devices are reachable. While the rebuild queue is empty, an unreachable device changes no
+// priorities and is not added to unreachable.
+func (pl *plan) recordUnreachable() {
 	r := &pl.p.rebuilds
 	before := r.answered
 	r.answered = make(map[layout.DeviceID]bool, len(before))
 	for d := range pl.view.AllDevices() {
 		r.answered[d.ID] = pl.answers(&d)
-		if before[d.ID] && !r.answered[d.ID] && r.waiting.count() > 0 && !slices.Contains(r.ceased, d.ID) {
-			r.ceased = append(r.ceased, d.ID)
+		if before[d.ID] && !r.answered[d.ID] && r.waiting.count() > 0 && !slices.Contains(r.unreachable, d.ID) {
+			r.unreachable = append(r.unreachable, d.ID)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func (pl *plan) scanLost() {
 	if len(r.listings) == 0 {
 		r.listings, r.listed = []listing{{}}, map[layout.DeviceID]bool{}
 	}
-	pl.inSurvey(pl.noteEmptying)
+	pl.onFullScan(pl.noteEmptying)
 	for _, id := range r.emptying {
 		if !r.listed[id] {
 			r.listings, r.listed[id] = append(r.listings, listing{device: id}), true
@@ -95,12 +95,12 @@ func (pl *plan) scanLost() {
 	for left := pl.p.limits.Scan; left > 0 && len(r.listings) > 0; {
 		at := r.listings[0]
 		r.listings = r.listings[1:]
-		page, more := at.next(pl.view, min(left, turn))
+		page, more := at.next(pl.view, min(left, scanBatch))
 		left -= len(page) + 1
 		for i := range page {
 			at.after = page[i].ID
-			if j, needs := pl.judge(&page[i]); needs {
-				pl.meet(&page[i], &j, at.device)
+			if j, needs := pl.healthOf(&page[i]); needs {
+				pl.addToProgress(&page[i], &j, at.device)
 				pl.enqueue(&page[i], &j)
 			}
 		}
@@ -125,8 +125,8 @@ func (pl *plan) noteEmptying() {
 }
 
 // enqueue adds a segment to the rebuild queue, unless it can't be rebuilt now.
-func (pl *plan) enqueue(s *state.Segment, j *judgement) {
-	if !pl.waits(key{kindRebuild, uint64(s.ID)}) && j.possible(s) {
-		pl.p.rebuilds.waiting.put(s.ID, j.danger())
+func (pl *plan) enqueue(s *state.Segment, j *segmentHealth) {
+	if !pl.waits(key{kindRebuild, uint64(s.ID)}) && j.recoverable(s) {
+		pl.p.rebuilds.waiting.put(s.ID, j.priority())
 	}
 }

@@ -14,10 +14,10 @@ const moverPage = 4
 // mover creates the rebalance moves of one plan.
 type mover struct {
 	builder
-	goal   Balance // of the tier whose devices are being emptied
-	takers []Fill  // its devices below the mean whose servers can start another move
-	scan   int     // records that may still be read
-	waits  bool    // a segment waits after a failed move, or a server is busy
+	goal    Balance // of the tier whose devices are being emptied
+	targets []Fill  // its devices below the mean whose servers can start another move
+	scan    int     // records that may still be read
+	waits   bool    // a segment waits after a failed move, or a server is busy
 
 	suitable []layout.DeviceID // reused by target
 }
@@ -25,7 +25,7 @@ type mover struct {
 // aim selects the tier whose devices are balanced next.
 func (m *mover) aim(fills []Fill) {
 	m.goal = balanceOfTier(fills)
-	m.takers = slices.DeleteFunc(slices.Clone(fills), func(f Fill) bool { return f.share() >= m.goal.Mean || m.pl.faultyLink(f.Server) || m.busy(f.Server) })
+	m.targets = slices.DeleteFunc(slices.Clone(fills), func(f Fill) bool { return f.share() >= m.goal.Mean || m.pl.faultyLink(f.Server) || m.busy(f.Server) })
 }
 
 // busy reports whether a server runs too many moves and rebuilds for a rebalance to add one. No data is
@@ -38,7 +38,7 @@ func (m *mover) busy(id layout.ServerID) bool {
 
 // canStart reports whether another move from a device could start now.
 func (m *mover) canStart(from layout.DeviceID) bool {
-	return m.pl.p.balance.leaves[from] < balanceMoves && !m.pl.full(kindRebuild) && (len(m.takers) > 0 || !m.waits)
+	return m.pl.p.balance.leaves[from] < balanceMoves && !m.pl.full(kindRebuild) && (len(m.targets) > 0 || !m.waits)
 }
 
 // empty issues moves from a device. It resumes the scan of its segments where the last plan stopped.
@@ -50,14 +50,14 @@ func (m *mover) empty(from Fill) {
 		for i := range page {
 			b.after[from.Device] = page[i].ID
 			if m.move(&page[i], &from) {
-				clear(b.vain)
+				clear(b.exhausted)
 				if !m.canStart(from.Device) {
 					return
 				}
 			}
 		}
 		if !more {
-			b.vain[from.Device] = b.leaves[from.Device] == 0 && !m.waits
+			b.exhausted[from.Device] = b.leaves[from.Device] == 0 && !m.waits
 			b.after[from.Device] = 0
 			return
 		}
@@ -67,7 +67,7 @@ func (m *mover) empty(from Fill) {
 // move issues the move of a segment's shard from a device to one that will still be emptier afterwards.
 func (m *mover) move(s *state.Segment, from *Fill) bool {
 	pl := m.pl
-	j, needs := pl.judge(s)
+	j, needs := pl.healthOf(s)
 	if needs || s.State != state.Finalized || !pl.view.Needed(s) || j.spare < int(s.Geometry.M) {
 		return false
 	}
@@ -90,13 +90,13 @@ func (m *mover) move(s *state.Segment, from *Fill) bool {
 	}
 	from.Holds, to.Holds = from.Holds-length, to.Holds+length
 	if m.busy(t.Server) {
-		m.takers = slices.DeleteFunc(m.takers, func(f Fill) bool { return f.Server == t.Server })
+		m.targets = slices.DeleteFunc(m.targets, func(f Fill) bool { return f.Server == t.Server })
 	}
 	pl.p.balance.begin(&t)
 	return true
 }
 
-// target chooses a shard's new device among the takers. It must be below the mean, still be emptier
+// target chooses a shard's new device among the targets. It must be below the mean, still be emptier
 // than the source after the move, and be no closer to the segment's other shards in failure domains.
 // target returns nil if none suits.
 func (m *mover) target(s *state.Segment, t *Rebuild, from Fill) *Fill {
@@ -107,7 +107,7 @@ func (m *mover) target(s *state.Segment, t *Rebuild, from Fill) *Fill {
 	from.Holds -= t.Bytes
 	m.suitable = m.suitable[:0]
 	exposes := m.pl.p.racks.exposing(s, from.Device)
-	for _, f := range m.takers {
+	for _, f := range m.targets {
 		before := f.share()
 		f.Holds += t.Bytes
 		if before < below && f.share() <= from.share() && !exposes(f.Device) {
@@ -123,5 +123,5 @@ func (m *mover) target(s *state.Segment, t *Rebuild, from Fill) *Fill {
 	if err != nil {
 		return nil
 	}
-	return &m.takers[slices.IndexFunc(m.takers, func(f Fill) bool { return f.Device == device })]
+	return &m.targets[slices.IndexFunc(m.targets, func(f Fill) bool { return f.Device == device })]
 }

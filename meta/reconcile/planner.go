@@ -35,25 +35,25 @@ type Planner struct {
 	Vacate func(*state.View, layout.SegmentID)
 
 	limits Limits
-	began  time.Duration // the wall clock at time 0, since the Unix epoch; 0: unknown
+	began  time.Duration // the wall clock at time 0, since the Unix epoch; 0 means unknown
 
-	heard     map[layout.ServerID]pulse
+	heard     map[layout.ServerID]heartbeats
 	firstSeen map[layout.ServerID]time.Duration // when each server without a heartbeat in this term was first seen
 	kept      map[layout.SessionID]time.Duration
 	figures   map[layout.DeviceID]placement.Figures
 
 	survey Survey
 	placer *placement.Placer // nil until a task needs one
-	stale  bool              // the placer is from before the last survey
+	stale  bool              // the placer is from before the last full scan
 
 	tries    map[key]try // tasks in flight, and those that failed lately
 	inFlight [kinds]int
 
 	// These record since when each object has been waiting for its task.
-	allocated sightings[layout.SegmentID]
-	orphaned  sightings[layout.VolumeID]
-	removed   sightings[layout.VolumeID]
-	gone      sightings[layout.DeviceID]
+	allocated ageTracker[layout.SegmentID]
+	orphaned  ageTracker[layout.VolumeID]
+	removed   ageTracker[layout.VolumeID]
+	down      ageTracker[layout.DeviceID]
 
 	rebuilds    rebuilds
 	slots       *rebuildslots.Table // slots of the rebuilds in flight
@@ -77,8 +77,8 @@ type Planner struct {
 	undigestedAfter  layout.SnapshotID
 }
 
-// pulse summarizes a server's heartbeats.
-type pulse struct {
+// heartbeats records when a server was last heard from, and for how long without a gap.
+type heartbeats struct {
 	last   time.Duration
 	steady time.Duration // since when there has been no gap longer than DownAfter
 }
@@ -102,15 +102,15 @@ type try struct {
 // New returns the Planner for a new term.
 func New(limits Limits) *Planner {
 	return &Planner{limits: limits,
-		heard:       make(map[layout.ServerID]pulse),
+		heard:       make(map[layout.ServerID]heartbeats),
 		firstSeen:   make(map[layout.ServerID]time.Duration),
 		kept:        make(map[layout.SessionID]time.Duration),
 		figures:     make(map[layout.DeviceID]placement.Figures),
 		tries:       make(map[key]try),
-		allocated:   newSightings[layout.SegmentID](),
-		orphaned:    newSightings[layout.VolumeID](),
-		removed:     newSightings[layout.VolumeID](),
-		gone:        newSightings[layout.DeviceID](),
+		allocated:   newAgeTracker[layout.SegmentID](),
+		orphaned:    newAgeTracker[layout.VolumeID](),
+		removed:     newAgeTracker[layout.VolumeID](),
+		down:        newAgeTracker[layout.DeviceID](),
 		rebuilds:    newRebuilds(limits.Waiting),
 		slots:       rebuildslots.New(limits.PerTarget),
 		urgentSlots: rebuildslots.New(limits.PerTarget),
@@ -153,7 +153,7 @@ func (p *Planner) Done(t Task, ok bool, now time.Duration) {
 				p.balance.done(&r, ok)
 			}
 			if was.recalled {
-				p.rebuilds.waiting.put(r.Segment, 0) // the next plan finds its true danger
+				p.rebuilds.waiting.put(r.Segment, 0) // the next plan finds its true priority
 			}
 		}
 	}
@@ -180,29 +180,29 @@ func (p *Planner) Done(t Task, ok bool, now time.Duration) {
 
 // Plan returns the tasks to start now, most urgent first: the liveness of servers and sessions, then
 // recovery and repair, then the reclaiming of space. In a large cell, the steps that read all devices,
-// sessions or volumes run only in a survey.
+// sessions or volumes run only on a full scan.
 func (p *Planner) Plan(view *state.View, now time.Duration) []Task {
-	pl := &plan{p: p, view: view, now: now, surveys: p.survey.Due(view, now)}
-	p.stale = p.stale || pl.surveys
+	pl := &plan{p: p, view: view, now: now, fullScan: p.survey.Due(view, now)}
+	p.stale = p.stale || pl.fullScan
 	pl.servers()
-	pl.inSurvey(pl.sessions, pl.giveUps)
+	pl.onFullScan(pl.sessions, pl.declareDeadDevices)
 	pl.recoveries()
 	pl.giveBacks()
 	pl.finalizes()
 	pl.rebuild()
-	pl.inSurvey(pl.noteRacks, pl.spread)
+	pl.onFullScan(pl.noteRacks, pl.spread)
 	pl.moveToTiers()
-	pl.inSurvey(pl.rebalance)
+	pl.onFullScan(pl.rebalance)
 	pl.frees()
 	pl.digests()
 	pl.deletes()
-	pl.inSurvey(pl.cleans, pl.purges, pl.forget)
+	pl.onFullScan(pl.cleans, pl.purges, pl.forget)
 	return pl.tasks
 }
 
-// inSurvey runs steps if the plan is a survey.
-func (pl *plan) inSurvey(steps ...func()) {
-	if pl.surveys {
+// onFullScan runs steps if the plan includes a full scan.
+func (pl *plan) onFullScan(steps ...func()) {
+	if pl.fullScan {
 		for _, step := range steps {
 			step()
 		}
@@ -216,8 +216,8 @@ type plan struct {
 	now   time.Duration
 	tasks []Task
 
-	surveys bool              // see Survey
-	up      []layout.ServerID // see upServers
+	fullScan bool              // Survey is due, so the steps that read the whole cell run
+	up       []layout.ServerID // see upServers
 }
 
 // full reports whether the plan, or the kind of task, has reached its limit.
@@ -241,12 +241,12 @@ func (pl *plan) waits(k key) bool {
 // add issues a task unless it is running, is backing off after a failure, or would exceed a limit.
 func (pl *plan) add(t Task) {
 	if k := t.key(); !pl.waits(k) && !pl.full(k.kind) {
-		pl.handOut(t)
+		pl.issue(t)
 	}
 }
 
-// handOut puts a task into the plan, and counts it as running.
-func (pl *plan) handOut(t Task) {
+// issue puts a task into the plan, and counts it as running.
+func (pl *plan) issue(t Task) {
 	k := t.key()
 	was := pl.p.tries[k]
 	was.running, was.recalled = true, false

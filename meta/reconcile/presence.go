@@ -50,22 +50,22 @@ func first[K comparable](times map[K]time.Duration, id K, now time.Duration) tim
 	return at
 }
 
-// sightings records when each item of a listing was first seen. An item that a complete pass over the listing does
+// ageTracker records when each item of a listing was first seen. An item that a complete pass over the listing does
 // not see is forgotten.
-type sightings[K ~uint64] struct {
-	since, met map[K]time.Duration
+type ageTracker[K ~uint64] struct {
+	since, inPass map[K]time.Duration
 }
 
-func newSightings[K ~uint64]() sightings[K] {
-	return sightings[K]{map[K]time.Duration{}, map[K]time.Duration{}}
+func newAgeTracker[K ~uint64]() ageTracker[K] {
+	return ageTracker[K]{map[K]time.Duration{}, map[K]time.Duration{}}
 }
 
-// see records that id is present, and returns how long it has been.
-func (s *sightings[K]) see(id K, now time.Duration) time.Duration {
+// observe records that id is present, and returns how long it has been.
+func (s *ageTracker[K]) observe(id K, now time.Duration) time.Duration {
 	at := first(s.since, id, now)
-	s.met[id] = at
+	s.inPass[id] = at
 	return now - at
 }
 
-// passed ends a pass of the listing.
-func (s *sightings[K]) passed() { s.since, s.met = s.met, map[K]time.Duration{} }
+// endPass ends a pass of the listing.
+func (s *ageTracker[K]) endPass() { s.since, s.inPass = s.inPass, map[K]time.Duration{} }

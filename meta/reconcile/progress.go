@@ -28,9 +28,9 @@ func (a Progress) most(b *Progress) Progress {
 		AtRisk: max(a.AtRisk, b.AtRisk), Lacking: max(a.Lacking, b.Lacking), Homeless: max(a.Homeless, b.Homeless)}
 }
 
-// meet adds a segment to the totals of the current pass. A segment with several lost shards may appear in several
+// addToProgress adds a segment to the totals of the current pass. A segment with several lost shards may appear in several
 // listings, and is counted only in the first.
-func (pl *plan) meet(s *state.Segment, j *judgement, listing layout.DeviceID) {
+func (pl *plan) addToProgress(s *state.Segment, j *segmentHealth, listing layout.DeviceID) {
 	r := &pl.p.rebuilds
 	if pl.firstListing(s) != listing {
 		return
@@ -48,7 +48,7 @@ func (pl *plan) meet(s *state.Segment, j *judgement, listing layout.DeviceID) {
 	if j.lost != 0 && j.spare <= 0 {
 		r.pass.AtRisk++
 	}
-	if !j.possible(s) {
+	if !j.recoverable(s) {
 		r.pass.Lacking++
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"strake/meta/state"
 )
 
-// racks is what the last survey found of a cell's zones and racks. Its methods say which shards
+// racks is what the last full scan found of a cell's zones and racks. Its methods say which shards
 // should move so that their segments survive the loss of one; see package topology.
 type racks struct {
 	devices []placement.Device      // that are not dead

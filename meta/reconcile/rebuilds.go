@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// dangers is the number of priority levels in the rebuild queue. Segments are ordered by how many more shards
-	// they can lose. Those whose shards only move come last.
-	dangers = layout.MaxParity + 2
-	// misses limits how many segments of one level a plan tries without starting a task.
-	misses = 64
+	// priorityLevels is the number of priority levels in the rebuild queue. Segments are ordered by how many more shards
+	// they can lose. Level 0 is served first. Segments whose shards only move come last.
+	priorityLevels = layout.MaxParity + 2
+	// maxSkipped limits how many segments of one level a plan tries without starting a task.
+	maxSkipped = 64
 )
 
 // Rebuilds reports whether a rebuild or move of the segment is in flight.
@@ -26,7 +26,7 @@ func (p *Planner) Rebuilds(id layout.SegmentID) bool {
 
 // Recall reports whether a rebuild in flight should be canceled, because its segment has become urgent or its target
 // is down. A hung rebuild would otherwise block the segment until the call times out. The cancellation neither counts
-// as a failure nor resets earlier ones. After Done, the segment is queued again at its level of danger.
+// as a failure nor resets earlier ones. After Done, the segment is queued again at its priority level.
 func (p *Planner) Recall(view *state.View, t Rebuild, now time.Duration) bool {
 	pl := plan{p: p, view: view, now: now}
 	if view.Serves(t.Device) && !pl.turnedUrgent(&t) {
@@ -43,13 +43,13 @@ func (pl *plan) turnedUrgent(t *Rebuild) bool {
 	if !ok || t.Urgent {
 		return false
 	}
-	j, _ := pl.judge(&s)
-	return j.urgent(&s) && j.possible(&s)
+	j, _ := pl.healthOf(&s)
+	return j.urgent(&s) && j.recoverable(&s)
 }
 
-// Incomplete notes, before Done reports the task as failed, that it has rebuilt all of its
-// shard that can be decoded. Another device would get no further, so the shard is retried
-// where it is, after the segment's other shards.
+// Incomplete records that a task has rebuilt every part of its shard that can be decoded. Call it before Done reports
+// the task as failed. Another device would get no further, so the shard is retried where it is, after the segment's
+// other shards.
 func (p *Planner) Incomplete(t Rebuild) {
 	was := p.tries[t.key()]
 	was.holes = true
@@ -59,8 +59,8 @@ func (p *Planner) Incomplete(t Rebuild) {
 	p.tries[t.key()] = was
 }
 
-// rebuildFailed classifies a failure. If the shard has just become as complete as it can be, that is progress, and
-// the next shard need not back off.
+// rebuildFailed records whether a failed rebuild has left its shard incomplete. The first incomplete result for a shard
+// counts as progress, so the next shard need not back off.
 func (t *try) rebuildFailed(shard layout.ShardIndex) {
 	switch {
 	case !t.holes:
@@ -70,25 +70,25 @@ func (t *try) rebuildFailed(shard layout.ShardIndex) {
 	}
 }
 
-// giveUps declares devices dead that have been down for too long, alone or with their server. A server that sends
+// declareDeadDevices declares devices dead that have been down for too long, alone or with their server. A server that sends
 // heartbeats again does not count as down, even if it is not marked up yet.
-func (pl *plan) giveUps() {
+func (pl *plan) declareDeadDevices() {
 	for d := range pl.view.AllDevices() {
 		server, _ := pl.view.Server(d.Server)
 		if d.State == state.DeviceDead || (server.Up || pl.heard(server.ID)) && d.State != state.DeviceDown {
 			continue
 		}
-		gone := pl.p.gone.see(d.ID, pl.now)
+		gone := pl.p.down.observe(d.ID, pl.now)
 		if gone >= pl.p.limits.RebuildAfter && (d.State == state.DeviceDown || pl.p.InMaintenance == nil || !pl.p.InMaintenance(pl.view, server.ID)) {
 			pl.add(GiveUp{Device: d.ID, Registered: server.Registered, Gone: gone})
 		}
 	}
-	pl.p.gone.passed()
+	pl.p.down.endPass()
 }
 
 // Gone returns how long a device has been down, and how much time remains until it is declared dead.
 func (p *Planner) Gone(id layout.DeviceID, now time.Duration) (gone, left time.Duration) {
-	if since, ok := p.gone.since[id]; ok {
+	if since, ok := p.down.since[id]; ok {
 		gone = now - since
 	}
 	return gone, max(0, p.limits.RebuildAfter-gone)
@@ -96,12 +96,12 @@ func (p *Planner) Gone(id layout.DeviceID, now time.Duration) (gone, left time.D
 
 // rebuild continues the scan for segments with lost shards, then issues tasks.
 func (pl *plan) rebuild() {
-	pl.inSurvey(pl.noteCeased)
-	pl.scanCeased()
+	pl.onFullScan(pl.recordUnreachable)
+	pl.scanUnreachable()
 	pl.scanLost()
 	b := &builder{pl: pl}
-	for danger := range dangers {
-		b.serve(danger)
+	for priority := range priorityLevels {
+		b.serve(priority)
 	}
 }
 
@@ -111,7 +111,7 @@ type builder struct {
 	anyRack bool // a rebuilt shard may go to a zone or rack that has m others
 }
 
-// placerNow returns a placer that is no older than the last survey.
+// placerNow returns a placer that is no older than the last full scan.
 func (b *builder) placerNow() *placement.Placer {
 	p := b.pl.p
 	if p.stale {
@@ -119,7 +119,7 @@ func (b *builder) placerNow() *placement.Placer {
 		cluster := placement.Of(b.pl.view, up, p.figuresOf)
 		for i, d := range cluster.Devices {
 			if d.State == state.DeviceUp && b.pl.faultyLink(d.Server) {
-				cluster.Devices[i].State = state.DeviceLimping // which makes it the last resort
+				cluster.Devices[i].State = state.DeviceLimping // placement uses such a device only as a last resort
 			}
 		}
 		p.placer, p.stale = p.placer.Renew(cluster), false
@@ -127,45 +127,45 @@ func (b *builder) placerNow() *placement.Placer {
 	return p.placer
 }
 
-// serve issues tasks for one level of danger until a limit is reached.
-func (b *builder) serve(danger int) {
-	missed, waiting := 0, &b.pl.p.rebuilds.waiting
-	waiting.each(danger, func(id layout.SegmentID) bool {
-		if !b.pl.takesRebuild(true) || missed == misses {
+// serve issues tasks for one priority level until a limit is reached.
+func (b *builder) serve(priority int) {
+	skipped, waiting := 0, &b.pl.p.rebuilds.waiting
+	waiting.each(priority, func(id layout.SegmentID) bool {
+		if !b.pl.takesRebuild(true) || skipped == maxSkipped {
 			return false
 		}
-		if s, j, ok := b.waits(id); !ok {
+		if s, j, ok := b.eligible(id); !ok {
 			waiting.drop(id)
-		} else if now := j.danger(); now > danger {
+		} else if now := j.priority(); now > priority {
 			waiting.put(id, now) // a server came back: others go first
 		} else if b.task(&s, &j) {
 			waiting.drop(id)
 		} else {
-			missed++
+			skipped++
 		}
 		return true
 	})
 }
 
-// waits returns a segment and its health, and whether it still belongs in the queue.
-func (b *builder) waits(id layout.SegmentID) (s state.Segment, j judgement, ok bool) {
+// eligible returns a segment and its health, and whether it still belongs in the queue.
+func (b *builder) eligible(id layout.SegmentID) (s state.Segment, j segmentHealth, ok bool) {
 	s, ok = b.pl.view.Segment(id)
 	if !ok || b.pl.waits(key{kindRebuild, uint64(id)}) {
 		return s, j, false
 	}
-	j, ok = b.pl.judge(&s)
-	return s, j, ok && j.possible(&s)
+	j, ok = b.pl.healthOf(&s)
+	return s, j, ok && j.recoverable(&s)
 }
 
 // task issues the task for a segment. It returns false if the segment must wait for a free slot.
-func (b *builder) task(s *state.Segment, j *judgement) bool {
+func (b *builder) task(s *state.Segment, j *segmentHealth) bool {
 	t := Rebuild{Segment: s.ID, Spare: j.spare, Urgent: j.urgent(s)}
 	if !b.pl.takesRebuild(t.Urgent) {
 		return false
 	}
 	if !b.choose(&t, s, j) {
 		v, _ := b.pl.view.Volume(s.Volume)
-		if j.lost != 0 || !v.HasFormerGeometry(s) { // Otherwise its rewrite empties the draining device.
+		if j.lost != 0 || !v.HasFormerGeometry(s) { // Otherwise the rewrite to the new geometry empties the draining device.
 			b.pl.p.rebuilds.pass.Homeless++
 		}
 		return true
@@ -177,7 +177,7 @@ func (b *builder) task(s *state.Segment, j *judgement) bool {
 
 // taskInAnyRack rebuilds a shard although the servers of the rack that should get it are busy. Redundancy
 // comes first, and the shard is moved there later.
-func (b *builder) taskInAnyRack(s *state.Segment, j *judgement) bool {
+func (b *builder) taskInAnyRack(s *state.Segment, j *segmentHealth) bool {
 	v, _ := b.pl.view.Volume(s.Volume)
 	if goal := b.pl.p.racks.goalOf(v.Tier, s.Geometry); goal.Apart == goal.Capped { // No cap has narrowed the choice.
 		return false
@@ -188,7 +188,7 @@ func (b *builder) taskInAnyRack(s *state.Segment, j *judgement) bool {
 // choose decides which shard to rebuild and where. It takes the first shard that can be placed. After two failures it
 // starts with the next shard, whose repair may be what this one needs. Shards that cannot be completed delay neither
 // the other lost ones nor a drain.
-func (b *builder) choose(t *Rebuild, s *state.Segment, j *judgement) bool {
+func (b *builder) choose(t *Rebuild, s *state.Segment, j *segmentHealth) bool {
 	was := b.pl.p.tries[t.key()]
 	all := cmp.Or(j.lost&^was.incomplete, j.moving) | j.lost
 	var preferred layout.Mask
@@ -210,19 +210,19 @@ func (b *builder) choose(t *Rebuild, s *state.Segment, j *judgement) bool {
 // place decides where a shard is rebuilt. A shard that is marked lost on a working device is repaired in place. If
 // that fails, it is rebuilt on another device. If there is none, it stays on its device under a new generation,
 // because the device may have lost all trace of the old one.
-func (b *builder) place(t *Rebuild, s *state.Segment, j *judgement) bool {
+func (b *builder) place(t *Rebuild, s *state.Segment, j *segmentHealth) bool {
 	failures := b.pl.failures(*t)
-	home := j.doubtful.Has(t.Shard)
+	canStayOnDevice := j.lostButReachable.Has(t.Shard)
 	device, other := layout.DeviceID(0), false
 	old, _ := b.pl.view.Device(t.Old.Device)
 	incomplete := b.pl.p.tries[t.key()].incomplete.Has(t.Shard)
-	if !home || !incomplete && failures%2 != 0 || incomplete && old.State == state.DeviceDraining {
+	if !canStayOnDevice || !incomplete && failures%2 != 0 || incomplete && old.State == state.DeviceDraining {
 		device, other = b.elsewhere(t, s, failures)
 	}
 	switch {
 	case other:
 		t.Device = device
-	case home:
+	case canStayOnDevice:
 		t.InPlace, t.Device = incomplete || failures%2 == 0, t.Old.Device
 	default:
 		return false
@@ -275,7 +275,7 @@ func (b *builder) substitution(s *state.Segment, t *Rebuild) placement.Substitut
 			continue
 		}
 		d, _ := b.pl.view.Device(p.Device)
-		// Shards that a moved drive has put on one server must not leave this one without a place.
+		// Moving a drive can put two shards on one server. Only one of them is listed, or placement would find no device.
 		if single || !slices.ContainsFunc(req.Others, b.livesOn(d.Server)) {
 			req.Others = append(req.Others, p.Device)
 		}
@@ -287,15 +287,15 @@ func (b *builder) substitution(s *state.Segment, t *Rebuild) placement.Substitut
 }
 
 // sources returns the shards that can be read, intact ones first.
-func (pl *plan) sources(s *state.Segment, j *judgement, t *Rebuild) (list []Source) {
-	for _, from := range []layout.Mask{j.readable, j.doubtful} {
+func (pl *plan) sources(s *state.Segment, j *segmentHealth, t *Rebuild) (list []Source) {
+	for _, from := range []layout.Mask{j.readable, j.lostButReachable} {
 		for m := from; m != 0; m &= m - 1 {
 			i, _ := m.Nth(0)
 			if t.Device == t.Old.Device && i == t.Shard {
 				continue // this shard is being repaired, or replaced by one rebuilt from the others
 			}
 			d, _ := pl.view.Device(s.Placements[i].Device)
-			list = append(list, Source{Doubtful: j.doubtful.Has(i), Shard: Shard{Index: i, Server: d.Server, Placement: s.Placements[i]}})
+			list = append(list, Source{Doubtful: j.lostButReachable.Has(i), Shard: Shard{Index: i, Server: d.Server, Placement: s.Placements[i]}})
 		}
 	}
 	return list

@@ -13,13 +13,13 @@ func (pl *plan) giveBacks() {
 	page, more := pl.view.Allocated(pl.p.allocatedAfter, pl.p.limits.Scan)
 	for _, s := range page {
 		pl.p.allocatedAfter = s.ID
-		if pl.p.allocated.see(s.ID, pl.now) >= pl.p.limits.CreateWithin {
+		if pl.p.allocated.observe(s.ID, pl.now) >= pl.p.limits.CreateWithin {
 			pl.add(GiveBack{Segment: s.ID})
 		}
 	}
 	if !more {
 		pl.p.allocatedAfter = 0
-		pl.p.allocated.passed()
+		pl.p.allocated.endPass()
 	}
 }
 
@@ -123,7 +123,7 @@ func (pl *plan) othersGone(s *state.Segment, but []Shard) bool {
 			continue
 		}
 		d, _ := pl.view.Device(place.Device)
-		since, gone := pl.p.gone.since[place.Device]
+		since, gone := pl.p.down.since[place.Device]
 		if d.State != state.DeviceDead && !(gone && pl.now-since >= after) {
 			return false
 		}

@@ -13,9 +13,9 @@ func claimOf(t *Rebuild) rebuildslots.Claim {
 	return c
 }
 
-// rivals returns the rebuilds that a new one competes with. An urgent one waits only for urgent
-// ones: the others may rest beside a latency target for a long time.
-func (p *Planner) rivals(urgent bool) *rebuildslots.Table {
+// slotsFor returns the slots that a new rebuild competes for. An urgent one waits only for urgent
+// ones: the others may be throttled for a long time to protect a latency target.
+func (p *Planner) slotsFor(urgent bool) *rebuildslots.Table {
 	if urgent {
 		return p.urgentSlots
 	}
@@ -24,21 +24,21 @@ func (p *Planner) rivals(urgent bool) *rebuildslots.Table {
 
 // takesRebuild reports whether the plan and the cell have room for another rebuild.
 func (pl *plan) takesRebuild(urgent bool) bool {
-	return !pl.complete() && pl.p.rivals(urgent).Total() < pl.p.limits.Rebuild
+	return !pl.complete() && pl.p.slotsFor(urgent).Total() < pl.p.limits.Rebuild
 }
 
-// startRebuild hands out a task if its server and devices have free slots, and reports whether it did.
+// startRebuild issues a task if its server and devices have free slots, and reports whether it did.
 // The caller has checked takesRebuild, and that the segment's task does not wait.
 func (pl *plan) startRebuild(t Rebuild) bool {
 	claim := claimOf(&t)
-	if !pl.p.rivals(t.Urgent).Fits(claim) {
+	if !pl.p.slotsFor(t.Urgent).Fits(claim) {
 		return false
 	}
 	pl.p.slots.Add(claim)
 	if t.Urgent {
 		pl.p.urgentSlots.Add(claim)
 	}
-	pl.handOut(t)
+	pl.issue(t)
 	return true
 }
 

@@ -19,17 +19,17 @@ const spreadPause = 2 * time.Second
 // segment, as happens when a drive is moved. A pass over the devices runs when their
 // arrangement changes, and again for as long as it finds any.
 type spreading struct {
-	seen   []seat        // the arrangement at the last plan
+	seen   []location    // the arrangement at the last plan
 	due    bool          // another pass is needed
 	notYet time.Duration // the earliest time for it
 
-	device      layout.DeviceID // where the current pass continues; 0: none is running
+	device      layout.DeviceID // where the current pass continues; 0 means that none is running
 	after       layout.SegmentID
 	found, last int // shards, in the current and in the last complete pass
 }
 
-// seat is where a device is.
-type seat struct {
+// location is where a device is.
+type location struct {
 	device  layout.DeviceID
 	server  layout.ServerID
 	host    string
@@ -43,15 +43,15 @@ func (p *Planner) Crowded() int { return max(p.spreading.last, p.spreading.found
 // spreader is the part of a plan that separates such shards.
 type spreader struct {
 	builder
-	seats          []seat // of the devices that are not dead, by id
-	hosts, servers int    // that have such a device
+	locations      []location // of the devices that are not dead, by id
+	hosts, servers int        // that have such a device
 }
 
 // spread continues the pass by at most Scan records.
 func (pl *plan) spread() {
 	s, sp := &pl.p.spreading, pl.newSpreader()
-	if !slices.Equal(s.seen, sp.seats) {
-		s.seen, s.due, s.notYet = sp.seats, true, 0
+	if !slices.Equal(s.seen, sp.locations) {
+		s.seen, s.due, s.notYet = sp.locations, true, 0
 	}
 	if s.device == 0 {
 		if !s.due || pl.now < s.notYet {
@@ -84,39 +84,39 @@ func (pl *plan) spread() {
 
 func (pl *plan) newSpreader() *spreader {
 	_, devices := pl.view.FleetSize()
-	sp := &spreader{builder: builder{pl: pl}, seats: make([]seat, 0, devices)}
+	sp := &spreader{builder: builder{pl: pl}, locations: make([]location, 0, devices)}
 	hosts, servers := map[string]bool{}, map[layout.ServerID]bool{}
 	for d := range pl.view.AllDevices() {
 		if d.State == state.DeviceDead {
 			continue
 		}
 		srv, _ := pl.view.Server(d.Server)
-		at := seat{device: d.ID, server: srv.ID, host: layout.CleanDomain(srv.Domain), answers: pl.answers(&d)}
+		at := location{device: d.ID, server: srv.ID, host: layout.CleanDomain(srv.Domain), answers: pl.answers(&d)}
 		if at.host == "" {
 			at.host = fmt.Sprint("/", srv.ID)
 		}
-		sp.seats = append(sp.seats, at)
+		sp.locations = append(sp.locations, at)
 		hosts[at.host], servers[at.server] = true, true
 	}
 	sp.hosts, sp.servers = len(hosts), len(servers)
 	return sp
 }
 
-func (sp *spreader) seatOf(id layout.DeviceID) (seat, bool) {
-	i, ok := slices.BinarySearchFunc(sp.seats, id, func(s seat, id layout.DeviceID) int { return cmp.Compare(s.device, id) })
+func (sp *spreader) locationOf(id layout.DeviceID) (location, bool) {
+	i, ok := slices.BinarySearchFunc(sp.locations, id, func(s location, id layout.DeviceID) int { return cmp.Compare(s.device, id) })
 	if !ok {
-		return seat{}, false
+		return location{}, false
 	}
-	return sp.seats[i], true
+	return sp.locations[i], true
 }
 
-// nextShared is the next device that has one with a lower id on its host; 0: there is none.
+// nextShared returns the next device that shares its host with a device of a lower id, or 0 if there is none.
 func (sp *spreader) nextShared(after layout.DeviceID) layout.DeviceID {
 	if servers, _ := sp.pl.view.FleetSize(); servers == 1 {
 		return 0 // its devices are the failure domains
 	}
 	taken := map[string]bool{}
-	for _, at := range sp.seats {
+	for _, at := range sp.locations {
 		if at.device > after && taken[at.host] {
 			return at.device
 		}
@@ -126,7 +126,7 @@ func (sp *spreader) nextShared(after layout.DeviceID) layout.DeviceID {
 }
 
 // together reports whether two devices are too close for shards of one segment.
-func (sp *spreader) together(s *state.Segment, a, b seat) bool {
+func (sp *spreader) together(s *state.Segment, a, b location) bool {
 	return a.server == b.server || a.host == b.host && sp.hosts >= s.Geometry.Shards() && !sp.sharesHostsForRacks(s)
 }
 
@@ -140,37 +140,37 @@ func (sp *spreader) sharesHostsForRacks(s *state.Segment) bool {
 // crowds reports whether a segment's shard on a device is too close to one on a device with
 // a lower id. Of each such pair only one has to move.
 func (sp *spreader) crowds(s *state.Segment, id layout.DeviceID) bool {
-	own, ok := sp.seatOf(id)
+	own, ok := sp.locationOf(id)
 	return ok && slices.ContainsFunc(s.Placements, func(p state.Placement) bool {
-		other, ok := sp.seatOf(p.Device)
+		other, ok := sp.locationOf(p.Device)
 		return ok && other.device < id && sp.together(s, own, other)
 	}) && sp.pl.view.Needed(s)
 }
 
-// move hands out the move of a shard, if its segment is whole and there is a place for it.
+// move issues the move of a shard, if its segment is whole and there is a place for it.
 func (sp *spreader) move(s *state.Segment, from layout.DeviceID) {
 	pl := sp.pl
 	if s.State != state.Finalized || sp.servers < s.Geometry.Shards() || pl.full(kindRebuild) || pl.waits(key{kindRebuild, uint64(s.ID)}) {
 		return
 	}
-	j, needs := pl.judge(s)
+	j, needs := pl.healthOf(s)
 	if needs || j.spare < int(s.Geometry.M) {
 		return
 	}
 	at := layout.ShardIndex(slices.IndexFunc(s.Placements, func(p state.Placement) bool { return p.Device == from }))
 	t := Rebuild{Segment: s.ID, Shard: at, Old: s.Placements[at], Spare: j.spare, Move: true}
 	req := sp.substitution(s, &t)
-	var held []seat // one for each place that has a shard
+	var held []location // one for each place that has a shard
 	req.Others = nil
 	for _, p := range s.Placements {
-		own, _ := sp.seatOf(p.Device)
-		if !slices.ContainsFunc(held, func(o seat) bool { return sp.together(s, own, o) }) {
+		own, _ := sp.locationOf(p.Device)
+		if !slices.ContainsFunc(held, func(o location) bool { return sp.together(s, own, o) }) {
 			held, req.Others = append(held, own), append(req.Others, own.device)
 		}
 	}
 	exposes := pl.p.racks.exposing(s, from)
-	for _, other := range sp.seats {
-		if exposes(other.device) || slices.ContainsFunc(held, func(o seat) bool { return sp.together(s, other, o) }) {
+	for _, other := range sp.locations {
+		if exposes(other.device) || slices.ContainsFunc(held, func(o location) bool { return sp.together(s, other, o) }) {
 			req.AvoidDevices = append(req.AvoidDevices, other.device)
 		}
 	}
@@ -178,7 +178,7 @@ func (sp *spreader) move(s *state.Segment, from layout.DeviceID) {
 	if err != nil {
 		return
 	}
-	target, _ := sp.seatOf(device)
+	target, _ := sp.locationOf(device)
 	t.Device, t.Server = device, target.server
 	t.Sources = pl.sources(s, &j, &t)
 	pl.startRebuild(t) // If no slot is free, the next pass finds the segment again.

@@ -47,16 +47,16 @@ func TestALargeCellIsSurveyedAfterAPauseOrAChange(t *testing.T) {
 // Each lost device has other sources. Rebuilding one after another would leave most of them idle.
 func TestLostDevicesAreRebuiltTogether(t *testing.T) {
 	limits := DefaultLimits()
-	limits.Rebuild, limits.PerTarget = 2*turn, 2*turn
+	limits.Rebuild, limits.PerTarget = 2*scanBatch, 2*scanBatch
 	w := newWorld(t, limits, 7)
-	w.stored(4*turn, func(i int) []layout.DeviceID { return []layout.DeviceID{layout.DeviceID(1 + i%2), 3, 4} })
+	w.stored(4*scanBatch, func(i int) []layout.DeviceID { return []layout.DeviceID{layout.DeviceID(1 + i%2), 3, 4} })
 	w.dies(1)
 	w.dies(2)
 	from := map[layout.DeviceID]int{}
 	for _, r := range w.rebuilds(3, 4, 5, 6, 7) {
 		from[r.Old.Device]++
 	}
-	if from[1] != turn || from[2] != turn {
-		t.Errorf("rebuilds by lost device: %v, want %d of each", from, turn)
+	if from[1] != scanBatch || from[2] != scanBatch {
+		t.Errorf("rebuilds by lost device: %v, want %d of each", from, scanBatch)
 	}
 }

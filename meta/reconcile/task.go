@@ -121,7 +121,7 @@ type Rebuild struct {
 	Device  layout.DeviceID // the target; with InPlace, the current device
 	Server  layout.ServerID // the target's server, which does the work
 	Spare   int             // shards that the segment can still lose; negative if too few are left
-	Urgent  bool            // a shard is lost, and the segment is in danger: see Urgent
+	Urgent  bool            // a shard is lost, and the segment has little redundancy left; see Urgent
 	Move    bool            // the shard is not lost; it moves for a drain or a rebalance
 	Balance bool            // the move is for a rebalance
 	Bytes   int64           // with Balance: the most bytes that the shard may hold

@@ -106,7 +106,7 @@ func (pl *plan) moveToTiers() {
 // startTierPass begins a pass if one is due, and reports whether one is running.
 func (pl *plan) startTierPass() bool {
 	t := &pl.p.tiering
-	pl.inSurvey(pl.noteWarm)
+	pl.onFullScan(pl.noteWarm)
 	switch {
 	case len(t.warm) == 0 && !pl.spreadsOverRacks(): // no shard has anywhere else to go
 		*t = tiering{}
@@ -154,7 +154,7 @@ func (b *builder) moveIntoPlace(s *state.Segment, shards layout.Mask, forRacks b
 	if pl.full(kindRebuild) {
 		return false
 	}
-	j, needs := pl.judge(s)
+	j, needs := pl.healthOf(s)
 	if s.State != state.Finalized || needs || j.spare < int(s.Geometry.M) || pl.waits(key{kindRebuild, uint64(s.ID)}) {
 		return true
 	}

@@ -15,7 +15,7 @@ func (pl *plan) recoveries() {
 	for _, v := range page {
 		up := pl.upServers()
 		pl.p.orphanedAfter = v.ID
-		if age := pl.p.orphaned.see(v.ID, pl.now); age < pl.p.limits.RecoverAfter || len(up) == 0 {
+		if age := pl.p.orphaned.observe(v.ID, pl.now); age < pl.p.limits.RecoverAfter || len(up) == 0 {
 			continue
 		}
 		t := Recover{Volume: v.ID, Reason: reason(&v)}
@@ -24,7 +24,7 @@ func (pl *plan) recoveries() {
 	}
 	if !more {
 		pl.p.orphanedAfter = 0
-		pl.p.orphaned.passed()
+		pl.p.orphaned.endPass()
 	}
 }
 
@@ -83,7 +83,7 @@ func (p *Planner) SetPurgeAfter(keep time.Duration) { p.limits.PurgeAfter = keep
 // expired reports whether a removed volume has been kept long enough: by this leader's
 // own count, or since the time of its removal, which outlasts leaders.
 func (pl *plan) expired(v *state.Volume) bool {
-	seen, keep := pl.p.removed.see(v.ID, pl.now), pl.p.limits.PurgeAfter
+	seen, keep := pl.p.removed.observe(v.ID, pl.now), pl.p.limits.PurgeAfter
 	removed := time.Duration(v.RemovedAtUnix+1) * time.Second // it was rounded down
 	return seen >= keep || v.RemovedAtUnix != 0 && pl.p.began != 0 && seen >= keep/clockSettles && pl.p.began+pl.now-removed >= keep
 }
@@ -99,7 +99,7 @@ func (pl *plan) purges() {
 	}
 	if !more {
 		pl.p.removedAfter = ""
-		pl.p.removed.passed()
+		pl.p.removed.endPass()
 	}
 }
 

@@ -65,7 +65,7 @@ type Options struct {
 	Superseded func(witness string)
 	// Resign, if set, is called when this leader's network link is faulty. It must not block.
 	Resign func()
-	// Since returns the version of a command; nil: state.Since.
+	// Since returns the version of a command; nil means state.Since.
 	Since func(state.Command) uint32
 	// ShardLength is the shard length of a new cell, in bytes.
 	ShardLength int64
@@ -78,9 +78,9 @@ type Options struct {
 	RenewExpired bool
 
 	// The simulator sets the rest.
-	Runtime    task.Runtime                                        // nil: task.Real
+	Runtime    task.Runtime                                        // nil means task.Real
 	Dial       func(addr string) (grpc.ClientConnInterface, error) // replaces Pool
-	MinGarbage uint64                                              // bytes of garbage that make an idle volume worth collecting; 0: 8 MiB
+	MinGarbage uint64                                              // bytes of garbage that make an idle volume worth collecting; 0 means 8 MiB
 }
 
 // Server answers the metadata API. It is safe for concurrent use.

@@ -84,7 +84,7 @@ type Command interface {
 type FormCell struct {
 	ID          CommandID          `cbor:"1,keyasint,omitempty"`
 	Cell        layout.CellID      `cbor:"2,keyasint"`
-	ShardLength layout.ShardOffset `cbor:"3,keyasint,omitempty"` // 0: layout.DefaultShardLength
+	ShardLength layout.ShardOffset `cbor:"3,keyasint,omitempty"` // 0 means layout.DefaultShardLength
 	// Version is the version that the state starts with. If it is 0, the state starts with the oldest.
 	Version uint32 `cbor:"4,keyasint,omitempty" since:"12"`
 }

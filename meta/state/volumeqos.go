@@ -11,7 +11,7 @@ import (
 // SetVolumeQoS changes the default class and the rate limit of a volume and its snapshots.
 type SetVolumeQoS struct {
 	Volume     VolumeRef    `cbor:"2,keyasint,omitempty" since:"10"`
-	Class      layout.Class `cbor:"3,keyasint,omitempty" since:"10"` // 0: unchanged
+	Class      layout.Class `cbor:"3,keyasint,omitempty" since:"10"` // 0 means unchanged
 	SetBytes   bool         `cbor:"4,keyasint,omitempty" since:"10"`
 	LimitBytes int64        `cbor:"5,keyasint,omitempty" since:"10"`
 	SetOps     bool         `cbor:"6,keyasint,omitempty" since:"10"`

@@ -41,7 +41,7 @@ type check struct {
 // directory is one directory of the request.
 type directory struct {
 	*pb.FoundDevice
-	device  state.Device // ID 0: the cell does not know it
+	device  state.Device // ID 0 means that the cell does not know it
 	owner   layout.UUID  // its server: by the state, or else by its superblock
 	refusal error
 }

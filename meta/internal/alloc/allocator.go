@@ -147,7 +147,7 @@ type allocation struct {
 	failed      map[layout.DeviceID]error              // devices that could not create a shard, with the reason
 	refused     map[layout.DeviceID]layout.ShardOffset // the shortest shard for which each device had no space
 	again       bool                                   // the last attempt failed because of devices, so another may succeed
-	leftLate    bool                                   // an attempt has given up on a server that was late
+	avoidedLate bool                                   // an attempt has excluded a server that was late
 	copies      bool                                   // for a compaction: the chunk servers treat them as the data segments that they become
 	anyGeometry bool                                   // the writer follows a change of the geometry
 	wide        bool                                   // the writer keeps several segments open
@@ -218,13 +218,13 @@ func (a *allocation) record(ctx context.Context) ([]layout.SegmentID, error) {
 		v.Geometry = v.LeasedGeometry()
 	}
 	cmd := a.cmd
-	if cmd.Placed, err = a.chooseWhenHeard(ctx, &v); err != nil {
+	if cmd.Placed, err = a.chooseAfterHeartbeats(ctx, &v); err != nil {
 		if len(a.failed) > 0 {
 			return nil, a.refusal() // the devices that failed are why there are too few
 		}
 		return nil, err
 	}
-	cmd.ShardLength = min(cmd.ShardLength, a.leastLength(v.Geometry, v.Geometry.K))
+	cmd.ShardLength = min(cmd.ShardLength, a.minLength(v.Geometry, v.Geometry.K))
 	result, err := a.store.Propose(ctx, cmd)
 	if now, _ := a.store.View().Volume(v.ID); now.Tier != v.Tier && a.Misplaced != nil {
 		a.Misplaced()
@@ -263,7 +263,7 @@ func (a *allocation) create(ctx context.Context, view *state.View, ids []layout.
 func (a *allocation) note(f fleet.Failure) {
 	id := f.Placement.Device
 	if kind := errs.KindOf(f.Err); !f.Answered && (kind == errs.Canceled || kind == errs.Deadline) {
-		a.leaveLate(f.Server)
+		a.avoidLateServer(f.Server)
 		if kind == errs.Canceled { // It has not had its whole timeout, so it may still be the last resort.
 			return
 		}

@@ -16,7 +16,7 @@ import (
 // purpose for which the shards are created.
 func (a *allocation) placeOne(t *tierPlacer, view *state.View, req *placement.Request, source placement.Source) (p state.PlacedSegment, err error) {
 	shorter := *req
-	devices, geometry, asDataErr := t.placer.PlaceShorter(&shorter, a.leastLength(req.Geometry, req.Geometry.K), source)
+	devices, geometry, asDataErr := t.placer.PlaceShorter(&shorter, a.minLength(req.Geometry, req.Geometry.K), source)
 	asData := state.PlacedSegment{Devices: devices, Geometry: geometry, ShardLength: shorter.ShardLength}
 	availableK := req.Geometry.K
 	if asDataErr != nil || geometry.K < availableK {
@@ -27,7 +27,7 @@ func (a *allocation) placeOne(t *tierPlacer, view *state.View, req *placement.Re
 		if attempt.Floor != backpressure.DataFloor {
 			p, err = a.placeAbove(attempt, t, view, *req, source)
 		}
-		if err == nil && (p.Geometry.K < attempt.LeastK || p.ShardLength < a.leastLength(req.Geometry, p.Geometry.K)) {
+		if err == nil && (p.Geometry.K < attempt.LeastK || p.ShardLength < a.minLength(req.Geometry, p.Geometry.K)) {
 			err = a.errNarrow(req.Geometry)
 		}
 		if err == nil {
@@ -62,7 +62,7 @@ func (a *allocation) placeAbove(attempt govern.Attempt, t *tierPlacer, view *sta
 		d.Other += attempt.Bytes(d.Total) - min(attempt.Bytes(d.Total), attempt.Purpose.Kept(d.Total))
 	}
 	req.Purpose, req.Hopeful = attempt.Purpose, attempt.Hopeful
-	least := max(min(req.ShardLength, a.grant.Least), a.leastLength(req.Geometry, req.Geometry.K))
+	least := max(min(req.ShardLength, a.grant.Least), a.minLength(req.Geometry, req.Geometry.K))
 	p.ShardLength = req.ShardLength
 	if attempt.Hopeful {
 		p.ShardLength = least
@@ -73,8 +73,8 @@ func (a *allocation) placeAbove(attempt govern.Attempt, t *tierPlacer, view *sta
 		p.Devices, p.Geometry, err = t.deep.Place(req, source)
 		lacksRoom := errs.KindOf(err) == errs.NoSpace || err == nil && p.Geometry.K < attempt.LeastK
 		switch {
-		case !lacksRoom && err == nil && p.ShardLength < a.leastLength(req.Geometry, p.Geometry.K):
-			least = a.leastLength(req.Geometry, p.Geometry.K)
+		case !lacksRoom && err == nil && p.ShardLength < a.minLength(req.Geometry, p.Geometry.K):
+			least = a.minLength(req.Geometry, p.Geometry.K)
 			p.ShardLength = least
 		case lacksRoom && p.ShardLength > least:
 			p.ShardLength = max(backpressure.WholeBlocks(int64(p.ShardLength/2)), least)
@@ -86,8 +86,8 @@ func (a *allocation) placeAbove(attempt govern.Attempt, t *tierPlacer, view *sta
 	}
 }
 
-// leastLength returns the shortest shard that serves the caller in a segment of k data shards.
-func (a *allocation) leastLength(g layout.Geometry, k uint8) layout.ShardOffset {
+// minLength returns the shortest shard that serves the caller in a segment of k data shards.
+func (a *allocation) minLength(g layout.Geometry, k uint8) layout.ShardOffset {
 	asked := layout.ShardOffset(layout.Blocks(int64(a.cmd.ShardLength)).Bytes())
 	switch {
 	case a.urgent: // Stripes that fail over move all at once, or not at all (I4 of package backpressure).

@@ -13,18 +13,18 @@ import (
 	"strake/meta/state"
 )
 
-// chooseWhenHeard is like choose, but waits as long as servers whose first heartbeat has not arrived
+// chooseAfterHeartbeats is like choose, but waits as long as servers whose first heartbeat has not arrived
 // could improve the result.
-func (a *allocation) chooseWhenHeard(ctx context.Context, v *state.Volume) (list []state.PlacedSegment, err error) {
+func (a *allocation) chooseAfterHeartbeats(ctx context.Context, v *state.Volume) (list []state.PlacedSegment, err error) {
 	a.alive.Await(ctx, a.store.View, func(view *state.View) bool {
 		list, err = a.choose(view, v)
-		return lacks(list, err, v)
+		return couldImprove(list, err, v)
 	})
 	return list, err
 }
 
-// lacks reports whether more servers or more space would have given a better placement.
-func lacks(list []state.PlacedSegment, err error, v *state.Volume) bool {
+// couldImprove reports whether more servers or more space would have given a better placement.
+func couldImprove(list []state.PlacedSegment, err error, v *state.Volume) bool {
 	kind := errs.KindOf(err)
 	return kind == errs.Frozen || kind == errs.NoSpace || err == nil && list[0].Geometry.K < v.Geometry.K
 }
@@ -49,7 +49,7 @@ func (a *allocation) choose(view *state.View, v *state.Volume) ([]state.PlacedSe
 	arrived := a.alive.Arrivals()
 	// While a new leader is still receiving first heartbeats, the first few servers must not get all segments.
 	if !t.survey.Due(view, a.store.Runtime.Now().Sub(a.began)) && arrived <= t.arrived+uint64(t.placer.Servers()/8) {
-		if list, err := a.place(t, view, v); !lacks(list, err, v) {
+		if list, err := a.place(t, view, v); !couldImprove(list, err, v) {
 			return list, err
 		}
 	}
@@ -112,7 +112,7 @@ func (a *allocation) request(view *state.View, v *state.Volume, i uint64) placem
 	default:
 		length = min(length, a.grant.Data)
 	}
-	req := placement.Request{Geometry: v.Geometry, Refused: a.refused, ShardLength: max(length, a.leastLength(v.Geometry, v.Geometry.K))}
+	req := placement.Request{Geometry: v.Geometry, Refused: a.refused, ShardLength: max(length, a.minLength(v.Geometry, v.Geometry.K))}
 	for _, id := range a.avoid {
 		req.AvoidServers = append(req.AvoidServers, layout.ServerID(id))
 	}

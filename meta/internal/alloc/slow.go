@@ -10,27 +10,27 @@ import (
 )
 
 const (
-	// mostNarrowing is how many data shards a segment gives up to avoid slow devices.
-	mostNarrowing = 2
+	// maxNarrowing is how many data shards a segment gives up to avoid slow devices.
+	maxNarrowing = 2
 	// sparesAfterLate bounds the spares that avoid a server merely because it was late once. They may be narrower.
 	sparesAfterLate = 2
 )
 
-// waiting says whether this attempt leaves a lone straggler. Only one attempt does, and only if a write waits for it.
+// waiting says whether this attempt abandons a lone straggler. Only one attempt does, and only if a write waits for it.
 func (a *allocation) waiting() fleet.Waiting {
-	if a.grant.Ample && !a.leftLate && a.ahead < uint64(a.cmd.Count) && a.purpose != layout.ForUpkeep {
+	if a.grant.Ample && !a.avoidedLate && a.ahead < uint64(a.cmd.Count) && a.purpose != layout.ForUpkeep {
 		return fleet.LeaveStraggler
 	}
 	return fleet.AwaitAll
 }
 
-// leaveLate makes the next attempts avoid a server that has not answered in time, with all its devices.
-func (a *allocation) leaveLate(server layout.ServerID) {
+// avoidLateServer makes the next attempts avoid a server that has not answered in time, with all its devices.
+func (a *allocation) avoidLateServer(server layout.ServerID) {
 	if !slices.Contains(a.avoid, uint64(server)) {
 		a.store.Log.Info("chunk server is late to create a shard", "server", server, "volume", a.cmd.Volume)
 		a.avoid = slices.Concat([]uint64{uint64(server)}, a.avoid)
 	}
-	a.leftLate = true
+	a.avoidedLate = true
 	for a.ahead > sparesAfterLate && a.cmd.Count > 1 {
 		a.ahead--
 		a.cmd.Count--
@@ -48,7 +48,7 @@ func (a *allocation) placeAvoidingSlow(t *tierPlacer, view *state.View, req plac
 			req.AvoidDevices = append(req.AvoidDevices, d.ID)
 		}
 	}
-	if other, err := a.placeOne(t, view, &req, source); err == nil && other.Geometry.K+mostNarrowing >= req.Geometry.K {
+	if other, err := a.placeOne(t, view, &req, source); err == nil && other.Geometry.K+maxNarrowing >= req.Geometry.K {
 		return other, nil
 	}
 	return p, nil

@@ -75,7 +75,7 @@ const (
 // job is what this term knows of recurring work.
 type job struct {
 	running   bool
-	server    layout.ServerID   // the chunk server that runs it; 0: the leader
+	server    layout.ServerID   // the chunk server that runs it; 0 means the leader
 	level     formatlevel.Level // the newest level that this server supported when the last run started
 	cancel    context.CancelFunc
 	input     string // what the last run started from

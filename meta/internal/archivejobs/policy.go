@@ -44,7 +44,7 @@ type policy struct {
 	ArchivedUnix uint64 `cbor:"13,keyasint,omitempty"` // when the newest archived snapshot was taken
 	Problem      string `cbor:"14,keyasint,omitempty"` // of the last job
 
-	Family layout.VolumeID `cbor:"15,keyasint,omitempty"` // of the volume that it was set for; 0: any
+	Family layout.VolumeID `cbor:"15,keyasint,omitempty"` // of the volume that it was set for; 0 means any
 
 	KeyFile      string        `cbor:"16,keyasint,omitempty" since:"10"` // a path on the chunk servers
 	Uncompressed bool          `cbor:"17,keyasint,omitempty" since:"10"`
@@ -55,7 +55,7 @@ type policy struct {
 	Tags         bool          `cbor:"22,keyasint,omitempty" since:"10"`
 	Checkpoints  bool          `cbor:"23,keyasint,omitempty" since:"10"`
 	VerifyEvery  time.Duration `cbor:"24,keyasint,omitempty" since:"10"`
-	VerifyPPM    uint32        `cbor:"25,keyasint,omitempty" since:"10"` // millionths of the data; 0: all
+	VerifyPPM    uint32        `cbor:"25,keyasint,omitempty" since:"10"` // millionths of the data; 0 means all
 	From         string        `cbor:"26,keyasint,omitempty" since:"10"` // the pattern that it is a copy of
 
 	Wildcard bool `cbor:"29,keyasint,omitempty" since:"10"` // older servers would take a pattern for an orphan

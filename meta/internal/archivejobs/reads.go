@@ -86,7 +86,7 @@ func (c *Controller) recordReads(ctx context.Context) error {
 
 type readChange struct {
 	key   string
-	until uint64 // 0: delete the row
+	until uint64 // 0 deletes the row
 }
 
 // maxReadChanges bounds one update. Later rounds catch up with tags that stay open.

@@ -7,17 +7,17 @@ import (
 	"strake/internal/errs"
 )
 
-// disguised is a denial that has another kind, so that the caller does not learn what exists.
-type disguised struct{ error }
+// maskedDenial is a denial that is reported as another error kind, so that the caller does not learn what exists.
+type maskedDenial struct{ error }
 
-func (d disguised) Unwrap() error { return d.error }
+func (d maskedDenial) Unwrap() error { return d.error }
 
 // AsDenial makes the log record an error as a denial, whatever its kind.
-func AsDenial(err error) error { return disguised{err} }
+func AsDenial(err error) error { return maskedDenial{err} }
 
 func isDenial(failure error) bool {
 	kind := errs.KindOf(failure)
-	return kind == errs.PermissionDenied || kind == errs.Unauthenticated || kind != errs.OK && errors.As(failure, &disguised{})
+	return kind == errs.PermissionDenied || kind == errs.Unauthenticated || kind != errs.OK && errors.As(failure, &maskedDenial{})
 }
 
 // Claimant is what the cell knows about an anonymous caller whose certificate or token was once valid.

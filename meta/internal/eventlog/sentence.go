@@ -8,7 +8,7 @@ import (
 	"strake/meta/state"
 )
 
-// sentences words events for people, with the names of the state after their command.
+// sentences formats events as text. It looks up names in the state as it is after the event's command.
 type sentences struct{ view *state.View }
 
 func (s sentences) volume(id layout.VolumeID) string {

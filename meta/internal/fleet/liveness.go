@@ -42,7 +42,7 @@ type DeviceStats struct {
 	state.DeviceUpdate
 	Other uint64 // bytes on the disk that are neither stored nor reserved
 
-	FileSystem *pb.FileSystem // nil: unknown
+	FileSystem *pb.FileSystem // nil means unknown
 	Fault      string         // why it is down, or cannot create shards
 	Unhashed   uint64         // shards without block hashes
 }
@@ -128,7 +128,7 @@ func (l *Liveness) Restarted(id layout.ServerID) {
 	delete(l.pauses.byServer, id)
 }
 
-// Pausing reports whether a server's heartbeats have lately stopped again and again, unlike those of the others.
+// Pausing reports whether a server's heartbeats have lately stopped repeatedly, unlike those of the others.
 func (l *Liveness) Pausing(id layout.ServerID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -226,14 +226,14 @@ func (l *Liveness) Refusal(id layout.DeviceID) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r, ok := l.refused[id]
-	if !ok || l.rt.Now().Sub(r.at) > keptRefusal {
+	if !ok || l.rt.Now().Sub(r.at) > refusalTTL {
 		return ""
 	}
 	return r.text
 }
 
-// keptRefusal is how long the refusal of an older incarnation is reported.
-const keptRefusal = time.Minute
+// refusalTTL is how long the refusal of an older incarnation is reported.
+const refusalTTL = time.Minute
 
 // Stats returns a device's newest statistics.
 func (l *Liveness) Stats(id layout.DeviceID) (DeviceStats, bool) {

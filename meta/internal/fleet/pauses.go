@@ -17,38 +17,38 @@ const (
 	steadyBelow = 2
 )
 
-// pauses finds the servers whose heartbeats stop again and again, although each pause may be too short to mark them down.
+// pauses finds the servers whose heartbeats stop repeatedly, although each pause may be too short to mark them down.
 // The probes of their devices do not show that, because they leave out the time in which the process does not run.
 type pauses struct {
-	all      fadingCount
+	all      decayingCount
 	byServer map[layout.ServerID]serverPauses
 }
 
 type serverPauses struct {
-	fadingCount
-	standsOut bool
+	decayingCount
+	outlier bool
 }
 
 // add records that one of the cell's servers has ended a pause.
 func (p *pauses) add(id layout.ServerID, servers int, now time.Time) {
 	own := p.byServer[id]
 	count, total := own.at(now)+1, p.all.at(now)+1
-	standsOut := count >= leastPauses && count*float64(servers-1) > pauseFactor*max(total-count, 0)
-	p.byServer[id] = serverPauses{fadingCount{count, now}, standsOut || p.pausing(id, now)}
-	p.all = fadingCount{total, now}
+	outlier := count >= leastPauses && count*float64(servers-1) > pauseFactor*max(total-count, 0)
+	p.byServer[id] = serverPauses{decayingCount{count, now}, outlier || p.pausing(id, now)}
+	p.all = decayingCount{total, now}
 }
 
 func (p *pauses) pausing(id layout.ServerID, now time.Time) bool {
 	own := p.byServer[id]
-	return own.standsOut && own.at(now) >= steadyBelow
+	return own.outlier && own.at(now) >= steadyBelow
 }
 
-// fadingCount is a number of pauses as of some time.
-type fadingCount struct {
+// decayingCount is a number of pauses as of some time.
+type decayingCount struct {
 	count float64
 	asOf  time.Time
 }
 
-func (f fadingCount) at(now time.Time) float64 {
+func (f decayingCount) at(now time.Time) float64 {
 	return f.count * math.Exp2(-now.Sub(f.asOf).Seconds()/pauseHalfLife.Seconds())
 }

@@ -30,7 +30,7 @@ type Prober struct {
 
 	mu      sync.Mutex
 	creates map[layout.DeviceID]refusal // guarded by mu: the last create, if it failed
-	control map[layout.ServerID]refusal // guarded by mu: since when and why probes fail; zero: the last succeeded
+	control map[layout.ServerID]refusal // guarded by mu: since when and why probes fail; zero means that the last succeeded
 }
 
 // NewProber returns a Prober that knows of no failure.

@@ -23,12 +23,12 @@ const (
 	holders table.Table[holder] = "key-holders"
 	// serverKeys has the certificates that servers have used, by place and key ID.
 	serverKeys table.Table[holder] = "server-keys"
-	// creators has the ROLE/NAME and key ID of who made the token that a key was certified with, by key ID.
+	// creators has the ROLE/NAME and key ID of the creator of the token that a key was certified with, by key ID.
 	creators table.Table[[]string] = "key-creators"
 
 	maxHolders = 1 << 16
-	// maxSightings bounds the holders that one update adds, and those that it deletes. Each takes two of its rows.
-	maxSightings = 250
+	// maxUnsaved bounds the holders that one update adds, and those that it deletes. Each takes two of its rows.
+	maxUnsaved = 250
 	// tablesVersion is the first version of the state that has tables.
 	tablesVersion = 9
 	// useInterval is how far the stored time of a holder's last use may lag, in seconds.
@@ -148,18 +148,18 @@ func (s *Service) note(at row, h holder) {
 	}
 	s.seen.Lock()
 	defer s.seen.Unlock()
-	if s.sightings == nil {
-		s.sightings = map[row]holder{}
+	if s.unsaved == nil {
+		s.unsaved = map[row]holder{}
 	}
-	if len(s.sightings) < maxSightings {
-		s.sightings[at] = h
+	if len(s.unsaved) < maxUnsaved {
+		s.unsaved[at] = h
 	}
 }
 
-// saveSightings stores the queued rows, unless that would raise the version of the state.
-func (s *Service) saveSightings(ctx context.Context) error {
+// saveHolders stores the queued rows, unless that would raise the version of the state.
+func (s *Service) saveHolders(ctx context.Context) error {
 	s.seen.Lock()
-	queued := maps.Clone(s.sightings)
+	queued := maps.Clone(s.unsaved)
 	s.seen.Unlock()
 	if len(queued) == 0 || s.Store.View().Version() < tablesVersion {
 		return nil
@@ -179,7 +179,7 @@ func (s *Service) saveSightings(ctx context.Context) error {
 	s.seen.Lock()
 	defer s.seen.Unlock()
 	if err == nil {
-		maps.DeleteFunc(s.sightings, func(at row, h holder) bool { return queued[at].Expires == h.Expires })
+		maps.DeleteFunc(s.unsaved, func(at row, h holder) bool { return queued[at].Expires == h.Expires })
 	}
 	return err
 }
@@ -191,7 +191,7 @@ func makeRoom(tx *consensus.Tx) bool {
 	}
 	deleted := 0
 	for key, h := range holders.All(tx, "") {
-		if h.Expires < time.Now().Unix() && deleted < maxSightings {
+		if h.Expires < time.Now().Unix() && deleted < maxUnsaved {
 			holders.Delete(tx, key)
 			creators.Delete(tx, h.KeyID)
 			deleted++
@@ -226,7 +226,7 @@ func (s *Service) ListHolders(ctx context.Context, r *pb.ListHoldersRequest) (*p
 	if err := certified(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.saveSightings(ctx); err != nil {
+	if err := s.saveHolders(ctx); err != nil {
 		return nil, err
 	}
 	reply := &pb.ListHoldersReply{}
@@ -239,12 +239,12 @@ func (s *Service) ListHolders(ctx context.Context, r *pb.ListHoldersRequest) (*p
 // keepRecords stores what the leader learns about certificates, until ctx ends.
 func (s *Service) keepRecords(ctx context.Context) {
 	visited := map[string]time.Time{}
-	for s.Store.Runtime.Sleep(ctx, upkeepInterval) == nil {
+	for s.Store.Runtime.Sleep(ctx, maintenanceInterval) == nil {
 		s.clients.prune(s.Store.View())
 		s.forgetMappedUsers()
 		if s.Leading() == nil {
 			s.noteMembers(ctx, visited)
-			_ = s.saveSightings(ctx) // the next round retries
+			_ = s.saveHolders(ctx) // the next round retries
 		}
 	}
 }

@@ -35,7 +35,7 @@ const (
 // grant is what a token is good for.
 type grant struct {
 	Roles      uint32   `cbor:"1,keyasint,omitempty"`
-	Name       string   `cbor:"2,keyasint,omitempty"` // empty: the joiner chooses
+	Name       string   `cbor:"2,keyasint,omitempty"` // empty means that the joiner chooses
 	Tenants    []string `cbor:"3,keyasint,omitempty"`
 	Hosts      []string `cbor:"4,keyasint,omitempty"`
 	LifetimeMS uint64   `cbor:"5,keyasint,omitempty"`

@@ -44,7 +44,7 @@ func (s *Service) RevokeCertificates(ctx context.Context, r *pb.RevokeCertificat
 	if err := s.checkRevocable(ctx, subject); err != nil {
 		return nil, err
 	}
-	if err := s.saveSightings(ctx); err != nil { // they decide who sees the name
+	if err := s.saveHolders(ctx); err != nil { // they decide who sees the name
 		return nil, err
 	}
 	err = s.Store.Update(ctx, 0, func(tx *consensus.Tx) error { return putRevocation(tx, subject) })

@@ -61,7 +61,7 @@ func (s *Service) RemoveServer(ctx context.Context, id layout.ServerID, revoke b
 	if s.Policy.Credentials == nil || s.Store.View().Version() < tablesVersion {
 		return r, s.Store.Do(ctx, cmd)
 	}
-	if err := s.saveSightings(ctx); err != nil {
+	if err := s.saveHolders(ctx); err != nil {
 		return nil, err
 	}
 	err := s.Store.Update(ctx, 0, func(tx *consensus.Tx) error {
@@ -93,7 +93,7 @@ func (s *Service) MemberAccess(ctx context.Context, address string) *pb.RemoveMe
 	if s.Policy.Credentials == nil {
 		return r
 	}
-	_ = s.saveSightings(ctx) // an unknown key gets a warning
+	_ = s.saveHolders(ctx) // an unknown key gets a warning
 	var all []place
 	for _, member := range s.members() {
 		all = append(all, memberPlace(member))

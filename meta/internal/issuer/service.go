@@ -23,8 +23,8 @@ import (
 	"strake/proto/trust"
 )
 
-// upkeepInterval is how often a server applies revocations and checks its own files.
-const upkeepInterval = time.Second
+// maintenanceInterval is how often a server applies revocations and checks its own files.
+const maintenanceInterval = time.Second
 
 // Service implements pb.TrustServer, pb.IssuerServer and opspb.AccessServer.
 type Service struct {
@@ -44,9 +44,9 @@ type Service struct {
 	mu    sync.Mutex
 	local map[string]grant // guarded by mu: tokens from before the cell had formed and used TLS
 
-	seen      sync.Mutex
-	sightings map[row]holder    // guarded by seen: rows that are not stored yet
-	recent    map[string]holder // guarded by seen: the holders that this server has seen, by key
+	seen    sync.Mutex
+	unsaved map[row]holder    // guarded by seen: rows that are not stored yet
+	recent  map[string]holder // guarded by seen: the holders that this server has seen, by key
 
 	clients clients
 }
@@ -67,7 +67,7 @@ func (s *Service) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(upkeepInterval):
+		case <-time.After(maintenanceInterval):
 		}
 	}
 }

@@ -36,7 +36,7 @@ import (
 type Config struct {
 	Timing Timing
 	// MinGarbage is how many bytes of garbage a volume without a writer must hold to be
-	// collected; 0: the planner's default.
+	// collected; 0 means the planner's default.
 	MinGarbage uint64
 	// Superseded is called when a chunk server knows a later restore of the cell.
 	Superseded func(witness string)

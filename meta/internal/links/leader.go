@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	// sampleSize is how many of the silent servers the leader calls.
+	// sampleSize is how many of the unresponsive servers the leader calls.
 	sampleSize = 7
-	// checksPerSilence is how often the leader counts the silent servers within the heartbeat timeout.
+	// checksPerSilence is how often the leader counts the unresponsive servers within the heartbeat timeout.
 	checksPerSilence = 6
 )
 
 // resignDelay spaces a server's resignations, in case the other metadata servers are no better off.
 var resignDelay = task.Backoff{First: 10 * time.Second, Max: 10 * time.Minute}
 
-// watchHeartbeats keeps a leader that cannot be reached from taking everything else for dead. When most
+// watchHeartbeats keeps an unreachable leader from declaring all other servers dead. When most
 // heartbeats stop, it stops the leader's timeouts until it knows that its own link is not the cause.
 func (m *Monitor) watchHeartbeats(ctx context.Context) {
 	defer m.cfg.StopTimeouts(false)
@@ -33,7 +33,7 @@ func (m *Monitor) watchHeartbeats(ctx context.Context) {
 	lastOK := time.Now() // when the leader was last known not to be isolated
 	for wait := m.cfg.Silence / 2; task.Real.Sleep(ctx, wait) == nil; wait = m.cfg.Silence / checksPerSilence {
 		view := m.cfg.Store.View()
-		silent := m.silentMajority(view)
+		silent := m.unresponsiveMajority(view)
 		m.cfg.StopTimeouts(silent != nil && !cleared)
 		isolated := silent != nil && m.checkSelf(ctx, view, silent).Isolated()
 		m.cfg.StopTimeouts(isolated)
@@ -42,16 +42,16 @@ func (m *Monitor) watchHeartbeats(ctx context.Context) {
 			lastOK = time.Now()
 		}
 		// Servers need a moment to find a new leader, or one that was paused.
-		lasting := time.Since(lastOK) > m.cfg.Silence*3/2 && m.silentMajority(view) != nil
+		lasting := time.Since(lastOK) > m.cfg.Silence*3/2 && m.unresponsiveMajority(view) != nil
 		m.setIsolated(view, lasting)
-		if lasting || m.unsteady() {
+		if lasting || m.unstable() {
 			m.resign()
 		}
 	}
 }
 
-// silentMajority returns the control addresses of the servers that are about to go down, if they are the majority.
-func (m *Monitor) silentMajority(view *state.View) (silent []string) {
+// unresponsiveMajority returns the control addresses of the servers that are about to go down, if they are the majority.
+func (m *Monitor) unresponsiveMajority(view *state.View) (silent []string) {
 	up := 0
 	for _, srv := range view.Servers() {
 		if !srv.Up {
@@ -68,7 +68,7 @@ func (m *Monitor) silentMajority(view *state.View) (silent []string) {
 	return silent
 }
 
-// checkSelf calls some silent servers, and probes the other metadata servers.
+// checkSelf calls some unresponsive servers, and probes the other metadata servers.
 func (m *Monitor) checkSelf(ctx context.Context, view *state.View, silent []string) verdict.SelfCheck {
 	ctx, cancel := context.WithTimeout(ctx, linkprobe.Timeout)
 	defer cancel()
@@ -133,7 +133,7 @@ func (m *Monitor) resign() {
 	if m.resignations > 0 && time.Since(m.resignedAt) < resignDelay.Delay(m.resignations) {
 		return
 	}
-	m.setbacks = setbacks{}
+	m.disruptions = disruptions{}
 	m.resignations++
 	m.resignedAt = time.Now()
 	m.cfg.Store.Log.Warn("giving up the leadership because other servers cannot reach this one reliably")

@@ -45,7 +45,7 @@ type Monitor struct {
 	isolated bool                       // the leader's own link is dropping the heartbeats
 
 	// These outlast a term.
-	setbacks     setbacks
+	disruptions  disruptions
 	ledUntil     time.Time // the end of this server's last term
 	resignations int
 	resignedAt   time.Time

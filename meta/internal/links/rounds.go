@@ -66,7 +66,7 @@ func (m *Monitor) decide(round verdict.Round, now time.Duration) []verdict.Chang
 		m.updateFaulty(change.Server)
 	}
 	if m.judge.LeaderBroken() {
-		m.setbacks.add(time.Now())
+		m.disruptions.add(time.Now())
 	}
 	return changes
 }

@@ -36,10 +36,10 @@ type backedUpIndex struct {
 }
 
 const (
-	// The segments of the newest leastBackups are always kept. Older backups keep theirs while all that is kept
+	// The segments of the newest minBackups are always kept. Older backups keep theirs while all that is kept
 	// takes less than 1/backupShare of the devices.
-	leastBackups = 3
-	backupShare  = 100
+	minBackups  = 3
+	backupShare = 100
 	// flushTimeout is how long a backup waits for a name server to seal its segments.
 	flushTimeout = 5 * time.Second
 	// backupTries bounds the rounds in which a backup finds that an index has gained segments.
@@ -244,7 +244,7 @@ func oldestKept(view *state.View) (oldest uint64) {
 	}
 	for i, backup := range slices.SortedFunc(maps.Keys(costs), func(a, b uint64) int { return cmp.Compare(b, a) }) {
 		kept += costs[backup]
-		if i >= leastBackups && kept > capacity/backupShare {
+		if i >= minBackups && kept > capacity/backupShare {
 			break
 		}
 		oldest = backup

@@ -8,36 +8,36 @@ import (
 	"strake/meta/state"
 )
 
-// A cache gives way in steps, because the space of what it has evicted takes some seconds to come back.
+// A cache shrinks in steps, because the space of what it has evicted takes some seconds to come back.
 const (
-	// While a writer is refused space, a cache gives up 1/refusedSteps of its data every refusedStep.
+	// While a writer is refused space, a cache evicts 1/refusedSteps of its data every refusedStep.
 	refusedSteps = 16
 	refusedStep  = 2 * time.Second
-	// While its tier is so full that status warns, it gives up the excess every crowdedStep. It then keeps
-	// 1/leastShare of the tier, which is also the smallest step.
+	// While its tier is so full that status warns, it evicts the excess every crowdedStep. It then keeps
+	// 1/minShare of the tier, which is also the smallest step.
 	crowdedStep = 10 * time.Second
-	leastShare  = 100
+	minShare    = 100
 	// freedWithin is how long writers wait after a cache's last step.
 	freedWithin = 20 * time.Second
 	// reportedWithin is how long they wait for a name server to say what its cache holds.
 	reportedWithin = 10 * time.Second
-	// calmAfter is how long a limit outlasts the need for it.
-	calmAfter = 10 * time.Second
+	// releaseAfter is how long a limit outlasts the need for it.
+	releaseAfter = 10 * time.Second
 )
 
-// squeeze is a time in which other data needs a cache's space. The zero value is none.
-type squeeze struct {
+// spacePressure is a period in which other data needs a cache's space. The zero value is none.
+type spacePressure struct {
 	began, neededAt time.Time
 	steppedAt       time.Time // zero until the first step, which sets the fields below
 	first           uint64    // the bytes that the cache had then
 	limit           uint64
 }
 
-func (s *squeeze) limited() bool { return !s.steppedAt.IsZero() }
+func (s *spacePressure) limited() bool { return !s.steppedAt.IsZero() }
 
-// step lowers the limit by so many bytes, but not below least, unless the last step was less than an interval ago. used is 0
-// while the name server has not reported, and then sets no limit.
-func (s *squeeze) step(now time.Time, interval time.Duration, used, by, least uint64) {
+// step lowers the limit by the given number of bytes, but not below least, unless the last step was less than an
+// interval ago. used is 0 while the name server has not reported, and then sets no limit.
+func (s *spacePressure) step(now time.Time, interval time.Duration, used, by, least uint64) {
 	if s.began.IsZero() {
 		s.began = now
 	}
@@ -63,7 +63,7 @@ func (c *Controller) GiveWay(view *state.View, tier layout.Tier, tenant string) 
 		}
 		used := c.Server(v).GetUsedBytes()
 		c.with(v.ID, func(fs *fileSystem) {
-			s := &fs.squeeze
+			s := &fs.spacePressure
 			s.step(now, refusedStep, used, max(s.first, used)/refusedSteps+layout.BlockSize, 0)
 			unreported := !s.limited() && now.Sub(s.began) < reportedWithin && len(view.DataVolumes(v.ID)) > 0
 			wait = wait || unreported || now.Sub(s.steppedAt) < freedWithin
@@ -72,19 +72,19 @@ func (c *Controller) GiveWay(view *state.View, tier layout.Tier, tenant string) 
 	return wait
 }
 
-// cacheLimit returns the size to which a cache that holds so many bytes must shrink, or 0 if it need not.
+// cacheLimit returns the size to which a cache that holds the given number of bytes must shrink, or 0 if it need not.
 func (c *Controller) cacheLimit(view *state.View, v *state.Volume, used uint64) (limit uint64) {
 	now, fill := c.rt.Now(), c.fillOf(view, v.Tier)
 	withoutParity := func(bytes uint64) uint64 { return bytes / uint64(v.Geometry.Shards()) * uint64(v.Geometry.K) }
 	c.with(v.ID, func(fs *fileSystem) {
-		s := &fs.squeeze
+		s := &fs.spacePressure
 		if layout.Warn(fill.room, fill.taken) {
-			least := withoutParity(fill.room / leastShare)
+			least := withoutParity(fill.room / minShare)
 			excess := withoutParity(fill.taken - fill.room/20*17)
 			s.step(now, crowdedStep, used, excess+least, least)
 		}
-		if now.Sub(s.neededAt) > calmAfter {
-			*s = squeeze{}
+		if now.Sub(s.neededAt) > releaseAfter {
+			*s = spacePressure{}
 		}
 		if s.limited() {
 			limit = max(s.limit, 1)

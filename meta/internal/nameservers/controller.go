@@ -60,8 +60,8 @@ type fileSystem struct {
 	stallMovedAt time.Time // when a stalled log last moved its name server
 	witnesses    witnesses
 
-	squeeze  squeeze          // of a cache
-	sealUpTo layout.SegmentID // the last segment that a backup wants sealed
+	spacePressure spacePressure    // of a cache
+	sealUpTo      layout.SegmentID // the last segment that a backup wants sealed
 }
 
 // New returns a Controller. It starts no name server until Run.

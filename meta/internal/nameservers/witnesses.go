@@ -21,12 +21,12 @@ const (
 	// A host is stuck once it has reported for stuckAfter, without a pause of reportGap.
 	stuckAfter = 6 * time.Second
 	reportGap  = 4 * time.Second
-	// forgetAfter is how long a host must be silent to count as served. It exceeds the pause that a move causes.
+	// forgetAfter is how long a host must go without a report to count as served. It exceeds the pause that a move causes.
 	forgetAfter = 15 * time.Second
-	// leastWitnesses is how many stuck hosts move a name server.
-	leastWitnesses = 2
-	maxWitnesses   = 1024 // of one file system
-	maxHostsNamed  = 3
+	// minWitnesses is how many stuck hosts move a name server.
+	minWitnesses  = 2
+	maxWitnesses  = 1024 // of one file system
+	maxHostsNamed = 3
 	// avoidFor is how long a name server stays away from the chunk server that it has left, and status says so.
 	avoidFor = 10 * time.Minute
 
@@ -90,7 +90,7 @@ func (ws *witnesses) stuck(server layout.ServerID, now time.Time) (hosts []strin
 // demandMove reports whether the name server should leave a chunk server.
 func (ws *witnesses) demandMove(server layout.ServerID, now time.Time) bool {
 	waits := func(host string) bool { return now.Before(ws.byHost[host].countsFrom) }
-	return len(slices.DeleteFunc(ws.stuck(server, now), waits)) >= leastWitnesses
+	return len(slices.DeleteFunc(ws.stuck(server, now), waits)) >= minWitnesses
 }
 
 // noteMove charges a move to all hosts that report, including those that are not yet stuck.
@@ -116,7 +116,7 @@ func (c *Controller) describeUnreached(view *state.View, index *state.Volume) (p
 	c.with(index.ID, func(fs *fileSystem) {
 		ws := &fs.witnesses
 		switch stuck := ws.stuck(fs.server, c.rt.Now()); {
-		case len(stuck) >= leastWitnesses:
+		case len(stuck) >= minWitnesses:
 			problem = fmt.Sprintf("file system %s is not served to several hosts: %s"+clientNetworkHint, index.FullName(), noConnection(view, stuck, fs.server))
 		case len(stuck) > 0:
 			warning = fmt.Sprintf("file system %s is not served to one host: %s"+clientNetworkHint, index.FullName(), noConnection(view, stuck, fs.server))

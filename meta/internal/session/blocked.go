@@ -28,7 +28,7 @@ type BlockedWriters struct {
 type Blocked struct {
 	At     time.Time
 	Epoch  layout.Epoch    // of the writer
-	Server layout.ServerID // 0: it waits for a new segment
+	Server layout.ServerID // 0 means that it waits for a new segment
 	Wait   time.Duration
 	Reason string
 }

@@ -26,7 +26,7 @@ const (
 // twentieth of the open segments a minute for the cell, but at least ten. It reads no
 // clock; the caller's must not go back. The zero value is a full budget.
 type MoveBudget struct {
-	cell    *tokenbucket.Bucket // nil: full
+	cell    *tokenbucket.Bucket // nil means full
 	open    int                 // open segments at the last count
 	counted time.Duration
 	volumes map[layout.VolumeID]*tokenbucket.Bucket // a missing bucket is full

@@ -32,7 +32,7 @@ type Table struct {
 
 // device is what is known of the work on one device.
 type device struct {
-	position int // in Table.among; -1: not there
+	position int // in Table.among; -1 means not there
 	usage    map[claimantKey]usage
 }
 
@@ -252,7 +252,7 @@ func (s *Table) left(r state.Reservation) time.Duration {
 // claimant is a class, or one tenant in a class.
 type claimant struct {
 	class  layout.Class
-	tenant layout.TenantID // 0: of the class as a whole
+	tenant layout.TenantID // 0 means the class as a whole
 }
 
 // claimantKey is a claimant without padding, which maps hash as one word.

@@ -47,8 +47,8 @@ func (g *Governor) CheckMove(view *state.View, v *state.Volume, to layout.Tier) 
 // longer be kept. narrowed are the volumes that get another geometry with the drain. Error: NoSpace.
 func (g *Governor) CheckDrain(view *state.View, ids []layout.DeviceID, narrowed []state.Volume) error {
 	f := g.forecast(view, change{volumes: narrowed, leaving: ids})
-	if f.stranded > 0 {
-		return errs.New(errs.NoSpace, "", "the servers that could take the shards have no room for %s of them", layout.SizeText(f.stranded)).
+	if f.unplaceable > 0 {
+		return errs.New(errs.NoSpace, "", "the servers that could take the shards have no room for %s of them", layout.SizeText(f.unplaceable)).
 			WithHint("add devices first, or delete data")
 	}
 	for i := range narrowed {
@@ -61,7 +61,7 @@ func (g *Governor) CheckDrain(view *state.View, ids []layout.DeviceID, narrowed 
 		}
 	}
 	for _, tier := range layout.Tiers {
-		if cell := f.tier(tier, 0); !cell.Fits() && g.harms(view, ids, tier, cell.Lacking()) {
+		if cell := f.tier(tier, 0); !cell.Fits() && g.worsensShortage(view, ids, tier, cell.Lacking()) {
 			return errs.New(errs.NoSpace, "", "the rest of the %v tier could not hold the %s that are reserved for volumes or being rewritten", tier, layout.SizeText(promised(cell))).
 				WithHint("add devices first, delete data, or end a reservation: strake volume set NAME --reserve-space=false")
 		}
@@ -69,10 +69,10 @@ func (g *Governor) CheckDrain(view *state.View, ids []layout.DeviceID, narrowed 
 	return f.checkGrowth(narrowed)
 }
 
-// harms reports whether a drain is to blame that the promises of a tier would lack so many bytes. In a full cell
-// they often lack a little already, so it is enough that they would lack more. A promise that is already broken
-// does not keep a failing device in service, though.
-func (g *Governor) harms(view *state.View, ids []layout.DeviceID, tier layout.Tier, lacking uint64) bool {
+// worsensShortage reports whether a drain is the reason that a tier's promises would lack the given number of bytes. In
+// a full cell they often lack a little already, so it is enough that they would lack more. A promise that is already
+// broken does not keep a failing device in service, though.
+func (g *Governor) worsensShortage(view *state.View, ids []layout.DeviceID, tier layout.Tier, lacking uint64) bool {
 	now := g.forecast(view, change{})
 	healthy := slices.ContainsFunc(ids, func(id layout.DeviceID) bool {
 		d := deviceIn(now.cluster, id)

@@ -11,9 +11,9 @@ import (
 	"strake/meta/state"
 )
 
-// mostSegments bounds the segments that a forecast moves one by one. With more, it moves an even
+// maxSegments bounds the segments that a forecast moves one by one. With more, it moves an even
 // sample of them, each of which stands for several.
-const mostSegments = 2048
+const maxSegments = 2048
 
 // leavingSegment is a segment with shards on devices that are draining or dead.
 type leavingSegment struct {
@@ -42,7 +42,7 @@ func (f *forecast) leavingShards() []leavingSegment {
 	}
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
-	stride := len(ids)/mostSegments + 1
+	stride := len(ids)/maxSegments + 1
 	for i := 0; i < len(ids); i += stride {
 		s, _ := f.view.Segment(ids[i])
 		was, _ := f.view.Volume(s.Volume)
@@ -80,11 +80,11 @@ func leaves(d *placement.Device) bool { return d == nil || d.State == state.Devi
 
 // evacuate returns the cluster after the leaving shards have moved, and the bytes on draining devices
 // that found no room. One shard can go only to the servers that hold no other shard of its segment,
-// which no total of free space tells. So this asks the real placement, shard by shard.
+// which a total of free space does not show. So this asks the real placement, shard by shard.
 //
 // A shard can take the only place of a later one, so the outcome depends on the order. It tries a few,
-// and returns the first that strands a shard.
-func evacuate(cluster placement.Cluster, segments []leavingSegment) (after placement.Cluster, stranded uint64) {
+// and returns the first that leaves a shard without room.
+func evacuate(cluster placement.Cluster, segments []leavingSegment) (after placement.Cluster, unplaceable uint64) {
 	const orders = 4
 	if len(segments) == 0 {
 		return cluster, 0
@@ -92,15 +92,15 @@ func evacuate(cluster placement.Cluster, segments []leavingSegment) (after place
 	source := rand.New(rand.NewPCG(1, 1))
 	segments = slices.Clone(segments)
 	var placer *placement.Placer
-	for try := 0; try < orders && stranded == 0; try++ {
+	for try := 0; try < orders && unplaceable == 0; try++ {
 		source.Shuffle(len(segments), func(i, j int) { segments[i], segments[j] = segments[j], segments[i] })
 		placer = placer.Renew(cluster)
-		after, stranded = moveInOrder(cluster, placer, segments, source)
+		after, unplaceable = moveInOrder(cluster, placer, segments, source)
 	}
-	return after, stranded
+	return after, unplaceable
 }
 
-func moveInOrder(cluster placement.Cluster, placer *placement.Placer, segments []leavingSegment, source placement.Source) (_ placement.Cluster, stranded uint64) {
+func moveInOrder(cluster placement.Cluster, placer *placement.Placer, segments []leavingSegment, source placement.Source) (_ placement.Cluster, unplaceable uint64) {
 	cluster.Devices = slices.Clone(cluster.Devices)
 	for _, s := range segments {
 		s.devices = slices.Clone(s.devices)
@@ -114,11 +114,11 @@ func moveInOrder(cluster placement.Cluster, placer *placement.Placer, segments [
 				s.devices[shard] = to
 				deviceIn(cluster, to).Used += uint64(s.length)
 			} else if from != nil && errs.KindOf(err) == errs.NoSpace {
-				stranded += uint64(s.length)
+				unplaceable += uint64(s.length)
 			}
 		}
 	}
-	return cluster, stranded
+	return cluster, unplaceable
 }
 
 // substitution asks for another device for a shard, as the rebuild does. The rebuild may also use

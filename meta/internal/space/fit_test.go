@@ -174,11 +174,11 @@ func TestADrainThatIsAcceptedFinishesAndOneThatIsRefusedWouldFillTheCell(t *test
 				d.State = state.DeviceDraining
 			}
 		}
-		_, stranded := evacuate(c.cluster, segments)
-		if stranded == 0 && !c.drains(segments, 0) {
+		_, unplaceable := evacuate(c.cluster, segments)
+		if unplaceable == 0 && !c.drains(segments, 0) {
 			c.Errorf("the drain of server %d was accepted, and did not finish", leaving)
 		}
-		if stranded > 0 && c.drains(segments, 10) {
+		if unplaceable > 0 && c.drains(segments, 10) {
 			c.Errorf("the drain of server %d was refused, and finished with a tenth of each device to spare", leaving)
 		}
 	})

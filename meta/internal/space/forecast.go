@@ -38,8 +38,8 @@ type forecast struct {
 	left uint64
 	// growth is the factor by which the stored bytes of a branch change. It lacks those that stay.
 	growth map[layout.VolumeID]float64
-	// stranded is the bytes on draining devices for which no other device has room.
-	stranded uint64
+	// unplaceable is the bytes on draining devices for which no other device has room.
+	unplaceable uint64
 }
 
 func (g *Governor) forecast(view *state.View, c change) *forecast {
@@ -64,7 +64,7 @@ func (g *Governor) forecast(view *state.View, c change) *forecast {
 			f.garbage[v.Tier] += g.freeable(view, was)
 		}
 	}
-	f.cluster, f.stranded = evacuate(f.cluster, f.leavingShards())
+	f.cluster, f.unplaceable = evacuate(f.cluster, f.leavingShards())
 	return f
 }
 
@@ -162,7 +162,7 @@ func (f *forecast) rewritten(id layout.VolumeID, bytes uint64) uint64 {
 // tier returns a tier with its promises: the data that moves, and what reservations have not used.
 // It leaves out the reservation of the volume except, which may be 0.
 func (f *forecast) tier(tier layout.Tier, except layout.VolumeID) fit.Cell {
-	cell := TierOf(f.cluster, tier).Reclaimed(f.garbage[tier] + f.g.coming(f.view, tier))
+	cell := TierOf(f.cluster, tier).Reclaimed(f.garbage[tier] + f.g.pendingFree(f.view, tier))
 	cell.Promised = slices.Clone(f.moving[tier])
 	for was, settings := range Settled(f.view) {
 		v := f.planned(was)

@@ -142,7 +142,7 @@ func (g *Governor) Collected(view *state.View, cluster placement.Cluster) placem
 		freed[v.Tier] += g.likelyFreed(view, v)
 	}
 	for _, tier := range layout.Tiers {
-		freed[tier] += g.coming(view, tier)
+		freed[tier] += g.pendingFree(view, tier)
 	}
 	for _, d := range cluster.Devices {
 		taken[d.Tier] += d.Used + d.Reserved

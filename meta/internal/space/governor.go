@@ -32,7 +32,7 @@ type Governor struct {
 	// willClean reports whether a chunk server collects the garbage of a volume that has no
 	// writer, or soon will.
 	willClean func(*state.View, *state.Volume) bool
-	summary   fleet.Summary[*survey]
+	summary   fleet.Summary[*usageSummary]
 
 	mu          sync.Mutex
 	core        *govern.Core                 // guarded by mu
@@ -94,7 +94,7 @@ func (g *Governor) Report(view *state.View, v *state.Volume, r *pb.ReportSpaceRe
 // keepsWaiting reports whether a stuck writer may still get a segment, from work that no collector reports.
 func (g *Governor) keepsWaiting(view *state.View, limits *govern.Limits) bool {
 	scope := limits.Refusing().Scope
-	if freeing(view, scope) || g.CachesCanGiveWay != nil && g.CachesCanGiveWay(view, scope.Tier, scope.Tenant) {
+	if hasUncountedDeletions(view, scope) || g.CachesCanGiveWay != nil && g.CachesCanGiveWay(view, scope.Tier, scope.Tenant) {
 		return true
 	}
 	var writers []govern.Writer
@@ -176,14 +176,14 @@ func (g *Governor) Deleted(s *state.Segment) {
 		return
 	}
 	for i, p := range s.Placements {
-		g.alive.Free(p.Device, uint64(charged(s, i)))
+		g.alive.Free(p.Device, uint64(allocatedBytes(s, i)))
 	}
 }
 
-// Finalized is Deleted for the unused end of a segment.
+// Finalized is Deleted for the unused tail of a segment.
 func (g *Governor) Finalized(s *state.Segment) {
 	for i, p := range s.Placements {
-		g.alive.Free(p.Device, uint64(unusedEnd(s, i)))
+		g.alive.Free(p.Device, uint64(tailBytes(s, i)))
 	}
 }
 

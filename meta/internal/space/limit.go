@@ -12,7 +12,7 @@ func (g *Governor) limits(view *state.View, v *state.Volume) *govern.Limits {
 	return g.limitsWith(view, v, g.released(view, v))
 }
 
-// limitsWith is limits as if so much of the emergency reserve were released.
+// limitsWith is limits as if the given part of the emergency reserve were released.
 func (g *Governor) limitsWith(view *state.View, v *state.Volume, release govern.Release) *govern.Limits {
 	return g.limitsOf(view, govern.Volume{ID: v.ID, Epoch: writerEpoch(v), Tier: v.Tier, Tenant: v.Tenant, Geometry: v.Geometry,
 		Release: release, Index: v.IsIndex(), Rewriting: v.FormerSegments > 0}, v.SizeBytes)
@@ -20,7 +20,7 @@ func (g *Governor) limitsWith(view *state.View, v *state.Volume, release govern.
 
 // limitsOf adds its reservation to a volume of a size, and returns its limits. The caller holds g.mu.
 func (g *Governor) limitsOf(view *state.View, v govern.Volume, size uint64) *govern.Limits {
-	s := g.survey(view)
+	s := g.usageSummary(view)
 	if unused, reserved := s.unused[v.ID]; reserved {
 		v.Slack, v.Unused, v.UnusedQuota = int64(slack(size)), unused.tier, unused.quota
 	}
@@ -28,7 +28,7 @@ func (g *Governor) limitsOf(view *state.View, v govern.Volume, size uint64) *gov
 }
 
 // quota returns a tenant's stored quota, or nil if it has none. The caller holds g.mu.
-func (g *Governor) quota(s *survey, view *state.View, name string) *govern.Quota {
+func (g *Governor) quota(s *usageSummary, view *state.View, name string) *govern.Quota {
 	record, _ := tenant.Records.Get(view, name)
 	if record.QuotaStored == 0 {
 		return nil
@@ -47,8 +47,8 @@ func (g *Governor) quota(s *survey, view *state.View, name string) *govern.Quota
 // uncharged is what a tenant stores without being charged for it, and no collector reports.
 type uncharged struct{ garbage, copies int64 }
 
-// uncharged reads a tenant's volumes, once for each survey. The caller holds g.mu.
-func (g *Governor) uncharged(s *survey, view *state.View, name string) uncharged {
+// uncharged reads a tenant's volumes, once for each usageSummary. The caller holds g.mu.
+func (g *Governor) uncharged(s *usageSummary, view *state.View, name string) uncharged {
 	u, known := s.uncharged[name]
 	if known {
 		return u

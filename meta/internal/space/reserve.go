@@ -59,7 +59,7 @@ func (g *Governor) CheckSnapshot(view *state.View, v *state.Volume) error {
 	return nil
 }
 
-// checkReservation is CheckReservation for a volume that already has so many bytes of its reservation.
+// checkReservation is CheckReservation for a volume that already uses the given number of bytes of its reservation.
 func (g *Governor) checkReservation(view *state.View, want *state.Volume, used uint64) error {
 	if err := g.checkQuota(view, want.Tenant, less(withParity(want), used), g.unusedOfTenant(view, want)); err != nil {
 		return err
@@ -119,11 +119,11 @@ func (g *Governor) live(view *state.View, v *state.Volume) uint64 {
 	return uint64(max(g.needed(view, v), 0))
 }
 
-// coming returns the bytes of a tier that are about to be freed.
-func (g *Governor) coming(view *state.View, tier layout.Tier) uint64 {
+// pendingFree returns the bytes of a tier that are about to be freed.
+func (g *Governor) pendingFree(view *state.View, tier layout.Tier) uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return uint64(max(g.survey(view).tiers[tier].Pool.Coming, 0))
+	return uint64(max(g.usageSummary(view).tiers[tier].Pool.Coming, 0))
 }
 
 func less(a, b uint64) uint64 { return a - min(a, b) }

@@ -10,8 +10,8 @@ import (
 	"strake/meta/state"
 )
 
-// foreseePerSegment spaces the forecasts of a large cell, so that reading its segments takes a few percent of a core.
-const foreseePerSegment = 20 * time.Microsecond
+// forecastPausePerSegment spaces the forecasts of a large cell, so that reading its segments takes a few percent of a core.
+const forecastPausePerSegment = 20 * time.Microsecond
 
 // work is what the drains, rewrites and moves that were accepted still need, by a recent forecast. Writes
 // leave that room alone. An old forecast errs on the safe side, because what was done since counts twice.
@@ -66,7 +66,7 @@ func (g *Governor) ForecastDue(view *state.View) bool {
 }
 
 func (g *Governor) nextForecast(view *state.View) time.Time {
-	return g.now().Add(time.Duration(view.Counts().Segments) * foreseePerSegment)
+	return g.now().Add(time.Duration(view.Counts().Segments) * forecastPausePerSegment)
 }
 
 // Foresee finds the room that accepted work needs, and keeps it from writes. The caller that accepts
@@ -137,5 +137,5 @@ func (f *forecast) headroom(cell fit.Cell, tier layout.Tier, part float64) []fit
 func (g *Governor) Promised(view *state.View, tier layout.Tier) []fit.Load {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return slices.Concat(g.survey(view).tiers[tier].Cell.Promised, g.work.tiers[tier].growth)
+	return slices.Concat(g.usageSummary(view).tiers[tier].Cell.Promised, g.work.tiers[tier].growth)
 }

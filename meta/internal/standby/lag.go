@@ -15,10 +15,10 @@ import (
 	"strake/meta/state"
 )
 
-// A replica is behind when its lag exceeds both behindIntervals times its usual lag and leastBehind.
+// A replica is behind when its lag exceeds both behindIntervals times its usual lag and minBehind.
 const (
 	behindIntervals = 3
-	leastBehind     = 10 * time.Minute
+	minBehind       = 10 * time.Minute
 )
 
 func compareNames(a, b layout.VolumeName) int {
@@ -123,7 +123,7 @@ func (s *Service) Warnings(view *state.View) (warnings []string) {
 	for _, r := range described.Replicas {
 		if r.Problem != "" {
 			failing = append(failing, r)
-		} else if r.LagNs > max(behindIntervals*r.IntervalNs, int64(leastBehind)) {
+		} else if r.LagNs > max(behindIntervals*r.IntervalNs, int64(minBehind)) {
 			behind = append(behind, r)
 		}
 	}

@@ -77,7 +77,7 @@ type conditions struct {
 // metric's label.
 type condition struct {
 	kind, text string
-	tenant     string // that it concerns, and that may see it; empty: only administrators may
+	tenant     string // that it concerns, and that may see it; empty means that only administrators may
 	tenantText string // if not empty, the tenant sees it instead of text
 }
 

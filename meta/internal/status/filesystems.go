@@ -22,7 +22,7 @@ func (u usage) free() uint64 { return u.total - min(u.total, u.used+u.reserved+u
 
 // fileSystem is a file system and the devices on it.
 type fileSystem struct {
-	reported *pb.FileSystem // nil: its one device did not report it
+	reported *pb.FileSystem // nil means that its one device did not report it
 	devices  []string       // ids
 	claimed  usage          // the sum of what the devices report
 }

@@ -14,46 +14,46 @@ import (
 )
 
 const (
-	// surveyWait is how long a caller waits for a new survey before it uses the previous one.
-	surveyWait = 500 * time.Millisecond
-	// cheapSurvey is the duration up to which surveys are repeated for every caller. After
-	// a longer one the next waits surveyRest times as long, which bounds their CPU use.
-	cheapSurvey = 50 * time.Millisecond
-	surveyRest  = 50
+	// scanWait is how long a caller waits for a new scan before it uses the previous one.
+	scanWait = 500 * time.Millisecond
+	// cheapScan is the duration up to which scans are repeated for every caller. After
+	// a longer one the next waits scanPauseFactor times as long, which bounds their CPU use.
+	cheapScan       = 50 * time.Millisecond
+	scanPauseFactor = 50
 )
 
-// exposure is the result of a survey of all segments: what the loss of one host would lose.
+// exposure is the result of a scan of all segments: what the loss of one host would lose.
 type exposure struct {
 	volumes map[layout.VolumeID]int // segments with more than m shards on one host
 	hosts   []string                // the hosts that hold those shards
 }
 
-// surveyor runs surveys in the background, because they take seconds in a large cell.
+// exposureCache runs scans in the background, because they take seconds in a large cell.
 // The zero value is ready.
-type surveyor struct {
+type exposureCache struct {
 	mu      sync.Mutex
 	last    exposure      // guarded by mu
 	applied uint64        // guarded by mu: the log index of the state that last describes
-	next    time.Time     // guarded by mu: the earliest start of the next survey
-	running chan struct{} // guarded by mu: closed when the survey in flight ends; nil: none
+	next    time.Time     // guarded by mu: the earliest start of the next scan
+	running chan struct{} // guarded by mu: closed when the running scan ends; nil if none is running
 }
 
-// exposure returns the newest survey, which in a small cell is one of this view.
-func (v *surveyor) exposure(view *state.View, hosts placement.Hosts) exposure {
+// exposure returns the result of the newest scan. In a small cell, that is a scan of this view.
+func (v *exposureCache) exposure(view *state.View, hosts placement.Hosts) exposure {
 	if len(hosts.Names) < 2 || len(hosts.Names) == len(hosts.Of) {
 		return exposure{} // a single host has its own warning, and a host with one device holds one shard
 	}
 	v.mu.Lock()
 	if v.running == nil && v.applied != view.Applied() && !time.Now().Before(v.next) {
 		v.running = make(chan struct{})
-		go v.survey(view, hosts)
+		go v.scan(view, hosts)
 	}
 	running := v.running
 	v.mu.Unlock()
 	if running != nil {
 		select {
 		case <-running:
-		case <-time.After(surveyWait):
+		case <-time.After(scanWait):
 		}
 	}
 	v.mu.Lock()
@@ -61,7 +61,7 @@ func (v *surveyor) exposure(view *state.View, hosts placement.Hosts) exposure {
 	return v.last
 }
 
-func (v *surveyor) survey(view *state.View, hosts placement.Hosts) {
+func (v *exposureCache) scan(view *state.View, hosts placement.Hosts) {
 	begun := time.Now()
 	segments, crowded := view.LostWithAHost(hosts.Of)
 	found := exposure{volumes: map[layout.VolumeID]int{}}
@@ -75,8 +75,8 @@ func (v *surveyor) survey(view *state.View, hosts placement.Hosts) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if took := time.Since(begun); took > cheapSurvey {
-		v.next = time.Now().Add(surveyRest * took)
+	if took := time.Since(begun); took > cheapScan {
+		v.next = time.Now().Add(scanPauseFactor * took)
 	}
 	close(v.running)
 	v.last, v.applied, v.running = found, view.Applied(), nil
@@ -89,7 +89,7 @@ func (rp *Reporter) checkHosts(view *state.View, o *overview, c *conditions) {
 		warnOfOneHost(hosts, c)
 		return
 	}
-	found := rp.surveyor.exposure(view, hosts)
+	found := rp.exposureCache.exposure(view, hosts)
 	var misplaced []string
 	for _, tier := range layout.Tiers {
 		misplaced = append(misplaced, checkHostsIn(view, tier, o.tiers[tier].hosts, found, c)...)
@@ -132,7 +132,7 @@ func (rp *Reporter) checkHostsOf(view *state.View, o *overview, v *state.Volume,
 	case !ok:
 		c.problem(kindHostLoss, "%s", tooWideText(wire.Subject(view, v), v.Geometry, own))
 	case v.Segments > 0 || v.Origin != 0:
-		if found := rp.surveyor.exposure(view, hosts); found.volumes[v.ID] > 0 {
+		if found := rp.exposureCache.exposure(view, hosts); found.volumes[v.ID] > 0 {
 			c.problem(kindHostLoss, "%s", misplacedText(wire.Subject(view, v), found))
 		}
 	}

@@ -56,19 +56,19 @@ func (rp *Reporter) downDevices(view *state.View) (list []string) {
 		}
 		var gone, left time.Duration
 		rp.Planner.With(func(p *reconcile.Planner, now time.Duration) { gone, left = p.Gone(d.ID, now) })
-		outlook := rp.outlook(view, d.ID, left.Round(time.Second))
+		nextStep := rp.nextStep(view, d.ID, left.Round(time.Second))
 		if note := rp.maintenanceNote(view, srv.ID); note != "" && d.State != state.DeviceDown {
-			outlook = note
+			nextStep = note
 		}
 		list = append(list, fmt.Sprintf("device %d of server %d at %s has been down for %v; %s",
-			d.ID, srv.ID, srv.DataAddress, gone.Round(time.Second), outlook))
+			d.ID, srv.ID, srv.DataAddress, gone.Round(time.Second), nextStep))
 	}
 	return list
 }
 
-// outlook says what will happen to one device. It promises no impossible rebuild, and suggests no
+// nextStep says what will happen to one device. It promises no impossible rebuild, and suggests no
 // step that would be refused.
-func (rp *Reporter) outlook(view *state.View, id layout.DeviceID, left time.Duration) string {
+func (rp *Reporter) nextStep(view *state.View, id layout.DeviceID, left time.Duration) string {
 	ids := []layout.DeviceID{id}
 	switch {
 	case view.Empty(id):

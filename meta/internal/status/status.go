@@ -26,13 +26,13 @@ const (
 // Reporter builds reports. It is safe for concurrent use.
 type Reporter struct {
 	*leader.Leader
-	Policies    Policies         // set before the first report; nil: none
-	Standbys    Standbys         // likewise
-	NameServers NameServers      // may be nil
-	Upgrade     *upgrade.Service // may be nil
-	surveyor    surveyor
-	survivals   survivalCache
-	summary     fleet.Summary[*overview]
+	Policies      Policies         // set before the first report; nil means none
+	Standbys      Standbys         // likewise
+	NameServers   NameServers      // may be nil
+	Upgrade       *upgrade.Service // may be nil
+	exposureCache exposureCache
+	survivals     survivalCache
+	summary       fleet.Summary[*overview]
 }
 
 // New returns a Reporter on a leader's controllers.

@@ -32,13 +32,13 @@ func (rp *Reporter) MayStop(view *state.View, servers []layout.ServerID, atRisk 
 			away, others = append(away, other.Devices...), "end the maintenance of the others, "
 		}
 	}
-	unsure := slices.Concat(rp.Leaving(), rp.Links.FaultyServers())
+	unreliable := slices.Concat(rp.Leaving(), rp.Links.FaultyServers())
 	var absent []uint64
 	for _, other := range view.Servers() {
 		if slices.Contains(servers, other.ID) || len(view.DevicesInService(&other)) == 0 {
 			continue
 		}
-		if slices.Contains(unsure, other.ID) || !other.Up || !rp.Alive.Up(other.ID) {
+		if slices.Contains(unreliable, other.ID) || !other.Up || !rp.Alive.Up(other.ID) {
 			away, absent = append(away, other.Devices...), append(absent, uint64(other.ID))
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"strake/proto/pb"
 )
 
-// inlineSegments is the number of segments up to which each status surveys them all.
+// inlineSegments is the number of segments up to which each status scans them all.
 const inlineSegments = 5000
 
 // shape is the failure domains of the devices that are not dead.
@@ -46,7 +46,7 @@ func (s *shape) sameOutage(other *shape) bool {
 	})
 }
 
-// survival is the result of a survey of all segments that are needed.
+// survival is the result of a scan of all segments that are needed.
 type survival struct {
 	shape    *shape
 	segments int
@@ -61,7 +61,7 @@ type crowdedKey struct {
 	geometry layout.Geometry
 }
 
-func surveySurvival(view *state.View, sh *shape) *survival {
+func scanSurvival(view *state.View, sh *shape) *survival {
 	found := &survival{shape: sh, crowded: map[crowdedKey]int{}}
 	var all, readable []int
 	for _, id := range view.VolumeIDs() {
@@ -100,18 +100,18 @@ func (s *survival) add(tier layout.Tier, g layout.Geometry, all, readable []int)
 	}
 }
 
-// survivalCache runs the surveys of a large cell in the background, because they take seconds. The zero value is ready.
+// survivalCache runs the scans of a large cell in the background, because they take seconds. The zero value is ready.
 type survivalCache struct {
 	mu      sync.Mutex
 	last    *survival // guarded by mu
-	next    time.Time // guarded by mu: the earliest start of the next survey of the same outage
+	next    time.Time // guarded by mu: the earliest start of the next scan of the same outage
 	running bool      // guarded by mu
 }
 
-// of returns a survey of a view, or in a large cell an earlier one with the same outage. It returns nil if there is none yet.
+// of returns a scan of a view, or in a large cell an earlier one with the same outage. It returns nil if there is none yet.
 func (c *survivalCache) of(view *state.View, sh *shape) *survival {
 	if view.Counts().Segments <= inlineSegments {
-		return surveySurvival(view, sh)
+		return scanSurvival(view, sh)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -128,10 +128,10 @@ func (c *survivalCache) of(view *state.View, sh *shape) *survival {
 
 func (c *survivalCache) renew(view *state.View, sh *shape) {
 	began := time.Now()
-	found := surveySurvival(view, sh)
+	found := scanSurvival(view, sh)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.last, c.next, c.running = found, time.Now().Add(surveyRest*time.Since(began)), false
+	c.last, c.next, c.running = found, time.Now().Add(scanPauseFactor*time.Since(began)), false
 }
 
 // checkSurvival adds to a status what the cell can lose now, and warns of zones and racks that it would not survive.
@@ -151,7 +151,7 @@ func (rp *Reporter) checkSurvival(view *state.View, o *overview, r *pb.StatusRep
 		return
 	}
 	tree, tolerance := o.shape.tree, found.now
-	if r.SegmentsAtRisk > 0 { // The survey of a large cell may be older than a shard's loss.
+	if r.SegmentsAtRisk > 0 { // The scan of a large cell may be older than a shard's loss.
 		tolerance = topology.Tolerance{}
 	}
 	r.CanLose, r.CanLoseText = tree.ByName(tolerance), tree.Describe(tolerance)

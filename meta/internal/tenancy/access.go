@@ -13,7 +13,7 @@ type Rights struct {
 	Write bool // the volume is the tenant's own
 	// Upto is set for another tenant's volume: the newest of its snapshots that the tenant may read.
 	Upto    *state.Frozen
-	Classes []layout.Class // in which the tenant may do I/O; nil: all
+	Classes []layout.Class // in which the tenant may do I/O; nil means all
 }
 
 // Access returns a tenant's rights to a volume; ok is false if it has none. An empty name is a

@@ -21,7 +21,7 @@ const maxVolumes = 256
 type Issuer struct {
 	pb.UnimplementedTokensServer
 	Store       *consensus.Store
-	Credentials *identity.Credentials // nil: the cell has no TLS
+	Credentials *identity.Credentials // nil means that the cell has no TLS
 }
 
 // GetTokens implements pb.TokensServer. A caller without TLS gets none, and needs none.

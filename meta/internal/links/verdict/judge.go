@@ -17,7 +17,7 @@ const (
 	forgetAfter  = time.Hour
 )
 
-// Limits are the figures that the rule takes from its caller.
+// Limits are the thresholds that the rule takes from its caller.
 type Limits struct {
 	TransferBytes   int64         // the size of a timed transfer
 	FastTransfer    time.Duration // no transfer is slow that takes less
@@ -88,7 +88,7 @@ func (j *Judge) Decide(round Round, now time.Duration) (changes []Change) {
 		if isBlamed {
 			r.blame(fault, a.points(h.Node, fault), j.limits.Hold, now)
 		} else {
-			r.excuse(needed, now)
+			r.decay(needed, now)
 		}
 		if r.faulty != wasFaulty {
 			changes = append(changes, Change{h.Node, j.Fault(h.Node)})
@@ -136,7 +136,7 @@ func (r *record) blame(fault Fault, points int, firstHold, now time.Duration) {
 	}
 }
 
-func (r *record) excuse(needed bool, now time.Duration) {
+func (r *record) decay(needed bool, now time.Duration) {
 	r.points = max(r.points-1, 0)
 	if r.points == 0 && (needed || now-r.blamedAt >= r.hold) {
 		r.faulty = false

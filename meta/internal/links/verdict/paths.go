@@ -10,7 +10,7 @@ const (
 	// A path gains a point when its probe fails, and loses one in a round that says nothing about it. It is
 	// blocked from blockedPoints on, and is forgotten at its first success.
 	blockedPoints = 3
-	mostPoints    = blockedPoints + 1
+	maxPoints     = blockedPoints + 1
 	// maxWatched is how many failed paths one server probes again in each round.
 	maxWatched = 4
 )
@@ -57,7 +57,7 @@ func (f failedPaths) update(paths []Path) {
 		symptom, probed := results[e]
 		switch {
 		case symptom != None:
-			f[e] = failedPath{min(old.points+1, mostPoints), symptom}
+			f[e] = failedPath{min(old.points+1, maxPoints), symptom}
 		case !probed && old.points > 1:
 			f[e] = failedPath{old.points - 1, old.symptom}
 		default:

@@ -48,7 +48,7 @@ type Path struct {
 	Repeat    bool // it is probed only because it has failed before, so it is no fair witness of a link
 	Symptom   Symptom
 	RoundTrip time.Duration
-	Transfer  time.Duration // 0: none was timed
+	Transfer  time.Duration // 0 means that none was timed
 }
 
 // Host is a node whose process ran throughout a round.

@@ -12,10 +12,10 @@ const (
 	// steepExcess is the excess from which a miss that lasts is known at once not to be mild.
 	steepExcess = 1.5
 	// Requests count as being at the lower ceiling once that is below lowerAt of where the descent began. The descent is
-	// judged from judgedAt on.
-	lowerAt  = 0.75
-	judgedAt = 0.65
-	// comparedLate is how many late requests at the lower ceiling are needed to judge a descent.
+	// evaluated from evaluateAt on.
+	lowerAt    = 0.75
+	evaluateAt = 0.65
+	// comparedLate is how many late requests at the lower ceiling are needed to evaluate a descent.
 	comparedLate = 6
 	// reviewedLate is how many late requests are enough to tell whether a miss is mild.
 	reviewedLate = 24
@@ -43,8 +43,9 @@ func (d *descent) softFloor(now time.Duration) int64 {
 	return 0
 }
 
-// judgeDescent adds the requests of a step in which the class has had a ceiling, and restores that if the descent is in vain.
-func (cl *class) judgeDescent(now time.Duration, requests tally) {
+// evaluateDescent adds the requests of a step in which the class has had a ceiling, and restores that if the descent
+// has not helped.
+func (cl *class) evaluateDescent(now time.Duration, requests tally) {
 	d := &cl.descent
 	if d.from == 0 {
 		return
@@ -54,11 +55,11 @@ func (cl *class) judgeDescent(now time.Duration, requests tally) {
 	} else {
 		d.lower.add(requests)
 	}
-	isJudged := float64(cl.Work) <= judgedAt*float64(d.from) && d.lower.late >= comparedLate
+	canEvaluate := float64(cl.Work) <= evaluateAt*float64(d.from) && d.lower.late >= comparedLate
 	higher, lower := d.higher.lateShare(), d.lower.lateShare()
 	notMild := (d.higher.late >= reviewedLate && higher > mild) || (d.lower.late >= reviewedLate && lower > mild)
 	reviewedWhileSpared := d.higher.late >= reviewedLate && now < d.sparedUntil
-	didNotHelp := isJudged && lower <= mild && lower > max(budget, helpful*min(higher, allowed))
+	didNotHelp := canEvaluate && lower <= mild && lower > max(budget, helpful*min(higher, allowed))
 	switch {
 	case notMild:
 		*d = descent{}

@@ -24,8 +24,8 @@ const (
 	clientSteps = 5
 	// stepDebt is the most that one step adds to the debt. A stall can make any number of requests late, and must not slow a class.
 	stepDebt = (engageAt - 0.2) / stallSteps
-	// calmRun is the number of timely requests in a row that shows that there is room to spare.
-	calmRun = 3 / budget
+	// minTimelyRun is the number of timely requests in a row that shows that there is room to spare.
+	minTimelyRun = 3 / budget
 	// minStepRun is the least that a step without a late request adds to a run. A trickle of requests therefore
 	// holds a ceiling down for only half a minute.
 	minStepRun = 5
@@ -35,7 +35,8 @@ const (
 
 // A change of a ceiling is the natural logarithm of the factor by which it moves: -0.1 lowers it by about a tenth.
 const (
-	// gain is the cut for one late request while requests are few. It is also the raise for each calm run.
+	// gain is the cut for one late request while requests are few. It is also the raise for each minTimelyRun timely
+	// requests.
 	gain = 0.1
 	// maxRaise is the largest raise, however long the run is.
 	maxRaise = 0.4
@@ -63,8 +64,8 @@ func (s sample) tolerated() float64 { return max(s.budgeted, allowed*s.requests)
 // guards alone hold the late share near that, and would keep the controller from ever starting.
 func (s sample) harmless() float64 { return (s.budgeted + s.tolerated()) / 2 }
 
-// leniency returns by what factor verdicts have raised the budget. A run of timely requests shows room that much sooner.
-func (s sample) leniency() float64 { return max(1, s.budgeted/(budget*max(1, s.requests))) }
+// budgetFactor returns by what factor verdicts have raised the budget. A run of timely requests shows room that much sooner.
+func (s sample) budgetFactor() float64 { return max(1, s.budgeted/(budget*max(1, s.requests))) }
 
 // excess returns the ratio of late to tolerated requests, less one standard deviation of their count.
 // Two late requests among fifty are often chance, and must not cause a deep cut.
@@ -94,7 +95,7 @@ func (c *Controller) step(now time.Duration) {
 	c.steer(now, c.withoutClientStalls(requests))
 	for _, cl := range c.lower {
 		if cl.slowed() && cl.load.Work > 0 {
-			cl.judgeDescent(now, requests.tally)
+			cl.evaluateDescent(now, requests.tally)
 		}
 	}
 }
@@ -114,7 +115,7 @@ func (c *Controller) withoutClientStalls(requests sample) sample {
 func (c *Controller) steer(now time.Duration, requests sample) {
 	// Requests that are on time during a pause say nothing about the next burst.
 	if requests.late > 0 || slices.ContainsFunc(c.lower, (*class).throttled) {
-		c.timelyRun = extendTimelyRun(c.timelyRun, requests.tally, requests.leniency())
+		c.timelyRun = extendTimelyRun(c.timelyRun, requests.tally, requests.budgetFactor())
 	}
 	c.debt = min(max(0, c.debt+min(requests.late-requests.harmless(), stepDebt)), engageAt)
 	change, isSteep := c.change(requests), c.lastingExcess(requests) > steepExcess
@@ -122,7 +123,7 @@ func (c *Controller) steer(now time.Duration, requests sample) {
 
 	switch {
 	case c.debt == 0 && !c.slowing():
-		c.standDown()
+		c.disengage()
 	case change >= 0:
 		c.raise(math.Exp(change))
 	default:
@@ -132,8 +133,8 @@ func (c *Controller) steer(now time.Duration, requests sample) {
 
 // change returns by how much the requests of a step should move a ceiling. It is negative for a cut.
 func (c *Controller) change(requests sample) float64 {
-	if c.timelyRun > calmRun {
-		return min(gain*c.timelyRun/calmRun, maxRaise)
+	if c.timelyRun > minTimelyRun {
+		return min(gain*c.timelyRun/minTimelyRun, maxRaise)
 	}
 	// The divisor keeps the change from growing with the number of requests.
 	proportional := gain * (requests.budgeted - requests.late) / max(1, 2*requests.budgeted)
@@ -149,8 +150,8 @@ func (c *Controller) lastingExcess(requests sample) float64 {
 	return min(requests.excess(), c.previous[0], c.previous[1])
 }
 
-// standDown forgets where and how the objective was missed, once it is met with no class slowed.
-func (c *Controller) standDown() {
+// disengage forgets where and how the objective was missed, once it is met with no class slowed.
+func (c *Controller) disengage() {
 	c.confirmed = false
 	for _, s := range c.servers {
 		s.involved = false

@@ -20,8 +20,8 @@ const (
 	// briefVerdict replaces that for a tenant that has kept the objective since its last verdict. What makes it late is new,
 	// and may pass in seconds. The lower classes then speed up, and a tenant that they make late would not show a recovery.
 	briefVerdict = 3 * time.Second
-	// hopeless is the baseline from which a tenant's requests are ignored altogether.
-	hopeless = 0.1
+	// ignoredBaseline is the baseline from which a tenant's requests are ignored altogether.
+	ignoredBaseline = 0.1
 	// decay is the share of Controller.recent that remains after a qos.ReportInterval.
 	decay = 0.98
 )
@@ -64,12 +64,12 @@ type tenant struct {
 	baseline float64
 	// verdictEnd is when the last verdict expires, and backoff the length of the last one that was not brief.
 	verdictEnd, backoff time.Duration
-	// keptObjective says that it has had a calm run since that verdict.
+	// keptObjective says that its timelyRun has exceeded minTimelyRun since that verdict.
 	keptObjective bool
 }
 
 // ignored reports whether so many of the tenant's requests are late in any case that they say nothing about the ceilings.
-func (t *tenant) ignored() bool { return t.baseline >= hopeless }
+func (t *tenant) ignored() bool { return t.baseline >= ignoredBaseline }
 
 // outOfReach reports whether the tenant misses the objective however far the lower classes are slowed.
 func (t *tenant) outOfReach() bool { return t.baseline >= allowed }
@@ -86,13 +86,14 @@ func (t *tenant) budget() float64 {
 	return 2*t.baseline + allowed
 }
 
-// judge updates the verdict at the end of a step. atFloor says that no class could be slowed further during that step.
-func (t *tenant) judge(now time.Duration, atFloor bool) {
+// updateVerdict updates the verdict at the end of a step. atFloor says that no class could be slowed further during
+// that step.
+func (t *tenant) updateVerdict(now time.Duration, atFloor bool) {
 	if now-t.lastReport <= reportTTL { // An inactive tenant keeps its verdict.
 		t.timelyRun = extendTimelyRun(t.timelyRun, t.thisStep, 1)
 	}
-	t.keptObjective = t.keptObjective || t.timelyRun > calmRun
-	recovered := t.outOfReach() && t.timelyRun > calmRun && !atFloor
+	t.keptObjective = t.keptObjective || t.timelyRun > minTimelyRun
+	recovered := t.outOfReach() && t.timelyRun > minTimelyRun && !atFloor
 	if now >= t.verdictEnd || recovered {
 		t.baseline = 0
 	}
@@ -144,7 +145,7 @@ func (c *Controller) endTenantSteps(now time.Duration, settled bool) (sum sample
 	for _, id := range slices.Sorted(maps.Keys(c.tenants)) {
 		t := c.tenants[id]
 		c.recent.add(t.thisStep)
-		t.judge(now, atFloor)
+		t.updateVerdict(now, atFloor)
 		idle := now - t.lastReport
 		switch {
 		case idle > maxBackoff:

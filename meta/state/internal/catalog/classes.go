@@ -25,7 +25,7 @@ type ClassRecord struct {
 	TargetNs      int64        `cbor:"8,keyasint,omitempty"`
 	SLONs         int64        `cbor:"9,keyasint,omitempty"`
 	SLOBytes      int64        `cbor:"10,keyasint,omitempty"`
-	Changed       uint64       `cbor:"11,keyasint,omitempty"` // log index of its last change; 0: an unchanged built-in
+	Changed       uint64       `cbor:"11,keyasint,omitempty"` // log index of its last change; 0 means an unchanged built-in
 	DSCP          int64        `cbor:"12,keyasint,omitempty" since:"9"`
 	Enforce       bool         `cbor:"13,keyasint,omitempty" since:"10"`
 }

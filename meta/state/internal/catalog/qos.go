@@ -80,7 +80,7 @@ type Reservation struct {
 	TTLNs int64         `cbor:"6,keyasint"`
 	// Renewed is the log index of the last renewal, or of the reservation itself.
 	Renewed uint64      `cbor:"7,keyasint,omitempty"`
-	Tenant  string      `cbor:"8,keyasint,omitempty" since:"4"`  // empty: the tenant "default"
+	Tenant  string      `cbor:"8,keyasint,omitempty" since:"4"`  // empty means the tenant "default"
 	Tier    layout.Tier `cbor:"20,keyasint,omitempty" since:"9"` // the tier whose capacity it is admitted against
 	// CheckpointBytes is an additional rate that is reserved in the checkpoint class.
 	CheckpointBytes int64 `cbor:"21,keyasint,omitempty" since:"10"`

@@ -170,8 +170,8 @@ type Volume struct {
 	Geometry  layout.Geometry `cbor:"5,keyasint,omitempty"` // requested; segments may be narrower
 	Class     layout.Class    `cbor:"6,keyasint,omitempty"`
 
-	Epoch   layout.Epoch     `cbor:"7,keyasint,omitempty"`  // 0: never written
-	Holder  layout.SessionID `cbor:"8,keyasint,omitempty"`  // 0: no writer
+	Epoch   layout.Epoch     `cbor:"7,keyasint,omitempty"`  // 0 means never written
+	Holder  layout.SessionID `cbor:"8,keyasint,omitempty"`  // 0 means no writer
 	Closed  bool             `cbor:"9,keyasint,omitempty"`  // all epochs below Epoch are closed; true in a new volume
 	LastSeq layout.Seq       `cbor:"10,keyasint,omitempty"` // the highest seq of any data seal, cut or root
 	Root    Root             `cbor:"11,keyasint,omitempty"`
@@ -206,7 +206,7 @@ type Volume struct {
 	// KeptUntil is the highest Retired value that a compaction has assigned to a segment that it kept for clones.
 	KeptUntil layout.Seq `cbor:"52,keyasint,omitempty" since:"10"`
 
-	LimitBytes int64 `cbor:"53,keyasint,omitempty" since:"10"` // per second, of all clients together; 0: none
+	LimitBytes int64 `cbor:"53,keyasint,omitempty" since:"10"` // per second, of all clients together; 0 means none
 	LimitOps   int64 `cbor:"54,keyasint,omitempty" since:"10"`
 
 	FileSystem FileSystem `cbor:"55,keyasint,omitempty" since:"10"`
@@ -369,7 +369,7 @@ func (v *Volume) Counted() bool { return v.Root.Pages > 0 }
 // expired session. Recovery and cleaning by chunk servers do not change the volume's
 // content, so they leave the record in place. Any other writer replaces it.
 type Resumable struct {
-	Token uint64       `cbor:"1,keyasint,omitempty" since:"8"` // chosen by the writer; 0: the last writer is not resumable
+	Token uint64       `cbor:"1,keyasint,omitempty" since:"8"` // chosen by the writer; 0 means that the last writer is not resumable
 	Epoch layout.Epoch `cbor:"2,keyasint,omitempty" since:"8"` // the writer's epoch until that is closed, then 0
 	Cut   layout.Seq   `cbor:"3,keyasint,omitempty" since:"8"` // where that epoch's log ended, once Epoch is 0
 }

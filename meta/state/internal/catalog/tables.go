@@ -63,7 +63,7 @@ type Tables struct {
 	Branches    index.Set   // snapshot: the volumes that have it as their Origin
 	Pinned      index.Set   // snapshot: sessions that read it
 	undigested  index.Set   // all: tags without a digest
-	fileSystems index.Set   // index volume: its data volumes; 0: the index volumes; none that is purged
+	fileSystems index.Set   // data volumes by index volume, and index volumes under key 0; none that is purged
 }
 
 // all is the owner in an index that has only one.

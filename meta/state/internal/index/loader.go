@@ -2,8 +2,8 @@ package index
 
 import "encoding/binary"
 
-// Loader fills an empty Set with members that come in ascending order for each owner. It
-// changes the tree once for each run, and Set.Add once for each member.
+// Loader fills an empty Set with members that come in ascending order for each owner. It updates the B-tree once per
+// run, whereas Set.Add updates it once per member.
 type Loader struct {
 	set  Set
 	open map[uint64]*openRun // by owner

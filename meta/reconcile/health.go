@@ -9,30 +9,32 @@ import (
 // least two are missing.
 func Urgent(g layout.Geometry, spare int) bool { return spare <= 0 || int(g.M)-spare >= 2 }
 
-// judgement describes the health of a segment's shards.
-type judgement struct {
-	lost     layout.Mask // must be rebuilt
-	moving   layout.Mask // intact, on devices that are being drained
-	readable layout.Mask // intact and reachable
-	doubtful layout.Mask // marked lost, but reachable
-	spare    int
+// segmentHealth describes the health of a segment's shards.
+type segmentHealth struct {
+	lost             layout.Mask // must be rebuilt
+	moving           layout.Mask // intact, on devices that are being drained
+	readable         layout.Mask // intact and reachable
+	lostButReachable layout.Mask // marked lost, but reachable
+	spare            int
 }
 
-func (j *judgement) possible(s *state.Segment) bool {
-	return (j.readable | j.doubtful).Count() >= int(s.Geometry.K)
+func (j *segmentHealth) recoverable(s *state.Segment) bool {
+	return (j.readable | j.lostButReachable).Count() >= int(s.Geometry.K)
 }
 
-func (j *judgement) urgent(s *state.Segment) bool { return j.lost != 0 && Urgent(s.Geometry, j.spare) }
+func (j *segmentHealth) urgent(s *state.Segment) bool {
+	return j.lost != 0 && Urgent(s.Geometry, j.spare)
+}
 
-func (j *judgement) danger() int {
+func (j *segmentHealth) priority() int {
 	if j.lost == 0 {
-		return dangers - 1
+		return priorityLevels - 1
 	}
-	return min(max(j.spare, 0), dangers-2)
+	return min(max(j.spare, 0), priorityLevels-2)
 }
 
-// judge evaluates a segment, and reports whether any of its shards must be rebuilt or moved.
-func (pl *plan) judge(s *state.Segment) (j judgement, needs bool) {
+// healthOf evaluates a segment, and reports whether any of its shards must be rebuilt or moved.
+func (pl *plan) healthOf(s *state.Segment) (j segmentHealth, needs bool) {
 	if s.State != state.Finalized || !pl.view.Needed(s) {
 		return j, false
 	}
@@ -44,7 +46,7 @@ func (pl *plan) judge(s *state.Segment) (j judgement, needs bool) {
 		answers := pl.answers(&d)
 		switch {
 		case lost && answers:
-			j.doubtful = j.doubtful.With(at)
+			j.lostButReachable = j.lostButReachable.With(at)
 		case answers:
 			j.readable = j.readable.With(at)
 		}
@@ -69,7 +71,7 @@ func isEmptying(d *state.Device) bool {
 // needsRebuild reports whether a segment has a shard that is lost or must move.
 func (pl *plan) needsRebuild(id layout.SegmentID) (needs bool) {
 	if s, ok := pl.view.Segment(id); ok {
-		_, needs = pl.judge(&s)
+		_, needs = pl.healthOf(&s)
 	}
 	return needs
 }

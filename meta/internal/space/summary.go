@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// maxPending limits the segments on their way out that a survey counts.
+	// maxPending limits the deletable segments, and the unfinalized ones, that a usageSummary counts.
 	maxPending = 256
-	// maxPurgedScan limits the segments of purged volumes that one answer reads.
+	// maxPurgedScan limits the segments of purged volumes that one call of hasUncountedDeletions reads.
 	maxPurgedScan = 1 << 16
 )
 
-// survey is the state of all scopes at one moment. Governor.mu guards it, because some of it is
+// usageSummary is the space usage of all tiers and tenants at one moment. Governor.mu guards it, because some of it is
 // filled on demand.
-type survey struct {
+type usageSummary struct {
 	pools     map[govern.Scope]govern.Pool
 	tiers     [len(layout.Tiers)]govern.Tier
 	unused    map[layout.VolumeID]unusedReservation
@@ -29,27 +29,27 @@ type survey struct {
 // unusedReservation is what a volume may still need of its tier, and of its tenant's quota.
 type unusedReservation struct{ tier, quota int64 }
 
-// survey returns a recent survey; see fleet.Summary. The caller holds g.mu.
-func (g *Governor) survey(view *state.View) *survey {
-	return g.summary.Get(view, g.now(), func() *survey {
-		s := &survey{unused: map[layout.VolumeID]unusedReservation{}, uncharged: map[string]uncharged{}}
+// usageSummary returns a recent summary, which may be cached; see fleet.Summary. The caller holds g.mu.
+func (g *Governor) usageSummary(view *state.View) *usageSummary {
+	return g.summary.Get(view, g.now(), func() *usageSummary {
+		s := &usageSummary{unused: map[layout.VolumeID]unusedReservation{}, uncharged: map[string]uncharged{}}
 		s.pools = g.core.Pools(func(id layout.VolumeID) layout.Epoch {
 			v, _ := view.Volume(id)
 			return writerEpoch(&v)
 		})
 		cluster := g.cluster(view)
-		coming := s.countPending(view, cluster)
+		pendingFree := s.countPending(view, cluster)
 		g.countReservations(s, view)
 		for _, tier := range layout.Tiers {
 			s.tiers[tier].Pool = s.pools[govern.Scope{Tier: tier}]
-			g.countDevices(&s.tiers[tier], cluster, tier, coming)
+			g.countDevices(&s.tiers[tier], cluster, tier, pendingFree)
 		}
 		return s
 	})
 }
 
-// add adds to the pools of a volume's tier and tenant.
-func (s *survey) add(v *state.Volume, ofTier, ofTenant govern.Pool) {
+// add adds pending frees and reservations to the pools of a volume's tier and tenant.
+func (s *usageSummary) add(v *state.Volume, ofTier, ofTenant govern.Pool) {
 	for i, more := range []govern.Pool{ofTier, ofTenant} {
 		scope := scopesOf(v)[i]
 		p := s.pools[scope]
@@ -59,8 +59,8 @@ func (s *survey) add(v *state.Volume, ofTier, ofTenant govern.Pool) {
 	}
 }
 
-// countDevices describes the devices of a tier. coming is what countPending has returned.
-func (g *Governor) countDevices(t *govern.Tier, cluster placement.Cluster, tier layout.Tier, coming map[layout.DeviceID]int64) {
+// countDevices records the devices of a tier in t. pendingFree is the result of countPending.
+func (g *Governor) countDevices(t *govern.Tier, cluster placement.Cluster, tier layout.Tier, pendingFree map[layout.DeviceID]int64) {
 	cell := TierOf(cluster, tier)
 	t.Cell.Devices, t.Cell.Single = cell.Devices, cell.Single
 	withDown := fit.Cell{Devices: slices.Clone(cell.Devices), Single: cell.Single}
@@ -80,8 +80,8 @@ func (g *Governor) countDevices(t *govern.Tier, cluster placement.Cluster, tier 
 			if _, heard := g.alive.Stats(d.ID); !heard && t.Pool.Reserved > 0 {
 				cell.Devices[i].Free = 0
 			}
-			if len(coming) > 0 {
-				t.Coming = append(t.Coming, coming[d.ID])
+			if len(pendingFree) > 0 {
+				t.Coming = append(t.Coming, pendingFree[d.ID])
 			}
 			if t.Work != nil {
 				t.Work.Takes = append(t.Work.Takes, g.work.takes[d.ID])
@@ -92,10 +92,10 @@ func (g *Governor) countDevices(t *govern.Tier, cluster placement.Cluster, tier 
 	t.Servers = withDown.Servers()
 }
 
-// countPending counts the segments that wait to be deleted, and the unused ends of those that wait
-// to be finalized. It returns what each device gets back without waiting for a server that is down.
-func (s *survey) countPending(view *state.View, cluster placement.Cluster) map[layout.DeviceID]int64 {
-	down, coming := map[layout.DeviceID]bool{}, map[layout.DeviceID]int64{}
+// countPending counts the segments that wait to be deleted, and the unused tails of those that wait
+// to be finalized. It returns the bytes that each device frees without waiting for a server that is down.
+func (s *usageSummary) countPending(view *state.View, cluster placement.Cluster) map[layout.DeviceID]int64 {
+	down, pendingFree := map[layout.DeviceID]bool{}, map[layout.DeviceID]int64{}
 	for _, d := range cluster.Devices {
 		if !d.Up || d.State == state.DeviceDown {
 			down[d.ID] = true
@@ -107,7 +107,7 @@ func (s *survey) countPending(view *state.View, cluster placement.Cluster) map[l
 		for i, p := range segment.Placements {
 			bytes += ofShard(segment, i)
 			if !delayed {
-				coming[p.Device] += ofShard(segment, i)
+				pendingFree[p.Device] += ofShard(segment, i)
 			}
 		}
 		v, _ := view.Volume(segment.Volume)
@@ -115,29 +115,29 @@ func (s *survey) countPending(view *state.View, cluster placement.Cluster) map[l
 	}
 	deletable, _ := view.Deletable(0, maxPending)
 	for i := range deletable {
-		count(&deletable[i], charged, deletable[i].Seal.StoredBytes())
+		count(&deletable[i], allocatedBytes, deletable[i].Seal.StoredBytes())
 	}
 	unfinalized, _ := view.Unfinalized(0, maxPending)
 	for i := range unfinalized {
-		count(&unfinalized[i], unusedEnd, 0)
+		count(&unfinalized[i], tailBytes, 0)
 	}
-	return coming
+	return pendingFree
 }
 
-// charged returns what a shard takes of its device.
-func charged(s *state.Segment, shard int) int64 {
+// allocatedBytes returns the space that a shard occupies on its device.
+func allocatedBytes(s *state.Segment, shard int) int64 {
 	if s.State == state.Finalized {
 		return int64(s.Seal.Shards[shard].Length)
 	}
 	return int64(s.ShardLength)
 }
 
-// unusedEnd returns what finalizing a sealed shard frees.
-func unusedEnd(s *state.Segment, shard int) int64 {
+// tailBytes returns the space that finalizing a sealed shard frees.
+func tailBytes(s *state.Segment, shard int) int64 {
 	return int64(s.ShardLength - s.Seal.Shards[shard].Length)
 }
 
-func (g *Governor) countReservations(s *survey, view *state.View) {
+func (g *Governor) countReservations(s *usageSummary, view *state.View) {
 	for v, settings := range Settled(view) {
 		if !settings.Reserved {
 			continue
@@ -151,9 +151,10 @@ func (g *Governor) countReservations(s *survey, view *state.View) {
 	}
 }
 
-// freeing reports whether removed snapshots or purged volumes have left segments that are not
-// listed as deletable, or more are listed than a survey counts.
-func freeing(view *state.View, of govern.Scope) bool {
+// hasUncountedDeletions reports whether more space will be freed than a usageSummary counts. Either more than
+// maxPending segments are deletable, or removed snapshots or purged volumes have left segments that are not listed as
+// deletable yet.
+func hasUncountedDeletions(view *state.View, of govern.Scope) bool {
 	if _, uncounted := view.Deletable(0, maxPending); uncounted {
 		return true
 	}
