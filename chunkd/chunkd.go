@@ -61,7 +61,7 @@ type Server struct {
 	classes      *classes
 	probers      []*prober // parallel to devices; empty until serve
 	calibrations *calibrations
-	metrics      *telemetry.Endpoint // nil: none
+	metrics      *telemetry.Endpoint // nil means none
 	grpc         *grpc.Server
 	janitor      *janitor.Janitor
 	stopNames    func() // stops the name servers; may be nil

@@ -12,8 +12,8 @@ import (
 // condition is what heartbeats report about a device's directory besides its usage.
 // Its methods call the disk and may block; its fields can be read at any time.
 type condition struct {
-	fileSystem atomic.Pointer[pb.FileSystem] // nil: unknown
-	refusal    atomic.Pointer[string]        // why no shard file can be created; nil: one can
+	fileSystem atomic.Pointer[pb.FileSystem] // nil means unknown
+	refusal    atomic.Pointer[string]        // why no shard file can be created; nil means that one can
 }
 
 // measure refreshes the description of the file system. It keeps the previous one if

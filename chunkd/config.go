@@ -59,13 +59,13 @@ func (c *Config) serveNames(on grpc.ServiceRegistrar) (stop func()) {
 type Config struct {
 	Cell             string      // metadata addresses, comma-separated
 	Listen           string      // address to listen on for data
-	Control          string      // control address; empty: Listen's host and port + 1000 (any port for port 0)
-	Advertise        string      // data address to advertise to clients; empty: the one listened on
+	Control          string      // control address; empty means Listen's host and port + 1000 (any port for port 0)
+	Advertise        string      // data address to advertise to clients; empty means the one listened on
 	AdvertiseControl string      // the same for the control plane
-	Domain           string      // failure domain, zone/rack/host, outermost first; empty: the host's name
+	Domain           string      // failure domain, zone/rack/host, outermost first; empty means the host's name
 	Devices          []string    // directories
 	Tier             layout.Tier // tier of all devices
-	Emulate          string      // a vfs.Shape's spec for each device; empty: none
+	Emulate          string      // a vfs.Shape's spec for each device; empty means none
 	FIFO             bool        // no quality of service: devices serve in the order of arrival
 	Calibrate        bool        // calibrate each device for up to a second after startup
 
@@ -75,16 +75,16 @@ type Config struct {
 	AcceptStale []uint64
 	// DiskTimeout is how long a start waits for a disk once another is ready; default 5 s.
 	DiskTimeout time.Duration
-	// OpenFiles is how many file descriptors the server may use; 0: the process's limit.
+	// OpenFiles is how many file descriptors the server may use; 0 means the process's limit.
 	OpenFiles int
 	// ReserveBytes bounds the file on each device that makes room for deletes when its disk
 	// is full; default 16 MiB. Tests whose disks cannot fill up start faster with less.
 	ReserveBytes int64
 
-	Metrics string // HOST:PORT of the Prometheus endpoint; empty: none
+	Metrics string // HOST:PORT of the Prometheus endpoint; empty means none
 
 	Policy    network.Policy
-	Recoverer Recoverer // nil: RecoverVolume is refused
+	Recoverer Recoverer // nil means that RecoverVolume is refused
 	// ServeNames registers the service that runs the name servers of file systems, and returns a function that
 	// stops them. If it is nil, the Recoverer's method of that name is used. Without either, this server runs no
 	// name servers.
@@ -95,13 +95,13 @@ type Config struct {
 	Tuning  Tuning
 	Drain   time.Duration // timeout for requests in flight at shutdown; default 10 s
 	Version string        // program version, for display
-	Logger  *slog.Logger  // nil: no log lines
+	Logger  *slog.Logger  // nil means no log lines
 
 	// Ready, if set, is called once by Run: when the server serves, or earlier if it has passed its
 	// own checks and cannot reach a metadata leader. A machine can thus boot while the cell is down.
 	Ready func()
 
-	// FS opens a device's directory; nil: the real file system. Tests put another
+	// FS opens a device's directory; nil means the real file system. Tests put another
 	// in its place. Calls overlap only if one blocks for a second.
 	FS func(dir string) (vfs.FS, error)
 
@@ -115,9 +115,9 @@ type Config struct {
 
 // Upkeep sets the pace of rebuild, scrub and orphan removal. Zero fields take package janitor's defaults.
 type Upkeep struct {
-	RebuildRate int64         // maximum bytes per second that this server's rebuilds write; 0: no limit
+	RebuildRate int64         // maximum bytes per second that this server's rebuilds write; 0 means no limit
 	ScrubRate   int64         // bytes per second that a requested scrub reads from each device
-	ScrubCycle  time.Duration // period in which each device is scrubbed once; negative: never
+	ScrubCycle  time.Duration // period in which each device is scrubbed once; a negative value means never
 	SweepEvery  time.Duration // interval between scans for orphaned shards
 }
 

@@ -32,7 +32,7 @@ const lockFile = "LOCK"
 type device struct {
 	dir   string
 	fs    vfs.FS
-	super format.Superblock // as found; zero: not formatted
+	super format.Superblock // as found; zero means not formatted
 	store *store.Store
 	sched sched.Scheduler // set when the store is opened
 	// closeStore closes the store once. The store stays set: a measurement may still be using it.
@@ -185,7 +185,7 @@ func (s *Server) open(ctx context.Context) error {
 	if err := s.step(ctx, (*device).checkSize); err != nil {
 		return err
 	}
-	if err := s.step(ctx, func(d *device) error { return d.survey(&s.cfg) }); err != nil {
+	if err := s.step(ctx, func(d *device) error { return d.detect(&s.cfg) }); err != nil {
 		return err
 	}
 	if err := s.divideMemory(); err != nil {

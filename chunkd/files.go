@@ -14,8 +14,8 @@ const (
 	// ownFiles are the descriptors that the process needs besides devices and accepted
 	// connections: standard streams, listeners, and its connections to other servers.
 	ownFiles = 32
-	// leastConnections is the fewest connections that a server must be able to accept.
-	leastConnections = 32
+	// minConnections is the fewest connections that a server must be able to accept.
+	minConnections = 32
 	// A server takes one data connection for each memoryPerConnection bytes of its memory, which is
 	// ten times what an idle one needs. Memory never limits them to fewer than ampleConnections.
 	memoryPerConnection = 128 << 10
@@ -32,7 +32,7 @@ type fileBudget struct {
 // divideFiles gives half of what exceeds the minimum to the devices, and the rest to connections.
 // A device takes less if its drive is small.
 func divideFiles(limit, devices int) (fileBudget, error) {
-	least := leastFiles(devices)
+	least := minFiles(devices)
 	if limit < least {
 		return fileBudget{}, errs.New(errs.InvalidArgument, "start chunk server", "the open-file limit is %d, and this server needs at least %d", limit, least).
 			WithHint("raise it to %d or more: `ulimit -n`, or LimitNOFILE= in the systemd unit", ampleFiles(devices))
@@ -44,7 +44,8 @@ func divideFiles(limit, devices int) (fileBudget, error) {
 	return b, nil
 }
 
-// connections returns the limit of data connections for a server with so much memory. A setting above 0 replaces what memory allows.
+// connections returns the limit of data connections for a server with the given memory. A setting above 0 replaces what
+// memory allows.
 func (b fileBudget) connections(setting int, memory int64) int {
 	byMemory := int(max(memory/memoryPerConnection, ampleConnections))
 	return min(cmp.Or(max(setting, 0), byMemory), b.data)
@@ -54,12 +55,12 @@ func (b fileBudget) connections(setting int, memory int64) int {
 // a third of them is left for the index and the log.
 func (b fileBudget) dataFiles() int { return b.device / 3 }
 
-// leastFiles returns the lowest limit with which a server starts.
-func leastFiles(devices int) int { return ownFiles + leastConnections + devices*store.LeastFiles }
+// minFiles returns the lowest limit with which a server starts.
+func minFiles(devices int) int { return ownFiles + minConnections + devices*store.LeastFiles }
 
 // ampleFiles returns the lowest limit at which devices keep the default number of files open.
 func ampleFiles(devices int) int {
-	return ownFiles + leastConnections + devices*(2*store.MostFiles-store.LeastFiles)
+	return ownFiles + minConnections + devices*(2*store.MostFiles-store.LeastFiles)
 }
 
 // budgetFiles fits the server into its open-file limit.
@@ -72,7 +73,7 @@ func (c *Config) budgetFiles() (err error) {
 	if c.OpenFiles > most {
 		c.Logger.Warn("the open-files setting exceeds the process's limit: using the limit", "setting", c.OpenFiles, "limit", most,
 			"hint", "raise it with `ulimit -n`, or LimitNOFILE= in the systemd unit")
-		c.OpenFiles = min(c.OpenFiles, max(most, leastFiles(len(c.Devices)))) // A setting that is high enough never prevents the start.
+		c.OpenFiles = min(c.OpenFiles, max(most, minFiles(len(c.Devices)))) // A setting that is high enough never prevents the start.
 	}
 	c.OpenFiles = cmp.Or(c.OpenFiles, most)
 	if c.files, err = divideFiles(c.OpenFiles, len(c.Devices)); err != nil {

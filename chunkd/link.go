@@ -15,7 +15,7 @@ import (
 	"strake/proto/pb"
 )
 
-// linkCheckEvery is how soon a heartbeat tells that the link has changed its speed, as a bond does that loses a port.
+// linkCheckEvery is how often the link's speed is read for heartbeats. The speed changes when a bond loses a port.
 const linkCheckEvery = 10 * time.Second
 
 // dataLink is the network link of the server's data address. After startup only the heartbeat loop changes it.
@@ -38,7 +38,8 @@ func (s *Server) localAddress(ctx context.Context) netip.Addr {
 	return append(found, netip.Addr{})[0]
 }
 
-// report adds the link to the capacities in a heartbeat. While RDMA works, the data leaves by its port, which need not be TCP's.
+// report adds the link to the capacities in a heartbeat. While RDMA works, it reports the RDMA port, which may differ
+// from the one that TCP uses.
 func (l *dataLink) report(r *pb.HeartbeatRequest, rdma *rdmaState, now time.Time) {
 	if now.Sub(l.checkedAt) >= linkCheckEvery {
 		l.found, l.checkedAt = link.Link{}, now
@@ -47,7 +48,7 @@ func (l *dataLink) report(r *pb.HeartbeatRequest, rdma *rdmaState, now time.Time
 		}
 	}
 	used := l.found
-	if rdma.why == nil {
+	if rdma.fallback == nil {
 		used = rdma.link
 	}
 	l.port.Store(&linkpb.Port{Speed: used.Speed, Configured: l.setSpeed})

@@ -26,7 +26,7 @@ type fakeMeta struct {
 	registered chan *pb.RegisterServerRequest // each registration
 
 	mu       sync.Mutex
-	cell     uint64            // guarded by mu; 0: not known
+	cell     uint64            // guarded by mu; 0 means not known
 	formed   bool              // guarded by mu: there is a cell, if only its id were known
 	devices  map[string]uint64 // guarded by mu: ids by uuid
 	forget   bool              // guarded by mu: the next heartbeat is not found

@@ -5,5 +5,5 @@ import "strake/chunkd/store"
 // OpenFileNeeds returns the open-file limit below which a server with some devices refuses to
 // start, and the limit below which it keeps fewer files and connections open.
 func OpenFileNeeds(devices int) (least, ample int) {
-	return ownFiles + leastConnections + devices*store.LeastFiles, ampleFiles(devices)
+	return ownFiles + minConnections + devices*store.LeastFiles, ampleFiles(devices)
 }

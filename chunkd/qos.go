@@ -26,7 +26,7 @@ type classes struct {
 	plane      *server.Server
 	found      func(layout.DeviceID) (calibrated, bool)
 	version    uint64                     // version of known
-	known      map[layout.Class]qos.Class // definitions from the leader; empty: built-in defaults
+	known      map[layout.Class]qos.Class // definitions from the leader; empty means built-in defaults
 	set        map[workOn]qos.Params      // parameters that were applied in place of the defaults
 	before     map[workOn]done            // totals at the last heartbeat
 	active     map[workOn]bool            // tenants that had work between the last two heartbeats
@@ -43,7 +43,7 @@ type classes struct {
 type workOn struct {
 	device layout.DeviceID
 	class  layout.Class
-	tenant layout.TenantID // 0: all tenants
+	tenant layout.TenantID // 0 means all tenants
 }
 
 // done holds work totals. Read cache hits are reported as served, but are not demand on the device.

@@ -18,19 +18,19 @@ const (
 	keptFallback = 10 * time.Minute
 )
 
-// rdmaState is the device of the server's data address, or why there is none.
+// rdmaState is the RDMA device of the server's data address, or the reason why there is none.
 type rdmaState struct {
-	local  netip.Addr
-	device string
-	link   link.Link
-	why    *rdma.Fallback
+	local    netip.Addr
+	device   string
+	link     link.Link
+	fallback *rdma.Fallback
 }
 
 // startRDMA finds the RDMA device. It fails if that is required and missing.
 func (s *Server) startRDMA() error {
 	host := s.cfg.Policy.RDMA
 	if why := host.Disabled(); why != nil {
-		s.rdma.Store(&rdmaState{why: why})
+		s.rdma.Store(&rdmaState{fallback: why})
 		return nil
 	}
 	if why := s.checkRDMA(s.link.address); why != nil && host.Requires() {
@@ -42,11 +42,11 @@ func (s *Server) startRDMA() error {
 // checkRDMA updates the state, and logs a change.
 func (s *Server) checkRDMA(local netip.Addr) *rdma.Fallback {
 	check, old := s.cfg.Policy.RDMA.Check, s.rdma.Load()
-	if old != nil && old.why == nil {
+	if old != nil && old.fallback == nil {
 		check = s.cfg.Policy.RDMA.Port // connections report what else goes wrong
 	}
 	port, why := check(local)
-	now := &rdmaState{local: local, why: why}
+	now := &rdmaState{local: local, fallback: why}
 	if why == nil {
 		now.device = port.String()
 		now.link = link.FindRDMA(os.DirFS("/"), port.Device, port.Number, port.GIDIndex)
@@ -79,8 +79,8 @@ func (s *Server) transport(now time.Time) *pb.Transport {
 	t := &pb.Transport{RdmaDevice: state.device, Required: s.cfg.Policy.RDMA.Requires()}
 	t.ConnectionLimit = uint32(s.cfg.Limits.Connections)
 	t.RefusedConnections = s.refusals.recent(s.plane.Counters.Refused.Load(), now)
-	if state.why != nil {
-		t.NoRdma = &pb.RdmaCause{Reason: string(state.why.Reason), Detail: state.why.Detail}
+	if state.fallback != nil {
+		t.NoRdma = &pb.RdmaCause{Reason: string(state.fallback.Reason), Detail: state.fallback.Detail}
 	}
 	for _, c := range s.plane.Transports.Counts() {
 		if c.Reason == "" {

@@ -25,7 +25,7 @@ const maxQueueDepth = 4096
 type Tuning struct {
 	// Memory bounds all caches and buffers together.
 	Memory int64
-	// ReadCache is the part for hot data; negative: none. By default it is what the rest leaves,
+	// ReadCache is the part for hot data; a negative value means none. By default it is what the rest leaves,
 	// and serves only the devices whose reads bypass the page cache and are not emulated.
 	ReadCache int64
 	// ChecksumCache and IndexCache are the parts for each device.
@@ -80,8 +80,8 @@ func (c *Config) warnIfReduced(plan sizing.Plan) {
 	}
 }
 
-// survey finds a device's capacity and queue depth, and starts its engine.
-func (d *device) survey(cfg *Config) (err error) {
+// detect finds a device's capacity and queue depth, and starts its engine.
+func (d *device) detect(cfg *Config) (err error) {
 	if u, err := d.fs.Usage(); err == nil { // else it gets the smallest caches
 		d.capacity = int64(u.Total)
 	}
@@ -95,7 +95,7 @@ func (d *device) survey(cfg *Config) (err error) {
 	return err
 }
 
-// divideMemory gives the surveyed devices their caches.
+// divideMemory gives the devices their caches, after detect has found their capacities.
 func (s *Server) divideMemory() error {
 	var capacities []int64
 	for _, d := range s.devices {

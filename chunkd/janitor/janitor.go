@@ -27,10 +27,10 @@ type Config struct {
 	// Made and Gone are called for each shard that is added to a device or removed from it.
 	Made, Gone func(ref frame.ShardRef, device layout.DeviceID)
 
-	RebuildRate int64             // limit on rebuild writes, in bytes per second; 0: none
+	RebuildRate int64             // limit on rebuild writes, in bytes per second; 0 means none
 	ScrubRate   int64             // bytes per second per device for requested scrubs, unless the cycle needs more
-	ScrubCycle  time.Duration     // period in which each device is read once; negative: only on request
-	SweepEvery  time.Duration     // how often to look for orphan shards; 0: every hour
+	ScrubCycle  time.Duration     // period in which each device is read once; a negative value means only on request
+	SweepEvery  time.Duration     // how often to look for orphan shards; 0 means every hour
 	Yield       *cpuyield.Yielder // shared with the server; may be nil
 	Logger      *slog.Logger
 	BlockHashes func() bool // reports whether scrubs add block hashes to older shards; may be nil

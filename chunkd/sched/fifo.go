@@ -172,7 +172,7 @@ func (f *FIFO) enter(ctx context.Context) error {
 		f.recycle(w)
 		return nil
 	case <-ctx.Done():
-		return f.giveUp(w, ctx.Err())
+		return f.abortWait(w, ctx.Err())
 	}
 }
 
@@ -203,8 +203,8 @@ func (f *FIFO) dispatch() {
 	}
 }
 
-// giveUp aborts a wait. If a slot was granted meanwhile, it passes to the next waiter.
-func (f *FIFO) giveUp(w *waiter, cause error) error {
+// abortWait aborts a wait. If a slot was granted meanwhile, it passes to the next waiter.
+func (f *FIFO) abortWait(w *waiter, cause error) error {
 	f.mu.Lock()
 	queued := w.queued
 	if queued {

@@ -221,14 +221,14 @@ func (q *QoS) wait(ctx context.Context, w *pending, tag Tag) error {
 	case <-w.ready:
 		return nil
 	case <-expired:
-		return q.giveUp(w, tooLate())
+		return q.abortWait(w, tooLate())
 	case <-ctx.Done():
-		return q.giveUp(w, abandoned(ctx))
+		return q.abortWait(w, abandoned(ctx))
 	}
 }
 
-// giveUp aborts a wait, and releases any dispatch slot or admission that was granted meanwhile.
-func (q *QoS) giveUp(w *pending, cause error) error {
+// abortWait aborts a wait, and releases any dispatch slot or admission that was granted meanwhile.
+func (q *QoS) abortWait(w *pending, cause error) error {
 	q.mu.Lock()
 	defer q.unlock()
 	now, key := q.now(), w.req.Key()

@@ -21,11 +21,11 @@ type Device struct {
 	ID     layout.DeviceID
 	Path   string // for display
 	Store  Store
-	Sched  sched.Scheduler // nil: a QoS, or a FIFO under Config.FIFO, with defaults
-	Engine *vfs.Engine     // for its reads; nil: one of vfs.EngineAuto
+	Sched  sched.Scheduler // nil means a QoS, or a FIFO under Config.FIFO, with defaults
+	Engine *vfs.Engine     // for its reads; nil means one of vfs.EngineAuto
 
-	QueueDepth int // the most requests that Sched gives the drive at once; 0: its default
-	DataFiles  int // how many data files requests may keep open; 0: any number
+	QueueDepth int // the most requests that Sched gives the drive at once; 0 means its default
+	DataFiles  int // how many data files requests may keep open; 0 means any number
 }
 
 // device holds a Device and the server's state for it.

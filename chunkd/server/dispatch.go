@@ -81,7 +81,7 @@ func (c *conn) hello(r *request) error {
 		return err
 	}
 	if first {
-		return c.welcome(r, body.AppendTo(nil))
+		return c.answerFirstHello(r, body.AppendTo(nil))
 	}
 	return c.answer(r, body.AppendTo(nil))
 }

@@ -39,7 +39,7 @@ type input struct {
 	stopping atomic.Bool
 
 	small       [smallLen]byte
-	big         *buffer // nil: small is in use
+	big         *buffer // nil means that small is in use
 	r, w        int     // buf()[r:w] is received but not consumed
 	noReadAhead bool    // read only what is needed, to keep a large payload out of the buffer
 	received    time.Time

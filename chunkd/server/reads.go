@@ -24,7 +24,7 @@ type reads struct {
 	writing bool // there is a writer
 	// One timer serves the deadlines of all active reads, so that a read does not have to set one.
 	timer *time.Timer
-	due   time.Time // when it fires; zero: it is not set
+	due   time.Time // when it fires; zero means that it is not set
 }
 
 func (s *reads) add(r *request) {

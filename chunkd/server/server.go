@@ -63,7 +63,7 @@ type Config struct {
 	FIFO    bool // no quality of service: devices serve in the order of arrival
 	Limits  Limits
 	Policy  network.Policy // of the listeners; clients need block tokens if it requires TLS
-	Logger  *slog.Logger   // nil: no log lines
+	Logger  *slog.Logger   // nil means no log lines
 	// Yield makes bulk work yield the CPU while a class with a latency target uses a device. It may be nil.
 	Yield *cpuyield.Yielder
 	// Protected counts the requests of classes with an enforced objective. It may be nil.

@@ -23,7 +23,7 @@ const (
 type slos [256]slo
 
 type slo struct {
-	goal atomic.Pointer[qos.SLO] // nil: none
+	goal atomic.Pointer[qos.SLO] // nil means none
 
 	mu      sync.Mutex
 	minutes [sloMinutes]Kept // guarded by mu; by minute modulo the length

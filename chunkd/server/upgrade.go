@@ -12,8 +12,8 @@ import (
 // negotiationTimeout bounds the wait for a client's messages about RDMA.
 const negotiationTimeout = 5 * time.Second
 
-// welcome answers a connection's first hello, and moves the connection to RDMA if it can.
-func (c *conn) welcome(r *request, reply []byte) error {
+// answerFirstHello answers a connection's first hello, and moves the connection to RDMA if it can.
+func (c *conn) answerFirstHello(r *request, reply []byte) error {
 	host := c.srv.policy.RDMA
 	if r.Flags&frame.Upgrade != 0 {
 		if err := c.answer(r, append(reply, rdma.Version)); err != nil {

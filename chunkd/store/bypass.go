@@ -11,24 +11,24 @@ import (
 )
 
 const (
-	// A shard's small units bypass the log if one sync has more than LogBytes/bypassShare of them
+	// A shard's small units bypass the log if one sync has more than LogBytes/bypassDivisor of them
 	// (512 KiB by default), and more than device.LeastBatch.
-	bypassShare = 64
-	// Their runs must also average at least 1/bypassRuns of that threshold.
-	bypassRuns = 4
+	bypassDivisor = 64
+	// Their runs must also average at least 1/bypassRunDivisor of that threshold.
+	bypassRunDivisor = 4
 )
 
 // bypass writes a shard's small units to its data file if they form long runs. They are then synced
 // like large units. The log saves one sync but writes everything twice, which would halve the
-// throughput of a stream of small writes. Units also bypass a log that other flows have crowded,
-// because it serves all in the order of arrival.
+// throughput of a stream of small writes. Units also bypass the log if it has a backlog from other flows, because the
+// log is FIFO.
 //
 // If the write fails, the units go to the log, whose space is preallocated.
 func (s *Store) bypass(w *shardtable.SyncWork) {
 	if len(w.Small) == 0 {
 		return
 	}
-	if !hasLongRuns(w.Small, max(device.LeastBatch, s.opts.LogBytes/bypassShare)) && !s.log.CrowdedByOthers(w.Small[0].Flow) {
+	if !hasLongRuns(w.Small, max(device.LeastBatch, s.opts.LogBytes/bypassDivisor)) && !s.log.CrowdedByOthers(w.Small[0].Flow) {
 		return
 	}
 	if w.File == nil {
@@ -48,8 +48,8 @@ func (s *Store) bypass(w *shardtable.SyncWork) {
 	w.Small = nil
 }
 
-// hasLongRuns reports whether records, sorted by offset, hold more than least bytes in long runs.
-func hasLongRuns(records []*applog.Record, least int64) bool {
+// hasLongRuns reports whether records, sorted by offset, hold more than minBytes in long runs.
+func hasLongRuns(records []*applog.Record, minBytes int64) bool {
 	var bytes, runs int64
 	end := layout.ShardOffset(-1)
 	for _, r := range records {
@@ -59,7 +59,7 @@ func hasLongRuns(records []*applog.Record, least int64) bool {
 		bytes += int64(r.Head.Payload)
 		end = r.Head.Offset + layout.ShardOffset(r.Head.Payload)
 	}
-	return bytes > least && bytes >= runs*least/bypassRuns
+	return bytes > minBytes && bytes >= runs*minBytes/bypassRunDivisor
 }
 
 func (s *Store) writeRecords(w *shardtable.SyncWork) error {

@@ -12,7 +12,7 @@ import (
 // fakeTurns gives every turn at once, but for the one it refuses.
 type fakeTurns struct {
 	piece  int
-	refuse int // number of the turn, from 1; 0: none
+	refuse int // number of the turn, from 1; 0 means none
 	taken  []int
 }
 

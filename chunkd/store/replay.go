@@ -45,7 +45,7 @@ func (s *Store) replay(mark format.Mark, b *pebble.Batch) error {
 	}
 	if known < durable {
 		s.logger.Error("durable records are missing from the append log", "count", durable-known)
-		if err := s.doubtAll(b); err != nil {
+		if err := s.markAllDoubtful(b); err != nil {
 			return err
 		}
 	}
@@ -85,8 +85,8 @@ func (s *Store) restore(f *applog.Found, b *pebble.Batch) error {
 	return nil
 }
 
-// doubtAll marks every open, unfenced shard doubtful.
-func (s *Store) doubtAll(b *pebble.Batch) error {
+// markAllDoubtful marks every open, unfenced shard doubtful.
+func (s *Store) markAllDoubtful(b *pebble.Batch) error {
 	for k, i := range s.table.All() {
 		if r := s.table.Row(i); r.State != format.ShardOpen || r.Fence != 0 {
 			continue

@@ -17,13 +17,13 @@ import (
 
 // Options are the properties of a store; the zero value takes the defaults.
 type Options struct {
-	Logger           *slog.Logger      // nil: no log lines
+	Logger           *slog.Logger      // nil means no log lines
 	LogBytes         int64             // bound of the log of small appends; default 32 MiB
 	SmallAppend      int               // payloads up to this many bytes go to the log; default 64 KiB
 	HeaderCacheBytes int64             // bound of the cache of checksums; default 8 MiB
 	IndexCacheBytes  int64             // bound of the index's block cache; default 8 MiB
-	Cache            *readcache.Cache  // of hot data, shared by a server's stores; nil: none
-	Queue            Queue             // schedules the store's own writes; nil: they run immediately
+	Cache            *readcache.Cache  // of hot data, shared by a server's stores; nil means none
+	Queue            Queue             // schedules the store's own writes; nil means that they run immediately
 	Yield            *cpuyield.Yielder // while Yield.Asked, removed files are freed in steps; may be nil
 	// FlushEarly reports whether to flush the drive's write cache after every few writes. Many drives serve no
 	// reads during a flush, which takes tens of milliseconds if the cache is full. It may be nil.
@@ -34,11 +34,11 @@ type Options struct {
 	// Registered is the incarnation that the cell has on record. Open chooses a higher one.
 	Registered layout.Incarnation
 	// OpenFiles is how many file descriptors the store should stay within, at least
-	// LeastFiles; 0: MostFiles.
+	// LeastFiles; 0 means MostFiles.
 	OpenFiles int
 	// ReserveBytes bounds the file that is released when the disk is full; default 16 MiB.
 	ReserveBytes int64
-	// Engine opens the index in a folder; nil: Pebble.
+	// Engine opens the index in a folder; nil means Pebble.
 	Engine func(fsys vfs.FS, dir string) (Engine, error)
 	// Clock is used only by a planted bug (byclock.go). The store otherwise reads no clock.
 	Clock func() time.Duration
@@ -86,7 +86,7 @@ type Append struct {
 	// Hashes are likewise the hashes of Payload's blocks. Unless Digest is 0, they must have that digest.
 	Hashes  []uint32
 	Digest  uint32
-	Turns   Turns // the device's scheduler, for a large unit; nil: it is written at once
+	Turns   Turns // the device's scheduler, for a large unit; nil means that it is written at once
 	Durable bool  // return only when the unit is durable
 	// Flow identifies the tenant and class. A flow's syncs avoid the log while other flows crowd it.
 	Flow uint64
@@ -120,7 +120,7 @@ type Stat struct {
 	Ref      frame.ShardRef
 	Volume   layout.VolumeID
 	Epoch    layout.Epoch // the epoch that allocated the shard
-	Fence    layout.Epoch // lower epochs are refused; 0: not fenced
+	Fence    layout.Epoch // lower epochs are refused; 0 means not fenced
 	Geometry layout.Geometry
 	Length   layout.ShardOffset // reserved length; once finalized, the end of the last unit
 	Stored   int64              // bytes of durable units

@@ -49,7 +49,7 @@ func (c *Connection) Used(now time.Time) { c.lastUsed.Store(now.UnixNano()) }
 // it can only replace an idle connection of any flow, and is otherwise refused.
 //
 // The flow is not known when a connection is accepted, so a few may exceed the limit until it is. So may a few
-// successors. A client could otherwise never replace a connection whose TLS keys are worn out.
+// successors. A client could otherwise never replace a connection whose TLS keys have reached their usage limit.
 type Connections struct {
 	limit int
 	count atomic.Int64 // the connections in state counted; changes under mu

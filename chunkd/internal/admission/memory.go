@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// leastCharge is the minimum charge for a request, which bounds the number of small ones.
-	leastCharge = 64 << 10
-	// leastDepth is the smallest limit on the reads that one flow has in the scheduler.
-	leastDepth = 256
+	// minCharge is the minimum charge for a request, which bounds the number of small ones.
+	minCharge = 64 << 10
+	// minDepth is the smallest limit on the reads that one flow has in the scheduler.
+	minDepth = 256
 	// stalledAfter is how long a device may finish none of its reads before it counts as stalled.
 	stalledAfter = 250 * time.Millisecond
 )
@@ -62,12 +62,12 @@ type Grant struct {
 type Device struct {
 	Bytes      int64 // the memory for payloads
 	QueueDepth int   // the most requests that the drive gets at once
-	Files      int   // the most data files that may be open; 0: any number
+	Files      int   // the most data files that may be open; 0 means any number
 }
 
 // Memory admits the requests of one device. See shares.go for its rules.
 type Memory struct {
-	leastCharge int64
+	minCharge int64
 
 	mu     sync.Mutex // guards all below
 	shares shares
@@ -79,9 +79,9 @@ type Memory struct {
 
 // NewMemory returns the memory of a device, all of it free.
 func NewMemory(d Device) *Memory {
-	m := &Memory{leastCharge: leastCharge, shares: shares{size: d.Bytes, maxReads: max(d.QueueDepth, leastDepth)}}
+	m := &Memory{minCharge: minCharge, shares: shares{size: d.Bytes, maxReads: max(d.QueueDepth, minDepth)}}
 	if d.Files > 0 { // Each request may keep a file open, so the descriptors are shared like the bytes.
-		m.leastCharge = max(m.leastCharge, d.Bytes/int64(d.Files))
+		m.minCharge = max(m.minCharge, d.Bytes/int64(d.Files))
 	}
 	return m
 }
@@ -147,7 +147,7 @@ func (m *Memory) Progress(flow Flow) (crowded, stalled bool) {
 
 // grant charges a request to its account. mu is held.
 func (m *Memory) grant(a *account, bytes int) Grant {
-	g := Grant{memory: m, account: a, charge: max(int64(bytes), m.leastCharge)}
+	g := Grant{memory: m, account: a, charge: max(int64(bytes), m.minCharge)}
 	m.shares.charge(a, g.charge)
 	if a.queue.Kind == frame.Read {
 		g.scheduled = int64(bytes)

@@ -48,7 +48,7 @@ func (m *model) check(t *testing.T, bound int64) {
 	var held int64
 	var classHolds [256]bool
 	for _, h := range m.holders {
-		held += max(int64(h.Bytes), leastCharge)
+		held += max(int64(h.Bytes), minCharge)
 		classHolds[h.Class] = true
 	}
 	if got, waiting := m.Usage(); got != held || waiting != len(m.waiting) || held > bound {

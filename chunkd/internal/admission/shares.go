@@ -5,7 +5,7 @@ import "container/list"
 // Memory is shared by dynamic thresholds, as the buffer of a switch is: the more a holder has, the
 // more it must leave free. A request is admitted while
 //
-//	held by its class + by its flow + by its line + by its connection < greed × free
+//	held by its class + by its flow + by its line + by its connection < alpha × free
 //
 // So no class gets more than two thirds of what the others leave. Within a class, a tenant that holds
 // little is admitted when one that holds much is not, and likewise a job or a connection. Nothing
@@ -13,7 +13,7 @@ import "container/list"
 // or small requests could starve a large one.
 
 const (
-	greed = 2
+	alpha = 2
 	// maxReadBytes bounds the reads that one line has in the scheduler, which serves a flow in the order of
 	// arrival. It is enough to keep a drive busy. The rest wait here, where connections take turns.
 	// Writes have such a bound at the scheduler's own gate.
@@ -27,7 +27,7 @@ const (
 	firstSweep = 1024
 )
 
-// shares records who holds and who awaits a device's memory. It has no lock.
+// shares records which accounts hold a device's memory, and which wait for it. It has no lock.
 type shares struct {
 	size, held int64
 	maxReads   int // of one line in the scheduler
@@ -131,7 +131,7 @@ func (s *shares) threshold(q *queue) int64 {
 	case q.reads >= s.maxReads || q.readBytes >= maxReadBytes:
 		return 0
 	}
-	return greed*(s.size-s.held) - s.byClass[q.Class] - q.flow.held - q.held
+	return alpha*(s.size-s.held) - s.byClass[q.Class] - q.flow.held - q.held
 }
 
 func (s *shares) admits(a *account) bool { return a.held < s.threshold(a.queue) }

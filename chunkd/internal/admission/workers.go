@@ -3,9 +3,9 @@ package admission
 import "sync"
 
 const (
-	// sharedWorkers is divided among the flows that have work. Each may have leastWorkers in any case.
+	// sharedWorkers is divided among the flows that have work. Each may have minWorkers in any case.
 	sharedWorkers = 32
-	leastWorkers  = 2
+	minWorkers    = 2
 )
 
 // Workers runs blocking work, such as opening a data file, on goroutines that live while there is some.
@@ -39,7 +39,7 @@ func (w *Workers[T]) Add(flow Flow, item T) {
 }
 
 // share returns how many goroutines a flow may have now. mu is held.
-func (w *Workers[T]) share() int { return max(sharedWorkers/max(len(w.flows), 1), leastWorkers) }
+func (w *Workers[T]) share() int { return max(sharedWorkers/max(len(w.flows), 1), minWorkers) }
 
 func (w *Workers[T]) work(flow Flow) {
 	for item, ok := w.next(flow); ok; item, ok = w.next(flow) {

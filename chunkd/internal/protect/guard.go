@@ -9,10 +9,10 @@ import (
 	"strake/proto/pb"
 )
 
-// brakeAt is the debt, in late requests, at which an allowance is halved. Fewer are often late by chance.
-const brakeAt = 3
+// cutAt is the debt, in late requests, at which an allowance is halved. Fewer are often late by chance.
+const cutAt = 3
 
-// guard protects one class on one server. It is pure: a step is the only passing of time.
+// guard protects one class on one server. It is pure: time passes only in steps.
 type guard struct {
 	// orders and ceilings are from the leader's last reply. orders is nil if that leader is of a release without guards.
 	orders   *objectivepb.Guard
@@ -23,8 +23,8 @@ type guard struct {
 	armed bool
 	// debt counts the late requests beyond those that the objective allows. Timely requests pay it off.
 	debt float64
-	// braked says that the last step has halved an allowance. The next one still sees requests from before that.
-	braked bool
+	// justCut says that the last step has halved an allowance. The next one still sees requests from before that.
+	justCut bool
 }
 
 // outcome sums the requests of the protected class, without those of excused tenants.
@@ -49,9 +49,9 @@ func (g *guard) hasRoom(counts []count) bool {
 	return float64(sum.Tight) <= qos.AllowedLate*float64(sum.Requests)
 }
 
-// alarmed reports whether a step with these counts would halve an allowance, if any class is the cause.
-func (g *guard) alarmed(counts []count) bool {
-	return g.armed && !g.braked && g.debt+g.excess(counts) >= brakeAt
+// shouldCut reports whether a step with these counts would halve an allowance, if any class is the cause.
+func (g *guard) shouldCut(counts []count) bool {
+	return g.armed && !g.justCut && g.debt+g.excess(counts) >= cutAt
 }
 
 // step takes the requests and the loads since the last step. No class is slowed by a larger factor than maxSlowdown.
@@ -59,7 +59,7 @@ func (g *guard) step(counts []count, loads map[layout.Class]qos.Load, maxSlowdow
 	if g.orders == nil {
 		return
 	}
-	excess, alarmed := g.excess(counts), g.alarmed(counts)
+	excess, shouldCut := g.excess(counts), g.shouldCut(counts)
 	for _, number := range g.orders.Lower {
 		class := layout.Class(number)
 		a, load := g.allowanceOf(class), loads[class]
@@ -67,27 +67,27 @@ func (g *guard) step(counts []count, loads map[layout.Class]qos.Load, maxSlowdow
 		switch {
 		case !g.armed:
 			a.admit(load)
-		case alarmed || g.braked:
-			// The brake answers these late requests.
+		case shouldCut || g.justCut:
+			// cutRate responds to these late requests.
 		case excess > 0:
 			a.easeWrites(load, excess, maxSlowdown)
 		case load.Throttled:
 			a.grow(load, g.ceilingOf(class), g.hasRoom(counts))
 		}
 	}
-	if alarmed {
-		g.brake(loads, maxSlowdown)
+	if shouldCut {
+		g.cutRate(loads, maxSlowdown)
 	}
-	if alarmed || g.braked {
+	if shouldCut || g.justCut {
 		g.debt = 0
 	} else {
-		g.debt = min(max(0, g.debt+excess), brakeAt)
+		g.debt = min(max(0, g.debt+excess), cutAt)
 	}
-	g.armed, g.braked = true, alarmed
+	g.armed, g.justCut = true, shouldCut
 }
 
-// brake halves the rate of the class of the lowest weight that can still be slowed, and is large enough to be the cause.
-func (g *guard) brake(loads map[layout.Class]qos.Load, maxSlowdown int64) {
+// cutRate halves the rate of the class of the lowest weight that can still be slowed, and is large enough to be the cause.
+func (g *guard) cutRate(loads map[layout.Class]qos.Load, maxSlowdown int64) {
 	var suspects []layout.Class
 	var largest int64
 	for _, number := range g.orders.Lower {

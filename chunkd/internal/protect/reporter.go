@@ -70,12 +70,12 @@ func (r *Reporter) Forget(class layout.Class) {
 	}
 }
 
-// tick ends an interval if it is over or a guard is alarmed, and then returns its report.
+// tick ends an interval if it is over or a guard must cut a rate, and then returns its report.
 // active says that a protected class is in use.
 func (r *Reporter) tick(now time.Time) (report *pb.ReportLatencyRequest, active bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if now.Sub(r.meter.at) < qos.ReportInterval && !r.alarmed() {
+	if now.Sub(r.meter.at) < qos.ReportInterval && !r.shouldCut() {
 		return nil, true
 	}
 	defer r.apply()
@@ -95,9 +95,9 @@ func (r *Reporter) tick(now time.Time) (report *pb.ReportLatencyRequest, active 
 	return r.newReport(counts, loads), true
 }
 
-func (r *Reporter) alarmed() bool {
+func (r *Reporter) shouldCut() bool {
 	counts := r.Counter.peek()
-	return slices.ContainsFunc(r.active, func(class uint32) bool { return r.guards[class].alarmed(counts) })
+	return slices.ContainsFunc(r.active, func(class uint32) bool { return r.guards[class].shouldCut(counts) })
 }
 
 // setActive finds the protected classes that are in use, and disarms the guards of the others.

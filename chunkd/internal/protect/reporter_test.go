@@ -36,7 +36,7 @@ type server struct {
 	group   sync.WaitGroup
 	ctx     context.Context
 
-	reply  atomic.Pointer[pb.ReportLatencyReply] // nil: the leader does not answer
+	reply  atomic.Pointer[pb.ReportLatencyReply] // nil means that the leader does not answer
 	report atomic.Pointer[pb.ReportLatencyRequest]
 	// late and clientLate say that every inference request is late, by the server's clock or only by its client's.
 	late, clientLate atomic.Int64

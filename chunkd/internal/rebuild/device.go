@@ -54,7 +54,7 @@ type Device struct {
 	Dir    vfs.FS       // its directory, for the scrub's cursor and findings; if nil, they are not saved
 	Logger *slog.Logger // for wrong and missing blocks; may be nil
 
-	tenant layout.TenantID // the tenant that its I/O is scheduled under; 0: the default tenant
+	tenant layout.TenantID // the tenant that its I/O is scheduled under; 0 means the default tenant
 }
 
 // record counts and logs a wrong block that work on this device has found.

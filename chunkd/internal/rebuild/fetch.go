@@ -129,10 +129,10 @@ func (t *operation) holder(w *stripeFetch, target layout.ShardIndex) *source {
 
 // order returns a stripe's untried sources in queue order, with suspect and failed ones last.
 func (t *operation) order(w *stripeFetch) (list []*source) {
-	for _, doubtful := range []bool{false, true} {
+	for _, wantSuspect := range []bool{false, true} {
 		for _, s := range t.queue {
 			worse := s.suspect || s.failed
-			if worse == doubtful && w.header.Participants().Has(s.ref.Shard) && !w.tried.Has(s.ref.Shard) {
+			if worse == wantSuspect && w.header.Participants().Has(s.ref.Shard) && !w.tried.Has(s.ref.Shard) {
 				list = append(list, s)
 			}
 		}

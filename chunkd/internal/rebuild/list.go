@@ -47,10 +47,10 @@ func (t *operation) list(ctx context.Context) ([]sealed, error) {
 // target's whole list come first, followed by the set of data shards.
 func (t *operation) listSources() (sets [][]*source) {
 	var data []*source
-	for _, doubtful := range []bool{false, true} {
+	for _, wantSuspect := range []bool{false, true} {
 		for _, s := range t.sources {
 			switch {
-			case s.suspect != doubtful:
+			case s.suspect != wantSuspect:
 			case t.spec.Geometry.IsParity(s.ref.Shard) || s.ref.Shard == t.spec.Key.Shard:
 				sets = append(sets, []*source{s})
 			default:

@@ -26,7 +26,7 @@ type Config struct {
 	Dial    func(ctx context.Context, addr string) (net.Conn, error) // connects to other servers' data addresses
 	RDMA    *rdma.Host                                               // for those connections; may be nil
 	Made    func(ref frame.ShardRef, device layout.DeviceID)         // is called for each new shard; may be nil
-	Rate    int64                                                    // limit of rebuilds that are not urgent, in bytes written a second; 0: none
+	Rate    int64                                                    // limit of rebuilds that are not urgent, in bytes written a second; 0 means none
 	Yield   *cpuyield.Yielder                                        // the server's; may be nil
 }
 

@@ -131,7 +131,7 @@ func TestAnOrdinaryCycleAddsTheHashesThatAreCounted(t *testing.T) {
 		return sc.scrubs[0], heard
 	}
 	s, heard := start()
-	if done := s.surveyHashes(t.Context()); done || left.Load() != 1 {
+	if done := s.findUnhashed(t.Context()); done || left.Load() != 1 {
 		t.Fatalf("the survey has counted %d shards without hashes, want 1", left.Load())
 	}
 	s.cycle(t.Context())

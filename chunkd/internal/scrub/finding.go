@@ -88,9 +88,9 @@ func (s *deviceScrub) send(ctx context.Context, reports []*pb.ShardReport) (take
 		return false
 	}
 	s.update(func(f *finding) bool {
-		news := !f.accepted && slices.ContainsFunc(reports, func(r *pb.ShardReport) bool { return r.Shard == f.shard })
-		f.accepted = f.accepted || news
-		return news
+		newlyAccepted := !f.accepted && slices.ContainsFunc(reports, func(r *pb.ShardReport) bool { return r.Shard == f.shard })
+		f.accepted = f.accepted || newlyAccepted
+		return newlyAccepted
 	})
 	return true
 }
@@ -155,9 +155,9 @@ func (s *deviceScrub) followUnsealed(ctx context.Context, f finding) {
 
 // send tries once to deliver a report to the metadata leader.
 func (sc *Scrubber) send(ctx context.Context, report *pb.ReportShardsRequest) (taken bool) {
-	telling, cancel := context.WithTimeout(ctx, reportTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	err := sc.cfg.Meta.Do(telling, func(ctx context.Context, m pb.MetaClient) error {
+	err := sc.cfg.Meta.Do(callCtx, func(ctx context.Context, m pb.MetaClient) error {
 		_, err := m.ReportShards(ctx, report)
 		return err
 	})

@@ -13,21 +13,21 @@ import (
 	"strake/proto/frame"
 )
 
-// Shards from before a cell was finalized lack block hashes. Once hashes are permitted, a survey finds those
+// Shards from before a cell was finalized lack block hashes. Once hashes are permitted, a scan finds those
 // shards in the index, and each cycle adds hashes to the ones that it reads. No new shard lacks them, so a device
-// that has none left records that in its history, and is never surveyed again.
+// that has none left records that in its history, and is never scanned again.
 
 const (
 	// permitPoll is how often a device checks whether hashes are permitted yet.
 	permitPoll = time.Second
-	// resurveyEvery is how often it looks for shards that were sealed, repaired or deleted meanwhile.
-	resurveyEvery = 10 * time.Minute
+	// rescanEvery is how often it looks for shards that were sealed, repaired or deleted meanwhile.
+	rescanEvery = 10 * time.Minute
 )
 
 // unhashed has the shards of a device that may lack hashes.
 type unhashed struct {
-	mu sync.Mutex // held during a survey; taken before deviceScrub.saving
-	// shards is nil before the first survey. A value is true if the shard lacks hashes, and false until it is finalized.
+	mu sync.Mutex // held during a scan; taken before deviceScrub.saving
+	// shards is nil before the first scan. A value is true if the shard lacks hashes, and false until it is finalized.
 	shards map[layout.ShardKey]bool // guarded by mu
 	count  int                      // guarded by mu: of the true values
 }
@@ -42,16 +42,16 @@ func (s *deviceScrub) watchHashes() {
 	for wait := time.Duration(0); task.Real.Sleep(s.owner.ctx, wait) == nil; {
 		wait = permitPoll
 		if s.hashesPermitted() {
-			wait = resurveyEvery
+			wait = rescanEvery
 		}
-		if s.owner.cfg.BlockHashes == nil || s.surveyHashes(s.owner.ctx) {
+		if s.owner.cfg.BlockHashes == nil || s.findUnhashed(s.owner.ctx) {
 			return
 		}
 	}
 }
 
-// surveyHashes looks at every shard the first time, and later at those that were left. It reports whether none is left.
-func (s *deviceScrub) surveyHashes(ctx context.Context) (done bool) {
+// findUnhashed looks at every shard the first time, and later at those that were left. It reports whether none is left.
+func (s *deviceScrub) findUnhashed(ctx context.Context) (done bool) {
 	u := &s.unhashed
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -100,7 +100,7 @@ func (s *deviceScrub) publishUnhashed() {
 	}
 }
 
-// lacksHashes reports whether the last survey found a shard without hashes.
+// lacksHashes reports whether the last scan found a shard without hashes.
 func (s *deviceScrub) lacksHashes(ref frame.ShardRef) bool {
 	s.unhashed.mu.Lock()
 	defer s.unhashed.mu.Unlock()

@@ -131,7 +131,7 @@ func (s *deviceScrub) cycle(ctx context.Context) {
 	s.mu.Unlock()
 	s.dev.Store.CheckDirectory()
 	s.dev.Store.MoveLog()
-	s.surveyHashes(ctx)
+	s.findUnhashed(ctx)
 	list, asked := s.begin()
 	if asked {
 		s.sweep(ctx)
@@ -176,16 +176,16 @@ func (s *deviceScrub) firstRound(ctx context.Context, list []frame.ShardRef) (ag
 	if len(list) == 0 || s.dev.Store.Err() != nil {
 		return nil
 	}
-	unkept := writeCursor(&s.dev, list[0].ShardKey)
+	saveErr := writeCursor(&s.dev, list[0].ShardKey)
 	for i, ref := range list {
 		again = append(again, s.round(ctx, list[i:i+1])...)
 		if ctx.Err() != nil || s.dev.Store.Err() != nil {
 			return nil
 		}
-		unkept = cmp.Or(unkept, writeCursor(&s.dev, ref.ShardKey))
+		saveErr = cmp.Or(saveErr, writeCursor(&s.dev, ref.ShardKey))
 	}
-	if unkept != nil {
-		s.owner.log.Warn("cannot save the scrub cursor", "device", s.dev.ID, "err", unkept)
+	if saveErr != nil {
+		s.owner.log.Warn("cannot save the scrub cursor", "device", s.dev.ID, "err", saveErr)
 	}
 	return again
 }

@@ -40,7 +40,7 @@ type Config struct {
 	Unhashed func(device layout.DeviceID, shards int)
 
 	Rate       int64         // bytes per second per device for requested scrubs, unless the cycle needs more
-	Cycle      time.Duration // period in which each device is read once; negative: only on request
+	Cycle      time.Duration // period in which each device is read once; a negative value means only on request
 	SweepEvery time.Duration // how often to look for orphans
 	Logger     *slog.Logger
 }
@@ -53,7 +53,7 @@ type Scrubber struct {
 
 	restored atomic.Uint64 // the cell's last restore
 	askAgain atomic.Bool   // the last sweep found orphans that a rebuild may need
-	hurry    chan struct{} // requests a sweep
+	sweepNow chan struct{} // requests a sweep
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
@@ -63,7 +63,7 @@ type Scrubber struct {
 // New starts a Scrubber. The caller must close it.
 func New(cfg Config) *Scrubber {
 	cfg.Rate, cfg.Cycle, cfg.SweepEvery = cmp.Or(cfg.Rate, DefaultRate), cmp.Or(cfg.Cycle, DefaultCycle), cmp.Or(cfg.SweepEvery, defaultSweep)
-	sc := &Scrubber{cfg: cfg, log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), hurry: make(chan struct{}, 1)}
+	sc := &Scrubber{cfg: cfg, log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), sweepNow: make(chan struct{}, 1)}
 	sc.ctx, sc.cancel = context.WithCancel(context.Background())
 	for _, d := range cfg.Devices {
 		s := newScrub(sc, d)

@@ -38,7 +38,7 @@ func (sc *Scrubber) Restored(number uint64) {
 // SweepSoon triggers a prompt sweep of the devices, for when this server may have missed changes in the cell.
 func (sc *Scrubber) SweepSoon() {
 	select {
-	case sc.hurry <- struct{}{}:
+	case sc.sweepNow <- struct{}{}:
 	default:
 	}
 }
@@ -53,7 +53,7 @@ func (sc *Scrubber) sweeps() {
 		select {
 		case <-sc.ctx.Done():
 			return
-		case <-sc.hurry:
+		case <-sc.sweepNow:
 			next = restoredSweep
 		case <-time.After(min(wait, sc.cfg.SweepEvery)):
 			next = min(2*next, sc.cfg.SweepEvery)
@@ -75,8 +75,8 @@ func (sc *Scrubber) sweepAll(calls []bounded.Call) bool {
 		d := &sc.cfg.Devices[i]
 		calls[i].Run(&sc.done, sweepTimeout, func() {
 			missed := func(reports []*pb.ShardReport) { sc.reportMissing(sc.ctx, d, reports) }
-			switch astray, err := sc.sweep(sc.ctx, d, missed); {
-			case err == nil && astray == 0:
+			switch misplaced, err := sc.sweep(sc.ctx, d, missed); {
+			case err == nil && misplaced == 0:
 				settled.Add(1)
 			case err != nil && sc.ctx.Err() == nil:
 				sc.log.Warn("cannot scan for orphan shards", "device", d.ID, "err", err)
@@ -105,8 +105,8 @@ func (s *deviceScrub) sweep(ctx context.Context) {
 	}
 }
 
-// sweep runs a Sweep of a device. astray counts the missing and the stray shards.
-func (sc *Scrubber) sweep(ctx context.Context, d *rebuild.Device, missed func([]*pb.ShardReport)) (astray int, err error) {
+// sweep runs a Sweep of a device. misplaced counts the missing and the stray shards.
+func (sc *Scrubber) sweep(ctx context.Context, d *rebuild.Device, missed func([]*pb.ShardReport)) (misplaced int, err error) {
 	s := Sweep{Server: sc.cfg.Server, Device: d.ID, Store: d.Store, Claim: sc.cfg.Rebuilder.Claim, Check: sc.checkShards, Missing: missed}
 	s.Removed = func(ref frame.ShardRef) {
 		if sc.cfg.Gone != nil {
@@ -118,7 +118,7 @@ func (sc *Scrubber) sweep(ctx context.Context, d *rebuild.Device, missed func([]
 		if reply.AskAgain {
 			sc.askAgain.Store(true)
 		}
-		astray += len(reply.Missing) + len(reply.Strays)
+		misplaced += len(reply.Missing) + len(reply.Strays)
 		for _, stray := range reply.Strays {
 			if err := sc.offer(ctx, d, stray); err != nil && ctx.Err() == nil {
 				sc.log.Warn("stray shard not adopted", "segment", stray.Shard.GetSegment(), "shard", stray.Shard.GetShard(), "device", d.ID, "err", err)
@@ -126,7 +126,7 @@ func (sc *Scrubber) sweep(ctx context.Context, d *rebuild.Device, missed func([]
 		}
 	}
 	err = s.Run(ctx)
-	return astray, err
+	return misplaced, err
 }
 
 func (sc *Scrubber) checkShards(ctx context.Context, req *pb.CheckShardsRequest) (reply *pb.CheckShardsReply, err error) {

@@ -7,7 +7,7 @@ import (
 )
 
 // The default queue depth stays within these bounds. The scheduler finds the best depth below it.
-const leastDepth, mostDepth = 64, 512
+const minDepth, maxDepth = 64, 512
 
 // UsableMemory is what a server takes by default: an eighth of the machine's memory, or half the
 // limit of its control group if that is less. root is the machine's root directory.
@@ -21,4 +21,4 @@ func AvailableMemory(root fs.FS) int64 {
 }
 
 // QueueDepth is the default depth for a disk for which the kernel queues some requests, or 0 if that is unknown.
-func QueueDepth(requests int) int { return min(max(requests, leastDepth), mostDepth) }
+func QueueDepth(requests int) int { return min(max(requests, minDepth), maxDepth) }

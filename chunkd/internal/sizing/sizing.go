@@ -13,12 +13,12 @@ const (
 	mib = 1 << 20
 	// heapFactor is what a byte on the Go heap costs, because the heap doubles between collections.
 	heapFactor = 2
-	// leastCache is the smallest default for a checksum or index cache.
-	leastCache = 8 * mib
-	// leastPayloads holds two of the longest payloads; mostPayloads is ample for one drive.
-	leastPayloads, mostPayloads = 32 * mib, 256 * mib
-	// leastDefault is the smallest default for Memory.
-	leastDefault = 512 * mib
+	// minCache is the smallest default for a checksum or index cache.
+	minCache = 8 * mib
+	// minPayloads holds two of the longest payloads; maxPayloads is ample for one drive.
+	minPayloads, maxPayloads = 32 * mib, 256 * mib
+	// minDefault is the smallest default for Memory.
+	minDefault = 512 * mib
 	// dataPerChecksumByte is the data that one byte of the checksum cache covers: an entry for 64 KiB
 	// takes 208 bytes.
 	dataPerChecksumByte = 315
@@ -36,7 +36,7 @@ const (
 type Settings struct {
 	Memory        int64
 	Payloads      int64
-	ReadCache     int64 // negative: none
+	ReadCache     int64 // a negative value means none
 	ChecksumCache int64 // for each device
 	IndexCache    int64 // for each device
 }
@@ -63,7 +63,7 @@ type Device struct {
 // parts shrink to fit a memory that is set. The error is InvalidArgument if even the smallest defaults
 // do not fit. That does not depend on the capacities.
 func Divide(s Settings, usable int64, capacities []int64) (Plan, error) {
-	memory := cmp.Or(s.Memory, max(usable, leastDefault))
+	memory := cmp.Or(s.Memory, max(usable, minDefault))
 	p, need := divide(s, memory, memory, capacities)
 	if s.Memory == 0 || need <= memory {
 		p.Memory = max(memory, need)
@@ -89,13 +89,13 @@ func Divide(s Settings, usable int64, capacities []int64) (Plan, error) {
 func divide(s Settings, memory, basis int64, capacities []int64) (Plan, int64) {
 	p := Plan{Memory: memory}
 	drives := int64(len(capacities))
-	p.Payloads = cmp.Or(s.Payloads, max(leastPayloads, min(basis/8, drives*mostPayloads)))
+	p.Payloads = cmp.Or(s.Payloads, max(minPayloads, min(basis/8, drives*maxPayloads)))
 	taken, share := heapFactor*p.Payloads, basis/max(drives, 1)
 	for _, capacity := range capacities {
 		files := min(capacity/dataPerFile, share/64/fileBytes)
 		d := Device{
-			ChecksumCache: cmp.Or(s.ChecksumCache, max(leastCache, min(capacity/dataPerChecksumByte*5/4, share/4))),
-			IndexCache:    cmp.Or(s.IndexCache, max(leastCache, min(capacity/dataPerIndexByte, share/32))),
+			ChecksumCache: cmp.Or(s.ChecksumCache, max(minCache, min(capacity/dataPerChecksumByte*5/4, share/4))),
+			IndexCache:    cmp.Or(s.IndexCache, max(minCache, min(capacity/dataPerIndexByte, share/32))),
 			OpenFiles:     store.MostFiles + fileDescriptors*int(files),
 		}
 		taken += d.ChecksumCache + heapFactor*(d.IndexCache+files*fileBytes+store.BufferBytes)

@@ -29,7 +29,7 @@ func TestCachesFollowTheDriveWithinTheMemory(t *testing.T) {
 	if large.ChecksumCache != 16*gib || large.IndexCache < 512*mib || large.OpenFiles < 2*15*tb/(64*mib) {
 		t.Errorf("the large drive gets %+v", large)
 	}
-	if small.ChecksumCache != leastCache || small.IndexCache != leastCache {
+	if small.ChecksumCache != minCache || small.IndexCache != minCache {
 		t.Errorf("the small drive gets %+v", small)
 	}
 	if p.ReadCache < p.Memory/2 {
@@ -110,7 +110,7 @@ func TestUsableMemoryFollowsTheMachineAndTheControlGroup(t *testing.T) {
 }
 
 func TestQueueDepthFollowsTheDrive(t *testing.T) {
-	for requests, want := range map[int]int{256: 256, 1023: mostDepth, 0: leastDepth} {
+	for requests, want := range map[int]int{256: 256, 1023: maxDepth, 0: minDepth} {
 		if got := QueueDepth(requests); got != want {
 			t.Errorf("a disk with %d requests: depth %d, want %d", requests, got, want)
 		}

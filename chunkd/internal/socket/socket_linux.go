@@ -21,8 +21,8 @@ const maxPieces = 1024
 // may read and one may write at a time.
 type Socket struct {
 	nc    net.Conn
-	raw   syscall.RawConn // nil: not a socket
-	rdma  *rdma.Conn      // nil: not RDMA
+	raw   syscall.RawConn // nil means not a socket
+	rdma  *rdma.Conn      // nil means not RDMA
 	calls *atomic.Uint64  // counts the system calls of all sockets
 	yield *cpuyield.Yielder
 

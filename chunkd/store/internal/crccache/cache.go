@@ -21,7 +21,7 @@ const (
 // span holds the checksums of SpanBlocks blocks. It never goes stale, because a shard whose
 // checksums change gets another version.
 type span struct {
-	version readcache.Version // 0: the span is free
+	version readcache.Version // 0 means that the span is free
 	index   uint32            // number of the first block, divided by SpanBlocks
 	used    bool              // CLOCK reference bit
 	sums    [SpanBlocks]blocksum.Sum

@@ -45,7 +45,7 @@ const (
 
 // Config configures Open.
 type Config struct {
-	Engine     func(fsys vfs.FS, dir string) (Engine, error) // nil: Pebble
+	Engine     func(fsys vfs.FS, dir string) (Engine, error) // nil means Pebble
 	Logger     *slog.Logger
 	OpenFiles  int   // limit of open tables
 	CacheBytes int64 // for blocks of tables

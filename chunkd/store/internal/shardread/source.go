@@ -28,7 +28,7 @@ type Source struct {
 
 	reader *Reader
 	row    shardtable.Row
-	file   *datafile.File // nil: closed, or the data file does not have all the bytes
+	file   *datafile.File // nil means closed, or the data file does not have all the bytes
 	cached bool           // the read cache may be used
 }
 

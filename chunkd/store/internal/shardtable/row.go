@@ -51,7 +51,7 @@ type Row struct {
 	Revision   blocksum.Revision // set by the Table
 	Shard      layout.ShardIndex
 	Geometry   layout.Geometry
-	State      format.ShardState // 0: the slot is free
+	State      format.ShardState // 0 means that the slot is free
 	Flags      format.ShardFlags
 	Fenced     bool // the fence is durable
 	Doubts     bool // some stripes have a doubt in the index

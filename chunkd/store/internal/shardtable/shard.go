@@ -253,7 +253,7 @@ func (sh *Shard) FirstAt(off layout.ShardOffset) int {
 // SyncWork is what one shard has to sync.
 type SyncWork struct {
 	Sh    *Shard
-	File  *datafile.File   // nil: nothing in the data file
+	File  *datafile.File   // nil means nothing in the data file
 	Filed []Entry          // in the data file, ascending
 	Small []*applog.Record // for the log, ascending
 }
