@@ -64,7 +64,7 @@ type Request struct {
 	Handle    uint32
 	Buffer    uint32
 	Class     uint32
-	TimeoutMS uint32 // 0: no deadline
+	TimeoutMS uint32 // 0 means no deadline
 }
 
 // Append appends the encoded header to b.

@@ -72,7 +72,7 @@ type HelloBody struct {
 // HelloReply is the reply to a Hello.
 type HelloReply struct {
 	Server layout.ServerID
-	Handle layout.TokenHandle // 0: the server requires tokens, and the hello had none
+	Handle layout.TokenHandle // 0 means that the server requires tokens, and the hello had none
 }
 
 // AppendBody stores one unit.
@@ -118,7 +118,7 @@ type ListBody struct {
 
 // ListReply is the reply to a List.
 type ListReply struct {
-	Next  layout.Seq // 0: no more
+	Next  layout.Seq // 0 means no more
 	Count uint32
 }
 

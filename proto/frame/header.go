@@ -104,7 +104,7 @@ type Request struct {
 	Tenant   layout.TenantID
 	Job      qos.JobID // not in the header: it selects the connection, whose hello has it
 	Token    layout.TokenHandle
-	Deadline time.Duration // from receipt; 0: none; kept in whole µs, at most 71 minutes
+	Deadline time.Duration // from receipt; 0 means none; kept in whole µs, at most 71 minutes
 	Late     uint16        // replies on this connection that missed their Objective, since the previous request
 	Meta     int           // bytes that follow the header
 	Payload  int           // bytes that follow meta
@@ -145,7 +145,7 @@ type Reply struct {
 	// means no limit. Only replies to reads and appends have one, and only if the client has set
 	// Request.LimitsWindow.
 	Window uint32
-	// Pace is the highest rate, in KiB a second, at which the client should send; 0: any. A server asks for
+	// Pace is the highest rate, in KiB a second, at which the client should send; 0 means any. A server asks for
 	// that in its replies to reads and appends if it cannot limit its own window.
 	Pace uint32
 	// Slowed says that the request's class has a ceiling, which protects another class's latency.

@@ -39,7 +39,7 @@ func Holder(id identity.Identity) string { return id.URI().String() }
 
 // Limit is the part of a volume's log that existed when a snapshot was taken.
 type Limit struct {
-	Snapshot layout.SnapshotID // 0: there is no limit
+	Snapshot layout.SnapshotID // 0 means that there is no limit
 	Seq      layout.Seq        // the last readable stripe of data segments
 	Segment  layout.SegmentID  // the last readable map segment; map pages have no seq of the log
 }

@@ -56,7 +56,7 @@ type conn struct {
 	ticket   uint64      // identifies the current writer
 	outBytes int         // payload in flight to the server
 	touched  bool        // used since the last idle check
-	running  uint64      // id of the call whose Done a reader runs; 0: none
+	running  uint64      // id of the call whose Done a reader runs; 0 means none
 	duty     duty        // which goroutine reads
 	streak   int         // consecutive inline calls with no other call in flight
 	ended    *sync.Cond  // signaled when running changes
@@ -234,7 +234,7 @@ func (c *conn) fail(err error) {
 	if c.err == nil {
 		c.err = err
 	}
-	c.callReader()
+	c.wakeReader()
 	c.timer.Stop()
 	c.mu.Unlock()
 	c.link.Close()

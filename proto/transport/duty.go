@@ -15,20 +15,20 @@ type duty uint8
 const (
 	byReader duty = iota // the connection's goroutine reads, or is about to
 	byCaller
-	byNobody // no call is in flight, or its caller is about to read inline
+	unassigned // no call is in flight, or its caller is about to read inline
 )
 
 const (
-	// lonely is the number of consecutive, non-overlapping inline calls after which callers read for themselves.
-	lonely = 4
-	// restTime is how often a parked reader checks whether there have been calls.
-	restTime = 200 * time.Millisecond
+	// inlineStreak is the number of consecutive, non-overlapping inline calls after which callers read for themselves.
+	inlineStreak = 4
+	// parkInterval is how often a parked reader checks whether there have been calls.
+	parkInterval = 200 * time.Millisecond
 )
 
 // ReadInline reads replies on the caller's goroutine until wake holds a value, which the call's Done sends.
 func (c *conn) ReadInline(wake <-chan struct{}) {
 	c.mu.Lock()
-	free := c.duty == byNobody
+	free := c.duty == unassigned
 	if free {
 		c.duty = byCaller
 	}
@@ -43,9 +43,9 @@ func (c *conn) ReadInline(wake <-chan struct{}) {
 		}
 	}
 	c.mu.Lock()
-	c.duty = byNobody
+	c.duty = unassigned
 	if c.err != nil || c.calls.Load() > 0 {
-		c.callReader()
+		c.wakeReader()
 	}
 	c.mu.Unlock()
 }
@@ -53,10 +53,10 @@ func (c *conn) ReadInline(wake <-chan struct{}) {
 // Wake makes ReadInline check its wake channel again.
 func (c *conn) Wake() { c.link.wake() }
 
-// callReader gives the duty to the connection's goroutine when no goroutine has it. mu is
+// wakeReader gives the reading duty to the connection's goroutine when no goroutine has it. mu is
 // held.
-func (c *conn) callReader() {
-	if c.duty == byNobody {
+func (c *conn) wakeReader() {
+	if c.duty == unassigned {
 		c.duty = byReader
 		c.turn <- struct{}{} // never blocks: only the receiver of this value has the duty
 	}
@@ -67,7 +67,7 @@ func (c *conn) count(call *Call) {
 	switch {
 	case !call.Inline:
 		c.streak = 0
-		c.callReader()
+		c.wakeReader()
 	case c.calls.Load() > 0:
 		c.streak = 0
 	default:
@@ -78,15 +78,15 @@ func (c *conn) count(call *Call) {
 // await blocks until the connection's goroutine has the reading duty.
 func (c *conn) await() {
 	c.mu.Lock()
-	rests := c.streak >= lonely && c.calls.Load() == 0 && c.err == nil
-	if rests {
-		c.duty = byNobody
+	parks := c.streak >= inlineStreak && c.calls.Load() == 0 && c.err == nil
+	if parks {
+		c.duty = unassigned
 	}
 	c.mu.Unlock()
-	if !rests {
+	if !parks {
 		return
 	}
-	look := time.NewTicker(restTime)
+	look := time.NewTicker(parkInterval)
 	defer look.Stop()
 	for {
 		select {
@@ -104,7 +104,7 @@ func (c *conn) await() {
 func (c *conn) quiet() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	quiet := c.duty == byNobody && c.streak == 0
+	quiet := c.duty == unassigned && c.streak == 0
 	c.streak = 0
 	if quiet {
 		c.duty = byReader

@@ -62,7 +62,7 @@ type laneKey struct {
 // lane holds one connection and its dial state. It is guarded by Pool.mu.
 type lane struct {
 	conn    Conn          // nil before the first success
-	dialing chan struct{} // closed when the attempt in flight has ended; nil: none
+	dialing chan struct{} // closed when the attempt in flight has ended; nil means none
 	cancel  func()        // ends the attempt
 	err     error         // of the last attempt
 	pause   time.Duration // the backoff after the last attempt

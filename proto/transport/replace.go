@@ -21,7 +21,7 @@ func (c *conn) keysExpired() bool {
 // replacement is a lane's move to a better connection. Guarded by Pool.mu.
 type replacement struct {
 	due     time.Time
-	cancel  func() // ends the dial in flight; nil: none
+	cancel  func() // ends the dial in flight; nil means none
 	next    Conn   // waits for a moment without calls
 	retired Conn   // closes when it is idle
 }

@@ -17,7 +17,7 @@ import (
 // route is what carries a connection.
 type route struct {
 	host   *rdma.Host
-	why    *rdma.Fallback // nil: RDMA
+	why    *rdma.Fallback // nil means that RDMA is in use
 	class  layout.Class   // whose DSCP an RDMA connection has
 	dscp   uint8
 	closed func() // ends its count in rdma.Dialed

@@ -49,8 +49,8 @@ func Run(t *testing.T, start Start) {
 	}
 }
 
-// welcome answers hello and leaves the rest to h.
-func welcome(h Handler) Handler {
+// withHello answers hello and leaves the rest to h.
+func withHello(h Handler) Handler {
 	return func(req frame.Request, meta, payload []byte, reply ReplyFunc) {
 		if req.Kind == frame.Hello {
 			hello := frame.HelloReply{Server: 7, Handle: 9}
@@ -63,7 +63,7 @@ func welcome(h Handler) Handler {
 
 func dial(t testing.TB, start Start, h Handler, window int) transport.Conn {
 	t.Helper()
-	tr, addr := start(t, welcome(h), window)
+	tr, addr := start(t, withHello(h), window)
 	c, err := tr.Dial(t.Context(), addr, frame.HelloBody{Cell: 1})
 	if err != nil {
 		t.Fatal(err)
