@@ -38,7 +38,7 @@ type Options struct {
 	Images  Images
 	Meta    int  // metadata servers, default 3
 	Chunkds int  // chunk servers, default 8
-	Racks   int  // racks that the chunk servers are assigned to round-robin; 0: none
+	Racks   int  // racks that the chunk servers are assigned to round-robin; 0 means none
 	Etcd    bool // servers find each other through etcd instead of a list of addresses
 	Secure  bool // etcd requires certificates and a password
 	// Credentials gives each server an empty volume for its credentials.
@@ -50,7 +50,7 @@ type Options struct {
 // Cell is a running cell.
 type Cell struct {
 	Metas, Chunkds []*Node
-	Etcd           *Node      // nil: none
+	Etcd           *Node      // nil means none
 	Address        string     // the value of --cell inside the network
 	Seed           uint64     // the seed of Rand
 	Rand           *rand.Rand // for the test's random choices

@@ -4,8 +4,8 @@
 //
 // It owns the records, not the clients. docs/guarantees.md#guarantees makes promises about a block that
 // several clients write in turn, each under its own lease. Only two kinds of operation can test them: durable
-// writes, and reads whose reader still held its lease afterwards, which a durable write proves. A deposed
-// writer may serve stale data, and an unflushed write may be lost with its writer.
+// writes, and reads whose reader still held its lease afterwards, which a durable write proves. A fenced writer may
+// serve stale data, and an unflushed write may be lost with its writer.
 package history
 
 import (
@@ -18,8 +18,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// mostTold bounds the operations that an error lists.
-const mostTold = 50
+// maxReported bounds the operations that an error lists.
+const maxReported = 50
 
 // Log is a history. It is safe for concurrent use. Call Check last.
 type Log struct {
@@ -170,7 +170,7 @@ func (l *Log) Check(within time.Duration) error {
 	}
 	for b, ops := range blocks { // the first failing block is reported; the order does not matter
 		if r := porcupine.CheckOperationsTimeout(register(), ops, within); r != porcupine.Ok {
-			return fmt.Errorf("block %d: its %d operations are not linearizable (%v); the last of them: %v", b, len(ops), r, ops[max(0, len(ops)-mostTold):])
+			return fmt.Errorf("block %d: its %d operations are not linearizable (%v); the last of them: %v", b, len(ops), r, ops[max(0, len(ops)-maxReported):])
 		}
 	}
 	return nil

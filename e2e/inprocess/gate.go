@@ -23,7 +23,7 @@ type gate struct {
 	known    chan struct{}         // guarded by mu: closed when target is known, or the gate is closed
 	target   string                // guarded by mu
 	conns    map[net.Conn]struct{} // guarded by mu: both sides of all connections
-	paused   chan struct{}         // guarded by mu: closed when the pause ends; nil: no pause
+	paused   chan struct{}         // guarded by mu: closed when the pause ends; nil means no pause
 	held     int                   // guarded by mu: number of streams, per connection and direction, that the pause blocks
 }
 

@@ -30,10 +30,10 @@ import (
 
 // Bounds of a workload.
 const (
-	mostBlocks = 64
-	every      = 4 * time.Millisecond // minimum time between two writes
-	endWithin  = 80 * time.Second     // to flush, check and close after a request to stop
-	setWithin  = 2 * time.Minute      // to find the cell, and to create and open the volume
+	maxBlocks    = 64
+	every        = 4 * time.Millisecond // minimum time between two writes
+	stopTimeout  = 80 * time.Second     // to flush, check and close after a request to stop
+	setupTimeout = 2 * time.Minute      // to find the cell, and to create and open the volume
 )
 
 type options struct {
@@ -44,7 +44,7 @@ type options struct {
 }
 
 func (o options) plan() workload.Plan {
-	return workload.Plan{Volume: o.volume, Seed: o.seed, First: 1, Blocks: o.blocks, Most: mostBlocks, Every: every}
+	return workload.Plan{Volume: o.volume, Seed: o.seed, First: 1, Blocks: o.blocks, Most: maxBlocks, Every: every}
 }
 
 func main() {
@@ -135,7 +135,7 @@ func crashed(ctx context.Context, o options) error {
 
 // fight competes with other writers for the volume until ctx ends.
 func fight(ctx context.Context, o options) error {
-	cell, err := made(o)
+	cell, err := dialAndCreate(o)
 	if err != nil {
 		return err
 	}
@@ -144,9 +144,9 @@ func fight(ctx context.Context, o options) error {
 	return f.Fight(ctx, o.seed)
 }
 
-// made connects to the cell and creates the volume if it does not exist.
-func made(o options) (*client.Cell, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), setWithin)
+// dialAndCreate connects to the cell and creates the volume if it does not exist.
+func dialAndCreate(o options) (*client.Cell, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), setupTimeout)
 	defer cancel()
 	cell, err := dial(ctx, o)
 	if err != nil {

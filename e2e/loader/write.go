@@ -22,9 +22,9 @@ const (
 
 // write writes and reads until ctx ends, and then checks that the volume holds what was written.
 func write(ctx context.Context, o options) error {
-	setup, cancel := context.WithTimeout(context.Background(), setWithin)
+	setup, cancel := context.WithTimeout(context.Background(), setupTimeout)
 	defer cancel()
-	cell, err := made(o)
+	cell, err := dialAndCreate(o)
 	if err != nil {
 		return err
 	}
@@ -85,9 +85,9 @@ func (l *load) Write(p []byte) (int, error) {
 // read reads at random offsets, and checks that every block is one that the writer wrote.
 func (l *load) read(ctx context.Context) error {
 	random := rand.New(rand.NewPCG(l.o.seed, 7))
-	buf := make([]byte, mostBlocks*workload.BlockSize)
+	buf := make([]byte, maxBlocks*workload.BlockSize)
 	for ctx.Err() == nil {
-		count := 1 + random.Uint64N(mostBlocks)
+		count := 1 + random.Uint64N(maxBlocks)
 		first := random.Uint64N(l.o.blocks - count + 1)
 		part, begun := buf[:count*workload.BlockSize], time.Now()
 		if _, err := l.vol.ReadAt(part, int64(first)*workload.BlockSize); err != nil {
@@ -117,7 +117,7 @@ func (l *load) read(ctx context.Context) error {
 
 // end flushes, checks as the writer, and closes.
 func (l *load) end(cell *client.Cell) error {
-	ctx, cancel := context.WithTimeout(context.Background(), endWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	if err := l.vol.Flush(ctx); err != nil {
 		return fmt.Errorf("flush at the end: %w", err)

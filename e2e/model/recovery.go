@@ -1,7 +1,7 @@
 package main
 
-// blind is the answer of a shard that cannot tell anything about any stripe.
-const blind = ^set(0)
+// allUnknown is the answer of a shard that does not know the state of any stripe.
+const allUnknown = ^set(0)
 
 func (o *steps) takeLease(s state) {
 	if int(s.epoch) == o.writers || s.started == 0 {
@@ -79,7 +79,7 @@ func (m *model) listShard(s *state, g, i int) {
 		}
 	}
 	if *have|*cannotTell == 0 && !m.create {
-		*cannotTell = blind
+		*cannotTell = allUnknown
 	}
 }
 
@@ -93,12 +93,12 @@ const (
 	unknown
 )
 
-func (m *model) judge(s *state, g, q int) verdict {
+func (m *model) verdictOf(s *state, g, q int) verdict {
 	r := &s.recovery
 	listed, never, have := false, false, 0
 	for i := range m.servers() {
 		has, cannotTell := r.have[g][i].has(q), r.cannotTell[g][i].has(q)
-		listed = listed || has || cannotTell && r.cannotTell[g][i] != blind
+		listed = listed || has || cannotTell && r.cannotTell[g][i] != allUnknown
 		switch {
 		case !m.participants(q).has(i) || r.unreachable.has(i) && !s.substituted(g, i):
 		case has:
@@ -118,7 +118,7 @@ func (m *model) judge(s *state, g, q int) verdict {
 	return unknown
 }
 
-// tally judges all copies. It returns the stripes that have a copy with each verdict, and
+// tally evaluates all copies. It returns the stripes that have a copy with each verdict, and
 // the copies that count in each unsealed segment.
 func (m *model) tally(s *state) (with [unknown + 1]set, counted [segments]set) {
 	for g := range segments {
@@ -128,7 +128,7 @@ func (m *model) tally(s *state) (with [unknown + 1]set, counted [segments]set) {
 		}
 		inPrefix := true
 		for q := range m.stripes() {
-			switch v := m.judge(s, g, q); {
+			switch v := m.verdictOf(s, g, q); {
 			case v == falls || v == unknown:
 				with[v], inPrefix = with[v].with(q), false
 			case v == stands && (inPrefix || !m.joint):

@@ -154,7 +154,7 @@ func exists(t linux.Thread, path string) (bool, error) {
 	return true, err
 }
 
-// leaseNetwork causes the troubles of the scene leases. None of them reaches the calls of the node outside.
+// leaseNetwork causes the faults of the scene leases. None of them reaches the calls of the node outside.
 type leaseNetwork struct {
 	*world
 	outsider     uint64 // its session

@@ -9,7 +9,7 @@ import (
 	"strake/internal/files"
 )
 
-// startJob starts a program that prints to its own file, and that no trouble may harm. It holds a lock
+// startJob starts a program that prints to its own file, and that no fault may affect. It holds a lock
 // on another file meanwhile. The result checks its output.
 func (m *troubled) startJob(output, locked string, flags int, kind uint32) (check func()) {
 	inode := m.create(output, nil)
@@ -32,7 +32,7 @@ func (m *troubled) startJob(output, locked string, flags int, kind uint32) (chec
 	return func() { d.expect("bytes", m.committed(inode), d.want) }
 }
 
-// playJobs has jobs hold locks that no other node takes from them, through troubles of any length.
+// playJobs has jobs hold locks that no other node takes from them, through faults of any length.
 func playJobs(w *world) {
 	w.create(file, []byte{1})
 	w.create("own", []byte{1})
@@ -43,19 +43,19 @@ func playJobs(w *world) {
 		w.with(t, file, syscall.O_RDONLY, func(f *linux.File) { w.ok(f.Flock(syscall.F_RDLCK)) })
 		w.sleep(w.upTo(pastExpiry))
 	})
-	m.haunt(50)
+	m.injectFaults(50)
 	w.wait()
 	checkReader()
 	checkWriter()
 }
 
-// playTakeovers is playLocks with troubles that end no session, so that all locks hold. Only the
+// playTakeovers is playLocks with faults that end no session, so that all locks hold. Only the
 // stores of mappings can be lost.
 func playTakeovers(w *world) {
 	d, m := newDocument(w), w.bootTroubled()
 	w.mayLose = w.chance(30)
 	d.neverStores = !w.mayLose
-	m.haunt(0)
+	m.injectFaults(0)
 	d.editUnderLocks([]*linux.Kernel{m.kernel, w.boot(1, setup{})[0]})
 }
 
@@ -87,7 +87,7 @@ func playLosses(w *world) {
 		})
 	}
 	w.repeat(w.boot(1, setup{})[0], 6, func(t linux.Thread) { w.ok(c.extend(t)) })
-	c.haunt(70)
+	c.injectFaults(70)
 	w.wait()
 	checkJob()
 	content := w.committed(inodes[c.name])

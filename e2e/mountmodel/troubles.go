@@ -25,7 +25,7 @@ type troubled struct {
 	takeovers uint64
 	current   *process
 	reading   chan struct{} // is closed while that reads requests
-	absences  int           // counts the troubles that end a session
+	absences  int           // counts the faults that end a session
 }
 
 func (w *world) bootTroubled() *troubled {
@@ -119,7 +119,7 @@ func (m *troubled) crash(away time.Duration) {
 	}
 }
 
-// restart gives up if the mount does not become idle, as the real one does.
+// restart is aborted if the mount does not become idle, like a real restart.
 func (m *troubled) restart(away time.Duration) {
 	p := m.current
 	m.trace("process %d is to suspend", m.takeovers)
@@ -147,8 +147,8 @@ func (m *troubled) pause(away time.Duration) {
 	m.current.proceed()
 }
 
-// haunt causes some troubles while the programs run. So many percent of them end the node's session.
-func (m *troubled) haunt(percentLong int) {
+// injectFaults causes some faults while the programs run. percentLong percent of them end the node's session.
+func (m *troubled) injectFaults(percentLong int) {
 	m.rt.Go(func() {
 		for range 4 {
 			for due := m.calls + m.random.IntN(20); m.calls < due; {

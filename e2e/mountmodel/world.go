@@ -60,9 +60,9 @@ type world struct {
 	// namesChange says that another node replaces the files that programs open.
 	namesChange bool
 
-	bystanders bystanders
-	programs   []chan struct{} // each is closed when its program has ended
-	returnedAt time.Duration   // when the last call returned
+	backgroundReaders backgroundReaders
+	programs          []chan struct{} // each is closed when its program has ended
+	returnedAt        time.Duration   // when the last call returned
 }
 
 func (h history) run() outcome {
@@ -126,7 +126,7 @@ func (w *world) violate(guarantee, format string, args ...any) {
 
 // ok takes the result of a program's system call, and reports whether that has succeeded.
 func (w *world) ok(err error) bool {
-	w.returnedAt, w.bystanders.left = w.now, bystandersPerCall
+	w.returnedAt, w.backgroundReaders.left = w.now, backgroundReadersPerCall
 	w.count(err)
 	return err == nil
 }

@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	block      = 4096
-	leastSize  = 256 * block
-	mostSize   = 1024 * block
-	mostFrozen = 6
+	block        = 4096
+	minSize      = 256 * block
+	maxSize      = 1024 * block
+	maxSnapshots = 6
 )
 
 // Cell is the cell on which a history runs.
@@ -37,14 +37,14 @@ type world struct {
 	prefix string // of names
 	name   string // of the volume
 	made   int    // number of names generated
-	// model is the volume's expected content. base is its content at the last flush, and since lists the
+	// model is the volume's expected content. base is its content at the last flush, and unflushed lists the
 	// blocks that were changed after that, in order.
 	model, base []byte
-	since       []change
-	frozen      map[string][]byte // by volume@snapshot
+	unflushed   []change
+	snapshots   map[string][]byte // by volume@snapshot
 }
 
-// change is one block's new content; nil: zeros.
+// change is a write to one block. If data is nil, the block is zeroed.
 type change struct {
 	at   int
 	data []byte
@@ -53,7 +53,7 @@ type change struct {
 // Run applies operations to new volumes whose names begin with prefix, and then removes the volumes. An error
 // names the operation that failed and what it found.
 func Run(ctx context.Context, cell Cell, prefix string, ops []Op) error {
-	w := &world{cell: cell, prefix: prefix, frozen: map[string][]byte{}, model: make([]byte, mostSize/2)}
+	w := &world{cell: cell, prefix: prefix, snapshots: map[string][]byte{}, model: make([]byte, maxSize/2)}
 	w.name, w.base = prefix+"-v", slices.Clone(w.model)
 	if err := w.begin(ctx); err != nil {
 		return err
@@ -91,7 +91,7 @@ func (w *world) clear(ctx context.Context) error {
 		return err
 	}
 	names := map[string]bool{w.name: true}
-	for name := range w.frozen {
+	for name := range w.snapshots {
 		names[volumeOf(name)] = true
 	}
 	for name := range names {
@@ -145,14 +145,14 @@ func (w *world) change(ctx context.Context, o Op) error {
 	case Write:
 		content(part, o.Pick)
 		for i := range n {
-			w.since = append(w.since, change{at + i, slices.Clone(part[i*block : (i+1)*block])})
+			w.unflushed = append(w.unflushed, change{at + i, slices.Clone(part[i*block : (i+1)*block])})
 		}
 		_, err := w.v.WriteAtContext(ctx, part, int64(at*block))
 		return err
 	case Discard, WriteZeroes:
 		clear(part)
 		for i := range n {
-			w.since = append(w.since, change{at: at + i})
+			w.unflushed = append(w.unflushed, change{at: at + i})
 		}
 	}
 	if o.Kind == Discard {
@@ -173,7 +173,7 @@ func content(p []byte, seed uint64) {
 // flushed records that all writes are durable, unless err is set.
 func (w *world) flushed(err error) error {
 	if err == nil {
-		w.base, w.since = slices.Clone(w.model), nil
+		w.base, w.unflushed = slices.Clone(w.model), nil
 	}
 	return err
 }
@@ -184,20 +184,20 @@ func (w *world) next() string {
 }
 
 func (w *world) snapshot(ctx context.Context) error {
-	if len(w.frozen) >= mostFrozen {
+	if len(w.snapshots) >= maxSnapshots {
 		return nil
 	}
 	name := w.name + "@s" + w.next()
 	if _, err := w.c.CreateSnapshots(ctx, name); err != nil {
 		return err
 	}
-	w.frozen[name] = slices.Clone(w.model)
+	w.snapshots[name] = slices.Clone(w.model)
 	return w.flushed(nil)
 }
 
 // withSnapshot applies a Clone, Rollback or Remove to one of the snapshots.
 func (w *world) withSnapshot(ctx context.Context, o Op) error {
-	names := slices.Sorted(maps.Keys(w.frozen))
+	names := slices.Sorted(maps.Keys(w.snapshots))
 	if o.Kind == Rollback {
 		names = slices.DeleteFunc(names, func(s string) bool { return volumeOf(s) != w.name })
 	}
@@ -214,7 +214,7 @@ func (w *world) withSnapshot(ctx context.Context, o Op) error {
 	if err := w.c.RemoveSnapshot(ctx, name); err != nil {
 		return err
 	}
-	delete(w.frozen, name)
+	delete(w.snapshots, name)
 	return nil
 }
 
@@ -224,11 +224,11 @@ func (w *world) clone(ctx context.Context, of string) error {
 	if _, err := w.c.CreateSnapshots(ctx, last); err != nil {
 		return err
 	}
-	w.frozen[last] = slices.Clone(w.model)
+	w.snapshots[last] = slices.Clone(w.model)
 	to := w.prefix + "-c" + w.next()
 	return w.reopen(ctx, func() error {
 		_, err := w.c.CloneVolume(ctx, of, to)
-		w.name, w.model = to, slices.Clone(w.frozen[of])
+		w.name, w.model = to, slices.Clone(w.snapshots[of])
 		return err
 	})
 }
@@ -237,15 +237,15 @@ func (w *world) rollback(ctx context.Context, to string) error {
 	return w.reopen(ctx, func() error {
 		_, kept, err := w.c.RollbackVolume(ctx, to, false)
 		if err == nil {
-			w.frozen[w.name+"@"+kept.Name[strings.IndexByte(kept.Name, '@')+1:]] = w.model
-			w.model = slices.Clone(w.frozen[to])
+			w.snapshots[w.name+"@"+kept.Name[strings.IndexByte(kept.Name, '@')+1:]] = w.model
+			w.model = slices.Clone(w.snapshots[to])
 		}
 		return err
 	})
 }
 
 func (w *world) resize(ctx context.Context, o Op) error {
-	size := leastSize + int(o.Pick)%((mostSize-leastSize)/block+1)*block
+	size := minSize + int(o.Pick)%((maxSize-minSize)/block+1)*block
 	return w.reopen(ctx, func() error {
 		_, err := w.c.ResizeVolume(ctx, w.name, int64(size), true)
 		w.model = append(w.model[:min(size, len(w.model))], make([]byte, max(0, size-len(w.model)))...)
@@ -264,12 +264,11 @@ func (w *world) reopen(ctx context.Context, between func() error) error {
 	if err := w.open(ctx); err != nil {
 		return err
 	}
-	return w.flushed(w.holds(ctx, w.v, w.model))
+	return w.flushed(w.checkContent(ctx, w.v, w.model))
 }
 
-// crash kills the writer and a server. The server returns either before or after the volume is reopened. The
-// writer's last operation is often a snapshot. The volume must then hold a prefix of the writes that includes
-// all flushed ones.
+// crash kills the writer and a server. It often takes a snapshot first, and restarts the server either before or after
+// it reopens the volume. The reopened volume must hold a prefix of the writes that includes all flushed ones.
 func (w *world) crash(ctx context.Context, pick uint64) (err error) {
 	if pick%4 == 0 { // no header records that the snapshot's data is flushed
 		if err := w.snapshot(ctx); err != nil {
@@ -298,24 +297,24 @@ func (w *world) crash(ctx context.Context, pick uint64) (err error) {
 	if _, err := w.v.ReadAtContext(ctx, got, 0); err != nil {
 		return err
 	}
-	if !isPrefix(got, w.base, w.since) {
+	if !isPrefix(got, w.base, w.unflushed) {
 		return fmt.Errorf("what is found after the crash is no prefix of what was written: %w", differs(got, w.model))
 	}
 	w.model = got
 	return errors.Join(w.flushed(nil), w.check(ctx))
 }
 
-// isPrefix reports whether got equals base with some prefix of since applied.
-func isPrefix(got, base []byte, since []change) bool {
-	now, off := slices.Clone(base), 0
+// isPrefix reports whether got equals base with some prefix of unflushed applied.
+func isPrefix(got, base []byte, unflushed []change) bool {
+	now, mismatches := slices.Clone(base), 0
 	at := func(b []byte, i int) []byte { return b[i*block : (i+1)*block] }
 	for i := range len(now) / block {
 		if !bytes.Equal(at(now, i), at(got, i)) {
-			off++
+			mismatches++
 		}
 	}
-	for _, c := range since {
-		if off == 0 {
+	for _, c := range unflushed {
+		if mismatches == 0 {
 			return true
 		}
 		was := bytes.Equal(at(now, c.at), at(got, c.at))
@@ -323,25 +322,25 @@ func isPrefix(got, base []byte, since []change) bool {
 		copy(at(now, c.at), c.data)
 		switch is := bytes.Equal(at(now, c.at), at(got, c.at)); {
 		case is && !was:
-			off--
+			mismatches--
 		case was && !is:
-			off++
+			mismatches++
 		}
 	}
-	return off == 0
+	return mismatches == 0
 }
 
 // check compares the volume and all snapshots with what they must hold.
 func (w *world) check(ctx context.Context) error {
-	if err := w.holds(ctx, w.v, w.model); err != nil {
+	if err := w.checkContent(ctx, w.v, w.model); err != nil {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(w.frozen)) {
+	for _, name := range slices.Sorted(maps.Keys(w.snapshots)) {
 		v, err := w.c.OpenSnapshot(ctx, name)
 		if err != nil {
 			return err
 		}
-		if err := w.holds(ctx, v, w.frozen[name]); err != nil {
+		if err := w.checkContent(ctx, v, w.snapshots[name]); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		if err := v.CloseContext(ctx); err != nil {
@@ -351,7 +350,7 @@ func (w *world) check(ctx context.Context) error {
 	return nil
 }
 
-func (w *world) holds(ctx context.Context, v *client.Volume, want []byte) error {
+func (w *world) checkContent(ctx context.Context, v *client.Volume, want []byte) error {
 	if v.Size() != int64(len(want)) {
 		return fmt.Errorf("it has %d bytes, not %d", v.Size(), len(want))
 	}

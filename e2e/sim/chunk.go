@@ -42,7 +42,7 @@ type chunkServer struct {
 	cut       *powerCut // armed, and waiting for a call to interrupt
 	calls     []*flight // in flight to this incarnation
 	janitors  []*simclient.Client
-	names     *nameServer                         // nil: none
+	names     *nameServer                         // nil means none
 	rt        *fiber.Runtime                      // of rebuilds
 	busy      map[layout.ShardKey]bool            // shards that a task works on
 	heldUp    map[layout.ShardKey]*simclient.Read // delayed in the network; kept across incarnations

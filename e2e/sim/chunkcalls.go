@@ -196,7 +196,7 @@ func (c *chunkServer) recover(v layout.VolumeID, done func(error)) {
 
 // clean has a janitor clean a volume, and answers when it is done.
 func (c *chunkServer) clean(v layout.VolumeID, done func(error)) {
-	c.job(simclient.Options{Owner: c.String() + "'s janitor", Janitor: true, Clean: c.s.habits.cleaning()}, func(j *simclient.Client) error {
+	c.job(simclient.Options{Owner: c.String() + "'s janitor", Janitor: true, Clean: c.s.features.cleaning()}, func(j *simclient.Client) error {
 		err := j.CleanVolume(v)
 		c.s.Note("janitor cleaned", uint64(c.number), uint64(v), uint64(errs.KindOf(err)))
 		switch errs.KindOf(err) {

@@ -23,7 +23,7 @@ type world struct {
 func (w world) MetaServers() int { return metaServers }
 func (w world) Meta(server int, request proto.Message, done func(any, error)) {
 	caller := context.Background()
-	if w.s.habits.tenants && int(w.Node) >= metaServers+len(w.s.chunks) {
+	if w.s.features.tenants && int(w.Node) >= metaServers+len(w.s.chunks) {
 		caller = clientOf(layout.DefaultTenant)
 	}
 	w.s.metaCall(caller, w.Process, server, request, done)
@@ -61,7 +61,7 @@ func (w watcher) Decided(v layout.VolumeID, e layout.Epoch, d simclient.Decision
 		w.Rare("a recoverer stands still")
 		w.p.Pause(w.Between(sessionTTL, 2*sessionTTL))
 	case w.Chance(200):
-		w.doomed[epochOf{v, e}] = w.p
+		w.killOnClose[epochOf{v, e}] = w.p
 	}
 }
 
@@ -82,20 +82,20 @@ func (s *Sim) addClient(at des.Node, o simclient.Options) *workload.Client {
 	return p
 }
 
-// leastGarbage is the amount of garbage, in bytes, below which clients do not clean.
-const leastGarbage = 32 << 10
+// minGarbage is the amount of garbage, in bytes, below which clients do not clean.
+const minGarbage = 32 << 10
 
-// habits are what users do in a seed, besides reading and writing.
-type habits struct {
+// features are what users do in a seed, besides reading and writing.
+type features struct {
 	branches       bool              // snapshots, clones, rollbacks
 	full, quota    bool              // space is short, because the cell is nearly full or by a quota
 	tiers, tenants bool              // volumes move between tiers; clients are confined to a tenant
 	geometries     bool              // volumes change their geometry
-	cleanEvery     time.Duration     // how often writers check for garbage; 0: never
+	cleanEvery     time.Duration     // how often writers check for garbage; 0 means never
 	rows           layout.BlockCount // moved at once
 }
 
-// How many seeds in 1000 have each habit.
+// How many seeds in 1000 have each feature.
 const (
 	branching  = 450
 	cleaningW  = 300
@@ -104,7 +104,7 @@ const (
 	rolling    = 400 // keep their oldest snapshot, and remove the others in turn
 )
 
-func (s *Sim) drawHabits() (h habits) {
+func (s *Sim) drawFeatures() (h features) {
 	h.branches = s.Chance(branching)
 	s.Rolling = s.Chance(rolling)
 	h.full = s.Chance(nearlyFull)
@@ -120,20 +120,20 @@ func (s *Sim) drawHabits() (h habits) {
 }
 
 // cleaning returns the cleaning policy of the seed's clients. Volumes are small, so it tolerates little garbage.
-func (h habits) cleaning() simclient.Cleaning {
-	return simclient.Cleaning{Interval: h.cleanEvery, BatchRows: h.rows, Busy: simclient.Goal{Start: 400, Stop: 300, Least: leastGarbage},
-		Idle: simclient.Goal{Start: 100, Stop: 50, Least: leastGarbage}}
+func (h features) cleaning() simclient.Cleaning {
+	return simclient.Cleaning{Interval: h.cleanEvery, BatchRows: h.rows, Busy: simclient.Goal{Start: 400, Stop: 300, Least: minGarbage},
+		Idle: simclient.Goal{Start: 100, Stop: 50, Least: minGarbage}}
 }
 
 // thorough returns the policy with which a checker cleans on demand, down to 5% garbage.
-func (h habits) thorough() simclient.Cleaning {
+func (h features) thorough() simclient.Cleaning {
 	c := h.cleaning()
-	c.Interval, c.Idle = 0, simclient.Goal{Start: 50, Stop: 50, Least: leastGarbage}
+	c.Interval, c.Idle = 0, simclient.Goal{Start: 50, Stop: 50, Least: minGarbage}
 	return c
 }
 
 // lazy returns the policy of a checker that cleans nothing until space is short.
-func (h habits) lazy() simclient.Cleaning {
+func (h features) lazy() simclient.Cleaning {
 	c := h.cleaning()
 	c.Interval, c.Busy.Start, c.Idle.Start = time.Hour, 1e6, 1e6
 	return c

@@ -26,7 +26,7 @@ func (s *Sim) converge() {
 	}
 	s.heal()
 	s.readAll()
-	if s.habits.cleanEvery > 0 && s.Err == nil {
+	if s.features.cleanEvery > 0 && s.Err == nil {
 		s.asChecker(s.cleanAll)
 	}
 	if s.room > 0 && s.Err == nil {
@@ -44,10 +44,10 @@ func (s *Sim) converge() {
 			s.Fail("repair does not end: after %d rounds a scrub still finds bad shards", round)
 		}
 	}
-	if s.habits.branches && s.Err == nil {
-		s.asChecker(s.readFrozen)
+	if s.features.branches && s.Err == nil {
+		s.asChecker(s.readSnapshots)
 		s.settle() // a janitor may have begun something meanwhile
-		if s.habits.cleanEvery > 0 && s.Chance(500) && s.Err == nil {
+		if s.features.cleanEvery > 0 && s.Chance(500) && s.Err == nil {
 			s.letGo()
 		}
 	}
@@ -123,13 +123,13 @@ func (s *Sim) readAll() {
 		for _, h := range s.heads() {
 			x.CheckVolume(h)
 		}
-		s.readFrozen(x)
+		s.readSnapshots(x)
 	})
 }
 
 // asChecker runs a client that must run to completion in a healed cell.
 func (s *Sim) asChecker(work func(x *workload.Script)) {
-	s.asClient(simclient.Options{Owner: "checker", Clean: s.habits.thorough()}, work)
+	s.asClient(simclient.Options{Owner: "checker", Clean: s.features.thorough()}, work)
 }
 
 func (s *Sim) asClient(o simclient.Options, work func(x *workload.Script)) {
@@ -234,8 +234,8 @@ func (s *Sim) heads() (list []*oracle.History) {
 	return list
 }
 
-// readFrozen reads every snapshot in full.
-func (s *Sim) readFrozen(x *workload.Script) {
+// readSnapshots reads every snapshot in full.
+func (s *Sim) readSnapshots(x *workload.Script) {
 	for _, name := range workload.Names {
 		for _, n := range s.Visible(name) {
 			v, err := x.Client.Cell.OpenSnapshot(n.Volume.Name, n.Name)

@@ -36,7 +36,7 @@ func (s *Sim) shardFile(c *chunkServer, want store.State) disk.ShardFile {
 	return c.disk.ShardFile(ref.ShardKey, ref.Generation)
 }
 
-// steadyShards lists a server's shards in a state (0: any) whose bytes and records
+// steadyShards lists a server's shards in a state (0 means any) whose bytes and records
 // don't depend on the pace of the store's background work.
 func (s *Sim) steadyShards(c *chunkServer, want store.State) (list []store.Stat) {
 	c.store.Each(func(st store.Stat) bool {

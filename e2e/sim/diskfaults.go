@@ -19,8 +19,8 @@ const (
 	forever = time.Duration(math.MaxInt64)
 	// hungAfter is how long a disk hangs before its server reports the device as down.
 	hungAfter = 2 * time.Second
-	// mostCalls bounds the disk's calls before the one that fails.
-	mostCalls = 60
+	// maxCalls bounds the disk's calls before the one that fails.
+	maxCalls = 60
 )
 
 // hang is a period in which a disk does not respond.
@@ -37,7 +37,7 @@ func (s *Sim) faultDiskError() {
 		return
 	}
 	s.Note("disk will fail", uint64(c.number))
-	n := s.Rand.IntN(mostCalls)
+	n := s.Rand.IntN(maxCalls)
 	c.failing = true
 	if s.stores.Mode == disk.ModeData {
 		c.disk.Fault.FailFrom(c.disk.Fault.Ops()+1+int64(n), syscall.EIO)
@@ -131,7 +131,7 @@ func (c *chunkServer) waitHang(rt *fiber.Runtime) {
 	}
 }
 
-// looksAfter reports whether the server can do maintenance on its shards now.
-func (c *chunkServer) looksAfter() bool {
+// canMaintain reports whether the server can do maintenance on its shards now.
+func (c *chunkServer) canMaintain() bool {
 	return c.serving && c.store.Err() == nil && c.hang.until <= c.Loop.Now
 }

@@ -9,9 +9,9 @@ import (
 	"strake/meta/state"
 )
 
-// leastFaults is the minimum number of faults in each seed. A fault that logs no event has found nothing to
+// minFaults is the minimum number of faults in each seed. A fault that logs no event has found nothing to
 // affect, at least not yet, and does not count.
-const leastFaults = 6
+const minFaults = 6
 
 // faults injects one fault after another until the cell is healed.
 func (s *Sim) faults() {
@@ -35,8 +35,8 @@ func (s *Sim) fault() {
 		do     func()
 	}{
 		{14, s.faultCrash}, {10, s.faultPowerCut}, {6, s.faultPause}, {10, s.faultPartition}, {6, s.faultIsolate},
-		{8, s.faultSlow}, {10, s.faultWeather}, {8, s.faultLeader}, {4, s.faultSnapshot}, {8, s.faultClientDies},
-		{6, s.faultClientSleeps}, {6, s.faultClock}, {8, s.faultRot}, {2, s.faultLoss}, {4, s.faultOutage}, {3, s.faultRotAndDeath}, {5, s.faultDrain}, {5, s.faultRebalance}, {4, s.faultBadWrite}, {5, s.faultDeposedSleeper}, {6, s.faultDiskError}, {5, s.faultHang},
+		{8, s.faultSlow}, {10, s.faultLossyNetwork}, {8, s.faultLeader}, {4, s.faultSnapshot}, {8, s.faultClientDies},
+		{6, s.faultPauseClient}, {6, s.faultClock}, {8, s.faultRot}, {2, s.faultLoss}, {4, s.faultOutage}, {3, s.faultRotAndDeath}, {5, s.faultDrain}, {5, s.faultRebalance}, {4, s.faultBadWrite}, {5, s.faultPausePastSession}, {6, s.faultDiskError}, {5, s.faultHang},
 		{8, s.faultLogRot}, {4, s.faultIndexRot},
 	}
 	total := 0
@@ -139,7 +139,7 @@ func (s *Sim) faultSlow() {
 	s.After(s.Between(200*time.Millisecond, 5*time.Second), func() { c.slowness = 0 })
 }
 
-func (s *Sim) faultWeather() {
+func (s *Sim) faultLossyNetwork() {
 	k := des.Kind(s.Rand.IntN(int(des.Kinds)))
 	s.Note("weather", uint64(k))
 	s.net.Faults[k] = des.Faults{Lose: s.Rand.IntN(300), Duplicate: s.Rand.IntN(300), Delay: s.Rand.IntN(500)}
@@ -170,15 +170,15 @@ func (s *Sim) faultClientDies() {
 	s.After(s.Between(10*time.Millisecond, 8*time.Second), p.Start)
 }
 
-func (s *Sim) faultClientSleeps() {
+func (s *Sim) faultPauseClient() {
 	p := s.clients[s.Rand.IntN(len(s.clients))]
 	d := s.Between(20*time.Millisecond, 10*time.Second)
 	s.Note("client stands still", uint64(p.Number), uint64(d))
 	p.Pause(d)
 }
 
-// faultDeposedSleeper pauses a writer for so long that it has lost its session when it resumes.
-func (s *Sim) faultDeposedSleeper() {
+// faultPausePastSession pauses a writer for so long that it has lost its session when it resumes.
+func (s *Sim) faultPausePastSession() {
 	p := s.clients[s.Rand.IntN(workload.Rival)]
 	d := s.Between(sessionTTL, 3*sessionTTL)
 	s.Note("client stands still for long", uint64(p.Number), uint64(d))

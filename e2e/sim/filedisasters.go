@@ -51,7 +51,7 @@ func (s *Sim) stage(what string, cell *simclient.Client, work func()) {
 
 // beginDisaster starts the node that lives through a disaster.
 func (s *Sim) beginDisaster() (d *filework.Disaster, cell *simclient.Client) {
-	s.addClient(s.clients[0].Node, simclient.Options{Owner: "survivor", Clean: s.habits.cleaning()}).Launch(func(x *workload.Script) {
+	s.addClient(s.clients[0].Node, simclient.Options{Owner: "survivor", Clean: s.features.cleaning()}).Launch(func(x *workload.Script) {
 		cell = x.Client.Cell
 		d = s.files.BeginDisaster(cell)
 	})

@@ -26,13 +26,13 @@ import (
 const (
 	fileNodes = 3
 	caches    = 250 // of 1000 seeds
-	// holderFaults is how many of 1000 chances to harm a holder are taken.
+	// holderFaults is how many of 1000 chances to inject a fault at a holder are taken.
 	holderFaults = 50
 	// cacheBytes holds about two files, and fileSystemBytes all.
 	cacheBytes, fileSystemBytes = 128 << 10, 1 << 20
 	// checkpointBytes is the length of the index's log at which a checkpoint is due.
 	checkpointBytes = 128 << 10
-	// nodeExpiry is more than a name server waits for a silent node.
+	// nodeExpiry is more than a name server waits for an unresponsive node.
 	nodeExpiry = 22 * time.Second
 )
 
@@ -48,7 +48,7 @@ func (s *Sim) playFiles() {
 	}
 	s.faults()
 	s.nameServerFaults()
-	s.Run(timeLimit, func() bool { return s.files.Ops >= s.opts.Ops && s.faulted >= leastFaults })
+	s.Run(timeLimit, func() bool { return s.files.Ops >= s.opts.Ops && s.faulted >= minFaults })
 	s.Ops = s.files.Ops
 	if s.Err != nil {
 		return
@@ -91,7 +91,7 @@ func (s *Sim) createFileSystem(g layout.Geometry) {
 	s.meta.elect(s.meta.leader) // a term that begins with a file system starts name servers
 }
 
-// nameServerFaults aims faults at the name server's host, and keeps nodes silent until their sessions end.
+// nameServerFaults aims faults at the name server's host, and keeps nodes paused until their sessions end.
 func (s *Sim) nameServerFaults() {
 	s.After(s.Between(time.Second, 30*time.Second), func() {
 		if s.Healed {
@@ -186,7 +186,7 @@ func (c *chunkServer) startNameServer(q *filespb.StartNameServerRequest) error {
 		s.Rare("a name server replaced")
 	}
 	s.newestHost = c
-	c.job(simclient.Options{Owner: layout.JobOwner(layout.NameServerJob, c.String()), Clean: s.habits.cleaning()}, func(j *simclient.Client) error {
+	c.job(simclient.Options{Owner: layout.JobOwner(layout.NameServerJob, c.String()), Clean: s.features.cleaning()}, func(j *simclient.Client) error {
 		n.process, n.Server = j, server.New(context.Background(), server.Config{RT: j.Runtime, Log: slog.New(expiries{slog.DiscardHandler, s}), Cell: j.FileBackend(),
 			ID: q.Id, Tenant: q.Tenant, Name: q.Name, ChunkServer: q.Server, Secret: n.secret, CheckpointBytes: checkpointBytes})
 		return n.Run()
@@ -210,7 +210,7 @@ func (c *chunkServer) callNameServer(q *filespb.Request, done func(*simclient.Ch
 	})
 }
 
-// expiries is a name server's log. It tells the model when a session has expired.
+// expiries is a name server's log. It notifies the model when a session has expired.
 type expiries struct {
 	slog.Handler
 	s *Sim

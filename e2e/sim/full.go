@@ -13,7 +13,7 @@ import (
 	"strake/meta/state/tenant"
 )
 
-// Nearly full cells and quotas: no write that fits is refused. The faults excuse a refusal, because
+// Nearly full cells and quotas: no write that fits is refused. A refusal is allowed during the faults, because
 // they take devices and their space away. So the check comes when they have ended: it overwrites
 // the volumes with more than the cell has room for.
 
@@ -28,11 +28,11 @@ const (
 // limitSpace leaves the volumes room for a few times their size, as if others had filled the cell,
 // or by a quota.
 func (s *Sim) limitSpace() {
-	if !s.habits.full && !s.habits.quota {
+	if !s.features.full && !s.features.quota {
 		return
 	}
 	s.room = uint64(s.Between(2<<20, 8<<20)) + 3*uint64(s.Blocks)*layout.BlockSize*uint64(1+s.Rand.IntN(3))
-	if s.habits.full {
+	if s.features.full {
 		s.filler = disk.Bytes - layout.ForData.Kept(disk.Bytes) - s.room/uint64(len(s.chunks))
 		return
 	}
@@ -48,7 +48,7 @@ func (s *Sim) limitSpace() {
 
 // freeRoom returns what new data may take in a settled cell, in bytes with parity.
 func (s *Sim) freeRoom() int64 {
-	if s.habits.quota {
+	if s.features.quota {
 		return int64(s.room) - int64(s.meta.view().Usage(layout.DefaultTenant).StoredBytes)
 	}
 	var fullest, devices int64
@@ -60,15 +60,16 @@ func (s *Sim) freeRoom() int64 {
 	return devices * (int64(s.room)/int64(len(s.chunks)) - fullest)
 }
 
-// withParity returns what so many bytes of a volume take in a settled cell.
+// withParity returns what the given bytes of a volume take in a settled cell.
 func (s *Sim) withParity(id layout.VolumeID, bytes int64) int64 {
 	v, _ := s.meta.view().Volume(id)
 	k := int64(s.widest(v.Geometry))
 	return bytes * (k + int64(v.Geometry.M)) / k
 }
 
-// cannotFit reports whether a full cell lacks the room for so many more bytes of a volume. Each server has an equal share of
-// the room, and that of a lost server is gone with it. A server takes at most one shard of each segment, however much it has free.
+// cannotFit reports whether a full cell lacks the room for the given additional bytes of a volume. Each server has an
+// equal share of the room, and that of a lost server is gone with it. A server takes at most one shard of each segment,
+// however much it has free.
 func (s *Sim) cannotFit(id layout.VolumeID, bytes int64) bool {
 	v, _ := s.meta.view().Volume(id)
 	share := int64(s.room) / int64(len(s.chunks))
@@ -81,7 +82,7 @@ func (s *Sim) cannotFit(id layout.VolumeID, bytes int64) bool {
 			usable += min(max(0, free), shardBytes)
 		}
 	}
-	return s.habits.full && s.withParity(id, bytes) > usable
+	return s.features.full && s.withParity(id, bytes) > usable
 }
 
 // checkWhatFits overwrites one volume after the other, and leaves each open with its garbage. A
@@ -101,7 +102,7 @@ func (s *Sim) checkWhatFits() {
 	}
 	s.Rare("a nearly full cell overwritten")
 	blocks := int(churnRooms * s.freeRoom() / 2 / layout.BlockSize / int64(len(fit)))
-	s.asClient(simclient.Options{Owner: "checker", Clean: s.habits.lazy()}, func(x *workload.Script) {
+	s.asClient(simclient.Options{Owner: "checker", Clean: s.features.lazy()}, func(x *workload.Script) {
 		for _, h := range fit {
 			x.Overwrite(h, blocks)
 		}

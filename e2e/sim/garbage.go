@@ -12,8 +12,8 @@ import (
 // little more than its content needs. The content is taken from the history, not from the client's map.
 // held.go checks what snapshots hold.
 
-// mostRounds bounds the cleaning rounds of a volume without writers.
-const mostRounds = 16
+// maxRounds bounds the cleaning rounds of a volume without writers.
+const maxRounds = 16
 
 // cleanAll cleans every volume.
 func (s *Sim) cleanAll(x *workload.Script) {
@@ -30,7 +30,7 @@ func (s *Sim) cleanAll(x *workload.Script) {
 			s.unflattened = true
 			err = nil
 		}
-		if err != nil || rounds > mostRounds {
+		if err != nil || rounds > maxRounds {
 			s.Fail("garbage: volume %d: cleaning ended after %d rounds with %d bytes of garbage: %v", h.ID, rounds, r.Garbage, err)
 		}
 		if err := v.Close(); err != nil {
@@ -65,7 +65,7 @@ func (s *Sim) checkGarbage(h *oracle.History, held layout.Seq) {
 	needs := int64((live+k-1)/k) * int64(k+int(vol.Geometry.M)) * layout.BlockSize
 	s.Note("garbage", uint64(h.ID), uint64(live), uint64(stored), uint64(needs))
 	// Segments whose cleaning would free less than 5% are left as they are.
-	if most := needs + needs/20 + stored/20 + leastGarbage + rounding; stored > most {
+	if most := needs + needs/20 + stored/20 + minGarbage + rounding; stored > most {
 		s.Fail("garbage: volume %d: %d live blocks need %d bytes, its segments store %d, at most %d are fine", h.ID, live, needs, stored, most)
 	}
 }

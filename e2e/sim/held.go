@@ -64,7 +64,7 @@ func (s *Sim) compareHeld(view *state.View, v *state.Volume, referred map[simcli
 	k := s.widest(v.Geometry)
 	needs := int64((live+k-1)/k) * int64(k+int(v.Geometry.M)) * layout.BlockSize
 	s.Rare("the space of snapshots checked")
-	if most := needs + needs/8 + leastGarbage + rounding + views*row; stored > most {
+	if most := needs + needs/8 + minGarbage + rounding + views*row; stored > most {
 		s.Fail("garbage: volume %d and its snapshots refer to %d blocks, which need %d bytes; %d are stored, at most %d are fine", v.ID, live, needs, stored, most)
 	}
 }

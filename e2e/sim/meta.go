@@ -35,7 +35,7 @@ type metaService struct {
 	s        *Sim
 	log      [][]byte
 	replicas [metaServers]*metaReplica
-	leader   int         // -1: none
+	leader   int         // -1 means none
 	term     *term       // the current or last one
 	pending  []*proposal // not committed yet, in order
 }
@@ -96,7 +96,7 @@ func (m *metaService) elect(number int) {
 	t := &term{m: m, on: r, number: m.term.number + 1, rt: fiber.New(&r.Process, &m.s.bench.pool), corrupt: map[layout.SegmentID]layout.Mask{}}
 	t.server = server.New(server.Options{Replica: t, Machine: r.machine, Runtime: t.rt, Dial: t.dial, Logger: slog.New(slog.DiscardHandler),
 		Peek:   func(*pb.PeekRequest) *pb.PeekReply { return &pb.PeekReply{Reads: state.Version} },
-		Timing: metaTiming(), MinGarbage: 4 * leastGarbage})
+		Timing: metaTiming(), MinGarbage: 4 * minGarbage})
 	t.handlers = map[string]handler{}
 	t.server.Register(t)
 	m.leader, m.term, m.pending = number, t, nil

@@ -77,7 +77,7 @@ func (s *Sim) exposedSegment() *state.Segment {
 	for _, h := range s.heads() {
 		v, _ := view.Volume(h.ID)
 		for g := range view.AllOfVolume(h.ID) {
-			if g.State == state.Finalized && !s.short(g.ID) && s.mostInOneRack(view, g) > int(g.Geometry.M) && s.racksAllow(view, g.Geometry, v.Tier) {
+			if g.State == state.Finalized && !s.short(g.ID) && s.maxInOneRack(view, g) > int(g.Geometry.M) && s.racksAllow(view, g.Geometry, v.Tier) {
 				return g
 			}
 		}
@@ -85,7 +85,7 @@ func (s *Sim) exposedSegment() *state.Segment {
 	return nil
 }
 
-func (s *Sim) mostInOneRack(view *state.View, g *state.Segment) (most int) {
+func (s *Sim) maxInOneRack(view *state.View, g *state.Segment) (most int) {
 	shards := map[string]int{}
 	for _, p := range g.Placements {
 		d, _ := view.Device(p.Device)

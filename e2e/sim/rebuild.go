@@ -55,7 +55,7 @@ func (c *chunkServer) rebuild(q *rebuildShard, done func(*pb.RebuiltShard, error
 		return
 	}
 	c.busy[key] = true
-	c.s.upset(r)
+	c.s.crashDuringRebuild(r)
 	rt := c.rt
 	rt.Go(func() {
 		ctx, cancel := context.WithCancel(context.Background())
@@ -202,7 +202,7 @@ func (inTurn) Quantum(bool) int                                   { return sched
 func (c *chunkServer) scrub(at int) {
 	c.After(scrubEvery, func() {
 		list := c.scrubbed()
-		for n := 0; n < scrubShards && c.looksAfter() && len(list) > 0; n++ {
+		for n := 0; n < scrubShards && c.canMaintain() && len(list) > 0; n++ {
 			at = (at + 1) % len(list)
 			c.scrubOne(list[at])
 		}

@@ -13,12 +13,12 @@ import (
 // These faults are triggered by a rebuild. A rebuild takes only a few milliseconds, so randomly timed faults
 // seldom hit one.
 
-// upsets is how many rebuilds in 1000 are hit by a crash.
-const upsets = 20
+// rebuildCrashes is how many rebuilds in 1000 are hit by a crash.
+const rebuildCrashes = 20
 
-// upset has the leader or a source crash during some rebuilds.
-func (s *Sim) upset(r *pb.RebuildShard) {
-	if len(r.Sources) == 0 || !s.Chance(upsets) {
+// crashDuringRebuild has the leader or a source crash during some rebuilds.
+func (s *Sim) crashDuringRebuild(r *pb.RebuildShard) {
+	if len(r.Sources) == 0 || !s.Chance(rebuildCrashes) {
 		return
 	}
 	source, _ := strconv.Atoi(r.Sources[s.Rand.IntN(len(r.Sources))].DataAddress)

@@ -20,8 +20,8 @@ type epochOf struct {
 // closed kills a recoverer that is marked to die, right after its epoch was closed.
 func (s *Sim) closed(v layout.VolumeID, e layout.Epoch) {
 	key := epochOf{v, e}
-	p := s.doomed[key]
-	delete(s.doomed, key)
+	p := s.killOnClose[key]
+	delete(s.killOnClose, key)
 	if p == nil || s.Healed {
 		return
 	}
@@ -29,7 +29,7 @@ func (s *Sim) closed(v layout.VolumeID, e layout.Epoch) {
 		s.Note("recoverer dies with its tail unsealed", uint64(v), uint64(e))
 		s.Rare("a recoverer died before it sealed its tail")
 		s.killRecoverer(p)
-		s.hurtTail(v, e)
+		s.damageTail(v, e)
 	})
 }
 
@@ -51,9 +51,9 @@ func (s *Sim) killRecoverer(p *des.Process) {
 	}
 }
 
-// hurtTail corrupts one shard of the tail and takes the server of another down for a while. Together, the
+// damageTail corrupts one shard of the tail and takes the server of another down for a while. Together, the
 // faults may affect more than m shards.
-func (s *Sim) hurtTail(v layout.VolumeID, e layout.Epoch) {
+func (s *Sim) damageTail(v layout.VolumeID, e layout.Epoch) {
 	page, _ := s.Newest.Unsealed(v, 0, 0)
 	for i := range page {
 		g := &page[i]

@@ -84,7 +84,7 @@ func (c *chunkServer) beat() {
 	c.heardBack = false
 	c.probe()
 	stored, reserved := c.stored(), c.store.Usage().Reserved/c.s.scale
-	if c.s.habits.full {
+	if c.s.features.full {
 		reserved -= min(reserved, stored)
 	}
 	c.ask(&pb.HeartbeatRequest{Server: uint64(c.id), Devices: []*pb.Device{{Id: uint64(c.device), Incarnation: uint64(c.store.Incarnation()),

@@ -25,8 +25,8 @@ import (
 // Options are a run's parameters.
 type Options struct {
 	Seed  uint64
-	Ops   int       // minimum number of client operations; 0: 300
-	Trace io.Writer // gets every event; nil: none
+	Ops   int       // minimum number of client operations; 0 means 300
+	Trace io.Writer // gets every event; nil means none
 	Files bool      // the clients use a file system instead of volumes
 }
 
@@ -96,7 +96,7 @@ type Sim struct {
 	clients      []*workload.Client
 	seen         int // log index up to which the checkers have run
 	parity       int // the smallest m of the volumes
-	habits       habits
+	features     features
 	room, filler uint64                     // the volumes' space, if it is short; each device's reported use by others
 	unflattened  bool                       // a clone stays one, because the full cell has no room for a copy of what it inherits
 	scale        uint64                     // devices report their size divided by this
@@ -106,7 +106,7 @@ type Sim struct {
 	moved        bool                     // a shard was rebuilt elsewhere
 	files        *filework.Model          // nil without Options.Files
 	newestHost   *chunkServer             // of a name server
-	doomed       map[epochOf]*des.Process // recoverers that die when their epoch is closed
+	killOnClose  map[epochOf]*des.Process // recoverers that die when their epoch is closed
 }
 
 // Run runs one seed.
@@ -117,7 +117,7 @@ func (b *Bench) newSim(o Options) *Sim {
 		o.Ops = 300
 	}
 	s := &Sim{Oracle: oracle.New(des.NewLoop(o.Seed)), bench: b, opts: o, servers: map[layout.ServerID]*chunkServer{},
-		incomplete: map[shardCopy]bool{}, doomed: map[epochOf]*des.Process{},
+		incomplete: map[shardCopy]bool{}, killOnClose: map[epochOf]*des.Process{},
 		crashedIn: map[layout.ShardKey]string{}}
 	s.Log.Trace = o.Trace
 	return s
@@ -181,7 +181,7 @@ func (s *Sim) build() {
 	if s.Chance(linears) {
 		s.Linear = &linear.Log{}
 	}
-	s.habits = s.drawHabits()
+	s.features = s.drawFeatures()
 	s.net = des.NewNetwork(s.Loop)
 	s.net.Lost = func(k des.Kind, reply bool) {
 		if k == des.KindMeta && reply {
@@ -192,7 +192,7 @@ func (s *Sim) build() {
 	if s.opts.wide() {
 		servers = wideServers + servers%2
 	}
-	if s.habits.tiers {
+	if s.features.tiers {
 		servers = 2 * tierServers
 	}
 	for i := range servers {
@@ -208,14 +208,14 @@ func (s *Sim) build() {
 	s.drawRacks()
 	s.setUp()
 	clients := workload.Rival + 1
-	if s.habits.branches {
+	if s.features.branches {
 		clients = workload.Administrator + 1
 	}
 	if s.files != nil {
 		clients = fileNodes
 	}
 	for i := range clients {
-		s.addClient(des.Node(metaServers+len(s.chunks)+i), simclient.Options{Owner: "client", Clean: s.habits.cleaning(), WaitForServers: s.files != nil})
+		s.addClient(des.Node(metaServers+len(s.chunks)+i), simclient.Options{Owner: "client", Clean: s.features.cleaning(), WaitForServers: s.files != nil})
 	}
 }
 
@@ -224,10 +224,10 @@ func (s *Sim) setUp() {
 	lengths := [...]layout.ShardOffset{64 << 10, 128 << 10, 512 << 10, 2 << 20}
 	length := lengths[s.Rand.IntN(len(lengths))]
 	s.scale = 1
-	if length <= 128<<10 && !s.habits.full && s.Chance(smallDevices) {
+	if length <= 128<<10 && !s.features.full && s.Chance(smallDevices) {
 		s.scale = 16
 	}
-	s.habits.rows = layout.Blocks(min(int64(length), layout.MaxUnit))
+	s.features.rows = layout.Blocks(min(int64(length), layout.MaxUnit))
 	s.meta = newMetaService(s, length)
 	s.meta.elect(s.Rand.IntN(metaServers))
 	s.limitSpace()
@@ -274,13 +274,13 @@ func (s *Sim) work() {
 	if s.opts.racks() {
 		s.rackOutages()
 	}
-	if s.habits.tiers {
+	if s.features.tiers {
 		s.moveVolumes()
 	}
-	if s.habits.geometries {
+	if s.features.geometries {
 		s.changeGeometries()
 	}
-	s.Run(timeLimit, func() bool { return s.Ops >= s.opts.Ops && s.faulted >= leastFaults })
+	s.Run(timeLimit, func() bool { return s.Ops >= s.opts.Ops && s.faulted >= minFaults })
 	if s.Err == nil && s.Ops < s.opts.Ops {
 		s.Fail("only %d operations in %v", s.Ops, timeLimit)
 	}

@@ -21,7 +21,7 @@ const (
 // sweep runs a janitor.Sweep on a fiber at intervals.
 func (c *chunkServer) sweep() {
 	c.After(sweepEvery, func() {
-		if c.looksAfter() {
+		if c.canMaintain() {
 			s := sweeper{c.store, c, c.rt}
 			sweep := janitor.Sweep{Server: c.id, Device: c.device, Store: s, Claim: s.claim, Check: s.check, Removed: s.removed, Missing: s.missing}
 			c.rt.Go(func() { _ = sweep.Run(context.Background()) }) // the next sweep is the retry
@@ -57,7 +57,7 @@ func (s sweeper) check(ctx context.Context, q *pb.CheckShardsRequest) (*pb.Check
 	err := s.rt.Await(ctx, func(done func()) {
 		s.c.ask(q, func(r any, err error) { reply, failure = r, err; done() })
 	})
-	if err != nil || failure != nil || !s.rt.Alive() || !s.c.looksAfter() {
+	if err != nil || failure != nil || !s.rt.Alive() || !s.c.canMaintain() {
 		return nil, errs.New(errs.Unavailable, "", "the sweep got no reply")
 	}
 	return reply.(*pb.CheckShardsReply), nil

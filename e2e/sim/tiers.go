@@ -13,7 +13,7 @@ import (
 const tierServers = 8
 
 func (c *chunkServer) tier() layout.Tier {
-	if c.s.habits.tiers && c.number >= tierServers {
+	if c.s.features.tiers && c.number >= tierServers {
 		return layout.Warm
 	}
 	return layout.Hot

@@ -17,12 +17,12 @@ const (
 
 	// These times are those of the real system.
 	lateAfter  = 2 * time.Second  // a writer fails over from a stalled server
-	downAfter  = 3 * time.Second  // the leader takes a server for down
+	downAfter  = 3 * time.Second  // the leader marks a server down
 	avoidFor   = 10 * time.Second // writers avoid a server that has failed
 	sweptAfter = 2 * time.Second  // a server that has returned deletes the shards that were freed without it
 
-	// calmFor is how long the writes go on after the last event, and longestWait how long one may then wait.
-	calmFor     = 10 * time.Second
+	// settleTime is how long the writes go on after the last event, and longestWait how long one may then wait.
+	settleTime  = 10 * time.Second
 	longestWait = 2 * time.Minute
 )
 
@@ -127,22 +127,22 @@ func check(s scenario, r rules) *violation {
 	}
 	c.note("%v volumes: %d; they fill %d%% of the cell; quota: %t", s.geometry, len(s.volumes), s.percent, s.quota)
 	c.history = append(c.history, fmt.Sprintf("           the servers have %v bytes", s.devices))
-	var calm time.Duration
+	var lastEventEnd time.Duration
 	for _, e := range s.events {
-		calm = max(calm, e.at+e.lasts)
+		lastEventEnd = max(lastEventEnd, e.at+e.lasts)
 	}
-	for ; c.violation == nil && (c.clock < calm+calmFor || c.unfinished() != ""); c.clock += step {
+	for ; c.violation == nil && (c.clock < lastEventEnd+settleTime || c.unfinished() != ""); c.clock += step {
 		for _, e := range s.events {
 			c.apply(e)
 		}
 		c.lead()
 		for _, v := range c.volumes {
 			if len(c.serving(false)) > int(s.geometry.M) { // Otherwise no stripe can be written.
-				v.write(c.clock < calm+calmFor)
+				v.write(c.clock < lastEventEnd+settleTime)
 				v.collect()
 			}
 		}
-		if c.clock >= calm+calmFor+longestWait && c.unfinished() != "" {
+		if c.clock >= lastEventEnd+settleTime+longestWait && c.unfinished() != "" {
 			c.violate(c.unfinished(), "nothing has helped for %v", longestWait)
 		}
 	}
@@ -234,7 +234,7 @@ func (c *cell) free() {
 		if slices.ContainsFunc(s.servers, func(on *server) bool { return on.away && !on.lost && !(s.retired && c.down(on)) }) {
 			return false
 		}
-		freed := s.coming()
+		freed := s.pendingFree()
 		s.length -= freed
 		for _, on := range s.servers {
 			if on.away {
@@ -252,8 +252,8 @@ func (c *cell) free() {
 	}
 }
 
-// coming returns what each device gets back from a pending segment.
-func (s *segment) coming() int64 {
+// pendingFree returns what each device gets back from a pending segment.
+func (s *segment) pendingFree() int64 {
 	if s.retired {
 		return s.length
 	}

@@ -27,16 +27,16 @@ func (c *cell) lead() {
 	}
 }
 
-// limits surveys the cell for a volume.
+// limits computes a volume's limits from the state of the cell.
 func (c *cell) limits(v *volume) *govern.Limits {
 	pools := c.governor.Pools(func(layout.VolumeID) layout.Epoch { return epoch })
 	tier, quota := &govern.Tier{Pool: pools[v.scopes()[0]]}, &govern.Quota{Pool: pools[v.scopes()[1]]}
-	coming := map[*server]int64{}
+	pendingFree := map[*server]int64{}
 	for _, s := range c.pending {
-		tier.Pool.Coming += s.coming() * int64(len(s.servers))
+		tier.Pool.Coming += s.pendingFree() * int64(len(s.servers))
 		for _, on := range s.servers {
 			if !slices.ContainsFunc(s.servers, func(on *server) bool { return c.down(on) && !on.lost }) {
-				coming[on] += s.coming()
+				pendingFree[on] += s.pendingFree()
 			}
 		}
 	}
@@ -47,7 +47,7 @@ func (c *cell) limits(v *volume) *govern.Limits {
 		if !c.down(s) {
 			free := s.total - s.used - int64(backpressure.DataFloor.Bytes(uint64(s.total)))
 			tier.Cell.Devices = append(tier.Cell.Devices, fit.Device{Server: s.id, Total: uint64(s.total), Used: uint64(s.used), Free: free})
-			tier.Coming = append(tier.Coming, coming[s])
+			tier.Coming = append(tier.Coming, pendingFree[s])
 		} else if !s.lost {
 			tier.Down += s.total
 			c.governor.SawDown(c.now(), layout.Hot)

@@ -43,7 +43,7 @@ func lineOf(worker, number int) string {
 // writeLines gives the jobs processes of their own, because one that loses a lock can change no file.
 func writeLines(w *worker) {
 	t := planTrouble(w.task)
-	until := now() + int64(t.delay+t.pause+aftermath)
+	until := now() + int64(t.delay+t.pause+settleTime)
 	for next := 0; now() < until; {
 		b := batch{Worker: w.Worker, Node: w.Node, First: next}
 		lines := 1 + w.rand.IntN(8)
@@ -102,7 +102,7 @@ func (b *batch) note(call string, err error) {
 
 // excuseIn returns what explains the failure of a batch, or "".
 func (b batch) excuseIn(t trouble) excuse {
-	affected := b.Node == t.node && b.Time.overlaps(span{t.time.Start, t.time.End + int64(aftermath)})
+	affected := b.Node == t.node && b.Time.overlaps(span{t.time.Start, t.time.End + int64(settleTime)})
 	switch {
 	case !affected || b.Errno != unix.EIO || b.Failed == "open":
 	case b.File == lockedLines && t.mayEndSession():

@@ -14,9 +14,9 @@ const (
 	// closingTime is how long after a close a mount has others wait for the kernel to report that it
 	// was the last one. If the report takes longer, they are refused until it comes.
 	closingTime = 200 * time.Millisecond
-	// silentAfter is the least time without a heartbeat after which a node counts as unresponsive. It
+	// unresponsiveAfter is the least time without a heartbeat after which a node counts as unresponsive. It
 	// may then have granted locks of which no other node knows.
-	silentAfter = time.Second
+	unresponsiveAfter = time.Second
 	// stallTime is the duration from which a call that waits for no lock shows that the machine stalls.
 	stallTime = 100 * time.Millisecond
 )
@@ -70,7 +70,7 @@ func excuseFor(refused lockCall, calls []lockCall) excuse {
 			return behindWaiter
 		case stalled && c.closesLockAgainst(refused) && refused.Time.End-c.Time.Start >= int64(closingTime):
 			return afterSlowClose
-		case c.Node != refused.Node && !c.Request.Waits && c.stalls(silentAfter, refused):
+		case c.Node != refused.Node && !c.Request.Waits && c.stalls(unresponsiveAfter, refused):
 			return besideSilence
 		}
 	}

@@ -141,7 +141,7 @@ func play(o Options, processes []*process, t task, excused excuses) (all history
 	}
 	if s.name == troubleScene {
 		all.trouble = planTrouble(t)
-		err = errors.Join(err, all.trouble.inflict(o.Mounts))
+		err = errors.Join(err, all.trouble.inject(o.Mounts))
 	}
 	if s.name == releasesScene && o.Mounts != nil {
 		err = errors.Join(err, pauseNodes(t, o.Mounts))

@@ -40,13 +40,13 @@ type Totals struct {
 	excused                   excuses
 }
 
-func (t *Totals) count(inflicted trouble) {
-	if inflicted.pause == 0 {
+func (t *Totals) count(injected trouble) {
+	if injected.pause == 0 {
 		t.kills++
 	} else {
 		t.pauses++
 	}
-	if inflicted.mayEndSession() {
+	if injected.mayEndSession() {
 		t.longPauses++
 	}
 }

@@ -10,10 +10,10 @@ const (
 	longestPause = 40 * time.Second
 	// expiringPause is the shortest that may end a session. That takes 20 s from the last heartbeat.
 	expiringPause = 18 * time.Second
-	// killGap keeps a standby from giving up, which it does at the fifth crash within a minute.
+	// killGap keeps a standby from exiting, which it does at the fifth crash within a minute.
 	killGap = 16 * time.Second
-	// aftermath is how long the processes go on after a trouble. The mount learns of its losses within that time.
-	aftermath = 3 * time.Second
+	// settleTime is how long the processes go on after a trouble. The mount learns of its losses within that time.
+	settleTime = 3 * time.Second
 )
 
 // Mounts controls the processes that serve the nodes' directories.
@@ -29,7 +29,7 @@ type trouble struct {
 	node  int
 	delay time.Duration // from the start of the scene
 	pause time.Duration // 0 for a kill
-	time  span          // is set by inflict
+	time  span          // is set by inject
 }
 
 func planTrouble(t task) trouble {
@@ -57,7 +57,7 @@ func (k lastKills) note(t trouble) {
 	}
 }
 
-func (t *trouble) inflict(m Mounts) (err error) {
+func (t *trouble) inject(m Mounts) (err error) {
 	time.Sleep(t.delay)
 	t.time.Start = now()
 	if t.pause == 0 {

@@ -11,14 +11,14 @@ import (
 const (
 	// jumboFrame is the size of a full packet, in bytes.
 	jumboFrame = 9000
-	// A lost packet is sent again after firstRetry, which then doubles. The connection ends after giveUpAfter.
-	firstRetry  = 200 * time.Millisecond
-	giveUpAfter = 5 * time.Second
+	// A lost packet is sent again after firstRetry, which then doubles. The connection ends after connectionTimeout.
+	firstRetry        = 200 * time.Millisecond
+	connectionTimeout = 5 * time.Second
 )
 
 // Fault says which packets a host's link drops. The zero value drops none.
 type Fault struct {
-	MTU  int     // larger packets are dropped; 0: no limit
+	MTU  int     // larger packets are dropped; 0 means no limit
 	Loss float64 // the share of all packets that is dropped
 	// Inbound and Outbound select the connections to and from the host that a firewall blocks, by the address that is dialed.
 	Inbound, Outbound func(address string) bool
@@ -48,10 +48,10 @@ func (h *Host) connect(ctx context.Context, address string) error {
 func (r route) deliver(n int, canceled <-chan struct{}) error {
 	for ; n > 0; n -= jumboFrame {
 		for waited := time.Duration(0); r.drops(min(n, jumboFrame)); {
-			if waited == giveUpAfter {
+			if waited == connectionTimeout {
 				return syscall.ETIMEDOUT
 			}
-			wait := min(waited+firstRetry, giveUpAfter-waited)
+			wait := min(waited+firstRetry, connectionTimeout-waited)
 			select {
 			case <-canceled:
 				return net.ErrClosed

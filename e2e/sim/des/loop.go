@@ -81,8 +81,8 @@ func (l *Loop) After(d time.Duration, f func()) {
 	l.queue.push(event{l.Now + max(d, 0), l.tie.Uint64()&^0xffff | l.count&0xffff, f})
 }
 
-// mostEvents limits a run, to catch livelocks.
-const mostEvents = 4_000_000
+// maxEvents limits a run, to catch livelocks.
+const maxEvents = 4_000_000
 
 // Run handles events until stop returns true, a check fails, or the time is reached.
 func (l *Loop) Run(until time.Duration, stop func() bool) {
@@ -90,7 +90,7 @@ func (l *Loop) Run(until time.Duration, stop func() bool) {
 		e := l.queue.pop()
 		l.Now = e.at
 		e.run()
-		if l.count > mostEvents {
+		if l.count > maxEvents {
 			l.Fail("it does not end: %d events in %v", l.count, l.Now)
 		}
 	}

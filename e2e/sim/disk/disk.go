@@ -19,7 +19,7 @@ const (
 	Bytes    = 64 << 20
 	indexDir = "index"
 	LogDir   = "log"
-	leastLog = 256 << 10 // of the store's log
+	minLog   = 256 << 10 // of the store's log
 )
 
 // Disk is a device's medium: the index's files in one Mem (or the index itself,
@@ -107,7 +107,7 @@ const (
 
 // Open opens a disk's store.
 func (k Kind) Open(d *Disk, clock func() time.Duration, log *slog.Logger) (*store.Store, error) {
-	o := store.Options{LogBytes: leastLog, HeaderCacheBytes: 32 << 10, Clock: clock, Logger: log, BlockHashes: func() bool { return k.Hashes }}
+	o := store.Options{LogBytes: minLog, HeaderCacheBytes: 32 << 10, Clock: clock, Logger: log, BlockHashes: func() bool { return k.Hashes }}
 	if !k.Pebble {
 		o.Engine = d.Ordered.Open
 	}
@@ -115,7 +115,7 @@ func (k Kind) Open(d *Disk, clock func() time.Duration, log *slog.Logger) (*stor
 	case ModeData:
 		o.SmallAppend = 1
 	case modeLog:
-		o.LogBytes, o.Queue = 3*leastLog, shortPieces{}
+		o.LogBytes, o.Queue = 3*minLog, shortPieces{}
 	}
 	return store.Open(d.fs(), format.Superblock{}, o)
 }

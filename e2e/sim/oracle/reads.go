@@ -57,7 +57,7 @@ func VersionOf(b []byte, v layout.VolumeID, block layout.BlockNumber) (number ui
 type Read struct {
 	h     *History
 	v     *simclient.Volume
-	w     *Writer // nil: a reader
+	w     *Writer // nil means a reader
 	first layout.BlockNumber
 	want  []uint64
 	upTo  layout.Seq // for a reader: the seq that its map showed

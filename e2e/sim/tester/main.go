@@ -42,8 +42,8 @@ func main() {
 			fmt.Printf("%-48s %s (%.0f s)\n", bug, text, time.Since(began).Seconds())
 			continue
 		}
-		h := hunt(*first, *most, bug.InFileSystem())
-		if h.complaint != "" {
+		h := findFailure(*first, *most, bug.InFileSystem())
+		if h.failure != "" {
 			if err := unplanted(sim.Options{Seed: h.seed, Files: bug.InFileSystem()}); err != nil {
 				fmt.Printf("%-48s not judged: seed %d fails without it too: %.160s\n", bug, h.seed, err)
 				continue
@@ -66,22 +66,22 @@ func unplanted(o sim.Options) error {
 	return bench.Run(o).Err
 }
 
-// result is the first failure that hunt found, and its seed.
+// result is the first failure that findFailure found, and its seed.
 type result struct {
-	seeds     uint64 // number of seeds run until then
-	seed      uint64
-	complaint string
+	seeds   uint64 // number of seeds run until then
+	seed    uint64
+	failure string
 }
 
 func (r *result) text(most uint64) string {
-	if r.complaint == "" {
+	if r.failure == "" {
 		return fmt.Sprintf("not caught in %d seeds", most)
 	}
-	return fmt.Sprintf("caught in %d seeds, by seed %d: %.160s", r.seeds, r.seed, r.complaint)
+	return fmt.Sprintf("caught in %d seeds, by seed %d: %.160s", r.seeds, r.seed, r.failure)
 }
 
-// hunt runs seeds on all cores until one fails.
-func hunt(first, most uint64, files bool) (r result) {
+// findFailure runs seeds on all cores until one fails.
+func findFailure(first, most uint64, files bool) (r result) {
 	var next, done atomic.Uint64
 	var mu sync.Mutex
 	var found atomic.Bool

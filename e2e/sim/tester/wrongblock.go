@@ -24,11 +24,11 @@ func productCatches(bug plantedbug.Bug, first uint64) (caught bool, text string)
 		if data == sim.Unhashed {
 			continue
 		}
-		switch complaint := fmt.Sprint(bench.Run(sim.Options{Seed: seed}).Err); {
-		case strings.Contains(complaint, sim.UnexplainedMismatch):
+		switch failure := fmt.Sprint(bench.Run(sim.Options{Seed: seed}).Err); {
+		case strings.Contains(failure, sim.UnexplainedMismatch):
 			catches[data] = append(catches[data], seed)
-		case strings.Contains(complaint, "torn or foreign"), strings.Contains(complaint, "got version"):
-			return false, fmt.Sprintf("a wrong block reached a reader in seed %d: %.160s", seed, complaint)
+		case strings.Contains(failure, "torn or foreign"), strings.Contains(failure, "got version"):
+			return false, fmt.Sprintf("a wrong block reached a reader in seed %d: %.160s", seed, failure)
 		}
 	}
 	text = fmt.Sprintf("the product caught it in %d seeds with ordinary data, and %d with self-summed data", len(catches[sim.Ordinary]), len(catches[sim.SelfSummed]))

@@ -15,8 +15,8 @@ var Names = [...]string{"v0", "v1", "clone"}
 const (
 	Clone         = 2
 	Administrator = 3 // the client that creates snapshots and clones, and rolls volumes back
-	// mostSnapshots is the maximum number of snapshots that a volume has at a time.
-	mostSnapshots = 5
+	// maxSnapshots is the maximum number of snapshots that a volume has at a time.
+	maxSnapshots = 5
 )
 
 // administer does one operation of an administrator.
@@ -54,7 +54,7 @@ func (x *Script) anySnapshot() *oracle.Snapshot {
 
 func (x *Script) takeSnapshot() {
 	h := x.anyVolume()
-	if len(x.o.Visible(h.Name)) >= mostSnapshots {
+	if len(x.o.Visible(h.Name)) >= maxSnapshots {
 		x.dropSnapshot()
 		return
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	mostWaiting = 8 // maximum unanswered writes of one process
-	Rival       = 2 // the client that reads both volumes, and sometimes takes them over
+	maxWaiting = 8 // maximum unanswered writes of one process
+	Rival      = 2 // the client that reads both volumes, and sometimes takes them over
 )
 
 // Script is the sequence of random operations of one incarnation.
@@ -63,7 +63,7 @@ func (x *Script) step() {
 func (x *Script) do(at int) {
 	h := &x.open[at]
 	if h.v != nil && h.v.Err() != nil {
-		*h = handle{} // deposed
+		*h = handle{} // the writer was fenced
 	}
 	if h.v == nil {
 		x.start(at)
@@ -181,7 +181,7 @@ func (x *Script) submitted(h *handle, from, count int, durable bool, hand func(d
 		his.Withdraw(w, from, count)
 		return
 	}
-	most := mostWaiting
+	most := maxWaiting
 	if x.o.Chance(300) {
 		most = 0
 	}

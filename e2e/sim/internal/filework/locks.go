@@ -93,14 +93,14 @@ func (p *program) useLock() {
 	if p.Chance(300) { // Only the lock can show what is written meanwhile.
 		p.pause(2 * time.Second)
 	}
-	wait, patience := node.WaitInQueue, time.Minute
+	wait, timeout := node.WaitInQueue, time.Minute
 	switch p.Rand.IntN(4) {
 	case 0:
 		wait = node.NoWait
 	case 1:
-		patience = p.Between(0, 100*time.Millisecond)
+		timeout = p.Between(0, 100*time.Millisecond)
 	}
-	ctx, cancel := p.cell.WithTimeout(background, patience)
+	ctx, cancel := p.cell.WithTimeout(background, timeout)
 	defer cancel()
 	if p.lock(ctx, h, held, wait) != nil {
 		_ = h.Close(background) // nothing was written

@@ -32,7 +32,7 @@ type Model struct {
 	// Exposed is called when a node holds an advisory lock or has its turn to write, and so a fault would matter most.
 	Exposed func(cell *simclient.Client, sessionEnded func() bool)
 
-	// expired is when a name server last ended a session. 0: never.
+	// expired is when a name server last ended a session. 0 means never.
 	expired time.Duration
 	// endedAt has the clock at which a name server first ended each session. That may be lost with the name server.
 	endedAt map[files.Session]int64

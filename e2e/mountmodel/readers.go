@@ -8,26 +8,26 @@ import (
 	"strake/e2e/mountmodel/linux"
 )
 
-// maxBystanders bounds those that run at once, and bystandersPerCall those between two other calls.
-const maxBystanders, bystandersPerCall = 6, 4
+// maxBackgroundReaders bounds those that run at once, and backgroundReadersPerCall those between two other calls.
+const maxBackgroundReaders, backgroundReadersPerCall = 6, 4
 
-// bystanders are short programs that change nothing, but make the kernel fetch and drop attributes
+// backgroundReaders are short programs that change nothing, but make the kernel fetch and drop attributes
 // and pages. They start while other tasks are held up, which is where they can do harm.
-type bystanders struct {
+type backgroundReaders struct {
 	machines               []*linux.Kernel
 	percent                int // how often a delay starts one
 	running, started, left int
 }
 
-// disturb lets bystanders run on some machines.
+// disturb lets background readers run on some machines.
 func (w *world) disturb(machines []*linux.Kernel) {
-	w.bystanders = bystanders{machines: machines, percent: pick(w, 0, 5, 15, 40)}
+	w.backgroundReaders = backgroundReaders{machines: machines, percent: pick(w, 0, 5, 15, 40)}
 }
 
-// maybeDisturb may start a bystander, at some time within a delay.
+// maybeDisturb may start a background reader, at some time within a delay.
 func (w *world) maybeDisturb(delay time.Duration) {
-	b := &w.bystanders
-	if b.left == 0 || b.running == maxBystanders || !w.chance(b.percent) {
+	b := &w.backgroundReaders
+	if b.left == 0 || b.running == maxBackgroundReaders || !w.chance(b.percent) {
 		return
 	}
 	b.left--
@@ -37,12 +37,12 @@ func (w *world) maybeDisturb(delay time.Duration) {
 	t := k.Thread(1000 + b.started)
 	w.rt.Go(func() {
 		w.sleep(w.upTo(delay))
-		w.count(w.standBy(k, t))
+		w.count(w.readInBackground(k, t))
 		b.running--
 	})
 }
 
-func (w *world) standBy(k *linux.Kernel, t linux.Thread) error {
+func (w *world) readInBackground(k *linux.Kernel, t linux.Thread) error {
 	switch w.random.IntN(6) {
 	case 0:
 		k.Reclaim()
