@@ -61,10 +61,10 @@ type Config struct {
 	// until the call's context ends, as writes do. By default a read fails with ErrUnavailable
 	// after 10 s.
 	WaitForServers bool
-	// Trace records every read, write, flush and discard of the cell's volumes. nil:
-	// none.
+	// Trace records every read, write, flush and discard of the cell's volumes. It may
+	// be nil.
 	Trace *Trace
-	// Meter counts and times them, by volume and class. nil: none.
+	// Meter counts and times them, by volume and class. It may be nil.
 	Meter *Meter
 	// SharedBuffers says that other processes can write to the buffers of reads. A block that
 	// fails its checksum there is read again, privately, before its shard is reported as corrupt.
@@ -89,13 +89,13 @@ type Config struct {
 	// Deprecated: Tuning exists for strake's own tests. Leave it zero.
 	Tuning Tuning
 
-	transport transport.Transport // set by Counted; nil: a new one
-	yield     *cpuyield.Yielder   // shared with the transport; nil: a new one
+	transport transport.Transport // set by Counted; nil means a new one
+	yield     *cpuyield.Yielder   // shared with the transport; nil means a new one
 	rdma      *rdma.Host          // likewise
-	cell      layout.CellID       // the only cell that may answer; 0: any
+	cell      layout.CellID       // the only cell that may answer; 0 means any
 	janitor   bool                // other clients may take its leases without force
 	loaded    bool                // it came from LoadConfig
-	rdmaPKey  string              // set by LoadConfig; empty: STRAKE_RDMA_PKEY
+	rdmaPKey  string              // set by LoadConfig; empty means STRAKE_RDMA_PKEY
 	loginErr  error               // why LoadConfig got no certificate from the agent
 
 	mismatchLog

@@ -28,7 +28,7 @@ type OpenOptions struct {
 	// is lost, or if the name refers to other data.
 	Resume *Position
 
-	salvage *Salvage // not nil: open what is left of a damaged log
+	salvage *Salvage // if not nil, open what is left of a damaged log
 	index   bool     // it may be the index volume of a file system
 	dense   bool     // see reader.Reader.Dense
 	noWait  bool     // see volume.Flow.Salvage

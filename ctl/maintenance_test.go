@@ -30,11 +30,11 @@ import (
 type upkeepCell struct {
 	t       testing.TB
 	emulate string
-	fs      func(dir string) (vfs.FS, error) // nil: the real one
+	fs      func(dir string) (vfs.FS, error) // nil means the real one
 	meta    *meta.Server
 	address string
 	dirs    []string
-	chunkds []*chunkd.Server // nil: down
+	chunkds []*chunkd.Server // nil means down
 	caller  *rpc.Meta
 	janitor *client.Janitor
 }
@@ -44,8 +44,8 @@ func newUpkeepCell(t *testing.T, n int) *upkeepCell {
 	return startUpkeepCell(t, n, "", nil)
 }
 
-// startUpkeepCell starts a cell; emulate shapes each device, empty: none; fs gives
-// its file system, nil: the real one.
+// startUpkeepCell starts a cell. emulate shapes each device unless it is empty. fs gives
+// its file system, and nil means the real one.
 func startUpkeepCell(t testing.TB, n int, emulate string, fs func(string) (vfs.FS, error)) *upkeepCell {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)

@@ -87,17 +87,17 @@ func (c *Client) staging(ctx context.Context, name string,
 // Policy says what the cell does with a volume by itself.
 type Policy struct {
 	Volume string        `json:"volume"`   // [tenant/]volume; with * or ?, or as TENANT/, a pattern for all that have no policy of their own
-	Every  time.Duration `json:"every_ns"` // between snapshots; 0: none
+	Every  time.Duration `json:"every_ns"` // between snapshots; 0 means none
 	Keep   int           `json:"keep"`     // snapshots
 
-	// URL is the store that each snapshot is archived to, s3://BUCKET/PREFIX/; empty: none.
+	// URL is the store that each snapshot is archived to, s3://BUCKET/PREFIX/; empty means none.
 	URL             string        `json:"url,omitempty"`
 	Endpoint        string        `json:"endpoint,omitempty"`
 	Region          string        `json:"region,omitempty"`
 	Profile         string        `json:"profile,omitempty"`
 	CredentialsFile string        `json:"credentials_file,omitempty"` // an absolute path on every chunk server
-	KeepArchives    int           `json:"keep_archives,omitempty"`    // 0: as Keep
-	EvictAfter      time.Duration `json:"evict_after_ns,omitempty"`   // evict tags that were not opened for so long; 0: never
+	KeepArchives    int           `json:"keep_archives,omitempty"`    // 0 means the same as Keep
+	EvictAfter      time.Duration `json:"evict_after_ns,omitempty"`   // evict tags that were not opened for so long; 0 means never
 	KeyFile         string        `json:"key_file,omitempty"`         // encrypts the archives; an absolute path on every chunk server
 	Uncompressed    bool          `json:"uncompressed,omitempty"`
 	// Unencrypted lets a policy without a KeyFile use a prefix that has encrypted archives.
@@ -114,8 +114,8 @@ type Policy struct {
 	Tags bool `json:"tags,omitempty"`
 	// Checkpoints archives each checkpoint of the runs that Volume matches. Without a retention, all those archives stay.
 	Checkpoints   bool          `json:"checkpoints,omitempty"`
-	VerifyEvery   time.Duration `json:"verify_every_ns,omitempty"` // between verifications of its archives; 0: never
-	VerifyPercent float64       `json:"verify_percent,omitempty"`  // of the data that each reads; 0: all
+	VerifyEvery   time.Duration `json:"verify_every_ns,omitempty"` // between verifications of its archives; 0 means never
+	VerifyPercent float64       `json:"verify_percent,omitempty"`  // of the data that each reads; 0 means all
 
 	// The remaining fields are set by the cell.
 	ArchivedAt time.Time `json:"archived_at,omitzero"` // when the newest archived snapshot was taken

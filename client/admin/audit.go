@@ -28,7 +28,7 @@ type AuditEntry struct {
 type AuditQuery struct {
 	Tenant string // only calls that were made as this tenant or concern it
 	Failed bool   // only calls that failed or were refused
-	After  uint64 // the entries after this ID; 0: the newest
+	After  uint64 // the entries after this ID; 0 means the newest
 	Most   uint32 // at most 1000, which is the default
 
 	Since, Until time.Time

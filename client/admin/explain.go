@@ -45,7 +45,7 @@ type Finding struct {
 
 // BlockedOn is what a volume's writer waits for.
 type BlockedOn struct {
-	Server  uint64 `json:"server"` // 0: waiting for a new segment
+	Server  uint64 `json:"server"` // 0 while waiting for a new segment
 	Address string `json:"address,omitempty"`
 	Ms      uint64 `json:"ms"` // duration of the wait
 	Reason  string `json:"reason"`

@@ -23,7 +23,7 @@ type RebuildInfo struct {
 	RepairedShards uint64   `json:"repaired_shards"` // in place
 	Failed         uint64   `json:"failed"`
 	BytesPerSecond uint64   `json:"bytes_per_s"`
-	ETASeconds     uint64   `json:"eta_s"`                // 0: nothing to do, or unknown
+	ETASeconds     uint64   `json:"eta_s"`                // 0 means nothing to do, or unknown
 	RebuildAfterMs uint64   `json:"rebuild_after_ms"`     // how long a server may be down before its shards are rebuilt
 	Waiting        []string `json:"waiting"`              // servers that are down but not yet marked lost
 	HeldUpBy       string   `json:"held_up_by,omitempty"` // what is left to do while no shard is lost or moving

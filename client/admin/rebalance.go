@@ -27,7 +27,7 @@ type RebalanceInfo struct {
 	MovedShards    uint64       `json:"moved_shards"`
 	MovedBytes     uint64       `json:"moved_bytes"`
 	BytesPerSecond uint64       `json:"bytes_per_s"` // recent rate, rebuilds included
-	ETASeconds     uint64       `json:"eta_s"`       // 0: nothing to do, or unknown
+	ETASeconds     uint64       `json:"eta_s"`       // 0 means nothing to do, or unknown
 	Devices        []DeviceFill `json:"devices"`     // the fullest first
 	// RackMovesPaused reports whether the moves that spread segments over zones and racks are paused.
 	RackMovesPaused bool `json:"rack_moves_paused,omitempty"`

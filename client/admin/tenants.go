@@ -18,7 +18,7 @@ type TenantInfo struct {
 	QuotaBytes   uint64   `json:"quota_bytes"` // on Bytes
 	QuotaVolumes uint64   `json:"quota_volumes"`
 	Limit        Rate     `json:"limit"`   // over all devices and classes, including parity
-	Classes      []string `json:"classes"` // that it may use, its default first; empty: all
+	Classes      []string `json:"classes"` // that it may use, its default first; empty means all
 
 	Volumes        uint64 `json:"volumes"`
 	Bytes          uint64 `json:"bytes"` // the sum of the volumes' sizes

@@ -29,7 +29,7 @@ func (s *Server) closeBurstBuffer() error {
 // bufferedRank is the result of checkpoint.buffer_rank.
 type bufferedRank struct {
 	wire.Handle
-	Buffered bool `json:"buffered"` // false: the handle writes to the cell
+	Buffered bool `json:"buffered"` // false means the handle writes to the cell
 }
 
 // bufferCheckpointRank opens a rank's data of a buffered save for writing. If the node's buffer

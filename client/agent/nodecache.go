@@ -29,7 +29,7 @@ const (
 
 // nodeCache is the agent's cache, or the reason why it has none.
 type nodeCache struct {
-	store   *cache.Cache // nil: not configured, or its disk is unusable
+	store   *cache.Cache // nil means not configured, or its disk is unusable
 	dir     string
 	problem error // why store is nil although dir is set
 	cell    uint64

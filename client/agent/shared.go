@@ -33,7 +33,7 @@ type Shared struct {
 	reads   chan struct{} // one element for each read in progress
 	idle    chan *lane
 	lanes   atomic.Int32 // idle or in use
-	stalled atomic.Int64 // nanoseconds that the agent has not been told of
+	stalled atomic.Int64 // nanoseconds not yet reported to the agent
 	// timedOut says that the last read ran out of time, so that those behind it did not wait for a limit.
 	timedOut atomic.Bool
 	// reporter holds the connection for stall reports, or nil, unless a report is in progress. Close closes it.
@@ -122,9 +122,9 @@ func (s *Shared) ReadBatch(ctx context.Context, ranges []client.Range) (err erro
 			}
 			l.close()
 		}
-		silent := errors.Is(err, errDisconnected) && errors.Is(err, errs.Deadline) // it did not answer hello
-		gaveUp := !s.options.WaitForAgent && time.Since(began) > reconnectTimeout
-		if !silent && !errors.Is(err, errs.Unavailable) || gaveUp || task.Real.Sleep(ctx, reconnectInterval) != nil {
+		unresponsive := errors.Is(err, errDisconnected) && errors.Is(err, errs.Deadline) // it did not answer hello
+		pastTimeout := !s.options.WaitForAgent && time.Since(began) > reconnectTimeout
+		if !unresponsive && !errors.Is(err, errs.Unavailable) || pastTimeout || task.Real.Sleep(ctx, reconnectInterval) != nil {
 			return err
 		}
 	}

@@ -47,7 +47,7 @@ type source struct {
 	digest    string          // of a tag, if the cell has it
 	size      int64           // of that tag
 	bytes     int64           // of data, if known
-	policy    *client.Policy  // that has asked for it, or nil
+	policy    *client.Policy  // the policy that requested the archive, or nil
 	twin      *repo.Record    // an archive with the same data, or nil
 }
 
@@ -152,7 +152,7 @@ func (s *Store) create(ctx context.Context, src *source, o CreateOptions) (repo.
 	return record, result, nil
 }
 
-// keepPlaceOf makes an archive that replaces another with the same data stand in for that, in lists and for retention.
+// keepPlaceOf makes an archive that replaces another with the same data take its place in lists and for retention.
 func (src *source) keepPlaceOf(old *format.Manifest) {
 	m := &src.manifest
 	m.TakenAt, m.Origin, m.Policy, m.Manual, m.ByPolicy = old.TakenAt, old.Origin, old.Policy, old.Manual, old.ByPolicy
@@ -206,13 +206,13 @@ func (s *Store) upload(ctx context.Context, src *source, o CreateOptions) (repo.
 	m.Name, m.CreatedAt = src.name.String(), time.Now().UTC().Truncate(time.Second)
 	record, err := draft.Commit(ctx, &m)
 	if errors.Is(err, repo.ErrAborted) {
-		return s.concede(ctx, src.name, draft, m.Images, err)
+		return s.yieldToWinner(ctx, src.name, draft, m.Images, err)
 	} else if err != nil {
 		return repo.Record{}, Result{}, err
 	}
 	_ = endAttempts(ctx, r, src.name.Snapshot) // the archive is complete, and a removal frees what this leaves
 	result := Result{Info: infoOf(src.name, record), Transferred: draft.Uploaded.Load()}
-	// The cell tells a policy's store of renames and removals, so a policy need only add its volume.
+	// The cell reports renames and removals to a policy's store, so a policy need only add its volume.
 	if m.Checkpoint == nil && (src.policy == nil || !s.root().IsListed(ctx, src.cell.ID(), src.name, m.Origin.Volume)) {
 		if err := s.root().UpdateList(ctx, src.cell, src.name.Tenant); err != nil {
 			result.Warning = "the store was not told which volumes have been renamed or removed: " + err.Error()
@@ -247,9 +247,9 @@ func sameData(a, b []format.Image) bool {
 	return slices.EqualFunc(a, b, func(a, b format.Image) bool { return a.Digest == b.Digest && a.Size == b.Size })
 }
 
-// concede cleans up after a draft that another process has aborted, and returns that process's
+// yieldToWinner cleans up after a draft that another process has aborted, and returns that process's
 // archive if it has the same data.
-func (s *Store) concede(ctx context.Context, n layout.VolumeName, draft *repo.Draft, images []format.Image, aborted error) (repo.Record, Result, error) {
+func (s *Store) yieldToWinner(ctx context.Context, n layout.VolumeName, draft *repo.Draft, images []format.Image, aborted error) (repo.Record, Result, error) {
 	if draft.Discard(ctx) == nil {
 		_, _ = s.repo(n).Sweep(ctx) // the next removal sweeps again
 	}

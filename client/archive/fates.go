@@ -28,7 +28,7 @@ func byTenant(names []layout.VolumeName) (tenants [][]layout.VolumeName) {
 }
 
 // follow sets the fields that say what has become of the volumes of a tenant's archives. If a list of volumes is unreadable,
-// it does without, and returns that error.
+// it continues without that list, and returns that error.
 func (s *Store) follow(ctx context.Context, tenant string, list []Info) error {
 	var of []*Info
 	var archives []lineage.Archive
@@ -58,7 +58,7 @@ func (s *Store) follow(ctx context.Context, tenant string, list []Info) error {
 // lastName returns the name that the archive's volume has now, or had when it was removed.
 func (a Info) lastName() string { return cmp.Or(a.RenamedTo, headOf(a.name())) }
 
-// RecordVolumes tells the store which of the cell's volumes have been renamed or removed. A cell does that by itself
+// RecordVolumes records in the store which of the cell's volumes have been renamed or removed. A cell does that by itself
 // for the stores of its policies, and Create does it for its tenant. If the keys may not list the tenants, it covers only the given one.
 func (s *Store) RecordVolumes(ctx context.Context, cell *client.Cell, tenant string) error {
 	return errs.Wrap(s.eachTenant(ctx, tenant, func(tenant string) error { return s.root().UpdateList(ctx, cell, tenant) }), "record the volumes in %s", s.URL())
@@ -109,7 +109,7 @@ func (s *Store) SetExpiry(ctx context.Context, archives []Info, at time.Time) er
 }
 
 // Recoverable returns those of some archives, as List has returned them, whose volume a cell has or can still undelete.
-// It asks the cell, and does not depend on what the store has been told.
+// It asks the cell, and does not depend on what the store has recorded.
 func (s *Store) Recoverable(ctx context.Context, cell *client.Cell, archives []Info) ([]Info, error) {
 	asked, found := map[string]bool{}, map[string]bool{}
 	for _, a := range archives {

@@ -139,7 +139,7 @@ type restorer struct {
 	to       layout.VolumeName
 	o        RestoreOptions
 	warning  string            // about the archive's name
-	caller   checkpoint.Caller // gives a checkpoint its place in the run; zero: the most recent
+	caller   checkpoint.Caller // gives a checkpoint its place in the run; zero means the most recent
 	placed   map[int64]uint64  // as in holding
 
 	staging bool     // the target is an evicted tag

@@ -29,7 +29,7 @@ func (j *restorer) restoreLimit(ctx context.Context) {
 	}
 }
 
-// restoreReservation reserves a new volume's space, which is not possible before it has its name.
+// restoreReservation reserves a new volume's space, which is possible only after the volume has its final name.
 func (j *restorer) restoreReservation(ctx context.Context) {
 	if settings.Decode(j.manifest.Settings).Volume.ReserveSpace {
 		if _, err := j.cell.ReserveSpace(ctx, headOf(j.to), true); err != nil {
@@ -38,7 +38,7 @@ func (j *restorer) restoreReservation(ctx context.Context) {
 	}
 }
 
-// restoreQuotas gives a new file system its quotas, unless the cell cannot have any yet.
+// restoreQuotas gives a new file system its quotas. It skips them if the cell must be finalized first.
 func (j *restorer) restoreQuotas(ctx context.Context) error {
 	archived := settings.Decode(j.manifest.Settings)
 	if len(archived.Quotas) == 0 { // An empty file system that was prepared for the restore keeps its own.
@@ -59,7 +59,8 @@ func (j *restorer) droppedSettings() string {
 	return fmt.Sprintf("this cell does not allow %s its former %s; see `strake volume set`", headOf(j.to), strings.Join(j.dropped, ", "))
 }
 
-// restoreClasses adds the missing classes of an archive. If that fails, the volume's restore warns.
+// restoreClasses adds an archive's QoS classes that the cell lacks. It ignores errors, because restoring
+// the volume warns about a missing class.
 func restoreClasses(ctx context.Context, cell *client.Cell, a Info) {
 	for _, class := range settings.Decode([]byte(a.settings)).Classes {
 		if _, err := cell.Class(ctx, class.Name); errors.Is(err, errs.NotFound) && cell.Tenant() == "" {

@@ -18,9 +18,9 @@ import (
 	"strake/internal/layout"
 )
 
-// This file has what a cell tells a store about its versions. Package versions interprets it.
+// This file records a cell's versions in a store. Package versions interprets the records.
 
-// createVersion archives a snapshot or a tag so that its name means it. If an archive of another version has that name, the new
+// createVersion archives a snapshot or a tag so that its name resolves to it. If an archive of another version has that name, the new
 // one is stored as NAME.ID. Only a policy may do that with other data.
 func (s *Store) createVersion(ctx context.Context, src *source, o CreateOptions) (repo.Record, Result, error) {
 	d, err := s.readDirectory(ctx, src.name)
@@ -44,23 +44,23 @@ func (s *Store) createVersion(ctx context.Context, src *source, o CreateOptions)
 	for _, stored := range d.stored {
 		taken[stored] = !d.record(stored).Draft
 	}
-	beside, rival := versions.Free(name, fmt.Sprint(origin.Snapshot), taken), d.meant(name)
+	suffixed, current := versions.Free(name, fmt.Sprint(origin.Snapshot), taken), d.meant(name)
 	switch {
 	case !taken[name]:
 		return createAs(name, nil)
-	case rival.Kind != "" && rival.Source != name: // The name is only the one that another version has got in the store.
-		return createAs(beside, nil)
-	case src.policy != nil && (rival.Kind == "" || rival.Kind == format.KindSnapshot && rival.Origin.Cell == origin.Cell):
-		return createAs(beside, nil)
+	case current.Kind != "" && current.Source != name: // The name is only the one that another version has got in the store.
+		return createAs(suffixed, nil)
+	case src.policy != nil && (current.Kind == "" || current.Kind == format.KindSnapshot && current.Origin.Cell == origin.Cell):
+		return createAs(suffixed, nil)
 	}
-	record, result, err := createAs(rival.Stored, nil)
+	record, result, err := createAs(current.Stored, nil)
 	if errors.Is(err, errs.AlreadyExists) && src.policy != nil {
-		return createAs(beside, nil)
+		return createAs(suffixed, nil)
 	}
 	if err != nil || !s.needsOwnManifest(ctx, src, record.Manifest) {
 		return record, result, err
 	}
-	record, _, err = createAs(beside, &record)
+	record, _, err = createAs(suffixed, &record)
 	return record, result, err
 }
 

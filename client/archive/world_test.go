@@ -58,7 +58,7 @@ func (b *bucket) keys(part string) []string {
 // process is one client's view of a bucket.
 type process struct {
 	*bucket
-	before func(request string) error // nil: nothing
+	before func(request string) error // may be nil
 	moved  int64                      // bytes in both directions; guarded by mu
 }
 

@@ -33,7 +33,7 @@ type Manifest struct {
 	CreatedAt     time.Time `json:"created_at"`
 	MetadataBytes int64     `json:"metadata_bytes"`
 	Ranks         []Rank    `json:"ranks"`          // indexed by rank
-	Keep          int       `json:"keep,omitempty"` // how many checkpoints remain once a buffered save is published; 0: all
+	Keep          int       `json:"keep,omitempty"` // how many checkpoints remain once a buffered save is published; 0 means all
 	Job           string    `json:"job,omitempty"`
 }
 

@@ -13,7 +13,7 @@ import (
 type keys struct {
 	cfg      Config
 	endpoint string
-	web      *webIdentity // nil: the keys are static
+	web      *webIdentity // nil means the keys are static
 	current  atomic.Pointer[credentials.Static]
 }
 

@@ -40,10 +40,10 @@ var ErrCold = errors.New("the object is in a cold storage class, such as Glacier
 // IsMissing reports whether an error says that an object does not exist.
 func IsMissing(err error) bool { return errors.Is(err, ErrMissing) }
 
-// retry repeats a request with randomized exponential delays while its failure may pass.
+// retry repeats a request with randomized exponential delays while its failure may be transient.
 func (b *Bucket) retry(ctx context.Context, verb, key string, request func(context.Context) error) error {
 	backoff := task.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}
-	var giveUp time.Time
+	var retryDeadline time.Time
 	var renewed bool
 	for n := 1; ; n++ {
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
@@ -61,7 +61,7 @@ func (b *Bucket) retry(ctx context.Context, verb, key string, request func(conte
 			return errs.Wrap(ctx.Err(), "%s %s", verb, b.URL(key))
 		}
 		if n == 1 {
-			giveUp = time.Now().Add(cmp.Or(b.retryFor, defaultRetryFor))
+			retryDeadline = time.Now().Add(cmp.Or(b.retryFor, defaultRetryFor))
 		}
 		failure := b.explain(verb, err)
 		failure.Op = verb + " " + b.URL(key)
@@ -69,7 +69,7 @@ func (b *Bucket) retry(ctx context.Context, verb, key string, request func(conte
 		status := minio.ToErrorResponse(err).StatusCode
 		rotated := status >= http.StatusBadRequest && status <= http.StatusForbidden && !renewed && b.keys.reload(ctx, used)
 		renewed = renewed || rotated && b.keys.web != nil // a token service has new keys every time
-		if !failure.Kind.Retryable() && !rotated || time.Now().After(giveUp) || n >= unreachableTries && isUnreachable(err) && !b.reached.Load() {
+		if !failure.Kind.Retryable() && !rotated || time.Now().After(retryDeadline) || n >= unreachableTries && isUnreachable(err) && !b.reached.Load() {
 			return failure
 		}
 		delay := backoff.Delay(n) / 2

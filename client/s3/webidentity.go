@@ -25,7 +25,7 @@ type webIdentity struct {
 // statusRecorder remembers the status of the last response, which the token service's client does not return.
 type statusRecorder struct {
 	http.RoundTripper
-	last int // 0: there was none
+	last int // 0 means there was none
 }
 
 // RoundTrip implements http.RoundTripper.

@@ -30,7 +30,7 @@ import (
 //	28  4  how long it took, in 100 ns, saturating
 //	32  1  what it was: Op
 //	33  1  class
-//	34  2  errs.Kind of its error, 0: none
+//	34  2  errs.Kind of its error, or 0
 //	36  4  CRC32C of the 36 bytes before
 const (
 	traceMagic   = "STRKTRAC"

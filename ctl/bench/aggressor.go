@@ -32,7 +32,7 @@ func (i *interference) newAggressor(name, volume string, victim *worker.Process)
 	case cases.Alone:
 		return idle{}, nil
 	case cases.Sharing:
-		return &inside{i: i, hand: victim}, nil
+		return &inside{i: i, process: victim}, nil
 	case i.matrix.Crowd.Name:
 		return &crowd{i: i, load: i.matrix.Crowd, volume: volume}, nil
 	case cases.Rebuilding, cases.Scrubbing:
@@ -57,14 +57,14 @@ func (idle) pids() []int                                 { return nil }
 // loader is a client process that loads the cell during a measurement window and its lead-in. A writer
 // creates its own volume, which close removes.
 type loader struct {
-	i      *interference
-	load   cases.Case
-	volume string
-	hand   *worker.Process
-	own    string // volume to remove
-	done   chan struct{}
-	report worker.Reply // set before done is closed
-	err    error        // set before done is closed
+	i       *interference
+	load    cases.Case
+	volume  string
+	process *worker.Process
+	own     string // volume to remove
+	done    chan struct{}
+	report  worker.Reply // set before done is closed
+	err     error        // set before done is closed
 }
 
 func (a *loader) begin(ctx context.Context) (err error) {
@@ -78,7 +78,7 @@ func (a *loader) begin(ctx context.Context) (err error) {
 		}
 		a.own = j.Volume
 	}
-	if a.hand, err = i.launcher.Start(); err != nil {
+	if a.process, err = i.launcher.Start(); err != nil {
 		return err
 	}
 	orders := []worker.Request{{Do: worker.DoOpen, Job: &j}}
@@ -87,14 +87,14 @@ func (a *loader) begin(ctx context.Context) (err error) {
 		orders = []worker.Request{{Do: worker.DoFill, Job: &j}, {Do: worker.DoOpen, Job: &j}}
 	}
 	for _, o := range orders {
-		if _, err := a.hand.Do(ctx, o); err != nil {
+		if _, err := a.process.Do(ctx, o); err != nil {
 			return err
 		}
 	}
 	a.done = make(chan struct{})
 	go func() {
 		defer close(a.done)
-		a.report, a.err = a.hand.Do(ctx, worker.Request{Do: worker.DoRun, Seconds: i.Seconds + leadIn.Seconds()})
+		a.report, a.err = a.process.Do(ctx, worker.Request{Do: worker.DoRun, Seconds: i.Seconds + leadIn.Seconds()})
 	}()
 	return nil
 }
@@ -112,10 +112,10 @@ func (a *loader) close() error {
 		<-a.done
 		ctx, cancel := context.WithTimeout(context.Background(), worker.CloseTimeout)
 		defer cancel()
-		_, _ = a.hand.Do(ctx, worker.Request{Do: worker.DoClose}) // the written data is discarded
+		_, _ = a.process.Do(ctx, worker.Request{Do: worker.DoClose}) // the written data is discarded
 	}
-	if a.hand != nil {
-		a.hand.Stop()
+	if a.process != nil {
+		a.process.Stop()
 	}
 	if a.own == "" {
 		return nil
@@ -125,7 +125,7 @@ func (a *loader) close() error {
 	return a.i.target.cell.RemoveVolume(ctx, a.own, true)
 }
 
-func (a *loader) pids() []int { return []int{a.hand.PID()} }
+func (a *loader) pids() []int { return []int{a.process.PID()} }
 
 // maintenance keeps the cell's own background work running. Its rate is the device I/O beyond the victim's
 // reads: bytes written for a rebuild, and bytes read for a scrub.
@@ -234,7 +234,7 @@ func (a *maintenance) change(ctx context.Context, server uint64, change pb.Chang
 
 // settled waits until no shard is moving or lost.
 func (a *maintenance) settled(ctx context.Context) error {
-	for calm := 0; calm < 2; {
+	for idlePolls := 0; idlePolls < 2; {
 		var s *pb.RebuildStatusReply
 		err := a.meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) (err error) {
 			s, err = m.RebuildStatus(ctx, &pb.RebuildStatusRequest{})
@@ -243,9 +243,9 @@ func (a *maintenance) settled(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		calm++
+		idlePolls++
 		if s.MovingShards+s.LostShards+s.Running > 0 {
-			calm = 0
+			idlePolls = 0
 		}
 		if err := task.Real.Sleep(ctx, maintenancePoll); err != nil {
 			return errs.Wrap(err, "wait for the cell's work")

@@ -18,9 +18,9 @@ const (
 )
 
 const (
-	// leastFromDisk is the share of a cold case's bytes that the kernel must have read from a
+	// minFromDisk is the share of a cold case's bytes that the kernel must have read from a
 	// block device. The rest allows for read-ahead that started before the measurement.
-	leastFromDisk = 0.9
+	minFromDisk = 0.9
 )
 
 // checkCache refuses a cache mode that the benchmark cannot provide.
@@ -61,7 +61,7 @@ func (b *bench) evictIfCold(c cases.Case) error {
 // verifyCold fails a cold case whose bytes came from a cache. A hot start is exempt, because
 // its clients read the same blocks on purpose.
 func (b *bench) verifyCold(c cases.Case, f report.Figures) error {
-	if !b.cold(c) || c.Name == cases.Hotstart || f.FromDisk >= leastFromDisk {
+	if !b.cold(c) || c.Name == cases.Hotstart || f.FromDisk >= minFromDisk {
 		return nil
 	}
 	return errs.New(errs.Unavailable, "verify cold reads", "only %.0f%% of the bytes came from a block device", 100*f.FromDisk).

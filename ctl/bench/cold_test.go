@@ -31,7 +31,7 @@ func TestColdCasesReadTheDiskBesideItsCeiling(t *testing.T) {
 	}
 	for prefix, workingSet := range map[string]int64{"": size, "aged-": size, "aged-idle-": size, "large-": 10 * size} {
 		c := got[prefix+name]
-		if c.FromDisk < leastFromDisk || c.RatioToDisk <= 0 || c.WorkingSet != workingSet || (c.RateToBase > 0 && c.CPUToBase > 0) != (prefix != "") {
+		if c.FromDisk < minFromDisk || c.RatioToDisk <= 0 || c.WorkingSet != workingSet || (c.RateToBase > 0 && c.CPUToBase > 0) != (prefix != "") {
 			t.Errorf("%s%s: %+v", prefix, name, c)
 		}
 	}

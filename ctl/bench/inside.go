@@ -11,10 +11,10 @@ import (
 
 // inside is a writer that runs in the victim's process and uses its client. close removes its volume.
 type inside struct {
-	i      *interference
-	hand   *worker.Process // the victim's
-	volume string
-	begun  bool
+	i       *interference
+	process *worker.Process // the victim's
+	volume  string
+	begun   bool
 }
 
 func (a *inside) begin(ctx context.Context) error {
@@ -25,17 +25,17 @@ func (a *inside) begin(ctx context.Context) error {
 		return err
 	}
 	a.volume = j.Volume
-	if _, err := a.hand.Do(ctx, worker.Request{Do: worker.DoBeside, Job: &j}); err != nil {
+	if _, err := a.process.Do(ctx, worker.Request{Do: worker.DoBeside, Job: &j}); err != nil {
 		return err
 	}
-	_, err := a.hand.Do(ctx, worker.Request{Do: worker.DoBegin, Seconds: i.Seconds + leadIn.Seconds()})
+	_, err := a.process.Do(ctx, worker.Request{Do: worker.DoBegin, Seconds: i.Seconds + leadIn.Seconds()})
 	a.begun = err == nil
 	return err
 }
 
 func (a *inside) end(ctx context.Context, _ int64) (float64, error) {
 	a.begun = false
-	r, err := a.hand.Do(ctx, worker.Request{Do: worker.DoEnd})
+	r, err := a.process.Do(ctx, worker.Request{Do: worker.DoEnd})
 	if err != nil {
 		return 0, err
 	}
@@ -47,7 +47,7 @@ func (a *inside) close() error {
 	defer cancel()
 	var err error
 	if a.begun {
-		_, err = a.hand.Do(ctx, worker.Request{Do: worker.DoEnd})
+		_, err = a.process.Do(ctx, worker.Request{Do: worker.DoEnd})
 	}
 	if a.volume == "" {
 		return err

@@ -21,31 +21,31 @@ type Options struct {
 	Binary  string // the strake command
 	Cases   string // names and patterns, comma-separated, or all
 	Seconds float64
-	Least   int // minimum operations in a run, over all clients and however long they take; 0: one
+	Least   int // minimum operations in a run, over all clients and however long they take; 0 means one
 	Repeat  int
 	Clients int
 	Size    int64 // bytes of the working set; multiple of 4 MiB
 	Seed    uint64
-	Cache   string        // Warm or Cold; empty: Warm
-	Depth   int           // queue depth of the cases that have none in their name; 0: their own
+	Cache   string        // Warm or Cold; empty means Warm
+	Depth   int           // queue depth of the cases that have none in their name; 0 means their own
 	Idle    time.Duration // how long the aged volume rests before the aged-idle cases
 
-	K, M        int    // 0: the cell's default
+	K, M        int    // 0 means the cell's default
 	Chunkds     int    // chunk servers of a throwaway cell
-	Metas       int    // metadata servers of a throwaway cell; 0: one
-	Dir         string // where a throwaway cell's data goes; empty: the temporary directory
-	Emulate     string // the device shape to emulate; empty: no emulation
+	Metas       int    // metadata servers of a throwaway cell; 0 means one
+	Dir         string // where a throwaway cell's data goes; empty means the temporary directory
+	Emulate     string // the device shape to emulate; empty means no emulation
 	FIFO        bool   // its chunk servers have no quality of service
-	ShardLength int64  // its maximum shard length in bytes; 0: the default
+	ShardLength int64  // its maximum shard length in bytes; 0 means the default
 
-	Cell      string // an existing cell; empty: a throwaway one
+	Cell      string // an existing cell; empty means a throwaway one
 	Volume    string // a volume in it
 	Overwrite bool   // the volume may exist and is overwritten
 
 	Faults   bool   // measure throughput over time while a server is killed
-	Profile  string // directory of CPU profiles of the clients; empty: none
+	Profile  string // directory of CPU profiles of the clients; empty means none
 	Version  string
-	Commit   string // commit of the sources; empty: the one that Go recorded
+	Commit   string // commit of the sources; empty means the one that Go recorded
 	Command  string // the shell command line to record in the result
 	Progress func(Event)
 }

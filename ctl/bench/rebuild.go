@@ -69,7 +69,7 @@ func Rebuild(ctx context.Context, o Options, alone bool) (*report.Rebuilt, error
 // loss is one run of Rebuild.
 type loss struct {
 	bench
-	reader  *worker.Process // nil: the rebuild runs without a reader
+	reader  *worker.Process // nil means the rebuild runs without a reader
 	figures report.RebuildFigures
 }
 

@@ -24,7 +24,7 @@ type bench struct {
 	gen       uint64
 	filled    map[string]bool // volumes whose working set is written
 	created   []string        // volumes to remove from an existing cell
-	variant   *readSet        // nil: read cases use the first volume
+	variant   *readSet        // nil means read cases use the first volume
 	harmed    float64         // share of the read volume's data on the server that is stopped or slow now
 	tag       string          // tag of the shared read volume; empty if none was created
 	info      client.VolumeInfo

@@ -15,15 +15,15 @@ const (
 	// chunk is the size of the largest read or write.
 	chunk = 4 << 20
 	// The reads or writes in flight are limited by their number, and by their bytes: see reserveWindow.
-	leastChunks = 8
-	maxFlights  = 128
+	minChunks  = 8
+	maxFlights = 128
 	// holeStep is how much of a hole is hashed between two reports of progress.
 	holeStep = 16 << 20
 )
 
 // reserveWindow returns how many bytes a copy may have in flight until it calls release.
 func reserveWindow() (bytes int, release func()) {
-	chunks, release := copywindow.Reserve(leastChunks, chunk)
+	chunks, release := copywindow.Reserve(minChunks, chunk)
 	return chunks * chunk, release
 }
 

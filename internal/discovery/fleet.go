@@ -19,7 +19,7 @@ const maxKeys = 16384
 // Cell is an entry of the fleet's directory.
 type Cell struct {
 	Name      string
-	ID        uint64   // 0: it has not formed yet
+	ID        uint64   // 0 means it has not formed yet
 	Addresses []string // of the running metadata servers, sorted
 }
 

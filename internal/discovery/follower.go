@@ -106,7 +106,7 @@ func (f *Follower) look(ctx context.Context, client *clientv3.Client) error {
 
 // sink receives a resolver's updates.
 type sink struct {
-	grpcresolver.ClientConn // nil: etcd's resolver may call only the methods below
+	grpcresolver.ClientConn // always nil; etcd's resolver may call only the methods below
 	f                       *Follower
 }
 

@@ -73,7 +73,7 @@ func (k *Kernel) AwaitWriteBacks(node uint64) {
 	// for the longest time.
 	last := k.arrivals.lastRead()
 	for round := 0; ok && k.arrivals.isPending(last); round++ {
-		if round > mostReaders {
+		if round > readerLimit {
 			time.Sleep(arrivalPolling)
 		}
 		_, ok = k.Retrieve(node, 0, 0)
@@ -86,7 +86,7 @@ func (k *Kernel) AwaitEarlierAppends(node, unique uint64) {
 	// Workers have already taken those appends from the queue, but may not have examined them yet.
 	last := k.arrivals.lastRead()
 	for round := 0; k.arrivals.isPending(last); round++ {
-		if round > mostReaders {
+		if round > readerLimit {
 			time.Sleep(arrivalPolling)
 		}
 		k.Retrieve(node, 0, 0) // That wakes an idle worker, and so does a pause.

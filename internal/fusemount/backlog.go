@@ -57,8 +57,8 @@ func (i *interim) postpone(request []byte) bool {
 	return true
 }
 
-// withFate returns a request that still shows that its thread was killed when the thread is gone.
-func withFate(request []byte) []byte {
+// markIfKilled returns a request that still shows that its thread was killed when the thread is gone.
+func markIfKilled(request []byte) []byte {
 	header := copyOf[fuse.InHeader](request)
 	if Killed(header.Pid) {
 		header.Pid = killedThread

@@ -5,15 +5,15 @@ import (
 	"sync"
 )
 
-// leastBufferBits makes the smallest buffer a page.
-const leastBufferBits = 12
+// minBufferBits makes the smallest buffer a page.
+const minBufferBits = 12
 
 // bufferPools holds buffers by the logarithm of their capacity. The largest takes a reply of MaxRequest bytes with its header.
 var bufferPools [22]sync.Pool
 
 // getBuffer returns a buffer of some length, with any content.
 func getBuffer(length int) *[]byte {
-	class := bits.Len(uint(max(length, 1<<leastBufferBits) - 1))
+	class := bits.Len(uint(max(length, 1<<minBufferBits) - 1))
 	buffer, ok := bufferPools[class].Get().(*[]byte)
 	if !ok {
 		buffer = new(make([]byte, 1<<class))

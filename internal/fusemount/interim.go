@@ -156,7 +156,7 @@ func (s *server) hold(header *fuse.InHeader, request []byte) (answered bool) {
 		return false
 	}
 	if header.Opcode == opFlush || isUnlock(request) {
-		if !s.interim.postpone(withFate(request)) && isClosed(s.interim.ready) {
+		if !s.interim.postpone(markIfKilled(request)) && isClosed(s.interim.ready) {
 			return false
 		}
 	}

@@ -92,7 +92,7 @@ func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, 
 	}
 	c.server.fs, c.server.protocol = fs, fuse.NewProtocolServer(fs, protocolOptions(o))
 	c.server.immutable = !o.Mutable
-	if err := c.server.shakeHands(); err != nil {
+	if err := c.server.handshake(); err != nil {
 		if !inherited { // Otherwise the interim uses its files.
 			c.close()
 		}

@@ -14,10 +14,10 @@ import (
 )
 
 // A pause waits for the requests in progress. One of those may itself wait for a request that has not been read, as when it drops
-// a page that is being filled. So a pause that takes too long is given up, and tried again with more patience.
+// a page that is being filled. So a pause that takes too long is aborted, and retried with a longer timeout.
 const (
-	firstPatience = 100 * time.Millisecond
-	mostPatience  = 3 * time.Second
+	firstPauseTimeout = 100 * time.Millisecond
+	maxPauseTimeout   = 3 * time.Second
 	// betweenPauses is how long the mount serves requests before the next attempt.
 	betweenPauses = 100 * time.Millisecond
 	pausePolling  = time.Millisecond
@@ -43,8 +43,8 @@ var ErrNotIdle = errors.New("the file system is not idle")
 // Suspend stops serving the mount for good, so that another process can take it over without any program noticing.
 // If it fails, the mount works as before.
 func (c *Connection) Suspend(ctx context.Context, next Abilities) error {
-	for patience := firstPatience; ; patience = min(2*patience, mostPatience) {
-		err := c.server.suspend(ctx, next, patience)
+	for timeout := firstPauseTimeout; ; timeout = min(2*timeout, maxPauseTimeout) {
+		err := c.server.suspend(ctx, next, timeout)
 		if err == nil {
 			return nil
 		}
@@ -58,9 +58,9 @@ func (c *Connection) Suspend(ctx context.Context, next Abilities) error {
 	}
 }
 
-func (s *server) suspend(ctx context.Context, next Abilities, patience time.Duration) error {
+func (s *server) suspend(ctx context.Context, next Abilities, timeout time.Duration) error {
 	s.pause()
-	for deadline := time.Now().Add(patience); ; time.Sleep(pausePolling) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(pausePolling) {
 		s.mu.Lock()
 		workers, readers, ended := s.workers, s.readers, s.ended
 		s.mu.Unlock()

@@ -21,10 +21,10 @@ import (
 const (
 	// killInterval is how often a blocked request checks whether its process has been killed.
 	killInterval = 250 * time.Millisecond
-	// exitPatience is how long a process that exits normally waits for the commit of the files that it left open. The
+	// exitTimeout is how long a process that exits normally waits for the commit of the files that it left open. The
 	// wait must be limited, because the kernel ignores even SIGKILL during it. The limit is longer than a failover and
 	// than a node's session, and shorter than the minute after which Slurm drains a node.
-	exitPatience = 30 * time.Second
+	exitTimeout = 30 * time.Second
 	// repeatWindow is how soon after a failed request the kernel sends the one that follows from it.
 	repeatWindow = 200 * time.Millisecond
 )
@@ -76,12 +76,12 @@ func (r *Requests) Run(in *fuse.InHeader, serve func(context.Context) error) fus
 	ctx, cancel := WithTimeout(caller.With(r.ctx, r.callers.identify(in)), r.timeout)
 	defer cancel()
 	defer r.stalls.Begin().End()
-	thread, patience := in.Pid, exitPatience
+	thread, exitWait := in.Pid, exitTimeout
 	if r.released.recently(uint64(thread)) { // it does not wait again for each of its files
-		patience = 0
+		exitWait = 0
 	}
 	watcher := time.AfterFunc(killInterval, func() {
-		r.watch(ctx, thread, patience)
+		r.watch(ctx, thread, exitWait)
 		cancel()
 	})
 	defer watcher.Stop()
@@ -130,13 +130,13 @@ func WithTimeout(ctx context.Context, timeout time.Duration) (context.Context, c
 
 // watch returns when a request has ended, or when its thread should no longer wait for it. The kernel keeps even a
 // killed thread until its request is answered. Interrupts do not help: any signal sends one, and direct reads get none.
-func (r *Requests) watch(ctx context.Context, thread uint32, patience time.Duration) {
+func (r *Requests) watch(ctx context.Context, thread uint32, exitWait time.Duration) {
 	for waited := killInterval; ; waited += killInterval {
-		switch fateOf(thread) {
+		switch exitStateOf(thread) {
 		case killed:
 			return
 		case exiting:
-			if waited >= patience {
+			if waited >= exitWait {
 				r.log.Warn("a process has exited before its files were committed; that continues without it", "pid", thread)
 				r.released.add(uint64(thread))
 				return

@@ -34,8 +34,8 @@ func TestHowLongARequestWaitsDependsOnTheFateOfItsProcess(t *testing.T) {
 	}{
 		"running":    {uint32(os.Getpid()), outage, outage},
 		"invisible":  {0, outage, outage},
-		"exited":     {ended(t, "exit 0"), exitPatience, killInterval},
-		"failed":     {ended(t, "exit 3"), exitPatience, killInterval},
+		"exited":     {ended(t, "exit 0"), exitTimeout, killInterval},
+		"failed":     {ended(t, "exit 3"), exitTimeout, killInterval},
 		"terminated": {ended(t, "kill $$"), killInterval, killInterval},
 	} {
 		synctest.Test(t, func(t *testing.T) {

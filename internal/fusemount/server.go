@@ -13,7 +13,7 @@ import (
 )
 
 // These bound the number of workers that may wait for a request.
-const leastReaders, mostReaders = 3, 16
+const minReaders, readerLimit = 3, 16
 
 // server reads the kernel's requests, and has a file system answer them. The server of go-fuse cannot do that for a mount that
 // another process takes over: it begins with the kernel's first request, cannot pause, and loses the requests that it has read.
@@ -57,13 +57,13 @@ func newServer(c *Connection, log *slog.Logger) *server {
 		slots:      c.slots,
 		log:        log,
 		done:       make(chan struct{}),
-		maxReaders: min(max(leastReaders, runtime.GOMAXPROCS(0)+1), mostReaders),
+		maxReaders: min(max(minReaders, runtime.GOMAXPROCS(0)+1), readerLimit),
 		waits:      map[uint64]*lockWait{},
 	}
 }
 
-// shakeHands answers the kernel's first request. If an earlier process has done that, it only learns the settings from it.
-func (s *server) shakeHands() error {
+// handshake answers the kernel's first request. If an earlier process has done that, it only learns the settings from it.
+func (s *server) handshake() error {
 	first := s.slots.at(initSlot)
 	isNew := first.length() == 0
 	if isNew {

@@ -18,7 +18,7 @@ const (
 	slotPrefix, inputAt = 8, 2
 	// An input takes what does not fit into the slot. The kernel requires room for the largest write
 	// with its header. The inputs follow the slots, and take memory only while they are in use (trim.go).
-	inputCount, inputBytes = 256, MaxRequest + 1<<leastBufferBits
+	inputCount, inputBytes = 256, MaxRequest + 1<<minBufferBits
 	sharedBytes            = slotCount*slotBytes + inputCount*inputBytes
 	// initSlot keeps the kernel's first request, which has its settings.
 	initSlot = 0

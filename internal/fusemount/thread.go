@@ -17,11 +17,11 @@ import (
 // This file reads the state of a request's thread from /proc. A thread in a PID namespace that the mount cannot
 // see has the ID 0, and counts as running.
 
-// fate says whether a thread is ending, and why.
-type fate int
+// exitState says whether a thread is ending, and why.
+type exitState int
 
 const (
-	running fate = iota
+	running exitState = iota
 	// exiting means that the process has called exit, and the kernel is closing its files.
 	exiting
 	// killed means that a signal is ending the process.
@@ -48,7 +48,7 @@ func Killed(thread uint32) bool {
 }
 
 // Ending reports whether a thread has been killed or is exiting, but is not gone yet.
-func Ending(thread uint32) bool { return fateOf(thread) != running }
+func Ending(thread uint32) bool { return exitStateOf(thread) != running }
 
 // DropsCloseError reports whether a thread that waits for a FLUSH is known to be in another call than
 // close. Linux ignores the result during dup2, exec and exit.
@@ -86,7 +86,7 @@ func HasRunnableThread(process uint32) bool {
 	})
 }
 
-func fateOf(thread uint32) fate {
+func exitStateOf(thread uint32) exitState {
 	status := statusOf(thread)
 	st := statIfExiting(thread, status)
 	switch {
@@ -100,7 +100,7 @@ func fateOf(thread uint32) fate {
 	return running
 }
 
-// endedBySignal tells why a thread is exiting, which must be waiting for the mount.
+// endedBySignal reports whether a signal made a thread exit. The thread must be waiting for the mount.
 func endedBySignal(thread uint32, st threadStat) bool {
 	const signalBits = 0x7f // of a wait status
 	if st.flags&flagSignaled == 0 {
@@ -180,7 +180,7 @@ type threadStat struct {
 	revealed bool
 }
 
-// statIfExiting returns the zero value for a thread that still has its memory, which an exit gives up before it closes any file.
+// statIfExiting returns the zero value for a thread that still has its memory, which an exit releases before it closes any file.
 // Reading the stat of such a thread can deadlock: exec holds a lock that the read waits for, while it waits for the mount to close files.
 func statIfExiting(thread uint32, status map[string]string) threadStat {
 	if status["VmSize"] != "" {

@@ -24,7 +24,7 @@ type Credentials struct {
 	// Renew, if set before the first use, gets a new certificate in place of the cell's renewal.
 	Renew func(context.Context) ([]byte, error)
 
-	dir     string // empty: they live in memory
+	dir     string // empty means they live in memory
 	current atomic.Pointer[loaded]
 	learned atomic.Pointer[[]string] // revocations from the metadata service, sorted; stored under mu
 

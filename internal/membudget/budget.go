@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// A process's budget is the memory that it may use divided by memoryDivisor, and at most mostBytes.
+	// A process's budget is the memory that it may use divided by memoryDivisor, and at most maxBytes.
 	// It is small because the ranks of a job, often eight, have one control group, and Go's
 	// heap grows to twice what is in use.
 	memoryDivisor = 32
-	mostBytes     = 1 << 30
+	maxBytes      = 1 << 30
 )
 
 // Budget is an amount of memory that its users borrow. The zero value has none.
@@ -26,7 +26,7 @@ var Process = sync.OnceValue(func() *Budget {
 })
 
 func sizeFor(root fs.FS) int64 {
-	return min(MachineMemory(root)/memoryDivisor, GroupLimit(root)/memoryDivisor, mostBytes)
+	return min(MachineMemory(root)/memoryDivisor, GroupLimit(root)/memoryDivisor, maxBytes)
 }
 
 // Free returns how many bytes can be taken now.

@@ -10,7 +10,7 @@ func TestTheBudgetFollowsTheMachineAndTheControlGroup(t *testing.T) {
 		name, groups, file string
 		want               int64
 	}{
-		{"no limit", "0::/job/step\n", "other/memory.max", mostBytes},
+		{"no limit", "0::/job/step\n", "other/memory.max", maxBytes},
 		{"version 2", "0::/job/step\n", "job/memory.max", 128 << 20},
 		{"version 1 in a container", "4:memory:/docker/abc\n", "memory/memory.limit_in_bytes", 128 << 20},
 		{"version 1 in a batch job", "5:cpu:/\n4:memory:/job/step\n", "memory/job/memory.limit_in_bytes", 128 << 20},

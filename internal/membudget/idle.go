@@ -14,8 +14,8 @@ const (
 	checkInterval = 15 * time.Second
 	idleChecks    = 3
 	idleCPU       = checkInterval / 50
-	// leastGrowth is the growth of the heap that is worth two garbage collections.
-	leastGrowth = 32 << 20
+	// minGrowth is the growth of the heap that is worth two garbage collections.
+	minGrowth = 32 << 20
 )
 
 // ReleaseWhenIdle returns unused memory to the kernel each time that the process has become idle.
@@ -30,9 +30,9 @@ func ReleaseWhenIdle() {
 
 // idleWatch is the state of ReleaseWhenIdle.
 type idleWatch struct {
-	cpu       time.Duration // the process's CPU time at the last check
-	idleFor   int           // intervals
-	leastHeap uint64        // since the last release
+	cpu     time.Duration // the process's CPU time at the last check
+	idleFor int           // intervals
+	minHeap uint64        // since the last release
 }
 
 func (w *idleWatch) check(cpu time.Duration) {
@@ -41,13 +41,13 @@ func (w *idleWatch) check(cpu time.Duration) {
 		w.idleFor = 0
 	}
 	heap := heapBytes()
-	w.cpu, w.leastHeap = cpu, min(w.leastHeap, heap)
-	if w.idleFor < idleChecks || heap < w.leastHeap+leastGrowth {
+	w.cpu, w.minHeap = cpu, min(w.minHeap, heap)
+	if w.idleFor < idleChecks || heap < w.minHeap+minGrowth {
 		return
 	}
 	runtime.GC() // A sync.Pool keeps its items through one collection.
 	debug.FreeOSMemory()
-	w.leastHeap = heapBytes()
+	w.minHeap = heapBytes()
 }
 
 // heapBytes returns the memory that the runtime has taken from the kernel and not given back.

@@ -22,15 +22,15 @@ func TestPooledMemoryIsReleasedOnceWhenTheProcessIsIdle(t *testing.T) {
 		return after.NumGC - before.NumGC
 	}
 	var pool sync.Pool
-	pool.Put(new([4 * leastGrowth]byte))
-	inUse := make([]byte, 2*leastGrowth)
+	pool.Put(new([4 * minGrowth]byte))
+	inUse := make([]byte, 2*minGrowth)
 	full := heapBytes()
 
 	if n := collections(10, time.Second) + collections(idleChecks-1, 0); n > 0 {
 		t.Errorf("%d collections before the process was idle", n)
 	}
 	collections(1, 0)
-	if heap := heapBytes(); heap > full-3*leastGrowth {
+	if heap := heapBytes(); heap > full-3*minGrowth {
 		t.Errorf("an idle process keeps %d of %d bytes", heap, full)
 	}
 	if n := collections(10, 0); n > 0 {

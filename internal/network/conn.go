@@ -21,10 +21,10 @@ type Conn struct {
 	peer      identity.Peer
 	refusal   error           // why the peer is anonymous
 	guestCall <-chan struct{} // closed when an anonymous peer's last call has ended
-	listener  *listener       // nil: it was dialed
+	listener  *listener       // nil means it was dialed
 
 	mu      sync.Mutex
-	unwatch func() // guarded by mu; nil: no certificate is watched
+	unwatch func() // guarded by mu; nil means no certificate is watched
 	closed  bool   // guarded by mu
 }
 

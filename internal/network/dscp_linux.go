@@ -12,7 +12,7 @@ const ecnBits = 2
 
 // Marker sets the DSCP of the packets that a connection sends. One goroutine uses it at a time.
 type Marker struct {
-	socket syscall.RawConn // nil: the connection has none
+	socket syscall.RawConn // nil means the connection has none
 	dscp   uint8
 }
 

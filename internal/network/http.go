@@ -14,8 +14,8 @@ const (
 	httpIdle        = 2 * time.Minute // between two requests on one connection
 )
 
-// ListenForHTTP is ListenFor for a server from HTTPServer. On loopback it accepts plaintext
-// even if the policy requires TLS. It also returns the URL's scheme.
+// ListenForHTTP is like ListenFor, but returns a listener for a server created by HTTPServer. On loopback
+// it accepts plaintext even if the policy requires TLS. It also returns the URL's scheme.
 func (p Policy) ListenForHTTP(ctx context.Context, addr string) (l net.Listener, scheme string, err error) {
 	p.Insecure, p.TrustedFabric = p.Insecure || isLoopback(addr), false
 	l, err = p.ListenFor(ctx, addr, Port{Protocol: Private})
@@ -25,7 +25,7 @@ func (p Policy) ListenForHTTP(ctx context.Context, addr string) (l net.Listener,
 	return l, "http", err
 }
 
-// HTTPServer returns a server that passes the requests of some roles to a handler.
+// HTTPServer returns a server that passes a request to handler only if the peer has one of the given roles.
 func HTTPServer(roles identity.Role, handler http.Handler) *http.Server {
 	type connKey struct{}
 	return &http.Server{

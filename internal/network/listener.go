@@ -40,7 +40,7 @@ const (
 // Port configures a listener.
 type Port struct {
 	Protocol Protocol
-	MaxConns int // admitted at once; 0: no limit
+	MaxConns int // admitted at once; 0 means no limit
 }
 
 // ListenFor is Listen for a daemon's port. It may leave loopback if the policy has

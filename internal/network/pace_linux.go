@@ -14,7 +14,7 @@ import (
 // it keeps a link's queue short only while the rates on that link add up to less than its speed.
 // One goroutine uses it at a time.
 type Pacer struct {
-	socket syscall.RawConn // nil: the connection has none
+	socket syscall.RawConn // nil means the connection has none
 	rate   uint32
 }
 

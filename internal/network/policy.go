@@ -34,7 +34,7 @@ type Policy struct {
 	TrustedFabric bool
 	// Network carries the connections. Default: the machine's TCP stack.
 	Network Network
-	// RDMA lets data connections move there after their first hello. nil: they stay on TCP.
+	// RDMA lets data connections move there after their first hello. If it is nil, they stay on TCP.
 	RDMA *rdma.Host
 }
 

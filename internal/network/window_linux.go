@@ -24,9 +24,9 @@ const (
 // Unlike a small socket buffer, that does not make the peer wait for this process, and it can be undone.
 // One goroutine uses it at a time.
 type ReceiveWindow struct {
-	socket   syscall.RawConn // nil: the connection has none
+	socket   syscall.RawConn // nil means the connection has none
 	own      WindowLimiter   // nil unless the connection limits its window itself
-	limit    uint32          // 0: none
+	limit    uint32          // 0 means none
 	received int             // bytes since the limit was last set
 }
 

@@ -24,7 +24,7 @@ const (
 // value sets no objective.
 type SLO struct {
 	P99     time.Duration
-	Bytes   int64 // 0: requests of any size
+	Bytes   int64 // 0 means requests of any size
 	Enforce bool  // classes of lower weight are slowed to keep it
 }
 
@@ -77,7 +77,7 @@ type Class struct {
 	Name   string
 	Params Params
 	SLO    SLO
-	DSCP   int64 // marks the packets of the class's data connections; 0: unmarked
+	DSCP   int64 // marks the packets of the class's data connections; 0 means unmarked
 }
 
 // Check validates the class. Errors: InvalidArgument.

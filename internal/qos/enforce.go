@@ -5,10 +5,10 @@ import "time"
 // ReportInterval is how often a chunk server reports the latency of classes with an enforced objective.
 const ReportInterval = 200 * time.Millisecond
 
-// minWork is the least that a request counts as. Below it, the cost of a request hardly depends on its size.
+// minWork is the minimum work of a request. Below it, the cost of a request hardly depends on its size.
 const minWork = 16 << 10
 
-// Work reduces bytes and operations to one figure, in bytes.
+// Work reduces bytes and operations to one number, in bytes.
 func Work(r Rate) int64 { return max(r.Bytes, r.Ops*minWork) }
 
 const (

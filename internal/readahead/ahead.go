@@ -30,7 +30,7 @@ const (
 
 // Start holds the initial read-ahead settings, which apply before anything is known about a stream.
 type Start struct {
-	After int               // sequential reads needed to detect a stream; 0: never
+	After int               // sequential reads needed to detect a stream; 0 means never
 	First layout.BlockCount // the first window
 }
 

@@ -8,9 +8,9 @@ import (
 // Backoff is a retry policy with exponential delays.
 type Backoff struct {
 	First   time.Duration // the delay after the first failure; it doubles after each further one
-	Max     time.Duration // the longest delay; 0: no limit
-	Tries   int           // the most attempts; 0: no limit
-	Timeout time.Duration // an attempt that fails later than this after the start is the last; 0: no limit
+	Max     time.Duration // the longest delay; 0 means no limit
+	Tries   int           // the most attempts; 0 means no limit
+	Timeout time.Duration // an attempt that fails later than this after the start is the last; 0 means no limit
 }
 
 // Delay returns how long to wait after the nth failure in a row, counted from 1.

@@ -8,7 +8,7 @@ import (
 // Group is errgroup.Group on a Runtime. It is safe for concurrent use.
 type Group struct {
 	rt     Runtime
-	cancel context.CancelFunc // nil: a failure cancels nothing
+	cancel context.CancelFunc // nil means a failure cancels nothing
 
 	mu      sync.Mutex
 	running int

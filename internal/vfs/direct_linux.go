@@ -17,8 +17,8 @@ import (
 	"strake/internal/vfs/kio"
 )
 
-// leastSector is the minimum that Sector returns, in bytes.
-const leastSector = 512
+// minSector is the minimum that Sector returns, in bytes.
+const minSector = 512
 
 // directIO is what the files of one file system share for their blocking direct transfers.
 type directIO struct {
@@ -41,7 +41,7 @@ type direct struct {
 
 // directState is the outcome of opening the second descriptor.
 type directState struct {
-	file   *osFile // nil: the file system has no direct I/O
+	file   *osFile // nil means the file system has no direct I/O
 	fd     int
 	sector int64
 }
@@ -92,7 +92,7 @@ func sectorOf(f *os.File) int64 {
 	if err != nil || st.Mask&unix.STATX_DIOALIGN == 0 || n <= 0 || n > DirectAlign || n&(n-1) != 0 {
 		return DirectAlign
 	}
-	return max(n, leastSector)
+	return max(n, minSector)
 }
 
 // physicalSector returns the unit in which the disk below a file writes, up to DirectAlign. A 512e

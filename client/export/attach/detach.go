@@ -22,7 +22,7 @@ type (
 		Force bool `json:"force"`
 	}
 	detachReply struct {
-		Kind    uint16 `json:"kind"` // a client.Kind; 0: done
+		Kind    uint16 `json:"kind"` // a client.Kind; 0 means done
 		Message string `json:"message"`
 		Hint    string `json:"hint"`
 	}

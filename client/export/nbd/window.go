@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// leastHeld is what a small request takes of the window, which thereby also
+	// minHeld is the minimum that a request takes of the window, so the window also
 	// bounds the number of requests.
-	leastHeld = maxInFlightBytes / maxInFlight
+	minHeld = maxInFlightBytes / maxInFlight
 	// maxBorrowed lets a window grow to the 256 MiB that a volume may have unflushed.
 	maxBorrowed = 3 * maxInFlightBytes
 )
@@ -28,12 +28,12 @@ func newWindow() *window { return &window{own: semaphore.NewWeighted(maxInFlight
 
 // admit waits until there is room for a request with a payload of some bytes.
 func (w *window) admit(ctx context.Context, r *request, payload int64) error {
-	r.held = max(payload, leastHeld)
+	r.held = max(payload, minHeld)
 	fits := w.own.TryAcquire(r.held)
 	if fits {
 		return nil
 	}
-	if payload >= leastHeld && w.borrowed.Load()+r.held <= maxBorrowed {
+	if payload >= minHeld && w.borrowed.Load()+r.held <= maxBorrowed {
 		r.borrowed = membudget.Process().Take(r.held)
 	}
 	if r.borrowed {

@@ -87,7 +87,7 @@ func (p *path) releaseDeposed() {
 func (p *path) poll(ctx context.Context, polls int) {
 	info, err := p.confirm(ctx)
 	switch {
-	case err != nil: // the next poll tries again, and sync handles a long silence
+	case err != nil: // the next poll tries again, and sync handles a long outage
 	// A chunk server's background job yields the lease to any writer, so a standby
 	// sometimes tries although there is a holder.
 	case p.current() == Standby && (info.Holder == "" || polls%5 == 0):

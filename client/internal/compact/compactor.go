@@ -34,7 +34,7 @@ type Compactor struct {
 	cfg   Config
 	lease session.Lease
 
-	// The last listing, and the version of the volume for which it is valid; 0: none.
+	// The last listing, and the version of the volume for which it is valid; 0 means none.
 	snapshots []*pb.HoldingSnapshot
 	origin    *pb.HoldingSnapshot // nil unless the volume is behind it
 	segments  []*pb.HeldSegment

@@ -26,7 +26,7 @@ type output struct {
 	lease  session.Lease
 	avoid  []layout.ServerID
 	copies bool  // of data blocks; otherwise map pages
-	leastK uint8 // narrower segments are of no use
+	minK   uint8 // segments with fewer data shards are rejected
 
 	segments []*fill.Segment
 	seals    []stripe.Seal       // of segments, with the stripes that were written
@@ -52,7 +52,7 @@ func (o *output) room(least layout.BlockCount, seqs seqRange) (layout.BlockCount
 		o.segments = append(o.segments, o.caller.Fill(&session.Segment{ID: g.ID, Geometry: g.Geometry, Length: g.Length, Shards: g.Shards}))
 		o.blocks = append(o.blocks, 0)
 		o.seals, o.end, o.lastSeq = append(o.seals, stripe.NewSeal(g.ID, g.Geometry)), 0, 0
-		if g.Geometry.K < o.leastK {
+		if g.Geometry.K < o.minK {
 			return 0, errs.New(errs.Frozen, "widen segments", "the cell grants only %v now", g.Geometry).WithHint("bring servers back, or retry later")
 		}
 	}

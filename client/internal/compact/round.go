@@ -41,7 +41,7 @@ type round struct {
 func (c *Compactor) Compact(ctx context.Context, plan Round) (moved int64, err error) {
 	r := c.newRound(ctx, plan)
 	if plan.FullWidth {
-		r.data.leastK = c.cfg.Writer.Geometry().K
+		r.data.minK = c.cfg.Writer.Geometry().K
 	}
 	if err := r.finish(ctx, r.prepare(ctx)); err != nil {
 		return 0, err

@@ -138,7 +138,7 @@ func hashData(ctx context.Context, v Volume, progress func(n int64), maxHoleByte
 
 // imageHash follows a scan through a volume, holes included.
 type imageHash struct {
-	sha      hash.Hash     // nil: only progress is reported
+	sha      hash.Hash     // nil means only progress is reported
 	progress func(n int64) // may be nil
 	at       int64
 	zeros    []byte

@@ -36,7 +36,7 @@ type gather struct {
 	m     *Map
 	dst   []Extent
 	floor int
-	last  run // not yet in dst; count 0: none
+	last  run // not yet in dst; a count of 0 means none
 	need  []PageRef
 }
 

@@ -13,7 +13,7 @@ import (
 //	 0  4  magic "SKXM"
 //	 4  1  version (1)
 //	 5  1  kind: 1 root, 2 extents, 3 live blocks
-//	 6  1  level (0: leaf; 0 in a root page)
+//	 6  1  level (0 in a leaf and in a root page)
 //	 7  1  zero
 //	 8  8  first key of the page's part of the key space; a root page: the seq it covers
 //	16  ..  one table (table.go); a root page has three, each behind its level (1 byte):

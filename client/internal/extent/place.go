@@ -41,7 +41,7 @@ type PageRef struct {
 	Blocks  uint32 // 1 to MaxPageBlocks
 	CRC     uint32 // CRC32C of the page's Blocks x 4096 bytes
 	Kind    Kind   // the page's expected kind
-	Level   uint8  // 0: leaf
+	Level   uint8  // 0 means leaf
 	First   uint64 // the first key of the page's part of the key space
 }
 

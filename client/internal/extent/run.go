@@ -9,7 +9,7 @@ import (
 // run is an extent in memory. It takes 32 bytes and has no pointers.
 type run struct {
 	start     uint64
-	segment   uint64 // 0: reads as zeros
+	segment   uint64 // 0 means the run reads as zeros
 	count     uint32
 	offset    uint32 // blocks
 	unit      uint16 // blocks

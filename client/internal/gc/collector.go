@@ -70,7 +70,7 @@ type Writer interface {
 	StopWaiting(seq layout.Seq)
 }
 
-// Space takes the Collector's reports. See session.Lease.
+// Space receives the Collector's reports. See session.Lease.
 type Space interface {
 	ReportSpace(ctx context.Context, r *pb.ReportSpaceRequest) (*pb.ReportSpaceReply, error)
 }

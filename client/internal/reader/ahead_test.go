@@ -39,7 +39,7 @@ func TestAReadInAHurryDoesNotWaitForWhatIsFetchedInAnotherClass(t *testing.T) {
 		}
 		r := &request{class: c.class, pieces: []Piece{{Extent: extent.Extent{Range: layout.Range{Start: 2, Count: 4}}}}}
 		a := &readAhead{chunks: []*aheadChunk{chunk}}
-		a.claim(r, v.hurried(c.ctx, r))
+		a.claim(r, v.isUrgent(c.ctx, r))
 		if takes := len(r.kept) == 1; takes != c.takes || len(r.kept)+len(r.rest) != 1 {
 			t.Errorf("a read %s: %d parts of the chunk, %d of the shards", c.name, len(r.kept), len(r.rest))
 		}

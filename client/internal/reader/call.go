@@ -25,9 +25,9 @@ import (
 // After the last one, the read uses other shards.
 var overloadBackoff = task.Backoff{First: 2 * time.Millisecond, Tries: 5}
 
-// crowd is the number of concurrent reads from which their requests share system calls. Only
+// batchThreshold is the number of concurrent reads from which their requests share system calls. Only
 // reads of one class count, so that a lone inference read never waits for training reads.
-const crowd = 8
+const batchThreshold = 8
 
 // shardCall is one request of a fetcher. Each time it is sent, it is handed back exactly once: by its connection, or by
 // the code that failed to submit it.
@@ -133,7 +133,7 @@ func (f *fetcher) newCall(r *read.Request) *shardCall {
 func (f *fetcher) submit(ctx context.Context, c *shardCall, actions int) {
 	conn := f.peers.ForRead(c.to.Server, peers.LaneOf(&c.Request), c.req.Bytes())
 	flusher, canCork := conn.(transport.Flusher)
-	cork := canCork && (actions > 1 || f.crowded)
+	cork := canCork && (actions > 1 || f.batching)
 	alone := !cork && actions == 1 && f.inFlight == 1
 	c.Inline, c.Corked = alone, cork
 	switch {
@@ -147,9 +147,9 @@ func (f *fetcher) submit(ctx context.Context, c *shardCall, actions int) {
 }
 
 // flush writes the requests that submit has queued. Replies arrive in batches, and each
-// starts another read. So in a crowd it first lets the other runnable goroutines queue theirs.
+// starts another read. So when batching, it first lets the other runnable goroutines queue theirs.
 func (f *fetcher) flush() {
-	if f.crowded && len(f.corked) == 1 {
+	if f.batching && len(f.corked) == 1 {
 		runtime.Gosched()
 	}
 	for _, conn := range f.corked {
@@ -226,7 +226,7 @@ func (f *fetcher) cancel(ctx context.Context, id int) {
 	switch {
 	case ctx.Err() == context.DeadlineExceeded:
 		f.judge(c, f.rt.Now())
-		f.peers.Health.Expired(c.judged())
+		f.peers.Health.Expired(c.latenessRequest())
 	case c.late:
 		f.judge(c, f.rt.Now()) // The hedge is a witness; see rule R3 of package lateness.
 		f.peers.Health.HedgeWon()

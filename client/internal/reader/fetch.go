@@ -22,12 +22,12 @@ import (
 // under mu. Fetchers are pooled, so that a small read allocates nothing.
 type fetcher struct {
 	*Shared
-	reader  *Reader
-	class   layout.Class
-	dest    *dest
-	flat    *buffer.Buffer     // for decoding when dest is in several buffers; nil until needed
-	ids     []layout.SegmentID // scratch space
-	crowded bool               // many reads of its class were in progress when it began
+	reader   *Reader
+	class    layout.Class
+	dest     *dest
+	flat     *buffer.Buffer     // for decoding when dest is in several buffers; nil until needed
+	ids      []layout.SegmentID // scratch space
+	batching bool               // many reads of its class were in progress when it began
 	// mapUnchecked says that the pieces come from the map of a follower, which this read has not reloaded.
 	mapUnchecked bool
 
@@ -52,7 +52,7 @@ type fetcher struct {
 	// Shared with the watch.
 	index  int             // in the watch's list
 	end    <-chan struct{} // the caller's ctx.Done()
-	lateAt atomic.Int64    // when the next call is late, on the watch's clock; 0: never
+	lateAt atomic.Int64    // when the next call is late, on the watch's clock; 0 means never
 	late   atomic.Bool     // that time has come
 
 	mu      sync.Mutex

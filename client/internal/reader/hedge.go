@@ -22,17 +22,17 @@ const (
 // pending reports whether the read is still waiting for this call, which may be nil.
 func (c *shardCall) pending() bool { return c != nil && !c.answered && !c.canceled }
 
-// judged describes the call to the estimator. It counts as large as its read's largest request: it shares
+// latenessRequest describes the call to the estimator. It counts as large as its read's largest request: it shares
 // the links with that, and the reader gains nothing if it finishes sooner.
-func (c *shardCall) judged() lateness.Request {
+func (c *shardCall) latenessRequest() lateness.Request {
 	return lateness.Request{Server: c.to.Server, Device: c.to.Device, Class: c.f.class, Op: lateness.Read, Bytes: c.f.largest, SentAt: c.sentAt}
 }
 
 func (f *fetcher) judge(c *shardCall, now time.Time) peers.Verdict {
-	verdict := f.peers.Judge(c.judged(), f.reader.Tenant, now)
+	verdict := f.peers.Judge(c.latenessRequest(), f.reader.Tenant, now)
 	if verdict.Fresh {
 		request := frame.Request{Kind: frame.Read, Class: f.class, Tenant: f.reader.Tenant, Job: f.reader.Job}
-		f.peers.Repeat(c.judged(), request, c.body.Shard, c.body.Ranges[0])
+		f.peers.Repeat(c.latenessRequest(), request, c.body.Shard, c.body.Ranges[0])
 	}
 	return verdict
 }

@@ -20,14 +20,14 @@ type keptPart struct {
 }
 
 // serveAhead copies the prefetched parts of a read's pieces, and returns the remaining
-// pieces. It waits for a prefetch in flight unless the read is hurried.
+// pieces. It waits for a prefetch in flight unless the read is urgent.
 func (rd *Reader) serveAhead(ctx context.Context, r *request) ([]Piece, error) {
 	a := &rd.ahead
 	if len(r.pieces) == 0 || !a.some.Load() {
 		return r.pieces, nil
 	}
 	r.kept, r.rest = r.kept[:0], r.rest[:0]
-	a.claim(r, rd.hurried(ctx, r))
+	a.claim(r, rd.isUrgent(ctx, r))
 	defer func() {
 		for _, k := range r.kept {
 			k.chunk.buf.Release()
@@ -47,9 +47,9 @@ func (rd *Reader) serveAhead(ctx context.Context, r *request) ([]Piece, error) {
 	return r.rest, nil
 }
 
-// hurried reports whether a read should not wait for a prefetch, which runs in the
+// isUrgent reports whether a read should not wait for a prefetch, which runs in the
 // handle's class: the read is in another class, or its deadline is near.
-func (rd *Reader) hurried(ctx context.Context, r *request) bool {
+func (rd *Reader) isUrgent(ctx context.Context, r *request) bool {
 	end, ok := ctx.Deadline()
 	return r.class != rd.Class() || ok && end.Sub(rd.Shared.rt.Now()) < nearDeadline
 }
@@ -65,7 +65,7 @@ func (c *aheadChunk) fetched() bool {
 }
 
 // claim splits a read's pieces into those that a chunk covers and the rest.
-func (a *readAhead) claim(r *request, hurried bool) {
+func (a *readAhead) claim(r *request, isUrgent bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, p := range r.pieces {
@@ -73,7 +73,7 @@ func (a *readAhead) claim(r *request, hurried bool) {
 			c, n := a.covers(p.Range)
 			part := p.part(0, n)
 			p = p.part(n, p.Count-n)
-			if c == nil || hurried && !c.fetched() {
+			if c == nil || isUrgent && !c.fetched() {
 				r.rest = append(r.rest, part)
 				continue
 			}

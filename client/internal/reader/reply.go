@@ -56,7 +56,7 @@ func (f *fetcher) noteHealth(c *shardCall) {
 	}
 	// The small edge of a large read would make its server look fast.
 	if isEdge := !c.req.Degraded() && c.req.Bytes() < f.largest/2; !isEdge {
-		f.peers.Ended(c.judged(), c.Reply, c.Err, now)
+		f.peers.Ended(c.latenessRequest(), c.Reply, c.Err, now)
 	}
 }
 

@@ -40,7 +40,7 @@ func (rd *Reader) fetch(ctx context.Context, r *request, pieces []Piece, firstTr
 	f := rd.Shared.fetchers.Get().(*fetcher)
 	f.reader, f.class, f.dest, f.end = rd, r.class, &r.dest, ctx.Done()
 	f.mapUnchecked = firstTry && rd.isFollower()
-	f.crowded = f.watch.add(f) >= crowd
+	f.batching = f.watch.add(f) >= batchThreshold
 	err := f.run(ctx, pieces, true)
 	if err != nil && read.WrongOnce(err) {
 		f.reset()

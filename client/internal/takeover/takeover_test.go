@@ -30,7 +30,7 @@ type cell struct {
 	pb.MetaClient
 	segments uint64                                       // that can be allocated before there are too few servers
 	call     func() error                                 // answers a data call
-	fence    func(context.Context, layout.ServerID) error // nil: the server lists an empty shard
+	fence    func(context.Context, layout.ServerID) error // nil means the server lists an empty shard
 	closing  error                                        // answers CloseEpoch
 
 	mu        sync.Mutex

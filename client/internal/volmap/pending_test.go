@@ -22,7 +22,7 @@ func pendingClear(id write.WriteID, start, count int) *Payload {
 }
 
 // cutOf makes a stripe of blocks of writes; each part is a range.
-func cutOf(parts ...[3]int) *write.Stripe { // write, start, count; write 0: a discard
+func cutOf(parts ...[3]int) *write.Stripe { // write, start, count; write 0 is a discard
 	s := &write.Stripe{Header: &stripe.Header{}}
 	at := layout.BlockCount(0)
 	for _, p := range parts {

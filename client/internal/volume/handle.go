@@ -39,15 +39,15 @@ type Handle struct {
 	Writer *writer.Writer // nil when read-only
 	GC     *gc.Collector  // nil when read-only
 
-	calls  *calltime.Tenant
-	doubts doubts
-	plain  bool // see Flow.Plain
-	set    *Set
-	asked  layout.Class // 0: it follows the volume's
-	qos    *throttle.Volume
-	closed atomic.Bool   // Close has begun
-	done   chan struct{} // closed when Close has finished
-	err    error         // set before done is closed
+	calls       *calltime.Tenant
+	damageState damageState
+	plain       bool // see Flow.Plain
+	set         *Set
+	asked       layout.Class // 0 means it follows the volume's
+	qos         *throttle.Volume
+	closed      atomic.Bool   // Close has begun
+	done        chan struct{} // closed when Close has finished
+	err         error         // set before done is closed
 }
 
 // Flow says how the chunk servers schedule a handle's I/O.

@@ -23,7 +23,7 @@ func (s *Set) OpenReader(ctx context.Context, n layout.VolumeName, flow Flow) (*
 		return nil, err
 	}
 	h := s.newHandle(view.Volume, nil, flow)
-	h.doubts.unrecovered = err != nil || view.Volume.Undecided != ""
+	h.damageState.unrecovered = err != nil || view.Volume.Undecided != ""
 	return h, h.load(ctx, func() error { return h.Map.Follow(ctx, view) })
 }
 

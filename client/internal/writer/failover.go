@@ -34,13 +34,13 @@ type failover struct {
 	useSlowUntil time.Duration
 }
 
-// watch judges a core's outstanding requests, and leaves a server that holds one up. The lock is held.
+// watch checks a core's outstanding requests, and fails over from a server that delays one. The lock is held.
 func (w *Writer) watch(c core, now time.Duration) {
-	// All are judged first, so that a failover does not lead from one bad server to another.
+	// All are checked first, so that a failover does not lead from one bad server to another.
 	outstanding := c.Scan(now)
 	waits := make([]time.Duration, len(outstanding))
 	for i, o := range outstanding {
-		waits[i] = w.cfg.Peers.Judge(w.judged(o), w.tenant, w.began.Add(now)).Waited
+		waits[i] = w.cfg.Peers.Judge(w.latenessRequest(o), w.tenant, w.began.Add(now)).Waited
 	}
 	for i, o := range outstanding {
 		if waits[i] < minWait {
@@ -62,8 +62,8 @@ func (w *Writer) watch(c core, now time.Duration) {
 	w.shareSuspects(c, now)
 }
 
-// judged describes a request to the estimator.
-func (w *Writer) judged(o write.Outstanding) lateness.Request {
+// latenessRequest describes a request to the estimator.
+func (w *Writer) latenessRequest(o write.Outstanding) lateness.Request {
 	r := lateness.Request{Server: o.Server, Device: o.Device, Class: w.cfg.Class(), Op: lateness.Append, Bytes: o.Bytes, SentAt: w.began.Add(o.SentAt)}
 	if o.Sync {
 		r.Op = lateness.Sync
@@ -83,7 +83,7 @@ func (w *Writer) shareSuspects(c core, now time.Duration) {
 // leave fails over if a request is still outstanding. The lock is held.
 func (w *Writer) leave(c core, o write.Outstanding, now time.Duration) {
 	if c.Leave(now, o) {
-		w.cfg.Peers.Abandoned(w.judged(o), w.began.Add(now))
+		w.cfg.Peers.Abandoned(w.latenessRequest(o), w.began.Add(now))
 	}
 }
 

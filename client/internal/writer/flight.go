@@ -151,7 +151,7 @@ type outcome struct {
 
 // note passes an outcome to the estimator. The lock is held, so that this comes after a failover that abandoned the request.
 func (w *Writer) note(o outcome, now time.Duration) {
-	w.cfg.Peers.Ended(w.judged(o.Outstanding), o.reply, o.err, w.began.Add(now))
+	w.cfg.Peers.Ended(w.latenessRequest(o.Outstanding), o.reply, o.err, w.began.Add(now))
 }
 
 // free releases the flight's memory after the last reply.

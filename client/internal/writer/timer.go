@@ -16,7 +16,7 @@ type timer struct {
 	clock *time.Timer // reused by sleep on task.Real
 
 	mu      sync.Mutex
-	at      time.Time // guarded by mu; zero: no request
+	at      time.Time // guarded by mu; zero means no request
 	stopped bool      // guarded by mu
 }
 

@@ -33,18 +33,18 @@ const (
 type Case struct {
 	Name     string
 	Block    int64 // bytes of one operation; the largest when Smallest is set
-	Smallest int64 // bytes; sizes are drawn from here to Block in steps of 4 KiB; 0: always Block
+	Smallest int64 // bytes; sizes are drawn from here to Block in steps of 4 KiB; 0 means always Block
 	Depth    int   // operations in flight per client
 	Write    bool
 	Random   bool
 	Flush    bool // each write is followed by a flush, which counts toward its latency
 	Settle   bool // the measured time includes a final flush
-	Clients  int  // processes; 0: as many as asked for
+	Clients  int  // processes; 0 means as many as asked for
 	Cold     bool // the case opens a tag, and the measured time includes the open
 
-	Class string  // class of the reads and writes; empty: the volume's
+	Class string  // class of the reads and writes; empty means the volume's
 	Clean bool    // run a cleaner's load: see load.clean in package worker
-	Rate  float64 // operations per second in an open loop; 0: a closed loop
+	Rate  float64 // operations per second in an open loop; 0 means a closed loop
 }
 
 // Healthy returns the cases for a cell with all servers up, in the order in which they run.

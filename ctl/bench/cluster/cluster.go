@@ -179,10 +179,10 @@ func (c *Cluster) Servers() []*Process { return append(append([]*Process{}, c.Me
 
 // Program is what Spawn runs.
 type Program struct {
-	Binary string   // empty: the strake command, with --cell set
+	Binary string   // empty means the strake command, with --cell set
 	Args   []string // without the program's name
 	Env    []string // added to this process's environment
-	Stdin  *os.File // nil: empty
+	Stdin  *os.File // nil means empty
 	Stdout io.Writer
 }
 
@@ -299,7 +299,7 @@ func (c *Cluster) Leader(ctx context.Context) (*Process, error) {
 func (c *Cluster) complaints() error {
 	var all []error
 	for _, p := range c.all() {
-		if bad := p.complaint(); bad != "" {
+		if bad := p.failure(); bad != "" {
 			all = append(all, fmt.Errorf("%s\n%s", bad, p.Tail(60)))
 		}
 	}

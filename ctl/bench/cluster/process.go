@@ -114,14 +114,14 @@ func (p *Process) Stop() error {
 		return err
 	}
 	err := p.waitFor(stopTimeout)
-	if p.unheard() {
+	if p.killedBeforeLogging() {
 		return nil
 	}
 	return err
 }
 
-// unheard reports whether SIGTERM killed the process before it logged anything.
-func (p *Process) unheard() bool {
+// killedBeforeLogging reports whether SIGTERM killed the process before it logged anything.
+func (p *Process) killedBeforeLogging() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	how, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
@@ -232,8 +232,8 @@ func (p *Process) end(s syscall.Signal) {
 	}
 }
 
-// complaint describes how the process has failed, or returns "" if it has not.
-func (p *Process) complaint() string {
+// failure describes how the process has failed, or returns "" if it has not.
+func (p *Process) failure() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b, _ := os.ReadFile(p.log)

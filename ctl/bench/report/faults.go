@@ -12,7 +12,7 @@ type Fault struct {
 	StepMs      int64     `json:"step_ms"`
 	MiBPerS     []float64 `json:"mib_per_s"` // by step
 	KilledAt    float64   `json:"killed_at_s"`
-	RestartedAt float64   `json:"restarted_at_s,omitempty"` // 0: not within the run
+	RestartedAt float64   `json:"restarted_at_s,omitempty"` // 0 means not within the run
 }
 
 // Gap is the effect of a fault on clients, for each time that it was injected. One process writes 4 KiB

@@ -26,7 +26,7 @@ type CellInfo struct {
 	ChunkServers int    `json:"chunk_servers"`
 	Sync         string `json:"sync"`
 	PageCache    string `json:"page_cache"`
-	Emulated     string `json:"emulated_device"`   // empty: no emulation
+	Emulated     string `json:"emulated_device"`   // empty means no emulation
 	Address      string `json:"address,omitempty"` // set for an existing cell
 	Counted      int    `json:"servers_counted"`   // servers whose CPU time is included in the metrics
 }
@@ -96,7 +96,7 @@ type Figures struct {
 	P999           float64 `json:"p999_us"`
 	Worst          float64 `json:"max_us"`
 	RatioToCeiling float64 `json:"ratio_to_ceiling"`
-	RatioToDisk    float64 `json:"ratio_to_disk"` // to direct I/O on the cell's disk, for a cold read or a sequential write (with its parity); 0: not measured
+	RatioToDisk    float64 `json:"ratio_to_disk"` // to direct I/O on the cell's disk, for a cold read or a sequential write (with its parity); 0 means not measured
 	CPUPerGiB      float64 `json:"cpu_s_per_gib"`
 	CPUPerOp       float64 `json:"cpu_us_per_op"`
 	Copied         float64 `json:"copied_bytes_per_byte"`    // by the client, between socket and caller

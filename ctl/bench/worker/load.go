@@ -41,7 +41,7 @@ type Job struct {
 	Least    int    // minimum number of operations in a run, however long they take; 0 means 1
 	Gen      uint64 // generation of the blocks that are read or written
 	Uncached bool   // reads visit every block before they repeat one, and a fill does not warm the caches
-	Profile  string // path of a CPU profile of the run; empty: none
+	Profile  string // path of a CPU profile of the run; empty means none
 
 	// LoadConfig makes the worker connect with the result of client.LoadConfig, and ignore Cell and Name.
 	LoadConfig bool

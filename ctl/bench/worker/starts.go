@@ -10,7 +10,7 @@ import (
 	"strake/internal/network"
 )
 
-// schedule gives the slots of a load the start times of their operations. In an open loop, operations start
+// schedule assigns start times to a workload's operations. In an open loop, operations start
 // at a fixed rate. In a closed loop, each starts when the previous one has completed. A schedule is safe for
 // concurrent use.
 type schedule struct {

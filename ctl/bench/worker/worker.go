@@ -86,7 +86,7 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 // worker is the state of a worker between requests.
 type worker struct {
 	load   *load
-	second *secondLoad // nil: none
+	second *secondLoad // nil means none
 	peer   *peer
 }
 

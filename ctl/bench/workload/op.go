@@ -21,7 +21,7 @@ type Plan struct {
 	Blocks uint64 // of the volume
 	Most   uint64 // maximum blocks in one operation, at least 1
 
-	Every time.Duration // minimum time between two operations; 0: no delay
+	Every time.Duration // minimum time between two operations; 0 means no delay
 
 	// FlushEach follows every operation with a flush, as a database's log does. The client then sends small
 	// writes as durable appends, and no Sync follows them.

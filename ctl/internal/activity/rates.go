@@ -50,7 +50,7 @@ type ServerRate struct {
 	WriteMiB  float64 `json:"write_bytes_per_s"`
 	Ops       float64 `json:"ops_per_s"`
 	Network   float64 `json:"network_bytes_per_s"` // of the machine, the busier direction
-	Link      uint64  `json:"link_bytes_per_s"`    // 0: unknown
+	Link      uint64  `json:"link_bytes_per_s"`    // 0 means unknown
 	GC        float64 `json:"gc_pauses"`           // fraction of the time
 	RoundTrip float64 `json:"round_trip_us"`       // of a request to its control plane
 	Running   int     `json:"running"`
@@ -88,11 +88,11 @@ type Rates struct {
 
 // Sample is a snapshot of the counters of all servers.
 type Sample struct {
-	At      time.Time
-	Servers []client.ServerFigures
-	Classes map[uint32]BookedClass
-	Volumes map[uint64]string
-	heirs   map[uint64]uint64 // former ids to the volume's id; data volumes' ids to their file system's
+	At        time.Time
+	Servers   []client.ServerFigures
+	Classes   map[uint32]BookedClass
+	Volumes   map[uint64]string
+	countedAs map[uint64]uint64 // maps a former ID to the volume's ID, and a data volume's ID to its file system's
 
 	Enforcements []client.Enforcement
 	reported     *objectivepb.GetClientLatencyReply // nil from a leader of an earlier release
@@ -103,7 +103,7 @@ func (l *Sample) addDataVolumes(ctx context.Context, cell *client.Cell) error {
 	reply, err := files.CellOf(cell).Meta().ListFileSystems(ctx, &filespb.ListFileSystemsRequest{})
 	for _, fs := range reply.GetFileSystems() {
 		for _, id := range fs.DataVolumeIds {
-			l.heirs[id] = fs.Id
+			l.countedAs[id] = fs.Id
 		}
 	}
 	return err
@@ -111,7 +111,7 @@ func (l *Sample) addDataVolumes(ctx context.Context, cell *client.Cell) error {
 
 // TakeSample asks the cell for everything that is needed to compute rates.
 func TakeSample(ctx context.Context, cell *client.Cell) (*Sample, error) {
-	l := &Sample{Classes: map[uint32]BookedClass{}, Volumes: map[uint64]string{}, heirs: map[uint64]uint64{}}
+	l := &Sample{Classes: map[uint32]BookedClass{}, Volumes: map[uint64]string{}, countedAs: map[uint64]uint64{}}
 	classes, err := cell.Classes(ctx)
 	if err != nil {
 		return nil, err
@@ -130,7 +130,7 @@ func TakeSample(ctx context.Context, cell *client.Cell) (*Sample, error) {
 	for _, v := range volumes {
 		l.Volumes[v.ID] = v.Name
 		for _, id := range v.FormerIDs {
-			l.heirs[id] = v.ID
+			l.countedAs[id] = v.ID
 		}
 	}
 	if slices.ContainsFunc(volumes, func(v client.VolumeInfo) bool { return v.FileSystem }) {
@@ -278,7 +278,7 @@ func (l *Sample) volumesSince(into map[uint64]*VolumeRate, now, was *client.Serv
 				old = o
 			}
 		}
-		id := cmp.Or(l.heirs[v.Volume], v.Volume)
+		id := cmp.Or(l.countedAs[v.Volume], v.Volume)
 		if into[id] == nil {
 			into[id] = &VolumeRate{Volume: id, Name: l.Volumes[id]}
 		}

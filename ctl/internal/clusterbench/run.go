@@ -59,7 +59,7 @@ func (r *runner) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.introduce(ctx); err != nil {
+	if err := r.gatherNodeInfo(ctx); err != nil {
 		return err
 	}
 	// No node writes data before rank 0 has accepted the settings.
@@ -74,10 +74,10 @@ func (r *runner) run(ctx context.Context) error {
 	return nil
 }
 
-// introduce has rank 0 compare the nodes' settings, and describe the nodes and the cell.
-func (r *runner) introduce(ctx context.Context) error {
+// gatherNodeInfo has rank 0 compare the nodes' settings, and describe the nodes and the cell.
+func (r *runner) gatherNodeInfo(ctx context.Context) error {
 	self := Node{Rank: r.group.Rank, Host: r.group.Host, Cores: runtime.GOMAXPROCS(0), MachineCores: machineCores()}
-	all, err := rendezvous.Gather(ctx, r.group, introduction{self, r.Settings})
+	all, err := rendezvous.Gather(ctx, r.group, nodeInfo{self, r.Settings})
 	if err != nil || self.Rank != 0 {
 		return err
 	}
@@ -100,7 +100,7 @@ func (r *runner) measure(ctx context.Context, c cases.Case) error {
 	var runs []Figures
 	for i := range r.Repeat {
 		r.progress("%-26s %d/%d ...", c.Name, i+1, r.Repeat)
-		tallies, err := r.once(ctx, c)
+		tallies, err := r.runOnce(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -123,8 +123,8 @@ func (r *runner) measure(ctx context.Context, c cases.Case) error {
 	return nil
 }
 
-// once runs a case with new workers. Rank 0 gets the tallies of all nodes.
-func (r *runner) once(ctx context.Context, c cases.Case) ([]tally, error) {
+// runOnce runs a case with new workers. Rank 0 gets the tallies of all nodes.
+func (r *runner) runOnce(ctx context.Context, c cases.Case) ([]tally, error) {
 	workers, err := r.launcher.StartGroup(r.Clients)
 	if err != nil {
 		return nil, err
@@ -137,21 +137,21 @@ func (r *runner) once(ctx context.Context, c cases.Case) ([]tally, error) {
 	if _, err := workers.All(ctx, func(i int) worker.Request { return worker.Request{Do: worker.DoOpen, Job: jobs[i]} }); err != nil {
 		return nil, err
 	}
-	if err := inTurn(ctx, workers, worker.DoWarm, worker.DoSettle); err != nil {
+	if err := runSteps(ctx, workers, worker.DoWarm, worker.DoSettle); err != nil {
 		return nil, err
 	}
-	tallies, err := r.together(ctx, workers)
+	tallies, err := r.runSynchronized(ctx, workers)
 	if err != nil {
 		return nil, err
 	}
-	if err := inTurn(ctx, workers, worker.DoCheck, worker.DoClose); err != nil {
+	if err := runSteps(ctx, workers, worker.DoCheck, worker.DoClose); err != nil {
 		return nil, err
 	}
 	return tallies, r.removeWritten(ctx, jobs)
 }
 
-// together starts the workers of all nodes at once, and waits for all of them.
-func (r *runner) together(ctx context.Context, workers worker.Group) ([]tally, error) {
+// runSynchronized starts the workers of all nodes at once, and waits for all of them.
+func (r *runner) runSynchronized(ctx context.Context, workers worker.Group) ([]tally, error) {
 	closedAt, err := r.group.Barrier(ctx)
 	if err != nil {
 		return nil, err
@@ -173,8 +173,8 @@ func (r *runner) together(ctx context.Context, workers worker.Group) ([]tally, e
 	return rendezvous.Gather(ctx, r.group, own)
 }
 
-// inTurn has all workers carry out each of some requests.
-func inTurn(ctx context.Context, workers worker.Group, requests ...string) error {
+// runSteps runs each of the requests on all workers, in order.
+func runSteps(ctx context.Context, workers worker.Group, requests ...string) error {
 	for _, do := range requests {
 		if _, err := workers.All(ctx, worker.Same(worker.Request{Do: do})); err != nil {
 			return err

@@ -26,10 +26,10 @@ type Settings struct {
 	Seconds float64 `json:"seconds"`
 	Repeat  int     `json:"repeat"`
 	Clients int     `json:"clients_per_node"`
-	Depth   int     `json:"depth,omitempty"`   // 0: each case's own
+	Depth   int     `json:"depth,omitempty"`   // 0 means each case's own
 	Size    int64   `json:"working_set_bytes"` // of each node
 	Seed    uint64  `json:"seed"`
-	K       int     `json:"k,omitempty"` // 0: the cell's default
+	K       int     `json:"k,omitempty"` // 0 means the cell's default
 	M       int     `json:"m,omitempty"`
 	Class   string  `json:"class,omitempty"`
 }
@@ -88,14 +88,14 @@ func optional(flag string, value int) string {
 	return fmt.Sprint(flag, " ", value)
 }
 
-// introduction is a node's first message.
-type introduction struct {
+// nodeInfo is a node's first message.
+type nodeInfo struct {
 	Node     Node
 	Settings Settings
 }
 
 // checkAgreement names the first setting in which a node differs from rank 0.
-func checkAgreement(all []introduction) error {
+func checkAgreement(all []nodeInfo) error {
 	want := all[0].Settings.words()
 	for _, one := range all {
 		for i, got := range one.Settings.words() {

@@ -55,7 +55,7 @@ type backup struct {
 	client.Policy
 	Label, Tone string
 	Keeps       string        // which archives; empty if it has no retention for any
-	Age         time.Duration // of the newest archive; 0: there is none
+	Age         time.Duration // of the newest archive; 0 means there is none
 }
 
 func backupOf(policy client.Policy, now time.Time) backup {

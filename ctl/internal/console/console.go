@@ -32,8 +32,8 @@ type Config struct {
 	Listen   string
 	Cell     client.Config
 	Interval time.Duration // between polls of the cell, and between refreshes of a page
-	TLS      *tls.Config   // nil: plain HTTP
-	Password string        // empty: no login
+	TLS      *tls.Config   // nil means plain HTTP
+	Password string        // empty means no login
 	Version  string
 	Logger   *slog.Logger
 }

@@ -87,12 +87,12 @@ type repair struct {
 }
 
 func repairView(p *page) any {
-	troubled := func(d client.ScrubInfo) bool {
+	hasProblem := func(d client.ScrubInfo) bool {
 		return d.Error != "" || d.Failed || d.LateSeconds > 0 || len(unresolved(d)) > 0
 	}
 	devices, summary := slices.Clone(p.Scrub.Value), summarizeScrub(p.Scrub.Value)
 	slices.SortStableFunc(devices, func(a, b client.ScrubInfo) int {
-		return cmp.Or(trueFirst(troubled(a), troubled(b)), trueFirst(a.Running, b.Running))
+		return cmp.Or(trueFirst(hasProblem(a), hasProblem(b)), trueFirst(a.Running, b.Running))
 	})
 	return repair{
 		Waiting:    paginate(p, "waiting", repairNotes, p.Rebuild.Value.Waiting),

@@ -42,7 +42,7 @@ type Options struct {
 	RDMA    *rdma.Host // of the chunk servers; may be nil
 	Verbose bool
 	Version string
-	Network network.Network // of the servers; nil: TCP
+	Network network.Network // of the servers; nil means TCP
 	// ReserveBytes and Calibrate are those of chunkd.Config.
 	ReserveBytes int64
 	Calibrate    bool
@@ -56,9 +56,9 @@ type Cell struct {
 	Meta    *meta.Server
 	chunkds []*chunkd.Server
 	janitor *client.Janitor
-	agent   *agent.Server       // nil: none
+	agent   *agent.Server       // nil means none
 	Socket  string              // the agent's, or empty
-	Metrics *telemetry.Endpoint // nil: none
+	Metrics *telemetry.Endpoint // nil means none
 }
 
 // Start starts a cell and reports its progress. It returns when all chunk servers

@@ -46,7 +46,7 @@ type Cell struct {
 // Class is a QoS class.
 type Class struct {
 	Name string
-	DSCP uint8 // 0: unmarked
+	DSCP uint8 // 0 means unmarked
 }
 
 // Member is a metadata server.

@@ -28,7 +28,7 @@ const (
 // Service is a daemon that runs on the machine, or is meant to.
 type Service struct {
 	Role     Role
-	PID      int      // 0: it is not running
+	PID      int      // 0 means it is not running
 	Dirs     []string // its devices, its Raft directory, or its cache and burst buffer
 	Listen   []string // HOST:PORT, without Metrics
 	Metrics  string   // HOST:PORT, or empty

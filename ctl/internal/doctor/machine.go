@@ -20,9 +20,9 @@ import (
 
 // Machine is what the checks can see of a machine: its files, and a few system calls.
 type Machine struct {
-	Root        string // the directory that stands for /; empty: / itself
+	Root        string // the directory that stands for /; empty means / itself
 	Arch        string // as GOARCH
-	ServiceUser int    // the id of the user strake; 0: there is none
+	ServiceUser int    // the id of the user strake; 0 means there is none
 
 	Now         func() time.Time
 	ClockSynced func() (bool, error)

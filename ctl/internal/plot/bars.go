@@ -5,7 +5,7 @@ import "fmt"
 // Bar is one row of a bar chart: a value, and its ceiling when it has one.
 type Bar struct {
 	Name           string
-	Value, Ceiling float64 // Ceiling 0: none
+	Value, Ceiling float64 // a Ceiling of 0 means none
 	Low, High      float64 // minimum and maximum of the runs; equal for a single run
 	Series         int     // bars of one series share a colour
 }

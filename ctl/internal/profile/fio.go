@@ -47,7 +47,7 @@ type fioJob struct {
 
 func (j *fioJob) printf(format string, args ...any) { fmt.Fprintf(&j.out, format+"\n", args...) }
 
-// directions returns the reads and the writes. One that is absent takes the other's figures.
+// directions returns the reads and the writes. One that is absent takes the other's statistics.
 func (j *fioJob) directions() (read, write Direction) {
 	switch {
 	case j.Read.Requests == 0:
@@ -117,7 +117,7 @@ func (j *fioJob) pattern() {
 		prefix = "rand"
 		j.printf("percentage_random=%d,%d", random(read), random(write))
 		// With its map of unused blocks, fio shortens requests to fit the gaps.
-		if read.Sizes.Min != write.Sizes.Max || read.Sizes.Max != write.Sizes.Min || j.WorkingSet.RereadShare > leastHitRatio {
+		if read.Sizes.Min != write.Sizes.Max || read.Sizes.Max != write.Sizes.Min || j.WorkingSet.RereadShare > minHitRatio {
 			j.printf("norandommap=1")
 		}
 	}

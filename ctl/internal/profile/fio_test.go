@@ -77,7 +77,7 @@ func TestLogsOfFioAndTheJobsWrittenFromThem(t *testing.T) {
 	for name, c := range map[string]struct {
 		args                     string
 		reads, sequential, small float64 // shares of the requests
-		workingSet               int64   // 0: not known
+		workingSet               int64   // 0 means not known
 		class                    string
 	}{
 		"sequential reads":  {"--rw=read --bs=256k --size=8m --loops=2", 1, 0.98, 0, 8 * mib, "training"},

@@ -6,7 +6,7 @@ type Profile struct {
 	Format   string   `json:"format"`
 	Requests int64    `json:"requests"` // reads, writes, flushes and discards
 	Failed   int64    `json:"failed_requests"`
-	Seconds  float64  `json:"seconds"` // 0: the trace has no times
+	Seconds  float64  `json:"seconds"` // 0 means the trace has no times
 	CutShort bool     `json:"cut_short"`
 	Warnings []string `json:"warnings"`
 

@@ -10,8 +10,8 @@ import (
 const (
 	smallBytes = 64 * kib  // requests up to this size cost by their number
 	bulkBytes  = 256 * kib // larger ones are bulk transfers, which the kernel often splits at 512 KiB
-	// leastHitRatio is the hit ratio below which a cache is not worth a drive.
-	leastHitRatio = 0.1
+	// minHitRatio is the hit ratio below which a cache is not worth a drive.
+	minHitRatio = 0.1
 	// cacheHeadroom is added to the size at which a cache gets 95% of the possible hits.
 	cacheHeadroom = 1.1
 )
@@ -113,7 +113,7 @@ func (p *Profile) adviseCache() CacheAdvice {
 	switch {
 	case p.Read.Requests == 0:
 		return CacheAdvice{Reason: "The trace has no reads."}
-	case w.RereadShare < leastHitRatio:
+	case w.RereadShare < minHitRatio:
 		return CacheAdvice{Reason: fmt.Sprintf("%s of the reads repeat earlier ones, too few for a cache. If the job reads its %s again after the trace ends, as in a second epoch, "+
 			"a cache of that size serves it.", percent(w.RereadShare), sizeText(w.ReadBytes))}
 	case overwritten > 0.5:

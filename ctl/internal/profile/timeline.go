@@ -12,9 +12,9 @@ const (
 	maxPoints = 400     // of a Timeline
 
 	// A burst is a run of windows above the mean rate that peaks at burstFactor times the mean
-	// and has at least leastBurst requests.
-	burstFactor = 1.5
-	leastBurst  = 8
+	// and has at least minBurstRequests requests.
+	burstFactor      = 1.5
+	minBurstRequests = 8
 )
 
 // Timeline is the throughput over time. A request counts when it starts.
@@ -135,7 +135,7 @@ func (t timeline) bursts(op iotrace.Op) *Bursts {
 			run.add(t.bins[i][op])
 			top = max(top, t.bins[i][op].bytes)
 		}
-		if float64(top) >= burstFactor*mean && run.requests >= leastBurst {
+		if float64(top) >= burstFactor*mean && run.requests >= minBurstRequests {
 			starts, windows = append(starts, start), windows+i-start
 			inBursts.add(run)
 		}

@@ -143,7 +143,7 @@ func (p *Process) KeepWaiting(ctx context.Context) (stop func()) {
 	return func() {
 		p.stop()
 		if p.orders.Role == successor && !p.Serves() && ctx.Err() != nil {
-			p.dismissFormerStandby()
+			p.stopFormerStandby()
 		}
 	}
 }
@@ -157,7 +157,7 @@ func (p *Process) Keep(ctx context.Context) (stop func()) {
 		p.protect()
 		p.answerCommands()
 	case successor:
-		p.dismissFormerStandby()
+		p.stopFormerStandby()
 		p.protect()
 	}
 	if p.TakesOver() && p.options.Log != nil {

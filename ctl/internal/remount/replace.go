@@ -54,7 +54,7 @@ func (p *Process) serveRequests(ctx context.Context, listener *net.UnixListener)
 	for ctx.Err() == nil {
 		conn, err := listener.AcceptUnix()
 		if err != nil {
-			_ = task.Real.Sleep(ctx, listenInterval) // The loop looks at ctx.
+			_ = task.Real.Sleep(ctx, listenInterval) // The loop checks ctx.
 			continue
 		}
 		answer := reply{Result: Result{PID: os.Getpid(), Version: p.options.Version, Unchanged: true}}
@@ -219,7 +219,7 @@ func closeAll(descriptors []int) {
 	}
 }
 
-// confirm tells the command that has asked for this process that it serves the mount, or that the cell has failed since the trial.
+// confirm reports to the requesting command that this process serves the mount, or that the cell has failed since the trial.
 func (p *Process) confirm(ctx context.Context) {
 	requester := os.NewFile(uintptr(p.orders.Requester), "requester")
 	defer requester.Close()

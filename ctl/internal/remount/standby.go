@@ -17,9 +17,9 @@ import (
 
 const (
 	// A process that was killed keeps its descriptors while one of its threads waits for the mount's own reply. So a standby also
-	// looks at its state, and takes over once that has been ending for endingLooks looks in a row. An exec seems so only briefly.
-	lookInterval = 250 * time.Millisecond
-	endingLooks  = 4
+	// polls its state, and takes over once that has been ending for endingPolls polls in a row. An exec seems so only briefly.
+	pollInterval = 250 * time.Millisecond
+	endingPolls  = 4
 	// A mount ends for good at its maxCrashes-th crash within crashWindow.
 	maxCrashes  = 5
 	crashWindow = time.Minute
@@ -40,7 +40,7 @@ type child struct {
 func (p *Process) replaceStandby() <-chan struct{} {
 	p.replacing.Lock()
 	defer p.replacing.Unlock()
-	p.dismissStandby()
+	p.stopStandby()
 	c, err := p.startStandby()
 	if err != nil {
 		p.options.Logger.Warn("the mount has no standby, so it would not outlive a crash", "err", err)
@@ -93,18 +93,18 @@ func (p *Process) installedProgram() string {
 	return executable.Own()
 }
 
-// keepStandby replaces each standby that ends, and dismisses the last one when ctx does.
+// keepStandby replaces each standby that ends, and stops the last one when ctx does.
 func (p *Process) keepStandby(ctx context.Context, ended <-chan struct{}) {
 	for try := 1; task.Real.Wait(ctx, ended) == nil && task.Real.Sleep(ctx, standbyDelay.Delay(try)) == nil; try++ {
 		ended = p.replaceStandby()
 	}
 	p.replacing.Lock()
 	defer p.replacing.Unlock()
-	p.dismissStandby()
+	p.stopStandby()
 }
 
-// dismissStandby ends the standby before it can see its lifeline end. The caller holds replacing.
-func (p *Process) dismissStandby() {
+// stopStandby ends the standby before it can see its lifeline end. The caller holds replacing.
+func (p *Process) stopStandby() {
 	if p.standby == nil {
 		return
 	}
@@ -114,8 +114,8 @@ func (p *Process) dismissStandby() {
 	p.standby = nil
 }
 
-// dismissFormerStandby is dismissStandby for the child that the process had before its exec.
-func (p *Process) dismissFormerStandby() {
+// stopFormerStandby is stopStandby for the child that the process had before its exec.
+func (p *Process) stopFormerStandby() {
 	if p.orders.Peer == 0 {
 		return
 	}
@@ -152,15 +152,15 @@ func awaitEnd(ctx context.Context, pid int, lifeline *os.File) {
 		defer lifeline.Close()
 		_, _ = lifeline.Read(make([]byte, 1)) // Nothing is ever written.
 	}()
-	looks := time.NewTicker(lookInterval)
-	defer looks.Stop()
-	for ending := 0; ending < endingLooks; {
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
+	for ending := 0; ending < endingPolls; {
 		select {
 		case <-gone:
 			return
 		case <-ctx.Done():
 			return
-		case <-looks.C:
+		case <-ticker.C:
 		}
 		ending++
 		// A thread that only waits for a CPU may be about to notify the kernel of an old size.

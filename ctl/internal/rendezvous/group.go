@@ -23,8 +23,8 @@ const (
 	parallelCalls = 32
 	// slowPoll is the interval of the waits that do not decide when a measurement begins.
 	slowPoll = 500 * time.Millisecond
-	// farewellTimeout bounds a rank's last post, which a full cell may never accept.
-	farewellTimeout = 10 * time.Second
+	// leaveTimeout bounds a rank's last post, which a full cell may never accept.
+	leaveTimeout = 10 * time.Second
 )
 
 // Config describes one member of a group.
@@ -69,7 +69,7 @@ type Group struct {
 	gate    *client.Volume // nil unless this rank holds the lease
 	mailbox *client.Volume
 	step    int  // the number of barriers that this rank has reached
-	started bool // all ranks have come
+	started bool // all ranks have joined
 }
 
 // Run joins a group, calls work once all ranks are there, and removes the group's volumes. If any
@@ -87,7 +87,7 @@ func Run(ctx context.Context, cell *client.Cell, c Config, work func(context.Con
 	c.Wait = min(c.Wait, busyTimeout)
 	again := &Group{Config: c, cell: cell}
 	againErr := again.run(ctx, work)
-	if again.mailbox == nil { // No other rank 0 has come.
+	if again.mailbox == nil { // No other rank 0 has joined.
 		return err
 	}
 	return againErr
@@ -130,14 +130,14 @@ func (g *Group) watched(parent context.Context, work func(context.Context, *Grou
 	return errs.Wrap(err, "rank %d on %s", g.Rank, g.Host)
 }
 
-// leave tells the others why this rank ends, and takes part in the cleanup.
+// leave reports to the other ranks why this rank ends, and takes part in the cleanup.
 func (g *Group) leave(ctx context.Context, reason error) error {
 	if g.mailbox != nil {
 		last := post{Left: true}
 		if reason != nil {
 			last.Kind, last.Error, last.Hint = errs.KindOf(reason), reason.Error(), errs.HintOf(reason)
 		}
-		ctx, cancel := context.WithTimeout(ctx, farewellTimeout)
+		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 		defer cancel()
 		// If these fail, the others notice that the lease has ended.
 		_ = g.send(ctx, last)

@@ -26,7 +26,7 @@ type disk interface {
 // player sends requests to a disk from as many goroutines as the depth allows.
 type player struct {
 	disk  disk
-	speed float64 // 0: without pauses
+	speed float64 // 0 means without pauses
 	depth int
 	data  []byte // what every write stores; its length is that of the longest call
 

@@ -20,7 +20,7 @@ type Result struct {
 	K             int      `json:"k"`
 	M             int      `json:"m"`
 	Class         string   `json:"class"`
-	Speed         float64  `json:"speed"` // 0: without pauses
+	Speed         float64  `json:"speed"` // 0 means without pauses
 	Depth         int      `json:"depth"`
 	PreparedBytes int64    `json:"prepared_bytes"`
 	Requests      int64    `json:"requests"`

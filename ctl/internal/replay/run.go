@@ -27,11 +27,11 @@ const (
 
 // Options say how to replay a trace.
 type Options struct {
-	Volume string  // to create; empty: a random name
-	K, M   int     // its geometry; 0: the cell's default
-	Class  string  // its class; empty: the default
-	Speed  float64 // 1: the trace's own pace; 0: no pauses
-	Depth  int     // the most requests in flight; 0: as in the trace
+	Volume string  // to create; empty means a random name
+	K, M   int     // its geometry; 0 means the cell's default
+	Class  string  // its class; empty means the default
+	Speed  float64 // 1 means the trace's own pace; 0 means no pauses
+	Depth  int     // the most requests in flight; 0 means the trace's depth
 
 	Prepared func() error // is called between writing the data to read and the replay; may be nil
 	// Progress announces a phase. It returns functions that count the phase's bytes, and end it.

@@ -113,7 +113,7 @@ func (c Controller) eachTenant(ctx context.Context, cluster string, use func(hol
 // Teardown frees a job's reservation and scratch volumes. It needs nothing from the job's nodes.
 //
 // Slurm calls it as soon as it has signalled the job, whose processes may still be saving their
-// work from scratch. So it first waits for them, unless told to hurry.
+// work from scratch. So it first waits for them, unless hurry is set.
 func (c Controller) Teardown(ctx context.Context, id JobID, hurry bool) (Changes, error) {
 	done := newChanges()
 	cluster, err := c.Slurm.Cluster(ctx)

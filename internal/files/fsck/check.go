@@ -175,7 +175,7 @@ func (c *checker) checkExtent(ctx context.Context, v files.Volume, off, n int64)
 	return err
 }
 
-// whyLost words the error of a read for the file's user. It returns "" if the error says nothing about the file.
+// whyLost describes the error of a read for the file's user. It returns "" if the error says nothing about the file.
 func whyLost(err error) string {
 	switch {
 	case errors.Is(err, files.ErrHole):

@@ -10,8 +10,8 @@ import (
 	"strake/internal/files/kv"
 )
 
-// leastPayload is the size of the entries in the log below which replaying them is fast enough, in bytes.
-const leastPayload = 4 << 20
+// minPayload is the size of the entries in the log below which replaying them is fast enough, in bytes.
+const minPayload = 4 << 20
 
 // maxLogBytes leaves a quarter of the ring unused, because the last checkpoint may still be discarding it.
 const maxLogBytes = areaBytes / 4 * 3
@@ -89,14 +89,14 @@ func (j *Journal) Append(ctx context.Context, clock files.Clock, entries []byte)
 	return nil
 }
 
-// Due reports whether a checkpoint of the tree is worth its cost: the log takes more space than the tree and than leastLog
+// Due reports whether a checkpoint of the tree is worth its cost: the log takes more space than the tree and than minLogBytes
 // bytes, or replaying it would take several times as long as reading the tree.
-func (j *Journal) Due(tree *kv.Tree, leastLog uint64) bool {
+func (j *Journal) Due(tree *kv.Tree, minLogBytes uint64) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	size := uint64(tree.Bytes())
-	wastesSpace := j.end.Position-j.super.logFrom > max(leastLog, min(size, areaBytes/8))
-	slowToReplay := j.end.payload-j.covered > max(leastPayload, size/16)
+	wastesSpace := j.end.Position-j.super.logFrom > max(minLogBytes, min(size, areaBytes/8))
+	slowToReplay := j.end.payload-j.covered > max(minPayload, size/16)
 	return wastesSpace || slowToReplay
 }
 

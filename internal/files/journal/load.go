@@ -13,8 +13,8 @@ import (
 // maxEntry is more than any entry takes, in bytes.
 const maxEntry = 64 << 10
 
-// leastReadAhead is the size of the first read of the log, in bytes.
-const leastReadAhead = 64 << 10
+// minReadAhead is the size of the first read of the log, in bytes.
+const minReadAhead = 64 << 10
 
 // Reader is the part of a files.Volume that loading needs.
 type Reader interface {
@@ -101,7 +101,7 @@ func scan(ctx context.Context, v Reader, from uint64, visit func(record) error) 
 			return buf, nil
 		}
 		// It reads ahead by as much as it has scanned, so a short log takes one small read, and a long one few.
-		more := max(n-have, min(end-from+leastReadAhead, piece))
+		more := max(n-have, min(end-from+minReadAhead, piece))
 		buf = slices.Grow(buf, int(more))[:have+more]
 		return buf, inRing(end+have, more, func(off int64, skip, n uint64) error { return v.ReadAt(ctx, buf[have+skip:][:n], off) })
 	}

@@ -136,7 +136,7 @@ func (f *fileSystem) releaseNumber(number uint64) {
 // release closes a handle that the kernel does not have.
 func (f *fileSystem) release(h *handle, killed bool) {
 	ctx := context.Background()
-	h.disownLocks()
+	h.clearLockHolders()
 	_ = h.MayClose(ctx, true) // these fail only with their context
 	_ = f.ready(ctx, h)
 	if h.sharedMemory.Load() {

@@ -139,9 +139,9 @@ func (f *fileSystem) holderOf(h *handle, l locks.Lock) node.Program {
 	return holder
 }
 
-// disownLocks follows the last close of a handle. The program does not wait for the release, and goes on to other work,
+// clearLockHolders follows the last close of a handle. The program does not wait for the release, and goes on to other work,
 // which must not fail if the locks are lost before the release is complete.
-func (h *handle) disownLocks() {
+func (h *handle) clearLockHolders() {
 	h.SetPrograms(func(locks.Lock) node.Program { return nil })
 }
 

@@ -17,8 +17,8 @@ import (
 	"strake/internal/task"
 )
 
-// The ledger tells the process after a crash which files are open, has their redo logs and locks, and says who
-// has lost something. A change or a lock is recorded before its request is answered. That it is gone
+// For the process that takes over after a crash, the ledger records the open files, their redo logs and locks, and
+// which handles have lost something. A change or a lock is recorded before its request is answered. That it is gone
 // may be recorded later, which at worst fails a descriptor that has lost nothing.
 
 // recordInterval is how soon the ledger learns of a commit that no program has waited for.
@@ -237,7 +237,7 @@ func (f *fileSystem) adoptOrphans(wasReleasing func(handle uint64) bool) error {
 		h := f.restoreHandle(&list[i], opened[i], in)
 		f.inodes.setName(in, h.name)
 		if wasReleasing(h.number) {
-			h.disownLocks()
+			h.clearLockHolders()
 		}
 	}
 	f.fs.FinishAdoption()

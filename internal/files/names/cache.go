@@ -151,7 +151,7 @@ func (s *State) Evict(now int64) {
 }
 
 // A cache removes the empty directories at this depth or below. Those above may be where a program expects its files.
-const leastEvictedDepth = 3
+const minEvictedDepth = 3
 
 // EmptyDirectories looks at some names from a key on, and returns the requests that remove the directories which have
 // been empty since a time. next is the key to go on with, or "" at the end.
@@ -164,7 +164,7 @@ func (v *View) EmptyDirectories(first string, since int64) (list []*filespb.Remo
 		}
 		in, _ := v.inode(e.inode)
 		longEmpty := in.ctime < since && v.removable(&in, true) == 0
-		if longEmpty && v.depth(e.inode) >= leastEvictedDepth {
+		if longEmpty && v.depth(e.inode) >= minEvictedDepth {
 			list = append(list, &filespb.Remove{Dir: uint64(e.dir), Name: []byte(e.name), Directory: true})
 		}
 	}

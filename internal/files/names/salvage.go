@@ -82,14 +82,14 @@ func (s *salvager) candidates() []files.Inode {
 	return append(nameless, list...)
 }
 
-// walk mends all that lies below a directory.
+// walk repairs all that lies below a directory.
 func (s *salvager) walk(top files.Inode, topPath string) {
 	for queue := []directoryAt{{top, topPath}}; len(queue) > 0; queue = queue[1:] {
 		dir := queue[0]
 		for _, row := range s.rows(entryPrefix(dir.number), "", all) {
 			e := entryOf(row.Key, row.Value)
 			path := dir.path + "/" + e.name
-			shown := s.mend(dir.number, e.inode, e.kind, path)
+			shown := s.repair(dir.number, e.inode, e.kind, path)
 			if !shown {
 				s.unset(row.Key)
 			} else if e.kind == syscall.S_IFDIR {
@@ -99,8 +99,8 @@ func (s *salvager) walk(top files.Inode, topPath string) {
 	}
 }
 
-// mend makes an inode of some kind fit to be shown in a directory, or reports false.
-func (s *salvager) mend(dir, number files.Inode, kind uint32, path string) bool {
+// repair makes an inode of some kind fit to be shown in a directory, or reports false.
+func (s *salvager) repair(dir, number files.Inode, kind uint32, path string) bool {
 	in, errno := s.inode(number)
 	_, hasTarget := s.tree.Get(targetKey(number))
 	switch {
@@ -118,15 +118,15 @@ func (s *salvager) mend(dir, number files.Inode, kind uint32, path string) bool 
 		}
 		return false
 	case kind == syscall.S_IFREG && !s.reached[number]:
-		s.mendFile(&in)
+		s.repairFile(&in)
 	}
 	s.reached[number] = true
 	s.names++
 	return true
 }
 
-// mendFile makes all reads of a file fail unless its extents are those of its version.
-func (s *salvager) mendFile(in *inode) {
+// repairFile makes all reads of a file fail unless its extents are those of its version.
+func (s *salvager) repairFile(in *inode) {
 	list := slices.Collect(s.extentsFrom(in.number, 0))
 	var blocks, end uint64
 	whole := uint64(len(list)) == in.extents
@@ -171,7 +171,7 @@ func (s *salvager) adopt(number files.Inode) {
 	}
 	name := "#" + strconv.FormatUint(uint64(number), 10)
 	path := "/" + lostAndFound + "/" + name
-	if !s.mend(s.found, number, kind, path) {
+	if !s.repair(s.found, number, kind, path) {
 		return
 	}
 	s.setEntry(entry{s.found, name, number, kind})
@@ -191,7 +191,7 @@ func (s *salvager) makeLostAndFound() files.Inode {
 		name += "+"
 	}
 	s.lastInode++
-	s.mend(files.RootInode, s.lastInode, syscall.S_IFDIR, "")
+	s.repair(files.RootInode, s.lastInode, syscall.S_IFDIR, "")
 	s.setEntry(entry{files.RootInode, name, s.lastInode, syscall.S_IFDIR})
 	return s.lastInode
 }

@@ -82,8 +82,8 @@ func (c *lockCall) obstacle(q *queue, waited time.Duration, now time.Time) (lock
 		if held.Kind == locks.Delegation {
 			c.recallDelegation(c.file, held.Session)
 		}
-		doubtful := held.Kind == locks.Delegation || held.Closing
-		if doubtful && !c.isSilent(held.Session) {
+		mayEndSoon := held.Kind == locks.Delegation || held.Closing
+		if mayEndSoon && !c.isSilent(held.Session) {
 			return held, syscall.EBUSY
 		}
 		return held, syscall.EAGAIN
@@ -96,7 +96,7 @@ func (c *lockCall) obstacle(q *queue, waited time.Duration, now time.Time) (lock
 	switch {
 	case skipsQueue:
 		return locks.Lock{}, 0
-	case waited <= absentAfter: // That waiter may have given up.
+	case waited <= absentAfter: // That waiter may have stopped waiting.
 		return earlier.Lock, syscall.EBUSY
 	}
 	return earlier.Lock, syscall.EAGAIN

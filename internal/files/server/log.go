@@ -98,13 +98,13 @@ func (s *Server) publish(after *names.View, done chan struct{}) {
 
 // checkpointIfDue starts a checkpoint if one is worth its cost, or if the leader wants a damaged index replaced.
 func (w *logWriter) checkpointIfDue() {
-	leastLog := cmp.Or(w.cfg.CheckpointBytes, defaultCheckpointBytes)
+	minLogBytes := cmp.Or(w.cfg.CheckpointBytes, defaultCheckpointBytes)
 	if w.lastReply().IndexFull { // The log must not take the room that is left.
-		leastLog = 0
+		minLogBytes = 0
 	}
 	view, at, now := w.durable.Load(), w.journal.End(), w.cfg.RT.Now()
 	rewrite := w.lastReply().RewriteIndex && now.Sub(w.rewrittenAt) >= rewriteDelay
-	due := rewrite || w.journal.Due(view.Tree(), leastLog)
+	due := rewrite || w.journal.Due(view.Tree(), minLogBytes)
 	if !due || w.checkpointing.Load() {
 		return
 	}

@@ -28,10 +28,10 @@ var hostName = regexp.MustCompile(`^(\*\.)?[a-zA-Z0-9_-]{1,63}(\.[a-zA-Z0-9_-]{1
 type Request struct {
 	identity.Identity
 	Hosts    []string      // the names and IP addresses that it is valid for; none: any
-	Lifetime time.Duration // 0: DefaultLifetime
+	Lifetime time.Duration // 0 means DefaultLifetime
 	Sponsor  []string      // see identity.Sponsor
 
-	firstIssued time.Time // zero: now
+	firstIssued time.Time // zero means now
 }
 
 // Requests returns r for each of a set of roles. The tenants go to the roles that have any.

@@ -18,7 +18,7 @@ type CA struct {
 	network network.Network
 }
 
-// New returns a CA whose policies use n; nil: TCP.
+// New returns a CA whose policies use n. If n is nil, they use TCP.
 func New(t testing.TB, n network.Network) *CA {
 	t.Helper()
 	authority, err := ca.New("test")

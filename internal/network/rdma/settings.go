@@ -30,13 +30,13 @@ type Settings struct {
 	Mode   Mode
 	Device Device
 	Memory int64  // the most that the buffers of this process's connections may lock, in bytes
-	PKey   uint16 // the InfiniBand partition; 0: that of TCP's interface
+	PKey   uint16 // the InfiniBand partition; 0 means that of TCP's interface
 }
 
 // Device overrides the choice of a port. The zero value chooses by the route.
 type Device struct {
 	Name   string
-	Port   int // 0: any
+	Port   int // 0 means any
 	GID    int // the index in the port's table, if HasGID
 	HasGID bool
 }

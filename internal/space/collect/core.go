@@ -12,10 +12,10 @@ const (
 	// RetryDelay is the pause after a round that found no room. The segments that the last root
 	// has retired are usually deleted by then.
 	RetryDelay = 100 * time.Millisecond
-	// briefWait is how long a collection waits for room: as long as the leader's figures may lag.
+	// briefWait is how long a collection waits for room: as long as the leader's metrics may lag.
 	// It then reports that it is stuck, so that all writers return their unused space.
 	briefWait = 3 * time.Second
-	// longWait replaces it while no write waits and a caller does, who would get an error.
+	// longWait replaces it while no write waits but a caller does, which would get an error.
 	longWait = 10 * time.Second
 	// idleShare is the part of the headroom that an unsealed segment may leave unused while space is
 	// short. It is the part that the leader keeps for the volumes that do not pay for the shortage.
@@ -76,8 +76,8 @@ func (c *Core) Begin(background bool) {
 // Level returns how scarce space is, by the leader's last answer.
 func (c *Core) Level() backpressure.Level {
 	level := c.answer.Level()
-	unheard := c.stuck || !c.run.background // The leader knows of neither the garbage nor the caller.
-	if level == backpressure.Short && unheard {
+	unreported := c.stuck || !c.run.background // The leader knows of neither the garbage nor the caller.
+	if level == backpressure.Short && unreported {
 		return backpressure.Urgent
 	}
 	return level
@@ -205,8 +205,8 @@ func (c *Core) Finished(now time.Time, r *Round, o Outcome) (again bool) {
 		}
 		return true
 	}
-	nobodyWaits := r == nil && c.run.background && c.Level() != backpressure.Urgent || r != nil && r.kind == repack
-	if errs.KindOf(o.Err) != errs.NoSpace || nobodyWaits {
+	hasNoWaiter := r == nil && c.run.background && c.Level() != backpressure.Urgent || r != nil && r.kind == repack
+	if errs.KindOf(o.Err) != errs.NoSpace || hasNoWaiter {
 		return false
 	}
 	if r != nil {

@@ -7,12 +7,12 @@ const (
 	firstRate = 64 << 20
 	// roundOverhead is what a round takes besides its relocations.
 	roundOverhead = 50 * time.Millisecond
-	// measurable is the least that a round must move for its rate to count, in bytes.
+	// measurable is the minimum that a round must move for its rate to count, in bytes.
 	measurable = 1 << 20
-	// The limit never falls below leastShare of what the collector frees, or below leastLimit
+	// The limit never falls below minShare of what the collector frees, or below minLimit
 	// bytes a second.
-	leastShare = 0.1
-	leastLimit = 1 << 20
+	minShare = 0.1
+	minLimit = 1 << 20
 )
 
 // Pace computes how fast a volume may be written while its collector frees space. The zero value is ready.
@@ -50,6 +50,6 @@ func (p *Pace) Limit(live, gain, room, headroom int64) int64 {
 		rate = p.moved / p.seconds
 	}
 	freed := float64(gain) / (roundOverhead.Seconds() + float64(live)/rate)
-	share := max(float64(room)/float64(headroom-room), leastShare)
-	return int64(min(max(freed*share*p.payload/p.stored, leastLimit), 1<<50))
+	share := max(float64(room)/float64(headroom-room), minShare)
+	return int64(min(max(freed*share*p.payload/p.stored, minLimit), 1<<50))
 }

@@ -18,11 +18,11 @@ const (
 	// headroomShare is the part of the headroom that a round may move without any room. Those
 	// copies take at most an eighth of the headroom, which is a seventh of the collectors' reserve.
 	headroomShare = 8 * roomShare
-	// blindRoundBytes replaces the shares if the leader predates reports, and writes wait.
-	blindRoundBytes = 16 << 20
+	// fallbackRoundBytes replaces the shares if the leader predates reports, and writes wait.
+	fallbackRoundBytes = 16 << 20
 	// maxCompacted bounds the segments that one compaction frees, and so the size of its Raft entry.
 	maxCompacted = 256
-	// MaxUnreadable bounds the victims that may fail in one round. If more do, the fault is not theirs.
+	// MaxUnreadable bounds the victims that may fail in one round. If more do, the cause lies elsewhere.
 	MaxUnreadable = 8
 )
 
@@ -63,7 +63,7 @@ func (c *Core) roundBytes() int64 {
 	case c.answer.Headroom > 0:
 		return min(max(c.answer.Room/roomShare, c.answer.Headroom/headroomShare), RoundBytes)
 	case c.Level() == backpressure.Urgent:
-		return blindRoundBytes
+		return fallbackRoundBytes
 	}
 	return RoundBytes
 }
@@ -176,7 +176,7 @@ func (c *Core) planEvacuation(now time.Time, u *Usage) Round {
 }
 
 // addingLevel returns the level of a round that frees nothing. A cell that fills up is no reason to
-// hurry it.
+// speed it up.
 func (c *Core) addingLevel() backpressure.Level {
 	if c.Level() == backpressure.Filling {
 		return backpressure.Ample

@@ -93,8 +93,8 @@ type Activity struct {
 	WideRate int64
 }
 
-// mostPace bounds a round's rate as a multiple of Activity.WideRate, for rounds that free little.
-const mostPace = 2
+// maxPace bounds a round's rate as a multiple of Activity.WideRate, for rounds that free little.
+const maxPace = 2
 
 // Rate returns how many bytes a second the round may move now, or 0 if there is no limit. Wide
 // writes can outrun any fixed rate, so beside them a round frees space as fast as they take it.
@@ -104,12 +104,12 @@ func (r *Round) Rate(a Activity) int64 {
 	}
 	var pace float64
 	if r.gain > 0 {
-		pace = min(float64(r.live)/float64(r.gain), mostPace)
+		pace = min(float64(r.live)/float64(r.gain), maxPace)
 	}
-	return max(r.leastRate(a), int64(pace*float64(a.WideRate)))
+	return max(r.minRate(a), int64(pace*float64(a.WideRate)))
 }
 
-func (r *Round) leastRate(a Activity) int64 {
+func (r *Round) minRate(a Activity) int64 {
 	switch {
 	case r.Level >= backpressure.Filling:
 		return idleRate
@@ -128,7 +128,7 @@ func (r *Round) leastRate(a Activity) int64 {
 const maxPasses = 3
 
 // pass tries once each segment that existed when it began. So every collection ends, and none
-// needs to judge whether its rounds were useful. The zero value offers no segment.
+// needs to decide whether its rounds were useful. The zero value offers no segment.
 type pass struct {
 	number  int
 	newest  layout.SegmentID
@@ -153,7 +153,7 @@ type attempt struct {
 	compact bool
 }
 
-// mark records whether a round's segments have had their try.
+// mark records whether a round's segments have been tried.
 func (c *Core) mark(r *Round, tried bool) {
 	for _, id := range slices.Concat(IDs(r.Victims), r.Dead, r.MapSegments) {
 		if id <= c.run.pass.newest {

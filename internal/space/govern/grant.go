@@ -28,7 +28,7 @@ type Grant struct {
 	emergency bool  // data may use the emergency reserve
 	index     bool  // the data is the index of a file system
 	fullK     uint8 // the k that the servers allow once those that are down have returned
-	// lastResort lets relocations go below backpressure.RebuildFloor. That is for a collector which was last told that
+	// lastResort lets relocations go below backpressure.RebuildFloor. That is for a collector which last learned that
 	// it has no room, because only then does it choose victims that give back what they take (I3 of package backpressure).
 	lastResort bool
 }
@@ -49,7 +49,7 @@ func (c *Core) Grant(now time.Time, all *Limits) Grant {
 		if (l.binding && !v.Index || pays) && free < g.Bytes {
 			g.Bytes, g.LimitedBy = free, l
 		}
-		least := l.leastShard(v.Geometry)
+		least := l.minShard(v.Geometry)
 		g.Least = min(g.Least, least)
 		g.Data = min(g.Data, max(backpressure.WholeBlocks(free/segmentShare/int64(v.Geometry.Shards())), least))
 		g.Ahead = min(g.Ahead, 2*free/segmentShare) // an open segment and a spare
@@ -57,7 +57,7 @@ func (c *Core) Grant(now time.Time, all *Limits) Grant {
 			c.scope(l.Scope).shortAt = now
 		}
 	}
-	// Only the leader keeps a release to its part, so its figures must already show the devices full.
+	// Only the leader keeps a release to its part, so its metrics must already show the devices full.
 	g.emergency = v.Release != Unreleased && tier.Free < tier.reserve+tier.Headroom
 	g.AwaitsGarbage = reported && tier.Free < tier.Headroom && tier.freesSegment(v.Geometry)
 	g.Ample = all.Tightest().Level() == backpressure.Ample
@@ -70,11 +70,11 @@ type Attempt struct {
 	LeastK uint8
 	// AnyServer also uses the servers that the writer would rather avoid, if that is necessary.
 	AnyServer bool
-	// Hopeful ignores the leader's figures, which may be a heartbeat old. The chunk servers decide.
+	// Hopeful ignores the leader's metrics, which may be a heartbeat old. The chunk servers decide.
 	Hopeful bool
 }
 
-// Attempts returns the ways to place a segment for a purpose, the most modest first. availableK is
+// Attempts returns the ways to place a segment for a purpose, the most conservative first. availableK is
 // the k that the servers allow which are up, and which the writer does not avoid.
 func (g *Grant) Attempts(purpose layout.Purpose, availableK uint8) []Attempt {
 	list := []Attempt{{Floor: backpressure.DataFloor, LeastK: availableK}}
@@ -105,7 +105,7 @@ func (g *Grant) Attempts(purpose layout.Purpose, availableK uint8) []Attempt {
 }
 
 // Enforced returns the purpose for which the chunk servers create the shards that an attempt has
-// placed with k data shards. They apply I1 of package backpressure even if the leader's figures are wrong.
+// placed with k data shards. They apply I1 of package backpressure even if the leader's metrics are wrong.
 func (g *Grant) Enforced(purpose layout.Purpose, a Attempt, k uint8) layout.Purpose {
 	if k < g.fullK {
 		purpose = min(purpose, backpressure.RebuildFloor.Purpose)

@@ -7,7 +7,7 @@ import (
 
 const (
 	// headroomShare is the part of a tier that collectors try to keep free for data. Any more
-	// would come out of the garbage, and less garbage makes collecting it dearer.
+	// would come out of the garbage, and less garbage makes collecting it more expensive.
 	headroomShare = 25
 	// payerShare says which volumes pay for a shortage: those that can reclaim at least this part
 	// of what any can. They also leave this part of the headroom to the others.
@@ -98,7 +98,7 @@ type Limit struct {
 func (l *Limit) Level() backpressure.Level { return backpressure.LevelOf(l.Room, l.Headroom) }
 
 // Refuses reports whether the limit leaves no room for a segment.
-func (l *Limit) Refuses(g layout.Geometry) bool { return l.Free < l.leastSegment(g) }
+func (l *Limit) Refuses(g layout.Geometry) bool { return l.Free < l.minSegment(g) }
 
 // FirstReleaseSpent reports whether half of the first release is gone. The limit must be that of
 // a volume with FirstRelease.
@@ -107,7 +107,7 @@ func (l *Limit) FirstReleaseSpent() bool { return l.Free < FirstRelease.of(l.res
 // freesSegment reports whether deletions and collectors are about to bring room for a segment.
 func (l *Limit) freesSegment(g layout.Geometry) bool {
 	expected := l.soon + l.Pool.Reclaimable
-	return expected > l.Free && expected >= l.leastSegment(g)
+	return expected > l.Free && expected >= l.minSegment(g)
 }
 
 // pays reports whether a volume that can reclaim so much must do so now.
@@ -115,15 +115,15 @@ func (l *Limit) pays(reclaimable int64) bool {
 	return l.Level() == backpressure.Short && reclaimable > 0 && reclaimable*payerShare >= l.Pool.Largest
 }
 
-// leastShard returns the length below which shards are not shortened. It is their length at the
+// minShard returns the length below which shards are not shortened. It is their length at the
 // room where payers are refused.
-func (l *Limit) leastShard(g layout.Geometry) layout.ShardOffset {
+func (l *Limit) minShard(g layout.Geometry) layout.ShardOffset {
 	length := l.Headroom / payerShare / segmentShare / int64(g.Shards())
 	return backpressure.WholeBlocks(min(max(length, shortestShard), layout.FirstShardLength))
 }
 
-func (l *Limit) leastSegment(g layout.Geometry) int64 {
-	return int64(l.leastShard(g)) * int64(g.Shards())
+func (l *Limit) minSegment(g layout.Geometry) int64 {
+	return int64(l.minShard(g)) * int64(g.Shards())
 }
 
 // Quota is the stored quota of a tenant, in bytes with parity.

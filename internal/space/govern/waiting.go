@@ -10,15 +10,15 @@ const (
 	// answerWithin is how long a shortage waits for the writers' reports: two of their intervals.
 	// Clients of the first release send none.
 	answerWithin = 2 * ReportAge
-	// settleFor is how long the figures of free space may lag: a heartbeat and a survey, of a
+	// settleFor is how long the free space metrics may lag: a heartbeat and a survey, of a
 	// second each, and a margin.
 	settleFor = 2500 * time.Millisecond
 	// sweptWithin is how long a server that has returned takes to delete the shards that were
 	// freed without it.
 	sweptWithin = 20 * time.Second
-	// silentAfter is the age of a report from which no writer waits for the next one. It is the
+	// unresponsiveAfter is the age of a report from which no writer waits for the next one. It is the
 	// longest delay of a collector after a failure.
-	silentAfter = time.Minute
+	unresponsiveAfter = time.Minute
 	// remindAfter keeps the leader from waking a collector more often than it looks at the cell.
 	remindAfter = time.Second
 )
@@ -46,7 +46,7 @@ func (all *Limits) fitsOnReturn(stored int64) bool {
 	if l.Scope.Tenant == "" {
 		spare = usable(size) - (stored - l.Pool.Garbage) - (l.Pool.Reserved - all.Volume.Unused)
 	}
-	return all.Tier.Down > 0 && spare >= l.leastSegment(all.Volume.Geometry)
+	return all.Tier.Down > 0 && spare >= l.minSegment(all.Volume.Geometry)
 }
 
 // Exhausted reports whether a volume would be refused a segment, and neither collectors nor the return of servers
@@ -60,7 +60,7 @@ func (c *Core) Exhausted(now time.Time, all *Limits, stored func(Scope) int64) b
 	return !l.freesSegment(g) && !all.fitsOnReturn(stored(l.Scope))
 }
 
-// KeepsWaiting has the last word on a stuck writer for which nothing is being freed. stored and
+// KeepsWaiting makes the final decision for a stuck writer for which nothing is being freed. stored and
 // writers describe the scope that refuses it. It waits for servers whose return will bring room, and
 // for writers that may have garbage or unused space which no report shows yet. The caller must wake
 // the collector of remind unless that is 0. After that it waits for settleFor, once: until it has a
@@ -72,7 +72,7 @@ func (c *Core) KeepsWaiting(now time.Time, all *Limits, stored int64, writers []
 	s := c.scope(all.Refusing().Scope)
 	for _, w := range writers {
 		r, reported := c.Last(w.Volume, w.Epoch)
-		outdated := reported && now.Sub(r.At) < silentAfter && (r.Unmeasured || r.Stamp != w.Stamp)
+		outdated := reported && now.Sub(r.At) < unresponsiveAfter && (r.Unmeasured || r.Stamp != w.Stamp)
 		if outdated && now.Sub(r.At) >= remindAfter {
 			return true, w.Volume
 		}

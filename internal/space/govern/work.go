@@ -49,7 +49,7 @@ func (c *Core) SawWork(now time.Time, tier layout.Tier, p Progress) {
 	case w.left == 0: // The work is new, and may be held up from the start.
 		*w = workState{left: p.Left, until: now.Add(answerWithin)}
 	case p.Left < w.left:
-		*w = workState{left: p.Left, until: now.Add(silentAfter)}
+		*w = workState{left: p.Left, until: now.Add(unresponsiveAfter)}
 	}
 	if p.NeedsGarbage {
 		c.scope(Scope{Tier: tier}).shortAt = now

@@ -27,7 +27,7 @@ type inlineBackend interface {
 
 // inline is the state of SubmitInline. All but backend is guarded by Queue.mu.
 type inline struct {
-	backend inlineBackend // nil: callers never submit
+	backend inlineBackend // nil means callers never submit
 
 	calls    int       // of SubmitInline, since the last tick or since counting began
 	counting time.Time // when counting began; in the future during a stallPause

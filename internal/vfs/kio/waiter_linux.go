@@ -17,7 +17,7 @@ const waiterDepth = 64
 // own has come, and then passes the role on. A lone transfer thus involves no other goroutine.
 type Waiter struct {
 	once    sync.Once   // sets the fields up to the blank line
-	context *aioContext // nil: the kernel refused one
+	context *aioContext // nil means the kernel refused one
 	collect func(fd uintptr) bool
 
 	room  [waiterDepth]ioEvent // only the reaper uses room and found

@@ -2,18 +2,18 @@ package memfs
 
 import "syscall"
 
-// trick is a silent media fault that affects a file's next write.
-type trick struct {
-	kind trickKind
-	off  int64 // with trickMisdirect: where the bytes go
+// mediaFault is a silent media fault that affects a file's next write.
+type mediaFault struct {
+	kind faultKind
+	off  int64 // with faultMisdirect: where the bytes go
 }
 
-type trickKind uint8
+type faultKind uint8
 
 const (
-	trickNone trickKind = iota
-	trickLose
-	trickMisdirect
+	faultNone faultKind = iota
+	faultLose
+	faultMisdirect
 )
 
 // FlipBit flips one bit (0 to 7) of the byte at off, to model media corruption. It affects both the current
@@ -34,7 +34,7 @@ func (m *FS) FlipBit(path string, off int64, bit uint) error {
 // storing a byte; the file still grows, with zeros.
 func (m *FS) LoseNextWrite(path string) error {
 	return m.onFile("lose", path, func(n *node) error {
-		n.trick = trick{kind: trickLose}
+		n.mediaFault = mediaFault{kind: faultLose}
 		return nil
 	})
 }
@@ -43,7 +43,7 @@ func (m *FS) LoseNextWrite(path string) error {
 // keeps its old content.
 func (m *FS) MisdirectNextWrite(path string, off int64) error {
 	return m.onFile("misdirect", path, func(n *node) error {
-		n.trick = trick{kind: trickMisdirect, off: off}
+		n.mediaFault = mediaFault{kind: faultMisdirect, off: off}
 		return checkRange(off, 0)
 	})
 }
@@ -60,16 +60,16 @@ func (m *FS) onFile(op, path string, do func(n *node) error) error {
 
 // write stores p at off, or applies the pending fault. It retains p.
 func (n *node) write(p []byte, off int64) {
-	t := n.trick
-	n.trick = trick{}
-	if t.kind == trickNone {
+	t := n.mediaFault
+	n.mediaFault = mediaFault{}
+	if t.kind == faultNone {
 		n.data.log(change{kind: changeWrite, off: off, n: int64(len(p)), data: p})
 		return
 	}
 	old := make([]byte, len(p))
 	_, _ = n.data.read(old, off) // io.EOF: the rest is zeros
 	n.data.log(change{kind: changeWrite, off: off, n: int64(len(p)), data: old})
-	if t.kind == trickMisdirect {
+	if t.kind == faultMisdirect {
 		n.data.log(change{kind: changeWrite, off: t.off, n: int64(len(p)), data: p})
 	}
 }
@@ -85,17 +85,17 @@ func (c *content) flip(off int64, mask byte) {
 	i, at := off/pageSize, off%pageSize
 	old, changed := c.undo[i]
 	if changed && old != nil && off < c.synced {
-		rotten := *old
-		rotten[at] ^= mask
-		c.undo[i] = &rotten
+		corrupted := *old
+		corrupted[at] ^= mask
+		c.undo[i] = &corrupted
 	}
-	rotten := new(page)
+	corrupted := new(page)
 	if p := c.pages[i]; p != nil {
-		*rotten = *p
+		*corrupted = *p
 	}
-	rotten[at] ^= mask
+	corrupted[at] ^= mask
 	if c.pages == nil {
 		c.pages = map[int64]*page{}
 	}
-	c.pages[i] = rotten
+	c.pages[i] = corrupted
 }

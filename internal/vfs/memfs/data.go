@@ -200,9 +200,9 @@ func (c *content) settle() {
 	c.undo, c.pending, c.synced = nil, nil, c.size
 }
 
-// forsake models a failed sync on Linux. The dirty pages are marked clean. They can still be read, but no later
+// failSync models a failed sync on Linux. The dirty pages are marked clean. They can still be read, but no later
 // sync writes them unless they change again, and a power cut loses them.
-func (c *content) forsake() {
+func (c *content) failSync() {
 	if c.stale == nil {
 		c.stale = map[int64]*page{}
 	}

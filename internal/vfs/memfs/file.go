@@ -132,7 +132,7 @@ func (f *file) Sync() error {
 // FailSync applies the effect of a failed sync to the unsynced content. vfs.Fault calls it.
 func (f *file) FailSync() {
 	_ = f.at("sync", func(c *content) error {
-		c.forsake()
+		c.failSync()
 		return nil
 	})
 }

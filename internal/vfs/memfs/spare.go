@@ -9,12 +9,12 @@ import (
 // therefore reuse their memory. One buffer is enough for a log that syncs after each write.
 
 const (
-	mostSpare = 8       // buffers
-	longSpare = 1 << 20 // bytes; a longer one is not kept
+	maxSpares     = 8       // buffers
+	maxSpareBytes = 1 << 20 // bytes; a longer one is not kept
 )
 
 // longZeros stands in for the zeros that every store fills its log with. It is too long to become a spare.
-var longZeros [longSpare + 1]byte
+var longZeros [maxSpareBytes + 1]byte
 
 // copyOf returns a read-only copy of p, in a spare buffer if one is long enough.
 func (m *FS) copyOf(p []byte) []byte {
@@ -33,7 +33,7 @@ func (m *FS) copyOf(p []byte) []byte {
 // reuse recycles the buffers of changes that were synced.
 func (m *FS) reuse(changes []change) {
 	for _, ch := range changes {
-		if n := cap(ch.data); n > 0 && n <= longSpare && len(m.spare) < mostSpare {
+		if n := cap(ch.data); n > 0 && n <= maxSpareBytes && len(m.spare) < maxSpares {
 			m.spare = append(m.spare, ch.data)
 		}
 	}

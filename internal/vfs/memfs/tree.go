@@ -8,13 +8,13 @@ import (
 
 // node is a file or a directory of an FS. FS.mu guards it.
 type node struct {
-	isDir   bool
-	entries map[string]*node // a directory's current entries
-	synced  map[string]*node // a directory's durable entries: the worst case after a power cut
-	data    content          // of a file
-	trick   trick            // of a file: what happens to its next write
-	links   int              // its current number of names
-	opens   int              // open handles
+	isDir      bool
+	entries    map[string]*node // a directory's current entries
+	synced     map[string]*node // a directory's durable entries: the worst case after a power cut
+	data       content          // of a file
+	mediaFault mediaFault       // of a file: what happens to its next write
+	links      int              // its current number of names
+	opens      int              // open handles
 }
 
 func newDir() *node {

@@ -33,7 +33,7 @@ type Cache struct {
 	lock        vfs.Lock
 	data, index vfs.File
 	buffers     bufferPool
-	turns       turns
+	limiter     limiter
 
 	fills   chan *Fill
 	writers sync.WaitGroup

@@ -60,11 +60,11 @@ func (c *Cache) locate(snapshot uint64, s Span, now time.Time, force bool) (i in
 
 // Read copies s to dst for a reader of some class, and reports whether it could. If not, dst is unchanged.
 func (c *Cache) Read(ctx context.Context, class string, s Span, dst []byte) bool {
-	permit, err := c.turns.take(ctx, flow{s.Cell, class}, s.Len()) // Readers share the cache's drive fairly.
+	permit, err := c.limiter.take(ctx, flow{s.Cell, class}, s.Len()) // Readers share the cache's drive fairly.
 	if err != nil {
 		return false
 	}
-	defer c.turns.release(permit)
+	defer c.limiter.release(permit)
 	c.mu.Lock()
 	i, ok := c.byKey[s.Key]
 	cached := ok && c.slots[i].valid&s.touched() == s.touched()

@@ -72,7 +72,7 @@ type Source int
 
 // The states of a source.
 const (
-	Absent Source = iota // it has no archives that matter, and that is no news
+	Absent Source = iota // it has no archives that matter, and that is expected
 	Active
 	Dormant // all its versions are evicted or removed
 	Removed

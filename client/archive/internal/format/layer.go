@@ -106,7 +106,7 @@ func HashBlock(p []byte) Hash {
 // Source says where the content of a block is stored.
 type Source struct {
 	Hash   Hash
-	Layer  int   // counted from 1; 0: no layer lists the block
+	Layer  int   // counted from 1; 0 means no layer lists the block
 	Offset int64 // in the decoded layer
 }
 

@@ -32,8 +32,8 @@ type Chunk struct {
 type Layer struct {
 	Ref
 	Entries int     `json:"entries"`
-	Bytes   int64   `json:"bytes,omitempty"`  // of the object; 0: not recorded
-	Frames  []int32 `json:"frames,omitempty"` // their stored lengths; nil: the layer is stored as it is
+	Bytes   int64   `json:"bytes,omitempty"`  // of the object; 0 means not recorded
+	Frames  []int32 `json:"frames,omitempty"` // their stored lengths; nil means the layer is stored as it is
 	Key     string  `json:"-"`                // that of its image
 }
 

@@ -42,7 +42,7 @@ func Follow(archives []Archive, lists map[string]List) []Fate {
 	of, volumes := group(archives, entries)
 	claims := map[string][]*volume{}
 	for _, v := range volumes {
-		if l, ok := lists[v.cell]; ok && !l.At.Before(v.createdAt) { // a later archive knows better
+		if l, ok := lists[v.cell]; ok && !l.At.Before(v.createdAt) { // a later archive overrides the list
 			v.lookUp(entries[v.cell])
 		}
 		claims[v.Name] = append(claims[v.Name], v)

@@ -18,20 +18,20 @@ import (
 	"strake/internal/pb/standbypb"
 )
 
-// reading is a job's look at its store.
-type reading struct {
+// storeScan is what a job has read from its store.
+type storeScan struct {
 	store  prefix.Prefix
 	cached map[string]versions.Archive
 
-	archives []versions.Archive // one for each stored name
-	lasting  []versions.Archive // the summaries for the next job
-	hasNews  bool               // some of those were not cached
-	faults   []error            // that concern single archives
+	archives    []versions.Archive // one for each stored name
+	cacheable   []versions.Archive // the summaries for the next job
+	hasUncached bool               // some of those were not cached
+	faults      []error            // that concern single archives
 }
 
-// read returns what the store has for the job's name, and the faults that leave the rest worth following.
+// read returns what the store has for the job's name, and the faults that affect only a part of it.
 func (j *job) read(ctx context.Context) (_ follow.Store, faults []error, _ error) {
-	r := &reading{store: j.store, cached: decodeCache(j.order.Cache)}
+	r := &storeScan{store: j.store, cached: decodeCache(j.order.Cache)}
 	lists, err := j.store.Lists(ctx, j.name.Tenant)
 	if err != nil && !repo.IsUnreadable(err) {
 		return follow.Store{}, nil, err
@@ -49,13 +49,13 @@ func (j *job) read(ctx context.Context) (_ follow.Store, faults []error, _ error
 		return follow.Store{}, nil, errs.Wrap(err, "list the archives of %s", j.name)
 	}
 	j.archives = r.archives
-	if r.hasNews {
-		j.report.Cache = encodeCache(r.lasting)
+	if r.hasUncached {
+		j.report.Cache = encodeCache(r.cacheable)
 	}
 	return follow.NewStore(directories, r.archives, lists, catalog), r.faults, nil
 }
 
-func (r *reading) addDirectory(ctx context.Context, n layout.VolumeName, catalog versions.Catalog) error {
+func (r *storeScan) addDirectory(ctx context.Context, n layout.VolumeName, catalog versions.Catalog) error {
 	roots, err := r.store.Repo(n).Roots(ctx)
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func (r *reading) addDirectory(ctx context.Context, n layout.VolumeName, catalog
 			}
 		}
 		if isLocked := record.Manifest != nil && record.Manifest.Encrypted != nil; record.Err == nil && !isLocked {
-			r.lasting, r.hasNews = append(r.lasting, a), r.hasNews || !isCached(root)
+			r.cacheable, r.hasUncached = append(r.cacheable, a), r.hasUncached || !isCached(root)
 		}
 		if a.Kind != "" {
 			byName[a.Stored] = a
@@ -97,7 +97,7 @@ func (r *reading) addDirectory(ctx context.Context, n layout.VolumeName, catalog
 }
 
 // checkLosses adds a fault if a directory has lost its newest manifest, or all of them.
-func (r *reading) checkLosses(ctx context.Context, n layout.VolumeName, catalog versions.Catalog, roots []repo.Root) error {
+func (r *storeScan) checkLosses(ctx context.Context, n layout.VolumeName, catalog versions.Catalog, roots []repo.Root) error {
 	isLost, err := r.store.HasLost(ctx, n, catalog, roots)
 	if isLost {
 		err = prefix.LostError(n.String() + "@" + catalog.Last.Name)
@@ -111,7 +111,7 @@ func (r *reading) checkLosses(ctx context.Context, n layout.VolumeName, catalog 
 	return err
 }
 
-func (r *reading) summarize(ctx context.Context, n layout.VolumeName, root repo.Root, record repo.Record) (versions.Archive, error) {
+func (r *storeScan) summarize(ctx context.Context, n layout.VolumeName, root repo.Root, record repo.Record) (versions.Archive, error) {
 	if record.Manifest == nil {
 		return versions.Archive{Root: root.ID, Dir: n.Volume}, nil
 	}

@@ -21,7 +21,7 @@ import (
 // else happens on the caller's goroutine, in order of offsets.
 type Builder struct {
 	Repo     repo.Repo
-	Draft    *repo.Draft // nil: nothing is uploaded
+	Draft    *repo.Draft // nil means nothing is uploaded
 	Volume   filetree.Volume
 	Cell     string
 	Base     format.Image

@@ -19,8 +19,8 @@ type Reader struct {
 	Image format.Image
 
 	mu      sync.Mutex      // held during I/O; it guards the index of the last chunk that was read
-	page    *format.Page    // nil: none
-	overlay *format.Overlay // nil: none
+	page    *format.Page    // nil means none
+	overlay *format.Overlay // nil means none
 	chunk   int64
 }
 

@@ -136,11 +136,11 @@ func (r *resolver) claimOf(v *Version) claim {
 
 // compete makes a version the holder of its name, unless another has a better claim (V1).
 func (r *resolver) compete(v *Version) {
-	rival, strength := r.holders[v.Source], r.claimOf(v)
+	incumbent, strength := r.holders[v.Source], r.claimOf(v)
 	if strength == lostIt {
 		return
 	}
-	if rival == nil || cmp.Or(cmp.Compare(strength, r.claimOf(rival)), compareCreation(v, rival)) > 0 {
+	if incumbent == nil || cmp.Or(cmp.Compare(strength, r.claimOf(incumbent)), compareCreation(v, incumbent)) > 0 {
 		r.holders[v.Source] = v
 	}
 }

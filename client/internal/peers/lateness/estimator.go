@@ -121,7 +121,7 @@ func (e *Estimator) Answered(r Request, reply Reply, now time.Time) {
 	// would excuse the next. A large one counts, because it may be the only sign that the client's own link is slow.
 	isSample := r.Bytes >= Large || r.SentAt.After(d.abandonedAt)
 	if isSample && now.Sub(r.SentAt) >= MinLate {
-		e.judgeReply(r, reply, now)
+		e.scoreReply(r, reply, now)
 	}
 	p := &g.peers[s.slot]
 	if isSample && (r.Bytes >= Large || r.SentAt.After(d.hold.at)) { // Nor does one that met a hold excuse the peers.
@@ -137,8 +137,8 @@ func (e *Estimator) Answered(r Request, reply Reply, now time.Time) {
 	}
 }
 
-// judgeReply charges a device for a slow reply, or clears it after a timely one.
-func (e *Estimator) judgeReply(r Request, reply Reply, now time.Time) {
+// scoreReply charges a device for a slow reply, or clears it after a timely one.
+func (e *Estimator) scoreReply(r Request, reply Reply, now time.Time) {
 	start, limit := e.Clock(r)
 	start = later(start, r.SentAt.Add(reply.Queued))
 	switch d, served := e.deviceOf(r), now.Sub(start); {
@@ -161,7 +161,7 @@ func (e *Estimator) slowAtDrive(r Request, atDrive time.Duration, now time.Time)
 	return known && atDrive >= max(inAll, factor*atTheirDrives)
 }
 
-// Failed records an error or a refusal, whose latency says nothing.
+// Failed records an error or a refusal, whose latency is not a useful sample.
 func (e *Estimator) Failed(r Request) { e.deviceOf(r).ended() }
 
 // Expired records that a read's deadline has passed. Until the device answers, later reads continue

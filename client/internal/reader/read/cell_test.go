@@ -185,7 +185,7 @@ type shell struct {
 	bytes    map[*Request][]byte // of good degraded requests
 	todo     []func() []Action   // decodes and refreshes under way
 	late     bool                // say of some requests that they are late
-	spoil    func(r *Request)    // runs after a good reply; nil: nothing does
+	spoil    func(r *Request)    // runs after a good reply; may be nil
 	evidence []Action
 	lates    int
 	sent     int

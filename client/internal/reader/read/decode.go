@@ -59,7 +59,7 @@ func (o *Op) decoded(g *group, err error) {
 	g.owner.groups--
 	if g.owner.groups == 0 {
 		o.left--
-		o.pay(g.owner)
+		o.deliverLoans(g.owner)
 	}
 }
 
@@ -73,9 +73,9 @@ func (o *Op) decodeFailed(g *group, err error) {
 	case loan.differs:
 		o.reportBlock(loan.from, loan.offset, err)
 	}
-	if g.good&(g.lent|g.bare) != 0 {
-		o.doubt(g)
+	if g.good&(g.lent|g.headerless) != 0 {
+		o.retryWithHeaders(g)
 		return
 	}
-	o.giveUp(errs.As(err, errs.Corrupt, "read segment %d at %d", first.segment, first.offset))
+	o.failRead(errs.As(err, errs.Corrupt, "read segment %d at %d", first.segment, first.offset))
 }

@@ -40,7 +40,7 @@ func (o *Op) addDispute(d *dispute, by *Request) {
 	}
 	o.disputes = nil
 	o.do(d.note(WrongMap))
-	o.giveUp(errs.New(errs.Corrupt, "", "%v", d).WithHint("the stored data may be intact: keep the volume, open it again, and report this error as a bug"))
+	o.failRead(errs.New(errs.Corrupt, "", "%v", d).WithHint("the stored data may be intact: keep the volume, open it again, and report this error as a bug"))
 }
 
 // settleDisputes runs when the read ends.

@@ -40,11 +40,11 @@ type group struct {
 	kind  errs.Kind   // Deadline if a shard only ran out of time, else Unavailable if one may recover, else Corrupt
 	mixed bool        // a participant failed in some blocks, not in all
 
-	loans   []loan       // from shards that direct requests read
-	lent    layout.Mask  // the subset of asked whose loans are still valid
-	bare    layout.Mask  // participants that sent valid units without a header
-	proud   bool         // the group no longer borrows, and requests headers from every participant
-	doubted []doubtedRun // loans from which a decode failed
+	loans           []loan       // from shards that direct requests read
+	lent            layout.Mask  // the subset of asked whose loans are still valid
+	headerless      layout.Mask  // participants that sent valid units without a header
+	headersRequired bool         // the group no longer borrows, and requests headers from every participant
+	suspectRuns     []suspectRun // loans from which a decode failed
 
 	peers    [layout.MaxShards]*Request
 	versions []version        // the stripes that valid units belong to; only one unless a shard is stale
@@ -108,7 +108,7 @@ func (o *Op) split(r *Request, runs []run, err error) {
 		if g == nil || g.runs[0].shape.Data != p.shape.Data || headers+size > frame.MaxMeta {
 			g = o.newGroup(r, p)
 			if err != nil {
-				g.blame(r.Shard, err)
+				g.recordFailure(r.Shard, err)
 			}
 			headers = 4
 		}
@@ -117,7 +117,7 @@ func (o *Op) split(r *Request, runs []run, err error) {
 	}
 	r.groups = len(o.groups) - first
 	for i := first; i < len(o.groups) && !o.over; i++ {
-		o.recruit(o.groups[i])
+		o.requestUnits(o.groups[i])
 	}
 }
 
@@ -146,14 +146,14 @@ func (o *Op) scatter(g *group, parts []run) {
 	first := len(o.groups)
 	for _, p := range parts {
 		one := o.newGroup(g.owner, p)
-		one.proud, one.doubted = g.proud, g.doubted
+		one.headersRequired, one.suspectRuns = g.headersRequired, g.suspectRuns
 		one.runs = append(one.runs, p)
 		if g.owner.state == failed {
 			one.why, one.kind = append(one.why, g.why[0]), g.kind
 		}
 	}
 	for i := first; i < first+len(parts) && !o.over; i++ {
-		o.recruit(o.groups[i])
+		o.requestUnits(o.groups[i])
 	}
 }
 
@@ -174,15 +174,15 @@ func headerLen(p *run) int {
 	return (&stripe.Header{}).EncodedLen() + 16*blocks + 4*participants*unit + blocksum.EncodedLen(p.length/layout.BlockSize)
 }
 
-// recruit asks as many more participants as the group needs. It prefers shards that direct requests already read, then
+// requestUnits asks as many more participants as the group needs. It prefers shards that direct requests already read, then
 // other data shards. Shards on busy servers come last.
-func (o *Op) recruit(g *group) {
+func (o *Op) requestUnits(g *group) {
 	r := &g.runs[0]
-	bad := o.know(r.segment).bad
+	bad := o.segmentState(r.segment).bad
 	free := r.geometry.Participants(r.shape).Without(r.shard) &^ g.asked &^ bad
 	o.borrow(g, free)
 	free &^= g.lent
-	for g.wants() > 0 || !g.vouched() {
+	for g.wants() > 0 || !g.hasHeaderSource() {
 		s, ok := free.Nth(0)
 		switch {
 		case ok:
@@ -191,22 +191,22 @@ func (o *Op) recruit(g *group) {
 			}
 			free = free.Without(s)
 		case g.wants() > 0:
-			o.starve(g)
+			o.handleTooFewUnits(g)
 			return
 		default: // ask one of the participants again, this time with headers
 			s, _ = (g.asked &^ g.gone &^ g.lent).Nth(0)
-			g.bare = g.bare.Without(s)
+			g.headerless = g.headerless.Without(s)
 			o.drop(g.peers[s])
 		}
-		o.enlist(g, s, !g.vouched())
+		o.requestUnit(g, s, !g.hasHeaderSource())
 	}
 }
 
-// enlist sends a request to one participant, optionally for its headers too. At least one participant must send
+// requestUnit sends a request to one participant, optionally for its headers too. At least one participant must send
 // headers, because they hold the checksums of the decoded blocks.
-func (o *Op) enlist(g *group, s layout.ShardIndex, headers bool) {
+func (o *Op) requestUnit(g *group, s layout.ShardIndex, headers bool) {
 	r := o.newRequest(g.owner.Segment, g.owner.Geometry, s)
-	r.group, r.Headers = g, g.proud || headers
+	r.group, r.Headers = g, g.headersRequired || headers
 	g.asked = g.asked.With(s)
 	for _, p := range g.runs {
 		r.add(p)
@@ -215,8 +215,8 @@ func (o *Op) enlist(g *group, s layout.ShardIndex, headers bool) {
 	o.ask(r)
 }
 
-// vouched reports whether a participant sends headers or has sent them.
-func (g *group) vouched() bool {
+// hasHeaderSource reports whether a participant sends headers or has sent them.
+func (g *group) hasHeaderSource() bool {
 	for p := g.asked &^ g.gone &^ g.lent; p != 0; p &= p - 1 {
 		s, _ := p.Nth(0)
 		if g.peers[s].Headers {
@@ -226,22 +226,22 @@ func (g *group) vouched() bool {
 	return false
 }
 
-// starve handles a group that has too few participants. If some of them are bad in only some blocks, each block may
+// handleTooFewUnits handles a group that has too few participants. If some of them are bad in only some blocks, each block may
 // still have enough, so the blocks are tried separately. If the group's owner is only late, it may still succeed.
-func (o *Op) starve(g *group) {
+func (o *Op) handleTooFewUnits(g *group) {
 	if parts := g.blocks(); (g.mixed || len(g.versions) > 1) && len(parts) > 1 {
 		o.scatter(g, parts)
 		return
 	}
 	g.state = stuck
-	o.dismiss(g, g.asked)
+	o.cancelPeers(g, g.asked)
 	if g.owner.state == failed {
-		o.giveUp(g.failure(o.know(g.runs[0].segment)))
+		o.failRead(g.failure(o.segmentState(g.runs[0].segment)))
 	}
 }
 
-// dismiss cancels the requests to participants that are no longer needed.
-func (o *Op) dismiss(g *group, set layout.Mask) {
+// cancelPeers cancels the requests to participants that are no longer needed.
+func (o *Op) cancelPeers(g *group, set layout.Mask) {
 	for ; set != 0; set &= set - 1 {
 		s, _ := set.Nth(0)
 		if r := g.peers[s]; r != nil {
@@ -268,8 +268,8 @@ func (g *group) failure(known *segment) error {
 		g.need, r.geometry.Participants(r.shape).Count(), len(why), strings.Join(why, "; "))
 }
 
-// blame records why a shard cannot be used.
-func (g *group) blame(s layout.ShardIndex, err error) {
+// recordFailure records why a shard cannot be used.
+func (g *group) recordFailure(s layout.ShardIndex, err error) {
 	g.kind = worse(g.kind, errs.KindOf(err))
 	g.why = append(g.why, fmt.Sprintf("shard %d %v (%v)", s, errs.KindOf(err), err))
 }
@@ -294,9 +294,9 @@ func (o *Op) spare(g *group, late *Request) {
 		return
 	}
 	r := &g.runs[0]
-	free := r.geometry.Participants(r.shape).Without(r.shard) &^ g.asked &^ o.know(r.segment).bad
+	free := r.geometry.Participants(r.shape).Without(r.shard) &^ g.asked &^ o.segmentState(r.segment).bad
 	if s, ok := free.Nth(0); ok && late.state == asked {
-		o.enlist(g, s, true)
+		o.requestUnit(g, s, true)
 	}
 }
 
@@ -309,40 +309,40 @@ func (o *Op) spareBorrowers(late *Request) {
 	}
 }
 
-// lose continues a group without a participant that failed.
-func (o *Op) lose(g *group, r *Request, err error) {
+// peerFailed continues a group without a participant that failed.
+func (o *Op) peerFailed(g *group, r *Request, err error) {
 	g.gone = g.gone.With(r.Shard)
 	g.mixed = g.mixed || errs.KindOf(err) == errs.Corrupt
-	g.blame(r.Shard, err)
+	g.recordFailure(r.Shard, err)
 	if g.state == collecting {
-		o.recruit(g)
+		o.requestUnits(g)
 	}
 }
 
-// arrive handles a valid unit from a participant. The group is complete when it has enough units, and the participants
+// unitArrived handles a valid unit from a participant. The group is complete when it has enough units, and the participants
 // that sent headers agree on the stripe.
-func (o *Op) arrive(g *group, r *Request, v *Verdict) {
+func (o *Op) unitArrived(g *group, r *Request, v *Verdict) {
 	if g.state != collecting {
 		return
 	}
 	if !r.Headers {
-		g.bare = g.bare.With(r.Shard)
+		g.headerless = g.headerless.With(r.Shard)
 		if len(g.versions) > 0 {
-			o.weigh(g, g.most())
+			o.tryComplete(g, g.majority())
 		}
 		return
 	}
 	at := g.versionOf(v.headers)
 	at.good = at.good.With(r.Shard)
-	o.weigh(g, at)
+	o.tryComplete(g, at)
 }
 
-// weigh completes the group if enough participants agree on a version. Those that lend or sent no header count as
+// tryComplete completes the group if enough participants agree on a version. Those that lend or sent no header count as
 // agreeing, because the decoded result is verified anyway.
-func (o *Op) weigh(g *group, at *version) {
-	good := at.good | g.paid() | g.bare
+func (o *Op) tryComplete(g *group, at *version) {
+	good := at.good | g.deliveredLoans() | g.headerless
 	if good.Count() < g.need {
-		o.recruit(g) // in case the last unit disagrees with the others
+		o.requestUnits(g) // in case the last unit disagrees with the others
 		return
 	}
 	g.state, g.good, g.headers = complete, at.good|firstOf(good&^at.good, g.need-at.good.Count()), at.headers
@@ -350,7 +350,7 @@ func (o *Op) weigh(g *group, at *version) {
 		s, _ := p.Nth(0)
 		o.do(Action{Kind: Report, Segment: g.owner.Segment, Shard: s, Reason: errs.Corrupt, Offset: g.runs[0].offset})
 	}
-	o.dismiss(g, g.asked)
+	o.cancelPeers(g, g.asked)
 	o.advance(g.owner)
 }
 
@@ -377,15 +377,15 @@ func (g *group) versionOf(headers []*stripe.Header) *version {
 	return &g.versions[len(g.versions)-1]
 }
 
-// most is the version that the most participants have.
-func (g *group) most() *version {
-	most := 0
+// majority is the version that the most participants have.
+func (g *group) majority() *version {
+	majority := 0
 	for i := range g.versions {
-		if g.versions[i].good.Count() > g.versions[most].good.Count() {
-			most = i
+		if g.versions[i].good.Count() > g.versions[majority].good.Count() {
+			majority = i
 		}
 	}
-	return &g.versions[most]
+	return &g.versions[majority]
 }
 
 // minority returns the participants that disagree with the most common version.
@@ -393,9 +393,9 @@ func (g *group) minority() (m layout.Mask) {
 	if len(g.versions) < 2 {
 		return 0
 	}
-	most := g.most()
+	majority := g.majority()
 	for i := range g.versions {
-		if at := &g.versions[i]; at != most {
+		if at := &g.versions[i]; at != majority {
 			m |= at.good
 		}
 	}
@@ -428,9 +428,9 @@ func (o *Op) ownerFailed(r *Request, err error) {
 		if g.owner != r || o.over {
 			continue
 		}
-		g.blame(r.Shard, err)
+		g.recordFailure(r.Shard, err)
 		if g.state == stuck {
-			o.giveUp(g.failure(o.know(r.Segment)))
+			o.failRead(g.failure(o.segmentState(r.Segment)))
 		}
 	}
 	if !o.over {

@@ -18,7 +18,7 @@ type loan struct {
 
 // borrow sets up the loans that a group can get from the given shards.
 func (o *Op) borrow(g *group, free layout.Mask) {
-	if g.proud {
+	if g.headersRequired {
 		return
 	}
 	for free &= g.runs[0].shape.Data; free != 0 && g.wants() > 0; free &= free - 1 {
@@ -83,15 +83,15 @@ func (r *Request) place(p *run) (at int64, ok bool) {
 
 func (r *run) end() layout.ShardOffset { return r.offset + layout.ShardOffset(r.length) }
 
-// paid returns the shards whose lent rows have arrived in the buffer.
-func (g *group) paid() (m layout.Mask) {
+// deliveredLoans returns the shards whose lent rows have arrived in the buffer.
+func (g *group) deliveredLoans() (m layout.Mask) {
 	for i := range g.loans {
 		l := &g.loans[i]
-		right := g.lent.Has(l.shard)
+		verified := g.lent.Has(l.shard)
 		for _, r := range l.from {
-			right = right && r.right
+			verified = verified && r.verified
 		}
-		if right {
+		if verified {
 			m = m.With(l.shard)
 		}
 	}
@@ -113,12 +113,12 @@ func (g *group) borrows(r *Request) bool {
 	return false
 }
 
-// pay notifies groups that a direct request's bytes are in the buffer.
-func (o *Op) pay(r *Request) {
-	r.right = true
+// deliverLoans notifies groups that a direct request's bytes are in the buffer.
+func (o *Op) deliverLoans(r *Request) {
+	r.verified = true
 	for i := 0; i < len(o.groups) && !o.over; i++ {
 		if g := o.groups[i]; g.borrows(r) && len(g.versions) > 0 {
-			o.weigh(g, g.most())
+			o.tryComplete(g, g.majority())
 		}
 	}
 }
@@ -133,11 +133,11 @@ func (o *Op) recall(r *Request, err error) {
 		}
 		g.lent = g.lent.Without(r.Shard)
 		if errs.KindOf(err) != errs.Corrupt {
-			o.lose(g, r, err)
+			o.peerFailed(g, r, err)
 			continue
 		}
 		g.asked = g.asked.Without(r.Shard)
-		o.recruit(g)
+		o.requestUnits(g)
 	}
 }
 
@@ -150,7 +150,7 @@ func (g *Group) Loans() (spans []Span) {
 			}
 		}
 	}
-	for _, d := range g.group.doubted {
+	for _, d := range g.group.suspectRuns {
 		spans = append(spans, d.Span)
 	}
 	return spans

@@ -48,7 +48,7 @@ func TestLoanOfAnotherStripeIsDoubted(t *testing.T) {
 		if !WrongOnce(s.err) || !s.noted(func(a Action) bool { return condemns(a) && a.Shard == 2 }) {
 			t.Fatalf("seed %d: got %v and %v, want the changed block to fail the attempt", seed, s.err, s.evidence)
 		}
-		if g := s.op.groups[0]; !g.proud || !g.asked.Has(2) {
+		if g := s.op.groups[0]; !g.headersRequired || !g.asked.Has(2) {
 			t.Fatalf("seed %d: shard 2 was not asked for its header", seed)
 		}
 	}

@@ -77,7 +77,7 @@ func (o *Op) Start(cell layout.CellID, pieces []Piece) []Action {
 	}
 	for i := 0; i < o.direct && !o.over; i++ {
 		if r := o.requests[i]; r.down() {
-			s := o.know(r.Segment)
+			s := o.segmentState(r.Segment)
 			s.bad, s.kind = s.bad|r.runs[0].down, worse(s.kind, errs.Unavailable)
 			o.replace(r, r.runs, errs.New(errs.Unavailable, "", "known to be down"))
 		}
@@ -114,7 +114,7 @@ func (o *Op) Refreshed(id layout.SegmentID, err error) []Action {
 	if o.over {
 		return o.end()
 	}
-	o.know(id).refresh = fresh
+	o.segmentState(id).refresh = fresh
 	for i := 0; i < len(o.requests) && !o.over; i++ { // fail may add requests
 		r := o.requests[i]
 		switch {
@@ -143,7 +143,7 @@ func (o *Op) Decoded(g *Group, err error) []Action {
 func (o *Op) Abort(err error) []Action {
 	o.begin()
 	if !o.over {
-		o.giveUp(err)
+		o.failRead(err)
 	}
 	return o.end()
 }
@@ -173,7 +173,7 @@ func (o *Op) finish(last Action) {
 	o.do(last)
 }
 
-func (o *Op) giveUp(err error) { o.finish(Action{Kind: Fail, Err: err}) }
+func (o *Op) failRead(err error) { o.finish(Action{Kind: Fail, Err: err}) }
 
 // drop ends a request that is not needed any more.
 func (o *Op) drop(r *Request) {
@@ -210,10 +210,10 @@ func (o *Op) settle(r *Request, v *Verdict) {
 	case kind == errs.OK:
 		o.corrupt(r, v)
 	case v.dispute != nil:
-		o.lose(r.group, r, v.Err)
-	case hopeless(kind):
+		o.peerFailed(r.group, r, v.Err)
+	case isFatal(kind):
 		r.state = failed
-		o.giveUp(v.Err)
+		o.failRead(v.Err)
 	case kind == errs.Corrupt && r.gaps > 0: // the damage may lie in a gap
 		r.dropGaps()
 		o.ask(r)
@@ -232,8 +232,8 @@ func (o *Op) reportBlock(r *Request, at layout.ShardOffset, evidence error) {
 	o.do(Action{Kind: Report, Request: r, Segment: r.Segment, Shard: r.Shard, Reason: errs.Corrupt, Offset: at, InPlace: !r.Degraded(), Err: evidence})
 }
 
-// hopeless reports whether an error kind is the reader's own fault, so that other shards would return it too.
-func hopeless(k errs.Kind) bool {
+// isFatal reports whether an error kind is the reader's own fault, so that other shards would return it too.
+func isFatal(k errs.Kind) bool {
 	switch k {
 	case errs.InvalidArgument, errs.StaleEpoch, errs.LeaseLost, errs.Unauthenticated, errs.PermissionDenied, errs.Version:
 		return true
@@ -243,7 +243,7 @@ func hopeless(k errs.Kind) bool {
 
 // park makes a request wait for its segment's placement.
 func (o *Op) park(r *Request) {
-	s := o.know(r.Segment)
+	s := o.segmentState(r.Segment)
 	switch s.refresh {
 	case notAsked:
 		s.refresh = asking
@@ -260,12 +260,12 @@ func (o *Op) park(r *Request) {
 // succeed handles a valid reply.
 func (o *Op) succeed(r *Request, v *Verdict) {
 	if r.group != nil {
-		o.arrive(r.group, r, v)
+		o.unitArrived(r.group, r, v)
 		return
 	}
 	o.abandonAll(r)
 	o.left--
-	o.pay(r)
+	o.deliverLoans(r)
 }
 
 // corrupt handles a reply with bad blocks. Only those blocks are reconstructed.
@@ -278,7 +278,7 @@ func (o *Op) corrupt(r *Request, v *Verdict) {
 	r.state = failed
 	switch {
 	case r.group != nil:
-		o.lose(r.group, r, err)
+		o.peerFailed(r.group, r, err)
 	default: // the groups of a late request cover more than the bad blocks
 		o.abandonAll(r)
 		o.replace(r, bad, err)
@@ -292,12 +292,12 @@ func (o *Op) fail(r *Request, err error) {
 	o.do(Action{Kind: Report, Segment: r.Segment, Shard: r.Shard, Reason: kind, Offset: r.runs[0].offset})
 	r.state = failed
 	if kind != errs.Corrupt { // corruption need not affect the whole shard
-		s := o.know(r.Segment)
+		s := o.segmentState(r.Segment)
 		s.bad, s.kind = s.bad.With(r.Shard), worse(s.kind, kind)
 	}
 	switch {
 	case r.group != nil:
-		o.lose(r.group, r, err)
+		o.peerFailed(r.group, r, err)
 	case r.groups > 0:
 		o.ownerFailed(r, err)
 	default:
@@ -306,8 +306,8 @@ func (o *Op) fail(r *Request, err error) {
 	}
 }
 
-// know returns the read's state for a segment, and creates it if necessary.
-func (o *Op) know(id layout.SegmentID) *segment {
+// segmentState returns the read's state for a segment, and creates it if necessary.
+func (o *Op) segmentState(id layout.SegmentID) *segment {
 	for i := range o.segments {
 		if o.segments[i].id == id {
 			return &o.segments[i]

@@ -16,7 +16,7 @@ const maxRequest = 1 << 20
 // Piece is a run of payload blocks of one stripe, as the extent map returns it.
 type Piece struct {
 	Segment  layout.SegmentID
-	Volume   layout.VolumeID // the volume that wrote the segment; 0: not checked
+	Volume   layout.VolumeID // the volume that wrote the segment; 0 means not checked
 	Geometry layout.Geometry
 	Offset   layout.ShardOffset // the stripe's
 	Shape    layout.Shape
@@ -142,17 +142,17 @@ type Request struct {
 	// Headers asks for stripe headers instead of block checksums. Only a degraded request sets it.
 	Headers bool
 
-	runs    []run // in range order
-	bytes   int
-	gaps    int    // how many of the bytes are gaps
-	lastGap int    // gap bytes added since the last run
-	joined  []byte // see blockReader
-	cell    layout.CellID
-	state   state
-	resent  bool   // after a refresh
-	group   *group // set for a degraded request
-	groups  int    // for a direct request that was replaced or is late: groups not decoded yet
-	right   bool   // for a direct request: all its bytes are in the buffer and verified
+	runs     []run // in range order
+	bytes    int
+	gaps     int    // how many of the bytes are gaps
+	lastGap  int    // gap bytes added since the last run
+	joined   []byte // see blockReader
+	cell     layout.CellID
+	state    state
+	resent   bool   // after a refresh
+	group    *group // set for a degraded request
+	groups   int    // for a direct request that was replaced or is late: groups not decoded yet
+	verified bool   // for a direct request: all its bytes are in the buffer and verified
 }
 
 // Bytes is the length of the reply's payload.

@@ -22,7 +22,7 @@ const (
 type copyOf struct {
 	seg     *Segment
 	seq     layout.Seq
-	header  *stripe.Header // nil: unreadable
+	header  *stripe.Header // nil means unreadable
 	have    layout.Mask    // shards that are certain to have it
 	verdict verdict        // after R2 is applied, so a copy that stands also counts
 	blocked []Blocker      // set if the copy is undecided
@@ -73,9 +73,9 @@ func (c *copyOf) add(st Stripe, i layout.ShardIndex) error {
 	return nil
 }
 
-// judge applies R1. If a copy's header is unreadable, its participants are known to include all parity shards
+// setVerdict applies R1. If a copy's header is unreadable, its participants are known to include all parity shards
 // and at least one data shard.
-func (c *copyOf) judge() {
+func (c *copyOf) setVerdict() {
 	never := c.seg.shards(func(sh *Shard) bool { return sh.State == Listed && !sh.lists(c.seq) })
 	if c.header == nil {
 		g := c.seg.Geometry

@@ -30,7 +30,7 @@ type Plan struct {
 // answer are lost as well, but are not counted.
 type Lost struct {
 	Stripes uint64
-	Last    layout.Seq // 0: none
+	Last    layout.Seq // 0 means none
 	Blocks  uint64     // blocks that those stripes wrote, counted from the readable headers
 }
 
@@ -47,7 +47,7 @@ type Blocker struct {
 	Segment layout.SegmentID
 	Shard   layout.ShardIndex
 	Server  layout.ServerID
-	Seq     layout.Seq // 0: the shard as a whole
+	Seq     layout.Seq // 0 means the shard as a whole
 	Reason  string
 	Silent  bool // its server did not answer
 }
@@ -89,7 +89,7 @@ func Decide(in Input) (Plan, error) {
 	if in.Accept != nil {
 		must = l.decided
 	}
-	if seq, blocked := l.unsure(must); seq != 0 {
+	if seq, blocked := l.firstUncertain(must); seq != 0 {
 		p, err := refuse(errs.Undecided, blocked, "seq %d is committed, but only unavailable shards may have it", seq)
 		p.Standing = seq
 		return p, err

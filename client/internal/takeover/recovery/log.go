@@ -12,7 +12,7 @@ import (
 // log holds all that is known about a volume's unsealed stripes.
 type log struct {
 	in       Input
-	decided  layout.Seq  // a cut, a root or a seal vouches for the log up to here
+	decided  layout.Seq  // a cut, a root or a seal confirms the log up to here
 	flushed  layout.Seq  // it must stand up to here; at least decided
 	segments [][]*copyOf // by input segment, ascending by seq
 	bySeq    map[layout.Seq][]*copyOf
@@ -34,7 +34,7 @@ func newLog(in Input) *log {
 	return l
 }
 
-// read judges a segment's copies, in seq order.
+// read sets the verdicts of a segment's copies, in seq order.
 func (l *log) read(s *Segment) error {
 	copies, err := s.copies()
 	if err != nil {
@@ -45,7 +45,7 @@ func (l *log) read(s *Segment) error {
 		if c.header != nil && !l.in.Restored {
 			l.flushed = max(l.flushed, c.header.Flushed)
 		}
-		c.judge()
+		c.setVerdict()
 		if before.verdict != stands && c.verdict != falls {
 			c.verdict, c.blocked = before.verdict, before.blocked
 		}
@@ -93,9 +93,9 @@ func (l *log) behind(seq layout.Seq) (next layout.Seq) {
 	return next
 }
 
-// unsure checks the seqs up to upTo, which are known to stand. It returns the first whose counting copy may be only on
+// firstUncertain checks the seqs up to upTo, which are known to stand. It returns the first whose counting copy may be only on
 // shards that do not know whether they have it (R9), or 0 if there is none.
-func (l *log) unsure(upTo layout.Seq) (first layout.Seq, blocked []Blocker) {
+func (l *log) firstUncertain(upTo layout.Seq) (first layout.Seq, blocked []Blocker) {
 	for seq := range l.bySeq { // this finds a minimum, so the order does not matter
 		if plantedbug.Is(plantedbug.LastCutTrusted) && seq <= l.in.LastCut {
 			continue

@@ -108,7 +108,7 @@ func (c *Core) checkHeld() error {
 func (c *Core) checkBounds() error {
 	limit := 2*c.cfg.MemoryCap + c.cfg.MaxWrite() + fullStripe(c.cfg.Geometry).Bytes()
 	switch {
-	case c.openForWrites() > c.mostOpen() || len(c.spares) > MaxSpare:
+	case c.openForWrites() > c.openLimit() || len(c.spares) > MaxSpare:
 		return fmt.Errorf("I7: %d open segments, %d spares", len(c.open), len(c.spares))
 	case (c.held > limit || c.pendBlocks.Bytes() > c.cfg.MemoryCap+c.cfg.MaxWrite()) && !c.forMap:
 		return fmt.Errorf("I7: %d bytes held, at most %d", c.held, limit)

@@ -48,7 +48,7 @@ func (c *Core) RelocationRoom(now time.Duration) (g layout.Geometry, room layout
 
 // coldDepth is how many relocations should be prepared at once. A wide writer makes garbage faster than
 // one at a time could free it.
-func (c *Core) coldDepth() int { return min(c.Width(), mostColdDepth) }
+func (c *Core) coldDepth() int { return min(c.Width(), maxColdDepth) }
 
 // RelocationDepth returns how many relocations of the given size to prepare at once. If that is more than one, the open
 // segment has room for all of them.

@@ -18,7 +18,7 @@ type grants struct {
 	c    *write.Core
 	next layout.SegmentID
 	full bool
-	long layout.ShardOffset // of shards; 0: 4 MiB
+	long layout.ShardOffset // of shards; 0 means 4 MiB
 	cut  []*write.Stripe
 	done map[write.WriteID]error
 }

@@ -32,7 +32,7 @@ const (
 	EagerMost           = 256 << 10             // largest write that is made durable ahead of its Flush
 	MaxOpen             = 4                     // open segments of a writer that is not wide, excluding the cold one
 	coldInFlight        = 2                     // relocations in flight; they delay later acknowledgements
-	mostColdDepth       = 16                    // the same limit for a wide writer
+	maxColdDepth        = 16                    // the same limit for a wide writer
 	MinSpare            = 2                     // fewest spare segments to aim for
 	MaxSpare            = 64                    // most spare segments, usable or not
 	maxAllocations      = 4                     // allocations in flight, excluding the cold one

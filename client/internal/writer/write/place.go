@@ -116,7 +116,7 @@ func (c *Core) openSpare(now time.Duration, n layout.BlockCount, seq layout.Seq,
 
 // startUsing opens a spare, in the place of the oldest open segment if there are too many.
 func (c *Core) startUsing(s *segment) {
-	if c.openForWrites() == c.mostOpen() {
+	if c.openForWrites() == c.openLimit() {
 		c.close(c.oldestForWrites(), full)
 	}
 	c.spares = remove(c.spares, s)

@@ -22,7 +22,7 @@ func (s *server) avoided(now time.Duration) bool { return s.suspect || now < s.a
 type device struct {
 	id       layout.DeviceID
 	server   *server
-	inc      layout.Incarnation // highest one seen; 0: none yet
+	inc      layout.Incarnation // highest one seen; 0 means none yet
 	sync     *Sync              // in flight or awaiting a retry
 	resendAt time.Duration      // when to retry sync; 0 while it is in flight
 	load     int                // valid only while segments are compared; see resetLoads

@@ -8,14 +8,14 @@ import (
 )
 
 // A segment lies on k+m devices, however large the cell is. A writer of much data therefore widens:
-// it deals its large writes in turn to several open segments.
+// it spreads its large writes round-robin over several open segments.
 //
 // It widens by the bytes that it has written, and not by its backlog, because a slow import decides
 // the layout for fast readers. It widens only from spares, so no write waits for that, and only as
 // far as the metadata service has allowed with its latest grant.
 
 const (
-	// MaxWidth is the most segments that large writes are dealt to.
+	// MaxWidth is the most segments that large writes are spread over.
 	MaxWidth = 16
 	// NarrowAfter is the time without a large write after which all of them but one are sealed.
 	NarrowAfter = 10 * time.Second
@@ -26,7 +26,7 @@ const (
 // Widening holds the sizes by which a writer widens, in bytes. Zero selects the defaults; the
 // simulation, whose volumes are tiny, sets both.
 type Widening struct {
-	// Large is the least size of a large write. A segment takes k times that before it is the next one's turn.
+	// Large is the minimum size of a large write. A segment takes k times that before it is the next one's turn.
 	Large int64
 	// Step is the amount of large writes for which another segment is added.
 	Step int64
@@ -43,7 +43,7 @@ type wide struct {
 	turnUsed int64         // the payload that it has taken in this turn
 }
 
-// Width returns how many segments large writes should be dealt to now.
+// Width returns how many segments large writes should be spread over now.
 func (c *Core) Width() int {
 	return int(max(1, min(1+c.wide.bytes/c.cfg.Widening.Step, int64(c.wide.allowed), MaxWidth)))
 }
@@ -102,7 +102,7 @@ func (c *Core) forWide(now time.Duration) *segment {
 	return w.turn
 }
 
-// awaitsReplacements reports whether the first spares that avoid a newly failed server are on their way.
+// awaitsReplacements reports whether the first spares that avoid a newly failed server have been requested.
 func (c *Core) awaitsReplacements() bool {
 	placedSince := func(s *segment) bool { return s.knownFailures == c.failures }
 	return len(c.allocations) > 0 && !slices.ContainsFunc(c.spares, placedSince)
@@ -200,5 +200,5 @@ func (c *Core) sparesToWiden() int {
 	return max(0, c.Width()-c.openForWrites()) + 1
 }
 
-// mostOpen bounds the open segments for client writes.
-func (c *Core) mostOpen() int { return max(MaxOpen, c.Width()) }
+// openLimit bounds the open segments for client writes.
+func (c *Core) openLimit() int { return max(MaxOpen, c.Width()) }

@@ -39,12 +39,12 @@ func (a *app) expire() *cobra.Command {
 	}, func(c *cobra.Command, store *archive.Store, args []string) error {
 		if on.IsZero() != never {
 			return cli.Usagef("give either --on with a date, or --never")
-		} else if doubt := on.Doubt(); doubt != "" {
-			return cli.Usagef("--on %s", doubt)
+		} else if warning := on.Doubt(); warning != "" {
+			return cli.Usagef("--on %s", warning)
 		}
 		o.store, o.scope, o.on = store, a.scope(args), on.Time
 		if never {
-			return a.keepForGood(c.Context(), o)
+			return a.clearExpiry(c.Context(), o)
 		}
 		return a.withCellIfAny(c.Context(), func(cell *client.Cell, absent error) error {
 			o.cell, o.absent = cell, absent
@@ -73,7 +73,7 @@ type expiryPlan struct {
 	due      bool
 	archives []archive.Info
 	waiting  []archive.Info // they are due, but their volumes can be undeleted
-	doubt    string         // says which marks the cell has not confirmed
+	warning  string         // says which marks the cell has not confirmed
 }
 
 // canAsk reports whether the cell can say what has become of an archive's volume.
@@ -99,7 +99,7 @@ func (o expiring) plan(ctx context.Context) (p expiryPlan, _ error) {
 		if o.absent != nil {
 			why = o.absent.Error()
 		}
-		p.doubt = "the store's marks for " + namesText(unchecked) + " may be out of date, so their volumes may still exist; their cell was not asked: " + why
+		p.warning = "the store's marks for " + namesText(unchecked) + " may be out of date, so their volumes may still exist; their cell was not asked: " + why
 	}
 	p.due = o.on.Before(time.Now())
 	if p.due && o.cell != nil {
@@ -111,7 +111,7 @@ func (o expiring) plan(ctx context.Context) (p expiryPlan, _ error) {
 
 // preview returns an error that says what the plan would do, unless the flags confirm it.
 func (o expiring) preview(p expiryPlan) error {
-	needsForce := p.due && p.doubt != ""
+	needsForce := p.due && p.warning != ""
 	if o.yes && (o.force || !needsForce) {
 		return nil
 	}
@@ -126,8 +126,8 @@ func (o expiring) preview(p expiryPlan) error {
 	if len(p.waiting) > 0 {
 		parts = append(parts, namesText(p.waiting)+" would get the date, but stay while the volume can be undeleted")
 	}
-	if p.doubt != "" {
-		parts = append(parts, p.doubt)
+	if p.warning != "" {
+		parts = append(parts, p.warning)
 	}
 	if needsForce {
 		hint = "name their cell with --cell; if it no longer exists, add --yes and --force"
@@ -143,8 +143,8 @@ func (a *app) runExpiry(ctx context.Context, o expiring) error {
 	if err != nil {
 		return err
 	}
-	if p.doubt != "" {
-		a.NewNotes().Add(p.doubt)
+	if p.warning != "" {
+		a.NewNotes().Add(p.warning)
 	}
 	dated := p.archives
 	if p.due { // the deletions come first, so that a failure leaves no date behind
@@ -179,7 +179,7 @@ func (a *app) deleteDue(ctx context.Context, o expiring, list []archive.Info) er
 	return nil
 }
 
-func (a *app) keepForGood(ctx context.Context, o expiring) error {
+func (a *app) clearExpiry(ctx context.Context, o expiring) error {
 	list, err := archivesOfRemoved(ctx, o.store, o.scope)
 	if err == nil {
 		err = o.store.SetExpiry(ctx, list, time.Time{})

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// patience is how long a command that can do without a cell waits for one.
-	patience = 5 * time.Second
+	// optionalCellTimeout is how long a command that can do without a cell waits for one.
+	optionalCellTimeout = 5 * time.Second
 	// reportTimeout bounds the report of a removal, which is made even if the command has been interrupted.
 	reportTimeout = 30 * time.Second
 )
@@ -21,7 +21,7 @@ const (
 func (a *app) withCellIfAny(ctx context.Context, f func(cell *client.Cell, absent error) error) (result error) {
 	dialing, cancel := context.WithCancel(ctx)
 	defer cancel()
-	timer, answered := time.AfterFunc(patience, cancel), false
+	timer, answered := time.AfterFunc(optionalCellTimeout, cancel), false
 	defer timer.Stop()
 	err := a.WithCell(dialing, func(_ context.Context, cell *client.Cell) error {
 		answered = timer.Stop()
@@ -33,7 +33,7 @@ func (a *app) withCellIfAny(ctx context.Context, f func(cell *client.Cell, absen
 	if answered {
 		return result // a failure to close the session changes nothing
 	} else if dialing.Err() != nil && ctx.Err() == nil {
-		err = errs.New(errs.Unavailable, "", "the cell did not answer within %s", patience)
+		err = errs.New(errs.Unavailable, "", "the cell did not answer within %s", optionalCellTimeout)
 	}
 	return f(nil, err)
 }
@@ -49,13 +49,13 @@ func removeArchive(ctx context.Context, store *archive.Store, name string, o arc
 	if err == nil || errors.Is(err, errs.NotFound) || errors.Is(err, errs.InvalidArgument) {
 		return r, err == nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), optionalCellTimeout)
 	defer cancel()
 	left, unlisted := store.List(ctx, name)
 	return r, unlisted == nil && len(left) == 0, err
 }
 
-// recordRemoval gives an archive's cell the event for its removal, or else prints why it has none. cell and absent are from withCellIfAny.
+// recordRemoval reports an archive's removal to its cell, or else prints why it could not. cell and absent are from withCellIfAny.
 func (a *app) recordRemoval(ctx context.Context, cell *client.Cell, absent error, removed archive.Info, reason string) {
 	err := absent
 	if isCellOf(cell, removed) {

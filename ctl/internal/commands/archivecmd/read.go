@@ -40,7 +40,7 @@ func (a *app) list() *cobra.Command {
 	})
 }
 
-// nameFor returns a name from a result as a caller must type it who is confined to a tenant, or to none.
+// nameFor returns a name from a result as the caller must type it. tenant is the one that the caller is confined to, or "".
 func nameFor(tenant, name string) string {
 	if tenant == "" || tenant == layout.DefaultTenant {
 		return name
@@ -54,8 +54,8 @@ func printArchives(w io.Writer, store *archive.Store, list []archive.Info) {
 		return
 	}
 	header := []string{"NAME", "STATE", "KIND", "SIZE", "DATA", "TAKEN (UTC)", "DIGEST", "CELL", "ONLY COPY", "KEY"}
-	hasFates := slices.ContainsFunc(list, func(info archive.Info) bool { return fateOf(info) != "" })
-	if hasFates {
+	hasVolumeStatus := slices.ContainsFunc(list, func(info archive.Info) bool { return volumeStatus(info) != "" })
+	if hasVolumeStatus {
 		header = append(header, "VOLUME")
 	}
 	var rows [][]string
@@ -69,8 +69,8 @@ func printArchives(w io.Writer, store *archive.Store, list []archive.Info) {
 				onlyCopy = "maybe" // only the tag's cell knows whether it is still evicted
 			}
 			row = append(row, onlyCopy, cmp.Or(info.Key, "-"))
-			if hasFates {
-				row = append(row, cmp.Or(fateOf(info), "-"))
+			if hasVolumeStatus {
+				row = append(row, cmp.Or(volumeStatus(info), "-"))
 			}
 		}
 		if info.Damaged {
@@ -90,8 +90,8 @@ func printArchives(w io.Writer, store *archive.Store, list []archive.Info) {
 	cli.PrintWarnings(w, problems)
 }
 
-// fateOf says what has become of an archive's volume, or returns "" if it still has its name.
-func fateOf(info archive.Info) string {
+// volumeStatus says what has become of an archive's volume, or returns "" if it still has its name.
+func volumeStatus(info archive.Info) string {
 	switch {
 	case !info.ExpiresAt.IsZero():
 		return "removed; expires " + info.ExpiresAt.UTC().Format(time.DateTime)

@@ -30,7 +30,7 @@ const (
 type Program struct {
 	Version, Commit string
 	Commands        []func(*App) []*cobra.Command // each returns top-level commands
-	Network         network.Network               // carries the connections to the cell; nil: TCP
+	Network         network.Network               // carries the connections to the cell; nil means TCP
 }
 
 // App is what every command shares during one run of the program.
@@ -38,10 +38,10 @@ type App struct {
 	Program  Program
 	Out, Err io.Writer
 	Format   string        // -o: "text" or "json"
-	trace    string        // --trace: where reads and writes are recorded; empty: nowhere
-	meter    *client.Meter // --metrics: where they are counted; nil: nowhere
+	trace    string        // --trace: where reads and writes are recorded; empty means nowhere
+	meter    *client.Meter // --metrics: where they are counted; nil means nowhere
 	Config   config
-	own      *client.Credentials // the daemon's credentials; nil: a client finds its own
+	own      *client.Credentials // the daemon's credentials; nil means a client finds its own
 	command  string              // the running command, such as "strake agent serve"
 	began    bool                // the command has started, so later errors are not usage errors by default
 	Exit     int                 // set by a command that exits with a nonzero code, such as status
@@ -56,7 +56,7 @@ type App struct {
 
 	notices atomic.Pointer[rpcnotice.List] // from the cell that was dialled last
 
-	stopTimeout atomic.Int64 // how long work may continue after a signal, in ns; 0: no limit
+	stopTimeout atomic.Int64 // how long work may continue after a signal, in ns; 0 means no limit
 }
 
 // Tree returns the command tree without running it.

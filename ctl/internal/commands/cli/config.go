@@ -42,7 +42,7 @@ type config struct {
 	FileCell      string // Cell without flags and variables
 	Class         string
 	Job           string // the job whose reservation the I/O counts against
-	Tenant        string // the tenant that clients act for; empty: the certificate decides
+	Tenant        string // the tenant that clients act for; empty means the certificate decides
 	Credentials   string // an absolute path, identity.None or empty
 	TrustedFabric bool
 	RDMA          rdma.Settings

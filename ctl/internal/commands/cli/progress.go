@@ -22,7 +22,7 @@ type Progress struct {
 	bars  *bars
 	out   io.Writer
 	what  string
-	total int64 // 0: unknown
+	total int64 // 0 means unknown
 	done  int64
 	next  time.Time
 }

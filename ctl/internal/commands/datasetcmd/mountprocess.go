@@ -62,7 +62,7 @@ func explainAppArmor(err error, m doctor.Machine) error {
 	return &errs.Error{Kind: errs.KindOf(err), Cause: err, Hint: "AppArmor confines fusermount3: " + doctor.FusermountRemedy}
 }
 
-// mountWhenReachable is mount, but a process that takes over waits for a cell that is down. A first connection would give up.
+// mountWhenReachable is mount, but a process that takes over waits for a cell that is down. A first connection would time out.
 func (a *app) mountWhenReachable(ctx context.Context, o mountOptions) error {
 	if !o.takesOver() {
 		return a.mount(ctx, o)
@@ -90,8 +90,8 @@ func (a *app) mountWhenReachable(ctx context.Context, o mountOptions) error {
 	}
 }
 
-// serveInterim answers the kernel until the process has opened what is mounted. It calls giveUp if the mount ends before then.
-func (a *app) serveInterim(ctx context.Context, o mountOptions, giveUp func()) error {
+// serveInterim answers the kernel until the process has opened what is mounted. It calls abort if the mount ends before then.
+func (a *app) serveInterim(ctx context.Context, o mountOptions, abort func()) error {
 	options, err := record.InterimOptions(o.connection().Ledger)
 	if err != nil {
 		return err
@@ -99,8 +99,8 @@ func (a *app) serveInterim(ctx context.Context, o mountOptions, giveUp func()) e
 	options.Timeout, options.Logger = o.timeout, a.Logger().With("dir", o.connection().Dir())
 	abandoned := o.connection().ServeInterim(options)
 	go func() {
-		_ = task.Real.Wait(ctx, abandoned) // If ctx ends first, there is nothing left to give up.
-		giveUp()
+		_ = task.Real.Wait(ctx, abandoned) // If ctx ends first, there is nothing left to abort.
+		abort()
 	}()
 	return nil
 }
@@ -121,7 +121,7 @@ func (o *mountOptions) verify(content string) error {
 	return o.process.Verify(content)
 }
 
-// takesOver reports whether the mount exists already. Its programs would lose it for good if this process gave up.
+// takesOver reports whether the mount exists already. Its programs would lose it for good if this process exited.
 func (o *mountOptions) takesOver() bool { return o.process != nil && o.process.TakesOver() }
 
 // mountPoint is a mount that works.

@@ -33,7 +33,7 @@ type report struct {
 	Write            capacity.Throughput `json:"write"`
 	Streams          capacity.Streams    `json:"streams"`
 	RebuildDevice    capacity.Rebuild    `json:"rebuild_device"`
-	RebuildServer    *capacity.Rebuild   `json:"rebuild_server"` // nil: it has no place
+	RebuildServer    *capacity.Rebuild   `json:"rebuild_server"` // nil means it has no place
 	LossNew          capacity.Loss       `json:"loss_new"`
 	LossAged         capacity.Loss       `json:"loss_aged"`
 	Segments         float64             `json:"segments"`

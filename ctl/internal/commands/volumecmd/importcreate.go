@@ -21,7 +21,7 @@ const minGrowth = 64 << 20
 // creation holds the flags of import --create.
 type creation struct {
 	create bool
-	size   cli.Size // 0: as needed
+	size   cli.Size // 0 means as large as needed
 	tier   cli.Tier
 	volume client.VolumeOptions // without its size, class and tier
 }

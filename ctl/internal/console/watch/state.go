@@ -11,7 +11,7 @@ import (
 
 // State is what a Watcher knows of its cell.
 type State struct {
-	Tenant      string // that the credentials are confined to; empty: none
+	Tenant      string // that the credentials are confined to; empty means none
 	Status      Reading[client.CellStatus]
 	Servers     Reading[[]client.ServerInfo]
 	Load        Reading[Load]
@@ -39,7 +39,7 @@ type Jobs struct {
 // Reading is the latest answer to one request.
 type Reading[T any] struct {
 	Value T
-	At    time.Time // when Value was read; zero: never
+	At    time.Time // when Value was read; zero means never
 	Err   error     // of the latest attempt, which left Value as it was
 }
 

@@ -15,7 +15,7 @@ const askTimeout = 3 * time.Second
 type Volume struct {
 	client.Explanation
 	Snapshots []client.SnapshotInfo
-	Next      uint64 // where the next page starts; 0: there is none
+	Next      uint64 // where the next page starts; 0 means there is none
 }
 
 // Volume asks the cell about a volume, and for up to most snapshots after an ID.

@@ -12,8 +12,8 @@ import (
 	"strake/internal/files/nameclient"
 )
 
-// sessionDoubt is half the time without a heartbeat after which a session ends.
-const sessionDoubt = 10 * time.Second
+// mayExpireAfter is half the time without a heartbeat after which a session ends.
+const mayExpireAfter = 10 * time.Second
 
 // Expired returns the error of an operation that needs a session which has ended.
 func Expired() error {
@@ -25,7 +25,7 @@ func Expired() error {
 func (c *Conn) Session() files.Session { return c.session }
 
 // MayHaveExpired reports whether the session has not been renewed for long. The caller holds mu.
-func (c *Conn) MayHaveExpired() bool { return c.cfg.RT.Now().Sub(c.renewedAt) > sessionDoubt }
+func (c *Conn) MayHaveExpired() bool { return c.cfg.RT.Now().Sub(c.renewedAt) > mayExpireAfter }
 
 // CurrentSession is Session for a caller that does not hold mu.
 func (c *Conn) CurrentSession() files.Session {

@@ -10,8 +10,8 @@ import (
 const (
 	// watched is how many windows a usage covers, and so about how many programs can read trees at once.
 	watched = 8
-	// leastShare is the inverse of the share of a window from which fetching it pays. One file is always less.
-	leastShare = 3
+	// minShareDivisor is the inverse of the share of a window that must be read to justify fetching it. One file is always less.
+	minShareDivisor = 3
 )
 
 // usage records which blocks were read of the last windows. The zero value is ready.
@@ -38,7 +38,7 @@ func (u *usage) note(id windowID, from, to int64) (dense bool) {
 	for _, w := range u.recent {
 		used += bits.OnesCount64(w.blocks)
 	}
-	dense = used*leastShare > len(u.recent)*windowBlocks
+	dense = used*minShareDivisor > len(u.recent)*windowBlocks
 
 	for block := from / files.BlockSize; block*files.BlockSize < to; block++ {
 		current.blocks |= 1 << block

@@ -36,7 +36,7 @@ func (h *Handle) Exposure() Exposure {
 	f := h.f
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
-	if f.changed && f.removed() || len(f.suspects) > 0 || f.state() == failed || f.failedWriters > 0 {
+	if f.changed && f.removed() || len(f.lostLockOwners) > 0 || f.state() == failed || f.failedWriters > 0 {
 		return Exposure{Uncommitted: true}
 	}
 	if f.pages.NeedsMerge() {
@@ -285,12 +285,12 @@ func (f *file) finishAdoption(mark files.Clock) {
 	t.Conn.MarkAgain(mark)
 	f.maintaining = false
 	mayBeMidAppend := f.call != nil
-	f.suspects = slices.Clone(t.losers)
+	f.lostLockOwners = slices.Clone(t.losers)
 	if f.changed && f.failedWriters > 0 {
 		f.fail(errCrashed())
 	}
 	t.mu.Unlock()
-	f.checkSuspects()
+	f.checkLostLockOwners()
 	_ = f.settle(t.ctx) // No write is in flight.
 	f.saveLog()
 	t.Tasks.Go(func() {

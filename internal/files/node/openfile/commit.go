@@ -193,7 +193,7 @@ func (f *file) noteCommitted(r *filespb.Commit, reply *filespb.Reply) {
 func (f *file) noteRemoved() {
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
-	f.right = nameless
+	f.writeAccess = unlinked
 	f.spills = 0
 }
 

@@ -149,6 +149,6 @@ func (f *file) revert() {
 	f.attr.Size = f.committed.size
 	f.attr.Blocks = f.committed.blocks
 	f.stale = true // The commit that failed may have reached the name server.
-	f.right = noRight
+	f.writeAccess = noAccess
 	f.renew()
 }

@@ -51,9 +51,9 @@ type file struct {
 	reloads    uint64      // counts the versions of other nodes that have replaced the extents
 	needsAll   bool        // the changes since its version did not add up to the file, so the next call asks for all extents
 
-	right right
-	owned files.Clock          // the version that the file had when the node last held the lock
-	stage filespb.Commit_Stage // of the last commit since the node took the lock
+	writeAccess writeAccess
+	owned       files.Clock          // the version that the file had when the node last held the lock
+	stage       filespb.Commit_Stage // of the last commit since the node took the lock
 
 	changes
 	// dropped holds the uncommitted extents that a later write or a truncation has replaced. Their own writes may still be in flight.

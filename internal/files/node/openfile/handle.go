@@ -65,7 +65,7 @@ func (h *Handle) ReadAt(ctx context.Context, p []byte, off uint64) (int, error) 
 
 // ReadPages is ReadAt for whole pages that the caller caches, in place of any that it had.
 func (h *Handle) ReadPages(ctx context.Context, p []byte, off uint64) (int, error) {
-	if h.f.isDoubtful() {
+	if h.f.needsRevalidation() {
 		if err := h.f.fetch(ctx); err != nil {
 			return 0, err
 		}
@@ -88,8 +88,8 @@ func (h *Handle) read(ctx context.Context, p []byte, off uint64, intoPages bool)
 	return n, err
 }
 
-// isMiss reports whether the error of a read means that a cache no longer has the file. The reader is then told what a
-// later open would tell it, because some inference engines survive no other error. Only a read can find most damage.
+// isMiss reports whether the error of a read means that a cache no longer has the file. The reader then gets the error that a
+// later open would return, because some inference engines survive no other error. Only a read can find most damage.
 func (h *Handle) isMiss(err error) bool {
 	return h.f.table.IsCache && !h.write && (files.Damaged(err) || err == syscall.ESTALE)
 }

@@ -29,8 +29,8 @@ import (
 // interruption is guarded by Table.mu.
 type interruption struct {
 	interrupted error // the cause, or nil if the file is not interrupted
-	// suspects have lost an exclusive lock, and have yet to be compared with the threads in the log.
-	suspects []locktable.Program
+	// lostLockOwners have lost an exclusive lock, and have yet to be compared with the threads in the log.
+	lostLockOwners []locktable.Program
 	// attempted has the extents of the last commit that has returned an error.
 	attempted blockmap.Map
 }
@@ -48,7 +48,7 @@ func (f *file) interrupt(cause error) {
 	}
 	f.interrupted = cmp.Or(f.interrupted, cause)
 	if !f.locked() {
-		f.suspects = append(f.suspects, f.table.losers...)
+		f.lostLockOwners = append(f.lostLockOwners, f.table.losers...)
 	}
 }
 
@@ -112,7 +112,7 @@ func (f *file) regain(ctx context.Context) error {
 	defer f.saveLog()
 	switch err := f.lock(ctx, false, nil); err {
 	case nil:
-		f.checkSuspects()
+		f.checkLostLockOwners()
 	case syscall.ESTALE, syscall.EBUSY: // It was removed, or a node without write leases has it open.
 		f.lose(errConflict())
 	default:
@@ -121,14 +121,14 @@ func (f *file) regain(ctx context.Context) error {
 	return nil
 }
 
-// checkSuspects loses the changes if a program that has lost an exclusive lock may have made one.
+// checkLostLockOwners loses the changes if a program that has lost an exclusive lock may have made one.
 // The lock's next holder may have read the file without them (F10). The caller holds busy.
-func (f *file) checkSuspects() {
+func (f *file) checkLostLockOwners() {
 	f.table.mu.Lock()
-	suspects := f.suspects
-	f.suspects = nil
+	lostLockOwners := f.lostLockOwners
+	f.lostLockOwners = nil
 	f.table.mu.Unlock()
-	for _, program := range suspects {
+	for _, program := range lostLockOwners {
 		isAuthor := func(thread uint32) bool {
 			return thread == 0 || program.Made(caller.With(f.table.ctx, caller.ID{Thread: thread, Returned: true}))
 		}
@@ -197,7 +197,7 @@ func (f *file) replay(ctx context.Context) error {
 		return err
 	}
 	f.discardBlocks()
-	f.checkSuspects()
+	f.checkLostLockOwners()
 	if err := f.beginReplay(); err != nil {
 		return err
 	}
@@ -213,7 +213,7 @@ func (f *file) replay(ctx context.Context) error {
 func (f *file) beginReplay() error {
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
-	if f.state() == failed || f.right == noRight {
+	if f.state() == failed || f.writeAccess == noAccess {
 		return cmp.Or(f.unsettled, connection.Expired())
 	}
 	f.interruption = interruption{}

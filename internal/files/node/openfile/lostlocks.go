@@ -48,7 +48,7 @@ func (t *Table) Reclaimed(list []*filespb.LockedFile) {
 	t.findLosers()
 	for _, f := range t.files {
 		if f.state().livesInLog() {
-			f.suspects = append(f.suspects, t.losers...)
+			f.lostLockOwners = append(f.lostLockOwners, t.losers...)
 		}
 	}
 }

@@ -69,11 +69,11 @@ func (h *Handle) TailDropped(mark, size uint64) {
 	h.f.pages.TailDropped(mark, size)
 }
 
-// isDoubtful reports whether a new cached page must wait for the name server's version of the file.
+// needsRevalidation reports whether a new cached page must wait for the name server's version of the file.
 // That is so if a mapping may change the cached page, and another node may have written the file
 // unnoticed: the kernel asks for nothing before a page fault. Programs that take locks get the new
 // version with those.
-func (f *file) isDoubtful() bool {
+func (f *file) needsRevalidation() bool {
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
 	c := &f.pages

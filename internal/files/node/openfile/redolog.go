@@ -14,9 +14,9 @@ import (
 // This file keeps a file's redo log up to date. interruption.go and adopt.go use the log.
 
 const (
-	// While a node's logs have more than maxLogged bytes together, each may grow only to leastLog.
-	maxLogged = 64 << 20
-	leastLog  = 128 << 10
+	// While a node's logs have more than maxLogged bytes together, each may grow only to guaranteedLogBytes.
+	maxLogged          = 64 << 20
+	guaranteedLogBytes = 128 << 10
 	// A program writes lines if its writes have at most lineBytes on average. Its file is committed
 	// as soon as the log has no room for longLine, so that it never outgrows the log.
 	lineBytes = 1 << 10
@@ -54,7 +54,7 @@ func (f *file) restartLog(since files.Clock) {
 
 // logFits reports whether the log can take a change of so many bytes. The caller holds busy.
 func (f *file) logFits(bytes int) bool {
-	nodeHasRoom := f.log.Bytes+bytes <= leastLog || f.table.logBytes.Load()+int64(bytes) <= maxLogged
+	nodeHasRoom := f.log.Bytes+bytes <= guaranteedLogBytes || f.table.logBytes.Load()+int64(bytes) <= maxLogged
 	return nodeHasRoom && f.log.Fits(bytes)
 }
 

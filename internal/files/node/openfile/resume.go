@@ -42,9 +42,9 @@ func (f *file) resume(s suspended.File) {
 	f.stale, f.newest, f.owned, f.reloads = s.Stale, s.Newest, s.Owned, s.Reloads
 	f.stage, f.isNew, f.changed = s.Stage, s.IsNew, s.Changed
 	if s.Removed {
-		f.right = nameless
+		f.writeAccess = unlinked
 	} else if s.Locked {
-		f.right = writeLocked
+		f.writeAccess = writeLocked
 	}
 	if s.Loaded {
 		f.renew()
@@ -75,7 +75,7 @@ func (f *file) resumeChanges(s *suspended.Changes) {
 	}
 	f.log, f.stale = log, false
 	if s.Removed {
-		f.right = nameless
+		f.writeAccess = unlinked
 	}
 	f.restoreChanges(errs.New(errs.NoSpace, "", "the file could not be committed before the mount was restarted"))
 }

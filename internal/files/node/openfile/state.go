@@ -7,16 +7,16 @@ import (
 	"strake/internal/files/node/blockmap"
 )
 
-// right says why the node may change a file.
-type right int
+// writeAccess says why the node may change a file.
+type writeAccess int
 
 const (
-	// noRight means that the node must take the write lock first.
-	noRight right = iota
+	// noAccess means that the node must take the write lock first.
+	noAccess writeAccess = iota
 	// writeLocked means that the node has the write lock, and lists it in its heartbeats.
 	writeLocked
-	// nameless means that the file was removed. It needs no lock, and nothing can be committed.
-	nameless
+	// unlinked means that the file was removed. It needs no lock, and nothing can be committed.
+	unlinked
 )
 
 // state says where a file's uncommitted changes are. The package's comment has the transitions and
@@ -39,13 +39,13 @@ const (
 
 func (s state) livesInLog() bool { return s == undecided || s == interrupted }
 
-// state is derived, because any task can record a trouble while the holder of busy still deals with
-// an earlier one. The worst counts. The caller holds mu.
+// state is derived, because any task can record a failure while the task that holds busy is still
+// handling an earlier one. The most severe failure decides. The caller holds mu.
 func (f *file) state() state {
 	switch {
 	case f.unsettled != nil:
 		return failed
-	case f.interrupted != nil && (f.right == noRight || len(f.suspects) > 0):
+	case f.interrupted != nil && (f.writeAccess == noAccess || len(f.lostLockOwners) > 0):
 		return undecided
 	case f.interrupted != nil:
 		return interrupted
@@ -62,20 +62,20 @@ func (f *file) currentState() state {
 	return f.state()
 }
 
-func (f *file) locked() bool  { return f.right == writeLocked }
-func (f *file) removed() bool { return f.right == nameless }
+func (f *file) locked() bool  { return f.writeAccess == writeLocked }
+func (f *file) removed() bool { return f.writeAccess == unlinked }
 
 // gainLock records that the node has got the write lock. The caller holds mu.
 func (f *file) gainLock() {
-	if f.right == noRight {
-		f.right = writeLocked
+	if f.writeAccess == noAccess {
+		f.writeAccess = writeLocked
 	}
 }
 
 // dropLock records that the node no longer counts on the write lock. The caller holds mu.
 func (f *file) dropLock() {
-	if f.right == writeLocked {
-		f.right = noRight
+	if f.writeAccess == writeLocked {
+		f.writeAccess = noAccess
 	}
 }
 
@@ -97,7 +97,7 @@ func (f *file) brokenInvariant() string {
 	switch s := f.state(); {
 	case s == clean && (hasDirtyExtents || f.growth != 0 || f.attr.Size != f.committed.size):
 		return "O1"
-	case s == dirty && f.right == noRight:
+	case s == dirty && f.writeAccess == noAccess:
 		return "O2"
 	case s.livesInLog() && !f.canRedo():
 		return "O3"

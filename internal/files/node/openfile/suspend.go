@@ -56,15 +56,15 @@ func (t *Table) Describe(s *suspended.Node, handles []*Handle) {
 		s.Handles = append(s.Handles, h.describe())
 	}
 	for _, f := range sortedValues(t.files) {
-		if needed[f] || f.locks != nil { // The name server may have a delegation, which the next process must give up.
+		if needed[f] || f.locks != nil { // The name server may have a delegation, which the next process must release.
 			s.Files = append(s.Files, f.describe())
 		}
 	}
 }
 
 func (h *Handle) describe() suspended.Handle {
-	troubled := h.failed() || h.f.state() == failed || h.f.state().livesInLog()
-	s := suspended.Handle{Inode: h.f.inode, Write: h.write, Tracks: h.tracks, Failed: h.write && troubled}
+	hasFailure := h.failed() || h.f.state() == failed || h.f.state().livesInLog()
+	s := suspended.Handle{Inode: h.f.inode, Write: h.write, Tracks: h.tracks, Failed: h.write && hasFailure}
 	s.Continues = h.write && !h.failed() && h.f.canPassLogOn()
 	if h.f.locks == nil {
 		return s
@@ -80,7 +80,7 @@ func (h *Handle) describe() suspended.Handle {
 
 // canPassLogOn reports whether the file has changes that the next process may commit. The caller holds mu.
 func (f *file) canPassLogOn() bool {
-	return f.state().livesInLog() && f.canRedo() && len(f.suspects) == 0
+	return f.state().livesInLog() && f.canRedo() && len(f.lostLockOwners) == 0
 }
 
 func (f *file) describe() suspended.File {
@@ -96,7 +96,7 @@ func (f *file) describe() suspended.File {
 	s := suspended.File{
 		Attr: f.attr, Extents: f.extents, Loaded: f.loaded(), Stale: f.stale, Newest: f.newest, Owned: f.owned,
 		Reloads: f.reloads, Stage: f.stage, IsNew: f.isNew, Removed: f.removed(), Changed: f.changed, Interrupted: interrupted,
-		// A node that uses write leases gives its files up, because the next process would not know which of them were asked for.
+		// A node that uses write leases releases its files, because the next process would not know which of them were asked for.
 		Locked: f.locked() && !f.table.UsesLeases(),
 	}
 	s.Attr.Inode = f.inode

@@ -79,7 +79,7 @@ func (f *file) reachedMaxSpills() bool {
 // The caller holds mu.
 func (f *file) touch() {
 	switch {
-	case f.right != noRight:
+	case f.writeAccess != noAccess:
 	case f.attr.Version == f.owned:
 		f.interrupt(connection.Expired())
 	default:

@@ -30,7 +30,7 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 	wait := t.Conn.LockWaiter()
 	for {
 		t.mu.Lock()
-		held := f.right != noRight && !f.stale && !f.lockMayHaveExpired()
+		held := f.writeAccess != noAccess && !f.stale && !f.lockMayHaveExpired()
 		since := f.knownVersion()
 		t.mu.Unlock()
 		if held {
@@ -79,7 +79,7 @@ func (f *file) acquireLease(ctx context.Context) error {
 // keepRemoved lets the node change a file that has no name. That needs no lock, because the file is this node's alone.
 // The caller holds mu.
 func (f *file) keepRemoved() {
-	f.right = nameless
+	f.writeAccess = unlinked
 	f.stale = false
 }
 

@@ -33,7 +33,7 @@ func (p *Pool) With(ctx context.Context, number files.VolumeNumber, read func(fi
 	if err == nil {
 		return nil
 	}
-	if isDeposed(own.handle, err) {
+	if isFenced(own.handle, err) {
 		return p.withFollowed(ctx, number, read)
 	}
 	if !files.Damaged(err) {
@@ -47,9 +47,9 @@ func (p *Pool) With(ctx context.Context, number files.VolumeNumber, read func(fi
 	return followErr
 }
 
-// isDeposed reports whether a writer's read has failed because the volume has had another writer since, or was
+// isFenced reports whether a writer's read has failed because the volume has had another writer since, or was
 // removed. A read can find that out before the writer does.
-func isDeposed(writer files.Volume, err error) bool {
+func isFenced(writer files.Volume, err error) bool {
 	switch errs.KindOf(err) {
 	case errs.LeaseLost, errs.StaleEpoch, errs.NotFound:
 		return true

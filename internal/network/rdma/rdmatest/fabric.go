@@ -12,7 +12,7 @@ import (
 	"strake/internal/network/rdma/verbs"
 )
 
-// retryTimeout is how long an adapter takes to give up on a message.
+// retryTimeout is how long an adapter retries a message before it fails.
 const retryTimeout = 2 * time.Second
 
 // Fabric connects adapters. The zero value is ready.
@@ -118,7 +118,7 @@ func (q *queue) Post(work flow.Work) error {
 	for _, s := range work.Sends {
 		to := q.peer
 		if q.lost == nil && (q.fabric.cut || to.memory == nil || !q.reaches(to)) {
-			q.lost = time.AfterFunc(retryTimeout, q.giveUp)
+			q.lost = time.AfterFunc(retryTimeout, q.failRetries)
 		}
 		if q.lost != nil {
 			return nil
@@ -134,7 +134,7 @@ func (q *queue) Post(work flow.Work) error {
 	return nil
 }
 
-func (q *queue) giveUp() {
+func (q *queue) failRetries() {
 	q.fabric.mu.Lock()
 	defer q.fabric.mu.Unlock()
 	q.err = errors.New("retry count exceeded")

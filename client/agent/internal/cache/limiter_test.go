@@ -55,8 +55,8 @@ func TestAHitDoesNotWaitBehindTheHitsOfACrowd(t *testing.T) {
 		if took := time.Since(began); took > 64*time.Millisecond {
 			t.Errorf("the crowd's 64 MiB took %v, so the disk was idle", took)
 		}
-		if len(c.turns.lines) > 1 {
-			t.Errorf("%d idle flows are remembered", len(c.turns.lines))
+		if len(c.limiter.flowQueues) > 1 {
+			t.Errorf("%d idle flows are remembered", len(c.limiter.flowQueues))
 		}
 	})
 }

@@ -9,8 +9,8 @@ import (
 	"strake/internal/layout"
 )
 
-// doubts is what a read-only handle has found out about damage to its volume.
-type doubts struct {
+// damageState is what a read-only handle has found out about damage to its volume.
+type damageState struct {
 	unrecovered bool // the volume's recovery was blocked when the handle was opened
 
 	mu       sync.Mutex
@@ -19,10 +19,10 @@ type doubts struct {
 
 // Stranded reports whether the volume of a read-only handle is too damaged for a writer to open it. Its garbage is then
 // not collected, and its unsealed segments are not rebuilt.
-func (h *Handle) Stranded() bool { return h.doubts.unrecovered || h.Map.FromHeaders() }
+func (h *Handle) Stranded() bool { return h.damageState.unrecovered || h.Map.FromHeaders() }
 
 // Doubtful reports whether some blocks of a range lie in a segment that may have lost more shards than parity covers.
-// Only a read can tell which blocks of such a segment are left. It costs one lookup and one block for each new segment.
+// Only a read can show which blocks of such a segment are left. It costs one lookup and one block for each new segment.
 func (h *Handle) Doubtful(ctx context.Context, blocks layout.Range) (bool, error) {
 	extents, err := h.Map.Lookup(ctx, blocks)
 	if err != nil {
@@ -32,12 +32,12 @@ func (h *Handle) Doubtful(ctx context.Context, blocks layout.Range) (bool, error
 		if e.Zero {
 			continue
 		}
-		doubtful, known := h.doubts.of(e.Place.Segment)
+		doubtful, known := h.damageState.of(e.Place.Segment)
 		if !known {
 			if doubtful, err = h.examine(ctx, e); err != nil {
 				return false, err
 			}
-			h.doubts.set(e.Place.Segment, doubtful)
+			h.damageState.set(e.Place.Segment, doubtful)
 		}
 		if doubtful {
 			return true, nil
@@ -66,14 +66,14 @@ func (h *Handle) examine(ctx context.Context, e extent.Extent) (doubtful bool, _
 	return h.Fetch(ctx, make([]byte, layout.BlockSize), e.Part(0, 1)) != nil, nil
 }
 
-func (d *doubts) of(id layout.SegmentID) (doubtful, known bool) {
+func (d *damageState) of(id layout.SegmentID) (doubtful, known bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	doubtful, known = d.segments[id]
 	return doubtful, known
 }
 
-func (d *doubts) set(id layout.SegmentID, doubtful bool) {
+func (d *damageState) set(id layout.SegmentID, doubtful bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.segments == nil {

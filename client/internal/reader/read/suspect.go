@@ -8,36 +8,36 @@ import (
 	"strake/internal/layout"
 )
 
-// doubtedRun is a part of the caller's buffer from which a decode failed. It matched its sums, but
+// suspectRun is a part of the caller's buffer from which a decode failed. It matched its sums, but
 // it may be what was wrong.
-type doubtedRun struct {
+type suspectRun struct {
 	Span
 	from   *Request
 	offset layout.ShardOffset
 }
 
-// doubt runs after a decode has failed. It asks again, now with headers, for every unit that came
+// retryWithHeaders runs after a decode has failed. It asks again, now with headers, for every unit that came
 // without them. One of those units may be of another stripe, and the headers show which.
-func (o *Op) doubt(g *group) {
+func (o *Op) retryWithHeaders(g *group) {
 	for _, l := range g.loans {
 		for i, p := range g.runs {
 			if g.borrowed(l.shard) {
-				g.doubted = append(g.doubted, doubtedRun{Span{l.at[i], p.length}, l.from[i], p.offset})
+				g.suspectRuns = append(g.suspectRuns, suspectRun{Span{l.at[i], p.length}, l.from[i], p.offset})
 			}
 		}
 	}
-	g.proud, g.lent, g.bare, g.state = true, 0, 0, collecting
+	g.headersRequired, g.lent, g.headerless, g.state = true, 0, 0, collecting
 	g.asked = g.gone
 	for i := range g.versions {
 		g.asked |= g.versions[i].good
 	}
-	o.recruit(g)
+	o.requestUnits(g)
 }
 
-// confirmLoans checks that the doubted blocks in a run's rows equal the units from which the run
+// confirmLoans checks that the suspect blocks in a run's rows equal the units from which the run
 // has now been decoded.
 func (g *group) confirmLoans(p *run, buffer []byte, units *[layout.MaxShards][]byte) error {
-	for _, d := range g.doubted {
+	for _, d := range g.suspectRuns {
 		end := min(p.end(), d.offset+layout.ShardOffset(d.Length))
 		for at := max(p.offset, d.offset); at < end; at += layout.BlockSize {
 			if !g.good.Has(d.from.Shard) {
@@ -52,7 +52,7 @@ func (g *group) confirmLoans(p *run, buffer []byte, units *[layout.MaxShards][]b
 	return nil
 }
 
-// unconfirmedLoan is the error for a doubted block that no second copy has confirmed. It fails the
+// unconfirmedLoan is the error for a suspect block that no second copy has confirmed. It fails the
 // whole attempt, because the rest of that reply is no more trustworthy.
 type unconfirmedLoan struct {
 	from    *Request
