@@ -44,8 +44,8 @@ var rules = []rule{
 	{"lone-straggler", failover, "c.HasSpare(now)", "$ && !OFF", "hung+paused,100-idle,24x1"},
 	{"slow-servers-in-need", failover, "now >= w.failover.useSlowUntil", "OFF || $", "stalling+no-leader-8s,1-busy,6x1"},
 	{"creation-straggler", "meta/internal/alloc/slow.go", "if a.grant.Ample", "$ && !OFF", "hung,new-volumes,6x1"},
-	{"pauses", "meta/internal/fleet/pauses.go", "count >= leastPauses", "$ && !OFF", "flapping-name-server,file-system,7x1"},
-	{"stall-history", "meta/limping/history.go", "h.slow < leastStalls", "OFF || $", "stalling,1-idle,7x1"},
+	{"pauses", "meta/internal/fleet/pauses.go", "count >= minPauses", "$ && !OFF", "flapping-name-server,file-system,7x1"},
+	{"stall-history", "meta/limping/history.go", "h.slow < minStalls", "OFF || $", "stalling,1-idle,7x1"},
 }
 
 func TestASceneNoticesEachRuleThatIsSwitchedOff(t *testing.T) {

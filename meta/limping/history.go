@@ -9,11 +9,11 @@ import (
 const (
 	// A probe loses half of its weight in historyHalfLife.
 	historyHalfLife = time.Minute
-	// A device stalls if at least leastStalls of its probes were slow, and if that share is above
-	// both leastStallShare and stallFactor times the share on the other servers.
-	leastStalls     = 10
-	leastStallShare = 0.04
-	stallFactor     = 4
+	// A device stalls if at least minStalls of its probes were slow, and if that share is above
+	// both minStallShare and stallFactor times the share on the other servers.
+	minStalls     = 10
+	minStallShare = 0.04
+	stallFactor   = 4
 )
 
 // history counts a device's recent probes. It reveals a device that is slow only now and then.
@@ -35,7 +35,7 @@ func (h *history) recentlySlow() bool { return h.slow >= 0.5 }
 
 // stalls describes how a device stalls, or returns "" if its history is like that of the others.
 func (h *history) stalls(others []*record) string {
-	if h.slow < leastStalls {
+	if h.slow < minStalls {
 		return ""
 	}
 	usual := history{all: 1, slow: 1} // Few probes of the others prove little.
@@ -44,7 +44,7 @@ func (h *history) stalls(others []*record) string {
 		usual.slow += other.history.slow
 	}
 	share := h.slow / h.all
-	if share < max(leastStallShare, stallFactor*usual.slow/usual.all) {
+	if share < max(minStallShare, stallFactor*usual.slow/usual.all) {
 		return ""
 	}
 	return fmt.Sprintf("its own server: %.0f%% of its recent probes were slow, and %.0f%% of those of others", 100*share, 100*(usual.slow-1)/usual.all)

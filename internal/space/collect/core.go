@@ -12,7 +12,7 @@ const (
 	// RetryDelay is the pause after a round that found no room. The segments that the last root
 	// has retired are usually deleted by then.
 	RetryDelay = 100 * time.Millisecond
-	// briefWait is how long a collection waits for room: as long as the leader's metrics may lag.
+	// briefWait is how long a collection waits for room: as long as the leader's statistics may lag.
 	// It then reports that it is stuck, so that all writers return their unused space.
 	briefWait = 3 * time.Second
 	// longWait replaces it while no write waits but a caller does, which would get an error.

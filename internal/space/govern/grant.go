@@ -57,7 +57,7 @@ func (c *Core) Grant(now time.Time, all *Limits) Grant {
 			c.scope(l.Scope).shortAt = now
 		}
 	}
-	// Only the leader keeps a release to its part, so its metrics must already show the devices full.
+	// Only the leader keeps a release to its part, so its statistics must already show the devices full.
 	g.emergency = v.Release != Unreleased && tier.Free < tier.reserve+tier.Headroom
 	g.AwaitsGarbage = reported && tier.Free < tier.Headroom && tier.freesSegment(v.Geometry)
 	g.Ample = all.Tightest().Level() == backpressure.Ample
@@ -70,7 +70,7 @@ type Attempt struct {
 	LeastK uint8
 	// AnyServer also uses the servers that the writer would rather avoid, if that is necessary.
 	AnyServer bool
-	// Hopeful ignores the leader's metrics, which may be a heartbeat old. The chunk servers decide.
+	// Hopeful ignores the leader's statistics, which may be a heartbeat old. The chunk servers decide.
 	Hopeful bool
 }
 
@@ -105,7 +105,7 @@ func (g *Grant) Attempts(purpose layout.Purpose, availableK uint8) []Attempt {
 }
 
 // Enforced returns the purpose for which the chunk servers create the shards that an attempt has
-// placed with k data shards. They apply I1 of package backpressure even if the leader's metrics are wrong.
+// placed with k data shards. They apply I1 of package backpressure even if the leader's statistics are wrong.
 func (g *Grant) Enforced(purpose layout.Purpose, a Attempt, k uint8) layout.Purpose {
 	if k < g.fullK {
 		purpose = min(purpose, backpressure.RebuildFloor.Purpose)

@@ -10,7 +10,7 @@ const (
 	// answerWithin is how long a shortage waits for the writers' reports: two of their intervals.
 	// Clients of the first release send none.
 	answerWithin = 2 * ReportAge
-	// settleFor is how long the free space metrics may lag: a heartbeat and a survey, of a
+	// settleFor is how long the free space statistics may lag: a heartbeat and a survey, of a
 	// second each, and a margin.
 	settleFor = 2500 * time.Millisecond
 	// sweptWithin is how long a server that has returned takes to delete the shards that were

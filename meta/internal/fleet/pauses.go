@@ -10,9 +10,9 @@ import (
 const (
 	// A pause loses half of its weight in pauseHalfLife.
 	pauseHalfLife = time.Minute
-	// A server is pausing once it has leastPauses, and pauseFactor times the mean of the other servers. If
+	// A server is pausing once it has minPauses, and pauseFactor times the mean of the other servers. If
 	// the leader stalls, all of them seem to pause. It is steady again below steadyBelow.
-	leastPauses = 5
+	minPauses   = 5
 	pauseFactor = 4
 	steadyBelow = 2
 )
@@ -33,7 +33,7 @@ type serverPauses struct {
 func (p *pauses) add(id layout.ServerID, servers int, now time.Time) {
 	own := p.byServer[id]
 	count, total := own.at(now)+1, p.all.at(now)+1
-	outlier := count >= leastPauses && count*float64(servers-1) > pauseFactor*max(total-count, 0)
+	outlier := count >= minPauses && count*float64(servers-1) > pauseFactor*max(total-count, 0)
 	p.byServer[id] = serverPauses{decayingCount{count, now}, outlier || p.pausing(id, now)}
 	p.all = decayingCount{total, now}
 }
