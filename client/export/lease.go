@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/task"
 )
 
 const (
@@ -27,7 +28,9 @@ type leaseProof struct {
 	asking chan struct{} // holds a token while a read asks the metadata service
 }
 
-func (p *leaseProof) age() time.Duration { return time.Since(p.origin) - time.Duration(p.at.Load()) }
+func (p *leaseProof) age() time.Duration {
+	return task.Real.LeaseNow().Sub(p.origin) - time.Duration(p.at.Load())
+}
 
 // record notes that the lease was held at some moment from start on.
 func (p *leaseProof) record(start time.Time) {
@@ -76,7 +79,7 @@ func (v *Volume) renewProof(ctx context.Context, h *client.Volume) error {
 // confirm looks a handle's volume up, and records a proof. It returns client.ErrLeaseLost if the
 // volume is gone or, for a writer, has a later epoch.
 func (v *Volume) confirm(ctx context.Context, h *client.Volume) (client.VolumeInfo, error) {
-	start, at := time.Now(), h.Position()
+	start, at := task.Real.LeaseNow(), h.Position()
 	info, err := v.cell.VolumeByID(ctx, at.Volume)
 	switch {
 	case client.KindOf(err) == client.ErrNotFound || err == nil && info.State == "removed":

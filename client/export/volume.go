@@ -12,6 +12,7 @@ import (
 	"strake/client"
 	"strake/internal/calltime"
 	"strake/internal/stall"
+	"strake/internal/task"
 )
 
 // Options say how a volume is exported.
@@ -66,7 +67,7 @@ var _ Disk = (*Volume)(nil)
 func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*Volume, error) {
 	o.ReadOnly = o.ReadOnly || strings.Contains(name, "@")
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	start := time.Now()
+	start := task.Real.LeaseNow()
 	h, err := cell.Open(ctx, name, client.OpenOptions{
 		Write: !o.ReadOnly, Force: o.Force && !o.ReadOnly, Class: o.Class,
 		Resumable: o.Reconnect || o.Acknowledged != nil, Resume: o.Resume,
@@ -132,7 +133,7 @@ func (v *Volume) Write(ctx context.Context, p []byte, off int64, fua bool) (err 
 		defer v.stalls.Begin().End()
 	}
 	return v.change(ctx, true, func(ctx context.Context, h *client.Volume) (err error) {
-		start := time.Now()
+		start := task.Real.LeaseNow()
 		if fua || v.opts.WriteThrough {
 			_, err = h.WriteDurable(ctx, p, off)
 		} else {

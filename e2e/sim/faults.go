@@ -190,7 +190,7 @@ func (s *Sim) faultPausePastSession() {
 func (s *Sim) faultClock() {
 	roles := [...]*des.Process{&s.clients[s.Rand.IntN(len(s.clients))].Process, &s.anyChunk().Process, &s.meta.term.on.Process}
 	p := roles[s.Rand.IntN(len(roles))]
-	if s.Chance(500) || s.files != nil && p == roles[1] { // a name server's lease needs a clock that runs
+	if s.Chance(500) {
 		d := s.Between(time.Millisecond, 20*time.Second)
 		s.Note("clock jumps", uint64(p.Node), uint64(d))
 		s.Rare("a clock jumped ahead")

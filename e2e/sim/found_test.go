@@ -117,6 +117,14 @@ func TestAJobWaitsForADriveThatHasStoppedReading(t *testing.T) {
 	}
 }
 
+func TestANodeDoesNotUseCachedNamesAfterASuspension(t *testing.T) {
+	bench := NewBench()
+	defer bench.Close()
+	if r := bench.Run(Options{Seed: 2027010600163, Files: true}); r.Err != nil {
+		t.Error(r.Err)
+	}
+}
+
 func TestFoundSeedsPass(t *testing.T) {
 	bench := NewBench()
 	defer bench.Close()

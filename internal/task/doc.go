@@ -11,7 +11,7 @@
 //   - Block only in [Runtime.Wait], [Runtime.Sleep], the helpers of this package, or a call
 //     to another process. Do not use a go statement, a blocking select or channel operation,
 //     sync.Cond, sync.WaitGroup, errgroup or context.AfterFunc.
-//   - Take the time, timeouts and random numbers from the Runtime.
+//   - Take the time, timeouts and random numbers from the Runtime. Measure leases with [Runtime.LeaseNow].
 //   - A sync.Mutex is fine, if the task does not block while it holds it. To exclude others
 //     across a blocking step, use a [Semaphore].
 //   - Closing a channel, a send or receive that cannot block, atomics, context.WithCancel

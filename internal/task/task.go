@@ -10,6 +10,9 @@ import (
 type Runtime interface {
 	// Now returns the current time.
 	Now() time.Time
+	// LeaseNow returns the time on a clock that also runs while the machine is suspended. It measures leases, which
+	// other machines see expire meanwhile. Its readings can be compared only with each other.
+	LeaseNow() time.Time
 	// Go starts f as a new task. It does not wait for f, so the caller may hold a mutex.
 	Go(f func())
 	// Wait receives from ch, or returns ctx.Err() if ctx ends first. A sender must close ch
@@ -31,6 +34,8 @@ type goroutines struct{}
 func (goroutines) Now() time.Time { return time.Now() }
 func (goroutines) Go(f func())    { go f() }
 func (goroutines) Uint64() uint64 { return rand.Uint64() }
+
+func (goroutines) LeaseNow() time.Time { return time.Now().Add(timeSuspended()) }
 
 func (goroutines) Wait(ctx context.Context, ch <-chan struct{}) error {
 	select {

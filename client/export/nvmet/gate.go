@@ -9,6 +9,7 @@ import (
 
 	"strake/client"
 	"strake/client/export"
+	"strake/internal/task"
 )
 
 // leaseWindow is how long a proof of the lease lets a multipath gateway serve I/O (N4).
@@ -92,14 +93,14 @@ func (g *gate) unproven() time.Duration {
 	if !g.timed {
 		return 0
 	}
-	return time.Since(g.proven)
+	return task.Real.LeaseNow().Sub(g.proven)
 }
 
 // admit returns the volume, if there is one, or a channel to wait on for a proof.
 func (g *gate) admit() (v volume, period context.Context, wait <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.volume == nil || !g.timed || time.Since(g.proven) < leaseWindow {
+	if g.volume == nil || !g.timed || task.Real.LeaseNow().Sub(g.proven) < leaseWindow {
 		return g.volume, g.period, nil
 	}
 	if g.changed == nil {
@@ -149,7 +150,7 @@ func (g *gate) Read(ctx context.Context, p []byte, off int64) error {
 // Write also proves the lease, because a successor fences the chunk servers before it
 // waits. So a gateway that is being written to works through a metadata outage.
 func (g *gate) Write(ctx context.Context, p []byte, off int64, fua bool) error {
-	start := time.Now()
+	start := task.Real.LeaseNow()
 	err := g.do(ctx, func(ctx context.Context, v volume) error { return v.Write(ctx, p, off, fua) })
 	if err == nil && len(p) > 0 {
 		g.prove(start)

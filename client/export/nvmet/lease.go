@@ -107,7 +107,7 @@ func (p *path) poll(ctx context.Context, polls int) {
 func (p *path) confirm(ctx context.Context) (client.VolumeInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaseWindow)
 	defer cancel()
-	start, active := time.Now(), p.current() == Active
+	start, active := task.Real.LeaseNow(), p.current() == Active
 	info, err := p.cell.VolumeByID(ctx, p.id)
 	switch {
 	case errors.Is(err, client.ErrNotFound) || err == nil && (info.State == "removed" || info.Size < p.gate.Size()):

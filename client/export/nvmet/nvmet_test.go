@@ -11,6 +11,7 @@ import (
 
 	"strake/client"
 	"strake/client/export"
+	"strake/internal/task"
 )
 
 // The tests in e2e/guest run gateways against a real kernel.
@@ -119,11 +120,11 @@ func TestGateServesReadsOnlyWithARecentProofOfTheLease(t *testing.T) {
 		}
 		g.open(fixedVolume{})
 		waiting := read()
-		g.prove(time.Now().Add(-leaseWindow))
+		g.prove(task.Real.LeaseNow().Add(-leaseWindow))
 		if synctest.Wait(); len(waiting) != 0 {
 			t.Fatal("a read was served after a proof that was too old")
 		}
-		g.prove(time.Now())
+		g.prove(task.Real.LeaseNow())
 		time.Sleep(leaseWindow - time.Second)
 		if err := errors.Join(<-waiting, g.Write(t.Context(), make([]byte, 1), 0, false)); err != nil {
 			t.Fatal(err)

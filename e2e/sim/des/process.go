@@ -18,7 +18,10 @@ type Process struct {
 // Now returns the process's monotonic clock.
 func (p *Process) Now() time.Duration { return max(p.Loop.Now+p.Skew, p.stopped) }
 
-// StopClock stops the clock and the timers for d.
+// Elapsed returns the clock that measures leases. Those assume that it neither stops nor jumps.
+func (p *Process) Elapsed() time.Duration { return p.Loop.Now }
+
+// StopClock stops the clock and the timers for d, as a suspension of the machine does.
 func (p *Process) StopClock(d time.Duration) {
 	p.stopped = p.Now()
 	if p.behind() == 0 {

@@ -59,7 +59,7 @@ func (fs *FS) maintain() {
 		fs.open.Maintain(now)
 		fs.volumes.CloseIdle(now)
 		fs.flights.Trim()
-		fs.conn.TrimNames(now)
+		fs.conn.TrimNames()
 		fs.blocks.Trim(now)
 		fs.mu.Unlock()
 	}

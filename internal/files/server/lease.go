@@ -35,7 +35,7 @@ func (s *Server) extendLease(from time.Time) {
 func (s *Server) leaseValid() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.cfg.RT.Now().Before(s.validUntil) || plantedbug.Is(plantedbug.ReplacedServerAnswers)
+	return s.cfg.RT.LeaseNow().Before(s.validUntil) || plantedbug.Is(plantedbug.ReplacedServerAnswers)
 }
 
 // confirm returns nil if no other name server was serving at some time during the call.
@@ -72,7 +72,7 @@ func (s *Server) reportIfDue() func() {
 // report sends the server's state to the leader, and learns the settings. It ends a server that has lost its volume.
 // filespb.ReportFileSystemRequest explains floor.
 func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileSystemReply, error) {
-	began := s.cfg.RT.Now()
+	began := s.cfg.RT.LeaseNow()
 	request := &filespb.ReportFileSystemRequest{Id: s.cfg.ID, Epoch: s.epoch, Server: s.status(), Floor: floor}
 	request.Held, request.QuotaStamp = s.held.Load(), s.quotaStamp()
 	if !s.lastReply().GetTakesHeld() {

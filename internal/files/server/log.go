@@ -60,8 +60,8 @@ func (s *Server) takeBatch() (entries []byte, after *names.View, done chan struc
 // append writes a batch, and waits for space if there is none. It reports false if the server has ended.
 func (w *logWriter) append(clock files.Clock, entries []byte) bool {
 	for {
-		began := w.cfg.RT.Now()
-		w.setAppending(began)
+		began := w.cfg.RT.LeaseNow()
+		w.setAppending(w.cfg.RT.Now())
 		err := w.journal.Append(w.ctx, clock, entries)
 		w.setAppending(time.Time{})
 		if err == nil {

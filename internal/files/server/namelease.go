@@ -30,7 +30,7 @@ func listedDirectory(r *filespb.Request) files.Inode {
 // read answers a request from the durable state, or returns nil if its session is unknown. It proposes the listing that
 // the node has asked for, in a lease that complete must confirm.
 func (s *Server) read(r *filespb.Request) *filespb.Reply {
-	session, dir, now := files.Session(r.Session), listedDirectory(r), s.cfg.RT.Now()
+	session, dir, now := files.Session(r.Session), listedDirectory(r), s.cfg.RT.LeaseNow()
 	s.mu.Lock()
 	known := s.sessions[session] != nil
 	mayList := dir != 0 && s.leases.MayList(session, dir, now)
@@ -39,7 +39,7 @@ func (s *Server) read(r *filespb.Request) *filespb.Reply {
 		return nil
 	}
 	view := s.durable.Load()
-	reply := view.ReadAt(r, now.UnixNano())
+	reply := view.ReadAt(r, s.cfg.RT.Now().UnixNano())
 	if mayList && view.AddListing(r, reply) {
 		reply.Lease = &filespb.NameLease{Listing: true, Directories: []*filespb.Attr{view.Directory(dir)}}
 	}
@@ -71,7 +71,7 @@ func (s *Server) proposeDirectories(r *filespb.Request, reply *filespb.Reply) (l
 // lease gives a reply its lease, with those of some directories and of the proposed listing that the node may keep.
 // The caller holds mu.
 func (s *Server) lease(r *filespb.Request, reply *filespb.Reply, directories []*filespb.Attr) {
-	proposed, now := reply.Lease, s.cfg.RT.Now()
+	proposed, now := reply.Lease, s.cfg.RT.LeaseNow()
 	reply.Lease = nil
 	s.noteDropped(r, now)
 	node := s.sessions[files.Session(r.Session)]
@@ -117,7 +117,7 @@ func (s *Server) noteDropped(r *filespb.Request, now time.Time) {
 
 // forgetLeases follows the end of a session whose process no longer uses it. The caller holds mu.
 func (s *Server) forgetLeases(session files.Session) {
-	s.leases.Forget(session, s.cfg.RT.Now())
+	s.leases.Forget(session, s.cfg.RT.LeaseNow())
 	s.wakeChanges()
 }
 
@@ -154,7 +154,7 @@ func (s *Server) changeOf(r *filespb.Request) namelease.Change {
 // The caller holds mu, which it releases while it waits.
 func (s *Server) changeAfterLeases(ctx context.Context, describe func() namelease.Change, apply func()) error {
 	for {
-		change, now := describe(), s.cfg.RT.Now()
+		change, now := describe(), s.cfg.RT.LeaseNow()
 		wait, recall := s.leases.Prepare(change, now)
 		if wait == 0 || plantedbug.Is(plantedbug.ChangeUnderLease) {
 			before := s.state.Clock()

@@ -127,7 +127,7 @@ func (s *Server) close(v files.Volume) {
 
 // start loads the index, and starts the server's tasks.
 func (s *Server) start(index files.Volume) error {
-	fenced := s.cfg.RT.Now()
+	fenced := s.cfg.RT.LeaseNow()
 	// The first report also shows that the name still means the volume with this ID.
 	first, err := s.report(s.ctx, 0)
 	if err != nil {
@@ -144,7 +144,7 @@ func (s *Server) start(index files.Volume) error {
 		return err
 	}
 	if hasPredecessor := s.epoch > 1; hasPredecessor { // It may answer reads until its lease ends.
-		if err := s.cfg.RT.Sleep(s.ctx, fenced.Add(leaseWait).Sub(s.cfg.RT.Now())); err != nil {
+		if err := s.cfg.RT.Sleep(s.ctx, fenced.Add(leaseWait).Sub(s.cfg.RT.LeaseNow())); err != nil {
 			return err
 		}
 	}

@@ -77,7 +77,7 @@ func (s *Server) expireSessions() {
 		}
 		state.Evict(now)
 		s.forgetWaiters(s.cfg.RT.Now())
-		s.leases.Prune(s.durable.Load().Clock(), s.cfg.RT.Now())
+		s.leases.Prune(s.durable.Load().Clock(), s.cfg.RT.LeaseNow())
 	})
 }
 

@@ -75,7 +75,7 @@ func (s *Server) ask(id files.Session, wanted *filespb.Wanted) {
 // watch returns what a node was asked for. A reply that is lost costs only retryInterval, or the rest of a lease on names.
 func (s *Server) watch(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
 	s.mu.Lock()
-	s.noteDropped(r, s.cfg.RT.Now())
+	s.noteDropped(r, s.cfg.RT.LeaseNow())
 	node, recalled := s.sessions[files.Session(r.Session)], s.recalled(r)
 	s.mu.Unlock()
 	if node == nil { // The node learns from its next heartbeat that its session has ended.

@@ -156,6 +156,14 @@ var origin = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 // Now implements task.Runtime.
 func (r *Runtime) Now() time.Time { return origin.Add(r.loop.Now()) }
 
+// LeaseNow implements task.Runtime. A Loop whose clock can stop or jump must have the method Elapsed, for the true time.
+func (r *Runtime) LeaseNow() time.Time {
+	if loop, ok := r.loop.(interface{ Elapsed() time.Duration }); ok {
+		return origin.Add(loop.Elapsed())
+	}
+	return r.Now()
+}
+
 // Uint64 implements task.Runtime.
 func (r *Runtime) Uint64() uint64 { return r.loop.Draw() }
 

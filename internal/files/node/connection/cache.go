@@ -17,7 +17,7 @@ import (
 func (c *Conn) answerFromCache(r *filespb.Request, install func(*filespb.Reply)) (*filespb.Reply, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	reply := c.cache.Answer(r, c.cfg.RT.Now())
+	reply := c.cache.Answer(r, c.cfg.RT.LeaseNow())
 	if reply == nil {
 		return nil, nil
 	}
@@ -35,7 +35,7 @@ func (c *Conn) answerFromCache(r *filespb.Request, install func(*filespb.Reply))
 func (c *Conn) describeCache(r *filespb.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r.Cache = c.cache.Begin(r, c.cfg.RT.Now())
+	r.Cache = c.cache.Begin(r, c.cfg.RT.LeaseNow())
 }
 
 func (c *Conn) learnNames(r *filespb.Request, reply *filespb.Reply, began time.Time) {
@@ -47,7 +47,7 @@ func (c *Conn) learnNames(r *filespb.Request, reply *filespb.Reply, began time.T
 }
 
 // TrimNames frees the cached names if they are old. The caller holds mu.
-func (c *Conn) TrimNames(now time.Time) { c.cache.Trim(now) }
+func (c *Conn) TrimNames() { c.cache.Trim(c.cfg.RT.LeaseNow()) }
 
 // CachedNames returns the size of the cache, in names, inodes and extents.
 func (c *Conn) CachedNames() int {

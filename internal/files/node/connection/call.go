@@ -51,7 +51,7 @@ func (c *Conn) callServer(ctx context.Context, r *filespb.Request, install func(
 			return nil, err
 		}
 		r.Session = uint64(session)
-		began := c.cfg.RT.Now()
+		began := c.cfg.RT.LeaseNow()
 		reply, repeated, err := c.send(ctx, r)
 		if err != nil {
 			return nil, err

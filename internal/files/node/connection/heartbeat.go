@@ -15,7 +15,7 @@ func (c *Conn) Heartbeat(ctx context.Context, list func(*filespb.NodeHeartbeat),
 		return err
 	}
 	session, beat := c.needs(list)
-	began := c.cfg.RT.Now()
+	began := c.cfg.RT.LeaseNow()
 	r := &filespb.Request{Session: uint64(session), Op: &filespb.Request_Heartbeat{Heartbeat: beat}}
 	reply, _, err := c.send(ctx, r)
 	if err != nil || session == 0 { // Another call has found the session expired since connect.

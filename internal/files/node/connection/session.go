@@ -25,7 +25,7 @@ func Expired() error {
 func (c *Conn) Session() files.Session { return c.session }
 
 // MayHaveExpired reports whether the session has not been renewed for long. The caller holds mu.
-func (c *Conn) MayHaveExpired() bool { return c.cfg.RT.Now().Sub(c.renewedAt) > mayExpireAfter }
+func (c *Conn) MayHaveExpired() bool { return c.cfg.RT.LeaseNow().Sub(c.renewedAt) > mayExpireAfter }
 
 // CurrentSession is Session for a caller that does not hold mu.
 func (c *Conn) CurrentSession() files.Session {
@@ -89,7 +89,7 @@ type newSession struct {
 
 func (c *Conn) openSession(ctx context.Context, share bool) (newSession, error) {
 	r := &filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{Owner: c.cfg.Owner, SharesLocks: share}}}
-	began := c.cfg.RT.Now()
+	began := c.cfg.RT.LeaseNow()
 	reply, _, err := c.send(ctx, r)
 	if err != nil {
 		return newSession{}, err
