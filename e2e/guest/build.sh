@@ -27,7 +27,7 @@ kernel_suite=${GUEST_KERNEL_SUITE:-}
 packages=(busybox-static bash coreutils diffutils kmod util-linux mount e2fsprogs xfsprogs
   nvme-cli iproute2 fio systemd udev findutils python3 lmdb-utils fuse3 procps cryptsetup-bin dmsetup grep libc-bin)
 # BusyBox provides every other common command.
-programs=(bash kmod cat cp dd sha256sum sync cmp find blkdiscard blockdev fstrim mount umount
+programs=(bash kmod cat cp dd echo sha256sum sync cmp find blkdiscard blockdev fstrim mount umount
   e2fsck mke2fs resize2fs mkfs.xfs xfs_repair nvme ip rdma setpriv unshare grep stat install seq)
 modules=(virtio_pci virtio_net virtio_console virtio_rng virtio_blk configfs
   nvme dm_crypt xts ecb aesni_intel
