@@ -125,6 +125,14 @@ func TestANodeDoesNotUseCachedNamesAfterASuspension(t *testing.T) {
 	}
 }
 
+func TestAReadWaitsForAServerThatHasTheOnlyCopyOfAHeader(t *testing.T) {
+	bench := NewBench()
+	defer bench.Close()
+	if r := bench.Run(Options{Seed: 2027010600239, Files: true}); r.Err != nil {
+		t.Error(r.Err)
+	}
+}
+
 func TestFoundSeedsPass(t *testing.T) {
 	bench := NewBench()
 	defer bench.Close()

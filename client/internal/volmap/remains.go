@@ -45,7 +45,7 @@ func (l *Log) Remains(ctx context.Context, volume layout.VolumeID, cut, last lay
 		lists := make([][]*stripe.Header, len(page.Segments))
 		if err := l.forEach(ctx, len(lists), SegmentParallel, func(ctx context.Context, i int) error {
 			var complete bool
-			lists[i], complete = l.survivingHeaders(ctx, session.SegmentFromPB(page.Segments[i]), last)
+			lists[i], complete = l.survivingHeaders(ctx, page.Segments[i], last)
 			if !complete {
 				unlisted.Add(1)
 			}
@@ -81,8 +81,10 @@ func (r *Remains) add(h stripe.Header) error {
 }
 
 // survivingHeaders returns the headers up to seq last that any shard of a data segment lists. They are
-// complete unless more servers failed to answer than parity covers.
-func (l *Log) survivingHeaders(ctx context.Context, s *session.Segment, last layout.Seq) (found []*stripe.Header, complete bool) {
+// complete if all servers have answered, or if the seal counts no more. Parity does not make up for
+// a server that is down, because a damaged shard omits stripes without an error.
+func (l *Log) survivingHeaders(ctx context.Context, segment *pb.Segment, last layout.Seq) (found []*stripe.Header, complete bool) {
+	s := session.SegmentFromPB(segment)
 	if s.Sealed {
 		last = min(last, s.Last)
 	}
@@ -105,7 +107,7 @@ func (l *Log) survivingHeaders(ctx context.Context, s *session.Segment, last lay
 			}
 		}
 	}
-	return found, down.Count() <= int(s.Geometry.M)
+	return found, down == 0 || s.Sealed && len(found) == int(session.SealFromPB(segment.Seal).Count)
 }
 
 // Lookup returns the extents of a range. Blocks that no header names are Zero.
