@@ -3,14 +3,16 @@ package mclock
 import "time"
 
 const (
-	// A piece's time counts as contended once it exceeds that of fast pieces of its size by contendedAfter latency
-	// targets. Up to jitter times its unloaded latency is the device's own variation, which pacing cannot reduce.
+	// A piece's latency counts as contention above the higher of two thresholds. One is the latency of fast pieces of its
+	// size, plus contendedAfter times the latency target. The other is jitter times its unloaded latency, which allows
+	// for the device's own variation. Pacing cannot reduce that.
 	contendedAfter = 2
 	jitter         = 3
 	// 1/contendedShare of the time may be contended, in bursts of up to contendedBurst.
 	contendedShare = 25
 	contendedBurst = 10 * time.Millisecond
-	// At an excess of maxContended, maintenance slows to minMaintenanceRate bytes a second, or to its reservation.
+	// When the bucket exceeds contendedBurst by maxContended, maintenance is throttled to minMaintenanceRate bytes
+	// a second, or to its reservation if that is higher.
 	maxContended       = 20 * time.Millisecond
 	minMaintenanceRate = 4 << 20
 	// maxRest bounds one wait, so that no request times out, however many are waiting.
@@ -18,8 +20,8 @@ const (
 )
 
 // contention is a leaky bucket of the time in which the device, the CPUs or a bus were too busy to meet a
-// latency target. Ordering and width cannot help then, because one piece at a time is already too much. It is
-// measured on maintenance I/O, which gives many similar samples where the affected requests give few.
+// latency target. Reordering or a lower queue depth cannot help then, because even one piece in flight is too much.
+// Contention is measured on maintenance I/O, which gives many similar samples where the affected requests give few.
 type contention struct {
 	level time.Duration // the level at time at; at most contendedBurst+maxContended
 	at    time.Duration

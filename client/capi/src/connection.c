@@ -46,7 +46,7 @@ int strake__connect_to(strake *s, const char *path, strake_error *error)
 	return kind;
 }
 
-/* Starts a program with one more variable, and its output in a pipe. Returns 0 or an errno value. */
+/* Starts a program with one extra environment variable, and its output in a pipe. Returns 0 or an errno value. */
 static int spawn(char *const argv[], char *variable, pid_t *pid, int *output)
 {
 	size_t count = 0;
@@ -59,7 +59,7 @@ static int spawn(char *const argv[], char *variable, pid_t *pid, int *output)
 		free(variables);
 		return failure;
 	}
-	variables[0] = variable; /* the first of two with one name counts */
+	variables[0] = variable; /* first, so that it overrides an inherited one */
 	for (size_t i = 0; i < count; i++)
 		variables[i + 1] = environ[i];
 	posix_spawn_file_actions_t actions;

@@ -8,7 +8,7 @@ struct strake_file {
 	strake *s;
 	char *name;
 	unsigned flags;
-	char id[128]; /* of the content: reopening must find the same */
+	char id[128]; /* identifies the content, which must be the same after a reopen */
 	uint64_t size, samples;
 	uint32_t handle;
 	uint64_t generation; /* of handle; 0 before the first open */

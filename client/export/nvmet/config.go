@@ -54,7 +54,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Check returns an ErrInvalidArgument if the configuration is invalid on any machine.
+// Check returns an ErrInvalidArgument if the configuration is invalid. It makes no checks that depend on the machine.
 func (c Config) Check() error {
 	invalid := func(format string, args ...any) *client.Error {
 		return client.NewError(client.ErrInvalidArgument, "serve NVMe", format, args...)

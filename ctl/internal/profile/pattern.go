@@ -5,7 +5,7 @@ import "strake/ctl/internal/iotrace"
 const (
 	// streamSlots is the size of the table of interleaved streams. Streams that collide restart.
 	streamSlots = 1 << 14
-	// A stream is proven by provenRun adjacent requests, each at most maxGap requests after the one
+	// A stream counts as sequential after provenRun adjacent requests, each at most maxGap requests after the one
 	// before. Looser bounds would find streams among the random requests to a small file.
 	provenRun = 16
 	maxGap    = 256
@@ -28,7 +28,8 @@ type stream struct {
 	next   uint64 // hash of the position at which it continues
 	latest int64  // number of its latest request
 	run    int64
-	// Its requests that count as sequential once it is proven, and those of them that count as strided until then.
+	// pending counts the requests that become sequential once the run reaches provenRun. Until then, strided of them
+	// count as strided.
 	pending, strided int64
 }
 

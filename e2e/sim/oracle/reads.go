@@ -13,7 +13,7 @@ import (
 
 // P3: a read returns the right bytes or an error.
 
-// A block of a version repeats its stamp: magic, volume, block, version. It may end in its own CRC.
+// Each written block is filled with copies of a stamp: magic, volume, block and version. It may end in its own CRC.
 const stampLen = 32
 
 const stampMagic = 0x6d69732d656b7274

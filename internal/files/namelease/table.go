@@ -15,7 +15,7 @@ const (
 	maxNodeHolds = 1 << 15
 	// maxListed bounds the inodes in the listings that any node holds.
 	maxListed = 1 << 19
-	// idleAfter is how long a term outlasts its lease, unless the table is short of room.
+	// idleAfter is how long a node's state is kept after its lease has expired. It is shorter while the table is filling up.
 	idleAfter = time.Minute
 )
 
@@ -30,11 +30,11 @@ type Table struct {
 	holds   int
 	listed  listedInodes
 
-	// changed has the last changes. Any other object has last changed at the clock forgotten, or before.
+	// changed has the latest change of each recently changed object. No other object has changed after the clock in forgotten.
 	changed   map[object]lastChange
 	forgotten files.Clock
 	moved     files.Clock // of the last move of any directory
-	// withheld has the objects for which a change waits, with the time at which that is given up.
+	// withheld has the objects that must not be leased because a change is pending, and when that restriction expires.
 	withheld  map[object]time.Time
 	contended map[files.Inode]backoff // by directory
 }
@@ -58,7 +58,7 @@ func attributesOf(inode files.Inode) object { return object{inode, false} }
 // holder is the state of one node.
 type holder struct {
 	term  uint64      // 0 from the end of one term until the next lease
-	floor files.Clock // with tokens: the next one is higher than this
+	floor files.Clock // for a node that uses tokens, its next token must exceed this
 	until time.Time   // when its lease ends
 	// holds has the objects of its term. With tokens, each has the time from which the node no longer uses it.
 	holds map[object]time.Time
@@ -102,7 +102,7 @@ func (t *Table) release(h *holder, o object) {
 	}
 }
 
-// endTerm takes back all that a node holds. The node must have dropped that, or its lease must be over.
+// endTerm releases every object that a node holds. The node must have dropped its copies, or its lease must have expired.
 func (t *Table) endTerm(h *holder, now time.Time) {
 	for o := range h.holds {
 		t.release(h, o)
@@ -123,7 +123,8 @@ func (t *Table) Recalled(session files.Session) (term uint64) {
 	return 0
 }
 
-// Dropped takes a node's promise not to use the terms up to one. It reports whether a change was waiting for that.
+// Dropped records that a node has stopped using the given term and all earlier ones. It reports whether a change was
+// waiting for that.
 func (t *Table) Dropped(session files.Session, term uint64, now time.Time) (awaited bool) {
 	h := t.nodes[Node{Session: session}]
 	if h == nil || h.term == 0 || term < h.term {
@@ -134,7 +135,7 @@ func (t *Table) Dropped(session files.Session, term uint64, now time.Time) (awai
 	return awaited
 }
 
-// Forget takes the news that a session's process has closed it or has ended, and so uses nothing.
+// Forget releases all leases of a session that was closed, or whose process has exited.
 func (t *Table) Forget(session files.Session, now time.Time) {
 	for _, n := range []Node{{session, false}, {session, true}} {
 		if h := t.nodes[n]; h != nil {
@@ -144,7 +145,7 @@ func (t *Table) Forget(session files.Session, now time.Time) {
 	}
 }
 
-// Prune drops what no longer matters. It must be called regularly.
+// Prune removes idle nodes, old records of changes, and expired holds and backoffs. It must be called regularly.
 func (t *Table) Prune(durable files.Clock, now time.Time) {
 	idle := idleAfter
 	if t.holds > maxHolds/4 || t.listed.count > maxListed/2 {

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// answerWithin is how long a shortage waits for the writers' reports: two of their intervals.
+	// answerWithin is how long the leader waits for the writers' reports after a shortage has begun.
 	// Clients of the first release send none.
 	answerWithin = 2 * ReportAge
 	// settleFor is how long the free space statistics may lag: a heartbeat and a survey, of a
@@ -16,14 +16,14 @@ const (
 	// sweptWithin is how long a server that has returned takes to delete the shards that were
 	// freed without it.
 	sweptWithin = 20 * time.Second
-	// unresponsiveAfter is the age of a report from which no writer waits for the next one. It is the
-	// longest delay of a collector after a failure.
+	// unresponsiveAfter is how old a collector's last report may be before writers stop waiting for its
+	// next one. It is the longest delay of a collector after a failure.
 	unresponsiveAfter = time.Minute
 	// remindAfter keeps the leader from waking a collector more often than it looks at the cell.
 	remindAfter = time.Second
 )
 
-// expectsRoom reports whether what the leader already knows promises a stuck writer a segment.
+// expectsRoom reports whether a stuck writer can expect space for a segment, without further reports.
 func (c *Core) expectsRoom(now time.Time, all *Limits) bool {
 	v, l := &all.Volume, all.Refusing()
 	sweeping := all.Tier.Down == 0 && now.Sub(c.scope(l.Scope).downAt) < sweptWithin
@@ -35,7 +35,7 @@ func (c *Core) expectsRoom(now time.Time, all *Limits) bool {
 type Writer struct {
 	Volume layout.VolumeID
 	Epoch  layout.Epoch
-	Stamp  uint64 // of the volume's snapshots
+	Stamp  uint64 // changes whenever the volume's snapshots do
 }
 
 // fitsOnReturn reports whether servers are down, and a stuck writer's data will fit once they are
@@ -50,7 +50,8 @@ func (all *Limits) fitsOnReturn(stored int64) bool {
 }
 
 // Exhausted reports whether a volume would be refused a segment, and neither collectors nor the return of servers
-// will change that. Like a real refusal, it makes the scope short. stored returns what the volumes of a scope store.
+// will change that. Like a real refusal, it marks the scope as short of space.
+// stored returns what the volumes of a scope store.
 func (c *Core) Exhausted(now time.Time, all *Limits, stored func(Scope) int64) bool {
 	l, g := all.Refusing(), all.Volume.Geometry
 	if !l.Refuses(g) {
@@ -61,10 +62,10 @@ func (c *Core) Exhausted(now time.Time, all *Limits, stored func(Scope) int64) b
 }
 
 // KeepsWaiting makes the final decision for a stuck writer for which nothing is being freed. stored and
-// writers describe the scope that refuses it. It waits for servers whose return will bring room, and
-// for writers that may have garbage or unused space which no report shows yet. The caller must wake
-// the collector of remind unless that is 0. After that it waits for settleFor, once: until it has a
-// segment again, later writes fail at once.
+// writers describe the scope that refuses it. The writer waits for servers whose return will bring room, and
+// for writers that may have garbage or unused space which no report shows yet. If remind is not 0,
+// the caller must wake that volume's collector. When no other reason to wait remains, the writer gets
+// one grace period of settleFor. Later writes then fail at once, until it has been granted a segment.
 func (c *Core) KeepsWaiting(now time.Time, all *Limits, stored int64, writers []Writer) (wait bool, remind layout.VolumeID) {
 	if all.fitsOnReturn(stored) {
 		return true, 0

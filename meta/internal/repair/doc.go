@@ -13,10 +13,10 @@
 //
 //   - A rebuild or move is canceled and reissued when its segment becomes urgent or its
 //     target goes down. The running task would keep its old sources and its long timeout.
-//   - Segments are deleted without servers that have been down for 30 s. Otherwise one such
+//   - Deleting a segment does not wait for a server that has been down for 30 s. Otherwise one such
 //     server would keep a full cell of k+m servers full; it removes its orphans when it
 //     returns.
-//   - After a restore, strays that wait for each other's servers are adopted in one
-//     command. A lost shard gives up its server to a stray only if the segment then has k
+//   - A server may hold only one shard of a segment. So after a restore, strays that block each other
+//     are adopted in one command. A stray replaces a lost shard on its server only if the segment then has k
 //     healthy shards, because a shard marked lost may still have good blocks.
 package repair

@@ -11,8 +11,8 @@ import (
 
 // change is what an operator asks for. The zero value changes nothing.
 type change struct {
-	// volumes have the size, geometry and tier that they are to get. Their former branches and
-	// data volumes follow them.
+	// volumes have the size, geometry and tier that they are to get. The geometry and tier also apply
+	// to their branches from before a rollback, and to a file system's data volumes.
 	volumes []state.Volume
 	// leaving are the devices that are to be drained or removed.
 	leaving []layout.DeviceID
@@ -34,9 +34,9 @@ type forecast struct {
 	moving [len(layout.Tiers)][]fit.Load
 	// added is the part of moving by which changes of geometry make data larger.
 	added [len(layout.Tiers)][]fit.Load
-	// left is what the segments that will be written again, and the draining devices, hold now.
+	// left is the remaining work: the bytes in segments that will be rewritten, and on draining devices.
 	left uint64
-	// growth is the factor by which the stored bytes of a branch change. It lacks those that stay.
+	// growth is the factor by which the stored bytes of a branch change. A branch that is not rewritten has no entry.
 	growth map[layout.VolumeID]float64
 	// unplaceable is the bytes on draining devices for which no other device has room.
 	unplaceable uint64
@@ -159,7 +159,7 @@ func (f *forecast) rewritten(id layout.VolumeID, bytes uint64) uint64 {
 	return bytes
 }
 
-// tier returns a tier with its promises: the data that moves, and what reservations have not used.
+// tier returns a tier with the space that is committed on it: data still to be moved, and unused reservations.
 // It leaves out the reservation of the volume except, which may be 0.
 func (f *forecast) tier(tier layout.Tier, except layout.VolumeID) fit.Cell {
 	cell := TierOf(f.cluster, tier).Reclaimed(f.garbage[tier] + f.g.pendingFree(f.view, tier))

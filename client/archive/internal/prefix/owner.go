@@ -10,8 +10,8 @@ import (
 )
 
 // CheckOwner refuses a cell that has no archive in the store if another cell has one. Otherwise
-// a recovery could take one cell's volume for the other's. It looks at the volume n first, if there is one, where
-// one manifest usually decides, and ignores what the keys may not read.
+// a recovery could take one cell's volume for the other's. If n is set, it checks that volume first, because its newest
+// manifest usually decides. It skips the objects that the S3 credentials may not read.
 func (p Prefix) CheckOwner(ctx context.Context, cell string, n layout.VolumeName) error {
 	var other string
 	own, err := p.widening(ctx, n, func(volumes []layout.VolumeName) (bool, error) {
@@ -31,7 +31,7 @@ func (p Prefix) CheckOwner(ctx context.Context, cell string, n layout.VolumeName
 		WithHint("give each cell a prefix of its own; if the other cell is gone, create one archive here with `strake archive create --shared-prefix`")
 }
 
-// writerOf returns cell if that has one of a volume's newest archives, else any cell that has, or "".
+// writerOf returns cell if it wrote one of a volume's newest archives. Otherwise it returns another cell that did, or "".
 func (p Prefix) writerOf(ctx context.Context, n layout.VolumeName, cell string) (writer string, _ error) {
 	const newestArchives = 32
 	roots, err := p.Repo(n).Roots(ctx)

@@ -17,7 +17,7 @@ type Outstanding struct {
 }
 
 // Scan returns the oldest outstanding append and the sync of each device, if they are a few milliseconds old.
-// Between two scans it returns nothing. The shell calls it before each Tick.
+// It returns nothing until the next scan is due. The shell calls it before each Tick.
 func (c *Core) Scan(now time.Duration) []Outstanding {
 	if c.err != nil || now < c.scanAt {
 		return nil
@@ -70,7 +70,7 @@ func (c *Core) SetSuspects(ids []layout.ServerID) {
 	}
 }
 
-// CanAvoid reports whether a server is suspect, and a failover may get away from it. That is not so once
+// CanAvoid reports whether a server is suspect, and a failover could move writes off it. It returns false once
 // the metadata service has placed a segment on it although the request said to avoid it.
 func (c *Core) CanAvoid(id layout.ServerID) bool {
 	v := c.peers.server(id)
@@ -95,8 +95,8 @@ func (c *Core) replaceUnwanted(now time.Duration) {
 	}
 }
 
-// usable reports whether a segment is healthy, and not narrow for the sake of a server that has returned.
-// Stripes of a few blocks take the same space at any width.
+// usable reports whether a segment is healthy, and was not narrowed to avoid a server that has since returned.
+// A narrow one is still usable for stripes of a few blocks, which take the same space at any width.
 func (c *Core) usable(now time.Duration, s *segment) bool {
 	returned := func(id layout.ServerID) bool { return !c.peers.server(id).avoided(now) }
 	wideStripes := c.consumed.Payload >= c.consumed.Stripes*int64(c.cfg.Geometry.K)*layout.BlockSize

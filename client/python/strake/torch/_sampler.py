@@ -23,9 +23,9 @@ from ._progress import PreparedProgress, Progress, calling_loader
 class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     """A torch.utils.data.DistributedSampler with a state that can be saved.
 
-    All ranks take turns in one order that depends only on the seed and the epoch. The state is
-    a position in that order, so it is the same on every rank, and a job can resume with another
-    number of ranks. Without a process group, the sampler is that of a single rank until there is one.
+    Indices go to the ranks round-robin, from one order that depends only on the seed and the epoch.
+    The state is a position in that order, so it is the same on every rank, and a job can resume with
+    another number of ranks. Until a process group exists, the sampler acts as rank 0 of 1.
     In a loader that Accelerate has prepared, it yields the whole order, and Accelerate divides that.
 
     order="torch" shuffles as PyTorch's sampler does, which takes 8 bytes for each sample on every rank.
@@ -40,7 +40,8 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     _epoch_counter = EpochCounter()
     _served = 1  # the number of ranks among which Accelerate divides the current pass
     _undivided = False  # the current pass has the indices of all ranks
-    # The iterator of a stateful loader that has loaded the state of a finished epoch. It alone gets the empty rest.
+    # The iterator of a stateful loader that has loaded the state of a finished epoch.
+    # Only this iterator resumes at the end, and so yields nothing. Any other starts at position 0.
     _finished_for: weakref.ref[Any] | None = None
     _bypassed = False  # Accelerate takes this rank's batches from the sampler of rank 0
     _pass: Progress | None = None  # the one that the state describes
@@ -112,7 +113,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         """The length of a resumed pass until it is over, and otherwise that of a whole one."""
         self._join_group()
         over = self._pass and self._pass.exhausted and not self._pass.running and not self._pass.abandoned
-        # Lightning counts the batches before the checkpoint itself, and keeps the first length for all epochs.
+        # Lightning has its own count of the batches before the checkpoint, and reuses the first length for all epochs.
         start = 0 if over or self._start and called_by_lightning() else self._start
         prepared = calling_prepared()
         if self._is_skipped(start, prepared):
@@ -125,7 +126,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         return prepared.division.replaces(self.num_replicas, self._replicas_given)
 
     def _is_skipped(self, start: int, prepared: Prepared | None) -> bool:
-        """Return whether a loader from skip_first_batches gets to a position by itself."""
+        """Return whether skip_first_batches already skips to the position, so that the sampler must not."""
         return prepared is not None and min(prepared.skipped_samples, self._size) == start
 
     def _undivided_length(self, start: int) -> int:
@@ -215,12 +216,12 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         """Return the state after the batches that the DataLoader has delivered, without those that it fetched ahead.
 
         If something else fetches ahead of the training loop, pass the number of samples that this
-        rank has trained on in the current pass. It may count a partial last batch as a full one, and
-        after a resume the samples before it.
+        rank has trained on in the current pass. That number may count a partial last batch as a full one.
+        After a resume, it may also include the samples that were consumed before the resume.
         """
         self._join_group()
         if is_stateful(calling_loader()):
-            # It takes the state with each batch that it fetches, and keeps that of the last one delivered.
+            # Such a loader saves the state after each fetch, and keeps the state of the last delivered batch.
             state = self._state_of_pass(self._drawn())
         else:
             state = self._delivered_state(consumed)
