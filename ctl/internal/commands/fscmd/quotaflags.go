@@ -16,13 +16,13 @@ import (
 
 // accountFlags name whose quota a command changes.
 type accountFlags struct {
-	users, groups []string // A repeated flag is refused, because the last one would silently win.
+	users, groups accountNames
 	isDefault     bool
 }
 
 func (f *accountFlags) addTo(c *cobra.Command) {
-	c.Flags().StringArrayVar(&f.users, "user", nil, "a user's `name` or ID")
-	c.Flags().StringArrayVar(&f.groups, "group", nil, "a group's `name` or ID")
+	c.Flags().Var(&f.users, "user", "a user's name or ID")
+	c.Flags().Var(&f.groups, "group", "a group's name or ID")
 	c.Flags().BoolVar(&f.isDefault, "default", false, "the default for each user")
 }
 
@@ -40,6 +40,21 @@ func (f accountFlags) account(ctx context.Context) (a quota.Account, err error) 
 	}
 	return a, err
 }
+
+// accountNames keeps every value of a flag, so that a repeated one can be refused. The last would otherwise silently win.
+type accountNames []string
+
+// Set implements pflag.Value.
+func (n *accountNames) Set(text string) error {
+	*n = append(*n, text)
+	return nil
+}
+
+// String implements pflag.Value.
+func (n *accountNames) String() string { return strings.Join(*n, ",") }
+
+// Type implements pflag.Value.
+func (n *accountNames) Type() string { return "name" }
 
 // byteLimit is a size that never becomes 0, which means no limit, by rounding.
 type byteLimit struct{ cli.Size }
