@@ -1,19 +1,21 @@
 package recheck
 
 import (
+	"hash/crc32"
 	"testing"
 
 	"strake/internal/blockmismatch"
 	"strake/internal/blocksum"
 	"strake/internal/layout"
 	"strake/proto/frame"
-	"strake/proto/stripe"
 	"strake/proto/transport"
 )
 
+func blockCRC(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
+
 // Parity can have the CRC of zeros, and the caller checks only CRCs.
 func TestZerosThatNoStripeCoversFailTheirCRC(t *testing.T) {
-	ofZeros := stripe.BlockCRC(make([]byte, layout.BlockSize))
+	ofZeros := blockCRC(make([]byte, layout.BlockSize))
 	shard := Shard{Do: func(call *transport.Call) error {
 		call.Reply.Sums, call.ReplyMeta = true, blocksum.AppendReply(nil, []blocksum.Sum{{CRC: ofZeros}, {}}, 0)
 		return nil
@@ -22,10 +24,10 @@ func TestZerosThatNoStripeCoversFailTheirCRC(t *testing.T) {
 	if err := shard.ReadUnits([]frame.ReadRange{{Length: uint32(len(buf))}}, buf, func(blockmismatch.Event) {}); err != nil {
 		t.Fatal(err)
 	}
-	if stripe.BlockCRC(buf[:layout.BlockSize]) != ofZeros {
+	if blockCRC(buf[:layout.BlockSize]) != ofZeros {
 		t.Error("the zeros that were written fail their CRC")
 	}
-	if stripe.BlockCRC(buf[layout.BlockSize:]) == ofZeros {
+	if blockCRC(buf[layout.BlockSize:]) == ofZeros {
 		t.Error("the place that was never written passes for a block")
 	}
 }
