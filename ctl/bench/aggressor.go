@@ -78,7 +78,8 @@ func (a *loader) begin(ctx context.Context) (err error) {
 		}
 		a.own = j.Volume
 	}
-	if a.process, err = i.launcher.Start(); err != nil {
+	a.process, err = i.launcher.Start()
+	if err != nil {
 		return err
 	}
 	orders := []worker.Request{{Do: worker.DoOpen, Job: &j}}

@@ -81,8 +81,8 @@ func (r *Remains) add(h stripe.Header) error {
 }
 
 // survivingHeaders returns the headers up to seq last that any shard of a data segment lists. They are
-// complete if all servers have answered, or if the seal counts no more. Parity does not make up for
-// a server that is down, because a damaged shard omits stripes without an error.
+// complete if all servers have answered, or if they are as many as the seal records. Parity does not
+// make up for a server that is down, because a damaged shard omits stripes without an error.
 func (l *Log) survivingHeaders(ctx context.Context, segment *pb.Segment, last layout.Seq) (found []*stripe.Header, complete bool) {
 	s := session.SegmentFromPB(segment)
 	if s.Sealed {

@@ -218,7 +218,8 @@ func (a *allocation) record(ctx context.Context) ([]layout.SegmentID, error) {
 		v.Geometry = v.LeasedGeometry()
 	}
 	cmd := a.cmd
-	if cmd.Placed, err = a.chooseAfterHeartbeats(ctx, &v); err != nil {
+	cmd.Placed, err = a.chooseAfterHeartbeats(ctx, &v)
+	if err != nil {
 		if len(a.failed) > 0 {
 			return nil, a.refusal() // the devices that failed are why there are too few
 		}
