@@ -209,7 +209,9 @@ func (t *Table) keptLockFor(c *redo.Commit) bool {
 	return c != nil && c.Session != 0 && c.Session == t.adoption.former && t.Conn.Session() == t.adoption.successor
 }
 
-// restoreChanges makes the file an interrupted one with the changes in its log. The caller holds mu.
+// restoreChanges makes the file an interrupted one with the changes in its log. A commit that is in doubt stays so
+// until the file has its write lock again, because a session that was not recorded may still deliver it. The caller
+// holds mu.
 func (f *file) restoreChanges(cause error) {
 	log, pending := f.log, &filespb.Commit{}
 	if proto.Unmarshal(log.Attributes, pending) != nil {
@@ -218,7 +220,6 @@ func (f *file) restoreChanges(cause error) {
 	if log.Changes == 0 {
 		return
 	}
-	log.Rebase(log.Base)
 	if log.Touched {
 		pending.Mtime = &log.Mtime
 	}
