@@ -133,6 +133,22 @@ func TestAReadWaitsForAServerThatHasTheOnlyCopyOfAHeader(t *testing.T) {
 	}
 }
 
+func TestAJobSurvivesACommitThatArrivesAfterATakeover(t *testing.T) {
+	bench := NewBench()
+	defer bench.Close()
+	if r := bench.Run(Options{Seed: 2027010601873, Files: true}); r.Err != nil {
+		t.Error(r.Err)
+	}
+}
+
+func TestAShardWithHolesDoesNotReplaceOneThatHasReturned(t *testing.T) {
+	bench := NewBench()
+	defer bench.Close()
+	if r := bench.Run(Options{Seed: 2027010602435, Files: true}); r.Err != nil {
+		t.Error(r.Err)
+	}
+}
+
 func TestFoundSeedsPass(t *testing.T) {
 	bench := NewBench()
 	defer bench.Close()

@@ -50,7 +50,7 @@ func (m Rebuild) Run(t reconcile.Rebuild) (*pb.RebuiltShard, error) {
 	if err := m.markBad(result.GetBad()); err != nil {
 		return result, err
 	}
-	if result.GetMissingBlocks() > 0 {
+	if result.GetMissingBlocks() > 0 && !m.oldShardHasReturned(t) {
 		if err := m.placeIncomplete(t); err != nil {
 			return result, err
 		}
@@ -71,6 +71,14 @@ func (m Rebuild) copies(view *state.View, t reconcile.Rebuild) (list []*pb.Rebui
 		}
 	}
 	return list
+}
+
+// oldShardHasReturned reports whether the shard that a task replaces can be read again, and is not marked lost.
+// It may then have the blocks that the new shard lacks, so it must keep its place.
+func (m Rebuild) oldShardHasReturned(t reconcile.Rebuild) bool {
+	view := m.View()
+	seg, ok := view.Segment(t.Segment)
+	return ok && !seg.Lost.Has(t.Shard) && view.Serves(t.Old.Device)
 }
 
 // placeIncomplete puts a new shard with holes in the old one's place, still marked lost. The
