@@ -37,8 +37,8 @@ func (s *Server) chooseCell(ctx context.Context) (err error) {
 	return err
 }
 
-// leaveOut drops the devices that refuse returns an error for. It returns the first such
-// error if no formatted device is left, unless the operator asked for new ones.
+// leaveOut drops the devices that refuse returns an error for. It returns the first of those errors if no
+// formatted device is left, unless AllowFormat is set and an unformatted one remains.
 func (s *Server) leaveOut(refuse func(i int, d *device) error) (first error) {
 	var kept []*device
 	for i, d := range s.devices {

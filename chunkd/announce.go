@@ -25,8 +25,9 @@ func (s *Server) announceReady() {
 	}
 }
 
-// awaitWriters has the writers seal their segments on this server while it still serves. They then neither fail over
-// nor send anything again. Without a leader they could not get other segments, so it does not wait for one.
+// awaitWriters asks the writers to seal their segments on this server while it is still serving, so that
+// they need not fail over or resend anything. It does not wait if there is no leader, because the writers
+// could not get new segments.
 func (s *Server) awaitWriters() {
 	if _, leaderless := s.meta.Trouble(); leaderless {
 		return
@@ -54,14 +55,14 @@ func (s *Server) awaitWriters() {
 }
 
 // announceStop returns once the leader no longer counts this server as up. Otherwise a rolling restart
-// could take the cell for healthy, and stop the next server. The heartbeats must have ended.
+// could consider the cell healthy, and stop the next server. The heartbeats must have ended.
 func (s *Server) announceStop() {
 	if !s.cfg.daemon || s.id == 0 {
 		return
 	}
 	req := s.bareHeartbeat()
 	req.Stopping = true
-	// If no leader can be reached, the attempts last until it has noticed the silence by itself.
+	// If no leader can be reached, the attempts continue until the leader's own heartbeat timeout has expired.
 	ctx, cancel := context.WithTimeout(context.Background(), leaderTimeout)
 	defer cancel()
 	var reply *pb.HeartbeatReply
@@ -73,7 +74,7 @@ func (s *Server) announceStop() {
 	case err != nil:
 		s.log.Info("cannot report the stop to the metadata leader", "err", err)
 	case !reply.Stopped && len(reply.Refused) == 0:
-		// A leader before release 0.6.0 has taken the request for an ordinary heartbeat.
+		// A leader before release 0.6.0 treats the request as an ordinary heartbeat.
 		s.log.Info("waiting until the metadata leader, which runs an older release, notices the stop", "dur", leaderTimeout)
 		time.Sleep(leaderTimeout)
 	}

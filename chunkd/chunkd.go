@@ -369,7 +369,7 @@ func (s *Server) Close() error {
 		s.drain(ctx)
 		s.done.Wait()
 		s.announceStop()
-		s.done.Wait() // for the measurements of the devices in that announcement
+		s.done.Wait() // wait for the device measurements that announceStop started
 		s.endErr = closeAll(s.devices)
 		s.meta.Close()
 	})

@@ -13,7 +13,7 @@ import (
 // Its methods call the disk and may block; its fields can be read at any time.
 type condition struct {
 	fileSystem atomic.Pointer[pb.FileSystem] // nil means unknown
-	refusal    atomic.Pointer[string]        // why no shard file can be created; nil means that one can
+	refusal    atomic.Pointer[string]        // why creating a shard file fails; nil if it succeeds
 }
 
 // measure refreshes the description of the file system. It keeps the previous one if

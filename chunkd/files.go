@@ -17,7 +17,7 @@ const (
 	// minConnections is the fewest connections that a server must be able to accept.
 	minConnections = 32
 	// A server takes one data connection for each memoryPerConnection bytes of its memory, which is
-	// ten times what an idle one needs. Memory never limits them to fewer than ampleConnections.
+	// ten times what an idle one needs. The limit derived from memory is at least ampleConnections.
 	memoryPerConnection = 128 << 10
 	ampleConnections    = 16384
 )
@@ -44,15 +44,15 @@ func divideFiles(limit, devices int) (fileBudget, error) {
 	return b, nil
 }
 
-// connections returns the limit of data connections for a server with the given memory. A setting above 0 replaces what
-// memory allows.
+// connections returns the limit of data connections for a server with the given memory. A setting above 0
+// overrides the limit derived from memory.
 func (b fileBudget) connections(setting int, memory int64) int {
 	byMemory := int(max(memory/memoryPerConnection, ampleConnections))
 	return min(cmp.Or(max(setting, 0), byMemory), b.data)
 }
 
 // dataFiles returns how many data files a device's requests may keep open. Each takes two descriptors, and
-// a third of them is left for the index and the log.
+// a third of the device's descriptors is left for the index and the log.
 func (b fileBudget) dataFiles() int { return b.device / 3 }
 
 // minFiles returns the lowest limit with which a server starts.

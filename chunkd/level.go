@@ -16,7 +16,7 @@ func (s *Server) storesBlockHashes() bool {
 	return formatlevel.Level(s.level.Load()) >= formatlevel.BlockHashes
 }
 
-// noteUnhashed takes the number of a device's shards that lack block hashes, for the heartbeats.
+// noteUnhashed records the number of a device's shards that lack block hashes, for the heartbeats.
 func (s *Server) noteUnhashed(id layout.DeviceID, shards int) {
 	for _, d := range s.devices {
 		if d.store.Superblock().Device == id {

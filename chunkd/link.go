@@ -57,7 +57,7 @@ func (l *dataLink) report(r *pb.HeartbeatRequest, rdma *rdmaState, now time.Time
 	}
 }
 
-// witness returns the service through which the leader has this server probe the links of others.
+// witness returns the service through which the leader asks this server to probe other servers' links.
 func (s *Server) witness() linkprobe.Witness {
 	leader := func() string {
 		address, _ := s.meta.Heard()

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// probeEvery is the mean probe interval. It is random, or a periodic stall could escape all probes.
+	// probeEvery is the mean probe interval. The actual interval is random, so that a periodic stall cannot
+	// escape all probes.
 	probeEvery = time.Second
 	// A device is probed suspectTimes as often for suspectFor after the leader has named it as suspected.
 	suspectTimes = 4

@@ -12,9 +12,11 @@ import (
 )
 
 const (
-	// rdmaCheckEvery is how often the RDMA device is checked. A faulty one can block, so heartbeats do not ask it.
+	// rdmaCheckEvery is how often the RDMA device is checked. A faulty one can block, so the heartbeat loop
+	// does not query it directly.
 	rdmaCheckEvery = 2 * time.Second
-	// keptFallback is how long a fallback is reported after its connection began, so that those of short commands show.
+	// keptFallback is how long a fallback is reported after its connection began, so that fallbacks of
+	// short-lived commands are visible too.
 	keptFallback = 10 * time.Minute
 )
 
@@ -26,7 +28,7 @@ type rdmaState struct {
 	fallback *rdma.Fallback
 }
 
-// startRDMA finds the RDMA device. It fails if that is required and missing.
+// startRDMA finds the RDMA device. It fails if RDMA is required and there is no device.
 func (s *Server) startRDMA() error {
 	host := s.cfg.Policy.RDMA
 	if why := host.Disabled(); why != nil {
@@ -43,7 +45,7 @@ func (s *Server) startRDMA() error {
 func (s *Server) checkRDMA(local netip.Addr) *rdma.Fallback {
 	check, old := s.cfg.Policy.RDMA.Check, s.rdma.Load()
 	if old != nil && old.fallback == nil {
-		check = s.cfg.Policy.RDMA.Port // connections report what else goes wrong
+		check = s.cfg.Policy.RDMA.Port // any other failure is reported by the connections
 	}
 	port, why := check(local)
 	now := &rdmaState{local: local, fallback: why}

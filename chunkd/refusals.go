@@ -9,13 +9,14 @@ import (
 // refusalsShownFor is how long after the last refused connection the cell's status warns of it.
 const refusalsShownFor = 10 * time.Minute
 
-// refusalCount follows the count of refused connections. Only the goroutine that sends heartbeats uses it.
+// refusalCount tracks the count of refused connections. Only the goroutine that sends heartbeats uses it.
 type refusalCount struct {
 	total, forgotten uint64
 	grewAt           time.Time
 }
 
-// recent takes the current count, and returns how many were refused since the last long pause.
+// recent records the current total. It returns how many connections were refused since refusalsShownFor
+// last passed without a refusal.
 func (r *refusalCount) recent(total uint64, now time.Time) uint64 {
 	if now.Sub(r.grewAt) >= refusalsShownFor {
 		r.forgotten = r.total

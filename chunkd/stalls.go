@@ -14,7 +14,8 @@ import (
 const (
 	// defaultDiskTimeout is how long a start waits for a disk once another is ready.
 	defaultDiskTimeout = 5 * time.Second
-	// longestStall caps the timeout that stalls.end derives from a late disk's delay, but not its doubling.
+	// longestStall caps the timeout that stalls.end derives from a late disk's delay. Repeated doubling may
+	// still take the timeout beyond it.
 	longestStall = 5 * time.Minute
 )
 

@@ -25,8 +25,9 @@ const maxQueueDepth = 4096
 type Tuning struct {
 	// Memory bounds all caches and buffers together.
 	Memory int64
-	// ReadCache is the part for hot data; a negative value means none. By default it is what the rest leaves,
-	// and serves only the devices whose reads bypass the page cache and are not emulated.
+	// ReadCache is the part for hot data; a negative value means none. By default it gets the memory that
+	// the other parts leave, and serves only the devices whose reads bypass the page cache and are not
+	// emulated.
 	ReadCache int64
 	// ChecksumCache and IndexCache are the parts for each device.
 	ChecksumCache, IndexCache int64
@@ -82,7 +83,7 @@ func (c *Config) warnIfReduced(plan sizing.Plan) {
 
 // detect finds a device's capacity and queue depth, and starts its engine.
 func (d *device) detect(cfg *Config) (err error) {
-	if u, err := d.fs.Usage(); err == nil { // else it gets the smallest caches
+	if u, err := d.fs.Usage(); err == nil { // on an error, the device gets the smallest caches
 		d.capacity = int64(u.Total)
 	}
 	d.depth = cfg.Tuning.QueueDepth

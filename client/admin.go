@@ -9,7 +9,7 @@ import (
 	"strake/internal/layout"
 )
 
-// These types belong to the methods for operators, which Cell has from [admin.Client]. Package
+// These types are used by the administrative methods that Cell embeds from [admin.Client]. Package
 // [strake/client/admin] documents their fields, as in `go doc strake/client/admin.ServerInfo`.
 type (
 	Access          = admin.Access

@@ -50,7 +50,8 @@ type Device struct {
 	// New creates a file of size bytes. It stops early, with a shorter file, once enough returns true.
 	New   func(size int64, enough func() bool) (File, error)
 	Sched sched.Scheduler
-	// Disk, if known, adds the work of others on the same disk, such as devices that are measured at the same time.
+	// Disk is the underlying disk, if known. Other I/O on it, such as that of devices being measured at the
+	// same time, counts towards the result.
 	Disk disk.Disk
 }
 

@@ -73,7 +73,7 @@ type Shard struct {
 	Epoch      layout.Epoch
 	Fence      layout.Epoch
 	Length     layout.ShardOffset
-	Last       layout.Seq       // these are zero until the shard was finalized
+	Last       layout.Seq       // the seal's fields are zero until the shard is finalized
 	Seal       stripe.ShardSeal //
 	Stored     int64            //
 }

@@ -9,7 +9,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// Positions in an encoded stripe header (package stripe draws it; frozen).
+// These are offsets in an encoded stripe header. The format is frozen, and package stripe documents it.
 const (
 	viewFixed   = 88
 	viewVersion = 1

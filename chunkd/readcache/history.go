@@ -2,8 +2,8 @@ package readcache
 
 import "sync"
 
-// blocksPerHistorySet sizes the history. It has a region for every four cached blocks, so that it
-// also remembers scattered small reads.
+// blocksPerHistorySet sizes the history. The history has one region slot for every four cached blocks, so
+// that it also remembers scattered small reads.
 const blocksPerHistorySet = 16
 
 // history remembers which blocks missed recently.

@@ -25,7 +25,7 @@
 //
 // # Design notes
 //
-//   - A flow saves up to 250 ms of its limit, because a shallow load moves from device to
+//   - A flow saves up to 250 ms of its limit, because a low-queue-depth load moves from device to
 //     device. A full second would let other loads exceed their limit by a tenth.
 //   - A device's share of a cell-wide rate changes only when it moves by an eighth or more,
 //     because each change restarts the accounting.

@@ -32,7 +32,7 @@ type FIFO struct {
 // waiter is one piece of work in the queue. Its fields are guarded by FIFO.mu.
 type waiter struct {
 	ready      chan struct{} // capacity 1; signals that the slot was granted
-	ticket     *Ticket       // instead of ready
+	ticket     *Ticket       // if set, it is notified instead of ready
 	prev, next *waiter
 	queued     bool
 }

@@ -59,7 +59,7 @@ func (q *QoS) Do(ctx context.Context, tag Tag, fn func()) error {
 	return nil
 }
 
-// rest delays maintenance for as long as the core says.
+// rest delays maintenance I/O for the time that mclock.Core.Rest returns.
 func (q *QoS) rest(ctx context.Context, tag Tag) error {
 	q.mu.Lock()
 	d := q.core.Rest(q.now(), tag.key(), tag.Bytes)
@@ -319,8 +319,9 @@ func (q *QoS) State(tag Tag) State {
 	return q.state(q.now(), tag.key())
 }
 
-// Hit is State for a read of which the read cache has tag.Bytes, which is all of it unless tag.Part is set. It
-// counts these bytes, unless their flow has a limit, in which case they must be scheduled.
+// Hit is like State, for a read that found tag.Bytes in the read cache. That is the whole read unless
+// tag.Part is set. Hit counts these bytes as served, unless their flow has a limit, in which case they must
+// be scheduled.
 func (q *QoS) Hit(tag Tag) State {
 	q.mu.Lock()
 	defer q.mu.Unlock()

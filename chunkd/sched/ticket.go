@@ -2,12 +2,12 @@ package sched
 
 import "strake/chunkd/sched/mclock"
 
-// Ticket is one request for a turn that needs no goroutine. The caller owns its memory and
+// Ticket is a request for a dispatch slot that waits without a goroutine. The caller owns its memory and
 // sets Tag and Ready. It may reuse the ticket after Finish, after Ready reported an error, or
 // after Cancel returned true.
 //
-// A queued ticket has no timer: its deadline is checked when it is submitted and when its turn
-// comes. Use Cancel to give up earlier.
+// A queued ticket has no timer: its deadline is checked when it is submitted and when it is about to be
+// dispatched. Use Cancel to withdraw it earlier.
 type Ticket struct {
 	Tag Tag
 	// Ready is called once for each Submit, with no lock held: by Submit if the device has room,

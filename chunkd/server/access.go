@@ -17,7 +17,7 @@ import (
 	"strake/proto/token"
 )
 
-// SetTime takes the metadata leader's current time, by which block tokens expire.
+// SetTime records the metadata leader's current time, which decides when block tokens expire.
 func (s *Server) SetTime(leader time.Time) { s.tokens.SetTime(leader) }
 
 // accessOf returns the checks for a new connection.

@@ -17,7 +17,7 @@ func (r *request) flow() admission.Flow {
 	return admission.Flow{Class: r.Class, Tenant: cmp.Or(r.Tenant, layout.DefaultTenantID)}
 }
 
-// claim describes a request's need for so many bytes of its device's memory.
+// claim describes a request's need for the given bytes of its device's memory.
 func (c *conn) claim(r *request, bytes int) admission.Claim {
 	return admission.Claim{Line: admission.Line{Flow: r.flow(), Job: r.Job, Kind: r.Kind}, Connection: c.number, Bytes: bytes}
 }
@@ -67,8 +67,9 @@ func (c *conn) assign(r *request) error {
 }
 
 // countedFlow returns the flow towards which the connection counts from this request on. Clients of every class send
-// lists and probes in the inference class. Connections that carry nothing else count as a class of their own,
-// or those of a crowd would make inference the largest flow, which is the one that is refused.
+// lists and probes in the inference class. Connections that carry nothing else count as a class of their
+// own. Otherwise a large number of clients would make inference the largest flow, and the largest flow's
+// connections are the ones that get refused.
 func (c *conn) countedFlow(r *request) admission.Flow {
 	flow := r.flow()
 	switch {

@@ -35,12 +35,12 @@ type conn struct {
 	current *request
 	access  access.Conn
 	job     qos.JobID // named by the first hello
-	uncount func()    // removes it from Transports; nil before the first hello
+	uncount func()    // removes the connection from Transports; nil before the first hello
 
 	number uint64               // unique in the server
 	entry  admission.Connection // in the server's table
 	flow   admission.Flow       // the flow that the table counts it towards
-	// hasWorked says that it has carried more than lists and probes.
+	// hasWorked is set once the connection has carried a request other than a list or a probe.
 	hasWorked bool
 
 	slots chan struct{}  // request slots: one element per request that was handed over
@@ -225,7 +225,8 @@ func (c *conn) tryFlush(b *batch) bool {
 	return true
 }
 
-// end waits for the requests in flight and closes the connection. Their replies are sent only in a drain.
+// end waits for the requests in flight and closes the connection. Their replies are sent only if the server
+// is draining.
 func (c *conn) end(err error) {
 	if err == errDraining {
 		c.flush(&c.out)

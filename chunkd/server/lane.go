@@ -28,7 +28,7 @@ type lane struct {
 	large int        // guarded by mu: large appends that have left the queue and are not yet stored
 
 	// Only the worker uses these.
-	window [laneWidth]chan struct{} // one per recent large append; closed once it and all earlier are stored
+	window [laneWidth]chan struct{} // one per recent large append; closed once it and all earlier appends are stored
 	newest int                      // index in window
 }
 

@@ -39,7 +39,7 @@ type reading struct {
 	headers []byte // the reply's meta, if the request asked for stripe headers
 	pieces  []piece
 	waiter  admission.Ticket // its place in the queue for the device's memory
-	missed  bool             // the cache had nothing of it before that wait, and has counted the miss
+	missed  bool             // the read missed the cache entirely before that wait; the miss is already counted
 	inCrowd bool             // many connections of its flow were waiting when it finished
 	limited bool             // the flow has a limit, so cached pieces are scheduled too
 	parts   *[maxParts]part  // see makeParts
@@ -66,7 +66,7 @@ func (g *reading) begin(c *conn) {
 type part struct {
 	r        *request
 	ticket   sched.Ticket
-	tickets  [1]*sched.Ticket // ticket as an argument list, which would otherwise be allocated
+	tickets  [1]*sched.Ticket // the ticket as an argument list, to avoid allocating one
 	io       vfs.Read         // its Buf and Off say what the part covers
 	cached   bool             // Buf is filled already
 	one      [1]frame.ReadRange
@@ -105,7 +105,7 @@ func (r *request) claimParts(tickets []*sched.Ticket) []*sched.Ticket {
 // quantum is the longest that a part may be now.
 func (r *request) quantum() int {
 	if r.read.Bytes() <= smallRead {
-		return sched.Quantum // not worth cutting
+		return sched.Quantum // not worth splitting
 	}
 	return r.dev.Sched.QuantumOf(r.Class)
 }
@@ -142,7 +142,7 @@ func (p *part) ready(err error) {
 	r.running++
 	if r.running == 1 {
 		r.since = r.started()
-		// The waits between parts count too, or a client would take a busy device for a slow one.
+		// The waits between parts count too, or a client would mistake a busy device for a slow one.
 		r.reply.Queue = r.since.Sub(r.received) - r.reply.Service
 	}
 	r.mu.Unlock()

@@ -35,7 +35,7 @@ func (c *conn) read(r *request) (err error) {
 		r.memory, admitted = r.dev.memory.Try(c.claim(r, r.read.Bytes()))
 	}
 	prepared := false
-	if admitted || r.read.Bytes() <= smallRead { // A small hit needs no memory beyond this call.
+	if admitted || r.read.Bytes() <= smallRead { // A small cache hit holds no memory after this call.
 		r.allot()
 		prepared = r.tryOpen()
 	}
@@ -71,8 +71,8 @@ func (r *request) gotMemory(memory admission.Grant) {
 	r.dev.lookups.Add(r.flow(), r)
 }
 
-// allot cuts the ranges into pieces of memory. Short ranges share a buffer, so that the buffers
-// take little more than the memory that was granted.
+// allot allocates the buffers for the read's ranges, as pieces. Short ranges share a buffer, so that the
+// buffers take little more than the memory that was granted.
 func (r *request) allot() {
 	var room []byte
 	wanted := r.read.Bytes()
@@ -99,7 +99,7 @@ func (r *request) usesSource() bool {
 	return r.dev.sources != nil && r.Flags&(frame.Recovery|frame.Headers) == 0
 }
 
-// tryOpen does what open does, if that takes no I/O and succeeds.
+// tryOpen is like open, but returns false if opening needs I/O or fails.
 func (r *request) tryOpen() bool {
 	return r.usesSource() && r.permitted() == nil && r.dev.sources.TryOpenSource(&r.source, r.read.Shard, r.read.Ranges, r.wantsCRCs())
 }
@@ -229,7 +229,7 @@ func (c *conn) replyToRead(r *request, out *batch) error {
 		return nil
 	}
 	r.servedIn(r.state)
-	r.reply.Limited = r.reply.Limited || r.inCrowd // The client then asks before it hedges: see waitsInCrowd.
+	r.reply.Limited = r.reply.Limited || r.inCrowd // The client then pings before it hedges: see waitsInCrowd.
 	c.recordOutcome(r, nil)
 	r.offerToCache()
 	if !r.reply.Sums {
@@ -249,7 +249,8 @@ func (r *request) offerToCache() {
 	}
 }
 
-// spoilWrongBlocks checks the hashes on behalf of a client that does not get them.
+// spoilWrongBlocks checks the block hashes on behalf of a client that does not receive them. It alters a
+// block with a wrong hash so that the block fails its CRC too.
 func (r *request) spoilWrongBlocks() {
 	sums := r.source.Sums
 	for _, p := range r.pieces {

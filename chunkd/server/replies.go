@@ -35,7 +35,8 @@ func (s *reads) take() []*request {
 	return s.swap()
 }
 
-// takeShort is like take, but returns nil unless the replies fit into one short batch. The writer stays.
+// takeShort is like take, but returns nil unless the replies fit into one short batch. Unlike with take,
+// nil does not mean that the writer must exit.
 func (s *reads) takeShort() []*request {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +106,8 @@ func (s *reads) writeReplies() {
 	}
 }
 
-// encode returns a batch with the replies to finished reads. It writes those that do not fit.
+// encode returns a batch with the replies to finished reads. It writes the batch out whenever the next
+// reply does not fit.
 func (s *reads) encode(list []*request) *batch {
 	c := s.conn
 	out := c.srv.getBatch()

@@ -132,7 +132,7 @@ func (c *conn) recordOutcome(r *request, err error) {
 		c.window.Carried(n)
 		c.srv.volumes.of(r.volume(), now).count(r, n, now)
 	case errs.Deadline, errs.Overloaded:
-		c.countProtected(r, n, now, true) // slowing others does not help against the failures below
+		c.countProtected(r, n, now, true) // not for the errors below, which slowing other classes would not prevent
 		fallthrough
 	case errs.Unavailable, errs.NoSpace, errs.Corrupt, errs.Internal:
 		c.srv.slos[r.Class].recordOutcome(n, r.received, now, true)
@@ -140,8 +140,8 @@ func (c *conn) recordOutcome(r *request, err error) {
 }
 
 // countProtected counts a request of n bytes if its class's objective is enforced. If the request has met
-// that so far, its reply asks the client to check it too. A request of a tenant that waits for its own limit does not
-// count, because slowing other classes would not help it.
+// the objective so far, the reply asks the client to check its own measurement too. A request of a tenant
+// that waits for its own limit does not count, because slowing other classes would not help it.
 func (c *conn) countProtected(r *request, n int, now time.Time, refused bool) {
 	goal := c.srv.slos[r.Class].goal.Load()
 	if goal == nil || !goal.Enforce || r.reply.Throttled {

@@ -7,7 +7,8 @@ import (
 	"strake/proto/frame"
 )
 
-// limitWindow limits what the client can send. The reply carries the limit, so that the client can do the same for reads.
+// limitWindow limits the bytes that the client can have in flight. The reply carries the limit, so that the
+// client can restrict its own receive window for reads.
 func (c *conn) limitWindow(r *request) {
 	if r.Kind == frame.Read || r.Kind == frame.Append {
 		c.window.Limit(r.received, r.tag(false, r.Payload), &r.reply)

@@ -62,7 +62,7 @@ func (s *Store) remove(ref frame.ShardRef, tombstone bool) error {
 	s.forget(sh)
 	name := datafile.Name{Key: ref.ShardKey, Generation: ref.Generation}
 	readers := s.files.Forget(name)
-	// Only a tombstone keeps the name from being used again while the file waits.
+	// Only a tombstone prevents reuse of the file's name while the file is queued for removal.
 	if tombstone && readers == 0 {
 		if queued := s.deleted.Add(name.Path(), stored); queued {
 			return nil
@@ -136,7 +136,8 @@ func (s *Store) unlink(name datafile.Name) error {
 // With less than 1/scarceDivisor of a device free, space matters more than latency.
 const scarceDivisor = 8
 
-// pacesDeletion reports whether latency-sensitive requests are being served, and the device can wait for its space.
+// pacesDeletion reports whether latency-sensitive requests are being served, and the device does not need
+// the space urgently.
 func (s *Store) pacesDeletion() bool {
 	if !s.opts.Yield.Asked() {
 		return false

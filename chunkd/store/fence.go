@@ -160,7 +160,7 @@ func (s *Store) listFenced(sh *shardtable.Shard) (list []Fenced, err error) {
 	return s.addDoubts(sh, list)
 }
 
-// readFenced is readVerified that reads a wrong unit once more, and records the mismatch.
+// readFenced is like readVerified, but rereads a unit that fails verification, and records the mismatch.
 func (s *Store) readFenced(file *datafile.File, v *index.Record, b []byte) ([]byte, error) {
 	b, first := readVerified(file, v, b)
 	if errs.KindOf(first) != errs.Corrupt {

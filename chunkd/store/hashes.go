@@ -40,7 +40,7 @@ func (s *Store) putEntry(b *pebble.Batch, key layout.ShardKey, e *shardtable.Ent
 	return b.Set(format.AppendStripeKey(nil, format.KindStripe, key, e.Offset, e.Seq), value, nil)
 }
 
-// mergeHashes returns a unit's hashes, with those of its old record where it has none. A wrong block
+// mergeHashes returns a unit's hashes, filling in any missing ones from its old record. A wrong block
 // that a repair could not replace must keep the hash that exposes it.
 func mergeHashes(u *Unit, old []byte) []uint32 {
 	r, err := index.DecodeRecord(old)

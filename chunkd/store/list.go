@@ -90,7 +90,7 @@ func (l *lister) merge(it index.Iterator, length layout.ShardOffset) error {
 func (l *lister) fromLog(ok bool, v *index.Record, it index.Iterator) (stillOK, more bool, err error) {
 	e := &l.logged[0]
 	if ok && e.Seq == v.Seq {
-		ok = it.Next() // in both
+		ok = it.Next() // the stripe is in both the log and the index
 	}
 	header := e.Large
 	if header == nil {

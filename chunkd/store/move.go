@@ -143,7 +143,7 @@ func (s *Store) moveShard(m *shardMove, b *pebble.Batch) error {
 		return nil
 	}
 	name := datafile.Name{Key: m.sh.Ref.ShardKey, Generation: m.sh.Ref.Generation}
-	if err := s.ensureFile(name); err != nil { // or one lost file would block the log of all shards
+	if err := s.ensureFile(name); err != nil { // otherwise one lost file would block the log for all shards
 		return err
 	}
 	file, err := s.files.Acquire(name)
@@ -201,7 +201,7 @@ func (s *Store) commitMove(f *applog.File, moves []shardMove, b *pebble.Batch, f
 	return nil
 }
 
-// discount subtracts lost stripes, which indexed has counted, from the shard's totals.
+// discount subtracts lost stripes from the shard's totals, to which Store.indexed has added them.
 func (s *Store) discount(sh *shardtable.Shard, lost []shardtable.Entry) {
 	s.table.Update(sh.Slot, func(r *shardtable.Row) {
 		for i := range lost {
@@ -215,7 +215,7 @@ func (s *Store) discount(sh *shardtable.Shard, lost []shardtable.Entry) {
 // recovery as "unknown", not as "never had it".
 func (s *Store) putDoubt(sh *shardtable.Shard, b *pebble.Batch, e *shardtable.Entry, cause error) error {
 	if err := s.dev.Err(); err != nil {
-		return err // the device failed, which says nothing of the record
+		return err // the device failed, so the record itself may be intact
 	}
 	s.logger.Error("a log record is damaged", "segment", sh.Ref.Segment, "shard", sh.Ref.Shard, "seq", e.Seq, "err", cause)
 	s.table.Update(sh.Slot, func(r *shardtable.Row) { r.Doubts = true })

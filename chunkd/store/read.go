@@ -47,7 +47,7 @@ func (s *Store) CRCs(ref frame.ShardRef, ranges []frame.ReadRange, dst []uint32)
 type Source = shardread.Source
 
 // OpenSource opens src for reading the ranges. It finds their sums, which the caller must check.
-// With checksums it caches those, and lets src use the read cache. It may wait for the device, to open
+// If checksums is set, it caches the sums, and lets src use the read cache. It may wait for the device, to open
 // the data file or to read the index. Its errors are those of Read and CRCs.
 func (s *Store) OpenSource(src *Source, ref frame.ShardRef, ranges []frame.ReadRange, checksums bool) error {
 	if err := s.reader.Open(src, ref, ranges, checksums); err != nil {

@@ -78,7 +78,7 @@ func (s *Store) Usage() Usage {
 }
 
 // reserve charges n bytes, or returns NoSpace. purpose determines how much of the device must stay free.
-// It frees as many files of deleted shards as that takes.
+// It frees files of deleted shards as needed to make room.
 func (s *Store) reserve(n int64, purpose layout.Purpose) error {
 	for {
 		allFreed := s.deleted.Empty()
@@ -90,7 +90,7 @@ func (s *Store) reserve(n int64, purpose layout.Purpose) error {
 	}
 }
 
-// reserveFree is reserve for the space that is free now.
+// reserveFree is like reserve, but uses only the space that is already free.
 func (s *Store) reserveFree(n int64, purpose layout.Purpose) error {
 	before := s.table.Account()
 	disk, err := s.data.Usage()

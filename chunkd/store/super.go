@@ -49,7 +49,7 @@ func CheckEmpty(fsys vfs.FS) error {
 }
 
 // Withdraw sets the superblock of a closed device back to the incarnation that it had
-// before an Open whose registration was refused, so that it cannot pass for the device
+// before an Open whose registration was refused, so that it cannot be mistaken for the device
 // that was registered instead. The index stays ahead, as after a crash during Open: no
 // incarnation is used twice.
 func Withdraw(fsys vfs.FS, to layout.Incarnation) error {

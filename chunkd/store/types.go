@@ -88,7 +88,8 @@ type Append struct {
 	Digest  uint32
 	Turns   Turns // the device's scheduler, for a large unit; nil means that it is written at once
 	Durable bool  // return only when the unit is durable
-	// Flow identifies the tenant and class. A flow's syncs avoid the log while other flows crowd it.
+	// Flow identifies the tenant and class. A flow's syncs bypass the log while it has a backlog from other
+	// flows.
 	Flow uint64
 }
 

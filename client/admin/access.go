@@ -11,17 +11,18 @@ import (
 // Access is a certificate, or an unused token for one.
 type Access struct {
 	Kind     string    `json:"kind"` // certificate or token
-	ID       string    `json:"id"`   // the key ID, or the token's
+	ID       string    `json:"id"`   // the certificate's key ID, or the token's ID
 	Name     string    `json:"name"` // ROLE/NAME; a token may have several roles, and * for a name
 	Tenants  []string  `json:"tenants"`
 	ReadOnly bool      `json:"read_only"`
-	Until    time.Time `json:"until,omitzero"` // when the access ends, whatever is renewed
+	Until    time.Time `json:"until,omitzero"` // when the access ends, regardless of renewals
 	Expires  time.Time `json:"expires"`
 	LastUsed time.Time `json:"last_used,omitzero"` // up to an hour early after a change of the leader
 	// State is valid, unused (a token), not-renewed (since a rotation of the CA began), or why it no longer works:
 	// revoked, ended, expired, tenant-removed or missed-rotation.
 	State string `json:"state"`
-	// Creator made the token, or the token that gave the certificate. For a user of an agent, it is the node.
+	// Creator is who created the token or, for a certificate, the token that was exchanged for it. For a
+	// user of an agent, it is the node.
 	Creator string `json:"creator,omitempty"`
 }
 
@@ -31,7 +32,8 @@ func (a Access) Works() bool {
 }
 
 // Access lists the unused tokens, and the certificates that the cell has issued or seen in use. A caller that acts for
-// a tenant gets those that reach it, except administrators'. Error: ErrUnauthenticated in a cell without TLS.
+// a tenant gets only the entries with access to that tenant, excluding those of administrators. Error:
+// ErrUnauthenticated in a cell without TLS.
 func (c *Client) Access(ctx context.Context) (list []Access, _ error) {
 	for after, more := "", true; more; more = after != "" {
 		r, err := opspb.NewAccessClient(c.session.Conn.Leader()).ListAccess(ctx, &opspb.ListAccessRequest{After: after})

@@ -39,7 +39,7 @@ func (c *Client) EvictTag(ctx context.Context, tag SnapshotInfo, to Eviction) er
 }
 
 // CancelEviction makes sure that a tag is not evicted in an epoch, now or later. It is for
-// package archive. Error: ErrBusy if it is.
+// package archive. Error: ErrBusy if the tag is already evicted.
 func (c *Client) CancelEviction(ctx context.Context, tenant string, tag, epoch uint64) error {
 	_, err := callArchives(ctx, c, "", pb.ArchivesClient.CancelEviction, &pb.CancelEvictionRequest{Tenant: tenant, Tag: tag, Epoch: epoch})
 	return err
@@ -56,7 +56,7 @@ func (c *Client) AdoptSnapshot(ctx context.Context, id uint64, name string, stag
 	return err
 }
 
-// StagingStatus says how the cell's copy of an evicted tag stands.
+// StagingStatus describes the progress of copying an evicted tag back into the cell.
 type StagingStatus struct {
 	Ready   bool   // the tag is on flash
 	Queued  bool   // the cell is copying it, or will
@@ -69,7 +69,7 @@ func (c *Client) RequestStaging(ctx context.Context, name string) (StagingStatus
 	return c.staging(ctx, name, pb.ArchivesClient.RequestStaging)
 }
 
-// Staging reports on a request. If the cell has given it up, it returns that error.
+// Staging reports on a request. If the cell has abandoned the request, Staging returns the error that ended it.
 func (c *Client) Staging(ctx context.Context, name string) (StagingStatus, error) {
 	return c.staging(ctx, name, pb.ArchivesClient.GetStaging)
 }
@@ -84,9 +84,9 @@ func (c *Client) staging(ctx context.Context, name string,
 	return StagingStatus{r.GetReady(), r.GetQueued(), r.GetProblem()}, err
 }
 
-// Policy says what the cell does with a volume by itself.
+// Policy describes the snapshots, archives and evictions that the cell performs automatically for a volume.
 type Policy struct {
-	Volume string        `json:"volume"`   // [tenant/]volume; with * or ?, or as TENANT/, a pattern for all that have no policy of their own
+	Volume string        `json:"volume"`   // [tenant/]volume; with * or ?, or as TENANT/, a pattern for all volumes without a policy of their own
 	Every  time.Duration `json:"every_ns"` // between snapshots; 0 means none
 	Keep   int           `json:"keep"`     // snapshots
 
@@ -97,25 +97,27 @@ type Policy struct {
 	Profile         string        `json:"profile,omitempty"`
 	CredentialsFile string        `json:"credentials_file,omitempty"` // an absolute path on every chunk server
 	KeepArchives    int           `json:"keep_archives,omitempty"`    // 0 means the same as Keep
-	EvictAfter      time.Duration `json:"evict_after_ns,omitempty"`   // evict tags that were not opened for so long; 0 means never
+	EvictAfter      time.Duration `json:"evict_after_ns,omitempty"`   // evict tags that were not opened for this long; 0 means never
 	KeyFile         string        `json:"key_file,omitempty"`         // encrypts the archives; an absolute path on every chunk server
 	Uncompressed    bool          `json:"uncompressed,omitempty"`
 	// Unencrypted lets a policy without a KeyFile use a prefix that has encrypted archives.
 	Unencrypted bool `json:"unencrypted,omitempty"`
-	// These also keep the last archive of so many hours, days, weeks, months and years that have one, in UTC.
+	// These fields also keep the last archive of each of the given number of hours, days, weeks, months and
+	// years. Only periods that have an archive count, and they are in UTC.
 	KeepHourly  int `json:"keep_hourly,omitempty"`
 	KeepDaily   int `json:"keep_daily,omitempty"`
 	KeepWeekly  int `json:"keep_weekly,omitempty"`
 	KeepMonthly int `json:"keep_monthly,omitempty"`
 	KeepYearly  int `json:"keep_yearly,omitempty"`
-	// Adopt is only for setting a policy. Its retention then also applies to what KeepsEarlier has protected.
+	// Adopt is only for setting a policy. If it is set, the retention also applies to the snapshots and
+	// archives that KeepsEarlier has protected.
 	Adopt bool `json:"-"`
 	// Tags archives each tag. Retention does not remove those archives.
 	Tags bool `json:"tags,omitempty"`
 	// Checkpoints archives each checkpoint of the runs that Volume matches. Without a retention, all those archives stay.
 	Checkpoints   bool          `json:"checkpoints,omitempty"`
 	VerifyEvery   time.Duration `json:"verify_every_ns,omitempty"` // between verifications of its archives; 0 means never
-	VerifyPercent float64       `json:"verify_percent,omitempty"`  // of the data that each reads; 0 means all
+	VerifyPercent float64       `json:"verify_percent,omitempty"`  // percentage of the data that each verification reads; 0 means all
 
 	// The remaining fields are set by the cell.
 	ArchivedAt time.Time `json:"archived_at,omitzero"` // when the newest archived snapshot was taken
@@ -123,9 +125,10 @@ type Policy struct {
 	IdleTags   []string  `json:"idle_tags,omitempty"`  // due for eviction; set only by Client.Policy
 	From       string    `json:"from,omitempty"`       // the pattern that gives the volume this policy
 	VerifiedAt time.Time `json:"verified_at,omitzero"`
-	Warning    string    `json:"warning,omitempty"` // something that does not keep it from running
-	// KeepsEarlier says that the retention leaves the snapshots and archives from before the volume came under this policy,
-	// or from before a restore of the metadata, because no administrator has seen what it would delete.
+	Warning    string    `json:"warning,omitempty"` // a problem that does not stop the policy from running
+	// KeepsEarlier says that the retention spares the snapshots and archives from before the volume came
+	// under this policy, or from before a restore of the metadata, because no administrator has seen what
+	// it would delete.
 	KeepsEarlier bool `json:"keeps_earlier,omitempty"`
 	// History is set only by Client.Policy, and not by a cell of a release before 0.4.0.
 	History *PolicyHistory `json:"-"`
@@ -134,13 +137,13 @@ type Policy struct {
 // PolicyHistory is what the cell remembers of a policy and its volume. It is for package archive.
 type PolicyHistory struct {
 	Snapshots   []uint64 // the IDs of the volume's snapshots that policies have taken, in order
-	KeptUpTo    uint64   // retention leaves the snapshots up to this ID, and their archives
+	KeptUpTo    uint64   // retention spares the snapshots up to this ID, and their archives
 	SnapshotDue bool     // the current period has no snapshot yet
 	WasPlain    bool     // the policy stored plaintext before its prefix had encrypted archives, and may continue
 }
 
 // SetPolicy creates or replaces a volume's policy. The new retention applies at once, and
-// archive.PreviewPolicy tells what it deletes. Errors: ErrInvalidArgument, ErrNotFound, ErrTooLarge.
+// archive.PreviewPolicy reports what it deletes. Errors: ErrInvalidArgument, ErrNotFound, ErrTooLarge.
 func (c *Client) SetPolicy(ctx context.Context, p Policy) error {
 	_, err := sendPolicy(ctx, c, pb.NewArchivesClient(c.session.Conn.Leader()).SetPolicy, p)
 	return err
@@ -160,7 +163,7 @@ func sendPolicy[R any](ctx context.Context, c *Client, call func(context.Context
 	if err != nil {
 		return nil, err
 	}
-	count := func(n int) uint32 { return uint32(min(uint64(n), 1<<32-1)) } // a negative one is too large
+	count := func(n int) uint32 { return uint32(min(uint64(n), 1<<32-1)) } // a negative count becomes too large to be accepted
 	reply, err := call(ctx, &pb.SetPolicyRequest{Policy: &pb.Policy{Tenant: n.Tenant, Volume: n.Volume,
 		EveryNs: int64(p.Every), Keep: count(p.Keep), Url: p.URL, Endpoint: p.Endpoint, Region: p.Region, Profile: p.Profile,
 		CredentialsFile: p.CredentialsFile, KeepArchives: count(p.KeepArchives), EvictAfterNs: int64(p.EvictAfter), KeyFile: p.KeyFile, Uncompressed: p.Uncompressed,
@@ -172,9 +175,9 @@ func sendPolicy[R any](ctx context.Context, c *Client, call func(context.Context
 
 // PolicyStore is what a chunk server has found in a policy's store.
 type PolicyStore struct {
-	Archives   int       // that the policy's retention applies to
-	Expired    int       // of them, that it does not keep
-	ArchivedAt time.Time // when the snapshot of the newest was taken
+	Archives   int       // number of archives that the policy's retention applies to
+	Expired    int       // number of those archives that the retention does not keep
+	ArchivedAt time.Time // when the newest archive's snapshot was taken
 	Err        error     // why the store could not be listed, or ErrConflict if it is another cell's
 
 	// Servers of releases before 0.4.0 set none of the remaining fields.
@@ -191,7 +194,7 @@ type PolicyLoss struct {
 // InspectPolicy validates a policy without setting it, and has the cell list its store, if it has
 // one. Applications use archive.PreviewPolicy. Errors are those of SetPolicy.
 func (c *Client) InspectPolicy(ctx context.Context, p Policy) (found PolicyStore, _ error) {
-	const attemptTimeout = 12 * time.Second // the leader gives up on the store before
+	const attemptTimeout = 12 * time.Second // longer than the leader's own timeout for the store
 	r, err := sendPolicy(ctx, c, pb.NewArchivesClient(c.session.Conn.LeaderWithin(attemptTimeout)).GetPolicyStore, p)
 	if errs.KindOf(err) == errs.Version {
 		if p.URL != "" {
@@ -213,8 +216,8 @@ func (c *Client) InspectPolicy(ctx context.Context, p Policy) (found PolicyStore
 	return found, err
 }
 
-// RemovePolicy removes a volume's policy. Its snapshots and archives stay, also if a pattern that keeps fewer then covers
-// the volume. Error: ErrNotFound.
+// RemovePolicy removes a volume's policy. Its snapshots and archives stay, even if the volume then falls
+// under a pattern whose retention keeps fewer. Error: ErrNotFound.
 func (c *Client) RemovePolicy(ctx context.Context, volume string) error {
 	op := "remove the policy of " + volume
 	n, err := c.parsePolicyName(op, volume)
@@ -268,8 +271,8 @@ func policyHistory(p *pb.Policy) *PolicyHistory {
 	return &PolicyHistory{Snapshots: p.OwnSnapshots, KeptUpTo: p.KeptUpTo, SnapshotDue: p.SnapshotDue, WasPlain: p.WasPlain}
 }
 
-// ReportArchiveRemoval gives the cell the event and the audit entry for an archive that has been removed. A caller who is
-// confined to a tenant may report only that tenant's archives.
+// ReportArchiveRemoval has the cell record an event and an audit entry for an archive that has been
+// removed. A caller who is confined to a tenant may report only that tenant's archives.
 func (c *Client) ReportArchiveRemoval(ctx context.Context, name, reason string) error {
 	op := "report the removal of archive " + name
 	n, err := c.session.ParseSnapshot(op, name)

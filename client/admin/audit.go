@@ -12,11 +12,11 @@ import (
 
 // AuditEntry is an administrative call, or a call that was refused.
 type AuditEntry struct {
-	ID        uint64    `json:"id"` // grows
+	ID        uint64    `json:"id"` // increases with each entry
 	At        time.Time `json:"at"`
-	Caller    string    `json:"caller"`           // ROLE/NAME from its certificate
-	Tenant    string    `json:"tenant,omitempty"` // that it was confined to
-	From      string    `json:"from"`             // its host
+	Caller    string    `json:"caller"`           // ROLE/NAME from the caller's certificate
+	Tenant    string    `json:"tenant,omitempty"` // the tenant that the caller was confined to
+	From      string    `json:"from"`             // the caller's host
 	Call      string    `json:"call"`
 	Arguments string    `json:"arguments"`
 	Result    string    `json:"result"` // "ok", or the kind of the error
@@ -37,7 +37,8 @@ type AuditQuery struct {
 }
 
 // Audit returns entries of the audit log, oldest first. A caller that is confined to a tenant
-// sees only what concerns it. Error: ErrVersion if an upgraded cell does not record calls yet.
+// sees only the entries that concern that tenant. Error: ErrVersion if an upgraded cell does not record
+// calls yet.
 func (c *Client) Audit(ctx context.Context, q AuditQuery) (list []AuditEntry, err error) {
 	const op = "read the audit log"
 	r, err := callTenants(ctx, c, op, pb.TenantsClient.ListAudit, &pb.ListAuditRequest{Tenant: q.Tenant, Failed: q.Failed, After: q.After, Most: q.Most,
@@ -58,8 +59,9 @@ type OpenReport struct {
 	Volume string // [tenant/]name of a volume or a file system
 	ID     uint64 // instead of the name
 	Write  bool
-	Via    string // the way in, such as mount or nbd
-	// User is the ROLE/NAME of the client that a server has admitted, and Host its address. Without them, the caller has opened it.
+	Via    string // the access method, such as mount or nbd
+	// User is the ROLE/NAME of the client that a server has admitted, and Host its address. If they are
+	// empty, the caller itself opened the volume.
 	User, Host string
 	// Certificate is that client's chain in PEM. With it, the client appears in the list of who has access.
 	Certificate []byte

@@ -54,7 +54,7 @@ func (c *Client) Backup(ctx context.Context, to io.Writer) (n int64, err error) 
 type checksumWriter struct {
 	to   io.Writer
 	n    int64
-	held []byte // the last bytes, up to 32: perhaps the sum
+	held []byte // the last bytes received, up to 32, which may be the checksum
 	sum  hash.Hash
 }
 

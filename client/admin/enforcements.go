@@ -12,7 +12,7 @@ type Enforcement struct {
 	Class string `json:"class"`
 	// State is idle, watching (no class is slowed), slowing, or out-of-reach (slowing does not meet the objective).
 	State  string     `json:"state"`
-	Late   float64    `json:"late"` // the share of requests in about the last ten seconds, as clients see them
+	Late   float64    `json:"late"` // the share of late requests in about the last ten seconds, as clients see them
 	Slowed []Slowdown `json:"slowed"`
 }
 

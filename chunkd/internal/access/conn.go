@@ -21,7 +21,7 @@ type Conn struct {
 	Find func(frame.ShardRef) (Store, error)
 
 	greeted bool
-	last    layout.TokenHandle // the newest handle; they count from 1
+	last    layout.TokenHandle // the newest handle; handles start at 1
 	grants  map[layout.TokenHandle]*Grant
 	ends    map[limitedShard]layout.ShardOffset // how far shards are known to be readable
 	ranges  []frame.ReadRange                   // scratch

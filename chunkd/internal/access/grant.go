@@ -86,7 +86,7 @@ func (g *Grant) limited(s Store, ref frame.ShardRef) (bool, error) {
 
 // readableEnd checks the stripe that holds the block before end, and returns the offset up
 // to which the shard is readable. Offsets rise with seqs, so no later stripe is or will be
-// stored below that.
+// stored below that offset.
 func (g *Grant) readableEnd(s Store, ref frame.ShardRef, end layout.ShardOffset) (layout.ShardOffset, error) {
 	if limited, err := g.limited(s, ref); err != nil || !limited {
 		return layout.MaxShardLength, err

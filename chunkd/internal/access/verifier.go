@@ -39,13 +39,13 @@ type Verifier struct {
 	Cell        layout.CellID
 	Credentials *identity.Credentials
 
-	clock atomic.Pointer[reading] // nil until the leader has told its time
+	clock atomic.Pointer[reading] // nil until the leader has reported its time
 }
 
 // reading is the leader's time at a moment of the local monotonic clock.
 type reading struct{ leader, local time.Time }
 
-// SetTime takes the metadata leader's current time.
+// SetTime records the metadata leader's current time.
 func (v *Verifier) SetTime(leader time.Time) { v.clock.Store(&reading{leader, time.Now()}) }
 
 func (v *Verifier) leaderTime(now time.Time) time.Time {

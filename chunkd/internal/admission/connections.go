@@ -44,12 +44,14 @@ const (
 // Used records that a request has arrived.
 func (c *Connection) Used(now time.Time) { c.lastUsed.Store(now.UnixNano()) }
 
-// Connections bounds a server's connections. One flow may have them all. At the limit, a new connection
-// replaces one of the tenant that has the most, in the class that has the most. If that is its own flow,
-// it can only replace an idle connection of any flow, and is otherwise refused.
+// Connections bounds a server's connections. A single flow may use all of them. At the limit, a new
+// connection evicts an existing one. The victim comes from the class with the most connections, and within
+// that class from the tenant with the most. If that is the new connection's own flow, it can evict only an
+// idle connection, from any flow, and is refused if there is none.
 //
-// The flow is not known when a connection is accepted, so a few may exceed the limit until it is. So may a few
-// successors. A client could otherwise never replace a connection whose TLS keys have reached their usage limit.
+// The flow is not known when a connection is accepted, so a few connections may exceed the limit until
+// their flow is known. A few successors may exceed it too, because otherwise a client could never replace a
+// connection whose TLS keys have reached their usage limit.
 type Connections struct {
 	limit int
 	count atomic.Int64 // the connections in state counted; changes under mu
@@ -96,8 +98,8 @@ func (t *Connections) Add(c *Connection, now time.Time) (dropped *Connection) {
 	return dropped
 }
 
-// Assign counts a connection towards a flow. The caller must close dropped, unless that is nil. It may be c
-// itself. idle reports that dropped was idle, so its client will hardly notice.
+// Assign counts a connection towards a flow. The caller must close dropped if it is not nil; dropped may be
+// c itself. idle reports that dropped was idle, so its client will hardly notice.
 func (t *Connections) Assign(c *Connection, flow Flow, now time.Time) (dropped *Connection, idle bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

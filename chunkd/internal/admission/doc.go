@@ -13,7 +13,7 @@
 //
 //	I1  A request that waits in a Memory holds no buffer, data file or place in the scheduler.
 //	I2  A Memory grants at most its size, plus one request for each class.
-//	I3  A class that holds nothing of a Memory never waits for it.
+//	I3  A class that holds no bytes in a Memory never waits for that Memory.
 //	I4  No request waits while it could be admitted.
 //
 // Each type is safe for concurrent use. It has one mutex, which is not held during a callback.

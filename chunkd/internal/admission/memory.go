@@ -54,7 +54,7 @@ type Grant struct {
 	memory  *Memory
 	account *account
 	charge  int64
-	// scheduled is the size of a read that the device has not finished yet, and otherwise 0.
+	// scheduled is the size of the read while the device has not finished it. Otherwise it is 0.
 	scheduled int64
 }
 
@@ -91,7 +91,7 @@ func (m *Memory) Try(c Claim) (g Grant, admitted bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	a := m.shares.accountOf(c)
-	if !m.shares.admits(a) { // By I4, a request that is admitted overtakes none that could be.
+	if !m.shares.admits(a) { // By I4, admitting this request cannot overtake an admissible waiter.
 		return Grant{}, false
 	}
 	return m.grant(a, c.Bytes), true

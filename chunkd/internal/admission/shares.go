@@ -8,20 +8,20 @@ import "container/list"
 //	held by its class + by its flow + by its line + by its connection < alpha × free
 //
 // So no class gets more than two thirds of what the others leave. Within a class, a tenant that holds
-// little is admitted when one that holds much is not, and likewise a job or a connection. Nothing
-// needs to be set aside for classes or tenants that are idle. The request's own size does not count,
-// or small requests could starve a large one.
+// little memory is still admitted when a tenant that holds a lot must wait. The same applies to jobs and
+// connections. Nothing needs to be set aside for classes or tenants that are idle. The request's own size
+// does not count, or small requests could starve a large one.
 
 const (
 	alpha = 2
 	// maxReadBytes bounds the reads that one line has in the scheduler, which serves a flow in the order of
 	// arrival. It is enough to keep a drive busy. The rest wait here, where connections take turns.
-	// Writes have such a bound at the scheduler's own gate.
+	// The scheduler's own gate puts a similar bound on writes.
 	maxReadBytes = 16 << 20
 	// In each round, a connection gets turnBytes, in at most turnRequests requests.
 	turnBytes, turnRequests = 256 << 10, 16
-	// crowd is the number of waiting connections from which a line is crowded. A few clients with
-	// several connections each stay below it, because they need those to keep a fast drive busy.
+	// crowd is the number of waiting connections at which a line counts as crowded. It is high enough for a
+	// few clients with several connections each, which they need to keep a fast drive busy.
 	crowd = 12
 	// firstSweep is the least number of accounts at which idle ones are dropped.
 	firstSweep = 1024
@@ -30,7 +30,7 @@ const (
 // shares records which accounts hold a device's memory, and which wait for it. It has no lock.
 type shares struct {
 	size, held int64
-	maxReads   int // of one line in the scheduler
+	maxReads   int // most reads that one line may have in the scheduler
 	waiting    int // tickets
 
 	byClass  [256]int64
@@ -38,7 +38,7 @@ type shares struct {
 	queues   map[Line]*queue
 	accounts map[accountKey]*account
 	sweepAt  int
-	turns    list.List // of the *queue that have tickets
+	turns    list.List // the queues with waiting tickets, as *queue
 }
 
 type flowShare struct{ held int64 }
@@ -51,7 +51,7 @@ type queue struct {
 	// reads and readBytes count what is admitted and not yet served.
 	reads     int
 	readBytes int64
-	turns     list.List     // of the *account that have tickets
+	turns     list.List     // the accounts with waiting tickets, as *account
 	place     *list.Element // in shares.turns, while turns is not empty
 }
 
@@ -65,7 +65,8 @@ type account struct {
 	queue   *queue
 	held    int64
 	tickets []*Ticket
-	// used is how much of its turn the account has used. It misses later turns to pay for an excess.
+	// used is how much of its turn the account has used. An account that overruns its turn skips later
+	// turns to compensate.
 	used  int
 	place *list.Element // in queue.turns, while there are tickets
 }

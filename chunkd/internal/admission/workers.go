@@ -3,12 +3,12 @@ package admission
 import "sync"
 
 const (
-	// sharedWorkers is divided among the flows that have work. Each may have minWorkers in any case.
+	// sharedWorkers is divided among the flows that have work. Each flow may always use minWorkers.
 	sharedWorkers = 32
 	minWorkers    = 2
 )
 
-// Workers runs blocking work, such as opening a data file, on goroutines that live while there is some.
+// Workers runs blocking work, such as opening a data file, on goroutines that exit when no work is left.
 // Each flow has its own queue and goroutines, so it never waits for another's. Set Do before the first use.
 type Workers[T any] struct {
 	Do func(T)

@@ -32,11 +32,11 @@ const (
 // Work is a disk's totals, or its rates per second.
 type Work [4]float64
 
-// Disk is a whole block device, or a file system that has none. The zero value is an unknown disk.
+// Disk is a whole block device, or a file system that has no block device. The zero value is an unknown disk.
 type Disk struct {
 	ID         string // unique among machines; empty if unknown
-	WriteCache bool   // it has a volatile one, which a sync must flush
-	Requests   int    // how many the kernel queues for it; 0 if unknown
+	WriteCache bool   // the disk has a volatile write cache, which a sync must flush
+	Requests   int    // length of the disk's request queue in the kernel; 0 if unknown
 	root       fs.FS
 	stat       string
 }
@@ -61,7 +61,7 @@ func diskBelow(root fs.FS, number string, layers int) string {
 		number = readText(root, path.Join(devices, target, "../dev"))
 		dir = devices + number
 	}
-	lower, _ := fs.ReadDir(root, dir+"/slaves") // A disk has none.
+	lower, _ := fs.ReadDir(root, dir+"/slaves") // A physical disk has no lower devices.
 	if len(lower) == 0 || layers == 0 {
 		return number
 	}

@@ -15,8 +15,8 @@ const hugeFrom = 64 << 20
 // If the kernel refuses the mapping, the values come from the heap.
 func Make[T, O any](owner *O, n int) []T { return mapped[T](owner, n, unix.MADV_HUGEPAGE) }
 
-// MakeSparse is Make for a table that is filled at scattered places. It uses no huge pages, with which
-// each place would cost 2 MiB, and the time to clear them.
+// MakeSparse is Make for a table that is filled at scattered places. It avoids huge pages, because each
+// write to a new place would then allocate and zero 2 MiB.
 func MakeSparse[T, O any](owner *O, n int) []T { return mapped[T](owner, n, unix.MADV_NOHUGEPAGE) }
 
 func mapped[T, O any](owner *O, n, advice int) []T {

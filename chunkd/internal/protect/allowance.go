@@ -3,14 +3,14 @@ package protect
 import "strake/internal/qos"
 
 const (
-	// firstAllowance is where a class starts that the server has never seen beside the protected one. It is a hundredth of
-	// what a fast drive does.
+	// firstAllowance is the initial allowance of a class that has never run alongside the protected class
+	// on this server. It is a hundredth of a fast drive's throughput.
 	firstAllowance = 4 * qos.MinCeiling
-	// maxAllowance is beyond any device, and keeps the growth from overflowing.
+	// maxAllowance exceeds the rate of any device, and keeps a growing allowance from overflowing.
 	maxAllowance = 1 << 40
 )
 
-// rate is the work a second that each tenant of a class may do on each device.
+// rate is the work per second that each tenant of a class may do on each device.
 type rate struct {
 	work int64
 	// writes is the rate for writing, which is at most work. Loading a checkpoint says nothing about how fast one can be saved.
@@ -33,15 +33,17 @@ func (a *allowance) observe(load qos.Load, maxSlowdown int64) {
 	a.writes = max(a.writes, a.floor(maxSlowdown))
 }
 
-// admit makes room for a load that is already running.
+// admit raises the allowance to accommodate a load that is already running.
 func (a *allowance) admit(load qos.Load) {
 	a.work = max(a.work, 2*load.Busiest)
 	a.writes = max(a.writes, 2*min(load.Busiest, load.Written))
 }
 
-// grow raises the rates that a load uses, as far as the leader's ceiling. Reads double. Writes need more care, because the
-// scheduler cannot put a read before those that a drive has buffered. They grow by the rate that was used, since few requests
-// have met a short burst, and by only an eighth of that unless the objective has room.
+// grow raises the rates that a load uses, up to the leader's ceiling. The read rate doubles. Writes need
+// more care, because the scheduler cannot move a read ahead of writes that the drive has already buffered.
+// The write rate grows only by the rate that was actually used, because a short burst overlaps too few
+// requests to show its effect. Unless the objective is met with headroom, it grows by only an eighth of
+// that amount.
 func (a *allowance) grow(load qos.Load, ceiling int64, hasRoom bool) {
 	if load.Work > load.Written && a.work < ceiling {
 		a.work = min(2*a.work, maxAllowance)
@@ -56,8 +58,9 @@ func (a *allowance) grow(load qos.Load, ceiling int64, hasRoom bool) {
 	}
 }
 
-// easeWrites takes up to a quarter off the rate of writes that wait for it. The first late request is the only warning
-// before a drive's buffer is full. The cut follows the excess of late requests, so that those which the objective allows cost little.
+// easeWrites lowers the write rate of a throttled load by up to a quarter. The first late request is the
+// only warning before a drive's buffer is full. The cut is proportional to the excess of late requests, so
+// the few late requests that the objective allows cost little throughput.
 func (a *allowance) easeWrites(load qos.Load, excess float64, maxSlowdown int64) {
 	if load.Throttled && load.Written > 0 {
 		cut := int64(float64(a.writes) * min(excess/3, 0.25))

@@ -19,7 +19,8 @@ const (
 	fullLinkMemory = time.Minute
 	// maxFlows bounds the pairs of a tenant and a class that are counted.
 	maxFlows = 4096
-	// A request that takes more than 1/tightPart of its objective is tight: it leaves no room for twice the writes.
+	// A request that takes more than 1/tightPart of its objective is tight: it leaves no headroom for
+	// doubling the write rate.
 	tightPart = 4
 )
 
@@ -32,7 +33,8 @@ type flow struct {
 // Outcome counts requests by how they fared against an objective.
 type Outcome struct {
 	Requests int64
-	// Late counts those that missed it at the server. Tight counts those that left it little room, including the late ones.
+	// Late counts the requests that missed the objective at the server. Tight counts those that had little
+	// headroom, including the late ones.
 	Late, Tight int64
 	// ClientLate counts earlier requests that were late only as measured by a client.
 	ClientLate int64
@@ -56,7 +58,7 @@ func (o Outcome) plus(other Outcome) Outcome {
 type count struct {
 	flow
 	Outcome
-	idleSince time.Time // the first take after its last request; zero until then
+	idleSince time.Time // time of the first call to take after the flow's last request; zero until then
 }
 
 // Counter counts the requests that enforced objectives cover. The zero value is ready, and a nil Counter

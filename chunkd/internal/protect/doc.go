@@ -4,7 +4,8 @@
 // reply has a ceiling for each class that must be slowed. The leader sees enough requests to steer to a 99th percentile, but
 // it takes most of a second to react. For that time, each server has a guard. Like TCP's congestion window, the guard's
 // allowance for a class starts low, grows while the server's own requests are on time, and halves when they are late.
-// A class runs at the lower of its ceiling and its allowance. A [Window] bounds what each of its connections has in the network.
+// A class runs at the lower of its ceiling and its allowance. A [Window] bounds the bytes in flight on each
+// of the class's connections.
 //
 // # Invariants
 //

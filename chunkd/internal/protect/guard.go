@@ -9,21 +9,24 @@ import (
 	"strake/proto/pb"
 )
 
-// cutAt is the debt, in late requests, at which an allowance is halved. Fewer are often late by chance.
+// cutAt is the debt, in late requests, at which an allowance is halved. A smaller debt often arises by chance.
 const cutAt = 3
 
 // guard protects one class on one server. It is pure: time passes only in steps.
 type guard struct {
-	// orders and ceilings are from the leader's last reply. orders is nil if that leader is of a release without guards.
+	// orders and ceilings are from the leader's last reply. orders is nil if that leader runs a release
+	// without guards.
 	orders   *objectivepb.Guard
 	ceilings []*pb.Ceiling
 
 	allowances map[layout.Class]*allowance
-	// armed says that the allowances apply. It takes one step, which finds the classes that are already running.
+	// armed says that the allowances apply. Arming takes one step, which detects the classes that are
+	// already running.
 	armed bool
 	// debt counts the late requests beyond those that the objective allows. Timely requests pay it off.
 	debt float64
-	// justCut says that the last step has halved an allowance. The next one still sees requests from before that.
+	// justCut says that the last step has halved an allowance. The next step still sees requests from
+	// before the cut.
 	justCut bool
 }
 
@@ -37,13 +40,13 @@ func (g *guard) outcome(counts []count) (sum Outcome) {
 	return sum
 }
 
-// excess returns by how many requests the counts miss the objective. It is negative if they keep it.
+// excess returns by how many requests the counts miss the objective. It is negative if they meet the objective.
 func (g *guard) excess(counts []count) float64 {
 	sum := g.outcome(counts)
 	return float64(sum.Late) - qos.AllowedLate*float64(sum.Requests)
 }
 
-// hasRoom reports whether the counts would keep an objective that is tightPart times as strict.
+// hasRoom reports whether the counts would meet an objective that is tightPart times as strict.
 func (g *guard) hasRoom(counts []count) bool {
 	sum := g.outcome(counts)
 	return float64(sum.Tight) <= qos.AllowedLate*float64(sum.Requests)
@@ -54,7 +57,8 @@ func (g *guard) shouldCut(counts []count) bool {
 	return g.armed && !g.justCut && g.debt+g.excess(counts) >= cutAt
 }
 
-// step takes the requests and the loads since the last step. No class is slowed by a larger factor than maxSlowdown.
+// step adjusts the allowances for the requests and the loads since the last step. No class is slowed by a
+// larger factor than maxSlowdown.
 func (g *guard) step(counts []count, loads map[layout.Class]qos.Load, maxSlowdown int64) {
 	if g.orders == nil {
 		return
@@ -86,7 +90,8 @@ func (g *guard) step(counts []count, loads map[layout.Class]qos.Load, maxSlowdow
 	g.armed, g.justCut = true, shouldCut
 }
 
-// cutRate halves the rate of the class of the lowest weight that can still be slowed, and is large enough to be the cause.
+// cutRate halves the rate of one class. Among the classes that can still be slowed and whose load is large
+// enough to be the cause, it picks the one with the lowest weight.
 func (g *guard) cutRate(loads map[layout.Class]qos.Load, maxSlowdown int64) {
 	var suspects []layout.Class
 	var largest int64

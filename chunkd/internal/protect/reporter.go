@@ -34,7 +34,7 @@ type Reporter struct {
 	guards map[uint32]*guard // by protected class, including the idle ones
 	active []uint32          // the protected classes that are in use
 	meter  meter
-	// answered is when the newest report that the leader has answered was made.
+	// answered is the creation time of the newest report that the leader has answered.
 	answered time.Time
 	applied  map[layout.Class]rate
 }
@@ -61,7 +61,7 @@ func (r *Reporter) Run(ctx context.Context) {
 }
 
 // Forget drops the ceilings and allowances for a class whose objective is not enforced. The leader cannot
-// withdraw them while that class is idle, and would take them over when the objective is enforced again.
+// withdraw them while that class is idle, and would adopt them when the objective is enforced again.
 func (r *Reporter) Forget(class layout.Class) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,7 +79,7 @@ func (r *Reporter) tick(now time.Time) (report *pb.ReportLatencyRequest, active 
 		return nil, true
 	}
 	defer r.apply()
-	if len(r.active) == 0 { // The leader has had nothing to answer.
+	if len(r.active) == 0 { // No reports were sent, so the leader's silence does not count.
 		r.answered = now
 	}
 	counts := r.Counter.take(now)
@@ -145,14 +145,15 @@ func (r *Reporter) newReport(counts []count, loads map[layout.Class]qos.Load) *p
 	return report
 }
 
-// send sends a report that was made at the given time, and applies the reply unless that to a later report has come first.
+// send sends a report that was made at the given time, and applies the reply unless the reply to a later
+// report has already arrived.
 func (r *Reporter) send(ctx context.Context, made time.Time, report *pb.ReportLatencyRequest) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	reply, err := r.Leader.ReportLatency(ctx, report)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err != nil || made.Before(r.answered) { // Heartbeats log an outage.
+	if err != nil || made.Before(r.answered) { // The heartbeat loop already logs an outage.
 		return
 	}
 	r.answered = made
@@ -173,7 +174,8 @@ func (r *Reporter) send(ctx context.Context, made time.Time, report *pb.ReportLa
 	r.apply()
 }
 
-// apply gives the schedulers the rates that have changed. A class that is slowed for several others gets the lowest.
+// apply gives the schedulers the rates that have changed. A class that is slowed to protect several other
+// classes gets the lowest of their rates.
 func (r *Reporter) apply() {
 	rates := map[layout.Class]rate{}
 	for _, class := range r.active {

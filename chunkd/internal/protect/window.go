@@ -20,11 +20,12 @@ const (
 	WindowValid = 50 * time.Millisecond
 	// minQueueDelay covers the time that busy hosts take to acknowledge a packet.
 	minQueueDelay = time.Millisecond
-	// paceGain keeps a pace above its ceiling. An allowance grows only while requests wait for it in the scheduler.
+	// paceGain keeps the pacing rate above the ceiling, because an allowance grows only while the scheduler
+	// is what throttles the requests.
 	paceGain = 1.25
 )
 
-// Limits is what a window depends on in a server.
+// Limits provides the server's values from which a window is computed.
 type Limits interface {
 	// SlowedRate returns a flow's ceiling and its reservations, summed over the devices. Both are 0 if it has no ceiling.
 	SlowedRate(sched.Tag) (ceiling, reserved int64)
@@ -32,8 +33,8 @@ type Limits interface {
 	StrictestObjective() time.Duration
 }
 
-// Window limits what a connection has in the network, in each direction. Set the exported fields before its first use.
-// One goroutine calls Limit at a time.
+// Window limits a connection's bytes in flight, in each direction. Set the exported fields before its first
+// use. One goroutine calls Limit at a time.
 type Window struct {
 	TCP     network.ReceiveWindow
 	Pacer   network.Pacer
@@ -48,7 +49,8 @@ type Window struct {
 	tenant        layout.TenantID
 	expires       time.Time
 
-	// carried counts the bytes from since on, and peak is the most that the connection has carried in a second.
+	// carried counts the bytes transferred after the time in since. peak is the most bytes that the
+	// connection has transferred in one second.
 	carried atomic.Int64
 	since   time.Time
 	peak    int64
@@ -81,7 +83,8 @@ func (w *Window) Limit(now time.Time, tag sched.Tag, reply *frame.Reply) {
 	}
 }
 
-// measure updates the peak. The current second counts before it is over, so that a fast connection soon has its window.
+// measure updates the peak. The current second counts before it is over, so that a fast connection's window
+// grows quickly.
 func (w *Window) measure(now time.Time) {
 	bytes, seconds := w.carried.Load(), now.Sub(w.since).Seconds()
 	w.peak = max(w.peak, int64(float64(bytes)/max(seconds, 1)))
@@ -92,7 +95,8 @@ func (w *Window) measure(now time.Time) {
 }
 
 // size returns the bound for a flow. Its window covers the round trip at the rate that the devices allow,
-// and a queue of half the objective. A ceiling can be far above what a full link carries, so the queue is then sized by the peak.
+// plus a queueing delay of half the objective. A ceiling can be far above the throughput of a saturated
+// link. If the link may be saturated, the queue is therefore sized from the connection's peak rate.
 func (w *Window) size(now time.Time, tag sched.Tag, write bool) bound {
 	tag.Write = write
 	ceiling, reserved := w.Limits.SlowedRate(tag)

@@ -12,10 +12,10 @@ import (
 	"strake/proto/stripe"
 )
 
-// A wrong block can match its CRC, and even its hash if that was added after the damage. Only the
-// rest of its row exposes it. A row is right if its blocks are one code word, and that word has the
-// header's CRCs. A block of a wrong row is the culprit if no other block's replacement makes the
-// row right, and its own does.
+// A wrong block can match its CRC, and even its hash if the hash was added after the damage. Only the
+// rest of its row exposes it. A row is correct if its blocks form one code word that matches the header's
+// CRCs. A block is the culprit of a wrong row if it is the only block whose replacement makes the row
+// correct.
 
 // rowFault is a row whose blocks match their sums, but not each other.
 type rowFault struct {
@@ -98,8 +98,8 @@ func (t *operation) readAll(ctx context.Context, batch []*stripeFetch) error {
 	return ctx.Err()
 }
 
-// rowFaults returns the wrong rows of a stripe whose units have been read. If all data units are
-// there, differing has the parity shards that are not their encoding.
+// rowFaults returns the wrong rows of a stripe whose units have been read. If all data units are present,
+// differing holds the shards whose parity does not match the data.
 func (t *operation) rowFaults(w *stripeFetch) (faults []rowFault, differing layout.Mask, _ error) {
 	coder, err := t.Coders.For(t.spec.Geometry)
 	if err != nil {
@@ -125,8 +125,9 @@ func (t *operation) rowFaults(w *stripeFetch) (faults []rowFault, differing layo
 	return faults, differing, err
 }
 
-// keepOwnBlocks puts the target's blocks that match their sums back into its decoded unit. If such a
-// block differs from its decode, a source may be the wrong one, and the block the only right copy.
+// keepOwnBlocks puts the target's blocks that match their sums back into its decoded unit. If one of them
+// differs from the decoded block, the fault may be in a source, and the target may hold the only correct
+// copy.
 func (t *operation) keepOwnBlocks(w *stripeFetch) {
 	target := t.spec.Key.Shard
 	own, decoded := w.damagedUnits[target], w.units[target]

@@ -63,7 +63,7 @@ func (d *Device) record(cause blockmismatch.Cause, at blocksum.Place, detail str
 }
 
 // Read fills buf from a shard one quantum at a time, so that other requests are dispatched in
-// between. When quanta are short it reads both halves concurrently, or the device would idle
+// between. When quanta are short it reads both halves concurrently, because otherwise the device would idle
 // between quanta.
 func (d *Device) Read(ctx context.Context, ref frame.ShardRef, at layout.ShardOffset, buf []byte) error {
 	quantum := d.Sched.Quantum(false)

@@ -11,13 +11,14 @@ import (
 	"strake/proto/stripe"
 )
 
-// sumStore is a Store that shows its blocks' sums; *store.Store is one.
+// sumStore is a Store that exposes its blocks' sums. *store.Store implements it.
 type sumStore interface {
 	OpenSource(src *store.Source, ref frame.ShardRef, ranges []frame.ReadRange, checksums bool) error
 }
 
 // readOwnBlocks reads the target's device, for a caller that checks the blocks against the CRCs in other
-// shards' headers. The shard may have lost a stripe without a trace, so unwritten places must fail those.
+// shards' headers. The shard may have lost a stripe without a trace, so unwritten ranges must fail that CRC
+// check.
 func (t *operation) readOwnBlocks(ctx context.Context, ref frame.ShardRef, at layout.ShardOffset, buf []byte) error {
 	err := t.Device.Read(ctx, ref, at, buf)
 	sums, ok := t.Device.Store.(sumStore)
@@ -45,8 +46,9 @@ func hashesOf(unit []byte, holes []int) []uint32 {
 // AddHashes stores hashes for the units of a finalized shard that lack them and match their CRCs. It
 // calls read for the shard's bytes, and returns the number of those units.
 //
-// Such a hash shows only that a block has not changed since. The caller should therefore compare the
-// segment's rows too, and verify the shard afterwards in case that a read was wrong.
+// A hash that is added later shows only that the block has not changed since it was hashed. The caller
+// should therefore compare the segment's rows too, and verify the shard afterwards in case a read returned
+// wrong data.
 func AddHashes(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, buf []byte) error) (added int, _ error) {
 	var units []store.Unit
 	var buf []byte
@@ -76,8 +78,9 @@ func AddHashes(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, bu
 	return added, nil
 }
 
-// LacksHashes reports whether a finalized shard still needs AddHashes. It looks at two stripes: the first lacks
-// hashes if any was written without them, and the last if AddHashes was interrupted.
+// LacksHashes reports whether a finalized shard still needs AddHashes. It checks only two stripes. The
+// first stripe lacks hashes if any stripe was written without them. The last stripe lacks them if AddHashes
+// was interrupted.
 func LacksHashes(st Store, shard store.Stat) (bool, error) {
 	sums, ok := st.(sumStore)
 	if !ok || shard.Stored == 0 {

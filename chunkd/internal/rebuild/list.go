@@ -16,7 +16,7 @@ const listPage = 64 << 10
 type sealed struct {
 	header *stripe.Header
 	raw    []byte   // the target's copy of the header
-	hashes []uint32 // of the target's unit, once that has been verified
+	hashes []uint32 // block hashes of the target's unit, set once the unit is verified
 }
 
 // list returns the sealed stripes in which the target participates, in order. It reads them from a parity shard,

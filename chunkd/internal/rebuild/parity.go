@@ -15,7 +15,7 @@ type ShardCheck struct {
 	Shard    *pb.ShardRef
 	Corrupt  bool     // it returned data that fails its checksums
 	Wrong    Mismatch // stripes in which it has the one wrong block of a row; a repair corrects those
-	Mismatch          // of a parity shard: stripes in which it disagrees with the data, and either may be wrong
+	Mismatch          // for a parity shard, the stripes in which it disagrees with the data, and either may be wrong
 }
 
 // Mismatch counts the stripes of a shard that have a wrong row.
@@ -26,7 +26,7 @@ type Mismatch struct {
 	last    layout.Seq
 }
 
-// add takes a wrong row. The rows of a stripe come one after another.
+// add records a wrong row. The rows of a stripe must be added consecutively.
 func (m *Mismatch) add(seq layout.Seq, at layout.ShardOffset) {
 	if m.Stripes == 0 {
 		m.First, m.At = seq, at
@@ -97,7 +97,7 @@ func (t *operation) compareBatch(ctx context.Context, list []sealed, byShard []S
 	return nil
 }
 
-// compare counts a stripe for the shards that its wrong rows concern.
+// compare checks a stripe's rows, and counts the stripe against each shard that a wrong row implicates.
 func (t *operation) compare(w *stripeFetch, byShard []ShardCheck) error {
 	faults, differing, err := t.rowFaults(w)
 	h := w.header

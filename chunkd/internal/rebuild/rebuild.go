@@ -133,7 +133,8 @@ func (t *operation) fill(ctx context.Context, list []sealed) error {
 	return t.Device.Store.Record(t.ref(), units)
 }
 
-// parts splits a list. A part ends as soon as it has most bytes of data or batchStripes stripes.
+// parts splits a list. A part ends as soon as its bytes of data reach the limit most, or it has
+// batchStripes stripes.
 func parts(list []sealed, most int) iter.Seq[[]sealed] {
 	return func(yield func([]sealed) bool) {
 		from, bytes := 0, 0

@@ -26,8 +26,8 @@ type Config struct {
 	Dial    func(ctx context.Context, addr string) (net.Conn, error) // connects to other servers' data addresses
 	RDMA    *rdma.Host                                               // for those connections; may be nil
 	Made    func(ref frame.ShardRef, device layout.DeviceID)         // is called for each new shard; may be nil
-	Rate    int64                                                    // limit of rebuilds that are not urgent, in bytes written a second; 0 means none
-	Yield   *cpuyield.Yielder                                        // the server's; may be nil
+	Rate    int64                                                    // limit for non-urgent rebuilds, in bytes written per second; 0 means no limit
+	Yield   *cpuyield.Yielder                                        // shared with the server; may be nil
 }
 
 // Rebuilder runs the rebuilds that the metadata leader requests, and keeps two tasks from

@@ -48,7 +48,7 @@ func (w *stripeFetch) goodBlocks() *rows {
 	return r
 }
 
-// add keeps those of a shard's blocks, from a row on, that match their checksums.
+// add takes a shard's blocks, starting at row, and keeps those that match their checksums.
 func (r *rows) add(shard layout.ShardIndex, row int, blocks []byte) {
 	for i := range len(blocks) / layout.BlockSize {
 		if b := blockOf(blocks, i); stripe.BlockCRC(b) == r.header.UnitCRCs(shard)[row+i] {

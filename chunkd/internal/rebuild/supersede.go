@@ -17,7 +17,7 @@ import (
 // supersede deletes an older generation of the shard and creates the new one. The deletion is safe:
 //  1. A dry run has reconstructed and verified the whole shard from the sources.
 //  2. Generations only increase, so no placement names the old one, now or later, except as lost.
-//  3. The disk answers. One that fails could not store the new shard, and may come back with the old one.
+//  3. The disk responds. A failing disk could not store the new shard, and may come back with the old one.
 //
 // refused is the error from create. supersede returns it if there is no older generation.
 func (t *operation) supersede(ctx context.Context, refused error) error {

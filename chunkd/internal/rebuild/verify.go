@@ -15,7 +15,7 @@ import (
 
 const (
 	// verifyRead and verifyPage limit the bytes of data read, and of headers listed, in one step. Both
-	// fit in a CPU cache, and a step keeps the CPU from requests for only tens of microseconds.
+	// fit in a CPU cache, and a step takes the CPU away from requests for only tens of microseconds.
 	verifyRead = 256 << 10
 	verifyPage = 32 << 10
 )
@@ -125,7 +125,7 @@ func (v *verifier) check() (at layout.ShardOffset, err error) {
 }
 
 // checkBlock checks one block; the store has made a block with a wrong hash fail its CRC too. A wrong
-// block is read once more. The shard is claimed, so no repair can come in between.
+// block is read once more. The shard is claimed, so no repair can run between the two reads.
 func (v *verifier) checkBlock(at layout.ShardOffset, block []byte, want uint32) error {
 	if stripe.BlockCRC(block) == want {
 		return nil

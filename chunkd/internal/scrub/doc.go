@@ -7,9 +7,8 @@
 // # Invariants
 //
 //	I1  A cycle reads all durable data of every shard that counts, unless the device was too
-//	    busy for minutes. A busy device is never taken for a bad shard.
-//	I2  After a restart a cycle resumes at the cursor. The cursor passes no shard whose findings
-//	    the leader has not accepted, except a cycle's first, so that every run makes progress.
+//	    busy for minutes. A busy device is never mistaken for a bad shard.
+//	I2  After a restart a cycle resumes at the cursor. The cursor moves past a shard only once the leader has accepted its findings. A cycle's first shard is exempt, so that every run makes progress.
 //	    That shard, and any that was postponed, then waits for the next cycle.
 //	I3  A sweep looks for a shard only after the leader has named it. What it reports missing
 //	    is therefore lost, whatever ran in the meantime.

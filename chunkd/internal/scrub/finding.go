@@ -71,9 +71,8 @@ func (s *deviceScrub) report(ctx context.Context, list ...finding) {
 	}
 }
 
-// resend repeats a failed report until the leader accepts it. The cycle waits for that, so it
-// keeps the findings of at most one shard and drops none. Nothing could be repaired without
-// the leader anyway.
+// resend repeats a failed report until the leader accepts it. The cycle blocks meanwhile, so at most one
+// shard's findings are pending, and none are dropped. Nothing could be repaired without the leader anyway.
 func (s *deviceScrub) resend(ctx context.Context) {
 	for len(s.unreported) > 0 && task.Real.Sleep(ctx, reportRetry) == nil {
 		if s.send(ctx, s.unreported) {
@@ -127,7 +126,7 @@ func (s *deviceScrub) follow() {
 }
 
 // followUnsealed reports a finding again until its shard is finalized, and then once more
-// unless the shard has been repaired. The claim keeps a repair from coming in between.
+// unless the shard has been repaired. It claims the shard, so that no repair can run in the meantime.
 func (s *deviceScrub) followUnsealed(ctx context.Context, f finding) {
 	ref := refFromPB(f.shard)
 	end, err := s.owner.cfg.Rebuilder.Claim(ref.ShardKey)

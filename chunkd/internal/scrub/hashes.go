@@ -29,7 +29,7 @@ type unhashed struct {
 	mu sync.Mutex // held during a scan; taken before deviceScrub.saving
 	// shards is nil before the first scan. A value is true if the shard lacks hashes, and false until it is finalized.
 	shards map[layout.ShardKey]bool // guarded by mu
-	count  int                      // guarded by mu: of the true values
+	count  int                      // guarded by mu: number of true values in shards
 }
 
 func (s *deviceScrub) hashesPermitted() bool {
@@ -50,7 +50,8 @@ func (s *deviceScrub) watchHashes() {
 	}
 }
 
-// findUnhashed looks at every shard the first time, and later at those that were left. It reports whether none is left.
+// findUnhashed checks every shard on its first call, and afterwards only those that may still lack hashes.
+// It reports whether all shards have hashes.
 func (s *deviceScrub) findUnhashed(ctx context.Context) (done bool) {
 	u := &s.unhashed
 	u.mu.Lock()
@@ -89,7 +90,8 @@ func countOf(yes bool) int {
 	return 0
 }
 
-// publishUnhashed reports the count, and records that no shard is left. The caller holds unhashed.mu.
+// publishUnhashed reports the count. Once all shards have hashes, it records that in the history. The
+// caller holds unhashed.mu.
 func (s *deviceScrub) publishUnhashed() {
 	if report := s.owner.cfg.Unhashed; report != nil {
 		report(s.dev.ID, s.unhashed.count)

@@ -46,7 +46,7 @@ func (s *deviceScrub) load() {
 	}
 }
 
-// save makes findings and totals durable. A failure, such as a full disk, stops no scrub.
+// save makes findings and totals durable. A failure, such as a full disk, does not stop the scrub.
 func (s *deviceScrub) save() {
 	if s.dev.Dir == nil || s.dev.Store.Err() != nil {
 		return

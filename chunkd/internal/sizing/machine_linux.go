@@ -20,5 +20,6 @@ func AvailableMemory(root fs.FS) int64 {
 	return min(membudget.MachineMemory(root), membudget.GroupLimit(root))
 }
 
-// QueueDepth is the default depth for a disk for which the kernel queues some requests, or 0 if that is unknown.
+// QueueDepth returns the default queue depth for a disk. requests is the length of the disk's request queue
+// in the kernel, or 0 if it is unknown.
 func QueueDepth(requests int) int { return min(max(requests, minDepth), maxDepth) }

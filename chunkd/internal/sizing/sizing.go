@@ -43,7 +43,7 @@ type Settings struct {
 
 // Plan is how the memory is divided, in bytes.
 type Plan struct {
-	Memory    int64 // the whole
+	Memory    int64 // the total
 	Payloads  int64
 	ReadCache int64
 	Devices   []Device
@@ -53,15 +53,15 @@ type Plan struct {
 // Device is one device's part of a Plan.
 type Device struct {
 	ChecksumCache, IndexCache int64
-	OpenFiles                 int // descriptors that it has a use and the memory for
+	OpenFiles                 int // file descriptors that the device can use and has enough memory for
 }
 
 // Divide makes the plan for drives of the given capacities. usable is what the server may take by
 // default, see UsableMemory.
 //
-// A default always yields to a setting: the default memory grows to hold the parts, and the default
-// parts shrink to fit a memory that is set. The error is InvalidArgument if even the smallest defaults
-// do not fit. That does not depend on the capacities.
+// Explicit settings always take precedence over defaults: the default total grows to hold the configured
+// parts, and the default parts shrink to fit a configured total. The error is InvalidArgument if even the
+// smallest defaults do not fit. That does not depend on the capacities.
 func Divide(s Settings, usable int64, capacities []int64) (Plan, error) {
 	memory := cmp.Or(s.Memory, max(usable, minDefault))
 	p, need := divide(s, memory, memory, capacities)
@@ -74,7 +74,7 @@ func Divide(s Settings, usable int64, capacities []int64) (Plan, error) {
 			layout.CountText(len(capacities), "device", "devices"), (least+mib-1)/mib, memory/mib).
 			WithHint("raise --memory, or lower --read-cache, --checksum-cache or --index-cache")
 	}
-	// The defaults become those of the largest machine, in whole MiB, whose defaults fit.
+	// Find the largest memory size, in whole MiB, whose default parts still fit, and use those defaults.
 	basisMiB := sort.Search(int(memory/mib), func(n int) bool {
 		_, need := divide(s, memory, int64(n+1)*mib, capacities)
 		return need > memory

@@ -147,8 +147,8 @@ func (s *Socket) Writev(pieces net.Buffers) error {
 // CanTry reports whether TryWritev can write anything.
 func (s *Socket) CanTry() bool { return s.raw != nil || s.rdma != nil }
 
-// TryWritev writes as much as the socket takes without waiting, and returns the rest of pieces. It
-// reports no error, because writing the rest does.
+// TryWritev writes as much as the socket takes without waiting, and returns the rest of pieces. It returns
+// no error, because the attempt to write the rest will report it.
 func (s *Socket) TryWritev(pieces net.Buffers) net.Buffers {
 	if s.rdma != nil {
 		n, _ := s.rdma.TryWritev(pieces)

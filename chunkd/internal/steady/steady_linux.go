@@ -12,14 +12,15 @@ import (
 const (
 	// nap is shorter than the 10 ms after which the monitor takes a processor from a system call.
 	nap = 8 * time.Millisecond
-	// The load is sampled every period, and is worth the naps from busyEvents on.
+	// The load is sampled every period. A processor is held only if there were at least busyEvents events.
 	period     = 12 * nap
 	busyEvents = 24
-	// sparePerDevice is for the engine's thread, a sync of the log or the index, and one of a data file.
+	// sparePerDevice counts a device's spare processors: one for the engine's thread, one for a sync of the
+	// log or the index, and one for a sync of a data file.
 	sparePerDevice = 3
 )
 
-// Run tunes the runtime for a server with so many devices, until ctx ends. events returns a count
+// Run tunes the runtime for a server with the given number of devices, until ctx ends. events returns a count
 // that grows with the I/O of the server's devices. If the operator has set GOMAXPROCS, Run does nothing.
 func Run(ctx context.Context, devices int, events func() uint64) {
 	if os.Getenv("GOMAXPROCS") != "" {
@@ -46,6 +47,6 @@ func holdProcessor() {
 	for range period / nap {
 		length := unix.NsecToTimespec(int64(nap))
 		_ = unix.Nanosleep(&length, nil) // a signal only shortens the nap
-		runtime.Gosched()                // or the monitor takes the goroutine for one that has run too long
+		runtime.Gosched()                // otherwise the monitor treats the goroutine as having run too long
 	}
 }

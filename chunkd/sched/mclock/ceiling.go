@@ -13,18 +13,18 @@ import (
 const unpaced = math.MinInt64
 
 // A drive acknowledges writes from its buffer, and the reads that follow wait while it programs them. Ordering cannot prevent
-// that, so slowed writes are spread evenly. A piece has at most what the ceiling allows in writeSpacing, and a flow
-// makes up for no more than writeSlack.
+// that, so slowed writes are spread evenly. A piece holds at most the bytes that the ceiling allows in
+// writeSpacing, and a flow that falls behind may catch up by at most writeSlack.
 const (
 	writeSpacing = 2 * time.Millisecond
 	writeSlack   = time.Millisecond
-	// minSlowedWrite is the shortest such piece, in bytes.
+	// minSlowedWrite is the smallest piece of a slowed write, in bytes.
 	minSlowedWrite = 32 << 10
 )
 
-// SetCeiling slows each tenant of a class to so much work (see qos.Work) a second, to protect another class's
-// latency; 0 ends that. Unlike a limit, a ceiling allows no burst and does not count reserved work. The
-// store's own I/O and urgent rebuilds are exempt.
+// SetCeiling throttles each tenant of a class to the given work (see qos.Work) per second, to protect
+// another class's latency. A value of 0 removes the ceiling. Unlike a limit, a ceiling allows no burst and
+// does not count reserved work. The store's own I/O and urgent rebuilds are exempt.
 func (c *Core) SetCeiling(now time.Duration, class layout.Class, work int64) {
 	c.classes[class].ceiling = work
 	for _, f := range c.order {
@@ -46,7 +46,8 @@ func (c *Core) ceilingOf(k Key) int64 {
 	return c.classes[k.Class].ceiling
 }
 
-// SetWriteCeiling gives the writes of a class a lower ceiling than SetCeiling has; 0 ends that.
+// SetWriteCeiling gives the writes of a class a lower ceiling than the one from SetCeiling. A value of 0
+// removes the write ceiling.
 func (c *Core) SetWriteCeiling(class layout.Class, work int64) { c.classes[class].writeCeiling = work }
 
 // writeCeilingOf returns the ceiling of a tenant's writes, or 0.
@@ -55,7 +56,8 @@ func (c *Core) writeCeilingOf(k Key) int64 {
 	return min(ceiling, cmp.Or(c.classes[k.Class].writeCeiling, ceiling))
 }
 
-// WriteQuantumOf is Quantum for the writes of one flow. It is shorter under a low ceiling, unless a reservation lets the flow exceed that.
+// WriteQuantumOf is Quantum for the writes of one flow. It is shorter under a low ceiling, unless a
+// reservation lets the flow exceed the ceiling.
 func (c *Core) WriteQuantumOf(k Key) int {
 	n, ceiling := c.Quantum(true), c.writeCeilingOf(k)
 	if ceiling == 0 || !c.ParamsOf(k).Reservation.IsZero() || !c.ParamsOf(k.tenantKey()).Reservation.IsZero() {

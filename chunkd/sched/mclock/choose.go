@@ -52,10 +52,10 @@ func (c *Core) promote(now time.Duration) {
 	}
 }
 
-// urgent returns a flow that may be dispatched beyond the width, or else when to ask again. Its class must
-// have a latency target, and no other request may have started or ended for that long. Without this, one slow
-// write would block everything at a width of one. A single request that is next in order does not wait at all,
-// since it overtakes nothing.
+// urgent returns a flow that may be dispatched beyond the width, or else when to ask again. The flow's
+// class must have a latency target, and no other request may have started or ended for the duration of the
+// target. Without this, one slow write would block everything at a width of one. A single request that is
+// next in order does not wait at all, since it overtakes nothing.
 func (c *Core) urgent(now time.Duration) (f *flow, wait time.Duration) {
 	f, _ = c.heaps[byUrgency].top()
 	if f == nil || c.extra >= extraWidth {
@@ -67,8 +67,9 @@ func (c *Core) urgent(now time.Duration) (f *flow, wait time.Duration) {
 	return f, 0
 }
 
-// stuckFrom returns the time from which the requests within the width count as stuck. It allows time for those
-// beyond the width, each of which would otherwise justify the next.
+// stuckFrom returns the time from which the requests within the width count as stuck. It adds time for each
+// request that runs beyond the width. Otherwise the delay that one extra request causes would justify
+// dispatching the next.
 func (c *Core) stuckFrom(now time.Duration) time.Duration {
 	return now + time.Duration(c.extra)*c.target
 }

@@ -143,8 +143,8 @@ func (c *Core) tooLong(kind, n int) bool {
 	return c.costs.of(kind == 1, n) > target/2 || max(l.alone, l.best) > target || c.untried(kind, n)
 }
 
-// Every piece costs a wake-up, whatever its size. Below cheapQuantum that is more CPU time than
-// moving the bytes takes, so such a piece is split only if it misses the target by far.
+// Every piece costs a wake-up, whatever its size. Below cheapQuantum the wake-up takes more CPU time than
+// moving the bytes, so a piece that small is split only if it misses the target by a wide margin.
 const (
 	cheapQuantum = 128 << 10
 	farMiss      = 16
@@ -172,8 +172,9 @@ func (c *Core) untried(kind, n int) bool {
 // retrySizeAfter is how long a size that proved slow is not tried again.
 const retrySizeAfter = time.Second
 
-// retryLargerSize discards old measurements of pieces twice as long as the finished one, if it contradicts them.
-// Otherwise one stall would rule that size out for ever.
+// retryLargerSize discards old measurements of pieces twice as long as the finished one, if the current
+// size's latency suggests that they would meet the target. Otherwise one stall would rule that size out for
+// ever.
 func (c *Core) retryLargerSize(now time.Duration, r *Request, lat *latency) {
 	lat.at = now
 	kind := kindOf(r.Write)

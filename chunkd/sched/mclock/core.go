@@ -20,8 +20,8 @@ const (
 	floorShare = 20
 	// extraWidth is how many requests of classes with a latency target may run beyond the width; see urgent.
 	extraWidth = 4
-	// retargetEvery is how often the target and quanta are recomputed while a class sets them, to notice that it
-	// has become idle.
+	// retargetEvery is how often the target and quanta are recomputed while they derive from a class's
+	// target, so that the core notices when the class becomes idle.
 	retargetEvery = 100 * time.Millisecond
 	// rebaseAt keeps P tags from overflowing.
 	rebaseAt = 1 << 60
@@ -42,7 +42,7 @@ type Core struct {
 
 	running, waiting int
 	extra            int           // the running requests that are beyond the width
-	stuckSince       time.Duration // when those within the width start to count as stuck; see stuckFrom
+	stuckSince       time.Duration // when the requests within the width start to count as stuck; see stuckFrom
 	progressAt       time.Duration // the last completion, or the start of the busy period; valid while running > 0
 	width            width
 	costs            costs

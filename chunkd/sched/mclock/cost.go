@@ -24,9 +24,10 @@ const (
 
 const (
 	// A sample is a period of saturation, and the requests that completed in it. It has a minimum
-	// duration. It also has at least three times as many requests as are in flight, because those
-	// at its ends straddle two samples. Its length varies by a factor of up to sampleSpread: fair
-	// queueing mixes sizes in a fixed pattern, and samples in step with that would all be alike.
+	// duration. It also has at least three times as many requests as are in flight, because the requests at
+	// its start and end straddle two samples. Its length varies by a factor of up to sampleSpread: fair
+	// queueing mixes sizes in a fixed pattern, and samples that were in phase with that pattern would all
+	// be alike.
 	minSampleTime     = 100 * time.Microsecond
 	minSampleRequests = 4
 	sampleSpread      = 8

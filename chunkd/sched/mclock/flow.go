@@ -19,8 +19,8 @@ const (
 	// moment ago. It makes up for late timers and for the gap between a reply and
 	// the next request.
 	slack = 10 * time.Millisecond
-	// burst is how far L tags may lag. A shallow load moves from device to device, and would otherwise lose each
-	// device's share of its limit between visits.
+	// burst is how far L tags may lag. A load with a low queue depth moves from device to device, and would
+	// otherwise lose each device's share of its limit between visits.
 	burst = 250 * time.Millisecond
 	// A flow that was idle for burstExpiry resumes without a burst.
 	burstExpiry = time.Second
@@ -138,7 +138,7 @@ func (f *flow) activate(now, behind time.Duration, virtual int64) {
 	if f.running == 0 && now-f.idleSince > burstExpiry {
 		f.limit.raise(now)
 		f.credit = 0
-	} else if f.p > 0 { // a shallow load moves between devices, and would lose its share between visits
+	} else if f.p > 0 { // a low-queue-depth load moves between devices, and would lose its share between visits
 		f.credit = min(f.credit+max(0, virtual-f.p), int64(maxCredit)*weightScale/int64(f.params.Weight))
 	}
 	f.limit.raise(now - burst)

@@ -18,7 +18,7 @@ const (
 	jobDepths = 4
 	// jobIdle is the minimum time for which an idle job's flow keeps its statistics.
 	jobIdle = time.Minute
-	// jobDebt bounds how far reservations of jobs push their parent's L tag ahead. They may
+	// jobDebt bounds how far reservations of jobs push their parent's L tag ahead. The reservations may
 	// exceed a limit that was set later, and must not block the tenant after they end.
 	jobDebt = time.Second
 )
@@ -91,7 +91,7 @@ func (f *flow) chargeSibling(served *flow, cost int64) {
 }
 
 // chargeJob charges a request that is dispatched by its job's reservation. That counts against
-// the tenant's limit, but not against its weight: the tenant's other work would starve.
+// the tenant's limit, but not against its weight, because the tenant's other work would then starve.
 func (f *flow) chargeJob(now time.Duration, r *Request) {
 	f.reserve.advance(f.params.Reservation, int64(r.Bytes), r.ops())
 	if parent := f.parent; parent.limit.at() < now+jobDebt {
@@ -109,7 +109,7 @@ func (c *Core) placeJob(f *flow) {
 	c.placeReserved(f)
 }
 
-// addJobs lists the jobs in s, and adds what they have waiting to their parents.
+// addJobs lists the jobs in s, and adds their waiting work to their parents' totals.
 func (c *Core) addJobs(s *Stats, index map[*flow]int) {
 	for _, f := range c.order {
 		if f.parent == nil {

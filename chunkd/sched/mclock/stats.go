@@ -65,7 +65,7 @@ type FlowStats struct {
 	Gated                 uint64        // had to wait at the gate
 	GateTime              time.Duration // total wait at the gate, which Queue does not include
 	Throttled             time.Duration
-	LimitWaits            uint64        // grows while it is throttled by its limit, as opposed to a ceiling
+	LimitWaits            uint64        // grows while the flow is throttled by its limit, as opposed to a ceiling
 	DeviceTime            time.Duration // the cost of what was served
 	Waiting, Running      int
 	AtGate                int
@@ -105,8 +105,8 @@ type flowStat struct {
 	hitAt                                time.Duration
 }
 
-// done counts a finished request. A probe or a list of headers only borrows its class in order to be served
-// quickly, so it is in neither the class's operations nor its device time.
+// done counts a finished request. A probe or a list of headers uses its class only to be served quickly, so
+// it counts towards neither the class's operations nor its device time.
 func (s *flowStat) done(r *Request, took time.Duration) {
 	if !r.transfers() {
 		return

@@ -9,8 +9,9 @@ const (
 	// keep it busy. With twice as many, each takes 2(s+l), or twice the unloaded latency. So this factor always
 	// keeps the device busy, with at most twice the requests it needs.
 	congested = 2
-	// slackTargets is by how many targets a request may exceed its unloaded latency while a class has a target. It
-	// matters for long pieces: one keeps the device busy, and a second would double the wait of a small read.
+	// slackTargets is how far a request may exceed its unloaded latency while a class has a target, in
+	// multiples of that target. It matters for long pieces: one keeps the device busy, and a second would
+	// double the wait of a small read.
 	slackTargets = 1
 	// roundMin is the minimum number of completions between adjustments of the width.
 	roundMin = 8

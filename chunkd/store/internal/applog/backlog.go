@@ -8,7 +8,7 @@ type backlog struct {
 	byFlow map[uint64]int64
 }
 
-// add counts the records of one sync, or takes them off with a sign of -1.
+// add adds the records of one sync to the backlog, or subtracts them if sign is -1.
 func (b *backlog) add(records []*Record, sign int64) {
 	var bytes int64
 	for _, r := range records {

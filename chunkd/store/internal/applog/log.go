@@ -75,7 +75,7 @@ type Log struct {
 	next       format.LSN
 	durable    format.LSN // records up to this LSN are known to be synced
 	freedLSN   format.LSN // records up to this LSN have been moved
-	ready      bool       // everything of earlier incarnations was moved
+	ready      bool       // all records of earlier incarnations have been moved
 	moves      uint64     // number of moves attempted
 	moveErr    error      // result of the last move
 	stopped    bool       // no more moves will come
@@ -257,7 +257,8 @@ func (l *Log) markDurable(f *File, end int64, records []*Record) {
 }
 
 // Publish records that a shard now knows where its record is. Until then the mover must skip
-// the file: it asks the shards what is needed, and would free the file under the record.
+// the file. The mover asks the shards which records are needed, so it would miss this one and free the file
+// too early.
 func (l *Log) Publish(f *File) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 
 // Ballast is a file of incompressible bytes. It is removed when the index finds the disk full,
 // so that deletes, fences and seals still have room for their records. While it is gone,
-// appends fail with NoSpace. It is recreated once there is room for it twice.
+// appends fail with NoSpace. It is recreated once the free space is twice its size.
 type Ballast struct {
 	data   *FS
 	logger *slog.Logger

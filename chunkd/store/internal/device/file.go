@@ -99,7 +99,7 @@ func (f *file) WriteDirect(p []byte, off int64, durable bool) (n int, err error)
 	return n, err
 }
 
-// earlyFlushBytes is little enough for a drive to flush in a fraction of a millisecond.
+// earlyFlushBytes is small enough for a drive to flush in a fraction of a millisecond.
 const earlyFlushBytes = 256 << 10
 
 // flushEarly counts a direct write, and empties the drive's write cache if that is due.

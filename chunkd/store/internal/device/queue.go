@@ -29,8 +29,9 @@ type modelledFS interface {
 	TakesTime(path string) bool
 }
 
-// IndexQueue returns the queue for the index's writes. That is q, except on a modelled drive on which they take no time.
-// Pebble holds a mutex while it changes its log, so a wait for a dispatch slot would stop fake time there.
+// IndexQueue returns the queue for the index's writes. That is q, except on a modelled drive where index
+// writes take no time. Pebble holds a mutex while it changes its log, so a wait for a dispatch slot would
+// stop fake time there.
 func IndexQueue(fsys vfs.FS, q Queue) Queue {
 	if model, ok := fsys.(modelledFS); ok && !model.TakesTime(IndexDir) {
 		return Unqueued{}

@@ -16,7 +16,7 @@ const (
 	// A paced queue frees stepBytes and then pauses, which limits it to 250 MiB/s.
 	stepBytes = 1 << 20
 	pause     = 4 * time.Millisecond
-	// maxFiles bounds the queue, and with it the work that a restart finds.
+	// maxFiles bounds the queue, and so the number of orphan files that a restart must remove.
 	maxFiles = 4096
 )
 

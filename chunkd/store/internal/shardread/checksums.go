@@ -49,7 +49,7 @@ func (r *Reader) Headers(ref frame.ShardRef, ranges []frame.ReadRange) ([][]byte
 	return headers, nil
 }
 
-// fewSums is the number of blocks for whose sums a read allocates no memory.
+// fewSums is the number of block sums that a read can hold without allocating memory.
 const fewSums = 64
 
 // CRCs appends the checksum of each block of the ranges to dst.
@@ -73,9 +73,9 @@ func (r *Reader) CRCs(ref frame.ShardRef, ranges []frame.ReadRange, dst []uint32
 	return dst, nil
 }
 
-// rangeSums appends the sums of one range. On a miss with keep set, it caches those of every unit that
-// it sees in the index: reading and verifying the header is nearly all that a miss costs. Scrubs and
-// rebuilds read each block once, and so do not keep them.
+// rangeSums appends the sums of one range. On a miss with keep set, it caches the sums of every unit that
+// it sees in the index, because reading and verifying the header is nearly the whole cost of a miss. Scrubs
+// and rebuilds read each block once, and so do not keep them.
 func (r *Reader) rangeSums(sh *Pinned, g frame.ReadRange, dst []blocksum.Sum, keep bool) ([]blocksum.Sum, error) {
 	version := sh.Row.Version
 	if dst, ok := r.Checksums.Append(dst, version, g); ok {

@@ -119,8 +119,9 @@ func (r *Reader) Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) 
 	return n, nil
 }
 
-// readRange reads a range and spoils its wrong blocks. If the sums are unreadable it returns the bytes
-// as they are, because a rebuild can still check them against the headers of other shards.
+// readRange reads a range, and alters blocks with a wrong hash so that they fail their CRCs too. If the
+// sums are unreadable it returns the bytes as they are, because a rebuild can still check them against the
+// headers of other shards.
 func (r *Reader) readRange(sh *Pinned, g frame.ReadRange, p []byte) error {
 	if sh.Active != nil {
 		if _, inLog := sh.Active.Look(g.Offset, len(p)); inLog { // its record was verified, and it is normally in memory

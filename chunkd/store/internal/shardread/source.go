@@ -47,7 +47,8 @@ func (r *Reader) Open(src *Source, ref frame.ShardRef, ranges []frame.ReadRange,
 		if err := r.check(&sh.Row, g); err != nil {
 			return err
 		}
-		// The sums come first: a small unit that arrives in between must not be looked for in the file.
+		// Get the sums before checking whether the file has the bytes. Otherwise a small unit that arrives
+		// between the two steps would be read from the file, which does not have it yet.
 		sums, err = r.rangeSums(&sh, g, sums, checksums)
 		if err != nil && checksums {
 			return err
@@ -130,8 +131,8 @@ func (s *Source) Cached(off layout.ShardOffset, dst []byte) bool {
 }
 
 // Offer presents bytes that were read from File to the read cache. first is the index in Sums of
-// their first block. Only blocks that match their checksums are kept, so the cache preserves
-// neither a bad read nor a place that is yet to be written.
+// their first block. Only blocks that match their checksums are kept, so the cache never holds the result
+// of a bad read, or a block that has not been written yet.
 func (s *Source) Offer(off layout.ShardOffset, data []byte, first int) {
 	if s.file == nil || !s.cached {
 		return

@@ -60,7 +60,8 @@ func (e *Entry) HeaderBytes() []byte {
 //
 // Large appends, syncs (Enter) and the mover (TryEnter) run concurrently and count in Inflight. A fence,
 // finalize, delete or repair calls EnterExclusive, which keeps new callers out and waits until Inflight is
-// zero. Only it can then change Entries, so it does its I/O without holding Mu. Reads are never excluded.
+// zero. Only that caller can then change Entries, so it does its I/O without holding Mu. Reads are never
+// excluded.
 type Shard struct {
 	Slot Slot
 	Ref  frame.ShardRef
