@@ -17,7 +17,7 @@ type Event struct {
 
 	Sentence string `json:"sentence,omitempty"` // a human-readable description
 	Volume   string `json:"volume,omitempty"`   // TENANT/VOLUME
-	User     string `json:"user,omitempty"`     // ROLE/NAME, if it caused the event through the current leader
+	User     string `json:"user,omitempty"`     // ROLE/NAME of the user who caused the event, if the call went to the current leader
 }
 
 // Events returns up to most events after the given ID, oldest first. If the ID is 0 it

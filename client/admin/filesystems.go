@@ -19,7 +19,7 @@ type FileSystemOptions struct {
 	Class      string
 	Tier       string
 	Overcommit bool
-	// Cache makes it remove its oldest files when it is full.
+	// Cache makes the file system remove its oldest files when it is full.
 	Cache bool
 }
 
@@ -36,7 +36,8 @@ type FileSystemInfo struct {
 	Snapshots   uint64 `json:"snapshots"`
 	StoredBytes uint64 `json:"stored_bytes"` // in sealed segments, with parity, snapshots and garbage
 	Health      string `json:"health"`       // as in VolumeInfo
-	// Format is 2 if it can hold hard links, pipes, sockets and extended attributes, and otherwise 1.
+	// Format is 2 if the file system can hold hard links, pipes, sockets and extended attributes, and
+	// otherwise 1.
 	Format int `json:"format"`
 	// State is serving, starting, restoring, standby or failing. The fields below are those of the name server's last report.
 	State     string `json:"state"`
@@ -88,8 +89,8 @@ func (c *Client) CreateFileSystem(ctx context.Context, name string, o FileSystem
 }
 
 // UpgradeFileSystem lets a file system hold hard links, pipes, sockets and extended attributes. Once it holds any, release
-// 0.3.0 can still mount it, but not read its new snapshots or archives. With dryRun it only checks that the servers allow that.
-// Errors: ErrNotFound, and ErrVersion while a server runs that release.
+// 0.3.0 can still mount it, but not read its new snapshots or archives. With dryRun it only checks that the
+// servers allow the upgrade. Errors: ErrNotFound, and ErrVersion while a server runs that release.
 func (c *Client) UpgradeFileSystem(ctx context.Context, name string, dryRun bool) error {
 	op := "upgrade file system " + name
 	n, err := c.session.ParseVolume(op, name)
@@ -130,7 +131,7 @@ func (c *Client) FileSystems(ctx context.Context, tenant string) (list []FileSys
 // RemoveFileSystemOptions configure RemoveFileSystem.
 type RemoveFileSystemOptions struct {
 	Now   bool // free its space at once, instead of keeping it for UndeleteVolume
-	Force bool // even while nodes have it open, whose calls then fail
+	Force bool // remove it even while nodes have it open; their calls then fail
 }
 
 // removeTimeout covers a failover of the name server, and the nodes' release of their volumes.
@@ -157,7 +158,7 @@ func (c *Client) RemoveFileSystem(ctx context.Context, name string, o RemoveFile
 	return task.Backoff{First: 50 * time.Millisecond, Max: time.Second}.Retry(ctx, c.session.RT, func() (bool, error) {
 		_, err := c.PurgeVolume(ctx, name, info.ID)
 		kind := errs.KindOf(err)
-		if kind == errs.NotFound { // the cell keeps nothing that is removed
+		if kind == errs.NotFound { // already purged, because this cell does not keep removed volumes
 			return false, nil
 		}
 		return kind == errs.LeaseHeld || kind == errs.Busy, err

@@ -90,8 +90,8 @@ func (c *Client) changeDevices(ctx context.Context, do devicesCall, r *pb.Change
 	return reply.GetDevices(), err
 }
 
-// RemoveServer removes a chunk server that is down and holds no shards, and revokes its key unless
-// another server uses that. Errors: ErrNotFound; ErrBusy, with a hint on what to do first.
+// RemoveServer removes a chunk server that is down and holds no shards, and revokes its key unless another
+// server uses the same key. Errors: ErrNotFound; ErrBusy, with a hint on what to do first.
 func (c *Client) RemoveServer(ctx context.Context, server uint64) error {
 	_, err := c.RetireServer(ctx, server, true)
 	return err
@@ -100,7 +100,7 @@ func (c *Client) RemoveServer(ctx context.Context, server uint64) error {
 // Retired reports what happened to the certificates of a removed server.
 type Retired struct {
 	Revoked  []string // key IDs
-	Warnings []string // about the access that its machine keeps
+	Warnings []string // warnings about the access that the server's machine still has
 }
 
 // RetireServer is RemoveServer with a choice of whether to revoke, and a report.

@@ -53,7 +53,7 @@ func (c *Client) volumeWith(ctx context.Context, n layout.VolumeName, warnings [
 // GeometryOptions say which geometry a volume gets.
 type GeometryOptions struct {
 	K, M       int
-	Overcommit bool // allow one with which its size exceeds the cell's capacity
+	Overcommit bool // allow a geometry with which the volume's size exceeds the cell's capacity
 }
 
 // SetGeometry changes the geometry of a volume or a file system with its snapshots, and returns at once. Garbage
@@ -93,8 +93,9 @@ func (c *Client) Drain(ctx context.Context, o DrainOptions) (devices []uint64, n
 	return reply.GetDevices(), reply.GetNarrowed(), errs.Wrap(err, "change devices")
 }
 
-// SetMaintenance keeps a server's absence from starting a rebuild for a time, or ends that with 0, and returns when
-// it ends. It stops holding the rebuild off if data loses its redundancy, unless atRisk is set.
+// SetMaintenance puts a server into maintenance for the duration d, during which its absence starts no
+// rebuild. A d of 0 ends the maintenance. It returns the time at which the maintenance ends. If data loses
+// its redundancy, the rebuild starts anyway, unless atRisk is set.
 //
 // Errors: ErrNotFound, ErrConflict (data would be unreadable or, without atRisk, have no redundancy).
 func (c *Client) SetMaintenance(ctx context.Context, server uint64, d time.Duration, atRisk bool) (until time.Time, err error) {

@@ -26,7 +26,7 @@ func seconds(op string, d time.Duration) (uint64, error) {
 	return (uint64(d) + uint64(time.Second) - 1) / uint64(time.Second), nil
 }
 
-// ReserveSpace guarantees a volume the space for its whole size, or ends that. Errors:
+// ReserveSpace guarantees a volume the space for its whole size, or withdraws the guarantee. Errors:
 // ErrNotFound, ErrNoSpace if the tier or the tenant's quota has too little.
 func (c *Client) ReserveSpace(ctx context.Context, name string, reserve bool) (VolumeInfo, error) {
 	op := "set volume " + name
@@ -39,8 +39,8 @@ func (c *Client) ReserveSpace(ctx context.Context, name string, reserve bool) (V
 }
 
 // ReleaseEmergencyReserve lets a volume write into the emergency reserve of a full cell, for at
-// most 24 hours. 0 ends that. Only administrators may. Errors: ErrNotFound, ErrInvalidArgument,
-// ErrPermissionDenied.
+// most 24 hours. A duration of 0 withdraws the permission. Only administrators may call it. Errors:
+// ErrNotFound, ErrInvalidArgument, ErrPermissionDenied.
 func (c *Client) ReleaseEmergencyReserve(ctx context.Context, name string, d time.Duration) (VolumeInfo, error) {
 	op := "release the emergency reserve for " + name
 	n, err := c.session.ParseVolume(op, name)

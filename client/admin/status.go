@@ -29,18 +29,20 @@ type CellStatus struct {
 	Problems         []string       `json:"problems"`        // each makes the cell unhealthy; advice follows after a newline
 	Warnings         []string       `json:"warnings"`        // the same form; they do not affect Health
 	Tiers            []TierStatus   `json:"tiers,omitempty"` // empty while all devices are hot
-	// Tenant is set for a confined caller. Volumes, segments, and used and reserved bytes are then its own.
+	// Tenant is set for a caller that is confined to a tenant. The volumes, segments, and used and reserved
+	// bytes are then those of that tenant.
 	Tenant string `json:"tenant,omitempty"`
 	// RDMA is nil if no chunk server or client asks for RDMA.
 	RDMA *RDMAStatus `json:"rdma,omitempty"`
 	// GuaranteedBytes is the space set aside for volumes with reserved space. ReservedBytes, in contrast, is the space
 	// that open segments may still use.
 	GuaranteedBytes uint64 `json:"guaranteed_bytes,omitempty"`
-	// LiveBytes is what the volumes of the hot tier store, with parity and without garbage. Up to
-	// OverwriteLimitBytes of it, overwrites continue with any one server down.
+	// LiveBytes is what the volumes of the hot tier store, with parity and without garbage. As long as it
+	// is at most OverwriteLimitBytes, overwrites can continue with any one server down.
 	LiveBytes           uint64 `json:"live_bytes,omitempty"`
 	OverwriteLimitBytes uint64 `json:"overwrite_limit_bytes,omitempty"`
-	// Overwrites says that in words, for all tiers. It is empty for a confined caller, and in a cell of one server.
+	// Overwrites describes the overwrite limit in words, for all tiers. It is empty for a confined caller,
+	// and in a cell of one server.
 	Overwrites string `json:"overwrites,omitempty"`
 	// FormatLevel numbers the formats that the cell may store. It and the fields below are zero for a
 	// confined caller, and while the metadata leader runs a release before 0.5.0.
@@ -62,10 +64,11 @@ type CellStatus struct {
 	// Its keys are "server", and those of "zone", "rack" and "host" into which the cell is divided. It is empty for a
 	// confined caller, in a cell without data, while a large cell is being surveyed, and before release 0.6.0.
 	CanLose map[string]uint32 `json:"can_lose,omitempty"`
-	// CanLoseText says that in words, such as "any 1 rack, or any 2 servers".
+	// CanLoseText describes CanLose in words, such as "any 1 rack, or any 2 servers".
 	CanLoseText string `json:"can_lose_text,omitempty"`
-	// MetadataCovered says whether the metadata majority survives the loss of one domain of the widest such
-	// level, or else of one host: "yes", "no" or "unknown". MetadataCoverText says that in words.
+	// MetadataCovered says whether the metadata majority survives the loss of one domain of the widest
+	// level in CanLose, or else of one host: "yes", "no" or "unknown". MetadataCoverText describes the same
+	// in words.
 	MetadataCovered   string `json:"metadata_covered,omitempty"`
 	MetadataCoverText string `json:"metadata_cover_text,omitempty"`
 	// ShardsWithoutHashes counts the shards that were written before the cell was finalized, and to which a scrub has

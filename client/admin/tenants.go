@@ -15,32 +15,34 @@ const AllTenants = "_all"
 // TenantInfo has a tenant's settings, in which zero means no limit, and its usage.
 type TenantInfo struct {
 	Name         string   `json:"name"`
-	QuotaBytes   uint64   `json:"quota_bytes"` // on Bytes
+	QuotaBytes   uint64   `json:"quota_bytes"` // limits Bytes
 	QuotaVolumes uint64   `json:"quota_volumes"`
 	Limit        Rate     `json:"limit"`   // over all devices and classes, including parity
-	Classes      []string `json:"classes"` // that it may use, its default first; empty means all
+	Classes      []string `json:"classes"` // the classes that the tenant may use, its default first; empty means all
 
 	Volumes        uint64 `json:"volumes"`
 	Bytes          uint64 `json:"bytes"` // the sum of the volumes' sizes
 	RemovedVolumes uint64 `json:"removed_volumes"`
 	StoredBytes    uint64 `json:"stored_bytes"` // including parity, snapshots and removed volumes
 
-	// QuotaStored limits Charged, and writes too. From StoredLimit on, the tenant gets no new
-	// volumes, snapshots or imports: it is QuotaStored, or else 4 times QuotaBytes.
+	// QuotaStored limits Charged, and writes too. A tenant that has reached StoredLimit gets no new
+	// volumes, snapshots or imports. StoredLimit is QuotaStored if that is set, and otherwise 4 times
+	// QuotaBytes.
 	QuotaStored uint64       `json:"quota_stored_bytes"`
 	StoredLimit uint64       `json:"stored_limit_bytes"`
 	Charged     TenantCharge `json:"charged"`
 
-	// QuotaBandwidth is the percentage of the capacity that its jobs may reserve. With 0, the tenant
-	// itself may reserve half of what others have left, and an administrator any amount for it.
+	// QuotaBandwidth is the percentage of the capacity that its jobs may reserve. If it is 0, the tenant
+	// may reserve half of what others have left, and an administrator may reserve any amount for it.
 	QuotaBandwidth uint32 `json:"quota_bandwidth_percent"`
-	// Geometries are those that it may give its volumes, such as 4+2, its default first. Empty allows all.
+	// Geometries lists the geometries that the tenant may give its volumes, such as 4+2, its default first.
+	// Empty allows all.
 	Geometries []string `json:"geometries,omitempty"`
 	// Served is the rate that the chunk servers give it now, with parity and cache hits.
 	Served Rate `json:"served,omitzero"`
 }
 
-// TenantCharge says what holds a tenant's stored bytes, including parity. It leaves out garbage.
+// TenantCharge breaks a tenant's stored bytes down by what uses them, including parity. It leaves out garbage.
 type TenantCharge struct {
 	Total       uint64 `json:"total_bytes"`
 	Live        uint64 `json:"live_bytes"`

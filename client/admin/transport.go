@@ -9,7 +9,7 @@ type TransportInfo struct {
 	NoRDMA          *RDMACause `json:"no_rdma,omitempty"`
 	RDMAConnections uint32     `json:"rdma_connections"`
 	TCPConnections  uint32     `json:"tcp_connections"`
-	// Required says that it refuses TCP. Its Fallbacks are then connections that it refused.
+	// Required says that the server refuses TCP. Its Fallbacks are then connections that it refused.
 	Required bool `json:"required"`
 	// Fallbacks are the reasons for the TCP connections that are open, or began in the last 10 minutes.
 	Fallbacks []RDMACause `json:"fallbacks,omitempty"`
@@ -25,7 +25,7 @@ type RDMACause struct {
 
 // RDMAStatus sums up the transports of the chunk servers that are up.
 type RDMAStatus struct {
-	Servers         uint32 `json:"servers"` // that have a working device
+	Servers         uint32 `json:"servers"` // servers that have a working RDMA device
 	RDMAConnections uint32 `json:"rdma_connections"`
 	TCPConnections  uint32 `json:"tcp_connections"`
 }

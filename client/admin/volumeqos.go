@@ -10,7 +10,8 @@ import (
 // QoSChange sets the settings of a volume that are not empty or nil.
 type QoSChange struct {
 	Class string // for the handles that were opened without one
-	// The limits are per second, for the reads and writes of all clients together. 0 removes one.
+	// The limits are per second, for the reads and writes of all clients together. A value of 0 removes the
+	// limit.
 	LimitBytes, LimitOps *int64
 }
 

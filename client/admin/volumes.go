@@ -17,8 +17,8 @@ type VolumeOptions struct {
 	// Overcommit is set.
 	Size int64
 	// K and M are the data and parity shards of its segments: 1 <= K <= 16,
-	// 1 <= M <= 4, K+M at most the cell's servers. Both 0: the widest of 4+2,
-	// 2+2, 2+1, 1+1 that the cell holds.
+	// 1 <= M <= 4, K+M at most the cell's servers. If both are 0, the volume gets the widest of 4+2, 2+2,
+	// 2+1 and 1+1 that fits the cell.
 	K, M int
 	// Class is the default QoS class by name; "" is training.
 	Class string
@@ -72,17 +72,18 @@ type VolumeInfo struct {
 	// Health is healthy, degraded, at-risk or lost, by the worst segment that it or its snapshots
 	// need. It is empty if the call does not determine it; Client.Volume and Volumes do.
 	Health string `json:"health,omitempty"`
-	// FamilyID is the first ID that it had, which no rollback changes. It is 0 from a cell of a release before 0.4.0.
+	// FamilyID is the first ID that the volume had, which no rollback changes. It is 0 from a cell of a
+	// release before 0.4.0.
 	FamilyID uint64 `json:"-"`
 	// Limit is the rate limit that SetVolumeQoS has set.
 	Limit Rate `json:"limit,omitzero"`
 	// FileSystem reports that the volume represents a file system. Size, StoredBytes, ReservedBytes and Health then
 	// describe the whole file system.
 	FileSystem bool `json:"file_system,omitempty"`
-	// ReshapeBytes is what it and its snapshots still store in a former geometry, with parity.
+	// ReshapeBytes is what the volume and its snapshots still store in a former geometry, with parity.
 	ReshapeBytes uint64 `json:"reshape_bytes,omitempty"`
 	// WaitsFor says why a change of its geometry or tier cannot finish; advice follows after a newline.
-	// Only Client.Volume sets it, and the next three.
+	// Only Client.Volume sets this field and the next three.
 	WaitsFor string `json:"waits_for,omitempty"`
 	// Tolerance is how many server failures the weakest segment that it reads can survive. It is below M while data has
 	// a former geometry, or if data that it shares with its origin has fewer parity shards.

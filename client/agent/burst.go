@@ -74,7 +74,7 @@ func bufferCheckpointRank(ctx context.Context, c *session, p struct {
 	return result, err
 }
 
-// bufferedPart returns a handle if it is one in the burst buffer.
+// bufferedPart returns the burst buffer part that a handle refers to, if any.
 func (c *session) bufferedPart(number uint32) (*burst.Part, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -37,10 +37,10 @@ type Options struct {
 	// Job names the reservation that the I/O counts against, and labels the metrics. Class is
 	// the default QoS class. Defaults: STRAKE_JOB and STRAKE_CLASS.
 	Job, Class string
-	// SkipPrivate passes over an agent that `strake agent start` has started, unless Socket or
+	// SkipPrivate ignores an agent that `strake agent start` has started, unless Socket or
 	// STRAKE_AGENT names it. Such an agent may be killed with the program that started it.
 	SkipPrivate bool
-	// WaitForAgent makes a Shared wait for an agent that has gone until the read's context ends.
+	// WaitForAgent makes a Shared wait until the read's context ends if the agent has gone away.
 	// By default the read fails after a minute.
 	WaitForAgent bool
 	// Logger, if not nil, reports what a request is waiting for after 10 s, and then every minute.
@@ -55,7 +55,7 @@ type mountRelease = privatefield.Value[string]
 // Conn is a connection to an agent. It runs one request at a time and is not safe for
 // concurrent use. A context that ends during a request may break the connection.
 type Conn struct {
-	// Agent is what the agent said about itself.
+	// Agent is the agent's reply to the hello.
 	Agent wire.Welcome
 
 	socket *net.UnixConn

@@ -52,7 +52,8 @@ func (s indexSource) ReadBatch(ctx context.Context, ranges []client.Range) error
 }
 
 // attach makes v a dataset handle. The cell has just granted v's snapshot to the caller, so
-// v may switch to an equal one that its tenant and job already has open. If attach fails, it closes v.
+// v may switch to an identical snapshot that the same tenant and job already have open. If attach fails, it
+// closes v.
 func (t *datasets) attach(ctx context.Context, cell *client.Cell, v *volume) error {
 	key, own := datasetKey{cell.Tenant(), cell.Job(), v.id, v.Name(), v.class}, v.Volume
 	shared := t.share(key, nil)

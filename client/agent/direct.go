@@ -12,8 +12,8 @@ import (
 // OpenDirect opens the same snapshot without the agent, which saves a copy and two wakeups for each read.
 // cfg has the caller's own credentials; its addresses are replaced by the agent's. The caller closes the cell.
 //
-// Errors: ErrConflict if the agent caches or counts reads, or if the name means other data to the caller,
-// and those of client.Dial and Cell.Open.
+// Errors: ErrConflict if the agent caches or counts reads, or if the name resolves to different data for
+// the caller, and those of client.Dial and Cell.Open.
 func (s *Shared) OpenDirect(ctx context.Context, cfg client.Config) (*client.Cell, *client.Volume, error) {
 	op := "open " + s.open.Name + " without the agent"
 	if !s.agent.Optional {
@@ -34,7 +34,7 @@ func (s *Shared) OpenDirect(ctx context.Context, cfg client.Config) (*client.Cel
 	return cell, vol, nil
 }
 
-// idOf returns the ID of a handle. That of a snapshot names its last write, so two snapshots have the
+// idOf returns the ID of a handle. A snapshot's ID includes its last write, so two snapshots have the
 // same ID only if they have the same content.
 func idOf(cell *client.Cell, vol *client.Volume) string {
 	at := vol.Position()

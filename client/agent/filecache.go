@@ -24,7 +24,8 @@ func fileCacheMethods() methods {
 	}
 }
 
-// checkNotFileData keeps the agent's users from opening a file system's data as a volume, which would pass over the modes of files.
+// checkNotFileData keeps the agent's users from opening a file system's data as a volume, which would
+// bypass file permissions.
 func (c *session) checkNotFileData(name string) error {
 	n, err := layout.ParseVolumeName(name)
 	_, isData := files.DataVolumeNumber(n.Volume)

@@ -62,7 +62,7 @@ func truncateFile(ctx context.Context, c *session, p truncateParams) (none, erro
 	return none{}, f.Truncate(ctx, p.Size)
 }
 
-// file returns a handle if it is a file, or else nil.
+// file returns the file that a handle refers to, or nil if it is not a file.
 func (c *session) file(number uint32) *filesystems.File {
 	c.mu.Lock()
 	defer c.mu.Unlock()

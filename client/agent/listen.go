@@ -58,7 +58,7 @@ func listen(path string, replace bool) (*listener, error) {
 	l.SetUnlinkOnClose(false)
 	own, err := os.Lstat(path)
 	if err == nil {
-		err = os.Chmod(path, 0o666) // peer credentials decide, and a refused user learns why
+		err = os.Chmod(path, 0o666) // access is checked by peer credentials, so that a refused user gets a reason
 	}
 	if err != nil {
 		return nil, errs.As(errors.Join(err, l.Close()), errs.Unavailable, "%s", op)

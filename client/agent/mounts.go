@@ -16,11 +16,12 @@ import (
 
 const (
 	reportMountsEvery = 10 * time.Second
-	// defaultMountJob is all that identifies a mount of a release before 0.6.0.
+	// defaultMountJob is a mount's default job name. Before release 0.6.0, it is the only sign that a
+	// client is a mount.
 	defaultMountJob = "mount"
 )
 
-// noteMount remembers a connection's release if it is a mount's.
+// noteMount records the client's release if the connection is from a mount.
 func (c *session) noteMount(hello wire.Hello) {
 	if hello.MountRelease != "" || hello.Job == defaultMountJob {
 		const longest = 64

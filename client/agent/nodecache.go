@@ -104,7 +104,8 @@ func (n *nodeCache) wrap(tenant string, snapshot *client.Volume, id, class strin
 	return cached.Snapshot(snapshot, class, n.store, partition(n.cell, tenant), h.Sum64())
 }
 
-// dataWrapper returns what puts the data volumes of file systems behind the cache, or nil if there is none.
+// dataWrapper returns the function that puts the data volumes of file systems behind the cache, or nil if
+// there is no cache.
 func (n *nodeCache) dataWrapper() filesystems.Wrap {
 	if n.store == nil {
 		return nil

@@ -7,8 +7,8 @@ import (
 	"strake/internal/calltime"
 )
 
-// A mount reads ahead less while the chunk servers throttle its class or report a crowd. Behind an agent it
-// sees no reply of theirs, so the agent passes that on.
+// A mount reads ahead less while the chunk servers throttle its class or report many waiting connections.
+// Behind an agent, the mount does not see their replies, so the agent forwards these signals.
 
 // encodePressure returns the body of the reply to a read with agentwire.ReportPressure.
 func encodePressure(ctx context.Context) []byte {
@@ -25,7 +25,7 @@ func encodePressure(ctx context.Context) []byte {
 	return []byte{bits}
 }
 
-// notePressure records such a body for the request of ctx.
+// notePressure records a body from encodePressure for the request of ctx.
 func notePressure(ctx context.Context, body []byte) {
 	if len(body) == 0 {
 		return

@@ -6,7 +6,7 @@ import (
 	"strake/internal/errs"
 )
 
-// resource is something of which a session may hold only so much.
+// resource is something that a session may hold only a limited amount of.
 type resource int
 
 const (
@@ -50,7 +50,7 @@ type quotas struct {
 type quota struct {
 	all    *quotas
 	user   uint32
-	socket string // the tenant of its socket, if that has one
+	socket string // the tenant that the session's socket belongs to, if any
 	held   usage  // guarded by all.mu
 }
 

@@ -42,8 +42,8 @@ type Config struct {
 	// CacheDir and CacheBytes configure the node cache. Without CacheDir there is none.
 	CacheDir   string
 	CacheBytes int64
-	// PinPercent is the percentage that a mapped tenant may pin of the cache space that other tenants have not pinned.
-	// It applies if several tenants are mapped or TenantSockets is set. Default: 50.
+	// PinPercent limits a mapped tenant's pins to this percentage of the cache space that other tenants
+	// have not pinned. It applies if several tenants are mapped or TenantSockets is set. Default: 50.
 	PinPercent int
 	// BufferDir and BufferBytes configure the burst buffer for checkpoints. Without BufferDir
 	// there is none.

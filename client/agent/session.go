@@ -172,7 +172,7 @@ func (c *session) receive(r *request) bool {
 	return true
 }
 
-// chargeBody counts a request against the quota, unless it is small and the only one.
+// chargeBody counts a request against the quota, unless it is small and not marked as concurrent.
 func (c *session) chargeBody(r *request) error {
 	if r.Flags&wire.Concurrent == 0 && r.Length <= largeMessage {
 		return nil

@@ -34,9 +34,11 @@ type Shared struct {
 	idle    chan *lane
 	lanes   atomic.Int32 // idle or in use
 	stalled atomic.Int64 // nanoseconds not yet reported to the agent
-	// timedOut says that the last read ran out of time, so that those behind it did not wait for a limit.
+	// timedOut is set if the last read timed out. The reads queued behind it were then not waiting for a
+	// rate limit, so their wait counts towards their timeouts.
 	timedOut atomic.Bool
-	// reporter holds the connection for stall reports, or nil, unless a report is in progress. Close closes it.
+	// reporter holds the connection for stall reports, which may be nil. It is empty while a report is in
+	// progress. Close closes it.
 	reporter chan *Conn
 
 	contentID

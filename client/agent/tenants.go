@@ -48,8 +48,8 @@ func (cfg *Config) TenantOf(user uint32, groups []uint32) (string, error) {
 	return cfg.tenantOf(peer{user: user, groups: groups})
 }
 
-// tenantCells has a connection to the cell for each tenant, opened on first use. Each channel
-// holds the connection, or nil, except while a session dials. Server.tenants is immutable.
+// tenantCells has a connection to the cell for each tenant, opened on first use. Each channel holds the
+// connection, which may be nil, and is empty while a session dials. Server.tenants is immutable.
 type tenantCells map[string]chan *client.Cell
 
 func newTenantCells(list []TenantUsers) (tenantCells, error) {
@@ -64,8 +64,8 @@ func newTenantCells(list []TenantUsers) (tenantCells, error) {
 	return cells, nil
 }
 
-// dialOwn opens the agent's own connection. That acts for the first tenant of its certificate,
-// whose removal must not stop the agent for the others.
+// dialOwn opens the agent's own connection. The connection acts for the first tenant in the agent's
+// certificate, but removing that tenant must not stop the agent for the other tenants.
 func (s *Server) dialOwn(ctx context.Context) (*client.Cell, error) {
 	cfg := s.cfg.Client
 	cell, refusal := client.Dial(ctx, cfg)

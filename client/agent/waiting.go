@@ -21,7 +21,7 @@ const (
 	noticeInterval = time.Minute
 	// replyGrace is how long after a deadline the agent may take to report it.
 	replyGrace = 250 * time.Millisecond
-	// askTimeout bounds the question of what a request is waiting for.
+	// askTimeout bounds the call that asks the agent what a request is waiting for.
 	askTimeout = 2 * time.Second
 )
 
@@ -94,7 +94,7 @@ func askWhy(ctx context.Context, o Options, name string) string {
 }
 
 // doExcludingLimit is Do for a context of package iotimeout. Only the agent knows when a request waits for the volume's
-// limit, so it runs the clock, and this side only checks that the agent still answers.
+// limit, so the agent enforces the timeout, and this side only checks that the agent still answers.
 func (s *Shared) doExcludingLimit(ctx context.Context, conn *Conn, r wire.Request, body []byte) (result []byte, err error) {
 	resume := iotimeout.Pause(ctx)
 	defer func() { resume(errors.Is(err, errs.Deadline)) }()
@@ -113,7 +113,8 @@ func (s *Shared) doExcludingLimit(ctx context.Context, conn *Conn, r wire.Reques
 	return result, err
 }
 
-// awaitSilence greets the agent at an interval, until it takes that long to answer or ctx ends.
+// awaitSilence sends the agent a hello every interval. It returns when the agent fails to answer within the
+// interval, or when ctx ends.
 func (s *Shared) awaitSilence(ctx context.Context, interval time.Duration) error {
 	for {
 		limited, cancel := context.WithTimeout(ctx, interval)

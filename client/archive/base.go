@@ -22,7 +22,8 @@ import (
 type base struct {
 	snapshot *pb.Snapshot
 	image    transfer.Stored
-	// distance says how long before or after the wanted snapshot its source was taken, and gap how many snapshots lie between them.
+	// distance is the time between the base's source snapshot and the wanted snapshot. gap is the number of
+	// snapshots between them.
 	distance time.Duration
 	gap      uint64
 }
@@ -62,7 +63,7 @@ func (j *restorer) cloneBase(ctx context.Context) bool {
 	}
 	fits := scratch.Tier == head.Tier && scratch.K == head.K && scratch.M == head.M
 	if !fits {
-		_ = j.cell.RemoveVolume(ctx, j.scratch(), true) // The end of the restore tries again.
+		_ = j.cell.RemoveVolume(ctx, j.scratch(), true) // If this fails, the end of the restore retries it.
 	}
 	return fits
 }
@@ -92,9 +93,9 @@ func (j *restorer) bases(ctx context.Context) (list []base) {
 	return list
 }
 
-// targetSnapshots returns those of the target volume that a clone may stand on.
+// targetSnapshots returns the target volume's snapshots from which the scratch volume may be cloned.
 func (j *restorer) targetSnapshots(ctx context.Context) (list []*pb.Snapshot) {
-	request := &pb.ListSnapshotsRequest{Tenant: j.to.Tenant, Volume: j.to.Volume, Space: true} // Only that tells which are lost.
+	request := &pb.ListSnapshotsRequest{Tenant: j.to.Tenant, Volume: j.to.Volume, Space: true} // Snapshots are marked lost only with Space.
 	for {
 		reply, _ := pb.NewMetaClient(leaderlink.Of(j.cell)).ListSnapshots(ctx, request)
 		for _, s := range reply.GetSnapshots() {
@@ -132,7 +133,7 @@ func (j *restorer) adopt(ctx context.Context, snapshot uint64) error {
 	if !j.staging {
 		request := &pb.AdoptSnapshotRequest{Tenant: j.to.Tenant, Snapshot: snapshot, Volume: j.to.Volume, Name: j.to.Snapshot, Digest: j.manifest.Images[0].Digest[:]}
 		_, err := pb.NewArchivesClient(leaderlink.Of(j.cell)).AdoptSnapshot(ctx, request)
-		if !errors.Is(err, errs.Version) { // That comes if a metadata server may be of an earlier release.
+		if !errors.Is(err, errs.Version) { // Version means that a metadata server may run an older release.
 			return err
 		}
 		if j.shares { // Only a full copy can be adopted without a digest.

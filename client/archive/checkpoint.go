@@ -84,7 +84,7 @@ func (j *restorer) restoreCheckpoint(ctx context.Context, result *Result) error 
 	return err
 }
 
-// latestStep returns that of a run's most recent checkpoint, or -1.
+// latestStep returns the step of a run's most recent checkpoint, or -1.
 func latestStep(ctx context.Context, cell *client.Cell, run string) int64 {
 	latest, err := checkpoint.Open(ctx, cell, run, checkpoint.Latest)
 	if err != nil {

@@ -44,9 +44,9 @@ type source struct {
 	name      layout.VolumeName
 	manifest  format.Manifest // without images
 	snapshots []string        // by image; "" is an empty one
-	digest    string          // of a tag, if the cell has it
-	size      int64           // of that tag
-	bytes     int64           // of data, if known
+	digest    string          // a tag's digest, if the cell has computed it
+	size      int64           // the size of that tag
+	bytes     int64           // the amount of data, if known
 	policy    *client.Policy  // the policy that requested the archive, or nil
 	twin      *repo.Record    // an archive with the same data, or nil
 }
@@ -55,8 +55,9 @@ type source struct {
 // newest archive. If the store has the same data under this name, it does nothing, unless objects
 // of that archive are missing or known to be damaged: then it uploads them again.
 //
-// Errors: ErrExists (the name has other data), ErrNotFound, ErrConflict (the archive was removed
-// meanwhile, or the store belongs to another cell), ErrUnauthenticated (the store needs a key), and those of package s3.
+// Errors: ErrExists (an archive of that name has different data), ErrNotFound, ErrConflict (the archive was
+// removed meanwhile, or the store belongs to another cell), ErrUnauthenticated (the store needs a key), and
+// those of package s3.
 func (s *Store) Create(ctx context.Context, cell *client.Cell, name string, o CreateOptions) (Result, error) {
 	src, err := snapshotSource(ctx, cell, name)
 	if err != nil {
@@ -79,7 +80,9 @@ func snapshotSource(ctx context.Context, cell *client.Cell, name string) (*sourc
 	}
 	src := &source{cell: cell, snapshots: []string{info.Name}, bytes: info.Content,
 		manifest: format.Manifest{Kind: format.KindSnapshot, TakenAt: info.CreatedAt, Origin: originOf(cell, info)}}
-	if v, err := cell.Volume(ctx, strings.Split(info.Name, "@")[0]); err == nil { // without it, retention only keeps more, and a file system does not open
+	// An error is ignored. Retention then merely keeps more, and opening a file system's snapshot fails
+	// later.
+	if v, err := cell.Volume(ctx, strings.Split(info.Name, "@")[0]); err == nil {
 		if slices.Contains(prefix.IDsOf(v), info.VolumeID) { // another volume may have taken the name meanwhile
 			src.manifest.Origin.Oldest, src.manifest.Origin.Family = slices.Min(append(v.FormerIDs, v.ID)), v.FamilyID
 		}
@@ -94,7 +97,7 @@ func snapshotSource(ctx context.Context, cell *client.Cell, name string) (*sourc
 	if info.DigestVersion == 2 {
 		src.digest, src.size = info.Digest, info.Size
 	}
-	src.name, err = parseName(info.Name) // a digest has become the tag's name
+	src.name, err = parseName(info.Name) // if the caller gave a digest, this is the tag's name
 	src.manifest.SourceName = src.name.Snapshot
 	return src, err
 }
@@ -133,7 +136,7 @@ func (s *Store) create(ctx context.Context, src *source, o CreateOptions) (repo.
 			return existing, Result{Info: infoOf(src.name, existing), Existed: keep}, err
 		}
 		src.keepPlaceOf(existing.Manifest)
-	case errors.Is(err, crypt.ErrNoKey) && len(s.keys) > 0: // baseFor refuses a key that is only wrong
+	case errors.Is(err, crypt.ErrNoKey) && len(s.keys) > 0: // if the key is simply the wrong one, baseFor refuses it
 		locked := s.archiveOf(ctx, src)
 		if locked == nil {
 			return repo.Record{}, Result{}, err
@@ -210,7 +213,7 @@ func (s *Store) upload(ctx context.Context, src *source, o CreateOptions) (repo.
 	} else if err != nil {
 		return repo.Record{}, Result{}, err
 	}
-	_ = endAttempts(ctx, r, src.name.Snapshot) // the archive is complete, and a removal frees what this leaves
+	_ = endAttempts(ctx, r, src.name.Snapshot) // the archive is complete, and a removal frees any leftovers
 	result := Result{Info: infoOf(src.name, record), Transferred: draft.Uploaded.Load()}
 	// The cell reports renames and removals to a policy's store, so a policy need only add its volume.
 	if m.Checkpoint == nil && (src.policy == nil || !s.root().IsListed(ctx, src.cell.ID(), src.name, m.Origin.Volume)) {
@@ -221,8 +224,8 @@ func (s *Store) upload(ctx context.Context, src *source, o CreateOptions) (repo.
 	return record, result, nil
 }
 
-// canKeep reports whether the archive that has the source's name needs no repair. It fails if
-// that has other data.
+// canKeep reports whether the archive that has the source's name needs no repair. It fails if that archive
+// has different data.
 func (s *Store) canKeep(ctx context.Context, src *source, existing repo.Record, o CreateOptions) (bool, error) {
 	info := infoOf(src.name, existing)
 	same := src.digest == info.Digest && src.size == info.Size

@@ -10,7 +10,8 @@ import (
 	"strake/internal/layout"
 )
 
-// directory is the archives that were made under one volume's name, or those of them that can compete for one name.
+// directory holds the archives that were made under one volume's name, or only those that a given snapshot
+// name could refer to.
 type directory struct {
 	name    layout.VolumeName
 	stored  []string                 // the archives, in the order of their first records
@@ -52,7 +53,8 @@ func (s *Store) readDirectory(ctx context.Context, n layout.VolumeName) (*direct
 	return d, err
 }
 
-// record returns the one that describes an archive: the newest that is complete, or else one that is unreadable, or else a draft.
+// record returns the record that best describes an archive: the newest complete one, or else an unreadable
+// one, or else a draft.
 func (d *directory) record(stored string) (best repo.Record) {
 	for i, r := range d.records[stored] {
 		if i == 0 || isComplete(r) || best.Draft {
@@ -62,7 +64,7 @@ func (d *directory) record(stored string) (best repo.Record) {
 	return best
 }
 
-// filed returns the stored name of the archive that a listing or a removal knows by a name.
+// filed resolves a name as listings and removals use it, and returns the archive's stored name.
 func (d *directory) filed(name string) string {
 	if i := versions.Filed(d.versions, name); i >= 0 && d.records[name] == nil {
 		return d.versions[i].Stored
@@ -70,7 +72,8 @@ func (d *directory) filed(name string) string {
 	return name
 }
 
-// meant returns the version that a reader of a name gets. If no complete archive has the name, only Stored is set.
+// meant resolves a name as reads use it, and returns the version. If no complete archive has the name, only
+// Stored is set.
 func (d *directory) meant(name string) versions.Version {
 	i := versions.Meant(d.versions, name)
 	if i < 0 || d.records[name] != nil && d.versions[i].Stored != name && d.versions[i].Source != name {
@@ -106,10 +109,11 @@ func (d *directory) list(name string) (list []Info) {
 	return list
 }
 
-// match is the archive that a name means.
+// match is the archive that a name resolves to.
 type match struct {
 	repo.Record
-	// name is the one that was asked for, unless isReplaced. The source has then given it to a version that has no readable archive.
+	// name is the requested name, unless isReplaced is set. In that case the source cell has reused the
+	// requested name for a version that has no readable archive, and name is the earlier version's own.
 	name       layout.VolumeName
 	isReplaced bool
 	warning    string
@@ -121,7 +125,7 @@ func (m match) info() Info {
 	return info
 }
 
-// lookUp finds the archive that a name means. Everything that reads an archive for a user begins here.
+// lookUp resolves a name to an archive. Everything that reads an archive for a user begins here.
 func (s *Store) lookUp(ctx context.Context, name string) (match, error) {
 	n, err := parseName(name)
 	if err != nil {

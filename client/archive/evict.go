@@ -85,10 +85,11 @@ func (s *Store) evict(ctx context.Context, cell *client.Cell, name string, o Cre
 	return e, e.measureHead(ctx, cell, src.name)
 }
 
-// digestCloses is how many polls the server that has just computed a tag's digest gets to close it.
+// digestCloses is how many polls to wait for a tag to be closed by the server that has just computed its
+// digest.
 const digestCloses = 5
 
-// awaitEvictable waits for a tag's digest, and refuses early what the cell would refuse in the end.
+// awaitEvictable waits for a tag's digest, and fails early if the cell would refuse the eviction anyway.
 func awaitEvictable(ctx context.Context, cell *client.Cell, name string) (client.SnapshotInfo, error) {
 	for open := 0; ; {
 		tag, err := cell.Snapshot(ctx, name)
@@ -166,7 +167,7 @@ func emptyDatasetHead(ctx context.Context, cell *client.Cell, tag layout.VolumeN
 	if err := head.Discard(ctx, 0, head.Size()); err != nil {
 		return false, err
 	}
-	_, err = head.Clean(ctx) // the segments then go with the last snapshot that needs them
+	_, err = head.Clean(ctx) // the segments are then freed with the last snapshot that needs them
 	return true, err
 }
 

@@ -27,8 +27,8 @@ func byTenant(names []layout.VolumeName) (tenants [][]layout.VolumeName) {
 	return tenants
 }
 
-// follow sets the fields that say what has become of the volumes of a tenant's archives. If a list of volumes is unreadable,
-// it continues without that list, and returns that error.
+// follow records in a tenant's archives whether their volumes were renamed or removed. If a list of volumes
+// is unreadable, it continues without that list, and returns that error.
 func (s *Store) follow(ctx context.Context, tenant string, list []Info) error {
 	var of []*Info
 	var archives []lineage.Archive
@@ -59,12 +59,14 @@ func (s *Store) follow(ctx context.Context, tenant string, list []Info) error {
 func (a Info) lastName() string { return cmp.Or(a.RenamedTo, headOf(a.name())) }
 
 // RecordVolumes records in the store which of the cell's volumes have been renamed or removed. A cell does that by itself
-// for the stores of its policies, and Create does it for its tenant. If the keys may not list the tenants, it covers only the given one.
+// for the stores of its policies, and Create does it for its tenant. If the S3 credentials may not list the
+// tenants, it covers only the given tenant.
 func (s *Store) RecordVolumes(ctx context.Context, cell *client.Cell, tenant string) error {
 	return errs.Wrap(s.eachTenant(ctx, tenant, func(tenant string) error { return s.root().UpdateList(ctx, cell, tenant) }), "record the volumes in %s", s.URL())
 }
 
-// eachTenant visits the tenants that have archives and that the keys may use. Keys that cannot list them get the given one.
+// eachTenant visits the tenants that have archives and that the S3 credentials may access. If the
+// credentials cannot list tenants, it visits only the given one.
 func (s *Store) eachTenant(ctx context.Context, given string, visit func(tenant string) error) error {
 	tenants, err := s.root().Tenants(ctx)
 	if errors.Is(err, errs.PermissionDenied) && layout.CheckName("", given) == nil {
@@ -79,8 +81,9 @@ func (s *Store) eachTenant(ctx context.Context, given string, visit func(tenant 
 	return errors.Join(failures...)
 }
 
-// SetExpiry gives archives of removed volumes, as List has returned them, the date on which a cell whose policies use the
-// store removes them. The zero time keeps them again. Errors: ErrInvalidArgument (a volume is not removed), and those of package s3.
+// SetExpiry sets the expiry date of archives of removed volumes. The archives must come from List. A cell
+// whose policies use the store removes them on that date. The zero time clears the date. Errors:
+// ErrInvalidArgument (a volume is not removed), and those of package s3.
 func (s *Store) SetExpiry(ctx context.Context, archives []Info, at time.Time) error {
 	byVolume := map[string][]Info{}
 	for _, a := range archives {
@@ -108,7 +111,7 @@ func (s *Store) SetExpiry(ctx context.Context, archives []Info, at time.Time) er
 	return nil
 }
 
-// Recoverable returns those of some archives, as List has returned them, whose volume a cell has or can still undelete.
+// Recoverable filters archives from List, and returns those whose volume the cell has or can still undelete.
 // It asks the cell, and does not depend on what the store has recorded.
 func (s *Store) Recoverable(ctx context.Context, cell *client.Cell, archives []Info) ([]Info, error) {
 	asked, found := map[string]bool{}, map[string]bool{}
@@ -133,8 +136,9 @@ func (s *Store) Recoverable(ctx context.Context, cell *client.Cell, archives []I
 	return slices.DeleteFunc(slices.Clone(archives), func(a Info) bool { return !found[a.Name] }), nil
 }
 
-// RemoveDue removes the archives whose date has come, unless their volume can still be undeleted. It forgets the dates
-// of those whose volume has been. Chunk servers call it every hour. tenant is as for RecordVolumes.
+// RemoveDue removes expired archives, unless their volume can still be undeleted. It clears the expiry
+// dates of archives whose volume has been undeleted. Chunk servers call it every hour. tenant is as for
+// RecordVolumes.
 func (s *Store) RemoveDue(ctx context.Context, cell *client.Cell, tenant string) error {
 	return s.eachTenant(ctx, tenant, func(tenant string) error {
 		all, err := s.root().Expiries(ctx, tenant)

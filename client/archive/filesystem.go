@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// restoreLock is a file in the top directory that a restore keeps locked, which keeps a second one out.
+	// restoreLock is a file in the top directory that a restore holds locked, to exclude a second restore.
 	restoreLock = ".strake-restore"
 	// maxIdleReaders bounds the Readers that a restore keeps, each with a page of its image.
 	maxIdleReaders = 64
@@ -173,7 +173,7 @@ func (j *restorer) claim(ctx context.Context, fs *node.FS, digest string) error 
 }
 
 func (j *restorer) restoreFiles(ctx context.Context, view *names.View, fs *node.FS, salvage bool) ([]string, error) {
-	lock := fmt.Sprintf("%s-%.16s", restoreLock, j.manifest.Images[0].Digest) // the index cannot hold its own digest
+	lock := fmt.Sprintf("%s-%.16s", restoreLock, j.manifest.Images[0].Digest) // no archived file can have this name, as an index cannot contain its own digest
 	h, err := fs.CreateFile(ctx, files.RootInode, lock, 0, 0, 0)
 	if err == syscall.EEXIST {
 		var a node.Attr
@@ -181,7 +181,7 @@ func (j *restorer) restoreFiles(ctx context.Context, view *names.View, fs *node.
 			h, err = fs.Open(ctx, a.Inode, true)
 		}
 	}
-	if err == nil && fs.SharesLocks() { // Otherwise the open keeps other nodes out.
+	if err == nil && fs.SharesLocks() { // Without shared locks, the open alone excludes other nodes.
 		err = h.Lock(ctx, locks.Whole(locks.OneNode, 0, true), nil, node.WaitBriefly)
 	}
 	if err == syscall.EBUSY {

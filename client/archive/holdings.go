@@ -15,8 +15,8 @@ import (
 	"strake/internal/layout"
 )
 
-// holding is what a store has for one name. RestoreAll, RestoreSettings and VerifyAll all work from holdings,
-// so that they agree on which archives belong to a name, and on what is missing.
+// holding is the set of archives that a store has for one name. RestoreAll, RestoreSettings and VerifyAll
+// all work from holdings, so that they agree on which archives belong to a name, and on what is missing.
 type holding struct {
 	name layout.VolumeName
 	// archives are complete, and oldest first. They are those of the volumes whose last name this is, whatever their
@@ -24,7 +24,7 @@ type holding struct {
 	archives   []Info
 	faults     []fault
 	mostRecent versions.Version // of the checkpoints; set by resolve
-	placed     map[int64]uint64 // the calls of the checkpoints that RestoreAll has restored or found, by step
+	placed     map[int64]uint64 // by step, the checkpoint.Caller.Call of each checkpoint that RestoreAll has restored or found
 }
 
 // fault is a part of the store that a restore needs and cannot get.
@@ -33,7 +33,7 @@ type fault struct {
 	err error
 }
 
-// holdings returns those that a pattern of List names, in order.
+// holdings returns the holdings that match a List pattern, in order.
 func (s *Store) holdings(ctx context.Context, pattern string) (all []*holding, _ error) {
 	directories, err := s.root().Volumes(ctx, pattern)
 	if err != nil {
@@ -51,8 +51,8 @@ func (s *Store) holdings(ctx context.Context, pattern string) (all []*holding, _
 	return all, nil
 }
 
-// holdingOf returns the holding of a name that the caller has chosen. If no volume has that name any more, or it is
-// that of one archive, it stands for the archives that were made under it.
+// holdingOf returns the holding of a name that the caller has chosen. If no volume has that name any more,
+// or the name denotes a single archive, the holding has the archives that were made under that name.
 func (s *Store) holdingOf(ctx context.Context, n layout.VolumeName) *holding {
 	found := s.holdingsIn(ctx, s.directoriesOf(ctx, n))
 	h := found[headOf(n)]
@@ -72,13 +72,14 @@ func (s *Store) holdingOf(ctx context.Context, n layout.VolumeName) *holding {
 	return h
 }
 
-// directoriesOf returns a name and, unless it is that of one archive, the former names of the volume that has it.
+// directoriesOf returns n, followed by the former names of the volume that is now called n. If n denotes a
+// single archive, it returns only n.
 func (s *Store) directoriesOf(ctx context.Context, n layout.VolumeName) []layout.VolumeName {
 	directories := []layout.VolumeName{n}
 	if n.Snapshot != "" {
 		return directories
 	}
-	lists, _ := s.root().Lists(ctx, n.Tenant) // follow meets the error again
+	lists, _ := s.root().Lists(ctx, n.Tenant) // follow hits the same error and reports it
 	for _, former := range lineage.Directories(n.Volume, lists)[1:] {
 		directories = append(directories, layout.VolumeName{Tenant: n.Tenant, Volume: former})
 	}
@@ -112,8 +113,9 @@ func (s *Store) holdingsIn(ctx context.Context, directories []layout.VolumeName)
 	return found
 }
 
-// completeArchives lists the complete archives under a name, and returns the others as faults. An
-// unfinished archive of a policy is none if an earlier one is complete: a cell can be lost at any time.
+// completeArchives lists the complete archives under a name, and returns the others as faults. A policy's
+// unfinished archive is not a fault if an earlier archive is complete, because a cell can be lost in the
+// middle of archiving.
 func (s *Store) completeArchives(ctx context.Context, n layout.VolumeName) (complete []Info, faults []fault) {
 	list, err := s.listVolume(ctx, n)
 	if err == nil && len(list) == 0 && n.Snapshot == "" {

@@ -115,7 +115,7 @@ func (b *Buffer) Close() error {
 }
 
 // Create begins a part, and waits until its tenant's earlier parts leave room for all of it. It returns
-// TooLarge if they never will, and NoSpace if other tenants have that room or the drive is full.
+// TooLarge if they never will, and NoSpace if other tenants occupy that room or the drive is full.
 func (b *Buffer) Create(ctx context.Context, id ID, size int64) (_ *Part, err error) {
 	op := fmt.Sprintf("buffer rank %d of checkpoint %s", id.Rank, id.Save)
 	if size > b.cfg.Bytes {

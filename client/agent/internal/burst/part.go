@@ -15,7 +15,7 @@ import (
 
 // Part is one rank's data. Its methods are safe for concurrent use.
 type Part struct {
-	// Job is whose reservation the drain uses. Set it before Close. It is not stored.
+	// Job is the job whose reservation the drain uses. Set it before Close. It is not stored.
 	Job string
 
 	buffer   *Buffer
@@ -23,17 +23,18 @@ type Part struct {
 	tenant   *tenant
 	reserved bool // it holds Size bytes of the buffer's space, and of the tenant's
 
-	writing sync.RWMutex // held by writes for reading, and by Close
+	writing sync.RWMutex // writes take the read lock, and Close the write lock
 	file    *os.File     // nil once it is closed
 
 	mu     sync.Mutex
 	record       // Extents is guarded by mu until Close
-	failed error // guarded by mu: of the first write that the drive refused
+	failed error // guarded by mu: the error of the first write that the drive refused
 }
 
 func (p *Part) op() string { return fmt.Sprintf("buffer rank %d of checkpoint %s", p.Rank, p.Save) }
 
-// reserve takes the buffer's space for a part that has its tenant's. If there is none, it gives that back.
+// reserve acquires buffer space for a part that already holds its tenant's space. If the buffer has no
+// room, it releases the tenant's space.
 func (p *Part) reserve() {
 	p.reserved = p.buffer.space.TryAcquire(p.Size)
 	if !p.reserved {

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// version is that of a part's record.
+	// version is the format version of a part's record.
 	version = 1
 	// maxExtentBytes is the most that one checksum covers.
 	maxExtentBytes = 8 << 20
@@ -22,7 +22,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // ID names a part.
 type ID struct {
-	Tenant string `json:"tenant"` // that wrote it; empty for the agent's own rights
+	Tenant string `json:"tenant"` // the tenant that wrote it; empty for the agent's own rights
 	Save   string `json:"save"`
 	Rank   int    `json:"rank"`
 }
@@ -40,7 +40,7 @@ type extent struct {
 	Offset int64  `json:"offset"`
 	Length int64  `json:"length"`
 	CRC    uint32 `json:"crc32c"`
-	// Hash shows what the CRC cannot: that blocks which end in their own CRC32C were exchanged. It is
+	// Hash detects swapped blocks that each end in their own CRC32C, which the CRC cannot detect. It is
 	// optional, and older programs ignore it.
 	Hash uint64 `json:"xxh3,omitempty"`
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // tenant is one tenant's use of the buffer. Each has a drain of its own, because a rate limit
-// or a quota can hold that up for any time.
+// or a quota can delay a drain indefinitely.
 type tenant struct {
 	space *semaphore.Weighted // the buffer's space, as if there were no other tenant
 	wake  chan struct{}

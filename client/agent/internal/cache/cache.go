@@ -47,7 +47,7 @@ type Cache struct {
 	fillBytes   int        // in fills that have not finished
 	fillDone    *sync.Cond // signals that fillBytes dropped
 	stats       Stats
-	readErrors  int       // in a row
+	readErrors  int       // consecutive failed reads
 	readsResume time.Time // reads are suspended until then
 	fillsResume time.Time
 	problem     error // the cause of the suspension

@@ -83,7 +83,7 @@ func diskFailed(err error) error {
 // Commit hands Buf over to the cache, which writes it in the background.
 func (f *Fill) Commit() { f.cache.fills <- f } // maxFillBytes guarantees room
 
-// Abort gives the fill up.
+// Abort cancels the fill.
 func (f *Fill) Abort() { f.finish(nil) }
 
 // Wait waits until a committed fill that came from Prefetch is written.

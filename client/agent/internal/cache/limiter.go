@@ -24,11 +24,11 @@ type flow struct {
 	class     string
 }
 
-// limiter keeps each flow's backlog in front of the disk instead of in its queue, where other flows would wait
+// limiter holds each flow's backlog in the agent rather than in the disk's queue, where other flows would wait
 // behind it (C4). The zero value is ready for use.
 type limiter struct {
 	mu          sync.Mutex          // guards all below, and the users of each flowQueue
-	flowQueues  map[flow]*flowQueue // of the flows that have reads, and of the latest
+	flowQueues  map[flow]*flowQueue // for the flows that have reads, and for the most recent flow
 	latest      flow
 	sharedUntil time.Time
 }
@@ -46,7 +46,7 @@ type diskSlot struct {
 	charge    int64
 }
 
-// take waits until a read of some bytes may go to the disk. Unless it fails, release must follow.
+// take waits until a read of the given size may go to the disk. Unless it fails, release must follow.
 func (t *limiter) take(ctx context.Context, f flow, bytes int) (diskSlot, error) {
 	own := t.join(f, bytes)
 	err := own.flowQueue.atDisk.Acquire(ctx, own.charge)
@@ -90,7 +90,8 @@ func (t *limiter) leave(own diskSlot) {
 	t.dropIfUnused(own.flow)
 }
 
-// dropIfUnused forgets an idle flow. It keeps the latest, so that a lone reader allocates nothing. mu is held.
+// dropIfUnused forgets an idle flow. It keeps the most recent flow, so that a lone reader allocates
+// nothing. mu is held.
 func (t *limiter) dropIfUnused(f flow) {
 	if l := t.flowQueues[f]; l != nil && l.users == 0 && f != t.latest {
 		delete(t.flowQueues, f)

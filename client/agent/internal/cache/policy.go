@@ -11,9 +11,9 @@ const (
 
 // policy decides whether a miss may evict the least recently used slot of a full cache.
 //
-// Training reads each sample once per epoch, in a new order. No choice of content beats
-// keeping what is there, and LRU does far worse: with half the dataset cached, it hits 15 %
-// of reads instead of 50 %. So a miss evicts only with evidence that the victim is colder:
+// Training reads each sample once per epoch, in a new order. No replacement policy does better than keeping
+// what is already cached, and LRU does far worse: with half the dataset cached, it hits 15 % of reads
+// instead of 50 %. So a miss evicts only with evidence that the victim is colder:
 //
 //   - The missed block was read before, and the victim's snapshot has not been read since.
 //   - The missed block was read twice before, and the victim has not been read since. Three

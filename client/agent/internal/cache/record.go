@@ -17,7 +17,7 @@ import (
 // block i is present. The CRC32C covers the 40 bytes before it. Each of the 64 checksums is
 // the low half of XXH3(block i) xor XXH3(cell, segment, number, i, the block's offset in its volume),
 // where each number takes 8 bytes. So a slot's former content is a miss, and so is a block to which
-// a wrong extent map leads. A CRC would not do: it is the same for all blocks that end in their own.
+// a wrong extent map leads. A CRC would not do: it is the same for all blocks that end in their own CRC.
 const (
 	// Version is the version of the records. Those of another version are ignored, and their blocks
 	// are fetched again. Version 1 had CRCs, which cannot show that a slot holds the right block.

@@ -7,14 +7,14 @@ import (
 	"strake/internal/layout"
 )
 
-// Share bounds the pins whose names have a prefix to a percentage of the slots, and of the pins,
-// that the others leave. The zero value is no bound.
+// Share limits the pins whose names start with Prefix. They may take Percent of the slots that other pins
+// leave free, and the same percentage of the remaining number of pins. The zero value means no limit.
 type Share struct {
 	Prefix  string
 	Percent int
 }
 
-// checkShare refuses a pin with which its owner's pins would grow beyond their share.
+// checkShare refuses a pin that would take its owner beyond its share.
 func (c *Cache) checkShare(p Pin, share Share) error {
 	if share.Percent == 0 {
 		return nil
@@ -52,8 +52,9 @@ func (p Pin) addKeys(to map[Key]bool) {
 	}
 }
 
-// crowdsOut reports whether the tenant of one key holds more slots than that of another would
-// after taking one. A miss then always evicts, so that the first to fill the cache cannot keep it.
+// crowdsOut reports whether the victim's tenant holds more slots than the missed key's tenant would hold
+// with one more. A miss then always evicts, so that the first tenant to fill the cache cannot monopolize
+// it.
 func (t *table) crowdsOut(victim, missed Key) bool {
 	return t.held[victim.Cell] > t.held[missed.Cell]+1
 }

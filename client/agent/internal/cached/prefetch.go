@@ -64,8 +64,8 @@ func (s *Volume) AppendKeys(ctx context.Context, keys []cache.Key, w Window) (_ 
 // Reserved reports whether Reserve has succeeded.
 func (s *Volume) Reserved() bool { return s.plan.Load() != nil }
 
-// Reserve passes all of a snapshot's cache keys to a callback, which checks that they fit in the cache. A prefetch of more
-// would evict what it had just fetched.
+// Reserve passes all of a snapshot's cache keys to a callback, which checks that they fit in the cache. A
+// prefetch that does not fit would evict what it had just fetched.
 func (s *Volume) Reserve(ctx context.Context, reserve func([]cache.Key) error) error {
 	windows, _, err := s.storedWindows(ctx, 0, s.Size())
 	var keys []cache.Key
@@ -132,7 +132,7 @@ func (s *Volume) Fill(ctx context.Context, class string, windows []Window) (done
 	return done, cmp.Or(group.Wait(), err)
 }
 
-// awaitFills is beginFills that waits while the cache disk is busy.
+// awaitFills is like beginFills, but waits while the cache disk is busy.
 func (s *Volume) awaitFills(ctx context.Context, off, end int64) (missing []piece, cached int64, err error) {
 	for {
 		missing, cached, err = s.beginFills(ctx, off, end)

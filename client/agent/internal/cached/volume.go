@@ -16,7 +16,7 @@ import (
 // hitParallelism bounds the reads that one batch has in flight on the cache disk.
 const hitParallelism = 16
 
-// dataVolumeMark sets the ID of a data volume apart from those of segments, in whose place it stands in a key.
+// dataVolumeMark distinguishes a data volume's ID from segment IDs, because both go in the same field of a key.
 const dataVolumeMark = 1 << 63
 
 // Volume reads a volume through the node cache. It is safe for concurrent use.
@@ -25,7 +25,7 @@ type Volume struct {
 	store     *cache.Cache
 	partition uint64 // the value for cache.Key.Cell
 	reader    uint64 // identifies the volume to the eviction policy
-	class     string // in which the snapshot was opened
+	class     string // the class in which the snapshot was opened
 	isData    bool
 
 	plan atomic.Pointer[prefetchPlan] // nil until Reserve has found room for the snapshot
@@ -103,7 +103,8 @@ func (s *Volume) split(ctx context.Context, ranges []client.Range) (pieces []pie
 // ReadBatchIn reads the hits from the cache disk while it fetches the misses from the cell.
 func (s *Volume) ReadBatchIn(ctx context.Context, class string, ranges []client.Range) error {
 	// Hits count towards the class's latency objective too. An empty batch does no I/O, but lets the
-	// volume claim the call (see package calltime). Its errors matter only to a miss, which gets them again.
+	// volume claim the call (see package calltime). Its errors matter only to a miss, whose own read
+	// reports them again.
 	_ = s.Volume.ReadBatchIn(ctx, class, nil)
 	pieces, err := s.split(readclass.With(ctx, class), ranges)
 	if err != nil {

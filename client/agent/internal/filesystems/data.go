@@ -93,7 +93,7 @@ func (d *Data) with(ctx context.Context, number files.VolumeNumber, work func(*c
 	return err
 }
 
-// dataKey is what the users of one open data volume have in common.
+// dataKey identifies an open data volume. Callers with the same key share it.
 type dataKey struct{ tenant, job, class, name string }
 
 // dataVolume is a data volume that is open for reading, or about to be.

@@ -215,7 +215,7 @@ func (p *Pool) open(ctx context.Context, s *shared, k key, c Caller) (err error)
 		return err
 	}
 	s.reader = prefetch.NewReader(cfg.Log)
-	if s.data != nil { // Opening reads no data.
+	if s.data != nil { // Setting these after the open is safe, because opening reads no data.
 		s.data.tenant, s.data.id = s.fs.Name().Tenant, s.fs.ID()
 	}
 	return nil

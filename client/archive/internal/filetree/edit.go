@@ -11,7 +11,7 @@ import (
 	"strake/internal/files/node"
 )
 
-// This file has what an Updater does to the data of a paired file.
+// This file implements how an Updater edits the data of a paired file.
 
 // change is a piece that may need to be written.
 type change struct {
@@ -29,7 +29,8 @@ func (u *Updater) isUnchanged(source *filespb.Attr) bool {
 	return old.GetVersion() == source.Version && old.GetSize() == source.Size
 }
 
-// keptBytes returns the length to which a local file is shortened. That includes a hole at the end of its source.
+// keptBytes returns the length to which a local file is shortened. If the source ends in a hole, that range
+// is cut off too.
 func (u *Updater) keptBytes(local *filespb.Attr) uint64 {
 	source := getAttr(u.From, u.sourceOf[local.Inode]).Attr
 	if u.isUnchanged(source) {
@@ -50,7 +51,8 @@ func (u *Updater) shorten(ctx context.Context, local *filespb.Attr) error {
 	return cmp.Or(h.Truncate(ctx, u.keptBytes(local)), h.Close(ctx))
 }
 
-// changes returns those that a shortened file needs. An address never gets other data, so extents that the base has too are unchanged.
+// changes returns the changes that a file needs after it has been shortened. An address is never rewritten
+// with different data, so extents that are also in the base are unchanged.
 func (u *Updater) changes(source, local *filespb.Attr) (list []change) {
 	kept, wanted := u.keptBytes(local), extents(u.From, source)
 	fresh, present := wanted, extents(u.local, local)
@@ -132,8 +134,8 @@ func batches(list []change) (jobs [][]change) {
 	return jobs
 }
 
-// edit starts the jobs of a paired file, or adds it to the group. An edit of one job includes its commit, so that many files
-// are committed at once.
+// edit starts the jobs of a paired file, or adds it to the group. If an edit fits in one job, that job also
+// commits it, so that many files are committed at once.
 func (u *Updater) edit(ctx context.Context, p *pipeline.Pipeline, it item, local *filespb.Attr) error {
 	if u.isUnchanged(it.attr) {
 		return nil
@@ -189,7 +191,7 @@ func (u *Updater) apply(ctx context.Context, h *node.Handle, list []change, buf 
 	return nil
 }
 
-// differing reads a piece of the local file, and returns the parts that are not as in the source.
+// differing reads a piece of the local file, and returns the parts that differ from the source.
 func (u *Updater) differing(ctx context.Context, h *node.Handle, part piece, buf []byte) (list []piece, _ error) {
 	blocks := buf[:files.Blocks(part.n)*files.BlockSize]
 	n, err := h.ReadAt(ctx, blocks[:part.n], part.off)

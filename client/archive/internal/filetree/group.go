@@ -23,13 +23,13 @@ const (
 // group holds the edits that wait to be written together.
 type group struct {
 	edits []smallEdit
-	bytes uint64 // of the edits, each of whose changes takes whole blocks
+	bytes uint64 // total size of the edits, with each change padded to whole blocks
 }
 
-// smallEdit is all that one file needs.
+// smallEdit holds all changes to one file.
 type smallEdit struct {
 	item
-	inode   files.Inode // the local one
+	inode   files.Inode // the local inode
 	changes []change
 	start   uint64 // the offset of its first change in the group's data
 }

@@ -7,13 +7,14 @@ import (
 	"strake/client/internal/pipeline"
 )
 
-// hardLinks tracks the inodes that have several names. The first name that is met gets the content.
+// hardLinks tracks the inodes that have several names. The first name that is visited gets the content.
 type hardLinks struct {
 	first map[uint64]item // by the archived inode
 	extra []item
 }
 
-// isExtraLink reports whether an item's inode has been met under another name. It remembers the item either way.
+// isExtraLink reports whether an item's inode has already been seen under another name. It remembers the
+// item either way.
 func (l *hardLinks) isExtraLink(it item) bool {
 	if it.attr.ExtraLinks == 0 {
 		return false
@@ -51,7 +52,7 @@ func (r *Restorer) addName(ctx context.Context, first, it item) error {
 	if err != nil {
 		return err
 	}
-	if _, err = r.To.Link(ctx, a.Inode, it.dir, it.name); err != syscall.EEXIST { // An earlier run has made it.
+	if _, err = r.To.Link(ctx, a.Inode, it.dir, it.name); err != syscall.EEXIST { // EEXIST means that an earlier run created it.
 		return err
 	}
 	return nil

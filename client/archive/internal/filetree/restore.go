@@ -48,7 +48,7 @@ type item struct {
 // Run restores all names, and returns the paths that Salvage has left out. It calls filled when all names exist.
 func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string, _ error) {
 	root := r.From.Read(&filespb.Request{Op: &filespb.Request_GetAttr{GetAttr: &filespb.GetAttr{Inode: files.RootInode}}})
-	dirs := []item{{dir: files.RootInode, attr: root.Attr}} // each with its own new inode
+	dirs := []item{{dir: files.RootInode, attr: root.Attr}} // in this list, dir is the directory's own new inode
 	links := hardLinks{first: map[uint64]item{}}
 	err := pipeline.RunWide(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) error {
 		for i := 0; i < len(dirs); i++ {

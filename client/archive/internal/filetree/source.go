@@ -83,7 +83,7 @@ func (r indexReader) ReadAt(ctx context.Context, p []byte, off int64) error {
 	return err
 }
 
-// merge sorts extents, and joins those that touch. The extents of a file with several names come several times.
+// merge sorts extents, and joins those that touch. The extents of a hard-linked file appear once for each name.
 func merge(list []client.Extent) (merged []client.Extent) {
 	slices.SortFunc(list, func(a, b client.Extent) int { return cmp.Compare(a.Offset, b.Offset) })
 	for _, e := range list {

@@ -98,8 +98,8 @@ func padding(n uint64) uint64 { return -n % tarBlock }
 // tarContent writes the regions of one file.
 type tarContent struct {
 	to      io.Writer
-	regions []region // those that are not complete
-	written uint64   // of the first
+	regions []region // the regions that are not yet complete
+	written uint64   // bytes written of the first region
 	padding uint64
 }
 

@@ -12,7 +12,8 @@ import (
 	"strake/internal/files/names"
 )
 
-// Updater gives a file system that nobody else changes the content of an index, and downloads and writes only what differs.
+// Updater makes a file system match an index. It downloads and writes only what differs. Nothing else may
+// change the file system meanwhile.
 //
 // It first pairs the file system's inodes with those of the index, so that what was renamed is moved and not copied. It then removes
 // the names that are no longer wanted, adds the new ones, and edits the files. Last, it compares the result with the index.
@@ -27,7 +28,7 @@ type Updater struct {
 	Matches func(ctx context.Context, volume uint64, block []byte, off int64) (bool, error)
 
 	local    *names.View       // before the update
-	localOf  map[uint64]uint64 // the inode that is paired with each of From
+	localOf  map[uint64]uint64 // maps each inode of From to the local inode that is paired with it
 	sourceOf map[uint64]uint64 // the inverse
 	// A paired inode that loses all its names waits in a directory of its own until it gets a new one.
 	parking     files.Inode
@@ -58,7 +59,8 @@ func (u *Updater) Run(ctx context.Context) (err error) {
 	return u.finish(ctx)
 }
 
-// pair walks the file system beside an index that has the same paths, and keeps the pairs whose inode From still has.
+// pair walks the file system together with Base, or with From if there is no Base, and pairs the inodes
+// that have the same path. It keeps only the pairs whose source inode still exists in From.
 func (u *Updater) pair() {
 	reference := u.Base
 	if reference == nil {
@@ -99,8 +101,9 @@ func reachable(index *names.View) map[uint64]bool {
 	return found
 }
 
-// sortNames returns the names of the file system that must go, those in a directory before its own. It also returns, by inode, the
-// paired ones that keep a name, and the paired files that are too long.
+// sortNames returns the names that must be removed from the file system, with a directory's entries before
+// the directory itself. It also returns the paired inodes that keep a name, and the paired files that are
+// too long, both keyed by inode.
 func (u *Updater) sortNames() (leaving []item, stays map[uint64]bool, tooLong map[uint64]item) {
 	stays, tooLong = map[uint64]bool{}, map[uint64]item{}
 	var visit func(dir uint64, path string)
@@ -129,7 +132,7 @@ func (u *Updater) sortNames() (leaving []item, stays map[uint64]bool, tooLong ma
 func (u *Updater) removeUnwanted(ctx context.Context) error {
 	leaving, stays, tooLong := u.sortNames()
 	u.isParked = map[uint64]bool{}
-	var directories []item // They go when they are empty.
+	var directories []item // They are removed once they are empty.
 	err := pipeline.Run(ctx, workers, 0, func(p *pipeline.Pipeline) (err error) {
 		for _, it := range tooLong {
 			if err := p.Go(func(ctx context.Context, _ []byte) error { return it.wrap(u.shorten(ctx, it.attr)) }, nil); err != nil {
@@ -176,7 +179,7 @@ func (u *Updater) park(ctx context.Context, it item) error {
 
 // addWanted makes the names that are missing, and edits the paired files.
 func (u *Updater) addWanted(ctx context.Context) error {
-	dirs := []item{{dir: files.RootInode, attr: getAttr(u.From, files.RootInode).Attr}} // each with its own local inode
+	dirs := []item{{dir: files.RootInode, attr: getAttr(u.From, files.RootInode).Attr}} // dir is each one's own local inode
 	links, edited := hardLinks{first: map[uint64]item{}}, map[uint64]bool{}
 	err := pipeline.RunWide(ctx, workers, pieceBytes, func(p *pipeline.Pipeline) (err error) {
 		for ; len(dirs) > 0; dirs = dirs[1:] {

@@ -4,9 +4,9 @@
 //
 // # Invariants
 //
-//	F1  A replica takes only archives of its own source.
+//	F1  A replica copies only archives of its own source.
 //	F2  A tag that the source has on flash is copied, the newest first. No other tag is.
-//	F3  Before a version is copied, any other that has its name gets a new one.
+//	F3  Before a version is copied, any other version with the same name is renamed.
 //	F4  A tag's data leaves the replica only by eviction to an archive that has it. A removal in the source causes
 //	    that only if a live version has no room.
 //	F5  A run's most recent checkpoint is the source's, in whatever order its checkpoints arrive.

@@ -13,7 +13,7 @@ type Leftovers struct {
 	Unarchived []string // The store says nothing about a version whose archive is gone.
 }
 
-// Leftovers returns those among a replica's tags.
+// Leftovers returns the leftovers among a replica's tags.
 func (r Replica) Leftovers(list []versions.Version) (l Leftovers) {
 	copyOf := r.identify(list)
 	for _, s := range r.Snapshots {
@@ -29,7 +29,7 @@ func (r Replica) Leftovers(list []versions.Version) (l Leftovers) {
 	return l
 }
 
-// Leftovers returns those among a run's checkpoints.
+// Leftovers returns the leftovers among a run's checkpoints.
 func (r Run) Leftovers(list []versions.Version) (l Leftovers) {
 	for _, c := range r.Checkpoints {
 		switch i := slices.IndexFunc(list, func(v versions.Version) bool { return r.isCopyOf(c, v) }); {

@@ -47,7 +47,8 @@ type Snapshot struct {
 	Held    bool
 }
 
-// mayHold reports whether a snapshot can be the copy of a tag. Until it has its digest, only its name says more.
+// mayHold reports whether a snapshot can be the copy of a tag. Until both digests are known, it can compare
+// only their names.
 func (r Replica) mayHold(s Snapshot, v versions.Version) bool {
 	if !s.IsTag || v.Kind != format.KindTag || r.Newest.Precedes(v) {
 		return false

@@ -12,10 +12,11 @@ type Run struct {
 	Checkpoints []Checkpoint // the most recent is last
 }
 
-// Checkpoint is one that a standby has saved.
+// Checkpoint is a checkpoint that a standby has saved.
 type Checkpoint struct {
 	Step int64
-	// Source is the ID of its version. It is 0 if release 0.4.0 has saved it, and no later save can then be placed before it.
+	// Source is the ID of its version. It is 0 if release 0.4.0 saved the checkpoint. In that case no later
+	// save can be ordered before it.
 	Source uint64
 	Hold   Hold
 }
@@ -27,13 +28,14 @@ type Hold int
 const (
 	NotHeld Hold = iota
 	HeldBySource
-	HeldByUser // of the standby's cell
+	HeldByUser // a user of the standby's cell
 )
 
 // RunPlan brings a run up to date.
 type RunPlan struct {
 	Source Source
-	// Latest is the checkpoint that must become the most recent, and then its fallbacks. It is empty if the run has that.
+	// Latest is the checkpoint that must become the most recent, followed by its fallbacks. It is empty if
+	// that checkpoint is already the run's most recent.
 	Latest []versions.Version
 	Older  []versions.Version // newest first; they wait until the first of Latest has arrived
 }
@@ -85,7 +87,7 @@ func PlanRun(r Run, list []versions.Version, keep int) RunPlan {
 	case last.Source != 0 || len(p.Older) == 0:
 	case r.isCopyOf(last, latest) && last.Hold != HeldByUser:
 		p.Latest = []versions.Version{latest}
-	default: // An older one would become the most recent, so they wait for the source's next checkpoint.
+	default: // An older copy would become the most recent, so defer them until the source's next checkpoint.
 		p.Older = nil
 	}
 	return p
@@ -100,11 +102,11 @@ func (r Run) fallbacks(list []versions.Version, latest versions.Version) (earlie
 	return earlier
 }
 
-// RunCleanup names the steps whose holds change, and those that go.
+// RunCleanup names the steps whose holds change, and the steps to remove.
 type RunCleanup struct{ Hold, Release, Remove []int64 }
 
-// CleanRun repeats the source's holds. Besides what PlanRun copies, it leaves the most recent checkpoints and any higher steps,
-// so that only a newer checkpoint displaces one.
+// CleanRun mirrors the source's holds, and chooses the checkpoints to remove. It keeps what PlanRun copies,
+// the most recent checkpoints and any higher steps, so that only a newer checkpoint displaces one.
 func CleanRun(r Run, list []versions.Version, keep int) (c RunCleanup) {
 	states, isWanted := map[int64]versions.State{}, map[int64]bool{}
 	for _, v := range list {

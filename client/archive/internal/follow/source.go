@@ -13,11 +13,12 @@ import (
 type Store struct {
 	directories []string
 	volumes     map[string][]versions.Version // by the last name of their volume, oldest first
-	// Checkpoints are those of the run with the name, oldest first.
+	// Checkpoints are the checkpoints of the run with that name, oldest first.
 	Checkpoints []versions.Version
 }
 
-// NewStore arranges the archives of some directories. The first of those has the name that the job follows, and the catalog.
+// NewStore arranges the archives of some directories. The first directory is the name that the job follows,
+// and catalog belongs to it.
 func NewStore(directories []string, archives []versions.Archive, lists map[string]lineage.List, catalog versions.Catalog) Store {
 	s := Store{directories: directories, volumes: map[string][]versions.Version{}}
 	var ofVolumes []versions.Archive
@@ -52,7 +53,7 @@ func (s Store) Newest(name string) versions.Version {
 	return list[len(list)-1]
 }
 
-// RenamedTo returns the name that a replica's source has now, or "" if that is still the replica's.
+// RenamedTo returns the name that a replica's source has now, or "" if the source still has the replica's name.
 func (s Store) RenamedTo(r Replica) string {
 	isVacated := len(s.volumes[r.Name]) == 0
 	isOfSource := func(v versions.Version) bool {
@@ -79,7 +80,7 @@ const (
 	Renamed
 	Vanished    // its archives are gone, for no known reason
 	OtherCell   // the name now has archives of another cell
-	OtherVolume // or of another volume
+	OtherVolume // the name now has archives of another volume
 )
 
 // SourceOf returns the state of a replica's source, and one archive of each of its versions, oldest first (F1).
@@ -110,7 +111,7 @@ func (s Store) SourceOf(r Replica) (Source, []versions.Version) {
 	return Active, own
 }
 
-// relationTo returns Active if an archive can follow the step, or else whose it is.
+// relationTo returns Active if an archive can follow the step. Otherwise it returns OtherCell or OtherVolume.
 func (s Step) relationTo(v versions.Version) Source {
 	switch {
 	case s.Snapshot == "":

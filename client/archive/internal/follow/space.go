@@ -37,8 +37,10 @@ func Evictions(r Replica, list []versions.Version, lacksRoom bool) (evictions []
 // Layers has the sizes of the objects that hold an archive's data.
 type Layers map[format.Hash]int64
 
-// ShouldRewind decides how a volume that has last copied an older tag, its base, takes its next step. Going on from the base stores
-// again what only the newest step shares with the next. Going back to the newest step keeps all of that on flash for good.
+// ShouldRewind reports whether a volume should return to its newest step before it copies the next one. It
+// applies when the volume's last copy, its base, was an older tag. Continuing from the base duplicates the
+// data that the next step shares with the newest step but not with the base. Rewinding avoids that, but
+// keeps all of the newest step's data on flash permanently.
 func ShouldRewind(base, newest, next Layers) bool {
 	var saved, pinned int64
 	for name, size := range newest {

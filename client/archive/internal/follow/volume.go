@@ -15,7 +15,8 @@ type Plan struct {
 	Drops   []Snapshot
 	Renames []Rename
 	Copies  []Copy // newest first
-	// Misnamed are the versions whose names mean other data in the replica, because the cell cannot rename.
+	// Misnamed are the versions whose names refer to different data in the replica, because the cell cannot
+	// rename snapshots.
 	Misnamed []versions.Version
 }
 
@@ -25,7 +26,7 @@ type Rename struct {
 	To       string
 }
 
-// Copy is a step.
+// Copy is a step that copies one version to the replica.
 type Copy struct {
 	versions.Version
 	As string // its name in the replica
@@ -47,7 +48,8 @@ func PlanVolume(r Replica, list []versions.Version, canRename bool) (p Plan) {
 	}
 	p.Copies = r.missing(list, present)
 
-	// These names must not mean anything else (F3). The snapshots that are only fallbacks make no claim.
+	// These names must not refer to any other version (F3). Snapshots that are only fallbacks do not claim
+	// their names.
 	claims := map[string]versions.Version{}
 	for _, v := range list {
 		if v.Kind == format.KindTag && (v.State != versions.Removed || present[v.Name] || r.Newest.Precedes(v)) {

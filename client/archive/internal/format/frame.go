@@ -2,8 +2,9 @@ package format
 
 import "encoding/binary"
 
-// A layer that is compressed or encrypted is stored as frames, which are decoded separately. The
-// first has the header. Each other has a method and FrameBytes of blocks, or the rest of them.
+// A layer that is compressed or encrypted is stored as frames, which are decoded separately. The first
+// frame holds the header. Each later frame holds a method byte and FrameBytes of blocks, or fewer in the
+// last frame.
 const (
 	FrameBytes = 256 << 10
 

@@ -21,7 +21,7 @@ const (
 	// MaxLayers limits the requests that reading a chunk takes.
 	MaxLayers = 32
 	// compactShare limits the unchanged blocks that a new layer takes over from sparse old ones
-	// to this fraction of the changed blocks.
+	// to 1/compactShare of the changed blocks.
 	compactShare = 8
 )
 
@@ -37,7 +37,7 @@ func (e Entry) IsHole() bool { return e.Hash == Hash{} }
 // HeaderBytes is the length of the layer's header.
 func (l Layer) HeaderBytes() int64 { return int64(len(layerMagic) + l.Entries*entryBytes) }
 
-// HasSize reports whether the layer's object can have a size.
+// HasSize reports whether size is a possible size of the layer's object.
 func (l Layer) HasSize(size int64) bool {
 	if l.Bytes != 0 {
 		return size == l.Bytes
@@ -132,7 +132,7 @@ func (o *Overlay) Add(l Layer, entries []Entry) {
 // It returns the old layers to keep, and the entries of a new layer on top of them, if one is needed.
 func (o *Overlay) Delta(hashes *[ChunkBlocks]Hash) (keep []Layer, entries []Entry) {
 	changed, empty := 0, true
-	live := make([]int, len(o.Layers)+1) // by Source.Layer: the unchanged blocks that it decides
+	live := make([]int, len(o.Layers)+1) // by Source.Layer: the number of unchanged blocks that the layer supplies
 	for i, old := range o.Blocks {
 		empty = empty && hashes[i] == Hash{}
 		if hashes[i] != old.Hash {

@@ -68,8 +68,8 @@ type Ref struct {
 	SHA256 Hash   `json:"sha256"`
 }
 
-// Manifest describes an archive. A draft has the same form, and lists what an unfinished
-// archive may come to refer to.
+// Manifest describes an archive. A draft has the same form, and lists the objects that the unfinished
+// archive may end up referring to.
 type Manifest struct {
 	ID         string      `json:"id"`
 	Name       string      `json:"name,omitempty"` // [tenant/]volume@snapshot
@@ -81,7 +81,7 @@ type Manifest struct {
 	Checkpoint *Checkpoint `json:"checkpoint,omitempty"`
 	FileSystem *FileSystem `json:"file_system,omitempty"`
 	Hold       *Hold       `json:"hold,omitempty"`
-	Resumes    []string    `json:"resumes,omitempty"` // in a draft: the uploads that it may take over
+	Resumes    []string    `json:"resumes,omitempty"` // in a draft: the earlier uploads that it may reuse
 	Aborted    bool        `json:"aborted,omitempty"` // not an archive, but a marker that keeps its draft from becoming one
 	// ByPolicy marks the archive of a checkpoint that a policy's retention may remove.
 	ByPolicy bool `json:"by_policy,omitempty"`
@@ -125,7 +125,8 @@ type Image struct {
 	Content int64     `json:"content_bytes"` // in blocks that are not zero
 	Digest  Hash      `json:"digest"`        // the version 2 content digest
 	Pages   []PageRef `json:"pages,omitempty"`
-	// DataVolume is the number of a file system's data volume. Its index, the first image, has none.
+	// DataVolume is the number of a file system's data volume. The first image is the file system's index,
+	// and has no number.
 	DataVolume uint64 `json:"data_volume,omitempty"`
 	Key        string `json:"key,omitempty"`    // the ID of the key of all its objects
 	Framed     bool   `json:"framed,omitempty"` // some of its layers have frames

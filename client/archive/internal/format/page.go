@@ -13,10 +13,10 @@ type Page struct {
 // Leaf lists the chunks with data in LeafBytes of an image.
 type Leaf struct {
 	Offset int64 `json:"offset"`
-	Blocks int64 `json:"blocks"` // that are not zero
+	Blocks int64 `json:"blocks"` // number of non-zero blocks
 	Digest Hash  `json:"digest"` // the leaf's hash in the content digest
-	// Location is a hash of where the source cell stored the blocks. It only saves the next
-	// archive from reading them.
+	// Location is a hash of where the source cell stored the blocks. Its only use is to let the next
+	// archive skip reading them.
 	Location Hash    `json:"location"`
 	Chunks   []Chunk `json:"chunks"`
 }
@@ -34,7 +34,7 @@ type Layer struct {
 	Entries int     `json:"entries"`
 	Bytes   int64   `json:"bytes,omitempty"`  // of the object; 0 means not recorded
 	Frames  []int32 `json:"frames,omitempty"` // their stored lengths; nil means the layer is stored as it is
-	Key     string  `json:"-"`                // that of its image
+	Key     string  `json:"-"`                // the key ID of its image
 }
 
 // Encode returns the page's object.

@@ -18,7 +18,7 @@ type Runner struct {
 	Open func(client.Policy) (*archive.Store, error)
 }
 
-// Run carries out a request. The reply has its failure.
+// Run carries out a request. A failure is reported in the reply.
 func (j Runner) Run(ctx context.Context, cell *client.Cell, r *pb.RunArchiveJobRequest) *pb.RunArchiveJobReply {
 	var err error
 	reply := &pb.RunArchiveJobReply{}
@@ -66,7 +66,7 @@ func (j Runner) inspect(ctx context.Context, cell *client.Cell, p *pb.Policy, re
 		return err
 	}
 	defer store.Close()
-	if p.Tenant == "" { // The leader only asks whether this server reaches the store, which one request shows.
+	if p.Tenant == "" { // The leader only wants to know whether this server can reach the store, so one request is enough.
 		_, err := store.HasEncrypted(ctx, false)
 		return err
 	}

@@ -10,14 +10,14 @@ import (
 
 // Archive is a complete archive of a snapshot or a tag.
 type Archive struct {
-	Name               string // of the volume when it was archived
+	Name               string // the volume's name when it was archived
 	Origin             format.Origin
 	TakenAt, CreatedAt time.Time
 }
 
 // Fate is what has become of an archive's volume.
 type Fate struct {
-	Name    string // its last one
+	Name    string // the volume's last name
 	Removed bool
 	// Superseded says that another volume with archives has the better claim to that name.
 	Superseded bool
@@ -84,8 +84,8 @@ func holder(claims []*volume) *volume {
 	})
 }
 
-// group returns the volume of each archive, and all volumes. A rollback gives a volume another ID, so IDs are of one
-// volume if a manifest or an entry names them together.
+// group returns the volume of each archive, and all volumes. A rollback gives a volume another ID, so IDs
+// belong to the same volume if a manifest or an entry names them together.
 func group(archives []Archive, entries map[string]map[uint64]Entry) (of, all []*volume) {
 	type key struct {
 		cell, name string // the name stands in for the ID of a manifest without an origin

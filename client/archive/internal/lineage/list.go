@@ -21,11 +21,12 @@ type List struct {
 type Trace struct {
 	// Traced are the names whose manifests have been read, in order. Later archives update the list themselves.
 	Traced []string `json:"traced,omitempty"`
-	// HighestID is that of all volumes in those manifests, in this list and in earlier ones.
+	// HighestID is the highest ID of any volume in those manifests, in this list and in earlier ones.
 	HighestID uint64 `json:"highest_id,omitempty"`
 }
 
-// HasLeftOut reports whether one of some volumes is older than the list but not in it, as after an undelete.
+// HasLeftOut reports whether any of the live volumes is older than the list but missing from it, as after
+// an undelete.
 func (l List) HasLeftOut(live []Entry) bool {
 	known := l.byID()
 	return slices.ContainsFunc(live, func(e Entry) bool {
@@ -36,7 +37,8 @@ func (l List) HasLeftOut(live []Entry) bool {
 // Entry is a volume of a List.
 type Entry struct {
 	IDs []uint64 `json:"ids"` // in order
-	// Name is empty unless the store has had archives under one of the volume's names, so that it learns no other names.
+	// Name is empty unless the store has had archives under one of the volume's names, so that the store
+	// does not reveal the names of other volumes.
 	Name   string   `json:"name,omitempty"`
 	Former []string `json:"former_names,omitempty"`
 }
@@ -85,7 +87,8 @@ func (l List) FormerNames(name string) []string {
 }
 
 // Next returns the entries that replace those of l, and whether they differ. live has the IDs and names of the volumes
-// that exist now, with any names that their manifests show, and archived the names under which the store has archives.
+// that exist now, with any names that their manifests show, and archived has the names under which the
+// store has archives.
 func (l List) Next(live []Entry, archived map[string]bool) (next []Entry, changed bool) {
 	known := l.byID()
 	for _, e := range live {

@@ -22,7 +22,8 @@ func (p Prefix) catalogKey(n layout.VolumeName) string {
 	return p.Dir + n.Tenant + "/_versions/" + n.Volume
 }
 
-// Catalog returns that of a name. It is empty if the object is missing or damaged, or if the keys may not read it.
+// Catalog returns the catalog of a name. It is empty if the object is missing or damaged, or if the S3
+// credentials may not read it.
 func (p Prefix) Catalog(ctx context.Context, n layout.VolumeName) (c versions.Catalog, err error) {
 	err = p.read(ctx, p.catalogKey(n), func(data []byte) (err error) {
 		c, err = versions.DecodeCatalog(data)
@@ -43,7 +44,7 @@ func (p Prefix) RecordTags(ctx context.Context, cell *client.Cell, n layout.Volu
 		if err == nil {
 			tags, err = Snapshots(ctx, cell, n.String(), true)
 		}
-		if errors.Is(err, errs.NotFound) { // The list of volumes says what has become of it.
+		if errors.Is(err, errs.NotFound) { // The volume list records a renamed or removed volume.
 			return nil
 		} else if err != nil {
 			return err
@@ -113,9 +114,10 @@ func (p Prefix) RecordSaves(ctx context.Context, cell *client.Cell, n layout.Vol
 	})
 }
 
-// updateCatalog looks again after it has written, like UpdateList. A catalog belongs to the cell that wrote the last archive.
+// updateCatalog applies a change to a catalog. Like UpdateList, it checks again after writing. A catalog
+// belongs to the cell that wrote the last archive.
 func (p Prefix) updateCatalog(ctx context.Context, cell *client.Cell, n layout.VolumeName, change func(*versions.Catalog, []repo.Root) error) error {
-	if cell.Tenant() != "" && cell.Tenant() != n.Tenant { // It would see only the tags that are shared with it.
+	if cell.Tenant() != "" && cell.Tenant() != n.Tenant { // Another tenant's client sees only shared tags.
 		return nil
 	}
 	for range maxListWrites {
@@ -150,7 +152,7 @@ func (p Prefix) updateCatalog(ctx context.Context, cell *client.Cell, n layout.V
 	return nil
 }
 
-// putCatalog does without a catalog if the keys may write only archives.
+// putCatalog writes a catalog. It ignores the refusal if the S3 credentials may write only archives.
 func (p Prefix) putCatalog(ctx context.Context, n layout.VolumeName, c versions.Catalog) error {
 	if err := p.Objects.Put(ctx, p.catalogKey(n), c.Encode()); !errors.Is(err, errs.PermissionDenied) {
 		return err

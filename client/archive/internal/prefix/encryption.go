@@ -18,7 +18,8 @@ const (
 	searchWorkers = 32
 )
 
-// IsMarked reports whether the prefix is marked as encrypted. Keys that may not read the mark see none.
+// IsMarked reports whether the prefix is marked as encrypted. It returns false if the S3 credentials may
+// not read the mark.
 func (p Prefix) IsMarked(ctx context.Context) (bool, error) {
 	_, err := p.Objects.Stat(ctx, p.Dir+encryptedMark)
 	if s3.IsMissing(err) || errors.Is(err, errs.PermissionDenied) {
@@ -27,7 +28,8 @@ func (p Prefix) IsMarked(ctx context.Context) (bool, error) {
 	return err == nil, err
 }
 
-// MarkEncrypted records that the prefix has encrypted archives. Keys that are confined to a tenant cannot, which is no error.
+// MarkEncrypted records that the prefix has encrypted archives. S3 credentials that are confined to a
+// tenant cannot write the mark, which is not an error.
 func (p Prefix) MarkEncrypted(ctx context.Context) error {
 	if marked, err := p.IsMarked(ctx); marked || err != nil {
 		return err
@@ -39,8 +41,9 @@ func (p Prefix) MarkEncrypted(ctx context.Context) error {
 	return err
 }
 
-// IsEncrypted reports whether the prefix is marked, or the newest archive of any volume is encrypted. The latter finds those of
-// earlier releases and of confined keys. It looks at the volume n first, if there is one.
+// IsEncrypted reports whether the prefix is marked, or the newest archive of any volume is encrypted. The
+// second check finds archives that were written without a mark, by earlier releases or with confined S3
+// credentials. It looks at the volume n first, if there is one.
 func (p Prefix) IsEncrypted(ctx context.Context, n layout.VolumeName) (bool, error) {
 	if marked, err := p.IsMarked(ctx); marked || err != nil {
 		return marked, err

@@ -18,7 +18,7 @@ type Expiry struct {
 	At     time.Time     `json:"at"`
 }
 
-// Expiries are those under one volume's name, by snapshot.
+// Expiries holds the expiry dates under one volume's name, by snapshot.
 type Expiries map[string]Expiry
 
 func (p Prefix) expiryDir(tenant string) string { return p.Dir + tenant + "/_expiry/" }
@@ -30,7 +30,7 @@ func decodeExpiries(data []byte) (e Expiries, _ error) {
 	return e, nil
 }
 
-// Expiries returns those of a tenant by volume. What is unreadable counts as no date, so those archives stay.
+// Expiries returns a tenant's expiry dates by volume. Unreadable dates count as unset, so their archives stay.
 func (p Prefix) Expiries(ctx context.Context, tenant string) (map[string]Expiries, error) {
 	all := map[string]Expiries{}
 	err := p.each(ctx, p.expiryDir(tenant), func(volume string) error {
@@ -52,7 +52,7 @@ func (p Prefix) Expiries(ctx context.Context, tenant string) (map[string]Expirie
 	return all, err
 }
 
-// PutExpiries replaces those under a volume's name.
+// PutExpiries replaces the expiry dates under a volume's name.
 func (p Prefix) PutExpiries(ctx context.Context, n layout.VolumeName, e Expiries) error {
 	key := p.expiryDir(n.Tenant) + n.Volume
 	data, err := json.Marshal(e)
@@ -60,7 +60,7 @@ func (p Prefix) PutExpiries(ctx context.Context, n layout.VolumeName, e Expiries
 		return errs.As(err, errs.InvalidArgument, "")
 	}
 	if err = p.Objects.Put(ctx, key, data); err == nil && len(e) == 0 {
-		_ = p.Objects.Delete(ctx, key) // keys that may not delete leave an empty object
+		_ = p.Objects.Delete(ctx, key) // credentials that may not delete leave an empty object
 	}
 	return err
 }

@@ -26,8 +26,8 @@ func (p Prefix) list(ctx context.Context, tenant, cell string) (l lineage.List, 
 	return l, err
 }
 
-// Lists returns each cell's list of a tenant's volumes, as far as the keys may read them. If one is unreadable, it
-// returns the others beside that error.
+// Lists returns each cell's list of a tenant's volumes, as far as the S3 credentials may read them. If one
+// list is unreadable, it returns the others along with the error.
 func (p Prefix) Lists(ctx context.Context, tenant string) (map[string]lineage.List, error) {
 	lists := map[string]lineage.List{}
 	var damage error
@@ -48,14 +48,14 @@ func (p Prefix) Lists(ctx context.Context, tenant string) (map[string]lineage.Li
 
 // IsListed reports whether a cell's list has a volume under a name.
 func (p Prefix) IsListed(ctx context.Context, cell string, n layout.VolumeName, id uint64) bool {
-	l, _ := p.list(ctx, n.Tenant, cell) // the caller then updates it, and meets the error again
+	l, _ := p.list(ctx, n.Tenant, cell) // the caller then updates it, and hits the same error
 	return l.Has(id, n.Volume)
 }
 
-// UpdateList records the volumes that a tenant with archives has now. It looks again after it has written,
+// UpdateList records the current volumes of a tenant that has archives. It checks again after writing,
 // because it may have overwritten the newer list of another process.
 func (p Prefix) UpdateList(ctx context.Context, cell *client.Cell, tenant string) error {
-	if cell.Tenant() != "" && cell.Tenant() != tenant { // it would see no volumes, and take them all for removed
+	if cell.Tenant() != "" && cell.Tenant() != tenant { // another tenant's client would see no volumes, and treat all as removed
 		return nil
 	}
 	for range maxListWrites {
@@ -102,7 +102,7 @@ func liveVolumes(ctx context.Context, cell *client.Cell, tenant string, archived
 	return live, err
 }
 
-// IDsOf returns the IDs by which archives may know a volume, in order.
+// IDsOf returns the IDs by which archives may refer to a volume, in order.
 func IDsOf(v client.VolumeInfo) []uint64 {
 	ids := append([]uint64{v.ID}, v.FormerIDs...)
 	if v.FamilyID != 0 {

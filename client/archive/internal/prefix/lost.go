@@ -10,16 +10,17 @@ import (
 	"strake/internal/layout"
 )
 
-// LacksLast reports whether the manifest that was written last is gone, and no other has followed or repeats it. The roots must
-// have been listed after the catalog was read.
+// LacksLast reports whether the manifest that was written last is gone, and there is neither a later
+// manifest nor a hold for the same archive. The roots must have been listed after the catalog was read.
 func LacksLast(c versions.Catalog, roots []repo.Root) bool {
 	return c.Last.ID != "" && !slices.ContainsFunc(roots, func(r repo.Root) bool {
 		return !r.Draft && repo.Generation(r.ID) >= repo.Generation(c.Last.ID) && (!r.IsHold() || versions.MayStore(c.Last.Name, r.Snapshot))
 	})
 }
 
-// HasLost is LacksLast for a manifest that was not removed on purpose. A removal first changes the catalog, unless it is by a
-// release before 0.5.0. Any removal deletes the objects that the archive has uploaded.
+// HasLost is like LacksLast, but returns false if the manifest was removed on purpose. There are two signs
+// of that. Since release 0.5.0, a removal first changes the catalog. In every release, it deletes the
+// objects that the archive uploaded.
 func (p Prefix) HasLost(ctx context.Context, n layout.VolumeName, c versions.Catalog, roots []repo.Root) (bool, error) {
 	if !LacksLast(c, roots) {
 		return false, nil
@@ -30,8 +31,9 @@ func (p Prefix) HasLost(ctx context.Context, n layout.VolumeName, c versions.Cat
 	return p.Repo(n).HasUpload(ctx, c.Last.ID)
 }
 
-// Lost returns the full name of the last archive in a directory if its manifest is lost, or else "". With strict, the catalog's
-// word is enough, which also finds an archive that has uploaded nothing.
+// Lost returns the full name of the last archive in a directory if its manifest is lost, or else "". If
+// strict is set, it relies on the catalog alone, which also detects the loss of an archive that uploaded no
+// objects.
 func (p Prefix) Lost(ctx context.Context, n layout.VolumeName, strict bool) (string, error) {
 	c, err := p.Catalog(ctx, n)
 	if err != nil || c.Last.ID == "" {

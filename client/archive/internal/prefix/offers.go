@@ -20,7 +20,7 @@ import (
 // maxOffers keeps a list of offers within the size of a request.
 const maxOffers = 16 << 10
 
-// Offer is what a listing shows of a name.
+// Offer summarizes the archives of one name, as far as a listing of the store shows them.
 type Offer struct {
 	Name layout.VolumeName
 	// Fingerprint changes when an archive is completed or removed, and when the source renames, evicts or removes something.
@@ -65,7 +65,7 @@ func (p Prefix) Offers(ctx context.Context, pattern layout.Pattern) (offers []Of
 	return offers, group.Wait()
 }
 
-// withNewNames adds the names of renamed volumes, which may have all their archives under former ones.
+// withNewNames adds the names of renamed volumes, which may have all their archives under former names.
 func withNewNames(directories []string, lists map[string]lineage.List) []string {
 	for _, l := range lists {
 		for _, e := range l.Volumes {

@@ -10,8 +10,8 @@ import (
 )
 
 // CheckOwner refuses a cell that has no archive in the store if another cell has one. Otherwise
-// a recovery could take one cell's volume for the other's. If n is set, it checks that volume first, because its newest
-// manifest usually decides. It skips the objects that the S3 credentials may not read.
+// a recovery could mistake one cell's volume for the other's. If n is set, it checks that volume first,
+// because its newest manifest usually decides. It skips the objects that the S3 credentials may not read.
 func (p Prefix) CheckOwner(ctx context.Context, cell string, n layout.VolumeName) error {
 	var other string
 	own, err := p.widening(ctx, n, func(volumes []layout.VolumeName) (bool, error) {

@@ -70,8 +70,9 @@ func (p Prefix) directories(ctx context.Context, prefix string) (names []string,
 	return names, nil
 }
 
-// widening calls visit with a volume, if there is one, then with the others of its tenant, and then with all others, until
-// that reports true. It ignores what the keys may not read.
+// widening calls visit with ever wider sets of volumes until visit returns true: first n, if it is set,
+// then the other volumes of its tenant, and then all the rest. It skips what the S3 credentials may not
+// read.
 func (p Prefix) widening(ctx context.Context, n layout.VolumeName, visit func([]layout.VolumeName) (bool, error)) (bool, error) {
 	scopes, seen := []string{""}, map[layout.VolumeName]bool{}
 	if n.Volume != "" {
@@ -91,7 +92,7 @@ func (p Prefix) widening(ctx context.Context, n layout.VolumeName, visit func([]
 	return false, nil
 }
 
-// read passes a small object to decode. One that does not exist is no error.
+// read passes a small object to decode. A missing object is not an error.
 func (p Prefix) read(ctx context.Context, key string, decode func([]byte) error) error {
 	err := p.Objects.Get(ctx, key, 0, 0, func(body io.Reader) error {
 		data, err := io.ReadAll(io.LimitReader(body, format.MaxDocumentBytes))

@@ -26,11 +26,12 @@ func (p Prefix) Summarize(ctx context.Context, n layout.VolumeName, r repo.Recor
 	if errs.KindOf(err).Retryable() || ctx.Err() != nil {
 		return a, cmp.Or(err, ctx.Err())
 	}
-	return a, nil // Any other error says that it is no dataset, or is left to whatever reads the archive.
+	return a, nil // Any other error either means that this is not a dataset, or will surface when the archive is read.
 }
 
-// importedAs returns the first of some names under which a dataset was imported, or "". Its last block has that name in a field
-// that is padded with zeros, and that follows a zero byte.
+// importedAs returns the first of the candidates that is the name under which a dataset was imported, or
+// "". The dataset's last block has that name in a field that is padded with zeros, and that follows a zero
+// byte.
 func importedAs(ctx context.Context, image *transfer.Reader, candidates ...string) (string, error) {
 	if _, err := dataset.Open(ctx, image, dataset.Options{}); err != nil {
 		return "", err

@@ -12,8 +12,9 @@ import (
 	"strake/internal/layout"
 )
 
-// trace finds the names under which the live volumes have archives, where the stored list cannot know them. It reads the
-// manifests of each directory once, and again if a volume has come back. It adds those names to live as former ones.
+// trace finds the names under which the live volumes have archives, in the cases that the stored list does
+// not cover. It reads the manifests of each directory once, and again if a volume has been undeleted. It adds
+// those names to live as former ones.
 func (p Prefix) trace(ctx context.Context, cell string, stored lineage.List, directories []layout.VolumeName, live []lineage.Entry) (lineage.Trace, error) {
 	t, again := lineage.Trace{HighestID: stored.HighestID}, stored.HasLeftOut(live)
 	position := map[uint64]int{}
@@ -43,8 +44,8 @@ func (p Prefix) trace(ctx context.Context, cell string, stored lineage.List, dir
 	return t, nil
 }
 
-// volumesIn returns the IDs of a cell's volumes that have archives in a directory. done says that it has complete
-// archives, and that all its manifests were readable.
+// volumesIn returns the IDs of a cell's volumes that have archives in a directory. done says that the
+// directory has complete archives, and that all its manifests were readable.
 func volumesIn(ctx context.Context, r repo.Repo, cell string) (ids []uint64, done bool, _ error) {
 	roots, err := r.Roots(ctx)
 	if err != nil {

@@ -79,7 +79,7 @@ func (r Repo) ClearDamage(ctx context.Context, m *format.Manifest) error {
 	return err
 }
 
-// ConcernsOne reports whether an error leaves other archives worth reading.
+// ConcernsOne reports whether an error affects only one archive, so that the others may still be readable.
 func ConcernsOne(err error) bool {
 	return IsUnreadable(err) || errors.Is(err, crypt.ErrNoKey) || errors.Is(err, errs.Version)
 }

@@ -26,7 +26,8 @@ var ErrAborted = errors.New("another process has completed or removed this archi
 type Draft struct {
 	// Base holds the images whose objects the draft may refer to. It may be empty.
 	Base []format.Image
-	// Stored has the objects that existed once the draft protected its base. A hold has none.
+	// Stored lists the objects that existed after the draft was written, which protects its base from a
+	// sweep. It is empty for a hold.
 	Stored Inventory
 	// Uploaded counts the bytes of the pages and layers that were stored.
 	Uploaded atomic.Int64
@@ -44,9 +45,9 @@ type leftover struct{ attempt, size int32 }
 // Plan says what a draft may reuse.
 type Plan struct {
 	Base         *Record // a complete archive, or nil
-	Resume       bool    // the uploads of the snapshot's other drafts
+	Resume       bool    // reuse the uploads of the snapshot's other drafts
 	Hold         bool    // the result protects an evicted tag
-	Cell         string  // that writes the archive
+	Cell         string  // the cell that writes the archive
 	Uncompressed bool
 }
 
@@ -61,7 +62,8 @@ func (r Repo) Begin(ctx context.Context, snapshot string, plan Plan) (*Draft, er
 	}
 	d := &Draft{repo: r, compress: !plan.Uncompressed, root: Root{newID(roots, plan.Hold), snapshot, true}}
 	for _, root := range slices.Backward(roots) {
-		// Keys that may not delete leave the draft of a complete archive behind, which a repair must not reuse.
+		// S3 credentials that may not delete leave the draft of a complete archive behind. A repair must
+		// not reuse that draft.
 		if plan.Resume && root.Draft && root.Snapshot == snapshot && !slices.Contains(roots, Root{ID: root.ID, Snapshot: snapshot}) {
 			d.resumes = append(d.resumes, root.ID)
 		}
@@ -180,7 +182,7 @@ func (d *Draft) PutPage(ctx context.Context, page *format.Page, old []format.Pag
 	return d.put(ctx, hash, [][]byte{out.Bytes()})
 }
 
-// put stores an object under a name, unless an earlier attempt has.
+// put stores an object under a name, unless an earlier attempt already stored it.
 func (d *Draft) put(ctx context.Context, name format.Hash, parts [][]byte) (format.Ref, error) {
 	ref := format.Ref{SHA256: name}
 	size := sizeOf(parts)
@@ -210,14 +212,14 @@ func (d *Draft) Commit(ctx context.Context, m *format.Manifest) (Record, error) 
 	if err := d.repo.decide(ctx, root, m); err != nil {
 		return Record{}, err
 	}
-	// A removal deletes the draft first. If it came between two attempts of the write, the second
-	// has brought back a manifest whose objects may be gone.
+	// A removal deletes the draft first. If a removal ran between two attempts to write the manifest, the
+	// second attempt has recreated a manifest whose objects may be gone.
 	if intact, err := d.repo.exists(ctx, d.root); err != nil {
 		return Record{}, err
 	} else if !intact {
 		return Record{}, errors.Join(errs.As(ErrAborted, errs.Conflict, ""), d.repo.Objects.Delete(ctx, d.repo.rootKey(root)))
 	}
-	_ = d.Discard(ctx) // the archive is complete even if the keys may not delete; Remove deletes the draft too
+	_ = d.Discard(ctx) // the archive is complete even if deleting is not permitted; Remove deletes the draft too
 	return Record{Root: root, Manifest: m}, nil
 }
 
@@ -242,7 +244,7 @@ func (r Repo) decide(ctx context.Context, root Root, m *format.Manifest) error {
 	return err
 }
 
-// Abort ends another process's draft, unless that has committed it.
+// Abort ends another process's draft, unless that process has committed it.
 func (r Repo) Abort(ctx context.Context, draft Root) error {
 	// Look first, because some stores ignore the condition and would overwrite a manifest.
 	root := Root{ID: draft.ID, Snapshot: draft.Snapshot}

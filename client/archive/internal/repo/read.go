@@ -57,7 +57,7 @@ func (r Repo) readLayer(ctx context.Context, l format.Layer, off, n int64, read 
 	return r.RecordDamage(ctx, l.Ref, r.mustExist(key, err))
 }
 
-// hasher returns what names a layer that readLayer has opened.
+// hasher returns the hash function that names a layer. readLayer must have opened the layer.
 func (r Repo) hasher(l format.Layer) format.Hasher {
 	key, _ := r.Keys.Find(l.Key)
 	return key.Sum

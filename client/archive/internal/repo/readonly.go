@@ -6,7 +6,7 @@ import (
 	"strake/internal/errs"
 )
 
-// ReadOnly is a store in which nothing can be changed, whatever its keys allow.
+// ReadOnly is a store in which nothing can be changed, whatever its credentials allow.
 type ReadOnly struct{ Objects }
 
 // Put implements Objects.

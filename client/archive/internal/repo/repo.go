@@ -40,7 +40,7 @@ type Repo struct {
 	Dir     string // ends in a slash
 	Keys    crypt.Keys
 	Codec   *Codec
-	Known   Record // one that the caller has just read or written, which Load does not download again
+	Known   Record // a record that the caller has just read or written, which Load does not download again
 }
 
 // Root names a draft or a manifest.
@@ -114,7 +114,8 @@ type Record struct {
 	Err      error            // of kind Version, or see IsUnreadable
 }
 
-// Stored returns the name of the record's archive. The key of a hold has the name of its tag instead, where every release looks for it.
+// Stored returns the name of the record's archive. A hold's object key has the tag's name instead of the
+// archive's, because every release looks for the hold under that name.
 func (r Record) Stored() string {
 	if r.IsHold() && r.Manifest != nil {
 		if _, name, _ := strings.Cut(r.Manifest.Name, "@"); versions.MayStore(name, r.Snapshot) {
@@ -210,7 +211,7 @@ func (r Repo) Newest(ctx context.Context) (*Record, error) {
 // NewestOf is Newest for a caller that has listed the roots.
 func (r Repo) NewestOf(ctx context.Context, roots []Root) (*Record, error) {
 	for _, root := range slices.Backward(roots) {
-		if root.Draft || root.IsHold() { // a hold repeats an archive that may be old
+		if root.Draft || root.IsHold() { // a hold duplicates an archive that may be old
 			continue
 		}
 		if records, err := r.Load(ctx, []Root{root}); err != nil {

@@ -18,7 +18,7 @@ import (
 // marks is the set of objects that the roots reach.
 type marks struct {
 	uploads map[string]bool     // all objects of these IDs
-	pages   map[format.Ref]bool // that have been read
+	pages   map[format.Ref]bool // the pages that have been read
 	objects map[uint64]struct{} // by fingerprint; a collision only keeps garbage
 }
 
@@ -119,7 +119,7 @@ func (r Repo) markRecord(ctx context.Context, m *marks, record Record) error {
 	return nil
 }
 
-// unlessDeleted returns err if the root still exists. Otherwise another sweep may have taken its pages.
+// unlessDeleted returns err if the root still exists. Otherwise another sweep may have deleted its pages.
 func (r Repo) unlessDeleted(ctx context.Context, root Root, err error) error {
 	if exists, failure := r.exists(ctx, root); !exists && failure == nil {
 		return nil

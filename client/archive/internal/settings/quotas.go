@@ -17,7 +17,7 @@ import (
 	"strake/internal/task"
 )
 
-// Quota is that of a file system's user or group, or the default for its users.
+// Quota is the quota of a file system's user or group, or the default for its users.
 type Quota struct {
 	Kind  string  `json:"kind"`
 	ID    uint32  `json:"id"`
@@ -25,7 +25,7 @@ type Quota struct {
 	Names *uint64 `json:"names,omitempty"`
 }
 
-// quotasOf returns nil if they cannot be read.
+// quotasOf returns a file system's quotas, or nil if they cannot be read.
 func quotasOf(ctx context.Context, cell *client.Cell, n layout.VolumeName) []Quota {
 	reply, err := files.CellOf(cell).Meta().ListQuotas(ctx, &filespb.ListQuotasRequest{Tenant: n.Tenant, Volume: n.Volume})
 	if err != nil {
@@ -40,7 +40,7 @@ func quotasOf(ctx context.Context, cell *client.Cell, n layout.VolumeName) []Quo
 }
 
 // RestoreQuotas gives a file system exactly the recorded quotas, if the archive has a record of them.
-// It fails with Version if there are some, and the cell cannot have any yet.
+// It fails with Version if there are quotas to restore and the cell does not support quotas yet.
 func (s Settings) RestoreQuotas(ctx context.Context, cell *client.Cell, n layout.VolumeName) error {
 	if s.Quotas == nil {
 		return nil
@@ -59,7 +59,7 @@ func (s Settings) RestoreQuotas(ctx context.Context, cell *client.Cell, n layout
 	return nil
 }
 
-// quotaChanges lists the removals first, so that the quotas are never too many.
+// quotaChanges lists the removals first, so that the number of quotas never exceeds its limit.
 func quotaChanges(present []*filespb.Quota, wanted []Quota) (changes []*filespb.Quota) {
 	missing := map[quota.Account]*filespb.Quota{}
 	for _, q := range wanted {

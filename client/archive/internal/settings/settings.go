@@ -15,11 +15,11 @@ import (
 type Settings struct {
 	Volume   Volume          `json:"volume,omitzero"`
 	Tenant   *Tenant         `json:"tenant,omitempty"`
-	Classes  []client.Class  `json:"classes,omitempty"`  // that those use, unless they are built in
-	Policies []client.Policy `json:"policies,omitempty"` // the one that covers it
+	Classes  []client.Class  `json:"classes,omitempty"`  // the classes that Volume and Tenant use, except built-in ones
+	Policies []client.Policy `json:"policies,omitempty"` // the policy that covers the volume
 	// Quotas is empty but not nil for a file system that has none.
 	Quotas []Quota `json:"quotas,omitzero"`
-	// ByTenant says that a tenant has written them, which may not read policies.
+	// ByTenant says that a tenant wrote these settings. Tenants may not read policies.
 	ByTenant bool `json:"by_tenant,omitempty"`
 }
 

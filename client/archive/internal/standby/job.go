@@ -19,7 +19,8 @@ import (
 
 const backgroundClass = "background"
 
-// Run does what the leader says about a token. open returns a store, and the function that closes it.
+// Run fetches the job for a token from the leader, and carries it out. open returns a store, and the
+// function that closes it.
 func Run(ctx context.Context, cell *client.Cell, token uint64, open func(client.Policy) (prefix.Prefix, func(), error)) error {
 	ctx = standbypb.AsStandbyJob(ctx, token)
 	leader := standbypb.NewStandbysClient(leaderlink.Of(cell))
@@ -130,7 +131,7 @@ func (j *job) backlogFrom(newer versions.Version, older int) *standbypb.Backlog 
 	return &standbypb.Backlog{Newer: j.nameOf(newer.Archive), NewerTakenUnixNs: newer.TakenAt.UnixNano(), Older: uint32(older)}
 }
 
-// stepOut returns the step that gives a replica an archive under a name.
+// stepOut returns the step that copies an archive to a replica under the given snapshot name.
 func (j *job) stepOut(a versions.Archive, snapshot string) *standbypb.Step {
 	return &standbypb.Step{Archive: j.nameOf(a), Snapshot: snapshot, TakenUnixNs: a.TakenAt.UnixNano(), SourceCell: a.Origin.Cell,
 		SourceSnapshot: uint64(max(a.Rank(), 0)), SourceFamily: a.Origin.Family, SourceEveryNs: int64(a.Every)}

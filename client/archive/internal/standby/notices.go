@@ -13,7 +13,8 @@ import (
 // maxNamesBytes keeps a message with a list of names within the length that the leader stores.
 const maxNamesBytes = 700
 
-// describe adds the notices for a plan. It returns an error if the name of a tag will mean other data than in the source.
+// describe adds the notices for a plan. It returns an error if a tag's name will refer to different data
+// than it does in the source.
 func (j *job) describe(r follow.Replica, list []versions.Version, plan follow.Plan) error {
 	if v, ok := follow.LeftOut(r, list); ok {
 		j.notice(fmt.Sprintf("its newest archive, %s@%s, is evicted or removed in the source cell, and is not copied; `strake archive restore --as` gets it",

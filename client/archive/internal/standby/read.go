@@ -25,8 +25,8 @@ type storeScan struct {
 
 	archives    []versions.Archive // one for each stored name
 	cacheable   []versions.Archive // the summaries for the next job
-	hasUncached bool               // some of those were not cached
-	faults      []error            // that concern single archives
+	hasUncached bool               // some of those summaries were not in the cache
+	faults      []error            // errors that affect only single archives
 }
 
 // read returns what the store has for the job's name, and the faults that affect only a part of it.

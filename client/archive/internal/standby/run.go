@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// jobPrefix and the ID of its version are the job that a copied checkpoint shows.
+	// The job name of a copied checkpoint is jobPrefix followed by the ID of its version.
 	jobPrefix = "standby-"
 	// holdMark is a snapshot of a checkpoint's manifest volume. It says that the hold is the source's, and not a user's.
 	holdMark = "@held-by-source"
@@ -34,7 +34,7 @@ type run struct {
 
 func (j *job) followRun(ctx context.Context, list []versions.Version) error {
 	r := &run{Run: follow.Run{Newest: stepIn(j.order.Run.GetNewest())}}
-	if j.order.Run != nil { // Any other run is not the standby's.
+	if j.order.Run != nil { // Otherwise a run of this name does not belong to the standby.
 		if err := j.readRun(ctx, r); err != nil {
 			return err
 		}
@@ -126,7 +126,8 @@ func (j *job) copyOlder(ctx context.Context, r *run, list []versions.Version) er
 	return errors.Join(failures...)
 }
 
-// save copies a checkpoint. All copies count as the saves of one process, so their calls give their order.
+// save copies a checkpoint. All copies count as the saves of one process, so their call numbers determine
+// their order.
 func (j *job) save(ctx context.Context, r *run, v versions.Version, call uint64) error {
 	j.sendReport(ctx)
 	a, err := j.load(ctx, v.Archive)

@@ -31,7 +31,7 @@ func (j *job) freeSpace(ctx context.Context, list []versions.Version, lacksRoom 
 	return errors.Join(failures...)
 }
 
-// unlessInUse drops the error for something that is being read or is gone. A later job looks at it again.
+// unlessInUse drops the error for something that is being read or is gone. A later job tries again.
 func unlessInUse(err error) error {
 	if errors.Is(err, errs.NotFound) || errors.Is(err, errs.Busy) {
 		return nil
@@ -65,7 +65,8 @@ func (j *job) evict(ctx context.Context, e follow.Eviction) error {
 	return j.cell.EvictTag(ctx, tag, client.Eviction{URL: j.url(), Digest: a.Images[0].Digest.String()})
 }
 
-// rewind returns a volume to its newest step if that saves space for the next one. After any failure, the step copies more.
+// rewind returns a volume to its newest step if that saves space for the next one. It ignores failures,
+// which only make the next step copy more.
 func (j *job) rewind(ctx context.Context, next archived) {
 	r := j.order.Volume
 	if r.GetBase().GetSnapshot() == r.GetNewest().GetSnapshot() || len(r.GetUnfinished()) > 0 {
@@ -80,7 +81,7 @@ func (j *job) rewind(ctx context.Context, next archived) {
 	}
 }
 
-// layers returns those of a volume's archive, up to the first page that it cannot read.
+// layers returns the layers of a volume's archive, up to the first page that it cannot read.
 func (a archived) layers(ctx context.Context) follow.Layers {
 	layers := follow.Layers{}
 	for _, ref := range a.Images[0].Pages {
