@@ -39,7 +39,7 @@ type Config struct {
 	// Default: the certificate's first tenant, if it names any. See Cell.Tenant.
 	Tenant string
 	// Job names the reservation that reads and writes count against, if they are in its tenant
-	// and class. It need not exist. Default: STRAKE_JOB.
+	// and class. The reservation need not exist. Default: STRAKE_JOB.
 	Job string
 	// Class is the QoS class of volumes that are opened without one. Default: STRAKE_CLASS, or
 	// else each volume's own.

@@ -123,7 +123,7 @@ func (c Config) withAgentLogin(ctx context.Context) Config {
 	return c
 }
 
-// explainLogin adds the failure of the agent's login to an error that it has caused.
+// explainLogin adds the failure of the agent's login to an error that resulted from it.
 func (c Config) explainLogin(err error) error {
 	if c.loginErr == nil || !identity.PresentedNone(err) {
 		return err

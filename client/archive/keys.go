@@ -37,8 +37,9 @@ func openWithKey(url string, cfg s3.Config, keyFile string) (*Store, error) {
 	return s, nil
 }
 
-// checkEncryption is what every new archive passes before anything is stored. Once a prefix has encrypted archives,
-// plaintext needs the option for it, or a policy that stored plaintext there before.
+// checkEncryption runs for every new archive before anything is stored. Once a prefix has encrypted
+// archives, storing plaintext requires the Unencrypted option, or a policy that stored plaintext there
+// before.
 func (s *Store) checkEncryption(ctx context.Context, src *source, o CreateOptions) error {
 	switch {
 	case len(s.keys) > 0 && o.Unencrypted:
@@ -67,8 +68,9 @@ func errNeedsKey(url string) error {
 		WithHint("name the key file with --encryption-key, or store plaintext there with --unencrypted")
 }
 
-// HasEncrypted reports whether the store has had encrypted archives. Without search it reads one object, and misses
-// those of releases before 0.4.0 and of keys that are confined to a tenant.
+// HasEncrypted reports whether the store has had encrypted archives. Without search it reads one object,
+// and misses archives that were written by releases before 0.4.0, or with S3 credentials that are confined
+// to a tenant.
 func (s *Store) HasEncrypted(ctx context.Context, search bool) (bool, error) {
 	if search {
 		return s.root().IsEncrypted(ctx, layout.VolumeName{})
@@ -76,8 +78,9 @@ func (s *Store) HasEncrypted(ctx context.Context, search bool) (bool, error) {
 	return s.root().IsMarked(ctx)
 }
 
-// baseFor returns the volume's newest archive if it has the current key. If its key is missing, that is
-// probably a mistake, which would store the data in the clear or under a key that nobody keeps.
+// baseFor returns the volume's newest archive if it has the current key. It fails if that archive's key is
+// missing. That is probably a mistake, and continuing would store the data in the clear or under a key that
+// nobody keeps.
 func (s *Store) baseFor(ctx context.Context, n layout.VolumeName, o CreateOptions) (*repo.Record, error) {
 	base, err := s.repo(n).Newest(ctx)
 	if base == nil {
@@ -93,7 +96,8 @@ func (s *Store) baseFor(ctx context.Context, n layout.VolumeName, o CreateOption
 	return base, nil
 }
 
-// archiveOf returns an archive with the source's name if all of those were made of its very snapshot, or else nil. That needs no key.
+// archiveOf returns an archive with the source's name if all archives of that name were made from the
+// source's own snapshot. Otherwise it returns nil. The check needs no key.
 func (s *Store) archiveOf(ctx context.Context, src *source) (m *format.Manifest) {
 	records, _ := s.repo(src.name).Named(ctx, src.name.Snapshot) // the caller keeps its own error
 	want := src.manifest.Origin
@@ -106,13 +110,13 @@ func (s *Store) archiveOf(ctx context.Context, src *source) (m *format.Manifest)
 	return m
 }
 
-// canRead reports whether an archive has no known damage, and its key is there.
+// canRead reports whether an archive has no known damage, and its key is available.
 func (s *Store) canRead(a Info) bool {
 	_, err := s.keys.Find(a.Key)
 	return err == nil && !a.Damaged
 }
 
-// plaintextWarning points out an archive without a key to a caller who has one.
+// plaintextWarning returns a warning if the caller has given a key but the archive is not encrypted.
 func (s *Store) plaintextWarning(a Info) string {
 	if len(s.keys) == 0 || a.Key != "" {
 		return ""

@@ -15,7 +15,7 @@ import (
 
 // OpenPolicy opens a policy's store with the credentials file and the key file that it names.
 func OpenPolicy(p client.Policy) (*Store, error) {
-	if p.CredentialsFile == "" { // the environment of a server is not meant for this
+	if p.CredentialsFile == "" { // never fall back to credentials in the server's environment
 		return nil, errs.New(errs.InvalidArgument, "open "+p.URL, "the policy names no credentials file")
 	}
 	return openWithKey(p.URL, s3.Config{Endpoint: p.Endpoint, Region: p.Region, Profile: p.Profile, CredentialsFile: p.CredentialsFile}, p.KeyFile)
@@ -25,7 +25,7 @@ func OpenPolicy(p client.Policy) (*Store, error) {
 // and archives, and evicts idle tags. Chunk servers call it for the metadata leader, which takes the snapshots. It keeps no
 // state, so any server can continue after any step. store is nil if the policy has none.
 //
-// It returns when the newest snapshot that is archived was taken, even after an error.
+// It returns the creation time of the newest archived snapshot, even after an error.
 func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store *Store) (archived time.Time, err error) {
 	if p.Checkpoints {
 		return store.archiveCheckpoints(ctx, cell, p)
@@ -55,7 +55,8 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 	return archived, err
 }
 
-// applyToVolume is ApplyPolicy for a volume that has these snapshots of policies, and these archives.
+// applyToVolume is ApplyPolicy for one volume, given the snapshots that policies have taken of it, and its
+// archives.
 func (s *Store) applyToVolume(ctx context.Context, cell *client.Cell, p client.Policy, volume client.VolumeInfo,
 	snapshots []client.SnapshotInfo, stored []Info) (archived time.Time, _ error) {
 	expired := expiredSnapshots(p, snapshots, 0)
@@ -88,7 +89,7 @@ func (s *Store) applyToVolume(ctx context.Context, cell *client.Cell, p client.P
 }
 
 func nameOf(volume client.VolumeInfo) layout.VolumeName {
-	n, _ := layout.ParseVolumeName(volume.Name) // it is the cell's
+	n, _ := layout.ParseVolumeName(volume.Name) // the name comes from the cell, so it is valid
 	return n
 }
 
@@ -118,7 +119,8 @@ func optionsOf(p client.Policy) CreateOptions {
 	return CreateOptions{Uncompressed: p.Uncompressed, Unencrypted: p.Unencrypted}
 }
 
-// archiveTags archives the tags that are on flash and have their digest. It returns when the newest of those was taken.
+// archiveTags archives the tags that are on flash and have their digest. It returns the creation time of
+// the newest of them.
 func (s *Store) archiveTags(ctx context.Context, cell *client.Cell, p client.Policy, stored []Info) (archived time.Time, _ error) {
 	var failures []error
 	for after := uint64(0); ; {
@@ -155,7 +157,7 @@ func (s *Store) checkEvicted(ctx context.Context, cell *client.Cell, p client.Po
 		if tag.Evicted == nil || tag.Evicted.URL != s.URL() || slices.ContainsFunc(stored, func(a Info) bool { return a.Digest == tag.Evicted.Digest }) {
 			continue
 		}
-		n, _ := layout.ParseVolumeName(tag.Name) // It is the cell's.
+		n, _ := layout.ParseVolumeName(tag.Name) // The name comes from the cell, so it is valid.
 		if _, err := s.findEvicted(ctx, n, tag.Evicted.Digest); errors.Is(err, errNoArchive) && stillHas(ctx, cell, tag) {
 			return errs.New(errs.Corrupt, "", "%s has lost the manifest of the evicted tag %s", s.URL(), tag.Name).
 				WithHint("recover it from the bucket's versions or a replica; to accept the loss, remove the tag")
@@ -164,7 +166,8 @@ func (s *Store) checkEvicted(ctx context.Context, cell *client.Cell, p client.Po
 	return err
 }
 
-// removeSnapshots removes expired snapshots, as long as the policy is in force and their names are still theirs.
+// removeSnapshots removes expired snapshots, as long as the policy is in force and their names have not
+// been reused.
 func removeSnapshots(ctx context.Context, cell *client.Cell, p client.Policy, list ...client.SnapshotInfo) error {
 	for _, s := range list {
 		if err := checkInForce(ctx, cell, p); err != nil {

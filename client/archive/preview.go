@@ -17,7 +17,7 @@ import (
 // PolicyEffect is what a new policy would delete, and the current one would keep.
 type PolicyEffect struct {
 	Snapshots int
-	Archives  int // -1: the store could not be listed, and it may have some
+	Archives  int // -1 if the store could not be listed and may hold affected archives
 	// StoreError is why the cell could not list the store.
 	StoreError error
 	// Loss names the archives. It is nil if there are none, or if the cell is of a release before 0.4.0.
@@ -63,7 +63,7 @@ func PreviewPolicy(ctx context.Context, cell *client.Cell, p client.Policy) (Pol
 	}
 	snapshots, err := policySnapshots(ctx, cell, p, volume)
 	e := effectOf(old, p, snapshots, store, time.Now())
-	if p.History == nil && old.Every > 0 { // under a longer period, a restored snapshot can count as one of the schedule, and then expires
+	if p.History == nil && old.Every > 0 { // with a longer period, a restored snapshot may count as scheduled, and then expire
 		exposed := slices.DeleteFunc(snapshots, func(s client.SnapshotInfo) bool { return !isRestored(s, volume, old.Every) })
 		e.Snapshots = max(e.Snapshots, len(exposed))
 	}
@@ -100,7 +100,7 @@ func effectOf(old, p client.Policy, snapshots []client.SnapshotInfo, store clien
 	case rule.KeepsArchivesOf(was):
 	case store.Err == nil && (store.Loss != nil || rule.Calendar != retention.Calendar{}):
 		e.add(PolicyEffect{Archives: store.Expired, Loss: store.Loss})
-	case store.Err == nil: // a chunk server of an earlier release has only counted
+	case store.Err == nil: // a chunk server of an earlier release reports only counts
 		e.Archives = min(max(store.Archives+takenAfter(snapshots, store.ArchivedAt)+due-max(p.Keep, p.KeepArchives), 0), store.Archives)
 	case len(snapshots) > 0 || !old.ArchivedAt.IsZero() || p.Adopt: // a policy has run before
 		e.Archives = -1
@@ -170,7 +170,7 @@ func (s *Store) InspectPolicy(ctx context.Context, cell *client.Cell, p client.P
 	}
 	found.Err, found.Loss = err, &client.PolicyLoss{}
 	for _, a := range expired {
-		if a.State == StateComplete { // the others are yet to be made
+		if a.State == StateComplete { // the other archives do not exist yet
 			found.Loss.Archives = append(found.Loss.Archives, a.Name)
 		}
 	}

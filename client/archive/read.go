@@ -43,7 +43,7 @@ func verify(ctx context.Context, r repo.Repo, m *format.Manifest, progress Progr
 		}
 	}
 	if damage == nil {
-		_ = r.ClearDamage(ctx, m) // the keys may be read-only
+		_ = r.ClearDamage(ctx, m) // the S3 credentials may be read-only
 	}
 	return damage
 }

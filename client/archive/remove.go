@@ -15,8 +15,8 @@ import (
 
 // RemoveOptions configure Remove. The zero value refuses every archive that a tag was evicted to.
 type RemoveOptions struct {
-	// WithCell runs f with a cell. It is called only if a tag was evicted to the archive, to ask
-	// whether it still is.
+	// WithCell runs f with a cell. It is called only if a tag was evicted to the archive, to ask the cell
+	// whether the tag is still evicted.
 	WithCell func(ctx context.Context, f func(context.Context, *client.Cell) error) error
 	// Force removes the archive without asking. An evicted tag's data is then lost.
 	Force bool
@@ -30,12 +30,13 @@ func InCell(cell *client.Cell) RemoveOptions {
 // Removal is the result of Remove.
 type Removal struct {
 	Name  string `json:"name"`
-	Freed int64  `json:"freed_bytes"` // what no other archive shares
+	Freed int64  `json:"freed_bytes"` // the bytes that no other archive shares
 }
 
 // Remove removes an archive, complete or not, and deletes the objects that no other archive
-// needs. If an earlier call was interrupted, it deletes what that left and returns ErrNotFound.
-// A name that a later tag has taken still removes the archive that was made under it, so a repeated call never removes a second one.
+// needs. If an earlier call was interrupted, it deletes the leftovers and returns ErrNotFound.
+// If a later tag has reused the name, Remove still removes the archive that was originally made under that
+// name. A repeated call therefore never removes a second archive.
 //
 // Errors: ErrBusy (an evicted tag needs it), ErrNotFound, and those of package s3.
 func (s *Store) Remove(ctx context.Context, name string, o RemoveOptions) (Removal, error) {
@@ -64,7 +65,7 @@ func (s *Store) remove(ctx context.Context, n layout.VolumeName, o RemoveOptions
 	if err == nil || errors.Is(err, errNoArchive) {
 		var sweepErr error
 		removal.Freed, sweepErr = s.repo(n).Sweep(ctx)
-		_ = s.root().Tidy(ctx, n) // what it leaves is small, and does no harm
+		_ = s.root().Tidy(ctx, n) // a failure leaves only small, harmless objects
 		if err == nil && sweepErr != nil {
 			hint := "fix the cause or remove the damaged archive; the next removal of an archive of this volume frees the rest"
 			if errors.Is(sweepErr, crypt.ErrNoKey) {
@@ -118,7 +119,7 @@ func release(ctx context.Context, n layout.VolumeName, record repo.Record, o Rem
 		return refusal
 	}
 	hold := record.Manifest.Hold
-	n.Snapshot = record.Snapshot // That is the name of the tag.
+	n.Snapshot = record.Snapshot // A hold's Snapshot is the name of the tag.
 	asked := false
 	err := o.WithCell(ctx, func(ctx context.Context, cell *client.Cell) error {
 		asked = cell.ID() == hold.Cell

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// pollInterval is how often a wait for another process looks again.
+	// pollInterval is the polling interval while waiting for another process.
 	pollInterval = 200 * time.Millisecond
 	// completeSuffix names the snapshot of a scratch volume that holds a whole image.
 	completeSuffix = "@complete"
@@ -31,7 +31,7 @@ type RestoreOptions struct {
 	As string
 	// K and M are the geometry. Default: that of the existing volume, the archived one, or the cell's.
 	K, M int
-	// Tier is that of a new volume, as in client.VolumeOptions. An existing volume's own tier is used.
+	// Tier is the tier of a new volume, as in client.VolumeOptions. An existing volume's own tier is used.
 	Tier string
 	// Class is the QoS class of the writes; "" is the default of a new volume.
 	Class    string
@@ -93,7 +93,7 @@ func checkOwnTenant(cell *client.Cell, to layout.VolumeName) error {
 		WithHint("restore it into your own tenant with --as %s", to.Volume)
 }
 
-// isForeign reports whether the caller is confined to another tenant than that of a name.
+// isForeign reports whether the caller is confined to a tenant other than the name's.
 func isForeign(cell *client.Cell, n layout.VolumeName) bool {
 	return cell.Tenant() != "" && cell.Tenant() != n.Tenant
 }
@@ -128,9 +128,8 @@ func (j *restorer) restore(ctx context.Context) (result Result, err error) {
 	return result, err
 }
 
-// restorer fills a scratch volume, and has the cell adopt it. The scratch volume's name follows
-// from the job, so processes with the same job find each other's work. Its lease lets one of
-// them write.
+// restorer fills a scratch volume, and has the cell adopt it. The scratch volume's name is derived from the
+// job, so processes with the same job find each other's work. Its lease lets one of them write.
 type restorer struct {
 	repo     repo.Repo
 	read     transfer.Fetch
@@ -144,7 +143,7 @@ type restorer struct {
 
 	staging bool     // the target is an evicted tag
 	shares  bool     // the scratch volume is a clone of a base
-	written int64    // to that clone, in bytes
+	written int64    // bytes written to that clone
 	dropped []string // archived settings that the cell has refused
 }
 
@@ -155,7 +154,8 @@ func scratchName(to layout.VolumeName, digest string, size int64) string {
 
 func (j *restorer) scratch() string { return j.scratchFor(j.shares) }
 
-// scratchFor gives a clone another name, because a full restore would take it for its own unfinished work.
+// scratchFor returns the scratch volume's name. A clone gets a different name, because a full restore would
+// otherwise mistake it for its own unfinished work.
 func (j *restorer) scratchFor(shares bool) string {
 	job := j.manifest.Images[0].Digest.String()
 	if shares {
@@ -173,7 +173,7 @@ func (j *restorer) check(ctx context.Context) (done bool, _ error) {
 		return false, err
 	}
 	digest := j.manifest.Images[0].Digest.String()
-	justStaged := j.staging // by another process, and the cell has then read the data
+	justStaged := j.staging // staged by another process, in which case the cell has just read the data
 	j.staging = target.Evicted != nil && target.Evicted.Digest == digest
 	if j.staging {
 		return false, nil
@@ -203,7 +203,7 @@ func readDigest(ctx context.Context, cell *client.Cell, name string, o CreateOpt
 // errRetry says that another process is at work on the scratch volume.
 var errRetry = errors.New("the scratch volume is in use")
 
-// orRetry replaces the errors that a process with the same job causes.
+// orRetry turns the errors that another process with the same job can cause into errRetry.
 func orRetry(err error) error {
 	switch errs.KindOf(err) {
 	case errs.LeaseHeld, errs.Busy, errs.NotFound, errs.AlreadyExists:
@@ -260,7 +260,8 @@ func watchScratch(ctx context.Context, cell *client.Cell, scratch string, total 
 	}
 }
 
-// createScratch creates the scratch volume, and reports whether it will become a new volume. A clone only gets its size.
+// createScratch creates the scratch volume, and reports whether it will become a new volume. If the scratch
+// volume is a clone, createScratch only resizes it.
 func (j *restorer) createScratch(ctx context.Context, size int64) (isNew bool, _ error) {
 	if j.shares {
 		return false, orRetry(transfer.Resize(ctx, j.cell, j.scratch(), size))
@@ -293,7 +294,7 @@ func (j *restorer) fill(ctx context.Context) (complete client.SnapshotInfo, err 
 		return complete, orRetry(err)
 	}
 	defer func() { err = transfer.CloseVolume(ctx, vol, err) }()
-	// Another process may have finished between the last look and the lease.
+	// Another process may have finished between the last check and taking the lease.
 	if done, err := j.check(ctx); done || err != nil {
 		return complete, cmp.Or(err, errRetry)
 	}

@@ -22,8 +22,8 @@ import (
 // pattern is as for List; a caller who is confined to a tenant gets only that tenant's.
 //
 // It continues after a failure, and calls report for each archive that it has restored or could
-// not restore. The same call skips what is already there. It adds the classes that the archives use.
-// RestoreSettings completes the recovery.
+// not restore. Repeating the call skips what has already been restored. It adds the classes that the
+// archives use. RestoreSettings completes the recovery.
 //
 // Errors: ErrNotFound (there is no archive), or the kind of the first failure.
 func (s *Store) RestoreAll(ctx context.Context, cell *client.Cell, pattern string, o RestoreOptions, report func(Result, error)) error {
@@ -60,7 +60,7 @@ func scopeFor(cell *client.Cell, pattern string) string {
 	return pattern
 }
 
-// recovery is a call of RestoreAll.
+// recovery is the state of one call of RestoreAll.
 type recovery struct {
 	store  *Store
 	cell   *client.Cell
@@ -115,7 +115,8 @@ func (r *recovery) finish(result Result, err error) {
 	r.report(result, err)
 }
 
-// restore restores one archive of a holding. head, unless it is zero, is an existing volume that should have its content.
+// restore restores one archive of a holding. If head is not zero, it is an existing volume that should have
+// the archive's content.
 func (r *recovery) restore(ctx context.Context, a Info, h *holding, head client.VolumeInfo, warning string) error {
 	to, v := h.name, a.version
 	to.Snapshot = v.Name
@@ -167,7 +168,7 @@ func (r *recovery) checkHead(ctx context.Context, head client.VolumeInfo, name s
 		WithHint("to replace that: strake snapshot rollback %s", name)
 }
 
-// skip reports archives that must not be restored before one that has failed.
+// skip reports archives as skipped, because they must not be restored before the archive that has failed.
 func (r *recovery) skip(list []Info, failed Info) {
 	for _, a := range list {
 		r.finish(Result{Info: a}, errs.New(errs.Conflict, "restore "+a.Name, "skipped, because %s must come first", failed.Name))
@@ -207,7 +208,8 @@ func (r *recovery) restoreVolume(ctx context.Context, h *holding) (rest []Info) 
 			return rest
 		}
 	}
-	// No archive of the volume could be restored, and the tag of an earlier volume must not give the name its content.
+	// No archive of the volume could be restored, so do not let a tag of an earlier volume with this name
+	// become the volume's content.
 	return slices.DeleteFunc(rest, func(a Info) bool { return a.superseded })
 }
 
@@ -241,7 +243,8 @@ func (r *recovery) restoreRest(ctx context.Context, h *holding, list []Info, isD
 			later = append(later, a)
 			continue
 		}
-		// A checkpoint starts over, so the others would only download their data to meet the same failure.
+		// A checkpoint's restore cannot be resumed. After a failure, the other checkpoints would only
+		// download their data and then fail the same way.
 		err := r.restore(ctx, a, h, client.VolumeInfo{}, "")
 		if err != nil && a.Kind == format.KindCheckpoint && !errors.Is(err, errs.Corrupt) && !errors.Is(err, errs.AlreadyExists) {
 			r.skip(append(later, list[i+1:]...), a)

@@ -21,7 +21,7 @@ import (
 type RestoredSettings struct {
 	Tenants  []string `json:"tenants,omitempty"`
 	Policies []string `json:"policies,omitempty"`
-	Warnings []string `json:"warnings,omitempty"` // name what was not restored
+	Warnings []string `json:"warnings,omitempty"` // these name what was not restored
 	// FailedPolicies are the volumes and patterns that had a policy and have none now.
 	FailedPolicies []string `json:"failed_policies,omitempty"`
 	// RemovedVolumes are the names whose volume had been removed, whether or not they were restored.
@@ -29,10 +29,11 @@ type RestoredSettings struct {
 }
 
 // RestoreSettings restores the tenants and policies that the newest archives record, unless the cell has settings
-// for them. Call it after RestoreAll, which quotas could stop. pattern is as for List. The policies archive to
-// the URL policiesTo, or to this store if it is empty. A policy for any other store is left out, because
-// whoever can write to this one could have chosen it. With policiesTo, one that has made these archives counts
-// as this store's, which is then a replica.
+// for them. Call it after RestoreAll, because quotas could make RestoreAll fail. pattern is as for List.
+// The policies archive to the URL policiesTo, or to this store if it is empty. A policy for any other store
+// is left out, because anyone who can write to this store could have chosen that store's URL. If policiesTo
+// is set, the policy that made these archives is restored even if it names another store, of which this
+// store is then taken to be a replica.
 func (s *Store) RestoreSettings(ctx context.Context, cell *client.Cell, pattern, policiesTo string) (r RestoredSettings, _ error) {
 	to, err := s3.ParseURL(cmp.Or(policiesTo, s.URL()))
 	if err != nil {
@@ -42,7 +43,7 @@ func (s *Store) RestoreSettings(ctx context.Context, cell *client.Cell, pattern,
 	var newest []recorded
 	for _, h := range holdings {
 		for _, f := range h.faults {
-			if !repo.ConcernsOne(f.err) && !errors.Is(f.err, errs.NotFound) { // RestoreAll has reported those that last
+			if !repo.ConcernsOne(f.err) && !errors.Is(f.err, errs.NotFound) { // RestoreAll has reported the permanent faults
 				err = cmp.Or(err, errs.Wrap(f.err, "restore the settings of %s", f.Name))
 			}
 		}
@@ -79,7 +80,8 @@ func (s *Store) RestoreSettings(ctx context.Context, cell *client.Cell, pattern,
 	return r, err
 }
 
-// mostSpecificFirst orders policies so that none covers a volume in the moment before that gets the policy it had.
+// mostSpecificFirst orders policies so that a broader pattern never briefly covers a volume before the
+// volume's own policy is restored.
 func mostSpecificFirst(a, b string) int {
 	p, _ := layout.ParsePattern(a)
 	q, _ := layout.ParsePattern(b)
@@ -92,7 +94,7 @@ func mostSpecificFirst(a, b string) int {
 	return 1
 }
 
-// describeNames adds what has become of the volumes that have had a name.
+// describeNames reports which of a holding's volumes were renamed, removed or superseded.
 func (r *RestoredSettings) describeNames(h *holding) {
 	for _, a := range slices.Backward(h.archives) {
 		var warning string
@@ -117,12 +119,12 @@ type recorded struct {
 	archived bool          // that policy has made archives in this store
 }
 
-// recordsOf returns the last archive of the volume, and that of the run, that have a name.
+// recordsOf returns the last archive of the holding's volume, and the last archive of its run.
 func recordsOf(h *holding) (list []recorded) {
 	checkpoints := slices.DeleteFunc(slices.Clone(h.archives), func(a Info) bool { return a.Kind != format.KindCheckpoint })
 	for _, archives := range [][]Info{h.ofVolume(), checkpoints} {
 		var last recorded
-		var stores []string // of the policies that have made these archives
+		var stores []string // the URLs of the policies that made these archives
 		slices.SortStableFunc(archives, func(a, b Info) int { return a.CreatedAt.Compare(b.CreatedAt) })
 		for _, a := range archives {
 			was := settings.Decode([]byte(a.settings))
@@ -164,7 +166,7 @@ func restoreTenant(ctx context.Context, cell *client.Cell, name string, t *setti
 	return err == nil, err
 }
 
-// restorePolicy sets a recorded policy with a URL. moves says that the caller has named that URL.
+// restorePolicy sets a recorded policy with a URL. moves is set if the caller chose that URL explicitly.
 func (s *Store) restorePolicy(ctx context.Context, cell *client.Cell, from recorded, url string, moves bool) (done bool, _ error) {
 	p := from.policy
 	unrecorded := p.Every == 0 && p.URL == ""

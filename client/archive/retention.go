@@ -29,7 +29,8 @@ func ruleOf(p client.Policy) retention.Rule {
 		Calendar: retention.Calendar{p.KeepHourly, p.KeepDaily, p.KeepWeekly, p.KeepMonthly, p.KeepYearly}}
 }
 
-// keptUpTo returns the newest snapshot that a policy must leave, with all older ones and their archives.
+// keptUpTo returns the ID of the newest snapshot that a policy must spare. It must also spare all older
+// snapshots, and their archives.
 func keptUpTo(p client.Policy) uint64 {
 	if p.History == nil {
 		return 0
@@ -70,7 +71,8 @@ func isRestored(s client.SnapshotInfo, volume client.VolumeInfo, every time.Dura
 	return s.VolumeID != volume.ID && name <= layout.ScheduledSnapshot(s.CreatedAt.Add(-every))
 }
 
-// expiredSnapshots returns those of a policy's snapshots that it does not keep once it has taken so many more.
+// expiredSnapshots returns the snapshots that a policy will no longer keep after it has taken the given
+// number of additional ones.
 func expiredSnapshots(p client.Policy, snapshots []client.SnapshotInfo, more int) []client.SnapshotInfo {
 	counted := slices.DeleteFunc(slices.Clone(snapshots), func(s client.SnapshotInfo) bool { return s.ID <= keptUpTo(p) })
 	return counted[:min(max(len(counted)+more-p.Keep, 0), len(counted))]
@@ -112,7 +114,8 @@ func archivesOf(list []Info, cell string, volume client.VolumeInfo) (own []Info)
 	return own
 }
 
-// expiredArchives is expiredOf without the archives of snapshots that are kept, which would be made again.
+// expiredArchives is like expiredOf, but omits the archives of snapshots that are kept, because those would
+// be archived again.
 func expiredArchives(p client.Policy, list []Info, kept []client.SnapshotInfo) []Info {
 	return slices.DeleteFunc(expiredOf(list, p), func(a Info) bool { return hasSnapshot(kept, a.origin.Snapshot) })
 }
@@ -157,7 +160,7 @@ func (s *Store) removeExpired(ctx context.Context, cell *client.Cell, list []Inf
 			return err
 		}
 		switch _, failure := s.remove(ctx, old.stored, InCell(cell), func() error { return reportRemoval(ctx, cell, old.Name, reason) }); {
-		case repo.IsUnreadable(failure) || errors.Is(failure, crypt.ErrNoKey): // another archive blocks the sweep, and may be the next to go
+		case repo.IsUnreadable(failure) || errors.Is(failure, crypt.ErrNoKey): // another archive blocks the sweep, and may be removed next
 			err = failure
 		case failure == nil:
 			err = nil

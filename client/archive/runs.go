@@ -15,7 +15,8 @@ import (
 	"strake/internal/layout"
 )
 
-// archiveCheckpoints applies a policy to the runs that it matches. It returns when the newest archived checkpoint was saved.
+// archiveCheckpoints applies a policy to the runs that it matches. It returns the time at which the newest
+// archived checkpoint was saved.
 func (s *Store) archiveCheckpoints(ctx context.Context, cell *client.Cell, p client.Policy) (archived time.Time, _ error) {
 	pattern, err := layout.ParsePattern(p.Volume)
 	if err != nil {
@@ -67,8 +68,8 @@ func isOutranked(p client.Policy, others []client.Policy, run string) bool {
 	})
 }
 
-// archiveRun starts with the newest checkpoint, because a job may save faster than the store takes them. A policy that
-// is outranked archives none, and only applies its retention to those that it archived before.
+// archiveRun starts with the newest checkpoint, because a job may save faster than they can be archived. A
+// policy that is outranked archives none, and only applies its retention to those that it archived before.
 func (s *Store) archiveRun(ctx context.Context, cell *client.Cell, p client.Policy, n layout.VolumeName, saves []checkpoint.Info, outranked bool) (archived time.Time, _ error) {
 	stored, err := s.listVolume(ctx, n)
 	if err != nil {
@@ -94,12 +95,14 @@ func (s *Store) archiveRun(ctx context.Context, cell *client.Cell, p client.Poli
 	return archived, errors.Join(append(failures, err)...)
 }
 
-// expiredCheckpoints is expiredOf without the checkpoints that the cell still has, which would be archived again.
+// expiredCheckpoints is like expiredOf, but omits the checkpoints that the cell still has, because those
+// would be archived again.
 func expiredCheckpoints(p client.Policy, list []Info, saves []checkpoint.Info) []Info {
 	return slices.DeleteFunc(expiredOf(list, p), func(a Info) bool { return slices.ContainsFunc(saves, a.isOf) })
 }
 
-// isOf reports whether an archive is of a checkpoint. If that has no readable manifest, any archive of its step may be.
+// isOf reports whether an archive was made from a checkpoint. If the checkpoint has no readable manifest,
+// any archive of its step matches.
 func (a Info) isOf(c checkpoint.Info) bool {
 	return a.Name == c.Run+"@"+format.StepName(c.Step) && (c.CreatedAt.IsZero() || a.TakenAt.Equal(c.CreatedAt))
 }
@@ -137,7 +140,7 @@ func (s *Store) archiveSave(ctx context.Context, cell *client.Cell, p client.Pol
 		return false, err
 	}
 	err = removeReplaced(ctx, s.repo(src.name), record)
-	if err == nil && !slices.ContainsFunc(stored, func(a Info) bool { return a.isOf(info) }) { // a repair loses nothing
+	if err == nil && !slices.ContainsFunc(stored, func(a Info) bool { return a.isOf(info) }) { // a repair of the same save is not a removal
 		err = reportRemoval(ctx, cell, src.name.String(), "the archive of a later save of that step has replaced it")
 	}
 	return true, err
@@ -149,7 +152,7 @@ func policyCheckpoints(list []Info, cell *client.Cell) []Info {
 }
 
 // ownCheckpoints returns the archives of checkpoints that a policy's retention counts. Those are the ones that it has
-// made itself, so neither adding nor removing another policy for the run costs any.
+// made itself, so adding or removing another policy for the run never deletes any of them.
 func ownCheckpoints(p client.Policy, list []Info, cell *client.Cell) []Info {
 	return slices.DeleteFunc(policyCheckpoints(list, cell), func(a Info) bool {
 		maker := a.policy

@@ -12,7 +12,7 @@ import (
 	"strake/internal/layout"
 )
 
-// salvagedSuffix keeps a copy with gaps from being taken for the original.
+// salvagedSuffix keeps a copy with gaps from being mistaken for the original.
 const salvagedSuffix = ".salvaged"
 
 // Salvaged is the result of Salvage.
@@ -20,7 +20,7 @@ type Salvaged struct {
 	Result
 	// Unreadable lists the ranges that were replaced by zeros, in ascending order.
 	Unreadable []client.Span `json:"unreadable,omitempty"`
-	// LostFiles lists the paths that a file system is restored without.
+	// LostFiles lists the paths that were left out of a restored file system.
 	LostFiles []string `json:"lost_files,omitempty"`
 }
 

@@ -122,6 +122,6 @@ func (s *Store) stage(ctx context.Context, cell *client.Cell, name string, progr
 	if err := job.run(ctx); err != nil {
 		return err
 	}
-	_ = s.root().RecordTags(ctx, cell, n, 0) // The keys may be read-only, and the volume's next archive records it too.
+	_ = s.root().RecordTags(ctx, cell, n, 0) // S3 access may be read-only, and the volume's next archive records it too.
 	return nil
 }

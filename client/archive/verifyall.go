@@ -22,15 +22,17 @@ import (
 // VerifyOptions configure VerifyAll. The zero value reads everything.
 type VerifyOptions struct {
 	// Percent is the share of the data objects that are read, chosen at random; 0 is 100. At least one
-	// is read of each archive that has any of its own, and all are checked for their presence and size.
+	// object is read from each archive that has objects of its own. All objects are checked for presence
+	// and size.
 	Percent  float64
 	Progress Progress
 }
 
 // VerifyAll checks the archives that a pattern of List names, and calls report for each. It downloads an
 // object once, however many archives share it, and compares every block with its SHA-256. It records
-// damage as Verify does, and continues after a failure. It also fails for all that RestoreAll would miss,
-// such as a lost newest manifest, or an unfinished archive that is not a policy's next one.
+// damage as Verify does, and continues after a failure. It also fails for anything that RestoreAll could
+// not restore, such as a lost newest manifest, or an unfinished archive other than the one that a policy is
+// creating.
 //
 // Errors: ErrNotFound (there is no archive), the kind of the first failure, and those of package s3.
 func (s *Store) VerifyAll(ctx context.Context, pattern string, o VerifyOptions, report func(Result, error)) error {
@@ -77,7 +79,7 @@ func (s *Store) VerifyPolicy(ctx context.Context, p client.Policy) error {
 	return v.run(ctx, volumes)
 }
 
-// verification is a call of VerifyAll.
+// verification is the state of one call of VerifyAll.
 type verification struct {
 	store   *Store
 	percent float64
@@ -85,7 +87,7 @@ type verification struct {
 	report  func(Result, error)
 
 	total, failed int
-	first         error // of the failures
+	first         error // the first failure
 
 	// The remaining fields are for the current volume.
 	repo    repo.Repo
@@ -148,7 +150,7 @@ func (v *verification) checkVolume(ctx context.Context, list []Info) (err error)
 			}
 		} else if a.Damaged {
 			a.Damaged, a.Problem = false, ""
-			_ = v.repo.ClearDamage(ctx, record.Manifest) // the keys may be read-only
+			_ = v.repo.ClearDamage(ctx, record.Manifest) // the S3 credentials may be read-only
 		}
 		v.finish(Result{Info: a, Transferred: v.meter.done - before, Warning: v.store.plaintextWarning(a)}, err)
 	}

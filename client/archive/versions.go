@@ -21,7 +21,7 @@ import (
 // This file records a cell's versions in a store. Package versions interprets the records.
 
 // createVersion archives a snapshot or a tag so that its name resolves to it. If an archive of another version has that name, the new
-// one is stored as NAME.ID. Only a policy may do that with other data.
+// one is stored as NAME.ID. If the existing archive has different data, only a policy may do that.
 func (s *Store) createVersion(ctx context.Context, src *source, o CreateOptions) (repo.Record, Result, error) {
 	d, err := s.readDirectory(ctx, src.name)
 	if err != nil {
@@ -48,7 +48,7 @@ func (s *Store) createVersion(ctx context.Context, src *source, o CreateOptions)
 	switch {
 	case !taken[name]:
 		return createAs(name, nil)
-	case current.Kind != "" && current.Source != name: // The name is only the one that another version has got in the store.
+	case current.Kind != "" && current.Source != name: // The name is taken only as another version's stored name.
 		return createAs(suffixed, nil)
 	case src.policy != nil && (current.Kind == "" || current.Kind == format.KindSnapshot && current.Origin.Cell == origin.Cell):
 		return createAs(suffixed, nil)
@@ -64,8 +64,10 @@ func (s *Store) createVersion(ctx context.Context, src *source, o CreateOptions)
 	return record, result, err
 }
 
-// needsOwnManifest reports whether an archive with a tag's name and data cannot stand for it. That of another volume shares that
-// volume's fate, and that of a snapshot is left out where all tags are copied.
+// needsOwnManifest reports whether a tag needs its own manifest although an existing archive has the same
+// name and data. An archive of another volume cannot represent the tag, because it follows that volume's
+// renames and removal. Nor can an archive of a snapshot, because operations that copy all tags would skip
+// it.
 func (s *Store) needsOwnManifest(ctx context.Context, src *source, m *format.Manifest) bool {
 	own, other := src.manifest.Origin, m.Origin
 	switch {
@@ -77,8 +79,9 @@ func (s *Store) needsOwnManifest(ctx context.Context, src *source, m *format.Man
 	return m.Kind != format.KindTag || own.Volume != other.Volume && own.Family != cmp.Or(other.Family, other.Oldest, other.Volume)
 }
 
-// tagSetback places a tag before the snapshot from which its volume's content descends, if it has arrived later and on another
-// branch. Staging also moves a tag to a branch, so that says nothing about one that may have been evicted.
+// tagSetback returns the setback that orders a tag before the snapshot from which its volume's content
+// descends. It applies if the tag arrived later than that snapshot, and on another branch. Staging also
+// moves a tag to another branch, so a tag that may have been evicted gets no setback.
 func tagSetback(ctx context.Context, cell *client.Cell, v client.VolumeInfo, tag client.SnapshotInfo) uint64 {
 	isAncestor := func(s client.SnapshotInfo) bool { return s.VolumeID == v.ID || s.Name == v.Origin }
 	if tag.Kind != format.KindTag || tag.EvictionEpoch > 0 || isAncestor(tag) {
@@ -93,7 +96,8 @@ func tagSetback(ctx context.Context, cell *client.Cell, v client.VolumeInfo, tag
 	return 0
 }
 
-// checkpointSetback places a checkpoint before the more recent ones of its run. id is that of the snapshot with its metadata.
+// checkpointSetback places a checkpoint before the more recent ones of its run. id is the ID of the
+// snapshot that holds its metadata.
 func checkpointSetback(ctx context.Context, cell *client.Cell, c *checkpoint.Checkpoint, id uint64) (setback uint64) {
 	saves, _ := checkpoint.List(ctx, cell, c.Run) // The data matters more than its order.
 	own := slices.IndexFunc(saves, func(s checkpoint.Info) bool { return s.ID == c.ID })
@@ -129,7 +133,7 @@ func (s *Store) recordVersions(ctx context.Context, src *source, made repo.Recor
 	}
 }
 
-// highestID returns that of the newest of a cell's versions among some archives.
+// highestID returns the ID of the cell's newest version among the given archives.
 func highestID(list []Info, cell *client.Cell) (id uint64) {
 	for _, a := range list {
 		if a.Cell == cell.ID() {
@@ -139,8 +143,8 @@ func highestID(list []Info, cell *client.Cell) (id uint64) {
 	return id
 }
 
-// watchLast runs a policy's work on a directory. If the store had lost the last manifest, the cell gets an event once that work has
-// written another. Until then, the loss is an error.
+// watchLast runs a policy's work on a directory. If the store had lost the last manifest, the cell gets an
+// event once that work has written a new manifest. Until then, the loss is an error.
 func (s *Store) watchLast(ctx context.Context, cell *client.Cell, n layout.VolumeName, work func() error) error {
 	missing, err := s.root().Lost(ctx, n, true)
 	if err != nil {

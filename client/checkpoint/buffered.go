@@ -23,7 +23,7 @@ const (
 )
 
 // CommitBuffered commits a save whose ranks may not have written their volumes yet. Each
-// rank that has data calls FinishRank once it has, and the last of them publishes the save
+// rank that has data calls FinishRank after writing its volume, and the last of them publishes the save
 // and prunes the run to keep checkpoints. Errors: those of Commit.
 func (s *Save) CommitBuffered(ctx context.Context, rankBytes []int64, metadata []byte, keep int) (State, error) {
 	m, op, err := s.newManifest(rankBytes, metadata)
@@ -68,7 +68,8 @@ func StateOf(ctx context.Context, cell *client.Cell, id string) (State, error) {
 	if err := checkID("look up a checkpoint", id); err != nil {
 		return "", err
 	}
-	// A save passes through its states in this order, so it cannot slip between two looks.
+	// A save passes through its states in this order, so a concurrent transition cannot be missed between
+	// two checks.
 	v, err := cell.Volume(ctx, id)
 	if err != nil {
 		return Gone, ignoreNotFound(err)
@@ -144,12 +145,12 @@ func (m *Manifest) checkRanks(ctx context.Context, cell *client.Cell) error {
 	return nil
 }
 
-// Abandon gives up a buffered save, unless it is already published. The next Prune frees it.
+// Abandon aborts a buffered save, unless it is already published. The next Prune frees it.
 func Abandon(ctx context.Context, cell *client.Cell, id string) error {
 	return ignoreNotFound(cell.RemoveSnapshot(ctx, id+bufferedSuffix))
 }
 
-// abandonIfOld gives up a save that has been buffered for longer than MaxBuffered.
+// abandonIfOld aborts a save that has been buffered for longer than MaxBuffered.
 func abandonIfOld(ctx context.Context, cell *client.Cell, id string) error {
 	info, err := cell.Snapshot(ctx, id+bufferedSuffix)
 	if err != nil || time.Since(info.CreatedAt) < MaxBuffered {

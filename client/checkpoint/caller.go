@@ -19,8 +19,8 @@ type Caller struct {
 	Job string `json:"job"`
 	// Process is a string that no other process uses.
 	Process string `json:"process"`
-	// Call orders the saves of the process, which may begin in another order than they were
-	// called in. If it is 0, the save was called when it began.
+	// Call orders the saves of the process, which may begin in a different order from that of their calls.
+	// If it is 0, the save was called when it began.
 	Call uint64 `json:"call"`
 }
 
@@ -28,7 +28,7 @@ type Caller struct {
 var thisProcess = sync.OnceValue(rand.Text)
 
 // origin is a Caller as a save records it, in the name of a snapshot. It is zero for a save
-// that is not committed, or that a release without it has made.
+// that is not committed, or that was made by a release that did not record origins.
 type origin struct {
 	job, process string // hashes
 	call         uint64

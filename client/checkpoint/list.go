@@ -56,7 +56,7 @@ func List(ctx context.Context, cell *client.Cell, name string) ([]Info, error) {
 	return list, nil
 }
 
-// describe reads a save's manifest. It fails only for reasons that would concern the other saves too.
+// describe reads a save's manifest. It fails only for reasons that would affect the other saves too.
 func (s *storedSave) describe(ctx context.Context, cell *client.Cell) (Info, error) {
 	info := Info{Step: s.step, ID: s.id, Held: s.held(), Problem: missingShards}
 	if s.manifestUnreadable {
@@ -79,7 +79,8 @@ func (s *storedSave) describe(ctx context.Context, cell *client.Cell) (Info, err
 	return info, c.Close()
 }
 
-// concernsOneSave reports whether an error of a read is about that data, and not about the cell or the caller.
+// concernsOneSave reports whether a read error is specific to the data that was read, rather than caused by
+// the cell or the caller.
 func concernsOneSave(err error) bool {
 	switch errs.KindOf(err) {
 	case errs.Corrupt, errs.NotHere, errs.StaleGeneration, errs.Undecided, errs.Version:

@@ -13,7 +13,7 @@ import (
 // highest step.
 const Latest = -1
 
-// openAttempts bounds how often Open looks again because newer saves replaced its choice.
+// openAttempts bounds how often Open retries because newer saves replaced its choice.
 const openAttempts = 3
 
 // Checkpoint is an open checkpoint. Until Close, neither Prune nor Remove frees it, so

@@ -11,7 +11,7 @@ import (
 
 // PruneOptions say what PruneWith frees.
 type PruneOptions struct {
-	// Keep is how many checkpoints remain of those that count; 0 keeps all.
+	// Keep is how many checkpoints remain, not counting those that PruneWith exempts; 0 keeps all.
 	Keep int
 	// After is the ID of the save that has just been published. The default is the most recent
 	// checkpoint of By's job, or else of the run.
@@ -30,11 +30,11 @@ func Prune(ctx context.Context, cell *client.Cell, name string, keep int) (steps
 	return removal.Steps, err
 }
 
-// PruneWith frees a run's dead and replaced saves, and all but the most recent checkpoints
-// that count. These do not count, and stay: held checkpoints, steps higher than the one just
-// saved, and saves that were called after it. Saves in progress and checkpoints that are being
-// loaded stay for a later call. What the caller's job saved is freed at once; Undelete can
-// restore the rest until they are purged (client.CellSettings).
+// PruneWith frees a run's dead and replaced saves, and all but the o.Keep most recent checkpoints. The
+// following are exempt, so they stay and do not count towards o.Keep: held checkpoints, steps higher than
+// the one just saved, and saves that were called after it. Saves in progress and checkpoints that are being
+// loaded stay for a later call. What the caller's job saved is freed at once; Undelete can restore the rest
+// until they are purged (client.CellSettings).
 func PruneWith(ctx context.Context, cell *client.Cell, name string, o PruneOptions) (Removal, error) {
 	op := "prune checkpoints of " + name
 	if o.Keep < 0 {
@@ -83,7 +83,7 @@ func (r *remover) prune(ctx context.Context, saves []*storedSave, saved *storedS
 	return removal, errors.Join(slices.DeleteFunc(failures, func(err error) bool { return errors.Is(err, errInUse) || errors.Is(err, errHeld) })...)
 }
 
-// surplus returns the saves that may go now that saved is published. Without saved, every
+// surplus returns the saves that may be removed now that saved is published. Without saved, every
 // checkpoint stays. Unpublished saves are among the result, and may still be in progress.
 func surplus(saves []*storedSave, saved *storedSave, keep int) (list []*storedSave) {
 	counting, counted := false, 0

@@ -68,7 +68,7 @@ type remover struct {
 	run     string
 	by      origin
 	now     bool // nothing is kept for Undelete
-	abandon bool // buffered saves are given up, however young they are
+	abandon bool // buffered saves are aborted, regardless of their age
 	dryRun  bool
 }
 
@@ -81,7 +81,7 @@ func (r *remover) mayFree(s *storedSave) bool {
 // removeAll removes saves, oldest first, and goes on after a failure.
 func (r *remover) removeAll(ctx context.Context, saves []*storedSave) (removal Removal, failures []error) {
 	removal.Steps = []int64{}
-	blocked := map[int64]bool{} // steps whose replaced save would be listed again if the newer one went
+	blocked := map[int64]bool{} // steps whose replaced save would be listed again if the newer one were removed
 	for _, s := range slices.Backward(saves) {
 		if blocked[s.step] && s.published {
 			continue

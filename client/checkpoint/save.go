@@ -97,7 +97,7 @@ func CreateRankVolume(ctx context.Context, cell *client.Cell, id string, rank in
 // volume without an error. rankBytes holds the number of bytes that each rank wrote.
 // metadata is stored for the application, typically to say what is where.
 // Errors: ErrInvalidArgument, ErrTooLarge, ErrNotFound (a rank has no volume),
-// ErrLeaseLost (the save was given up for dead), ErrBusy (the step is held).
+// ErrLeaseLost (the save was presumed dead), ErrBusy (the step is held).
 func (s *Save) Commit(ctx context.Context, rankBytes []int64, metadata []byte) (Info, error) {
 	m, op, err := s.newManifest(rankBytes, metadata)
 	if err != nil {
@@ -157,7 +157,7 @@ func checkSize(snapshot client.SnapshotInfo, want int64) error {
 	return nil
 }
 
-// checkCommit refuses to commit over a held step, or without a rank that has a volume.
+// checkCommit refuses a commit that would replace a held step, or that leaves out a rank which has a volume.
 func (s *Save) checkCommit(ctx context.Context, ranks int) error {
 	saves, err := scanRun(ctx, s.cell, "list the run's saves", s.name)
 	if err != nil {
@@ -213,7 +213,7 @@ func (s *Save) store(ctx context.Context, m *Manifest, metadata []byte, buffered
 	return err
 }
 
-// grow makes the manifest volume hold so many bytes.
+// grow makes the manifest volume large enough for the given bytes.
 func (s *Save) grow(ctx context.Context, bytes int64) error {
 	if bytes <= s.volume.Size() {
 		return nil
@@ -225,8 +225,8 @@ func (s *Save) grow(ctx context.Context, bytes int64) error {
 	return s.volume.Refresh(ctx)
 }
 
-// publish lists a save whose other snapshots exist. If its step turns out to be held, it gives
-// the save up and returns errHeld.
+// publish lists a save whose other snapshots exist. If its step turns out to be held, it aborts the save
+// and returns errHeld.
 func publish(ctx context.Context, cell *client.Cell, m *Manifest) error {
 	if _, err := cell.CreateTags(ctx, m.ID+publishedSuffix); err != nil {
 		return err

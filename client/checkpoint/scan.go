@@ -91,8 +91,8 @@ func (s *storedSave) readSnapshots(ctx context.Context, cell *client.Cell) error
 
 // arrange sorts saves, most recent first, and chooses the checkpoint of each step.
 //
-// The cell orders saves by when they began. The saves of one process then exchange places so
-// that they stand in the order of their calls. No clock takes part, since nodes' clocks differ.
+// The cell orders saves by when they began. The saves of each process are then reordered among themselves,
+// into the order of their calls. No clock is used, since nodes' clocks differ.
 func arrange(saves []*storedSave) {
 	slices.SortFunc(saves, func(a, b *storedSave) int { return cmp.Compare(b.began, a.began) })
 	called := map[string][]*storedSave{}

@@ -46,8 +46,7 @@ func (b *base) close(ctx context.Context) {
 	}
 }
 
-// compare finds what the volume still shares with the base. That takes their extent maps, and
-// little data.
+// compare finds what the volume still shares with the base. It reads their extent maps, and only a little data.
 func (b *base) compare(ctx context.Context, t *target) error {
 	volume, _, _ := strings.Cut(b.tag.Name(), "@")
 	b.inVolume, b.changed = volume == t.vol.Name(), nil

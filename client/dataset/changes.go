@@ -47,8 +47,8 @@ func (t *target) tags(ctx context.Context) (all []client.SnapshotInfo) {
 	}
 }
 
-// add counts a file that is stored at offset. If only its bytes can tell whether it has changed,
-// add returns the comparer for them.
+// add counts a file that is stored at offset. If deciding whether the file has changed requires comparing
+// its bytes, add returns a comparer.
 func (c *changes) add(ctx context.Context, it item, offset int64) comparer {
 	if c.earlier == nil {
 		c.added++

@@ -19,7 +19,7 @@ const (
 	spoolBytes = 512 << 20
 )
 
-// unpacking is a compressed file that waits for its turn to be stored.
+// unpacking is a compressed file that is queued to be stored.
 type unpacking struct {
 	item
 	content *unpack.File

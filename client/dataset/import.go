@@ -39,10 +39,11 @@ type ImportOptions struct {
 	Force      bool   // take the volume's lease from another writer
 	// Dereference imports what the symbolic links in a directory point to, instead of the links.
 	Dereference bool
-	// Base is a version, volume@tag, whose entries the new one has too, unless an input has a file
-	// or link of the same name. There may then be no inputs. The files of a version in the same
-	// volume are neither read nor written. If later imports have changed them, the volume is first
-	// rolled back to Base, which gives it a new ID. A cell that is not finalized stores them again.
+	// Base is a version, volume@tag, whose entries the new version inherits, unless an input has a file or
+	// link of the same name. With a Base, the inputs may be empty. The files of a version in the same
+	// volume are neither read nor written. If later imports have changed them, the volume is first rolled
+	// back to Base, which gives it a new ID. A cell that is not finalized cannot do that, so the import
+	// stores those files again.
 	Base string
 	// Exclude leaves out the entries of the inputs and of Base whose paths in the dataset match a
 	// pattern, and all below them. Patterns are those of path.Match, with ** for any number of
@@ -52,7 +53,7 @@ type ImportOptions struct {
 	// Unmatched, if not nil, is called at the end of a successful import for each pattern of Exclude
 	// that matched nothing. Patterns are not tried below a local directory that was left out.
 	Unmatched func(pattern string)
-	// Prefix is the directory of the dataset that the inputs go into. It does not move those of Base.
+	// Prefix is the directory of the dataset that the inputs go into. It does not apply to the entries of Base.
 	Prefix string
 	// Index adds an index of the samples in the files, for [Dataset.Samples]: the WebDataset samples
 	// in *.tar, and the lines that are not blank in *.jsonl, *.ndjson, *.txt, and in *.json if each
@@ -177,7 +178,7 @@ func importDataset(ctx context.Context, cell *client.Cell, name string, o *Impor
 		return ImportResult{}, err
 	}
 	if err := cell.CheckImport(ctx, layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}.In(cell.Tenant())); errs.KindOf(err) == errs.NoSpace {
-		return ImportResult{}, err // or else its tag would be refused, after all the work
+		return ImportResult{}, err // fail now, rather than have the tag refused after all the work
 	}
 	patterns, err := exclude.Parse(o.Exclude)
 	if err != nil {
@@ -236,7 +237,7 @@ func (im *importer) close(ctx context.Context) {
 	im.entries.Close()
 }
 
-// checkImport refuses what it can before a volume is created.
+// checkImport does all the validation that is possible before a volume is created.
 func checkImport(ctx context.Context, cell *client.Cell, name string, o *ImportOptions, inputs []Input) (n layout.VolumeName, err error) {
 	if n, err = layout.ParseVolumeNameIn(cell.Tenant(), name); err != nil {
 		return n, errs.As(err, errs.InvalidArgument, "")

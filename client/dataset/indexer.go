@@ -14,7 +14,7 @@ import (
 	"strake/internal/errs"
 )
 
-// indexer finds the samples of an import's files. It scans the very bytes that the copier stores,
+// indexer finds the samples of an import's files. It scans exactly the bytes that the copier stores,
 // and takes a file's samples from the base only if the file itself comes from there.
 type indexer struct {
 	*samples.Writer
@@ -48,7 +48,7 @@ func (im *importer) newIndexer(ctx context.Context) (*indexer, error) {
 	return x, nil
 }
 
-// add records a regular file. If that takes a scan, it returns the observer for the file's data.
+// add records a regular file. If the file must be scanned, it returns the observer for the file's data.
 func (x *indexer) add(ctx context.Context, it item) (observer, error) {
 	old, err := x.inBase(ctx, it.name)
 	if err != nil {

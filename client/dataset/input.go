@@ -126,7 +126,8 @@ func (in Input) each(ctx context.Context, o *ImportOptions, skip func(name strin
 	return err
 }
 
-// storesWhole reports whether an input is a file for the index of samples, even if it is an archive.
+// storesWhole reports whether an input is stored as one file, for the index of samples, even if it is an
+// archive.
 func (o *ImportOptions) storesWhole(name string) bool {
 	return o.Index && scan.KindOf(name) != scan.None
 }

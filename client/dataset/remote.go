@@ -44,7 +44,7 @@ type RemoteFile struct {
 // Tree returns the input for a remote tree. The label names it in errors.
 func Tree(label string, r Remote) Input { return Input{label: label, remote: r} }
 
-// OpenTar is like Tar for a stream that is opened when its turn comes, and then closed.
+// OpenTar is like Tar for a stream that is opened when the import reaches it, and then closed.
 func OpenTar(label string, open func(context.Context) io.ReadCloser) Input {
 	return Input{label: label, open: open}
 }

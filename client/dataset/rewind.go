@@ -13,7 +13,7 @@ import (
 	"strake/proto/pb"
 )
 
-// rewindAttempts bounds how often a rewind is tried if a cleaning takes the volume in between.
+// rewindAttempts bounds how often a rewind is tried if garbage collection takes the volume's lease in between.
 const rewindAttempts = 3
 
 // alignWithBase gives the volume the content of the base, if later imports have overwritten or
@@ -55,7 +55,7 @@ func (b *base) needsRewind(ctx context.Context, t *target, tag string) bool {
 	return rewound.checkUnmodified(ctx) == nil
 }
 
-// rewind discards a volume's content for that of a snapshot, unless it has had a writer since epoch.
+// rewind replaces a volume's content with a snapshot's, unless the volume has had a writer since epoch.
 func rewind(ctx context.Context, cell *client.Cell, snapshot string, epoch uint64) error {
 	n, err := layout.ParseVolumeNameIn(cell.Tenant(), snapshot)
 	if err != nil {

@@ -25,7 +25,8 @@ type Samples struct {
 	tar     bool
 }
 
-// sampleSpan says that the selected samples from start on are those of the index from first on.
+// sampleSpan maps a range of selected samples, which begins at number start, to the samples of the index
+// that begin at number first.
 type sampleSpan struct{ start, first int64 }
 
 // Sample is a line of a text file, or the members of a tar file whose paths are equal up to the
@@ -38,7 +39,7 @@ type Sample struct {
 	Line []byte
 	// Key is the common part of the members' paths.
 	Key string
-	// Fields has the members' data, by what follows that dot, in lower case.
+	// Fields has the members' data, keyed by the lower-case part of each base name after its first dot.
 	Fields map[string][]byte
 }
 

@@ -27,7 +27,7 @@ const (
 // none. The dataset must have been imported with [ImportOptions.Index].
 //
 // A pattern is the path of a file or a directory, or has the wildcards of a shell: *, ?, [a-z], **,
-// {a,b} and {000..127}. Symbolic links are followed. Directories and wildcards pass over hidden
+// {a,b} and {000..127}. Symbolic links are followed. Directories and wildcards skip hidden
 // files and files without samples, and the rest must be of one kind, so that a README.txt does not
 // end up among JSON lines. The samples are in the order of the patterns, then of the files' names,
 // and then of their offsets.

@@ -11,7 +11,7 @@ struct strake_file {
 	char id[128]; /* identifies the content, which must be the same after a reopen */
 	uint64_t size, samples;
 	uint32_t handle;
-	uint64_t generation; /* of handle; 0 before the first open */
+	uint64_t generation; /* the connection generation of handle; 0 before the first open */
 };
 
 static int lost_writer(const strake_file *f, strake_error *error)

@@ -67,7 +67,7 @@ struct strake_buffer {
 	void *data;
 	size_t size;
 	uint32_t number;
-	uint64_t generation; /* of number */
+	uint64_t generation; /* the connection generation in which number is valid */
 };
 
 /* error.c. Each fills in *error, which may be NULL, and returns the kind. */
@@ -94,7 +94,7 @@ int64_t strake__now(void);
 uint32_t strake__remaining(const strake *s);
 /* Fails past the deadline, and prints a notice if one is due. A NULL reason stands for the agent. */
 int strake__tick(strake *s, const char *reason, int grace_ms, strake_error *error);
-/* Ticks until a descriptor is ready for a poll event. */
+/* Waits until a descriptor is ready for a poll event, and calls strake__tick meanwhile. */
 int strake__await(strake *s, int fd, short event, const char *reason, int grace_ms, strake_error *error);
 
 /* connection.c */

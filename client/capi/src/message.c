@@ -99,7 +99,7 @@ static int receive_reply(strake *s, strake_error *error)
 	return kind;
 }
 
-/* Waits for the reply to an abandoned request, and gives back what that request has obtained. */
+/* Waits for the reply to an abandoned request, and frees any handle or buffer that it obtained. */
 static int settle(strake *s, strake_error *error)
 {
 	enum abandoned was = s->abandoned;

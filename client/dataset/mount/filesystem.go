@@ -121,7 +121,7 @@ func (f *fileSystem) StatFs(_ <-chan struct{}, _ *fuse.InHeader, out *fuse.Statf
 	return fuse.OK
 }
 
-// Open is called once if the kernel can do without it, which saves two requests for each file.
+// Open is called only once if the kernel supports skipping opens, which saves two requests for each file.
 func (f *fileSystem) Open(_ <-chan struct{}, _ *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	if f.noOpen {
 		return fuse.ENOSYS

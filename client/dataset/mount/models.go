@@ -22,7 +22,7 @@ func (v view) mostlyModels(timeout time.Duration) bool {
 	}
 	ctx, cancel := fusemount.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	// These hold sizes by ID. In Hugging Face's cache, only the links to a file have its name.
+	// These hold sizes by ID. In Hugging Face's cache, a file's real name appears only on the links to it.
 	all, models := map[uint64]int64{}, map[uint64]int64{}
 	entries := 0
 	for pending := []dataset.Entry{v.top}; len(pending) > 0; pending = pending[1:] {

@@ -59,7 +59,7 @@ func (v view) show(ctx context.Context, e dataset.Entry) (dataset.Entry, error) 
 		return e, nil
 	case err != nil:
 		return e, err
-	case contains(target.Name, e.Name) || contains(target.Name, v.top.Name) && target.ID != v.top.ID: // the tree would have no end
+	case contains(target.Name, e.Name) || contains(target.Name, v.top.Name) && target.ID != v.top.ID: // the tree would be infinite
 		return e, nil
 	}
 	target.ID = e.ID

@@ -38,7 +38,7 @@ func New(ctx context.Context, bucket *s3.Bucket, key string) (dataset.Input, err
 }
 
 func isArchive(ctx context.Context, bucket *s3.Bucket, object s3.Object) (bool, error) {
-	if tarzip.Match(object.Key) { // one block decides, and a stream would read far ahead in each shard
+	if tarzip.Match(object.Key) { // one block is enough to decide; a stream would read far ahead in each shard
 		block := make([]byte, min(object.Size, tarfmt.Block))
 		if err := bucket.ReadAt(ctx, object, block, 0); err != nil {
 			return false, err

@@ -38,7 +38,8 @@ type target struct {
 	token uint64
 }
 
-// update gives the replica the content of an archive. Each of its blocks is that of one of the earlier archives, if any are given.
+// update gives the replica the content of an archive. If earlier archives are given, each block that the
+// replica now holds must match one of them.
 func (t target) update(ctx context.Context, a archived, earlier []archived) error {
 	if a.FileSystem != nil {
 		return t.updateFileSystem(ctx, a, earlier)
@@ -50,7 +51,7 @@ func (t target) updateVolume(ctx context.Context, a archived, earlier []archived
 	if err := transfer.Resize(ctx, t.cell, t.name.String(), a.Images[0].Size); err != nil {
 		return err
 	}
-	vol, err := t.cell.Open(ctx, t.name.String(), client.OpenOptions{Write: true, Force: true}) // That fences an earlier job.
+	vol, err := t.cell.Open(ctx, t.name.String(), client.OpenOptions{Write: true, Force: true}) // Force fences an earlier job.
 	if err != nil {
 		return err
 	}
@@ -101,7 +102,8 @@ func (t target) updateFileSystem(ctx context.Context, a archived, earlier []arch
 // isSameFileSystem reports whether two snapshots give the same meaning to inode numbers and addresses.
 func isSameFileSystem(a, b format.Origin) bool { return a.Cell == b.Cell && a.Volume == b.Volume }
 
-// jobCell gives the token to the calls with which a node finds its name server, so that a job without a valid one cannot.
+// jobCell adds the job's token to the calls with which a node finds its name server, so that these calls
+// fail for a job without a valid token.
 type jobCell struct {
 	files.Cell
 	token uint64

@@ -19,7 +19,7 @@ import (
 
 const (
 	dormantNote = "all its versions are evicted or removed in the source cell"
-	// rollbackKind is that of the snapshot in which a rollback saves a volume's content.
+	// rollbackKind is the kind of the snapshot in which a rollback saves a volume's content.
 	rollbackKind = "automatic"
 )
 
@@ -60,7 +60,7 @@ func replicaIn(name string, r *standbypb.Replica) follow.Replica {
 	return follow.Replica{Name: name, Exists: r != nil, Ended: r.GetGone() != "", Newest: stepIn(r.GetNewest())}
 }
 
-// replica returns the job's volume as it is now. It removes what a rewind has left.
+// replica returns the job's volume as it is now. It removes the snapshots that a rewind has left behind.
 func (j *job) replica(ctx context.Context) (follow.Replica, error) {
 	now, err := j.leader.GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: j.name.Tenant, Volume: j.name.Volume})
 	if errors.Is(err, errs.NotFound) {
@@ -85,7 +85,7 @@ func (j *job) replica(ctx context.Context) (follow.Replica, error) {
 	return r, err
 }
 
-// setNote records why no further steps are expected, or that they are.
+// setNote records why no further steps are expected. An empty note means that steps are expected.
 func (j *job) setNote(ctx context.Context, note string) error {
 	if j.order.Volume == nil || note == j.order.Volume.Gone {
 		return nil
@@ -102,7 +102,8 @@ func (j *job) refuse(ctx context.Context, newest versions.Version, owner string)
 	return errors.Join(refusal, j.setNote(ctx, note))
 }
 
-// rename follows the source to its new name. Evicted tags would prevent that, and have no data here, so it drops them.
+// rename follows the source to its new name. It drops evicted tags, which would block the rename and have
+// no data in this cell.
 func (j *job) rename(ctx context.Context, to layout.VolumeName) error {
 	if _, err := j.cell.RenameVolume(ctx, j.name.String(), to.String()); !errors.Is(err, errs.Busy) {
 		return err
@@ -117,7 +118,7 @@ func (j *job) rename(ctx context.Context, to layout.VolumeName) error {
 	return err
 }
 
-// awaitsRename reports whether the job for a former name is about to give its replica this one.
+// awaitsRename reports whether the job for a former name is about to rename its replica to this job's name.
 func (j *job) awaitsRename(ctx context.Context, store follow.Store) bool {
 	return slices.ContainsFunc(store.FormerNames(), func(former string) bool {
 		r, err := j.leader.GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: j.name.Tenant, Volume: former})

@@ -39,7 +39,7 @@ type place struct {
 
 func (p place) roundedTo(unit int64) place { return place{p.volume, p.offset - p.offset%unit} }
 
-// block returns the number of its block in its chunk.
+// block returns the index of the place's block within its chunk.
 func (p place) block() int { return int(p.offset % format.ChunkBytes / format.BlockBytes) }
 
 func (b *Blocks) overlay(ctx context.Context, at place) (*format.Overlay, error) {
@@ -58,7 +58,7 @@ func (b *Blocks) overlay(ctx context.Context, at place) (*format.Overlay, error)
 	})
 }
 
-// Matches reports whether a block is the one at an offset.
+// Matches reports whether block equals the archived block at an offset.
 func (b *Blocks) Matches(ctx context.Context, volume uint64, block []byte, off int64) (bool, error) {
 	at := place{volume, off}
 	overlay, err := b.overlay(ctx, at)
@@ -110,7 +110,8 @@ func (b *Blocks) download(ctx context.Context, at place, p []byte) error {
 	return b.Repo.ReadSome(ctx, overlay, withData, at.block(), p)
 }
 
-// cache loads each value once, and forgets the oldest. It keeps errors too, because the first one ends the transfer.
+// cache loads each value once, and evicts the oldest. It keeps errors too, because the first one ends the
+// transfer.
 type cache[V any] struct {
 	mu      sync.Mutex // guards the rest
 	entries map[place]*cached[V]

@@ -38,7 +38,7 @@ type Builder struct {
 // Extents yields the ranges that may have data, in order.
 type Extents = iter.Seq2[client.Extent, error]
 
-// Build reads the extents, and returns the image. A Builder builds only one.
+// Build reads the extents, and returns the image. A Builder can build only one image.
 func (b *Builder) Build(ctx context.Context, extents Extents) (format.Image, error) {
 	b.image.Size = b.Volume.Size()
 	window, release := copywindow.Reserve(Workers, 2*format.ChunkBytes) // A chunk may also be held in its encoded form.
@@ -64,8 +64,8 @@ func (b *Builder) Build(ctx context.Context, extents Extents) (format.Image, err
 	return b.image, err
 }
 
-// startLeaf adds a leaf to the group. It reads no chunk if the cell stores the leaf's blocks where
-// it stored the base's.
+// startLeaf adds a leaf to the group. It reads no chunk if the leaf's blocks are at the same locations in
+// the cell as the base's were.
 func (b *Builder) startLeaf(ctx context.Context, group *leafGroup, offset int64) error {
 	locations, err := b.Volume.Locate(ctx, offset, min(format.LeafBytes, b.image.Size-offset), nil)
 	if err != nil {
@@ -137,7 +137,7 @@ func (b *Builder) baseLeaf(ctx context.Context, offset int64) (_ format.Leaf, er
 	return leaf, nil
 }
 
-// hashLocations identifies the content of a leaf, because a cell never stores other data at a location.
+// hashLocations identifies the content of a leaf, because a cell never reuses a location for different data.
 func hashLocations(cell string, locations []client.Location) format.Hash {
 	p := []byte(cell)
 	for _, l := range locations {

@@ -9,7 +9,7 @@ import (
 	"strake/client/checkpoint"
 )
 
-// SaveCheckpoint replaces a checkpoint of the same step.
+// SaveCheckpoint saves an archived checkpoint into a cell. It replaces any checkpoint of the same step.
 func SaveCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, metadata []byte, cell *client.Cell,
 	run string, by checkpoint.Caller, class string, progress func(int64)) error {
 	about := m.Checkpoint

@@ -13,7 +13,8 @@ type chunkUpdate struct {
 	*Update
 	offset, size int64
 	layers       []format.Layer
-	// old are the layers of what the volume has, if isKnown. They are in the directory of the first image of Was.
+	// old holds the layers of the chunk's current content in the volume, if isKnown is set. They are in the
+	// directory of the first image of Was.
 	old     []format.Layer
 	isKnown bool
 }

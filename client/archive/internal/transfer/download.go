@@ -35,7 +35,7 @@ func resumeChunk(ctx context.Context, r repo.Repo, chunk format.Chunk, vol *clie
 		return false, err
 	}
 	overlay, err := r.Overlay(ctx, chunk.Layers)
-	if repo.IsUnreadable(err) { // a salvage continues
+	if repo.IsUnreadable(err) { // not an error, so that a salvage can continue
 		return false, vol.Discard(ctx, chunk.Offset, int64(len(data)))
 	} else if err == nil {
 		_, err = vol.ReadAtContext(ctx, data, chunk.Offset)

@@ -29,8 +29,8 @@ type chunkJob struct {
 	finish func(data []byte) error
 }
 
-// leafGroup hashes several leaves at once. A leaf is one SHA-256, so only one core can work on it, and
-// it is as large as a whole window. The group therefore starts the chunks of its leaves in turn.
+// leafGroup hashes several leaves at once. A leaf is one SHA-256, so only one core can work on it, and a
+// single leaf would fill the whole window. The group therefore interleaves the chunks of its leaves.
 type leafGroup struct {
 	pipeline *pipeline.Pipeline
 	size     int // with 1, all chunks finish in order
@@ -38,7 +38,7 @@ type leafGroup struct {
 	leaves   []*leafJob
 }
 
-// groupSize returns how many leaves to hash at once. That is at most half of a transfer's CPU work,
+// groupSize returns how many leaves to hash at once. Hashing leaves is at most half of a transfer's CPU work,
 // because each block also has a hash of its own.
 func groupSize(window int) int { return min((runtime.GOMAXPROCS(0)+1)/2, window) }
 

@@ -21,7 +21,7 @@ func scan(ctx context.Context, r repo.Repo, image format.Image, progress func(by
 	return CheckDigest(image, got)
 }
 
-// CheckDigest fails unless a digest is that of an image.
+// CheckDigest fails unless got equals the image's digest.
 func CheckDigest(image format.Image, got format.Hash) error {
 	if got != image.Digest {
 		return format.Corrupt("the data has the digest %s, but the archive records %s", got, image.Digest)
@@ -30,7 +30,7 @@ func CheckDigest(image format.Image, got format.Hash) error {
 }
 
 // Read fetches every chunk of an image, and returns the digest of the data. It passes the chunks to deliver,
-// in order, unless that is nil. That order leaves the digest to one core.
+// in order, unless deliver is nil. In-order delivery limits the digest computation to one core.
 func Read(ctx context.Context, r repo.Repo, image format.Image, progress func(bytes int64), fetch Fetch, deliver func(offset int64, data []byte) error) (format.Hash, error) {
 	if image.Size == 0 {
 		return image.Digest, nil // a rank without data
@@ -72,7 +72,7 @@ func Read(ctx context.Context, r repo.Repo, image format.Image, progress func(by
 	return got, err
 }
 
-// Strictly fails on any damage in a chunk.
+// Strictly returns a Fetch that fails on any damage in a chunk.
 func Strictly(r repo.Repo) Fetch {
 	return func(ctx context.Context, chunk format.Chunk, buf []byte) error {
 		return r.ReadChunk(ctx, chunk.Layers, buf)

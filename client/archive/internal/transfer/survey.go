@@ -13,17 +13,17 @@ import (
 	"strake/internal/errs"
 )
 
-// Survey is what reading all of an image has found.
+// Survey is the result of reading a whole image.
 type Survey struct {
 	Repo   repo.Repo
 	Intact format.Image // the image with zeros for what is lost
 
 	mu     sync.Mutex
-	Damage error         // guarded by mu: the first that was found
+	Damage error         // guarded by mu: the first damage that was found
 	Lost   []client.Span // guarded by mu; empty if only overwritten blocks are damaged
 }
 
-// SurveyImage reads an image to its end, whatever is damaged. The survey is never nil.
+// SurveyImage reads an image to its end, regardless of damage. The survey is never nil.
 func SurveyImage(ctx context.Context, r repo.Repo, image format.Image, progress func(bytes int64)) (s *Survey, err error) {
 	s = &Survey{Repo: r, Intact: format.Image{Size: image.Size, Digest: image.Digest, Key: image.Key}}
 	for _, ref := range image.Pages {

@@ -20,9 +20,11 @@ type Stored struct {
 
 // Update gives a volume the content of an image, and downloads and writes only the blocks that differ.
 //
-// Was says what the volume holds: each of its blocks is that of one of these images. Where they all agree, the hash trees say what
-// differs, and the volume is not read. Elsewhere, and wherever their objects are gone, the volume's own blocks are hashed. So an
-// update that was interrupted continues if its image is added to Was, and with no Was at all it works on any content.
+// Was describes the volume's current content: each block of the volume matches one of the images in Was.
+// Where all those images agree, the update finds the differences from the hash trees, without reading the
+// volume. Where they disagree, or their objects are gone, it hashes the volume's own blocks. An interrupted
+// update can therefore be resumed by adding its image to Was. If Was is empty, the update works on any
+// content.
 type Update struct {
 	To     Stored
 	Was    []Stored
@@ -33,7 +35,8 @@ type Update struct {
 	written atomic.Int64
 }
 
-// Run flushes the volume, and returns how many bytes it has written. Every one of those is checked against its SHA-256.
+// Run performs the update, flushes the volume, and returns how many bytes it has written. Every block that
+// it writes is checked against its SHA-256.
 func (u *Update) Run(ctx context.Context) (written int64, _ error) {
 	err := pipeline.RunWide(ctx, Workers, format.ChunkBytes, func(p *pipeline.Pipeline) error {
 		var digest content.DigestV2
@@ -151,7 +154,8 @@ func (u *Update) clear(ctx context.Context, offset, n int64) error {
 	return u.Volume.Discard(ctx, offset, n)
 }
 
-// agreedLayers returns the layers of a chunk, if there are leaves and all of them have the same.
+// agreedLayers returns the layers of a chunk, if leaves is not empty and all of them list the same layers
+// for it.
 func agreedLayers(leaves []format.Leaf, offset int64) (layers []format.Layer, agreed bool) {
 	if len(leaves) == 0 {
 		return nil, false
@@ -160,7 +164,8 @@ func agreedLayers(leaves []format.Leaf, offset int64) (layers []format.Layer, ag
 	return layers, !slices.ContainsFunc(leaves[1:], func(l format.Leaf) bool { return !sameLayers(l.Layers(offset), layers) })
 }
 
-// sameLayers compares by name. That is a hash of a layer's header, which has the hashes of its blocks.
+// sameLayers compares layers by name. A layer's name is a hash of its header, which has the hashes of its
+// blocks.
 func sameLayers(a, b []format.Layer) bool {
 	return slices.EqualFunc(a, b, func(x, y format.Layer) bool { return x.SHA256 == y.SHA256 })
 }

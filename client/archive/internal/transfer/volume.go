@@ -11,7 +11,7 @@ import (
 // ReleaseTimeout bounds the cleanup after a failure.
 const ReleaseTimeout = 3 * time.Second
 
-// Resize gives a volume a size, and discards what lies beyond that.
+// Resize sets a volume's size, and discards any data beyond the new size.
 func Resize(ctx context.Context, cell *client.Cell, name string, size int64) error {
 	v, err := cell.Volume(ctx, name)
 	if err != nil || v.Size == size {

@@ -17,7 +17,7 @@ type Archive struct {
 	Key    string // the name in the manifest's key
 	Dir    string // the volume's name when it was archived
 	Stored string // the archive's name in that directory; only a hold's Key can differ from it
-	Source string // the version's name in its cell, or "" if the manifest leaves that open
+	Source string // the version's name in its cell, or "" if the manifest does not determine it
 
 	Kind               string
 	Origin             format.Origin
@@ -54,7 +54,7 @@ func Summarize(dir, stored string, m *format.Manifest) Archive {
 	return a
 }
 
-// WithoutID returns the stored name without the version's ID, if it ends in that.
+// WithoutID returns the stored name without its suffix, if the suffix is the version's ID.
 func (a Archive) WithoutID() string {
 	return strings.TrimSuffix(a.Stored, fmt.Sprint(".", a.Origin.Snapshot))
 }
@@ -73,7 +73,7 @@ type ID struct {
 	Snapshot uint64 `json:"snapshot"`
 }
 
-// ID returns that of the archive's version.
+// ID returns the ID of the archive's version.
 func (a Archive) ID() ID { return ID{a.Origin.Cell, a.Origin.Snapshot} }
 
 // Sort orders a list, oldest first. Only the versions of different cells are compared by their times.

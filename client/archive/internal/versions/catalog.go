@@ -11,11 +11,11 @@ import (
 )
 
 // Catalog says which versions a cell had under one name, as a volume and as a run. It has no digests, and only names that the
-// store has seen, so it needs no encryption. The zero value knows nothing.
+// store has seen, so it needs no encryption. The zero value is an empty catalog.
 type Catalog struct {
 	Cell   string    `json:"cell"`
 	At     time.Time `json:"at"`
-	Last   Manifest  `json:"last,omitzero"` // the one that was written last
+	Last   Manifest  `json:"last,omitzero"` // the manifest that was written last
 	Volume Volume    `json:"volume,omitzero"`
 	Run    Run       `json:"run,omitzero"`
 }
@@ -26,7 +26,7 @@ type Manifest struct {
 	Name string `json:"name"`
 }
 
-// Volume lists a volume's tags. Any other whose ID is at most Highest has been removed.
+// Volume lists a volume's tags. Any unlisted tag whose ID is at most Highest has been removed.
 type Volume struct {
 	IDs     []uint64 `json:"ids"`
 	Highest uint64   `json:"highest"`
@@ -39,11 +39,13 @@ type Tag struct {
 	Evicted bool   `json:"evicted,omitempty"`
 	// Name is set once the archives that may have that name have been compared with the tag.
 	Name string `json:"name,omitempty"`
-	// Archive is the version whose archive has the tag's name and data, if there is one. That of a restored tag is another.
+	// Archive is the version whose archive has the tag's name and data, if there is one. For a restored
+	// tag, this is the original version and not the tag itself.
 	Archive ID `json:"archive,omitzero"`
 }
 
-// Run lists the checkpoints of a run that have archives. Any other whose ID is at most Highest has been removed.
+// Run lists the checkpoints of a run that have archives. Any unlisted checkpoint whose ID is at most
+// Highest has been removed.
 type Run struct {
 	Highest uint64 `json:"highest"`
 	Saves   []Save `json:"saves,omitempty"`

@@ -19,7 +19,7 @@ func withSuffix(name, suffix string) string {
 	return fmt.Sprintf("%.*s%s", layout.MaxName-len(suffix), name, suffix)
 }
 
-// Free returns a name with a suffix, and with a count after that if the result is taken.
+// Free returns an unused name. It appends the suffix to name, and also a counter if the result is taken.
 func Free(name, suffix string, taken map[string]bool) string {
 	free := withSuffix(name, "."+suffix)
 	for count := 2; taken[free]; count++ {
@@ -34,7 +34,7 @@ func Stem(name string) string {
 	return stem[:min(len(stem), stemBytes)]
 }
 
-// MayStore reports whether an archive with a stored name can be that of a version with a name.
+// MayStore reports whether an archive with a stored name can belong to a version with the given name.
 func MayStore(stored, name string) bool {
 	rest, extends := strings.CutPrefix(stored, name)
 	mayBeShortened := len(stored) == layout.MaxName && len(name) > stemBytes && Stem(stored) == Stem(name)
@@ -52,8 +52,8 @@ func Filed(list []Version, name string) int {
 	})
 }
 
-// Meant returns the position of the archive that a reader of a name gets, or -1. If the version that has the name has no archive,
-// that is the result of Filed, and IsReplacedAs says so.
+// Meant returns the position of the archive that a name resolves to for reading, or -1. If the version that
+// now has the name has no archive, Meant returns the result of Filed, for which IsReplacedAs is then true.
 func Meant(list []Version, name string) int {
 	if i := slices.IndexFunc(list, func(v Version) bool { return v.Name == name }); i >= 0 {
 		return i
@@ -61,5 +61,5 @@ func Meant(list []Version, name string) int {
 	return Filed(list, name)
 }
 
-// IsReplacedAs reports whether the version has lost a name to another.
+// IsReplacedAs reports whether the version has lost the given name to another version.
 func (v Version) IsReplacedAs(name string) bool { return v.Source == name && v.Name != name }

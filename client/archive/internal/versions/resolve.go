@@ -27,14 +27,14 @@ func (s State) IsLive() bool { return s == Live || s == Held }
 // Version is an archive with what is known about it now.
 type Version struct {
 	Archive
-	Fate lineage.Fate // of its volume, if the caller knows that
+	Fate lineage.Fate // what happened to its volume, if the caller knows
 
-	// Resolve sets the rest, and completes Source.
+	// Resolve sets the fields below, and fills in Source.
 	State  State
-	Name   string // that it gets in a cell
-	Listed string // its stored name, unless a reader of that would get other data
+	Name   string // the name that it gets in a cell
+	Listed string // its stored name, unless reading by that name would return different data
 	Latest bool   // it is the checkpoint from which the source's jobs resume
-	// MayReplace is the name of an earlier tag, if nothing says whether this one has taken that name.
+	// MayReplace is the name of an earlier tag, if it is unknown whether this tag has taken that name.
 	MayReplace string
 }
 
@@ -43,15 +43,15 @@ type claim int
 
 const (
 	lostIt         claim = iota // another version has the name
-	hadItElsewhere              // in another volume
+	hadItElsewhere              // it had the name in another volume
 	hadIt
 	standsIn // it has the data of the tag that has the name
 	hasIt
 	tookItSince // it is newer than the catalog
 )
 
-// ResolveDirectory is Resolve for the archives of one directory. Those of snapshots keep the names under which they are stored,
-// because only a schedule gives one name to two of them.
+// ResolveDirectory is Resolve for the archives of one directory. Archives of snapshots keep their stored
+// names, because only a schedule gives two snapshots the same name.
 func ResolveDirectory(list []Version, c Catalog) {
 	for i, v := range list {
 		if v.Kind == format.KindSnapshot {
@@ -95,7 +95,7 @@ func Resolve(list []Version, c Catalog) {
 
 type resolver struct {
 	catalog Catalog
-	tags    map[ID]Tag          // of the catalog, by the versions that have their data
+	tags    map[ID]Tag          // the catalog's tags, keyed by the versions that have their data
 	inUse   map[string]bool     // the names of those tags
 	taken   map[string]bool     // names that cannot be given to a version that has lost its own
 	holders map[string]*Version // by name

@@ -19,8 +19,9 @@ func resolveRun(list []*Version, c Catalog) {
 	}
 }
 
-// MostRecent returns the checkpoint from which jobs should resume, from a sorted list that is not empty. If the source's own has no
-// archive, that is the newest, even if it is removed: a job may prune its checkpoints as fast as they are archived.
+// MostRecent returns the checkpoint from which jobs should resume, from a sorted list that is not empty. If
+// the source's most recent checkpoint has no archive, it returns the newest archived one, even if the
+// source has removed it, because a job may prune its checkpoints as fast as they are archived.
 func MostRecent(checkpoints []Version) Version {
 	if i := slices.IndexFunc(checkpoints, func(v Version) bool { return v.Latest }); i >= 0 {
 		return checkpoints[i]
@@ -28,8 +29,9 @@ func MostRecent(checkpoints []Version) Version {
 	return checkpoints[len(checkpoints)-1]
 }
 
-// Call returns the number that gives the copy of a checkpoint its place in a run, whenever it is saved; see checkpoint.Caller. The
-// run's most recent checkpoint has the given cell and rank, and no other gets a higher number.
+// Call returns the call number (see checkpoint.Caller) that orders the copy of a checkpoint within its run,
+// regardless of when the copy is saved. cell and rank are those of the run's most recent checkpoint. No
+// other checkpoint gets a higher number than that one.
 func (a Archive) Call(cell string, rank int64) uint64 {
 	if a.Origin.Cell != cell || a.Rank() > rank {
 		return 1

@@ -228,6 +228,6 @@ func (r *Reader) prefetch(ctx context.Context, first, n int64) int64 {
 	for p := first; p < min(first+n, r.pages); p++ {
 		numbers = append(numbers, p)
 	}
-	_, _ = r.load(ctx, numbers...) // the scan reports the error if it needs such a page
+	_, _ = r.load(ctx, numbers...) // the scan reports the error if it needs one of these pages
 	return first + n
 }

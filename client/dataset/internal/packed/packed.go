@@ -33,9 +33,9 @@ const (
 
 var compressedSuffix = regexp.MustCompile(`(?i)\.(gz|zstd?|bz2|xz)$`)
 
-// IsArchive reports whether a file's members are imported, rather than the file itself. A file
-// that is named like an archive is one, so that a damaged archive is refused and not stored.
-// So is any tar. A zip file with another name, such as a PyTorch model, is not.
+// IsArchive reports whether a file's members are imported, rather than the file itself. A file that is
+// named like an archive counts as one, so that a damaged archive is refused rather than stored. A tar
+// counts whatever its name. A zip file with another name, such as a PyTorch model, does not count.
 func IsArchive(name string, r io.Reader) (bool, error) {
 	source := &watched{r: r}
 	in := bufio.NewReader(source)
@@ -62,7 +62,7 @@ func IsArchive(name string, r io.Reader) (bool, error) {
 	return err == nil || errors.Is(err, tar.ErrInsecurePath), source.err
 }
 
-// watched tells a reader's own error from that of a decoder on top of it.
+// watched records a reader's own error, to distinguish it from an error of the decoder on top of it.
 type watched struct {
 	r   io.Reader
 	err error

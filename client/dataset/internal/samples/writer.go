@@ -13,7 +13,7 @@ import (
 )
 
 // The keys in a Writer's sorter are a file's name and one of these suffixes. No name has a zero
-// byte, so they sort like the names. A file's summary comes first, since it may void the runs.
+// byte, so they sort like the names. A file's summary comes first, since it may invalidate the runs.
 const (
 	summarySuffix = "\x00\x00"
 	runsSuffix    = "\x00\x01"
@@ -65,7 +65,7 @@ type block struct {
 	sorter *extsort.Sorter
 	key    string
 	data   []byte
-	err    error // the first of the sorter
+	err    error // the sorter's first error
 }
 
 func (b *block) add(count int64, samples []byte) {

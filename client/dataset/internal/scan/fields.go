@@ -21,7 +21,7 @@ func (s Sample) Size() int64 {
 	return size
 }
 
-// Fields parses the bytes of a tar sample, and reports whether they are one.
+// Fields parses the bytes of a tar sample, and reports whether they form a valid sample.
 func (s Sample) Fields(data []byte) (key string, fields []Field, ok bool) {
 	if int64(len(data)) != s.Size() {
 		return "", nil, false

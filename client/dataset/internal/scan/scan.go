@@ -104,7 +104,7 @@ func (s *Scanner) Feed(p []byte) {
 }
 
 // Close ends the file. An error says why the file cannot be indexed, and what to do about that.
-// The samples that were found are then void.
+// The samples that were found are then invalid.
 func (s *Scanner) Close() error {
 	s.stop()
 	return s.err

@@ -19,8 +19,8 @@ const (
 	MaxLinks = 128
 	// maxFields is how many fields one sample may have.
 	maxFields = 1 << 16
-	// rememberedMembers is how many of a tar's first members can be the target of a link, and are
-	// checked for lying apart from the rest of their sample.
+	// rememberedMembers is how many members at the start of a tar the scan remembers. Only those can be
+	// link targets, and only they are checked for being separated from the rest of their sample.
 	rememberedMembers = 1 << 19
 )
 
