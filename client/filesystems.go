@@ -17,7 +17,8 @@ import (
 	"strake/proto/pb"
 )
 
-// nameServerHeaders is how many stripes make a map checkpoint of an index volume due. A failover replays them.
+// nameServerHeaders is the number of stripes after which an index volume's map checkpoint is due. A
+// failover must replay the stripes since the last one.
 const nameServerHeaders = 16 << 10
 
 // backendField has an unexported name, so that embedding it adds no field to the API.

@@ -25,8 +25,8 @@
 //
 // # Design notes
 //
-//   - A flow saves up to 250 ms of its limit, because a low-queue-depth load moves from device to
-//     device. A full second would let other loads exceed their limit by a tenth.
+//   - A flow saves up to 250 ms of its limit, because a load with a low queue depth moves from
+//     device to device. A full second would let other loads exceed their limit by a tenth.
 //   - A device's share of a cell-wide rate changes only when it moves by an eighth or more,
 //     because each change restarts the accounting.
 //   - The store's own writes (log, index, moves) are one flow with the default weight,

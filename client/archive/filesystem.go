@@ -173,7 +173,8 @@ func (j *restorer) claim(ctx context.Context, fs *node.FS, digest string) error 
 }
 
 func (j *restorer) restoreFiles(ctx context.Context, view *names.View, fs *node.FS, salvage bool) ([]string, error) {
-	lock := fmt.Sprintf("%s-%.16s", restoreLock, j.manifest.Images[0].Digest) // no archived file can have this name, as an index cannot contain its own digest
+	// No archived file can have this name, because an index cannot contain its own digest.
+	lock := fmt.Sprintf("%s-%.16s", restoreLock, j.manifest.Images[0].Digest)
 	h, err := fs.CreateFile(ctx, files.RootInode, lock, 0, 0, 0)
 	if err == syscall.EEXIST {
 		var a node.Attr

@@ -95,7 +95,8 @@ type Info struct {
 	// read under either name.
 	RestoresAs string `json:"restores_as,omitempty"`
 
-	// stored names the archive's objects. It differs from Name if a later version has taken that name.
+	// stored is the name under which the archive's objects are stored. It differs from Name if a later
+	// version has taken that name.
 	stored  layout.VolumeName
 	summary versions.Archive
 	version versions.Version // among the archives of its directory, or of its holding
@@ -175,7 +176,7 @@ func isComplete(r repo.Record) bool { return !r.Draft && r.Err == nil }
 // List returns the archives of a volume, or of a tenant if name is "TENANT/", or all of them if
 // it is empty. The archives of each volume are in the order in which their snapshots were taken.
 // A volume's name also selects the archives that it has under its former names. A name with a snapshot selects the archive
-// that Remove would remove, and then the one that Restore would read, if that is another.
+// that Remove would remove, and then the one that Restore would read, if that is a different archive.
 func (s *Store) List(ctx context.Context, name string) ([]Info, error) {
 	volumes, err := s.root().Volumes(ctx, name)
 	if err != nil {

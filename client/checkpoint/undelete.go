@@ -89,8 +89,8 @@ func findRemoved(ctx context.Context, cell *client.Cell, op, name, id string) (*
 
 // Undelete restores a checkpoint of a run that ListRemoved returns, at its old place in the
 // run's order. If the step has been saved again, it fails with ErrExists, unless replace is set:
-// the restored checkpoint then replaces the newer one, which is removed in turn. After an interruption,
-// call it again. Other errors: ErrNotFound, ErrBusy, ErrNoSpace.
+// the restored checkpoint then replaces the newer one, which is removed and can be undeleted in turn. After
+// an interruption, call it again. Other errors: ErrNotFound, ErrBusy, ErrNoSpace.
 func Undelete(ctx context.Context, cell *client.Cell, name, id string, replace bool) error {
 	op := "undelete checkpoint " + name
 	s, err := findRemoved(ctx, cell, op, name, id)

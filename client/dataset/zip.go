@@ -79,7 +79,8 @@ func readZip(r io.ReaderAt, size int64, add func(item) error) error {
 	return nil
 }
 
-// zipMember reads a member's data. It opens it on first use, so an excluded one may be unreadable.
+// zipMember reads a member's data. It opens the member on first use, so an unreadable member does no harm
+// if it is excluded.
 type zipMember struct {
 	file *zip.File
 	name string

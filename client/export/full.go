@@ -7,7 +7,7 @@ import (
 	"strake/client"
 )
 
-// spaceWait holds the requests that wait for space (E4). They take turns to try again, so that
+// spaceWait holds the requests that wait for space (E4). They retry one at a time, so that
 // they neither flood the metadata service nor keep discards waiting behind them in the writer.
 type spaceWait struct {
 	turn chan struct{} // holds a token while a request pauses before its next attempt

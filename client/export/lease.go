@@ -51,7 +51,7 @@ func (v *Volume) admitRead(ctx context.Context, h *client.Volume) error {
 	case age < leaseWindow:
 		select {
 		case v.proof.asking <- struct{}{}:
-			go v.renewProof(context.WithoutCancel(ctx), h) // if it fails, the proof runs out
+			go v.renewProof(context.WithoutCancel(ctx), h) // if it fails, the proof expires
 		default:
 		}
 		return nil
@@ -64,7 +64,7 @@ func (v *Volume) admitRead(ctx context.Context, h *client.Volume) error {
 	}
 }
 
-// renewProof gets a proof, unless there is a recent one, and returns the asking token.
+// renewProof gets a proof, unless there is a recent one, and releases the token in asking.
 func (v *Volume) renewProof(ctx context.Context, h *client.Volume) error {
 	defer func() { <-v.proof.asking }()
 	if v.proof.age() < renewAfter {

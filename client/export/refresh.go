@@ -12,14 +12,14 @@ import (
 // Refresh picks up the volume's size after a resize, and notices a lost lease or a removed
 // volume while there are no requests.
 //
-// For a snapshot it returns client.ErrNotFound if that was removed, and client.ErrConflict if
+// For a snapshot it returns client.ErrNotFound if the snapshot was removed, and client.ErrConflict if
 // its name now refers to other data. The export still serves the content that it opened.
 func (v *Volume) Refresh(ctx context.Context) error {
 	if strings.Contains(v.name, "@") {
 		return v.checkSnapshot(ctx)
 	}
 	var info client.VolumeInfo
-	var lookup error // only a lost lease is for retry to handle
+	var lookup error // the lookup's error; it goes to retry only if the lease is lost
 	err := v.retry(ctx, func(ctx context.Context, h *client.Volume) error {
 		if err := h.Err(); err != nil {
 			return err

@@ -50,7 +50,7 @@ type Volume struct {
 	handle atomic.Pointer[client.Volume]
 	logged atomic.Int64 // when a failed request was last logged, in Unix nanoseconds
 	full   spaceWait
-	stalls *stall.Meter // nil without a job; other writes than FUA are usually write-back, and do not count
+	stalls *stall.Meter // nil without a job; writes without FUA are usually write-back, and do not count
 
 	proof    leaseProof
 	troubles troubles

@@ -12,7 +12,7 @@ import (
 type troubles struct {
 	mu       sync.Mutex
 	waiting  int    // guarded by mu: requests that are being repeated
-	waitsFor error  // guarded by mu: why the last of them is
+	waitsFor error  // guarded by mu: why the last of them is being repeated
 	failure  string // guarded by mu: describes the last request that failed
 }
 
@@ -28,7 +28,7 @@ func (v *Volume) Warning() string {
 	return t.failure
 }
 
-// wait records a request that will be repeated. Its first call needs a matching one of leave.
+// wait records a request that will be repeated. Each call with first set needs a matching call of leave.
 func (t *troubles) wait(err error, first bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

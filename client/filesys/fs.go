@@ -206,8 +206,9 @@ func (f *FS) Rename(ctx context.Context, name, to string) error {
 	return iofs.PathError("rename", name, f.walker.Rename(ctx, name, to))
 }
 
-// OpenFile opens a regular file as os.OpenFile does. Nodes that have it open for writing take turns. In a cache, and
-// with servers or nodes of release 0.3.0, the open or a write instead fails with EBUSY while another node writes the file.
+// OpenFile opens a regular file as os.OpenFile does. Nodes that have it open for writing take turns. In a
+// cache file system, and with servers or nodes of release 0.3.0, the open or a write instead fails with
+// EBUSY while another node writes the file.
 func (f *FS) OpenFile(ctx context.Context, name string, flag int, perm fs.FileMode) (*File, error) {
 	h, err := f.walker.Open(ctx, name, flag, modeBits(perm))
 	if err != nil {
@@ -279,8 +280,8 @@ func (f *File) Sync(ctx context.Context) error {
 	return f.do("sync", -1, 0, func() error { return f.h.Sync(ctx) })
 }
 
-// Close is Sync that also ends the use of the file, even if it fails. Later calls, including a second Close,
-// fail with EBADF, whereas those of a [Stream] fail with [fs.ErrClosed].
+// Close syncs the file as Sync does, and closes it even if the sync fails. Later calls, including a second
+// Close, fail with EBADF, whereas those of a [Stream] fail with [fs.ErrClosed].
 func (f *File) Close(ctx context.Context) error {
 	if f.closed.Swap(true) {
 		return iofs.PathError("close", f.name, syscall.EBADF)

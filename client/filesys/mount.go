@@ -19,10 +19,11 @@ type MountOptions struct {
 	Timeout time.Duration
 	// ReadAhead is how many bytes the kernel reads ahead: a multiple of 4 KiB, up to 1 MiB. 0 is 256 KiB.
 	ReadAhead int64
-	// CacheNames lets the kernel use names and attributes for that long, up to an hour, without asking the mount. Other
-	// nodes' changes then show within a second, and to an open at once. A mount that is cut off may take the whole time.
-	// With 0, the kernel caches no name. A snapshot's are cached for good.
-	// The name of a directory is used for a second at most.
+	// CacheNames lets the kernel use names and attributes for that long, up to an hour, without asking the
+	// mount. Other nodes' changes then become visible within a second, and an open sees them immediately. A
+	// mount that is cut off from the cell may show stale names for the whole duration. With 0, the kernel
+	// caches no name. A snapshot's names are cached indefinitely. The name of a directory is used for a
+	// second at most.
 	CacheNames time.Duration
 	// AllowOther lets other users use the files whose modes permit it.
 	AllowOther bool

@@ -9,5 +9,6 @@
 //   - A request that passes is accounted to its token's tenant, in a class that the token allows.
 //   - Under a token with a limit, no byte and no header of a later stripe is served, even
 //     while the volume's writer appends to the same shard.
-//   - The server's wall clock does not decide when a token expires. Expiry uses the metadata leader's last reported time, advanced by the local monotonic clock.
+//   - The server's wall clock does not decide when a token expires. Expiry uses the metadata leader's
+//     last reported time, advanced by the local monotonic clock.
 package access

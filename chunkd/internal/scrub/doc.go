@@ -8,8 +8,9 @@
 //
 //	I1  A cycle reads all durable data of every shard that counts, unless the device was too
 //	    busy for minutes. A busy device is never mistaken for a bad shard.
-//	I2  After a restart a cycle resumes at the cursor. The cursor moves past a shard only once the leader has accepted its findings. A cycle's first shard is exempt, so that every run makes progress.
-//	    That shard, and any that was postponed, then waits for the next cycle.
+//	I2  After a restart a cycle resumes at the cursor. The cursor moves past a shard only once the
+//	    leader has accepted its findings. A cycle's first shard is exempt, so that every run makes
+//	    progress. That shard, and any that was postponed, then waits for the next cycle.
 //	I3  A sweep looks for a shard only after the leader has named it. What it reports missing
 //	    is therefore lost, whatever ran in the meantime.
 //	I4  A stray shard is offered to the leader only if it is finalized, its list is the sealed

@@ -155,7 +155,7 @@ func (d *Daemon) remove(ctx context.Context) {
 	})
 }
 
-// release frees what Start took.
+// release frees the resources that Start acquired.
 func (d *Daemon) release() {
 	if d.control != nil {
 		d.control.Close()

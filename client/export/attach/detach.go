@@ -28,9 +28,8 @@ type (
 	}
 )
 
-// Detach removes the device with a volume name, device or link, and returns what it
-// was. Unless forced, it refuses a device in use (client.ErrBusy), and waits until
-// every write is durable.
+// Detach removes the device with a volume name, device or link, and returns its attachment. Unless forced,
+// it refuses a device in use (client.ErrBusy), and waits until every write is durable.
 func (h Host) Detach(ctx context.Context, name string, force bool) (Attachment, error) {
 	a, err := h.Find(name)
 	if err == nil {
@@ -122,7 +121,7 @@ func (d stateDir) listen() (l *net.UnixListener, err error) {
 	return l, nil
 }
 
-// withSocketPath passes use a short path of the control socket. The real one can exceed
+// withSocketPath calls use with a short path to the control socket. The real one can exceed
 // the 107 bytes that a socket address holds.
 func (d stateDir) withSocketPath(use func(path string) error) error {
 	dir, err := os.Open(string(d))

@@ -41,7 +41,7 @@ type Attachment struct {
 	Cell      string        `json:"cell"`          // the cell's id
 	PID       int           `json:"pid,omitempty"` // of the daemon
 	Since     time.Time     `json:"since"`
-	Removed   bool          `json:"device_removed,omitempty"` // Device is gone, and its name may be another's
+	Removed   bool          `json:"device_removed,omitempty"` // Device is gone, and its name may have been reused
 
 	// OnFull is as in Options. NoSpace is set while writes wait for space, and says why and what to do.
 	OnFull  string `json:"on_full,omitempty"`
@@ -50,7 +50,7 @@ type Attachment struct {
 	// Warning says what is wrong with a device that is attached: its I/O waits for servers, a
 	// request has failed, or its snapshot was removed or replaced.
 	Warning string `json:"warning,omitempty"`
-	// FullName is Name with its tenant, and DeviceID tells the device from a later one with the
+	// FullName is Name with its tenant, and DeviceID distinguishes the device from a later one with the
 	// same number. Daemons of older releases record neither.
 	FullName string `json:"full_name,omitempty"`
 	DeviceID string `json:"device_id,omitempty"`

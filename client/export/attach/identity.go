@@ -69,8 +69,9 @@ func (a Attachment) named(name string) bool {
 	return shortName(a.Name) == shortName(name)
 }
 
-// deviceID identifies a device across the reuse of its number, and across a reboot, which the
-// records survive in a container. An nbd device keeps its sequence number, but has a label.
+// deviceID returns an ID that changes when a device's number is reused. It also changes with a reboot,
+// because in a container the records can survive one. An nbd device keeps its disk sequence number when it
+// is reused, so its label is used instead.
 func deviceID(device string) string {
 	read := func(path ...string) string {
 		text, _ := os.ReadFile(filepath.Join(path...)) // diskseq needs Linux 5.15

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// udev opens a device briefly after each change, so a user counts only if it stays.
+	// udev opens a device briefly after each change, so a device counts as in use only if it stays open.
 	useLooks = 10
 	usePause = 100 * time.Millisecond
 )

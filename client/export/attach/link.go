@@ -33,7 +33,7 @@ func (h Host) link(a Attachment) error {
 
 func replaceLink(link, target string) error {
 	if now, _ := os.Readlink(link); now == target {
-		return nil // if udev found it missing, systemd would unmount a resumed device
+		return nil // leave it: if udev saw the link missing, systemd would unmount a resumed device
 	}
 	if err := os.MkdirAll(filepath.Dir(link), 0o755); err != nil {
 		return err

@@ -87,7 +87,8 @@ func (d *Daemon) start(ctx context.Context, o Options) (err error) {
 	if err := old.compatible(d.cell.ID(), o); err != nil {
 		return err
 	}
-	// With the lock held, the old record would pass for a running daemon's while this one waits for servers.
+	// With the lock held, the old record would be mistaken for a running daemon's while this daemon waits
+	// for servers.
 	d.info = withoutDaemon(old)
 	if err := d.dir.save(d.info); err != nil {
 		return err
@@ -226,7 +227,7 @@ func (d *Daemon) attach(ctx context.Context, o Options) error {
 }
 
 // createDevice creates the device with a driver or, if that fails and orNext is set, with the
-// next one that can. Some limits of a kernel show only in the attempt.
+// next one that can. Some kernel limits become apparent only when creating a device fails.
 func (d *Daemon) createDevice(ctx context.Context, driver export.Driver, orNext bool) (_ export.Driver, err error) {
 	if d.device, err = driver.Attach(ctx, d.volume); err == nil || !orNext || ctx.Err() != nil {
 		return driver, err

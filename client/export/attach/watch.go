@@ -48,7 +48,7 @@ func (d *Daemon) resize(size int64) {
 	d.update(func(a *Attachment) { a.Size, a.Problem = size, "" })
 }
 
-// report keeps the record true. It never waits for the cell.
+// report keeps the attachment's record up to date. It never waits for the cell.
 func (d *Daemon) report(ctx context.Context) {
 	for {
 		select {

@@ -31,8 +31,8 @@ func (e exports) find(name string) export.Disk {
 	return cmp.Or(e.byName[name], e.byName[shortName(name)])
 }
 
-// SetDisks replaces the disks that new clients can choose. None of them is the default export, because a client
-// that reconnects could get another. Clients that are connected keep their disk.
+// SetDisks replaces the disks that new clients can choose. None of them is the default export, because a
+// client that reconnects could then get a different disk. Clients that are connected keep their disk.
 func (s *Server) SetDisks(disks []export.Disk) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -40,14 +40,14 @@ func (s *Server) SetDisks(disks []export.Disk) {
 }
 
 // InUse reports whether a client uses a disk, or may still choose it. Once it is false for a disk that SetDisks
-// has dropped, the caller may close that.
+// has dropped, the caller may close the disk.
 func (s *Server) InUse(d export.Disk) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.users[d.Name()] > 0
 }
 
-// offer returns the current exports, each with one more user.
+// offer returns the current exports, and increments the user count of each.
 func (s *Server) offer() exports {
 	s.mu.Lock()
 	defer s.mu.Unlock()

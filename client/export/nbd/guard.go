@@ -9,8 +9,9 @@ import (
 )
 
 // Guard authenticates a Server's clients and decides which exports they get. If it has a method
-// ReadOnly(net.Conn) bool, that says which clients may not write. If it has a method
-// Opened(ctx context.Context, c net.Conn, name string, write bool), that is told of each client before it is served.
+// ReadOnly(net.Conn) bool, that method decides which clients may not write. If it has a method
+// Opened(ctx context.Context, c net.Conn, name string, write bool), that method is called for each client
+// before it is served.
 type Guard interface {
 	// TLS reports whether clients may start TLS, and whether they must.
 	TLS() (offered, required bool)

@@ -93,7 +93,7 @@ func (a *agreement) execute(ctx context.Context, r *request) (err error) {
 		return a.disk.Flush(ctx)
 	case cmdBlockStatus:
 		return a.blockStatus(ctx, r)
-	case cmdCache: // the client keeps no data, but it does keep the map that this loads
+	case cmdCache: // the strake client caches no data, but it does cache the map that this loads
 		for _, err = range a.disk.Extents(ctx, off, n) {
 		}
 		return err

@@ -26,7 +26,7 @@ type window struct {
 
 func newWindow() *window { return &window{own: semaphore.NewWeighted(maxInFlightBytes)} }
 
-// admit waits until there is room for a request with a payload of some bytes.
+// admit waits until there is room for a request with a payload of the given size.
 func (w *window) admit(ctx context.Context, r *request, payload int64) error {
 	r.held = max(payload, minHeld)
 	fits := w.own.TryAcquire(r.held)

@@ -40,7 +40,7 @@ type gate struct {
 	proven  time.Time     // when the lease was last known to be held
 	changed chan struct{} // closed when a waiting request should look again; nil if none waits
 	period  context.Context
-	end     context.CancelFunc // of period, which fails the requests that began in it
+	end     context.CancelFunc // cancels period, which fails the requests that began in it
 }
 
 var _ export.Disk = (*gate)(nil)

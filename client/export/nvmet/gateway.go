@@ -20,7 +20,7 @@ type Gateway struct {
 	cfg    Config
 	driver export.Driver
 	paths  []*path
-	unused []*path // that could not be opened; they are never published
+	unused []*path // paths that could not be opened; they are never published
 	record record
 	failed chan error
 
@@ -55,7 +55,7 @@ func Start(ctx context.Context, cell *client.Cell, cfg Config) (*Gateway, error)
 		return nil, err
 	}
 	g := &Gateway{cfg: cfg, driver: driver, failed: make(chan error, len(cfg.Volumes)), stopPaths: func() {}, stopGuard: func() {}}
-	// The kernel is set up before any lease is taken, so that most mistakes depose nobody.
+	// The kernel is set up before any lease is taken, so that most mistakes do not fence another writer.
 	for _, step := range []func(context.Context) error{
 		func(ctx context.Context) error { return g.findVolumes(ctx, cell) }, g.configure, g.attach, g.open, g.publish,
 	} {
@@ -74,7 +74,7 @@ func (g *Gateway) findVolumes(ctx context.Context, cell *client.Cell) error {
 		if err != nil && !ofOneVolume(err) {
 			return err
 		}
-		if err != nil { // It keeps its ANA group, which a gateway that started earlier has given it.
+		if err != nil { // The volume still takes its ANA group, to match gateways that started earlier.
 			s = source{name: spelled(cell.Tenant(), name)}
 			failures = append(failures, err)
 		}
@@ -100,7 +100,7 @@ func spelled(tenant, name string) string {
 	return strings.TrimPrefix(name, "default/")
 }
 
-// ofOneVolume reports whether an error says that one volume cannot be exported, and nothing of the others.
+// ofOneVolume reports whether an error affects only one volume, so that the others can still be exported.
 func ofOneVolume(err error) bool {
 	switch client.KindOf(err) {
 	case client.ErrNotFound, client.ErrPermissionDenied, client.ErrLeaseHeld, client.ErrConflict, client.ErrUndecided, client.ErrCorrupt, client.ErrInvalidArgument:
@@ -221,12 +221,12 @@ func (g *Gateway) open(ctx context.Context) error {
 	return g.leaveOut(failures)
 }
 
-// publish starts to listen. All volumes appear together, because an initiator gives up a
-// path for good when the port answers and does not know the subsystem.
+// publish starts to listen. All volumes appear together, because an initiator abandons a path permanently
+// when the port answers and does not know the subsystem.
 func (g *Gateway) publish(ctx context.Context) error {
 	for _, p := range g.paths {
 		if p.shared() {
-			_, _ = p.confirm(ctx) // or at the first poll
+			_, _ = p.confirm(ctx) // on failure, the first poll tries again
 		}
 	}
 	for _, p := range g.paths {
@@ -261,9 +261,9 @@ func (g *Gateway) Exports() []Export {
 	return list
 }
 
-// Failed delivers an error when the gateway can't continue and should be closed. A
-// deposed path is not one: a supervisor would restart the gateway, which could then
-// take the lease again (N2).
+// Failed delivers an error when the gateway can't continue and should be closed. A deposed path is not
+// reported here, because a supervisor would restart the gateway, which could then take the lease again
+// (N2).
 func (g *Gateway) Failed() <-chan error { return g.failed }
 
 // Close drops the connections, removes the exports and releases the leases. Call it once.

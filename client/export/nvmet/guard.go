@@ -75,7 +75,7 @@ type guard struct {
 
 func startGuard(process *exec.Cmd) (g guard, err error) {
 	g.process = process
-	process.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // out of reach of the terminal's signals
+	process.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that the terminal's signals do not reach it
 	if g.heartbeats, err = process.StdinPipe(); err != nil {
 		return g, err
 	}

@@ -14,9 +14,9 @@ const nqnPrefix = "nqn.2026-01.strake:"
 // identity is how initiators recognize a volume. Every gateway derives the same one. The
 // derivation is frozen: initiators keep these values in their configuration.
 type identity struct {
-	nqn    string // follows the volume's name
-	serial string // follows the name
-	uuid   string // follows the data, so it changes when a volume is replaced or rolled back
+	nqn    string // derived from the volume's name
+	serial string // derived from the name
+	uuid   string // identifies the data, so it changes when a volume is replaced or rolled back
 }
 
 // identify derives the identity of the volume or snapshot with this name and id.

@@ -127,7 +127,7 @@ func (p *path) confirm(ctx context.Context) (client.VolumeInfo, error) {
 func (p *path) takeOver(ctx context.Context) {
 	switch err := p.acquire(ctx, false); {
 	case err == nil:
-		_, _ = p.confirm(ctx) // or at the next poll
+		_, _ = p.confirm(ctx) // on failure, the next poll tries again
 		p.log.Info("path is active", "epoch", p.epoch)
 	case errors.Is(err, client.ErrConflict):
 		p.depose(err)

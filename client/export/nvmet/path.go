@@ -41,9 +41,9 @@ type path struct {
 	subsystem subsystem
 	device    export.Device
 	claim     *os.File   // keeps this machine from mounting the device
-	sizes     chan int64 // to resize; holds one
+	sizes     chan int64 // new sizes for resize; capacity 1
 
-	// The goroutine of run owns these, and Close after it.
+	// The goroutine of run owns these fields. After it has ended, Close does.
 	volume *export.Volume
 	epoch  uint64
 

@@ -71,7 +71,7 @@ func (p port) withdraw(s subsystem) error { return p.child("subsystems", s.name(
 func (p port) withdrawAll() error { return p.removeChildren("subsystems") }
 
 func (p port) destroy() error {
-	_ = p.removeChildren("ana_groups") // group 1 goes only with the port
+	_ = p.removeChildren("ana_groups") // group 1 is removed only with the port
 	return p.remove()
 }
 
@@ -106,7 +106,7 @@ func (s subsystem) enable(device string) error {
 // announceSize notifies the initiators that the device has grown.
 func (s subsystem) announceSize() error { return s.namespace().set(attribute{"revalidate_size", "1"}) }
 
-// destroy removes a subsystem that no port has. It waits for the requests in flight.
+// destroy removes a subsystem that is not linked to any port. It waits for the requests in flight.
 func (s subsystem) destroy() error {
 	return errors.Join(s.removeChildren("namespaces"), s.removeChildren("allowed_hosts"), s.remove())
 }

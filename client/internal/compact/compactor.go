@@ -36,7 +36,7 @@ type Compactor struct {
 
 	// The last listing, and the version of the volume for which it is valid; 0 means none.
 	snapshots []*pb.HoldingSnapshot
-	origin    *pb.HoldingSnapshot // nil unless the volume is behind it
+	origin    *pb.HoldingSnapshot // nil unless the volume is behind its origin
 	segments  []*pb.HeldSegment
 	covers    layout.Seq
 	stamp     uint64
@@ -131,9 +131,10 @@ func (c *Compactor) holders(s *pb.HeldSegment) []*pb.HoldingSnapshot {
 	return c.snapshots[s.FirstHolder:][:s.Holders]
 }
 
-// witnesses returns the views that together have every reference to a data segment. These are its holders up to the
-// first that is newer than its last stripe, or else all its holders and the head. If next is set, it also returns the
-// following view, which shows the blocks that only the last witness refers to.
+// witnesses returns the views that together hold every reference to a data segment. These are the snapshots
+// that hold the segment, up to the first that is newer than the segment's last stripe. If there is no such
+// snapshot, they are all its holders and the head. If next is set, it also returns the following view,
+// which shows the blocks that only the last witness refers to.
 func (c *Compactor) witnesses(s *pb.HeldSegment, next bool) (views []int) {
 	end := int(s.FirstHolder + s.Holders)
 	for view := int(s.FirstHolder); view < end; view++ {

@@ -13,7 +13,8 @@
 //   - A copy's stripe has a seq above that of the snapshot before the oldest view that refers to
 //     it, and at most that view's. That keeps the invariant above for copies, and keeps them from
 //     tenants with whom only an older tag is shared.
-//   - A round frees space, or else what it wrote is left alone until it loses a block, or can be widened or merged.
+//   - If a round frees no space, the segments that it wrote are not compacted again until they lose
+//     a block, or can be widened or merged.
 //   - Nothing changes until the command is applied, so a Compactor may stop at any point. The
 //     metadata service refuses the command if a reader has a copy of an old map.
 //   - Of its ancestors' segments, a clone needs only those that its origin's map refers to, unless

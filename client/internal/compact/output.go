@@ -13,10 +13,10 @@ import (
 	"strake/proto/stripe"
 )
 
-// seqRange is the seqs that a stripe may get: those above after, up to last.
+// seqRange is the range (after, last] of seqs that a stripe may get.
 type seqRange struct{ after, last layout.Seq }
 
-// pageSeqs are those of map stripes, which are not part of the volume's order.
+// pageSeqs is the range of seqs for map stripes, which are not part of the volume's order.
 var pageSeqs = seqRange{last: math.MaxInt64}
 
 // output appends stripes to new segments, for one round.
@@ -25,13 +25,13 @@ type output struct {
 	caller fill.Caller
 	lease  session.Lease
 	avoid  []layout.ServerID
-	copies bool  // of data blocks; otherwise map pages
+	copies bool  // the stripes hold copies of data blocks; otherwise they hold map pages
 	minK   uint8 // segments with fewer data shards are rejected
 
 	segments []*fill.Segment
-	seals    []stripe.Seal       // of segments, with the stripes that were written
-	blocks   []layout.BlockCount // in those stripes
-	end      layout.ShardOffset  // of the last segment, and its last seq
+	seals    []stripe.Seal       // one for each segment, covering the stripes written so far
+	blocks   []layout.BlockCount // the blocks in those stripes, for each segment
+	end      layout.ShardOffset  // the end of the last segment; lastSeq is its last seq
 	lastSeq  layout.Seq
 }
 
@@ -64,7 +64,7 @@ func (o *output) left() layout.BlockCount {
 	return layout.Blocks(int64(min(s.Length-o.end, layout.MaxUnit))) * layout.BlockCount(s.Geometry.K)
 }
 
-// place gives the next rows to a stripe, for which room has made sure that it fits.
+// place assigns the next rows to a stripe. The caller must have checked with room that the stripe fits.
 func (o *output) place(blocks layout.BlockCount, seqs seqRange) *stripe.Header {
 	s := o.segments[o.current()]
 	o.lastSeq = max(o.lastSeq, seqs.after) + 1

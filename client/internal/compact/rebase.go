@@ -15,8 +15,8 @@ import (
 type rebase struct {
 	*round
 	origin *volmap.Map
-	stays  map[layout.SegmentID]bool          // the clone's own, and those of the origin's map
-	moves  map[layout.SegmentID][]volmap.Move // out of each of the others
+	stays  map[layout.SegmentID]bool          // true for the clone's own segments, and those in the origin's map
+	moves  map[layout.SegmentID][]volmap.Move // the moves out of each other segment
 }
 
 // canRebase reports whether the volume is behind its origin, and all its snapshots may get new maps.
@@ -24,8 +24,9 @@ func (c *Compactor) canRebase() bool {
 	return c.origin != nil && len(c.snapshots) <= maxHolders && !slices.ContainsFunc(c.snapshots, (*pb.HoldingSnapshot).GetInUse)
 }
 
-// CatchUp makes the volume and its snapshots independent of the segments that its origin has left,
-// if that is due and possible. version is Request.Version, which is out of date if it did so.
+// CatchUp makes the volume and its snapshots independent of the segments that its origin no longer uses, if
+// that is due and possible. version is Request.Version. If CatchUp returns true, that version is out of
+// date.
 func (c *Compactor) CatchUp(ctx context.Context, version uint64, class layout.Class) (done bool, err error) {
 	if err := c.refresh(ctx, version); err != nil || !c.canRebase() {
 		return false, err
@@ -73,7 +74,7 @@ func (r *rebase) moveHead(ctx context.Context) error {
 	return r.cfg.Map.CheckReleased(ctx, leave)
 }
 
-// change is the change of each of the clone's maps.
+// change computes the segments to leave and the moves for one of the clone's maps.
 func (r *rebase) change(ctx context.Context, used []layout.SegmentID) (leave []layout.SegmentID, moves []volmap.Move, err error) {
 	unknown := slices.DeleteFunc(slices.Clone(used), func(id layout.SegmentID) bool {
 		_, known := r.stays[id]
@@ -103,8 +104,8 @@ func (r *rebase) change(ctx context.Context, used []layout.SegmentID) (leave []l
 }
 
 // movesOutOf pairs each block that was written to a segment with the origin's block at its address.
-// For one that was overwritten before the origin was taken that is other data, but no map of the
-// clone refers to such a block.
+// If a block was overwritten before the origin snapshot was taken, the origin's block holds different data.
+// That is harmless, because no map of the clone refers to an overwritten block.
 func (r *rebase) movesOutOf(ctx context.Context, id layout.SegmentID) (moves []volmap.Move, err error) {
 	written, err := r.cfg.Map.WrittenIn(ctx, id)
 	if err != nil {

@@ -120,7 +120,7 @@ func (r *round) prepare(ctx context.Context) error {
 	if len(holding) > maxHolders {
 		return errs.New(errs.TooLarge, "", "%d snapshots hold the segments, the limit is %d", len(holding), maxHolders)
 	}
-	if r.cfg.Map.Covers() < last { // the copies reuse seqs up to there, which must not be replayed
+	if r.cfg.Map.Covers() < last { // the copies reuse seqs up to last, which must not be replayed
 		if err := r.cfg.Writer.Checkpoint(ctx); err != nil {
 			return err
 		}
@@ -141,7 +141,7 @@ func (r *round) prepare(ctx context.Context) error {
 }
 
 // copyAll copies the segments' live blocks, grouped by the oldest view that refers to them.
-// The head's get seqs up to last.
+// Copies for the head get seqs up to last.
 func (r *round) copyAll(ctx context.Context, segments []*pb.HeldSegment, last layout.Seq) error {
 	traces, err := r.traceAll(ctx, segments, false)
 	if err != nil {
@@ -211,7 +211,7 @@ type change func(ctx context.Context, used []layout.SegmentID) (leave []layout.S
 func (r *round) rewriteAll(ctx context.Context, snapshots []*pb.HoldingSnapshot, newest uint64, how change) (err error) {
 	for try := 0; len(snapshots) > 0 && try <= lateRounds; try++ {
 		for _, s := range snapshots {
-			// One that is gone needs no map. The metadata service checks that it is.
+			// A snapshot that is gone needs no map. The metadata service verifies that it is really gone.
 			if err := r.rewrite(ctx, s, how); err != nil && errs.KindOf(err) != errs.NotFound {
 				return errs.Wrap(err, "snapshot %d", s.Id)
 			}
@@ -227,7 +227,8 @@ func (r *round) rewriteAll(ctx context.Context, snapshots []*pb.HoldingSnapshot,
 	return nil
 }
 
-// rewrite writes a snapshot's new map, unless its map needs nothing of the segments to leave.
+// rewrite writes a snapshot's new map, unless its current map refers to none of the segments that are being
+// vacated.
 func (r *round) rewrite(ctx context.Context, s *pb.HoldingSnapshot, how change) error {
 	return r.withSnapshot(ctx, s, func(m *volmap.Map, covered bool) error {
 		used, err := m.Segments(ctx)

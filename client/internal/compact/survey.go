@@ -24,35 +24,36 @@ const (
 type Request struct {
 	// Version changes whenever the snapshots do, or a segment that they hold is sealed.
 	Version     uint64
-	Data, Pages []extent.SegmentLive // the head's
+	Data, Pages []extent.SegmentLive // the live counts of the head
 	Least       int64                // bytes of garbage that are not worth measuring
-	Geometry    layout.Geometry      // the widest that copies can get now
-	Busy        bool                 // the application writes: do not measure what that changes again
-	Reshaping   bool                 // measure however little garbage there is
-	Shape       collect.Shape        // measure also if it selects any segments
+	Geometry    layout.Geometry      // the widest geometry that copies can get now
+	Busy        bool                 // the application is writing: do not remeasure segments merely because the head changed
+	Reshaping   bool                 // measure even if there is little garbage
+	Shape       collect.Shape        // also measure if this selects any segments
 }
 
 // Survey describes the segments that snapshots hold.
 type Survey struct {
-	// Segments can be compacted. Live counts the blocks that any view needs.
+	// Segments lists the segments that can be compacted. Live counts the blocks that any view needs.
 	Segments []collect.Segment
-	// Former can too, and have a former geometry of the volume.
+	// Former lists the compactable segments that have a former geometry of the volume.
 	Former []collect.Segment
-	// Repackable are all data segments that can, if the request's Shape selects any.
+	// Repackable lists all compactable data segments, if the request's Shape selects any.
 	Repackable []collect.Segment
-	// MapCost is the most that new maps for all snapshots take.
+	// MapCost is the most space that new maps for all snapshots take.
 	MapCost int64
-	// InUse cannot, because one of their snapshots may not get a new map now.
+	// InUse has the segments that cannot be compacted, because one of their snapshots may not get a new map
+	// now.
 	InUse map[layout.SegmentID]bool
-	// Exclusive is what each snapshot alone refers to, as of Stamp. It is nil if that is next to nothing.
+	// Exclusive is what each snapshot alone refers to, as of Stamp. It is nil if the amount is negligible.
 	Exclusive []*pb.SnapshotSpace
 	Stamp     uint64
 }
 
 // measure is what the views refer to in a data segment.
 type measure struct {
-	witnesses []uint64 // their IDs, which it depends on; 0 is the head
-	headLive  uint64   // and the head's count, if it is one of them
+	witnesses []uint64 // the IDs of the views that the measure depends on; 0 is the head
+	headLive  uint64   // the head's live count, if the head is a witness
 	live      layout.BlockCount
 	exclusive map[uint64]layout.BlockCount // by snapshot
 }
@@ -132,7 +133,8 @@ func (c *Compactor) forgetGone() {
 }
 
 // mapCost returns the space that a copy of the volume's map for each snapshot and clone takes.
-// They stop sharing the pages that a compaction changes, so less garbage than that is left alone.
+// The maps stop sharing the pages that a compaction changes, so it is not worth compacting less garbage
+// than this cost.
 func (c *Compactor) mapCost(pages []extent.SegmentLive, g layout.Geometry) int64 {
 	var blocks uint64
 	for _, s := range pages {
@@ -147,8 +149,8 @@ func (c *Compactor) mapCost(pages []extent.SegmentLive, g layout.Geometry) int64
 	return views * collect.Needs(layout.BlockCount(blocks), g)
 }
 
-// measureData measures the data segments whose witnesses have changed. One that is older than
-// all its holders needs only their counts. The others must be traced.
+// measureData measures the data segments whose witnesses have changed. A segment that is older than all its
+// holders needs only their live counts. The others must be traced.
 func (c *Compactor) measureData(ctx context.Context, head map[layout.SegmentID]uint64, busy bool) error {
 	var counted, traced []*pb.HeldSegment
 	for _, s := range c.segments {
@@ -180,7 +182,7 @@ func (c *Compactor) measureData(ctx context.Context, head map[layout.SegmentID]u
 	return c.count(ctx, counted, head)
 }
 
-// unmeasured returns an empty measure with what it will depend on.
+// unmeasured returns a measure that has only its dependencies set: witnesses and headLive.
 func (c *Compactor) unmeasured(s *pb.HeldSegment, head map[layout.SegmentID]uint64) measure {
 	m := measure{exclusive: map[uint64]layout.BlockCount{}}
 	for _, view := range c.witnesses(s, true) {
@@ -293,9 +295,9 @@ func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout
 	return list, former
 }
 
-// largestCopy returns the most that a copy of a segment's live blocks stores: each block of a page may
-// take a whole row, and the data of each view may end in a partial one. Catching up a snapshot's clones
-// starts another collection, so a copy that gains nothing would be repeated for ever.
+// largestCopy returns an upper bound on the space that a copy of a segment's live blocks takes. Each block
+// of a map page may take a whole row, and the data of each view may end in a partial row. Catching up a
+// snapshot's clones starts another collection, so a copy that gains nothing would be repeated for ever.
 func (c *Compactor) largestCopy(s *pb.HeldSegment, live layout.BlockCount) int64 {
 	row := layout.BlockSize * int64(s.Shards)
 	if s.Map {

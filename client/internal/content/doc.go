@@ -20,5 +20,5 @@
 //	root  SHA-256(byte 1, the leaves' hashes in order)
 //
 // Version 1 does not identify data: all blocks that end in their own CRC32C, for example,
-// have one checksum. It is computed for the tags and clients that have no other.
+// have one checksum. It is computed for the tags and clients that have no version 2 digest.
 package content

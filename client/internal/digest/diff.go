@@ -39,7 +39,7 @@ type differ struct {
 	end      layout.BlockNumber
 	changed  func(off, n int64) error
 	progress func(n int64)
-	run      layout.Range // not reported yet
+	run      layout.Range // differing blocks that have not been reported yet
 }
 
 // side is one of two volumes that are compared.
@@ -111,8 +111,8 @@ func (d *differ) locate(ctx context.Context, first layout.BlockNumber) (moved []
 	return moved, next, ctx.Err()
 }
 
-// compareData reads the moved blocks whose checksums are equal, which proves nothing, and
-// makes the sums unequal where the bytes differ.
+// compareData reads the moved blocks whose checksums are equal, since equal checksums do not prove equal
+// data. Where the bytes differ, it makes the sums unequal.
 func (d *differ) compareData(ctx context.Context, first layout.BlockNumber, moved []layout.Range) error {
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(compareParallel)

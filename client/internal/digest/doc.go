@@ -2,7 +2,7 @@
 // verifies the digests of tags, finds a tag by its digest, and compares two snapshots or
 // volumes. Package content defines the digests.
 //
-// Every answer rests on the data. Equal locations prove that blocks are equal and different
+// No result relies on equal checksums alone. Equal locations prove that blocks are equal and different
 // checksums prove that they differ, but equal checksums prove nothing.
 //
 // The package only reads volumes, and has no state or lock of its own.

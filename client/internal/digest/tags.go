@@ -31,7 +31,7 @@ type Volume interface {
 type Tags struct {
 	Session *session.Session
 	Headers Headers
-	// Leaves, if not nil, spares Record the leaves that were hashed before. Verify never uses it.
+	// Leaves, if not nil, lets Record skip the leaves that were hashed before. Verify never uses it.
 	Leaves leafpb.LeafHashesClient
 	// Open opens a snapshot or tag. Class 0 is the volume's default.
 	Open func(ctx context.Context, id uint64, class layout.Class) (Volume, error)

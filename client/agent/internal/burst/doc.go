@@ -6,7 +6,8 @@
 //
 // # Invariants
 //
-//   - N.json exists only while N.data is complete and durable. At startup, data without N.json is deleted and data with it is drained, so a crash loses only parts still being written.
+//   - N.json exists only while N.data is complete and durable. At startup, data without N.json is
+//     deleted and data with it is drained, so a crash loses only parts still being written.
 //   - Only bytes that match their checksums reach the cell.
 //   - A part is deleted only once the cell has it, or its save is gone.
 //   - A tenant's parts drain in the order in which they were closed, unless one fails.

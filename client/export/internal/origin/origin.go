@@ -23,10 +23,10 @@ func CheckSnapshot(ctx context.Context, cell *client.Cell, name string, at clien
 	if err != nil {
 		return err
 	}
-	if info.Seq != at.Seq { // this spares loading the map
+	if info.Seq != at.Seq { // this avoids loading the map
 		return replaced(name)
 	}
-	h, err := cell.OpenSnapshot(ctx, name) // only a handle tells the volume's ID
+	h, err := cell.OpenSnapshot(ctx, name) // only an open handle reveals the volume's ID
 	if err != nil {
 		return err
 	}

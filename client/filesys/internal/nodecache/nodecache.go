@@ -118,7 +118,7 @@ func (c *Cache) withLane(ctx context.Context, request func(context.Context, *lan
 		}
 	}
 	err = request(ctx, l)
-	if kind := errs.KindOf(err); err == nil || kind == errs.OutOfRange || kind == errs.NotFound { // Those mean discarded blocks.
+	if kind := errs.KindOf(err); err == nil || kind == errs.OutOfRange || kind == errs.NotFound { // These errors mean discarded blocks.
 		c.put(l)
 		return err
 	}
