@@ -19,7 +19,7 @@ func (c Config) withJob() Config {
 	return c
 }
 
-// ForJob returns a Cell that differs from c in Config.Job and Config.Class; "" is none. It
+// ForJob returns a Cell that differs from c in Config.Job and Config.Class; "" leaves either unset. It
 // lets one process work for several jobs. The two share a session, so closing either closes both.
 func (c *Cell) ForJob(job, class string) *Cell {
 	other := *c

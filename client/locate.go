@@ -27,7 +27,7 @@ type Location struct {
 // and those of ReadAtContext.
 func (v *Volume) Locate(ctx context.Context, off, n int64, into []Location) ([]Location, error) {
 	switch size := v.Size(); {
-	case v.h.Snapshot == nil && !v.h.Reader.Dense: // whose blocks are written once
+	case v.h.Snapshot == nil && !v.h.Reader.Dense: // a Dense volume's blocks are written only once
 		return into, errs.New(errs.InvalidArgument, "locate data of "+v.Name(), "only a snapshot's data stays in place")
 	case v.h.Closed():
 		return into, errs.New(errs.Closed, "locate data of "+v.Name(), "the snapshot is closed")

@@ -21,7 +21,7 @@ import (
 // callTimeout bounds one call to a chunk server.
 const callTimeout = 10 * time.Second
 
-// overloadRetry is how a call is sent again that a server refuses as overloaded.
+// overloadRetry spaces the retries of a call that a server refuses as overloaded.
 var overloadRetry = task.Backoff{First: 2 * time.Millisecond, Max: 250 * time.Millisecond, Timeout: 30 * time.Second}
 
 // Chunks reaches the chunk servers.
@@ -40,7 +40,8 @@ type Caller struct {
 	Epoch   layout.Epoch
 }
 
-// Call sends a request and waits for its reply. An overloaded server has not failed, so it retries.
+// Call sends a request and waits for its reply. It retries if the server is overloaded, because that is not
+// a failure.
 func (c Caller) Call(ctx context.Context, to peers.Target, call *transport.Call) error {
 	call.Request.Class, call.Request.Tenant, call.Request.Epoch = c.Class, c.Tenant, c.Epoch
 	err := overloadRetry.Retry(ctx, c.RT, func() (bool, error) {
@@ -60,8 +61,8 @@ type Segment struct {
 	caller Caller
 
 	mu           sync.Mutex
-	incarnations []layout.Incarnation // guarded by mu; by shard: of the devices that stored something
-	failed       []layout.ServerID    // guarded by mu: that did not store their part
+	incarnations []layout.Incarnation // guarded by mu; for each shard that stored something, its device's incarnation
+	failed       []layout.ServerID    // guarded by mu: the servers that did not store their part
 }
 
 // Fill begins to fill a fresh segment.

@@ -85,8 +85,8 @@ type Compactor interface {
 // Policy says when and how far a volume is cleaned. Zero goals and a zero BatchRows select
 // the defaults; the simulation, whose volumes are tiny, sets them.
 type Policy struct {
-	Interval   time.Duration     // between background checks; 0 or negative: none
-	Busy, Idle collect.Goal      // while the application writes, and otherwise
+	Interval   time.Duration     // time between background checks; 0 or negative disables them
+	Busy, Idle collect.Goal      // the goals while the application is writing, and while it is idle
 	BatchRows  layout.BlockCount // rows of a segment that one relocation fills
 }
 
@@ -96,8 +96,8 @@ type Config struct {
 	RT        task.Runtime
 	Log       *slog.Logger
 	Volume    layout.VolumeID
-	Geometry  layout.Geometry     // the volume's, at the start
-	Class     func() layout.Class // the writer's
+	Geometry  layout.Geometry     // the volume's geometry when the Collector starts
+	Class     func() layout.Class // returns the writer's class
 	Catalog   Catalog
 	Space     Space
 	Compactor Compactor
@@ -147,9 +147,9 @@ type Collector struct {
 	limiter    limiter
 	wideBursts activity
 	wideWrites rateMeter
-	writes     activity       // the application's
-	consumed   write.Consumed // by the application, when the last round began
-	scan       scan           // for blocks that are out of order
+	writes     activity       // tracks the application's writes
+	consumed   write.Consumed // what the application had consumed when the last round began
+	scan       scan           // the search for blocks that are out of order
 	avoiding   bool           // at the last report, the writer was avoiding a failed server and could not use its space
 	// disputed lists the segments whose data and parity disagree.
 	disputed []layout.SegmentID
@@ -239,7 +239,7 @@ func (c *Collector) runRounds(ctx context.Context, s *collection) error {
 			if err != nil {
 				return err
 			}
-			s.busy = interrupted && s.background // The idle goal would move blocks that the rest of the scan moves again.
+			s.busy = interrupted && s.background // Cleaning to the idle goal would move blocks that the scan then moves again.
 			s.reordered = !s.busy
 			c.core.NewPasses()
 		}

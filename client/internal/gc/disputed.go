@@ -11,11 +11,12 @@ import (
 )
 
 // In a disputed segment, a deep scrub has found data and parity that disagree, and could not tell
-// which is wrong. A copy would take the data, give it new parity and free the old. The right content
-// could then be gone, and the warning with it. So the Collector treats such a segment as unreadable.
+// which is wrong. Relocation would copy the data, compute new parity and free the old segment. That could
+// destroy both the correct content and the evidence of the mismatch. So the Collector treats such a segment
+// as unreadable.
 
-// lookUpVolume returns the volume's record, and notes its disputed segments. One that has lost more
-// shards than its parity covers is not among them, because only a copy saves what is left of it.
+// lookUpVolume returns the volume's record, and notes its disputed segments. It leaves out a segment that
+// has lost more shards than its parity covers, because only relocation can save the remaining data.
 func (c *Collector) lookUpVolume(ctx context.Context) (*pb.Volume, error) {
 	info, err := c.cfg.Catalog.Volume(ctx, c.cfg.Volume)
 	if err != nil {

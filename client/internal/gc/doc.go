@@ -13,8 +13,8 @@
 // stripes are acknowledged in order, so one that waited behind other classes would delay the application.
 //
 // Before it cleans an idle volume, it scans the map in block order and relocates the windows
-// that random writes have scattered. That comes first because it empties the same segments:
-// the other way round, their blocks would move twice.
+// that random writes have scattered. Reordering comes first because it empties the same segments as
+// cleaning. In the opposite order, their blocks would move twice.
 //
 // # Invariants
 //

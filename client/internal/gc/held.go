@@ -14,9 +14,9 @@ import (
 	"strake/proto/pb"
 )
 
-// survey adds to a usage the segments that can be compacted, and takes them out of the
-// candidates. A failure only postpones that. If the volume has first caught up with its origin, the
-// usage is outdated instead.
+// survey finds the segments that can be compacted, adds them to u, and removes them from the candidates for
+// cleaning. A failure only postpones compaction. If the volume first had to catch up with its origin,
+// survey only reports that u is outdated.
 func (c *Collector) survey(ctx context.Context, u *usage, s *collection, info *pb.Volume, target layout.Geometry) (outdated bool) {
 	if info.SnapshotsStamp == 0 || plantedbug.Is(plantedbug.SnapshotsKeepGarbage) {
 		c.failedSurveys = 0
@@ -46,7 +46,8 @@ func (c *Collector) survey(ctx context.Context, u *usage, s *collection, info *p
 			s.surveyErr = errs.Wrap(err, "measure the garbage in snapshots")
 		}
 	}
-	// Moving the head's blocks alone stores them twice, so it is only for what is in use.
+	// Cleaning a held segment moves only the current volume's blocks, which are then stored twice. So a
+	// held segment remains a candidate only if the survey lists it as InUse.
 	u.Own = slices.DeleteFunc(u.Own, func(segment collect.Segment) bool {
 		held := segment.Held && !u.survey.InUse[segment.ID]
 		if held {

@@ -21,12 +21,12 @@ type batch struct {
 	err  error
 }
 
-// mover appends a list of blocks to the log, in groups of batches. It reads each group while the one
-// before is in flight. A group has one batch, or several beside a wide writer.
+// mover appends a list of blocks to the log, in groups of batches. It reads each group while the previous
+// group is in flight. A group has one batch, or several if the writer is wide.
 type mover struct {
 	*Collector
 	round    *round
-	list     []clean.Live // what is in no batch yet
+	list     []clean.Live // the blocks that are not in a batch yet
 	moved    int64
 	inFlight []func(context.Context) error // each waits for a relocation; oldest first
 }
@@ -80,7 +80,7 @@ func (m *mover) nextGroup(ctx context.Context) (group []*batch, _ error) {
 	return group, m.pause(ctx, m.round, bytes)
 }
 
-// readGroup reads all batches at once, and the first on the caller's goroutine.
+// readGroup reads all batches concurrently. The first read runs on the caller's goroutine.
 func (m *mover) readGroup(ctx context.Context, group []*batch) {
 	read := func(b *batch) { b.data, b.err = m.read(ctx, m.round, b.live) }
 	others := task.Scope{RT: m.cfg.RT}
@@ -104,7 +104,7 @@ func (m *mover) submit(ctx context.Context, b *batch) error {
 	return err
 }
 
-// awaitAllBut waits for the oldest relocations, until only so many are in flight.
+// awaitAllBut waits for the oldest relocations, until the number in flight is within the given limit.
 func (m *mover) awaitAllBut(ctx context.Context, most int) (err error) {
 	for len(m.inFlight) > most {
 		err = cmp.Or(err, m.inFlight[0](ctx))
@@ -123,7 +123,8 @@ func (m *mover) putBack(batches []*batch) {
 	}
 }
 
-// goOnWithout leaves out the segments that have made a batch's read fail. A reordering ends instead.
+// goOnWithout skips the segments that made a batch's read fail. During reordering it returns the read's
+// error instead.
 func (m *mover) goOnWithout(ctx context.Context, failed *batch) (err error) {
 	if m.round.done.Reordered {
 		return failed.err

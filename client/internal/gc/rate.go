@@ -16,7 +16,7 @@ import (
 // writeWindow is how long after a write the application counts as writing.
 const writeWindow = time.Second
 
-// pause waits until a round may move so many more bytes.
+// pause waits until a round may move the given number of bytes.
 func (c *Collector) pause(ctx context.Context, r *round, bytes int64) error {
 	rate := c.rate(r)
 	if rate == 0 {
@@ -96,16 +96,17 @@ func (c *Collector) wroteWithin(d time.Duration) bool {
 	return c.writes.changedWithin(c.cfg.RT.Now(), c.cfg.Writer.Writes(), d)
 }
 
-// busy reports whether the volume counts as being written. A wide writer's does until the writer
-// narrows. Its segments mix the data of successive bursts, so the idle goal would move much that
-// is about to be deleted.
+// busy reports whether the volume counts as being written. A volume with a wide writer counts as busy until
+// the writer narrows. Its segments mix the data of successive bursts, so cleaning to the idle goal would
+// move much data that is about to be deleted.
 func (c *Collector) busy() bool {
 	wide := c.wideBursts.changedWithin(c.cfg.RT.Now(), uint64(c.cfg.Writer.Consumed().Wide), write.NarrowAfter)
 	return c.wroteWithin(c.cfg.Interval) || wide
 }
 
-// limiter spreads bytes over time. Idle time earns no credit. It is no token bucket, because it charges
-// each wait at the rate of that moment, and a bucket would pay an old debt at a new rate.
+// limiter spreads bytes over time. Idle time earns no credit. Unlike a token bucket, it charges each
+// request at the rate in effect at that moment. A bucket would apply a new rate to bytes that were already
+// charged.
 type limiter struct{ next time.Time }
 
 // wait blocks until n more bytes are due at a rate in bytes a second.

@@ -14,8 +14,8 @@ import (
 	"strake/internal/space/collect"
 )
 
-// relocate appends the victims' live blocks to the log. While space is short, it begins only those
-// victims for which it holds a segment.
+// relocate appends the victims' live blocks to the log. While space is short, it starts on a victim only
+// after reserving a segment with room for its blocks.
 func (c *Collector) relocate(ctx context.Context, r *round) (moved int64, err error) {
 	for victims := r.Victims; len(victims) > 0; {
 		n := len(victims)
@@ -43,7 +43,8 @@ func (c *Collector) relocate(ctx context.Context, r *round) (moved int64, err er
 	return moved, nil
 }
 
-// reserve gets the segment for a round's next victims. While space is short it holds all of the first.
+// reserve gets the segment for a round's next victims. While space is short, the segment must have room for
+// the whole first victim.
 func (c *Collector) reserve(ctx context.Context, r *collect.Round, victims []collect.Segment) (_ layout.Geometry, unused layout.ShardOffset, _ error) {
 	var length layout.ShardOffset
 	if r.Level >= backpressure.Short {

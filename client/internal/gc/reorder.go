@@ -29,8 +29,8 @@ const (
 type scan struct {
 	next        layout.BlockNumber
 	done        bool
-	writes      uint64 // the application's count when it began
-	extents     uint64 // that it left in place
+	writes      uint64 // the application's write count when the scan began
+	extents     uint64 // how many extents the scan left in place
 	snapshotSeq uint64 // the highest seq that a snapshot held meanwhile
 }
 
@@ -46,7 +46,7 @@ func mayReorder(info *pb.Volume) bool {
 }
 
 // reorder rewrites the windows whose order is poor, until the scan ends or the application
-// writes. Its error is only such that cleaning would fail too.
+// writes. It returns only errors that would make cleaning fail too.
 func (c *Collector) reorder(ctx context.Context, report *Report) (interrupted bool, err error) {
 	writes := c.cfg.Writer.Writes()
 	for more := true; more && err == nil; {
@@ -117,7 +117,7 @@ func (c *Collector) planStep(ctx context.Context, writes uint64, refresh bool) (
 			return nil, false, err
 		}
 	}
-	c.scan = next // also if the blocks turn out to be unreadable
+	c.scan = next // even if the blocks turn out to be unreadable
 	return list, true, nil
 }
 
@@ -167,8 +167,8 @@ func (c *Collector) findPoor(ctx context.Context, s *scan, info *pb.Volume) (lis
 	return list, nil
 }
 
-// nextWindow returns the extents with data of the first window from at on that has any, and
-// where that window ends.
+// nextWindow finds the first window at or after at that holds data. It returns the window's data extents
+// and its end.
 func (c *Collector) nextWindow(ctx context.Context, at, end layout.BlockNumber, window layout.BlockCount) ([]extent.Extent, layout.BlockNumber, error) {
 	for n := layout.BlockCount(1); at < end && ctx.Err() == nil; {
 		r := layout.Range{Start: at, Count: min(n*window, layout.BlockCount(end-at))}

@@ -12,8 +12,8 @@ import (
 )
 
 // assess measures the volume and reports its garbage. It first seals the segments whose unused
-// space others need, or whose garbage would otherwise stay for as long as the volume is idle. It
-// starts over whenever that, or the leader's answer, has outdated the measurement.
+// space others need, or whose garbage would otherwise stay for as long as the volume is idle. It starts
+// over whenever a seal or the leader's answer invalidates the measurement.
 func (c *Collector) assess(ctx context.Context, s *collection) (u usage, err error) {
 	s.surveyErr = nil
 	for seal := c.unneeded(); ; {
@@ -100,7 +100,8 @@ func (c *Collector) unsealed() (list []collect.Unsealed) {
 	return list
 }
 
-// followGeometry takes over the volume's geometry, and returns the unsealed segments that have a former one.
+// followGeometry adopts the volume's current geometry, and returns the unsealed segments that have a former
+// one.
 func (c *Collector) followGeometry(info *pb.Volume) (former []layout.SegmentID) {
 	c.reshaping = info.Reshaping
 	if g := geometryOf(info.GetGeometry()); g != c.core.Geometry && g.Valid() {

@@ -21,7 +21,7 @@ type usage struct {
 	data, pages []extent.SegmentLive // all of the map's segments
 	blocked     int64                // bytes in segments that snapshots need
 	survey      compact.Survey       // the survey of those segments
-	pressed     bool                 // the cell is filling up; a leader without space reports reports only this
+	pressed     bool                 // the cell is filling up; the only signal from a leader that predates space reports
 }
 
 // describe completes a usage with what the metadata service says of the volume.

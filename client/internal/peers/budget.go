@@ -20,10 +20,11 @@ const (
 	longestTrialGap = 2 * time.Second
 )
 
-// hedgeBudget limits the load that hedges add. Every hedge costs requests. That of a large read also costs
-// bytes, or a stream's small requests would pay for its large ones. One hedge may overdraw either balance.
+// hedgeBudget limits the load that hedges add. Every hedge costs requests. The hedge of a large read also
+// costs bytes. Otherwise a stream's small requests would pay for hedging its large ones. One hedge may
+// overdraw either balance.
 type hedgeBudget struct {
-	requests int // times hedgeEvery
+	requests int // the balance of extra requests, multiplied by hedgeEvery
 	bytes    int
 	trialAt  time.Time
 	trialGap time.Duration

@@ -10,17 +10,18 @@ import (
 	"strake/proto/transport"
 )
 
-// One goroutine receives a connection's bytes, and decrypts them. A core does about 2 GB/s of that,
-// so large reads use further connections to a server once the first has a backlog. Small reads
-// stay on the first, and so does everything while the server is crowded. For writes, see uploads.go.
+// One goroutine receives a connection's bytes, and decrypts them. One core can do that at about 2 GB/s,
+// so large reads use further connections to a server once the first has a backlog. Small reads stay on the
+// first connection, as do all reads while the server is crowded. For writes, see uploads.go.
 
 const (
-	// extraConnections is how many more a lane may have to each server.
+	// extraConnections is how many additional connections a lane may have to each server.
 	extraConnections = 3
 	// busyBytes is the backlog from which a connection is busy.
 	busyBytes = 2 << 20
 	// coreRate is the least that a core receives, in bytes a second. A slower connection is limited by
-	// a link. Another would gain nothing, and a crowd of such readers would use up a server's connections.
+	// a link. A second connection would gain nothing, and many such readers would use up a server's
+	// connections.
 	coreRate = 256 << 20
 	// openWait is how long a read waits for a further connection, before it takes a busy one.
 	openWait = 5 * time.Millisecond
@@ -53,7 +54,7 @@ func (s *Peers) DeliverRead(ctx context.Context, t Target, lane transport.Lane, 
 }
 
 // leastBusy chooses among a lane's first connection, which may be nil, and its further ones. If all
-// are busy and another would help, it also returns the pool for that.
+// are busy and another would help, it also returns the pool in which to open it.
 func (s *Peers) leastBusy(first transport.Conn, server layout.ServerID, lane transport.Lane, bytes int) (best transport.Conn, toOpen Pool) {
 	meter, measured := first.(backlog.Meter)
 	if bytes < lateness.Large || !measured {
@@ -79,8 +80,9 @@ func (s *Peers) leastBusy(first transport.Conn, server layout.ServerID, lane tra
 	return best, nil
 }
 
-// mayBeLimitedByACore judges a connection by all that it has received, and a new one like the last.
-// RDMA is left out, because each of its connections takes a part of a fixed amount of locked memory.
+// mayBeLimitedByACore reports whether a connection's average receive rate reaches coreRate. A new
+// connection gets the result of the last one that was evaluated. RDMA is excluded, because each of its
+// connections takes a part of a fixed amount of locked memory.
 func (s *Peers) mayBeLimitedByACore(state backlog.State) bool {
 	if state.Received >= busyBytes {
 		s.fastLinks.Store(float64(state.Received) >= coreRate*state.Transferring.Seconds())
@@ -92,7 +94,7 @@ func (s *Peers) mayBeLimitedByACore(state backlog.State) bool {
 func (s *Peers) open(ctx context.Context, pool Pool, server layout.ServerID, lane transport.Lane) error {
 	ctx, cancel := s.Session.RT.WithTimeout(ctx, openWait)
 	defer cancel()
-	address, _ := s.Session.Places.Address(server) // The first connection has needed it too.
+	address, _ := s.Session.Places.Address(server) // The address is known, because the first connection used it.
 	_, err := pool.GetLane(ctx, address.Data, lane)
 	return err
 }

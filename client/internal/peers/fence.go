@@ -20,7 +20,8 @@ func (s *Peers) Fence(ctx context.Context, server layout.ServerID, request *pb.F
 	if errs.KindOf(err) != errs.Unauthenticated || s.Session.Tokens == nil || len(request.Shards) == 0 {
 		return err
 	}
-	// Only its refusal tells that a server requires tokens. It comes before any reply.
+	// The client learns that a server requires tokens only when the server refuses the request. The refusal
+	// comes before any reply.
 	return s.withToken(ctx, layout.SegmentID(request.Shards[0].Segment), layout.Epoch(request.Epoch), func(tok *session.Token) error {
 		return s.fence(metadata.AppendToOutgoingContext(ctx, token.MetadataKey, string(tok.Hello.Token)), server, request, each)
 	})

@@ -56,7 +56,7 @@ func (s *Peers) Judge(r lateness.Request, tenant layout.TenantID, now time.Time)
 	limit = max(limit, h.estimator.Queued(r, start, now))
 	h.mu.Unlock()
 	left := limit - now.Sub(start)
-	if left <= min(limit/2, pingWait) { // The ping starts early, so that a stopped server costs less than both waits.
+	if left <= min(limit/2, pingWait) { // Ping early, so that the waits for the ping and for the request overlap.
 		left = max(left, s.Throttled(Flow{Server: r.Server, Class: r.Class, Tenant: tenant}, now.Sub(start), now))
 	}
 	if left > 0 {
@@ -86,7 +86,8 @@ func (s *Peers) Ended(r lateness.Request, reply frame.Reply, err error, now time
 	default:
 		h.estimator.Answered(r, lateness.Reply{Queued: reply.Queue, AtDrive: reply.Service}, now)
 		h.reads.add(r, &reply)
-		// Only the server's own clock can tell a slow drive from a slow link, or from the drive beside it.
+		// Only the server's own clock can distinguish a slow drive from a slow link, or from another slow
+		// drive in the same server.
 		if reply.Service >= lateness.MinLate && h.estimator.Relapsed(r.Device, now) {
 			s.reportSlow(r, reply.Service)
 		}

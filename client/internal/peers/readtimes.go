@@ -47,7 +47,7 @@ func (h *Health) CheckDeadline(ctx context.Context, largest int, now time.Time) 
 }
 
 // LeastBusy returns the first of some shards whose server is not busy, or else the one with the shortest queue. Decoding would
-// otherwise put the whole load of a lost device on each of the few that share most of its segments.
+// otherwise put the whole load of a lost device on each of the few devices that share most of its segments.
 func (h *Health) LeastBusy(s *session.Segment, set layout.Mask) (best layout.ShardIndex) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

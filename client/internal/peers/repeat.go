@@ -8,7 +8,7 @@ import (
 	"strake/proto/transport"
 )
 
-// repeatTimeout is longer than a class that others outweigh usually waits in a queue.
+// repeatTimeout is longer than a class with a low weight usually waits in a queue.
 const repeatTimeout = 30 * time.Second
 
 // Repeat reads a range again in the background, only so that the estimator learns where its time goes.

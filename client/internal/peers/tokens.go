@@ -22,8 +22,8 @@ type errNotPresented struct{ write layout.Epoch }
 
 func (errNotPresented) Error() string { return "the block token has not been presented yet" }
 
-// Send submits a call that concerns a segment. It never blocks. If it fails, Deliver can
-// remove the cause.
+// Send submits a call that concerns a segment. It never blocks. If it fails, the caller can use Deliver,
+// which waits until the call can be sent.
 func (s *Peers) Send(conn transport.Conn, segment layout.SegmentID, call *transport.Call) error {
 	r := &call.Request
 	r.Token = conn.Peer().Handle

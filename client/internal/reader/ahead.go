@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// aheadCap limits the bytes that one volume keeps for ordinary windows: one and a half of the
-	// longest. Wide windows borrow their memory from the process's budget.
+	// aheadCap limits the bytes that one volume keeps for ordinary windows: 1.5 times the longest window.
+	// Wide windows borrow their memory from the process's budget.
 	aheadCap = 24 << 20
 	// aheadIdle is how often chunks that no stream needs any more are dropped.
 	aheadIdle = 2 * time.Second
@@ -33,7 +33,7 @@ type readAhead struct {
 	mu       sync.Mutex // guards all below
 	detector readahead.Detector
 	chunks   []*aheadChunk // oldest first
-	bytes    int64         // of those that are not wide
+	bytes    int64         // total size of the chunks that are not wide
 	expiring bool          // a task runs expire
 	closed   bool
 }
@@ -87,8 +87,9 @@ func (a *readAhead) start(rd *Reader, r layout.Range, wide bool) {
 	a.expiring = a.expiring || rd.Shared.peers.Go(func() { a.expire(rd.Shared) })
 }
 
-// reserve gets the memory for a chunk. For an ordinary one it drops the oldest until n bytes fit.
-// That fails at a chunk that is still being fetched, because that one would keep its memory.
+// reserve gets the memory for a chunk. For an ordinary chunk, it evicts the oldest chunks until n bytes
+// fit. It fails if it reaches a chunk that is still being fetched, because evicting that chunk would not
+// free its memory.
 func (a *readAhead) reserve(n int64, wide bool) bool {
 	if wide {
 		return membudget.Process().Take(n)

@@ -82,7 +82,7 @@ func (f *fetcher) send(ctx context.Context, r *read.Request, n int) {
 	if deadline, ok := ctx.Deadline(); ok {
 		c.Request.Deadline = max(deadline.Sub(c.sentAt), time.Microsecond)
 	}
-	if s.Volume == rd.ID { // an ancestor's segments know the ancestor's epochs
+	if s.Volume == rd.ID { // an ancestor's segments are fenced by the ancestor's epochs
 		c.Request.Epoch = rd.Epoch
 	}
 	if r.Headers {

@@ -15,15 +15,16 @@ import (
 const (
 	// After recheckAfter, a late call's shard may have moved.
 	recheckAfter = 100 * time.Millisecond
-	// A read that is still late then tries the suspect devices too. A large one, which costs more to repeat, waits for avoidedFor.
+	// A read that is still late after recheckAfter also tries the suspect devices. A large read costs more
+	// to repeat, so it waits for avoidedFor first.
 	avoidedFor = time.Second
 )
 
 // pending reports whether the read is still waiting for this call, which may be nil.
 func (c *shardCall) pending() bool { return c != nil && !c.answered && !c.canceled }
 
-// latenessRequest describes the call to the estimator. It counts as large as its read's largest request: it shares
-// the links with that, and the reader gains nothing if it finishes sooner.
+// latenessRequest describes the call to the estimator. The call is given the size of its read's largest
+// request, because the two share the links, and the read gains nothing if the smaller one finishes sooner.
 func (c *shardCall) latenessRequest() lateness.Request {
 	return lateness.Request{Server: c.to.Server, Device: c.to.Device, Class: c.f.class, Op: lateness.Read, Bytes: c.f.largest, SentAt: c.sentAt}
 }

@@ -66,7 +66,7 @@ func (f *fetcher) classifySuspects(ctx context.Context) {
 	f.suspects = nil
 }
 
-// recordMismatch names the place and not the volume, which may be a hidden one of a file system.
+// recordMismatch records the block's location but not its volume, which may be a file system's hidden volume.
 func (f *fetcher) recordMismatch(cause blockmismatch.Cause, a *read.Action) {
 	at := blocksum.Place{ShardKey: layout.ShardKey{Segment: a.Segment, Shard: a.Shard}, Offset: a.Offset}
 	f.session.RecordMismatch(blockmismatch.Event{Cause: cause, At: at, Detail: fmt.Sprintf("read: %v", a.Err)})

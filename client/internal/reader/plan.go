@@ -61,7 +61,8 @@ func (p *Plan) Reset() {
 	p.Extents, p.Zeros, p.Copies, p.Pieces, p.Covered = p.Extents[:0], p.Zeros[:0], p.Copies[:0], p.Pieces[:0], p.Covered[:0]
 }
 
-// Run returns how many blocks, from one on and at most most, are all covered or all not.
+// Run returns the length of the run of blocks, starting at from, that are all covered or all uncovered. The
+// length is limited to most.
 func (p *Plan) Run(from layout.BlockNumber, most layout.BlockCount) (n layout.BlockCount, covered bool) {
 	if len(p.Covered) == 0 {
 		return most, false

@@ -28,7 +28,7 @@ type Shared struct {
 	session  *session.Session
 	peers    *peers.Peers
 	buffers  *buffer.Pool
-	cores    int // that the process may use
+	cores    int // the CPU cores that the process may use
 	watch    watch
 	fetchers sync.Pool
 	calls    sync.Pool
@@ -66,7 +66,7 @@ type Reader struct {
 	Immutable bool // the handle reads a snapshot
 	Salvage   bool // skip the servers that are down instead of waiting for them
 	Dense     bool // for a data volume of a file system: see files.OpenOptions.Data
-	Files     bool // for any volume of a file system: a segment that its servers say is gone is Corrupt, and no outage
+	Files     bool // for any volume of a file system: a segment missing from its servers is Corrupt, not an outage
 
 	// A handle that is open for writing sends its Epoch with each request, and calls Fenced
 	// when a server knows a newer one. Other handles leave both zero.
@@ -207,7 +207,7 @@ func (rd *Reader) fillOnce(ctx context.Context, r *request, firstTry bool) error
 			return errs.As(files.ErrHole, errs.OutOfRange, "")
 		}
 		for _, p := range r.plan.Pieces {
-			// The block that is checked for follows from the caller's offset, not from the map.
+			// The expected block number comes from the caller's offset, not from the map.
 			p.Start = run.Start + layout.BlockNumber(p.At/layout.BlockSize)
 			p.At += at
 			r.pieces = append(r.pieces, p)

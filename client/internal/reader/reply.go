@@ -54,7 +54,7 @@ func (f *fetcher) noteHealth(c *shardCall) {
 		f.peers.NoteReply(f.class, &c.Reply, now)
 		f.reader.Stats.Tally(f.class).Reply(c.Reply.Queue, c.Reply.Throttled)
 	}
-	// The small edge of a large read would make its server look fast.
+	// A small request at either end of a large read would make its server look fast.
 	if isEdge := !c.req.Degraded() && c.req.Bytes() < f.largest/2; !isEdge {
 		f.peers.Ended(c.latenessRequest(), c.Reply, c.Err, now)
 	}

@@ -78,7 +78,8 @@ func (s *Scan) Read(ctx context.Context, buf []byte, whole layout.Range) (lost [
 	return s.lost, cmp.Or(err, ctx.Err())
 }
 
-// locateLost returns the extents that locate has for the lost blocks, which are then not lost.
+// locateLost returns the extents that locate finds for the lost blocks. The blocks that it finds no longer
+// count as lost.
 func (s *Scan) locateLost(locate func(layout.Range) []extent.Extent) (found []extent.Extent) {
 	if locate == nil {
 		return nil
@@ -144,7 +145,8 @@ func (s *Scan) lookup(ctx context.Context, r layout.Range) ([]extent.Extent, err
 	return filled, err
 }
 
-// readExtent reads an extent unit by unit, because a unit whose shard is left needs no other.
+// readExtent reads an extent unit by unit, because a unit on a surviving shard can be read without the
+// other shards.
 func (s *Scan) readExtent(ctx context.Context, dst []byte, e extent.Extent) error {
 	segment, err := s.Places.Segment(ctx, e.Place.Segment)
 	if err != nil {

@@ -47,7 +47,7 @@ func (l Lease) Allocate(ctx context.Context, a *write.Allocation) ([]write.Segme
 	ctx, cancel := s.RT.WithTimeout(ctx, AllocateTimeout)
 	defer cancel()
 	r, err := DoWithin(ctx, s.Meta, AllocateTimeout, pb.MetaClient.AllocateSegments, request)
-	if errs.KindOf(err) == errs.Version && request.Wide { // An older leader has taken over, and allows no width.
+	if errs.KindOf(err) == errs.Version && request.Wide { // An older leader has taken over, and rejects wide writes.
 		request.Wide = false
 		r, err = DoWithin(ctx, s.Meta, AllocateTimeout, pb.MetaClient.AllocateSegments, request)
 	}

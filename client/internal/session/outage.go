@@ -11,12 +11,12 @@ import (
 const (
 	// outagePause keeps an attempt that fails at once from spinning.
 	outagePause = 200 * time.Millisecond
-	// deadlineMargin tells a server's timeout from the caller's. A read that is predicted to
+	// deadlineMargin distinguishes a server's timeout from the caller's. A read that is predicted to
 	// miss the caller's deadline fails early, and is not repeated.
 	deadlineMargin = time.Second
 )
 
-// RideOut calls attempt. With Config.WaitForServers, it repeats that for as long as it fails because
+// RideOut calls attempt. With Config.WaitForServers, it retries for as long as attempt fails because
 // servers are unreachable, and reports the call as blocked. The operation is `verb name`.
 func (s *Session) RideOut(ctx context.Context, verb, name string, attempt func() error) error {
 	try := func() error {

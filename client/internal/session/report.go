@@ -20,8 +20,8 @@ const (
 	maxDeviceReports = 64
 	// reportEvery is how long reports are collected before they are sent.
 	reportEvery = time.Second
-	// reportAgain is how long a report is not repeated, and maxReported limits how many
-	// are remembered for that.
+	// reportAgain is how long duplicates of a report are suppressed. maxReported limits how many reports
+	// are remembered for that purpose.
 	reportAgain = time.Minute
 	maxReported = 4096
 )

@@ -29,7 +29,7 @@ func (l Lease) ReportSpace(ctx context.Context, r *pb.ReportSpaceRequest) (*pb.R
 }
 
 // ListHeld returns the volume's snapshots, and a page of the segments that they hold. Error:
-// Version if a metadata server could not record a compaction.
+// Version if a metadata server is too old to record a compaction.
 func (l Lease) ListHeld(ctx context.Context, after uint64) (*pb.ListHeldSegmentsReply, error) {
 	client, err := l.space()
 	if err != nil {

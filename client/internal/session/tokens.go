@@ -34,8 +34,8 @@ type Token struct {
 }
 
 // Tokens caches a session's block tokens by the volume that owns the segments, and renews
-// those of open volumes. It is safe for concurrent use. A nil Tokens stands for a client
-// without TLS or a chunk server, which need none: Hold, Release, CheckClass and Hides accept it.
+// those of open volumes. It is safe for concurrent use. Tokens is nil in a chunk server and in a client
+// without TLS, because neither needs tokens. Hold, Release, CheckClass and Hides accept a nil receiver.
 type Tokens struct {
 	session  *Session
 	service  pb.TokensClient

@@ -75,15 +75,15 @@ func (m *Manager) evictJanitor(ctx context.Context, n layout.VolumeName) error {
 	return m.Evict(ctx, n, false)
 }
 
-// WhenRecovered runs a command that fails on a volume whose writer is gone until that volume
-// is recovered. It recovers such volumes, or waits for the recovery that is running.
+// WhenRecovered runs a command that cannot succeed while a volume has lost its writer and is not yet
+// recovered. It recovers such volumes, or waits for the recovery that is running.
 func (m *Manager) WhenRecovered(ctx context.Context, volumes []layout.VolumeName, run func() error) error {
 	deadline := m.Session.RT.Now().Add(recoveryTimeout)
 	held := func(n layout.VolumeName) bool { return !m.awaitRecovery(ctx, n, deadline) }
 	for try := 1; ; try++ {
 		err := run()
 		if errs.KindOf(err) == errs.LeaseHeld && try < recoverTries && !slices.ContainsFunc(volumes, held) {
-			continue // a recovery answers no barrier
+			continue // the lease belonged to a recovery, which does not answer barriers
 		}
 		if errs.KindOf(err) != errs.Busy || try == recoverTries || ctx.Err() != nil {
 			return err

@@ -61,7 +61,7 @@ func (m *Manager) RecoverManually(ctx context.Context, n layout.VolumeName, loss
 // decideWithLoss decides again on the last answers, now with loss accepted. If a stripe may
 // exist that no shard showed, it first reads the earlier log, none of which may be lost.
 func (r *recoverer) decideWithLoss(ctx context.Context, loss *Loss, view *pb.OpenVolumeReply) (_ recovery.Plan, err error) {
-	r.in.Flushed = 0 // what a backup has seen can be given up too
+	r.in.Flushed = 0 // the loss may also include seqs that a metadata backup recorded
 	r.in.Accept = &loss.After
 	if r.in.Blind() {
 		if r.in.Below, err = loss.Below(ctx, r.in.Covers, view); salvage.BeyondParity(err) {

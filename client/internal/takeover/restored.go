@@ -14,12 +14,13 @@ import (
 // allowForRestore adapts the answers for a volume of a file system that had a writer when a restored metadata backup was
 // taken. A file system always has writers, so without these rules every restore would block the recovery of its volumes:
 //
-//   - An unsealed segment that has been deleted since counts as empty. Most were: a writer keeps spare segments.
+//   - An unsealed segment that has been deleted since counts as empty. Most such segments were unused spares.
 //   - The log may end where it continued in a segment that the backup does not know.
 //
 // An index's log must still reach the seq that the backup recorded, and without that record an operator decides. A data volume
-// has no such record, and a file that needs a missing stripe fails to read. It gets only one of the rules at a time, because
-// both together could cut off stripes that are older than the backup and intact.
+// has no such record, and a file that needs a missing stripe fails to read. Only one of the two rules is
+// applied to a data volume, because both together could cut off stripes that are older than the backup and
+// intact.
 func (r *recoverer) allowForRestore(ctx context.Context) error {
 	var restored bool
 	var deleted []*recovery.Segment

@@ -49,8 +49,8 @@ func (r *recoverer) copyTail(ctx context.Context, plan recovery.Plan) (seals []s
 }
 
 // dropCopies seals the segments of a failed copy, as a best effort. The epoch is not closed,
-// so the tail stays where it was. Unsealed, they would pile up with each failed recovery
-// until the volume may not allocate another one.
+// so the tail stays where it was. If left unsealed, the segments would accumulate with each failed
+// recovery, until the volume could not allocate any more.
 func (r *recoverer) dropCopies(ctx context.Context, empty []stripe.Seal) {
 	if len(empty) == 0 {
 		return

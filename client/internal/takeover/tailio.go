@@ -101,8 +101,8 @@ func (r *recoverer) readUnit(ctx context.Context, s *session.Segment, h *stripe.
 	return unit, checkUnit(h, shard, unit)
 }
 
-// caller schedules its calls with the urgent rebuilds, which no background limit holds back: the
-// tail lacks shards too, and the volume cannot be written meanwhile.
+// caller returns a Caller whose calls are scheduled like urgent rebuilds, which background limits do not
+// throttle. The tail is missing shards too, and the volume cannot be written meanwhile.
 func (r *recoverer) caller() fill.Caller {
 	return fill.Caller{RT: r.rt, Chunks: r.Chunks, Builder: r.Builder, Class: layout.ClassBackground, Tenant: layout.UrgentTenantID, Epoch: r.lease.Epoch}
 }

@@ -23,7 +23,7 @@ type Bucket struct {
 	rate int64
 	// queued sums the units of all requests so far.
 	queued int64
-	// credit holds the units that may be admitted beyond those. It is in debt while requests wait.
+	// credit holds the units that may be admitted beyond the queued ones. It is negative while requests wait.
 	credit tokenbucket.Bucket
 }
 
@@ -64,7 +64,7 @@ func (b *Bucket) slice(n int64) int64 {
 	return min(n, max(1, int64(float64(b.rate)*sliceTime.Seconds())))
 }
 
-// refund returns the units of a request that has given up.
+// refund returns the units of a request that was canceled.
 func (b *Bucket) refund(n int64) { b.credit.Tokens += float64(n) }
 
 // admitted returns the units that have been admitted so far.

@@ -39,7 +39,7 @@ type Volume struct {
 	bytes, ops Bucket
 	active     bool // it has been used since it last reported no demand
 	reported   time.Duration
-	before     qos.Rate // the total admitted as of reported
+	before     qos.Rate // the total that had been admitted at the time of the last report
 }
 
 // Class returns the volume's default class.

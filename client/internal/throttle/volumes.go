@@ -22,7 +22,7 @@ type Volumes struct {
 
 	mu      sync.Mutex // guards all below; it is taken before a Volume's
 	open    map[layout.VolumeID]*Volume
-	changes uint64 // the cell's count, as of the last renewal of the session
+	changes uint64 // the cell's count of changes, as of the last renewal of the session
 	running bool
 }
 
@@ -124,7 +124,7 @@ func (t *Volumes) ask(ctx context.Context, demands []*pb.VolumeDemand) {
 	defer t.mu.Unlock()
 	for _, d := range demands {
 		if v := t.open[layout.VolumeID(d.Volume)]; v != nil {
-			v.changes = t.changes // one that is gone gets no share
+			v.changes = t.changes // set here, because the reply omits volumes that were removed
 		}
 	}
 	for _, s := range reply.Shares {

@@ -11,8 +11,8 @@ import (
 	"strake/proto/pb"
 )
 
-// headersLast is how long a tree that was built from all headers is used before a failed read has it built again.
-// Without that limit, each read of a lost block would list the whole volume several times.
+// headersLast is how long a tree that was built from all headers is used before a failed read may trigger a
+// rebuild of it. Without that limit, each read of a lost block would list the whole volume several times.
 const headersLast = 5 * time.Second
 
 // fallback is the state of a follower that may have to do without its volume's log or map.
@@ -21,7 +21,7 @@ const headersLast = 5 * time.Second
 // header that survives therefore leads to the right bytes, whatever else is lost.
 type fallback struct {
 	active   atomic.Bool // the tree was built from headers
-	pageLost atomic.Bool // a page of the map of the root that the tree began with cannot be read
+	pageLost atomic.Bool // a map page under the tree's initial root cannot be read
 
 	// The rest is guarded by follower.updating.
 	builtAt  time.Time
@@ -33,7 +33,7 @@ type fallback struct {
 // FromHeaders reports whether the Map has fallen back on the headers of all segments.
 func (m *Map) FromHeaders() bool { return m.follower.fallback.active.Load() }
 
-// lost reports whether a failure to read the log or the map is one that waiting does not end.
+// lost reports whether a failure to read the log or the map is permanent, so that waiting would not help.
 func (m *Map) lost(err error) bool {
 	return salvage.BeyondParity(err) && (m.cfg.Salvage || errs.KindOf(err) != errs.Unavailable)
 }

@@ -20,10 +20,10 @@ type follower struct {
 
 	root    uint64                          // the number of the root that the tree began with
 	open    []*pb.Segment                   // the unsealed data segments of the last view
-	last    map[layout.SegmentID]layout.Seq // the tree's last stripe in each, if a seal could leave that out
-	newest  layout.SegmentID                // has the last stripe that CatchUp applied
+	last    map[layout.SegmentID]layout.Seq // per open segment, the tree's last stripe, if a seal could exclude it
+	newest  layout.SegmentID                // the segment of the last stripe that CatchUp applied
 	flushed layout.Seq                      // the highest seq that CatchUp was given
-	epoch   layout.Epoch                    // had flushed a stripe before the last view, so no earlier one can be cut later
+	epoch   layout.Epoch                    // this epoch flushed before the last view, so older epochs get no new cuts
 
 	fallback fallback
 }
@@ -173,7 +173,7 @@ func (m *Map) CatchUp(ctx context.Context, epoch layout.Epoch, seq layout.Seq) e
 			return nil
 		}
 		if err := m.update(ctx, false); err != nil {
-			f.flushed = before // the caller may be wrong
+			f.flushed = before // the caller's seq may be wrong
 			return err
 		}
 		f.epoch = max(f.epoch, epoch)
@@ -202,7 +202,7 @@ func (m *Map) extendInOpen(ctx context.Context, seq layout.Seq) bool {
 	return false
 }
 
-// flushedHeaders lists the stripes after one seq and up to a flushed one. Any parity shard has all of those.
+// flushedHeaders lists the stripes after one seq and up to a flushed one. Any one parity shard lists them all.
 func (l *Log) flushedHeaders(ctx context.Context, segments []*pb.Segment, after, last layout.Seq) ([]*stripe.Header, error) {
 	lists := make([][]*stripe.Header, len(segments))
 	err := l.forEach(ctx, len(segments), SegmentParallel, func(ctx context.Context, i int) (err error) {

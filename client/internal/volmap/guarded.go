@@ -91,8 +91,8 @@ func (g Guarded) Flushed(seq layout.Seq, free func(*write.Stripe)) {
 	}
 }
 
-// Done records that a write has completed or failed. Of a failed write, the blocks that
-// were cut stay in the log, and the others are dropped.
+// Done records that a write has completed or failed. If it failed, its blocks that are already in a stripe
+// stay in the log, and the others are dropped.
 func (g Guarded) Done(p *Payload, failed bool) {
 	p.Waiter, p.done = nil, true
 	if failed {

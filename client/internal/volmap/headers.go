@@ -219,8 +219,8 @@ func appendHeaders(out []*stripe.Header, b []byte, s *session.Segment, shard lay
 	return out, nil
 }
 
-// hedged starts each attempt once those before it have failed or the last has run for
-// delay, and returns the first success. It cancels the other attempts without waiting for
+// hedged runs attempts in order and returns the first success. It starts the next attempt when all earlier
+// ones have failed, or when the latest has run for delay. It cancels the other attempts without waiting for
 // them. If all fail, the error has the kind of the first failure and the text of all.
 func hedged[T any](ctx context.Context, rt task.Runtime, delay time.Duration, attempts []func(context.Context) (T, error)) (first T, err error) {
 	type result struct {

@@ -73,7 +73,7 @@ func (l *Log) Stripes(ctx context.Context, s *pb.Segment) (map[layout.ShardOffse
 type replayed struct {
 	tree      *extent.Map
 	flushed   layout.Seq                      // the last seq that is known to be durable
-	unflushed map[layout.SegmentID]layout.Seq // the last later seq that tree shows, by segment
+	unflushed map[layout.SegmentID]layout.Seq // for each segment, the last seq above flushed that is in tree
 }
 
 // replay builds an extent tree from the newest root and the stripes after it, up to the

@@ -98,8 +98,8 @@ func (m *Map) MemoryBytes() int64 {
 	return m.tree.MemoryBytes()
 }
 
-// Err returns why the volume's writer failed, or nil if it works, was closed in order or
-// does not exist.
+// Err returns why the volume's writer failed, or nil if the writer is running, was closed cleanly or does
+// not exist.
 func (m *Map) Err() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

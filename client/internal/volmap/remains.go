@@ -30,13 +30,13 @@ type Remains struct {
 const WholeLog = layout.Seq(math.MaxUint64)
 
 // Remains reads the headers up to seq last from all segments of a volume and of those ancestors
-// that the caller may list. It returns what all of them say, and what those after seq cut say.
+// that the caller may list. whole is built from all these headers, and newer only from those after seq cut.
 func (l *Log) Remains(ctx context.Context, volume layout.VolumeID, cut, last layout.Seq) (whole, newer *Remains, err error) {
 	var all []*stripe.Header
 	var unlisted atomic.Int64
 	for request := (&pb.ListSegmentsRequest{Volume: uint64(volume)}); request.Volume != 0; {
 		page, err := session.Call(ctx, l.Session, "list segments", pb.MetaClient.ListSegments, request)
-		if errs.KindOf(err) == errs.NotFound { // another tenant's
+		if errs.KindOf(err) == errs.NotFound { // the ancestor belongs to another tenant
 			break
 		} else if err != nil {
 			return nil, nil, err
@@ -102,7 +102,7 @@ func (l *Log) survivingHeaders(ctx context.Context, segment *pb.Segment, last la
 		}
 		for _, h := range list {
 			if !seen[h.Seq] {
-				h.CRCs = nil // most of its memory
+				h.CRCs = nil // the CRCs take most of a header's memory
 				seen[h.Seq], found = true, append(found, h)
 			}
 		}

@@ -19,13 +19,13 @@ type Move struct {
 	To   extent.Place
 }
 
-// Reverse returns the move back.
+// Reverse returns the move that undoes mv.
 func (mv Move) Reverse() Move {
 	return Move{From: extent.Extent{Range: mv.From.Range, Place: mv.To}, To: mv.From.Place}
 }
 
-// Current calls visit, with the lock held, for each part of the extents that the map still has at
-// that place. i is the extent's index.
+// Current calls visit, with the lock held, for each part of the extents that the map still has at the
+// extent's place. i is the extent's index.
 func (m *Map) Current(ctx context.Context, n int, at func(i int) extent.Extent, visit func(i int, part extent.Extent)) error {
 	var parts []extent.Extent
 	for i, loads := 0, 0; i < n; {
@@ -91,7 +91,7 @@ func (m *Map) Unmap(moves []Move, copies []layout.SegmentID) {
 }
 
 // Segments returns the data and map segments that the map refers to. Unless the map is settled,
-// they may include some that it no longer does.
+// they may include some that it no longer refers to.
 func (m *Map) Segments(ctx context.Context) (ids []layout.SegmentID, err error) {
 	data, err := m.DataSegments(ctx)
 	if err != nil {
@@ -116,7 +116,7 @@ type PageStore interface {
 
 // Rewrite writes a snapshot's map, without the pages that it has in the released segments, and
 // returns its root. It fails if the map still has blocks in one of them. Place may block, so the
-// Map must have one user and a Budget of its own. It is of no use afterwards.
+// Map must have one user and a Budget of its own. The Map must not be used afterwards.
 func (m *Map) Rewrite(ctx context.Context, released []layout.SegmentID, store PageStore) (extent.Root, error) {
 	pages, err := m.MapSegments(ctx)
 	if err != nil {

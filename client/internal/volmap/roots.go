@@ -21,7 +21,7 @@ const retireRounds = 64
 type Roots struct {
 	m       *Map
 	clone   bool                      // the volume has ancestors
-	foreign map[layout.SegmentID]bool // their segments; nil until the first root
+	foreign map[layout.SegmentID]bool // the ancestors' segments; nil until the first root
 	scanned bool                      // retiring has the empty segments of the map as it was loaded
 
 	// Guarded by m.mu.

@@ -43,7 +43,7 @@ type Handle struct {
 	damageState damageState
 	plain       bool // see Flow.Plain
 	set         *Set
-	asked       layout.Class // 0 means it follows the volume's
+	asked       layout.Class // the class that the caller asked for; 0 means the volume's class
 	qos         *throttle.Volume
 	closed      atomic.Bool   // Close has begun
 	done        chan struct{} // closed when Close has finished
@@ -105,7 +105,7 @@ func (h *Handle) load(ctx context.Context, loadMap func() error) error {
 		return err
 	}
 	err := tokens.CheckClass(h.ID, h.asked)
-	if h.Index && h.plain { // a copy of it would pass for a backup
+	if h.Index && h.plain { // a copy of the index volume alone could be mistaken for a backup
 		err = errs.New(errs.InvalidArgument, "", "it is a file system, not a plain volume").
 			WithHint("reach its files with `strake mount`, which also has --salvage, and manage it with `strake fs`")
 	}

@@ -55,8 +55,8 @@ func (s *Set) resumeWriter(ctx context.Context, n layout.VolumeName, at Position
 	return nil, err
 }
 
-// ResumeReader checks that a read-only handle shows what the one at a position showed. If
-// not, it closes the handle.
+// ResumeReader checks that a read-only handle shows the same data as the earlier handle that reached the
+// position. If not, it closes the handle.
 func (h *Handle) ResumeReader(ctx context.Context, at Position) error {
 	if h.Position() == at {
 		return nil

@@ -79,7 +79,7 @@ func (r *indexRemains) Written(ctx context.Context, blocks layout.Range) ([]layo
 	if err != nil || !pageLost || r.scan.Remains == nil {
 		return found, err
 	}
-	found = nil // it is all of the blocks, which would take long to try one by one
+	found = nil // Allocated returned the whole range, which would be slow to try block by block
 	for _, e := range r.scan.Remains(blocks) {
 		if !e.Zero {
 			found = append(found, e.Range)

@@ -33,7 +33,7 @@ type Config struct {
 	Widening                 write.Widening
 	MapHeaders, CloseHeaders int64
 	GC                       gc.Policy
-	Processors               int // that the process may use
+	Processors               int // how many processors the process may use
 	Buffers                  *buffer.Pool
 	SharedBuffers            bool
 	Meter                    *stats.Meter
@@ -117,7 +117,7 @@ func (s *Set) Abandon() {
 	})
 }
 
-// shutDown refuses further writers and calls stop, or waits for the call that did.
+// shutDown refuses further writers and calls stop, or waits for an earlier call of shutDown to finish.
 func (s *Set) shutDown(stop func(writers, replaced []*Handle) error) error {
 	s.mu.Lock()
 	first, writers, replaced := !s.closed, slices.Clone(s.writers), slices.Clone(s.replaced)

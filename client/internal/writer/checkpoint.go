@@ -112,7 +112,7 @@ func (w *Writer) dirtyHeaders() int64 {
 }
 
 // tryCheckpoint freezes the map, flushes the stripes that it covers, writes the changed pages
-// and records the root. If amend is not nil, it may change the request for that.
+// and records the root. If amend is not nil, it may modify the RecordRoot request.
 func (w *Writer) tryCheckpoint(ctx context.Context, amend func(*pb.RecordRootRequest)) error {
 	w.m.Lock()
 	w.discards = false
@@ -173,8 +173,8 @@ func (w *Writer) recordRoot(ctx context.Context, c *extent.Checkpoint, amend fun
 }
 
 // closeMapWriter writes a last checkpoint if that is worthwhile, and seals the map segments.
-// After discards it always is: only a root shows the metadata service that they left garbage.
-// A checkpoint that fails costs only a longer replay.
+// A checkpoint is always worthwhile after discards, because only a root shows the metadata service the
+// garbage that they left. A checkpoint that fails costs only a longer replay.
 func (w *Writer) closeMapWriter(ctx context.Context) error {
 	w.m.Lock()
 	discards := w.discards && w.m.Covers() > 0

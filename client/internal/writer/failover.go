@@ -11,8 +11,8 @@ import (
 
 // A failover sends all unflushed stripes again, and uses up segments. So the rules are:
 //
-//   - New stripes go to segments without a suspect server, as soon as there are any. That moves nothing.
-//   - A late request leaves a suspect server at once, if little is unflushed and a spare is ready.
+//   - New stripes go to segments without a suspect server, as soon as there are any. No stripe is resent.
+//   - A late request to a suspect server fails over at once, if little is unflushed and a spare is ready.
 //   - Every other failover needs the cell's budget, unless the server does not even answer a ping.
 //   - A writer that lacks space or gets no segment uses the servers that are merely slow.
 
@@ -28,15 +28,15 @@ const (
 
 // failover is guarded by the writer's lock.
 type failover struct {
-	// asking has the servers for which the budget is being asked, or has just refused.
+	// asking lists the servers for which a request for failover budget is in flight, or was just refused.
 	asking []layout.ServerID
-	// Until then, the writer cannot do without servers that are merely slow.
+	// Until useSlowUntil, the writer also uses servers that are merely slow, because it needs them.
 	useSlowUntil time.Duration
 }
 
 // watch checks a core's outstanding requests, and fails over from a server that delays one. The lock is held.
 func (w *Writer) watch(c core, now time.Duration) {
-	// All are checked first, so that a failover does not lead from one bad server to another.
+	// All requests are checked first, so that a failover does not lead from one bad server to another.
 	outstanding := c.Scan(now)
 	waits := make([]time.Duration, len(outstanding))
 	for i, o := range outstanding {
@@ -120,8 +120,9 @@ func (w *Writer) budgetedMove(server layout.ServerID) bool {
 	return granted
 }
 
-// UseLateServers stops avoiding the servers that are merely slow, for a while. That is for a shortage of
-// space, which narrower segments would make worse. It reports whether other servers are still avoided.
+// UseLateServers stops avoiding the servers that are merely slow, for a while. It is called when space is
+// short, because narrower segments would need more space. It reports whether other servers are still
+// avoided.
 func (w *Writer) UseLateServers() (avoiding bool) {
 	w.inputBoth(func(c core, now time.Duration) {
 		w.failover.useSlowUntil = now + write.AvoidFor

@@ -1,7 +1,7 @@
 package writer
 
-// A writer has its configured memory cap in any case. It borrows more from the process's budget when a
-// write would reach the cap, and repays that once everything is flushed.
+// A writer can always use its configured memory cap. It borrows more from the process's budget when a
+// write would reach the cap, and returns the borrowed memory once everything is flushed.
 
 // MostMemory is the memory cap up to which a writer borrows.
 const MostMemory = 256 << 20

@@ -19,7 +19,7 @@ const waitForRelocation = "memory for relocated blocks"
 // Relocate appends a batch of live blocks to the log again, for garbage collection, and
 // releases buf, which holds their data. At the moment when the batch gets its place in the
 // log, Relocate drops the blocks that a write or discard has replaced. It also drops those for
-// which the segment has no room, which happens only if that was replaced since RelocationRoom.
+// which the segment has no room, which happens only if the segment was replaced after RelocationRoom.
 // It returns how many blocks remain and, if there are any, a function that waits until they
 // are acknowledged. The batch must have its hashes, from clean.Hash.
 func (w *Writer) Relocate(ctx context.Context, list []clean.Live, buf *buffer.Buffer) (moved layout.BlockCount, wait func(context.Context) error, err error) {
@@ -105,8 +105,8 @@ func (w *Writer) RelocationDepth(blocks layout.BlockCount) int {
 	return w.core.RelocationDepth(blocks)
 }
 
-// ReserveRelocation waits for a segment for relocated blocks that has at least a length of each
-// shard unused. It may have less if the cell allows no shard that long.
+// ReserveRelocation waits for a segment for relocated blocks that has at least length bytes unused in each
+// shard. It may have less if the cell allows no shard that long.
 func (w *Writer) ReserveRelocation(ctx context.Context, length layout.ShardOffset) (g layout.Geometry, unused layout.ShardOffset, err error) {
 	w.input(func(now time.Duration) { w.core.ReserveCold(now, length) })
 	g, _, err = w.RelocationRoom(ctx)

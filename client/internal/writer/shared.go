@@ -31,8 +31,9 @@ type Shared struct {
 }
 
 // line identifies a queue in which large work waits before it competes for a slot, so that one queue's backlog cannot
-// get far ahead of another queue's work. Each class has its own queue. So do copies, because a stripe's timeout runs
-// from its cut, and its servers would appear slow if it waited behind them.
+// get far ahead of another queue's work. Each class has its own queue. Memory copies are queued separately,
+// because a stripe's timeout starts when it is cut. Its servers would appear slow if its encoding waited
+// behind copies.
 type line struct {
 	class  layout.Class
 	copies bool
@@ -66,8 +67,8 @@ func (s *Shared) frontOf(l line) chan struct{} {
 	return s.lines[l]
 }
 
-// copy copies in steps, because the garbage collector cannot stop a goroutine within one, and
-// all other goroutines stay stopped until it has.
+// copy copies in steps, because the garbage collector cannot stop a goroutine in the middle of a copy, and
+// all other goroutines stay paused while it waits.
 func (s *Shared) copy(class layout.Class, dst, src []byte) {
 	s.limit(line{class: class, copies: true}, len(src), func() {
 		for step := range slices.Chunk(src, smallJob) {

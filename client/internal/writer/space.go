@@ -13,7 +13,7 @@ import (
 // throttleStep is the longest sleep, after which a write sees a new limit.
 const throttleStep = 20 * time.Millisecond
 
-// SetWriteLimit slows the application's writes to so many bytes a second. 0 ends that.
+// SetWriteLimit throttles the application's writes to limit bytes a second. 0 removes the limit.
 func (w *Writer) SetWriteLimit(limit int64) {
 	w.m.Lock()
 	defer w.m.Unlock()
@@ -21,7 +21,7 @@ func (w *Writer) SetWriteLimit(limit int64) {
 	w.throttled.Store(limit > 0)
 }
 
-// waitForThrottle blocks until the writes before this one, of n bytes, have had their time.
+// waitForThrottle queues a write of n bytes, and blocks until the rate limit has admitted all earlier writes.
 func (w *Writer) waitForThrottle(ctx context.Context, n int64) error {
 	defer w.cfg.Stats.Tally(w.cfg.Class()).PacedSince(w.cfg.Stats.Begin())
 	t := &w.throttle

@@ -60,7 +60,7 @@ type Config struct {
 	ReadBlocks func(ctx context.Context, buf []byte, first layout.BlockNumber) error
 
 	// MemoryCap bounds the bytes that are written and not flushed. If Budget is not nil, the writer
-	// borrows from that to raise the cap, up to MostMemory.
+	// borrows from it to raise the cap, up to MostMemory.
 	MemoryCap int64
 	Budget    *membudget.Budget
 	Widening  write.Widening

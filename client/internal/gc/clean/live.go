@@ -17,8 +17,8 @@ const batchRanges = 1024
 type Live struct {
 	extent.Extent
 	Sums []uint32
-	// Hashes is set by Hash once a batch has been read. Unlike a checksum, a hash shows if a block is
-	// then exchanged for any other in memory.
+	// Hashes is set by Hash once a batch has been read. Unlike a checksum, a hash detects that a block in
+	// memory was later replaced by any other block.
 	Hashes []uint32
 }
 

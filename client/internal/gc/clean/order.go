@@ -10,9 +10,9 @@ import (
 
 // Order judges whether a volume's blocks are stored in logical order, one window at a time.
 //
-// A run is a sequence of extents of one segment that ascend both there and in the volume,
-// and lie no farther apart there than in the volume. A sequential read gets a run with few
-// device reads. What survives of a large write is one run, however many holes it has.
+// A run is a sequence of extents of one segment that ascend both in the segment and in the volume, and lie
+// no farther apart in the segment than in the volume. A sequential read gets a run with few device reads.
+// What survives of a large write is one run, however many holes it has.
 type Order struct {
 	Window layout.BlockCount // blocks that are judged, and rewritten, together
 	// Pack also counts the blocks of small stripes as scattered. Reading one whole stripe takes k device reads.
@@ -26,9 +26,9 @@ func NewOrder(g layout.Geometry, rows layout.BlockCount) Order {
 	return Order{Window: layout.BlockCount(g.K) * rows, shortRun: rows / 4, k: int64(g.K)}
 }
 
-// Poor reports whether the extents of one window are worth rewriting: at least half of their
-// blocks are scattered, and more than two short runs can hold, since a rewritten window may
-// span two segments.
+// Poor reports whether the extents of one window are worth rewriting: at least half of their blocks are
+// scattered, and the scattered blocks would not fit in two short runs. Two are allowed because a rewritten
+// window may span two segments.
 func (o Order) Poor(window []extent.Extent) bool {
 	list := slices.Clone(window)
 	slices.SortFunc(list, func(a, b extent.Extent) int {

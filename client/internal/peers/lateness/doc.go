@@ -3,21 +3,23 @@
 //
 // It never compares a device with its own past or with a fixed time, but only with its peers: the other servers,
 // as they answer requests of the same class, operation and size. Full links, an overload, a noisy machine and a
-// stalled client slow the peers too, and so need no rule of their own. A dead server answers nothing, and excuses nobody.
+// stalled client slow the peers too, and so need no rule of their own. A dead server sends no replies, so
+// it does not affect the baseline for the others.
 //
 // # Rules
 //
 //	R1  A request's clock starts when it is sent, and again whenever its server completes an earlier
 //	    large request. A backlog always gathers at one server, which is not that server's fault. For the
 //	    same reason, a small write among large ones gets as long as they do.
-//	R2  A request is late when its clock shows several times what the peers have lately needed at worst,
+//	R2  A request is late when its clock exceeds several times the peers' recent worst latency,
 //	    and several times the worst recent wait in a server's queue.
 //	R3  A late request is charged to its device only if there is a witness: a fast peer that has answered
 //	    a request which is no older. If several servers are silent, the witness must have come well after
 //	    the silence began.
-//	R4  Charges add up, and fade. A device is suspect when it has several times the charges of its peers.
-//	R5  A suspect device is avoided for a hold, which doubles with each quick relapse. Its small requests of that
-//	    time do not excuse its peers. If a writer has left it, neither do its charges, and it is avoided until it answers.
+//	R4  Charges accumulate, and decay. A device is suspect when it has several times the charges of its peers.
+//	R5  A suspect device is avoided for a hold period, which doubles with each quick relapse. Its small requests
+//	    during the hold do not count toward the baseline for its peers. If a writer has failed over from it, its
+//	    charges do not count either, and it is avoided until it answers.
 //	R6  A suspect device is cleared by a read that has mostly waited in the server's queue, and was then served in
 //	    time. Hedges cancel the reads that would show that, so a reader repeats one when a device becomes suspect.
 //	R7  A read is charged without a witness if its drive alone has taken several times as long as the peers' drives,
@@ -27,5 +29,5 @@
 //
 // The callers decide what follows. A reader hedges a late request within a budget, and reads around a suspect
 // device without one (package peers). A writer leaves a suspect device (package writer). Nothing here marks
-// a shard lost. Package e2e/faults has the scenes.
+// a shard lost. Package e2e/faults has the test scenarios.
 package lateness

@@ -9,7 +9,8 @@ import (
 const (
 	// factor is by how many times a latency or a device's charges must exceed those of the peers.
 	factor = 4
-	// A request is never late before MinLate, and always after maxLate. Without peers, it is after defaultLate.
+	// A request is never late before MinLate, and always after maxLate. If its server has no peers, it is
+	// late after defaultLate.
 	MinLate     = 5 * time.Millisecond
 	maxLate     = 10 * time.Second
 	defaultLate = 100 * time.Millisecond
@@ -49,7 +50,7 @@ type Reply struct {
 	AtDrive time.Duration
 }
 
-// Estimator holds what a process knows of its devices. Its times must not go back.
+// Estimator holds what a process knows of its devices. The times passed to it must not decrease.
 type Estimator struct {
 	groups   map[kind]*group
 	servers  map[layout.ServerID]*server
@@ -89,12 +90,12 @@ func (e *Estimator) largeAppendAhead(r Request, start time.Time) time.Duration {
 	return factor * usual
 }
 
-// Usual returns what the peers of a request's server had lately needed at worst, as of some time.
+// Usual returns the recent worst-case latency of the peers of a request's server, as of the given time.
 func (e *Estimator) Usual(r Request, at time.Time) (_ time.Duration, known bool) {
 	return e.groupOf(r).usual(e.serverOf(r).slot, at, func(p *peer) time.Duration { return p.worst.valueAt(at, worstHalfLife) })
 }
 
-// Queued returns how long the servers' queues can explain that a request has no reply. A hedge would wait
+// Queued returns how much of a request's wait can be explained by queueing at the servers. A hedge would wait
 // as long, and use up k times as much of its class's share.
 func (e *Estimator) Queued(r Request, start, now time.Time) time.Duration {
 	g := e.groupOf(r)
@@ -117,14 +118,15 @@ func (e *Estimator) Waiting(r Request, start, now time.Time) (excused bool) {
 func (e *Estimator) Answered(r Request, reply Reply, now time.Time) {
 	g, s, d := e.groupOf(r), e.serverOf(r), e.deviceOf(r)
 	d.ended()
-	// A small request that was abandoned is neither a sample nor a new charge, or servers that were paused in turn
-	// would excuse the next. A large one counts, because it may be the only sign that the client's own link is slow.
+	// A small request that was abandoned is neither sampled nor charged. Otherwise, when servers pause one
+	// after another, the earlier pauses would make the next one look normal. A large request counts,
+	// because it may be the only sign that the client's own link is slow.
 	isSample := r.Bytes >= Large || r.SentAt.After(d.abandonedAt)
 	if isSample && now.Sub(r.SentAt) >= MinLate {
 		e.scoreReply(r, reply, now)
 	}
 	p := &g.peers[s.slot]
-	if isSample && (r.Bytes >= Large || r.SentAt.After(d.hold.at)) { // Nor does one that met a hold excuse the peers.
+	if isSample && (r.Bytes >= Large || r.SentAt.After(d.hold.at)) { // Also skip small requests sent before a hold ended.
 		p.worst.raise(now.Sub(r.SentAt), now, worstHalfLife)
 		p.atDrive.raise(reply.AtDrive, now, worstHalfLife)
 	}

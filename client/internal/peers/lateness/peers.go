@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// In a cell with more than so many servers, several count as one peer. That bounds the cost of a comparison.
+	// In a cell with more servers than slots, several count as one peer. That bounds the cost of a comparison.
 	slots = 32
 	// A worst latency halves in worstHalfLife, and also loses 1/worstSamples of its value with each reply. For a
 	// busy client it is therefore a high percentile, and a single stall is soon forgotten.
@@ -51,12 +51,14 @@ func (e *Estimator) groupOf(r Request) *group {
 	return g
 }
 
-// queueHalfLife grows with the wait, because a class that others outweigh seldom gets a reply that renews it.
+// queueHalfLife grows with the wait, because a class with a low weight seldom gets a reply that refreshes
+// the estimate.
 func (g *group) queueHalfLife() time.Duration { return max(worstHalfLife, factor*g.queue.value) }
 
-// usual returns the highest figure of a server's peers, without the worst quarter of those in use, and at
-// least without the worst one. Two bad parts therefore never excuse each other, while the busy servers of one
-// segment do, however idle the rest of the cell is.
+// usual returns the highest value of figure among a server's peers. It ignores the worst quarter of the
+// peers in use, and always at least the worst one. Two faulty servers therefore never make each other look
+// normal. The busy servers of one segment do set the baseline for each other, however idle the rest of the
+// cell is.
 func (g *group) usual(own int, at time.Time, figure func(*peer) time.Duration) (_ time.Duration, known bool) {
 	figures, inUse := make([]time.Duration, 0, slots), 0
 	for i := range g.peers {
@@ -97,7 +99,7 @@ func (g *group) hasWitness(own int, sentAt, start, now time.Time) bool {
 type server struct {
 	slot   int // in each group
 	latest [remembered]completion
-	next   int // the oldest of them
+	next   int // index of the oldest entry in latest
 }
 
 type completion struct {
@@ -140,7 +142,7 @@ func (s *server) progressAhead(class layout.Class, sentAt time.Time) time.Time {
 	return start
 }
 
-// fading is a duration that halves again and again, from some time on.
+// fading is a duration that decays exponentially from a given time.
 type fading struct {
 	value time.Duration
 	at    time.Time
@@ -153,7 +155,7 @@ func (f fading) valueAt(now time.Time, halfLife time.Duration) time.Duration {
 	return time.Duration(float64(f.value) * math.Exp2(-float64(now.Sub(f.at))/float64(halfLife)))
 }
 
-// raise takes a sample into a worst latency.
+// raise updates a worst-case latency with a sample.
 func (f *fading) raise(sample time.Duration, now time.Time, halfLife time.Duration) {
 	old := f.valueAt(now, halfLife)
 	*f = fading{max(sample, old-old/worstSamples), now}

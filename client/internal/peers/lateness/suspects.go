@@ -18,7 +18,7 @@ const (
 	longestHold     = time.Minute
 )
 
-// device is what is held against one device.
+// device holds the evidence that one device is slow.
 type device struct {
 	server  layout.ServerID
 	charges fading // its time is the end of the last period that was charged
@@ -84,7 +84,8 @@ func (e *Estimator) Abandoned(r Request, now time.Time) {
 	if !d.suspect(now) {
 		e.beginHold(d, now)
 	}
-	// Its peers are compared with its charges, so each of several pauses would take longer to notice than the last.
+	// Reset the charges, because the device's peers are compared with them. Otherwise, in a series of
+	// pauses, each would take longer to detect than the last.
 	d.charges, d.abandonedAt = fading{at: now}, now
 	d.unansweredUntil = now.Add(longestHold)
 }
@@ -95,7 +96,7 @@ func (e *Estimator) Suspect(id layout.DeviceID, now time.Time) bool {
 	return d != nil && d.suspect(now)
 }
 
-// Relapsed reports whether a device is suspect, and was so a short time ago too.
+// Relapsed reports whether a device is suspect, and was also suspect a short time ago.
 func (e *Estimator) Relapsed(id layout.DeviceID, now time.Time) bool {
 	return e.Suspect(id, now) && e.devices[id].hold.value > firstHold
 }
@@ -107,8 +108,9 @@ func (e *Estimator) AnySuspect(now time.Time) bool {
 }
 
 // SuspectServers lists the servers that writers should avoid. A server stores the appends of a connection in
-// order, so one bad device holds up those to its neighbors too. unanswered has the servers that owe a writer
-// a reply. slow has the others, but only a few, or too few servers would be left for a segment.
+// order, so one bad device also delays the appends to the server's other devices. unanswered lists the
+// servers that have yet to reply to a writer. slow lists the other suspects, but only a few, so that enough
+// servers remain for a segment.
 func (e *Estimator) SuspectServers(now time.Time) (unanswered, slow []layout.ServerID) {
 	for _, d := range e.suspects {
 		if now.Before(d.unansweredUntil) && !slices.Contains(unanswered, d.server) {

@@ -13,7 +13,7 @@ import (
 type dispute struct {
 	run   run      // what the map says, from the disputed block on
 	found string   // what the shard has there; empty if it has no stripe
-	by    *Request // whose reply said so
+	by    *Request // the request whose reply revealed the dispute
 }
 
 func (d *dispute) String() string {

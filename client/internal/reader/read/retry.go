@@ -50,8 +50,8 @@ const (
 
 // Retry decides how one read continues after failed attempts.
 type Retry struct {
-	// NoWait rules RetryLater out. Background work is restarted by whoever ordered it, and
-	// a salvage has already given the servers up.
+	// NoWait rules RetryLater out. Background work is retried by its caller, and a salvage already treats
+	// the servers as lost.
 	NoWait bool
 
 	attempts int
@@ -69,7 +69,7 @@ func (r *Retry) Next(seen Symptoms) Step {
 	case seen.Has(Unavailable) && !r.lookedUp:
 		r.lookedUp = true
 		return LookUp
-	case seen.Has(Unreachable) && !seen.Has(NotHere) && !r.NoWait: // no server brings back freed shards
+	case seen.Has(Unreachable) && !seen.Has(NotHere) && !r.NoWait: // waiting cannot bring back shards that were freed
 		r.attempts++
 		return RetryLater
 	}
@@ -83,7 +83,7 @@ func (r *Retry) Next(seen Symptoms) Step {
 // even a writer's own read can be in flight that long. A handle that follows another
 // client's writes may also have seen unflushed stripes, which that writer then appended
 // elsewhere: the segment was sealed without them, and they read as corrupt, or as unavailable
-// if one of their servers is away.
+// if one of their servers is down.
 func MapMayBeStale(seen Symptoms, failure errs.Kind, follower bool) bool {
 	return failure == errs.Unavailable && seen.Has(NotHere|Contradicted) || failure == errs.Corrupt && follower
 }

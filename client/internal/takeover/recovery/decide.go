@@ -21,7 +21,8 @@ type Plan struct {
 	// the tail where it is, and the shards that lack it are rebuilt.
 	InPlace []stripe.Seal
 	// Blocked and Standing are set only with an error. Blocked lists the shards that must become available again.
-	// Standing is a seq that is known to stand but is unreachable without them, or 0 if none is known.
+	// Standing is the seq of a stripe that recovery must keep but cannot read without those shards, or 0 if
+	// none is known.
 	Blocked  []Blocker
 	Standing layout.Seq
 }
@@ -62,9 +63,10 @@ func (b Blocker) String() string {
 }
 
 // Decide determines which stripes stand, that is, are kept (R1 to R9). It returns Unavailable if fewer than k
-// shards of a segment answered. It returns Undecided if the first seq that does not stand may still turn out to, or if
-// a seq that is known to stand may be unreachable. It returns Corrupt if two headers of a copy contradict each other,
-// or a flushed stripe does not stand. With an error, the plan holds only Blocked and Standing.
+// shards of a segment answered. It returns Undecided if the first seq that does not stand may yet prove to
+// stand, or if a seq that is known to stand may be unreachable. It returns Corrupt if two headers of a copy
+// contradict each other, or a flushed stripe does not stand. With an error, the plan holds only Blocked and
+// Standing.
 //
 // With Input.Accept, the log ends at the last seq that stands, even if later ones are undecided. Stripes that an
 // earlier cut, a root or a seal covers cannot be discarded, because nothing would show where the log has a gap. Decide

@@ -11,12 +11,13 @@ const (
 
 // Grace bounds the wait for late fence replies. A stalled server would delay every recovery by a whole call
 // timeout, although up to m silent shards of a segment do not affect the result
-// (docs/internals/architecture.md#recovery). A reply can save copying the tail, so once the replies suffice, the rest
-// get as long again, and at least minGrace. Use one for each round of fences; the zero value is ready.
+// (docs/internals/architecture.md#recovery). A reply can save copying the tail, so once enough replies have
+// arrived, Grace waits for the rest for the same time again, and at least for minGrace. Use one for each
+// round of fences; the zero value is ready.
 type Grace struct{ until time.Duration }
 
 // Over reports whether to continue with the replies so far. since is the time since the fences were sent. It
-// returns false while the replies decide nothing.
+// returns false while the replies do not allow a decision.
 func (p *Grace) Over(since time.Duration, in Input) bool {
 	if since < p.until {
 		return false

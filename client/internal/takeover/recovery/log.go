@@ -137,7 +137,7 @@ func (l *log) whole(c *copyOf) bool {
 }
 
 // abandoned reports whether a recovery that did not finish made the copy, which may then be
-// incomplete although its seq was flushed. One that finishes seals all older segments.
+// incomplete although its seq was flushed. A recovery that finishes seals all older segments.
 func (l *log) abandoned(c *copyOf) bool {
 	return c.seq > l.in.Covers && slices.ContainsFunc(l.in.Segments, func(s Segment) bool { return s.Epoch < c.seg.Epoch })
 }

@@ -19,7 +19,7 @@ type cold struct {
 	refused    error       // why the last request was refused; nil when it was not
 	retry      backoff
 	length     layout.ShardOffset // the shortest shard that the next request may get
-	asked      layout.ShardOffset // the same for the request that returned segment
+	asked      layout.ShardOffset // the minimum length that segment was requested with
 }
 
 // RelocationRoom returns the geometry of the next relocation, how many blocks it may hold, and whether Relocate would
@@ -46,8 +46,8 @@ func (c *Core) RelocationRoom(now time.Duration) (g layout.Geometry, room layout
 	return g, 0, false, err
 }
 
-// coldDepth is how many relocations should be prepared at once. A wide writer makes garbage faster than
-// one at a time could free it.
+// coldDepth is how many relocations should be prepared at once. A wide writer makes garbage faster than one
+// relocation at a time could free it.
 func (c *Core) coldDepth() int { return min(c.Width(), maxColdDepth) }
 
 // RelocationDepth returns how many relocations of the given size to prepare at once. If that is more than one, the open

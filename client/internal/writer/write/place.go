@@ -88,8 +88,9 @@ func (c *Core) forNew(now time.Duration) *segment {
 }
 
 // takes reports whether s can accept a new stripe of client writes now. Map checkpoints are bounded by
-// MaxPlace instead. A wide writer's open segments hold more than a failover is sure to find room for, so
-// for it that limit applies to each stripe, and not only when a segment opens.
+// MaxPlace instead. A wide writer's open segments can hold more unflushed data than a failover is sure to
+// find room for (see movable). So a wide writer checks that limit for each stripe, and not only when it
+// opens a segment.
 func (c *Core) takes(s *segment) bool {
 	return !s.cold && s.flight < c.cfg.InFlight && (c.Unflushed() < c.movable() || c.Width() == 1)
 }

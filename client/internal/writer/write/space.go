@@ -36,7 +36,7 @@ func (c *Core) StopWaiting(now time.Duration, seq layout.Seq) {
 	}
 }
 
-// keepsWaiting reports whether pending writes outlast the refusal of a request.
+// keepsWaiting reports whether pending writes keep waiting after an allocation was refused.
 func (c *Core) keepsWaiting(refused *Allocation) bool {
 	s := &c.space
 	if !s.enabled || s.after != 0 && refused.Request > s.after && s.lastSeq == c.lastSeq {
@@ -100,7 +100,7 @@ type Consumed struct {
 	Stripes int64
 	Payload int64 // bytes
 	Stored  int64 // bytes of their rows, on all shards
-	Wide    int64 // the part of Stored that was dealt to several segments
+	Wide    int64 // the part of Stored that was spread over several segments
 }
 
 // Consumed returns the totals since the core was made.

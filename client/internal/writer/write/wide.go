@@ -7,26 +7,28 @@ import (
 	"strake/internal/layout"
 )
 
-// A segment lies on k+m devices, however large the cell is. A writer of much data therefore widens:
-// it spreads its large writes round-robin over several open segments.
+// A segment lies on k+m devices, however large the cell is. A writer that writes a lot of data therefore
+// widens: it spreads its large writes round-robin over several open segments.
 //
-// It widens by the bytes that it has written, and not by its backlog, because a slow import decides
-// the layout for fast readers. It widens only from spares, so no write waits for that, and only as
-// far as the metadata service has allowed with its latest grant.
+// The width depends on the bytes written, and not on the backlog, because even a slow import determines the
+// layout that fast readers get later. The writer widens only by opening spares, so no write waits for an
+// allocation. The metadata service's latest grant limits the width.
 
 const (
 	// MaxWidth is the most segments that large writes are spread over.
 	MaxWidth = 16
-	// NarrowAfter is the time without a large write after which all of them but one are sealed.
+	// NarrowAfter is the time without a large write after which all open segments but one are sealed.
 	NarrowAfter = 10 * time.Second
-	// syncBytesPerSegment makes automatic flushes rarer with the width, since each reaches all devices.
+	// syncBytesPerSegment makes automatic flushes rarer as the width grows, because each flush syncs all
+	// devices.
 	syncBytesPerSegment = 8 << 20
 )
 
 // Widening holds the sizes by which a writer widens, in bytes. Zero selects the defaults; the
 // simulation, whose volumes are tiny, sets both.
 type Widening struct {
-	// Large is the minimum size of a large write. A segment takes k times that before it is the next one's turn.
+	// Large is the minimum size of a large write. The round-robin moves to the next segment after k times
+	// this size.
 	Large int64
 	// Step is the amount of large writes for which another segment is added.
 	Step int64
@@ -36,10 +38,10 @@ var defaultWidening = Widening{Large: layout.MaxUnit, Step: 32 << 20}
 
 // wide is the state of a burst of large writes.
 type wide struct {
-	allowed  int           // by the latest grant
+	allowed  int           // the width that the latest grant allows
 	bytes    int64         // of large writes in this burst
 	latest   time.Duration // when the last of them was submitted
-	turn     *segment      // whose turn it is; may be nil
+	turn     *segment      // the current segment of the round-robin; may be nil
 	turnUsed int64         // the payload that it has taken in this turn
 }
 
@@ -94,7 +96,8 @@ func (c *Core) forWide(now time.Duration) *segment {
 	if s := w.turn; s != nil && s.state == open && c.takes(s) && w.turnUsed < int64(s.pub.Geometry.K)*c.cfg.Widening.Large {
 		return s
 	}
-	// The last spares are kept for a failover, whose stripes no segment with higher seqs can take.
+	// The last spares are kept for a failover, because displaced stripes cannot go to a segment that holds
+	// higher seqs.
 	if spares, _ := c.usableSpares(now); c.openForWrites() < c.Width() && spares > MinSpare && !c.awaitsReplacements() {
 		c.widen(now, spares-MinSpare)
 	}
@@ -158,7 +161,7 @@ func (c *Core) resetLoads() {
 	}
 }
 
-// addLoad counts one for the device of each of some shards.
+// addLoad increments the load of the device of each given shard.
 func (s *segment) addLoad(shards layout.Mask) {
 	for i := range s.shards {
 		if shards.Has(layout.ShardIndex(i)) {
