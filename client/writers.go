@@ -15,11 +15,13 @@ import (
 	"strake/internal/task"
 )
 
-// maxWriters bounds the sessions that a chunk server remembers having reported, and maxReports those that wait for that.
+// maxWriters bounds the sessions that a chunk server remembers having reported, and maxReports bounds the
+// queued reports.
 const maxWriters, maxReports = 1 << 16, 4096
 
 // writerReporter tells the audit log who changes the file systems whose name servers a chunk server runs. The metadata
-// service does not see those changes. It reports the first of each session, and never delays one.
+// service does not see those changes. writerReporter reports the first change of each session, and never
+// delays a change.
 type writerReporter struct {
 	filespb.NameServersServer
 	janitor *Janitor
@@ -84,7 +86,8 @@ func (w *writerReporter) note(ctx context.Context, r *filespb.Request) {
 	}
 }
 
-// run sends the reports, and waits out an outage of the metadata service. It has a session only while there are some.
+// run sends the reports, and waits out an outage of the metadata service. It keeps a session open only
+// while reports are queued.
 func (w *writerReporter) run(ctx context.Context) {
 	retry := task.Backoff{First: time.Second, Max: time.Minute}
 	var cell *Cell

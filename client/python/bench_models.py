@@ -116,7 +116,8 @@ def on_nodes(count: int, work: Callable[[Node], int], cache_mib: int = 0) -> Run
 
 def as_node(work: Callable[[Node], int], node: Node) -> int:
     os.environ["STRAKE_AGENT"] = f"{node.directory}/{node.number}.sock"
-    os.nice(19)  # real nodes cannot take the servers' CPU, and a starved server draws hedged reads
+    # Real nodes cannot take the servers' CPU, and a starved server would cause hedged reads.
+    os.nice(19)
     return work(node)
 
 
@@ -158,7 +159,10 @@ def report_group(mib: int) -> None:
 
 
 def report_crowd(work: Callable[[Node], int], mib: int, placement: list[int], mbit: int) -> None:
-    """Placement allows the rate at which the link of the server with the most data is always full."""
+    """Compare the nodes' read rate with the limit that the placement sets.
+
+    That limit is the rate that saturates the link of the server with the most data.
+    """
     allowed = mbit * 1e6 / 8 * mib * MIB / max(placement)
     run = on_nodes(NODES, work, cache_mib=2 * mib if work is prefetch else 0)
     rate = sum(run.results) / run.seconds

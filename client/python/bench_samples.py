@@ -198,7 +198,10 @@ def peak_mib(_: object) -> float:
 
 
 def first_batches(workers: int, resume: bool) -> Figures:
-    """Time the way from nothing to the first batch, and measure a worker after a few hundred more."""
+    """Time a cold start up to the first batch.
+
+    Also measure a worker's peak memory after a few hundred more batches.
+    """
     loader = functools.partial(
         DataLoader, batch_size=BATCH, num_workers=workers, collate_fn=peak_mib, multiprocessing_context=FORK,
     )

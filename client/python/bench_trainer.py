@@ -47,7 +47,8 @@ LISTED_NAMES = 4300
 UNPACKED_NAMES = 1278
 DISK = f"trainer-{os.getpid()}"
 
-# Ctrl-C ends the run between two steps, and reaches no other program: unmounting needs the cell.
+# Ctrl-C ends the run between two steps. Child processes do not get the signal, because unmounting
+# needs a running cell.
 interrupted = threading.Event()
 command = functools.partial(local_cell.command, start_new_session=True)
 daemon = functools.partial(local_cell.daemon, start_new_session=True)

@@ -60,7 +60,7 @@ func Open(bucket string, cfg Config) (*Bucket, error) {
 	}
 	b.useMD5.Store(strings.EqualFold(s[checksums], "when_required"))
 	b.core, err = minio.NewCore(endpoint.Host, &minio.Options{Creds: credentials.New(b.keys), BucketLookup: lookup,
-		Secure: secure, Region: s["region"], Transport: transport, MaxRetries: 1}) // retry also covers the bodies
+		Secure: secure, Region: s["region"], Transport: transport, MaxRetries: 1}) // Bucket.retry retries, and covers the bodies too
 	if err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "use the S3 endpoint %s", endpoint)
 	}
@@ -97,7 +97,7 @@ func (b *Bucket) Get(ctx context.Context, key string, off, n int64, read func(io
 	return b.get(ctx, Object{Key: key}, off, n, read)
 }
 
-// get is Get for the version that o describes, if it has more than a key.
+// get is like Get. If o has more than a key, it reads only the version that o describes.
 func (b *Bucket) get(ctx context.Context, o Object, off, n int64, read func(io.Reader) error) error {
 	var result error
 	err := b.retry(ctx, "read", o.Key, func(ctx context.Context) error {
@@ -161,7 +161,7 @@ func errTranscoded() error {
 		WithHint(transcodedHint)
 }
 
-// watchedReader tells a broken connection from an error of its consumer.
+// watchedReader distinguishes a broken connection from an error of its consumer.
 type watchedReader struct {
 	r   io.Reader
 	err error
@@ -175,7 +175,7 @@ func (w *watchedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Delete removes an object. One that does not exist is no error.
+// Delete removes an object. It is not an error if the object does not exist.
 func (b *Bucket) Delete(ctx context.Context, key string) error {
 	err := b.retry(ctx, verbDelete, key, func(ctx context.Context) error {
 		return b.core.RemoveObject(ctx, b.name, key, minio.RemoveObjectOptions{})

@@ -31,8 +31,8 @@ func objectOf(info minio.ObjectInfo) Object {
 // ErrDirectory is the cause of an error of Find for a key that only has objects below it.
 var ErrDirectory = errors.New("it is a directory of objects")
 
-// Find is Stat for a key that a user has typed. Its error tells a missing object from a directory,
-// a missing bucket and wrong credentials, which takes another request.
+// Find is Stat for a key that a user has typed. Its error distinguishes a missing object from a directory,
+// a missing bucket and wrong credentials. That takes a second request.
 func (b *Bucket) Find(ctx context.Context, key string) (Object, error) {
 	dir := URL{Key: key}.Dir().Key
 	var o Object
@@ -61,7 +61,8 @@ func (b *Bucket) Find(ctx context.Context, key string) (Object, error) {
 }
 
 // Matches reports whether the object's ETag proves that it holds the given data. It is false for
-// ETags that are no MD5, as of encrypted objects, and if the part size of an upload is unusual.
+// ETags that are not an MD5 hash, such as those of encrypted objects, and if the part size of an upload is
+// unusual.
 func (o Object) Matches(data io.Reader) bool {
 	want, count, inParts := strings.Cut(o.ETag, "-")
 	parts, err := strconv.ParseInt(count, 10, 32)

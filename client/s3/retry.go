@@ -68,7 +68,7 @@ func (b *Bucket) retry(ctx context.Context, verb, key string, request func(conte
 		// The reply to a HEAD has no error code, so only its status can show that the keys have expired.
 		status := minio.ToErrorResponse(err).StatusCode
 		rotated := status >= http.StatusBadRequest && status <= http.StatusForbidden && !renewed && b.keys.reload(ctx, used)
-		renewed = renewed || rotated && b.keys.web != nil // a token service has new keys every time
+		renewed = renewed || rotated && b.keys.web != nil // renew only once, because a token service always returns new keys
 		if !failure.Kind.Retryable() && !rotated || time.Now().After(retryDeadline) || n >= unreachableTries && isUnreachable(err) && !b.reached.Load() {
 			return failure
 		}

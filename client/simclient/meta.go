@@ -14,14 +14,14 @@ import (
 
 const (
 	attemptTimeout = 2 * time.Second
-	// roundPause is the wait after all metadata servers were tried in vain.
+	// roundPause is the wait after all metadata servers were tried without success.
 	roundPause = 100 * time.Millisecond
 )
 
 // metaConn carries metadata calls over the simulated network. It implements session.Meta in
 // place of rpc.Meta, whose connections are gRPC's.
 type metaConn struct {
-	grpc.ClientConnInterface // no call streams
+	grpc.ClientConnInterface // no call uses a stream
 	*Client
 	leader int // the server that answered last
 }

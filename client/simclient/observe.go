@@ -33,7 +33,7 @@ type Decision struct {
 	Fallen       int        // stripes that some shard lists and that are cut off
 	Incomplete   int        // stripes that are kept though a participant may lack them
 	Tail         int        // stripes to copy
-	Standing     layout.Seq // known to be kept, and unreachable; 0 means none
+	Standing     layout.Seq // a stripe that recovery must keep but whose shards are unreachable; 0 means none
 	Discards     bool       // a stripe without payload is kept where m shards did not answer
 	Left         bool       // a tail that was never sealed was among the segments
 }

@@ -33,7 +33,8 @@ __all__ = [
     "PermissionDeniedError", "ReadOnlyError", "TooLargeError", "UnavailableError", "VersionError", "WrongCellError",
 ]
 
-# fsspec finds an installed package by its entry point. This serves one that is only on the path.
+# fsspec finds an installed package by its entry point. This covers a package that is on sys.path
+# but not installed.
 if _register := getattr(sys.modules.get("fsspec"), "register_implementation", None):
     _register("strake", "strake.fsspec.StrakeFileSystem", clobber=True)
     _register("strakefs", "strake.strakefs.SharedFileSystem", clobber=True)

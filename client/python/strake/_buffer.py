@@ -43,7 +43,7 @@ class Buffer(mmap.mmap):
     _pinned_by = 0  # the process that pinned it
     _pin_failed = False
     _pin_lock: threading.Lock
-    _numbers: weakref.WeakKeyDictionary[Connection, int]  # what each connection calls it
+    _numbers: weakref.WeakKeyDictionary[Connection, int]  # its number on each connection
 
     def __new__(cls, size: int | str) -> Buffer:
         size = parse_size(size)
@@ -157,7 +157,8 @@ class Buffer(mmap.mmap):
         if not is_finalizing():
             try:
                 self.close()
-            except BufferError:  # its views are garbage too, and the mapping goes with the last
+            # Its views are being collected too, and the memory is unmapped with the last one.
+            except BufferError:
                 os.close(self._fd)
 
 

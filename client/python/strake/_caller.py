@@ -36,8 +36,9 @@ os.register_at_fork(after_in_child=_forked)
 
 
 def next_call() -> Call:
-    # Given only a URL, recent releases of async_save reach this package only in the background. But
-    # each call starts a thread of its own, and threads are listed in the order in which they started.
+    # When given only a URL, recent releases of async_save call this package only from a background
+    # thread. But each call starts a thread of its own, and threads are listed in the order in which
+    # they started.
     for thread in threading.enumerate():
         if thread.name.startswith("AsyncCheckpointExecutor"):
             _of_thread.setdefault(thread, next(_numbers))

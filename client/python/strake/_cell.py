@@ -233,7 +233,10 @@ class Cell:
 
     @contextlib.contextmanager
     def _aside(self) -> Iterator[Cell]:
-        """Lend the same cell with a connection that is not in use, even by code that a signal has interrupted."""
+        """Yield a copy of this cell that has an idle connection.
+
+        Nothing else uses that connection, not even code that a signal has interrupted.
+        """
         try:
             cell = self._idle.pop()
         except IndexError:
@@ -245,7 +248,10 @@ class Cell:
             self._idle.append(cell)
 
     def _identity(self, call: _caller.Call | None = None) -> Record:
-        """Say who saves or removes a checkpoint. A program's name is no job: unrelated jobs run the same program."""
+        """Identify the job and process that save or remove a checkpoint.
+
+        The program's name is not used as the job, because unrelated jobs run the same program.
+        """
         process, number = call or _caller.next_call()
         return {"job": "" if self.job == _program() else self.job, "process": process, "call": number}
 

@@ -77,7 +77,7 @@ class Connection:
         self._received = b""  # belongs to the thread that is reading
         self._classes = {"inference": 1, "training": 2, "checkpoint": 3, "background": 4}
         self._scratch: list[Buffer] = []
-        # Finalizers can run in the middle of a request, so they only queue theirs here.
+        # Finalizers can run in the middle of a request, so they only queue their requests here.
         self._deferred: collections.deque[tuple[int, bytes, int]] = collections.deque()
         try:
             self._socket.setblocking(False)  # fail if the agent's backlog is full
@@ -196,7 +196,7 @@ class Connection:
         except errors.DeadlineError:
             raise
         except BaseException as error:
-            # After an interruption such as KeyboardInterrupt the stream may be out of step.
+            # After an interruption such as KeyboardInterrupt the stream may be out of sync.
             # Closing it also cancels the request.
             ended = isinstance(error, OSError) and (error.errno is not None or not self.alive)
             self.close()
@@ -217,7 +217,7 @@ class Connection:
                 except BlockingIOError:
                     self._poll(select.POLLOUT, wait.tick(self._silent, self._ask))
         except BaseException:
-            if rest is not message:  # the agent has a part of it
+            if rest is not message:  # part of the message was sent
                 self.close()
             raise
         finally:
@@ -252,7 +252,7 @@ class Connection:
         except errors.DeadlineError:
             raise
         except BaseException:
-            self.close()  # before another thread reads on
+            self.close()  # before another thread continues reading
             raise
         finally:
             with self._lock:

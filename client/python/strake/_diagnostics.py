@@ -1,4 +1,4 @@
-"""Warnings, and questions about errors and callers."""
+"""Warnings, and helpers that inspect errors and the call stack."""
 
 from __future__ import annotations
 

@@ -93,7 +93,8 @@ class Handle:
                 pass
             if self.exclusive:
                 raise self._lost()
-            self.cell._was_connected = True  # though perhaps in the process that pickled the handle
+            # The handle was opened before, though perhaps by the process that pickled it.
+            self.cell._was_connected = True
             return self.cell._retry(lambda connection: request(connection, self._number_on(connection)))
 
     def _number_on(self, connection: Connection) -> int:
@@ -119,7 +120,7 @@ class Handle:
         self, connection: Connection, number: int, op: int, body: bytes, buffer: Buffer | None,
         flags: int = CONCURRENT, qos: str | None = None,
     ) -> tuple[int, bytes]:
-        """Send a data request. This is for the functions that run calls."""
+        """Send a data request. This is for the functions that are passed to run."""
         return connection.request(
             op, body, number, 0 if buffer is None else connection.buffer_number(buffer), flags,
             connection.class_number(qos) if qos else 0,
@@ -238,7 +239,8 @@ class Handle:
                 self._give_up_cell()
 
     def __del__(self) -> None:
-        # An exclusive handle's connection goes with it, and the agent then flushes and closes it.
+        # An exclusive handle's connection is collected with it. The agent then flushes and closes
+        # the handle.
         if self._open is not None and not self.exclusive:
             self._open[0].forget_handle(self._open[1])
 

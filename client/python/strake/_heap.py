@@ -27,7 +27,8 @@ def expect(size: int) -> None:
     if _announced < min(size, _LARGEST):
         _announced = min(2 * size, _LARGEST)
         bytes(_announced)  # mapped and unmapped; its pages are never touched
-        _prefer_huge_pages(min(size, _LARGEST - _HUGE_PAGE))  # A smaller block than that one comes from the heap.
+        # Blocks smaller than the announced one come from the heap.
+        _prefer_huge_pages(min(size, _LARGEST - _HUGE_PAGE))
 
 
 def _prefer_huge_pages(size: int) -> None:

@@ -20,7 +20,7 @@ _CLOSE_TIMEOUT = 1.0
 
 
 class _Stamp(NamedTuple):
-    """Tells the states of a file in a file system apart."""
+    """Identifies a version of a file in a file system."""
 
     inode: int
     size: int

@@ -21,7 +21,10 @@ _MAX_IDLE_CONNECTIONS = 8
 
 
 class FileHandle(Handle):
-    """The connection of a written file serves the next one, because finding an agent can take a process."""
+    """A handle whose connection is reused for the next written file.
+
+    A new connection is expensive, because finding an agent may require starting a process.
+    """
 
     def _take_cell(self, cell: Cell) -> Cell:
         self._lender = cell
@@ -50,7 +53,8 @@ class _Raw(io.RawIOBase):
         return int(self._handle.call("stat")["size"])
 
     def readable(self) -> bool:
-        return True  # io.BufferedRandom needs that; _File has the answer for programs
+        # io.BufferedRandom requires True. Programs get the real answer from _File.readable.
+        return True
 
     def writable(self) -> bool:
         return True
@@ -110,7 +114,8 @@ class _Raw(io.RawIOBase):
 class _File(io.BufferedRandom):
     """What fsspec expects of a file. In a transaction, it has a temporary name until commit.
 
-    It is not an io.BufferedWriter even if it only writes, because numpy 1.24 takes those to have a descriptor.
+    It is not an io.BufferedWriter even if it only writes, because numpy 1.24 assumes that a
+    BufferedWriter has a file descriptor.
     """
 
     raw: Any
@@ -149,7 +154,10 @@ class _File(io.BufferedRandom):
                 self.fs.rm_file(self.temporary)
 
     def __del__(self, getpid: Callable[[], int] = os.getpid) -> None:
-        """Unlike that of io, this finalizer lets Python print a failure. At exit, it may outlive the name os."""
+        """Close the file. Unlike io's finalizer, this one lets Python print a failure.
+
+        getpid is bound as a default because the global name os may already be gone at exit.
+        """
         if not self.closed and self.raw._handle._pid == getpid():
             self.close()
 

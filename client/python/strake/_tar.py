@@ -74,7 +74,9 @@ def _decompress(stream: io.BufferedReader, name: str) -> IO[bytes]:
 
 
 def _strict_header() -> type[tarfile.TarInfo]:
-    """Return a class for the headers of one archive. Unlike tarfile's, it does not take damage for the end."""
+    """Return a class for the headers of one archive. Unlike tarfile's, it does not mistake a
+    damaged header for the end of the archive.
+    """
     ended = False
 
     class Header(tarfile.TarInfo):

@@ -229,7 +229,9 @@ class Reader:
         leave the other servers idle.
         """
         order = list(batches(loads, REQUEST_BYTES))
-        if len(order) > IN_FLIGHT:  # fewer start together anyway, and in order the agent can read ahead of them
+        # A shorter list is all in flight at once anyway, and keeping it in order lets the agent
+        # read ahead.
+        if len(order) > IN_FLIGHT:
             random.SystemRandom().shuffle(order)  # a job seeds the global generator alike on all nodes
         self._deliver(order)
 

@@ -1,4 +1,4 @@
-"""A dataset's files as a program sees them that follows symbolic links."""
+"""A dataset's files, as seen by a program that follows symbolic links."""
 
 from __future__ import annotations
 

@@ -89,7 +89,7 @@ class Wait:
             raise self.expired(reason)
         if now >= self._notice_at:
             self._notice_at = now + NOTICE_INTERVAL
-            if now >= _last_notice + FIRST_NOTICE:  # one thread speaks for all
+            if now >= _last_notice + FIRST_NOTICE:  # one thread prints the notice for all
                 _last_notice, self._noticed = now, True
                 _say(f"{self.what}: waiting for {now - self._began:.0f} s: {ask() if ask else reason}")
         return max(min(TICK, min(self._notice_at, self.deadline + grace) - time.monotonic()), 0)

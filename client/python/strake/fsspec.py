@@ -25,7 +25,8 @@ from ._handle import Handle, Range
 from ._tree import basename, contains, resolve_link
 
 _MAX_OPEN_DATASETS = 64
-# The errors that mean that a path names nothing. fsspec takes any error for that, an outage included.
+# The errors that mean that a path does not exist. fsspec itself treats every error that way, even
+# an outage.
 _ABSENT = errors.NotFoundError, errors.InvalidArgumentError
 
 _Key = tuple[Cell, str]
@@ -257,7 +258,7 @@ class StrakeFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         if not is_new or dataset is not None and dataset.stat(inner).type == "directory":
             super().get_file(rpath, lpath, *args, **options)
             return
-        # The caching wrappers take any file that exists for a whole one.
+        # The caching wrappers assume that any file that exists is complete.
         partial = os.path.join(os.path.dirname(os.path.abspath(lpath)), f".strake-{uuid.uuid4().hex}")
         try:
             super().get_file(rpath, partial, *args, **options)
@@ -274,7 +275,9 @@ class StrakeFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         if os.path.isdir(lpath):
             self.makedirs(rpath, exist_ok=True)
             return
-        _fsspec_cache.invalidate(lpath)  # the write may be refused, and otherwise zeros follow it
+        # A cached copy will be wrong: the write may be refused, and if it succeeds, zeros follow
+        # the data in the volume.
+        _fsspec_cache.invalidate(lpath)
         if mode == "create" and self.exists(rpath):
             raise errors.ExistsError(f"{rpath} exists")
         with open(lpath, "rb") as source:
@@ -334,5 +337,6 @@ def _follow(dataset: Dataset, directory: str, entry: Entry) -> Entry:
 for _name in "cat du expand_path find get glob head pipe pipe_file put read_block read_text sizes tail touch".split():
     setattr(StrakeFileSystem, _name, _bounded(getattr(StrakeFileSystem, _name)))
 _fsspec_cache.install(StrakeFileSystem)
-# An installed package is found by its entry point. This serves one that is only on the path.
+# An installed package is found by its entry point. This covers a package that is on sys.path but
+# not installed.
 fsspec.register_implementation("strake", StrakeFileSystem, clobber=True)

@@ -342,7 +342,7 @@ def _read_header(file: _file.File) -> tuple[dict[str, _Entry], dict[str, str] | 
     tensors = {}
     for key, code, shape, span in entries:
         dtype, elements = getattr(torch, _DTYPES.get(code, ""), None), shape
-        if code == "F4":  # the header counts values, and torch pairs of them
+        if code == "F4":  # the header counts values, but torch counts pairs of them
             dtype, elements = (dtype, (*shape[:-1], shape[-1] // 2)) if shape and shape[-1] % 2 == 0 else (None, shape)
         fits = dtype is None or span.stop - span.start == math.prod(elements) * dtype.itemsize
         if min(shape, default=0) < 0 or not 0 <= span.start <= span.stop or not fits:

@@ -25,7 +25,7 @@ from ._shared_file import FileHandle, writable_file
 
 __all__ = ["SharedFileSystem"]
 
-# fsspec takes any error to mean that a path names nothing, an outage included.
+# fsspec treats every error, even an outage, as a path that does not exist.
 _ABSENT = errors.NotFoundError, NotADirectoryError
 # A link that leaves the file system, or that leads in a circle, is like one whose target does not exist.
 _DEAD_ENDS = errno.EXDEV, errno.ELOOP
@@ -170,7 +170,10 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         return sorted(set(paths) - set(links))
 
     def _links_among(self, paths: list[str]) -> list[str]:
-        """Return the links that lead to no file, of those paths whose directory is in the list too."""
+        """Return the paths that are links and do not lead to a file.
+
+        Only paths whose directory is also in the list are considered.
+        """
         listed = set(paths)
         directories = sorted(listed & {path.rpartition("/")[0] for path in paths})
         entries = (entry for directory in directories for entry in self.ls(directory))
@@ -220,7 +223,7 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
                 self._remove(one)
 
     def _is_pattern(self, path: str) -> bool:
-        """Names such as epoch=1[best].ckpt mean themselves if they exist."""
+        """A name such as epoch=1[best].ckpt is taken literally if that file exists."""
         return glob.has_magic(path) and not self.exists(path)
 
     def _empty(self, directory: str, depth: int | None) -> None:
@@ -309,7 +312,7 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
 
 
 def _umask() -> int:
-    """os.umask could only tell it by changing it, for all threads."""
+    """Return the umask. os.umask cannot read it without changing it for all threads."""
     with contextlib.suppress(OSError), open("/proc/self/status", "rb") as status:
         if match := re.search(rb"^Umask:\s*([0-7]+)", status.read(), re.MULTILINE):
             return int(match[1], 8)
@@ -326,5 +329,6 @@ def _describe(name: str, entry: Record) -> Record:
     }
 
 
-# An installed package is found by its entry point. This serves one that is only on the path.
+# An installed package is found by its entry point. This covers a package that is on sys.path but
+# not installed.
 fsspec.register_implementation("strakefs", SharedFileSystem, clobber=True)

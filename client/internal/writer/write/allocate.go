@@ -43,7 +43,7 @@ func (c *Core) allocate(now time.Duration) {
 		healthy, length := c.usableSpares(now)
 		want := c.targetSpares(now, healthy, length)
 		ahead = max(0, want-healthy)
-		if healthy >= want && c.Width() > 1 { // Only new segments can use the devices that the unusable ones leave idle.
+		if healthy >= want && c.Width() > 1 { // Replace the unusable spares too, or their devices would stay idle.
 			ahead = len(c.spares) - healthy
 		}
 		if healthy >= want || len(c.spares)+needed+ahead > MaxSpare {

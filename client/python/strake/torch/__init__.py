@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from ._state import load_checkpoint
 else:
     def __getattr__(name):
-        # torch.distributed.checkpoint takes a second to import, which loader workers are spared.
+        # torch.distributed.checkpoint takes a second to import, so it is imported lazily and loader
+        # workers skip it.
         if name in ("CheckpointReader", "CheckpointWriter"):
             from . import _checkpoint
             return getattr(_checkpoint, name)

@@ -1,9 +1,9 @@
 """Recognizes the loaders that Hugging Face's Accelerate has prepared, which include those of Trainer.
 
 Such a loader divides what it reads among the ranks, so a dataset or a sampler must not divide it too.
-Accelerate does not tell them. They look for the loader among their callers, which works through
-wrappers, and lets one dataset serve both prepared and plain loaders. A forked worker inherits
-those callers, and a spawned worker's dataset is pickled under them.
+Accelerate does not notify the dataset or the sampler. They look for the loader on the call stack,
+which works through wrappers, and lets one dataset serve both prepared and plain loaders. A forked
+worker inherits those callers, and a spawned worker's dataset is pickled under them.
 
 Only Prepared reads a loader's attributes. If they are not as expected, the loader counts as a plain
 one, with a warning.
@@ -32,7 +32,7 @@ class Division(NamedTuple):
     ranks: int
     batch: int  # it drops or repeats samples wherever a worker yields less than a multiple of this
     resumes_after: int  # a pass that skips its first batches must have more samples than this; 0 if it skips none
-    epoch: int  # the one that the loader has counted to
+    epoch: int  # the loader's own epoch count
     dispatched: bool  # rank 0 takes a batch for each of several ranks in every step
 
     def replaces(self, num_replicas: int, given: bool) -> bool:

@@ -32,7 +32,7 @@ class Assignment:
         return Assignment, (self.run, self.step, self.save, self.rank, self.buffered)
 
     def __deepcopy__(self, memo: object) -> Assignment:
-        return self  # a copy of a cached plan is no arrival
+        return self  # copying a cached plan must not count as an arrival
 
 
 class _Thread(threading.local):

@@ -66,7 +66,8 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
     _call: _caller.Call | None = None
     _calling_thread: threading.Thread | None = None
     _this_call: _caller.Call | None = None  # that of the save in progress
-    # A file in which pickled copies note the ID of their save, and the original's hold on it.
+    # The path of a file in which pickled copies record the ID of their save. The original writer
+    # keeps the file open in _receipt.
     _receipt_path: str | None = None
     _receipt: IO[bytes] | None = None
 
@@ -80,7 +81,8 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
         self.keep = None if keep is None else integer("keep", keep)
         if keep == 0:
             raise errors.InvalidArgumentError("keep is 0", "keep at least 1 checkpoint, or None for all")
-        self._note_call()  # async_save with another stager says nothing more until it is in the background
+        # With another stager, async_save next calls the writer from its background thread.
+        self._note_call()
 
     def __getstate__(self) -> dict[str, Any]:
         # Process-based async_save saves through a copy, and returns nothing to the original.
@@ -269,7 +271,7 @@ class CheckpointReader(Storage, StorageReader):
         self.loaded_step: int | None = None
         self._locations: dict[MetadataIndex, Any] = {}
 
-    # With a parameter called kwargs, PyTorch would answer a failure by loading without collectives.
+    # With a parameter called kwargs, PyTorch would retry a failed load without collectives.
     def read_metadata(self, *args: Any, **options: Any) -> Metadata:
         """Open the checkpoint, which protects it from removal until the load ends."""
         return self._read_metadata(lambda metadata: metadata.state_dict_metadata)

@@ -2,7 +2,8 @@
 
 Each such loader counts its own passes from 0, and sets that number as the epoch when a pass begins. That would
 undo an epoch that the program has chosen or loaded. A resume also takes two loaders, because skip_first_batches
-makes one for a single pass. So after a choice or a resume, each loader counts on from where the last one was.
+makes one for a single pass. So after a choice or a resume, each loader continues from the previous
+loader's count.
 """
 
 from __future__ import annotations
@@ -32,7 +33,11 @@ class EpochCounter(NamedTuple):
         return self._begin(prepared, prepared.division.epoch, reached=False)
 
     def warn_if_never_set(self) -> None:
-        """Taking the loader's epoch instead would misplace the resume of a program that relies on a single order."""
+        """Warn if no epoch was ever set.
+
+        Adopting the loader's epoch instead would make a program that relies on a single order
+        resume at the wrong place.
+        """
         if self == EpochCounter():
             warn(
                 "each pass over the sampler has the same samples in the same order, because Accelerate's set_epoch "

@@ -1,11 +1,13 @@
 """Decides which samples of the shards each worker of each rank yields in an epoch. It does no I/O of its own.
 
-An epoch has each sample once. If it is to be shorter, it has none twice, and if it is to be longer,
-it has none twice more than another. Over shuffled epochs, all samples have about the same chance.
+An epoch yields each sample once. A shorter epoch repeats no sample. In a longer epoch, the numbers
+of times that any two samples appear differ by at most one. Over shuffled epochs, all samples have
+about the same chance.
 
-Nobody knows the number of samples in a shard before reading it. So each worker streams a share of its own,
-and only one that runs short counts the shares of its peers, to take what they will leave. Workers
-never wait for each other, and the result does not depend on timing, so an epoch can be replayed.
+The number of samples in a shard is unknown until the shard is read. So each worker streams its own
+share. Only a worker that runs short counts its peers' shares, to take the samples that they will
+not use. Workers never wait for each other, and the result does not depend on timing, so an epoch
+can be replayed.
 
 A worker's peers are those of all ranks if counting is cheap. Otherwise they are those of its own rank,
 the rule holds for each rank's share, and a rank that repeats samples warns.
@@ -100,7 +102,11 @@ class Epoch(Generic[T]):
                 yield from self._at(self._rotated(shares[owner], weights), positions)
 
     def _cut(self, parts: Share, weights: Sequence[int], readers: int, level: str) -> list[Share]:
-        """Cut equal shares. The first readers have larger quotas and are repeated first, so any share may be first."""
+        """Cut equal shares, and shuffle them if there is a seed.
+
+        The first readers have larger quotas, and their samples are repeated first. Shuffling gives
+        every share the same chance of those positions.
+        """
         shares = cut(parts, weights, readers)
         if self.seed is not None:
             random.Random(f"{self.seed} {level}").shuffle(shares)

@@ -2,9 +2,9 @@
 
 torch.distributed.checkpoint loads exactly the values that the receiving state has, and refuses a
 checkpoint that lacks one, such as that of an earlier release. So the mark must not add a value. It is the
-only key of the item "fingerprint", and leads to an empty dict, which such a checkpoint leaves out. When
-that package takes the state itself, the mark travels in the upper half of the seed, on which neither
-order depends.
+only key of the item "fingerprint", and its value is an empty dict, which such a checkpoint leaves
+out. When torch.distributed.checkpoint itself asks for the state, the mark is stored in the upper
+half of the seed, on which neither order depends.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What surrounds a dataset or a sampler: the process group and the trainer."""
+"""Inspects the context of a dataset or a sampler: the process group and the trainer."""
 
 from __future__ import annotations
 

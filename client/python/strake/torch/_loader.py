@@ -1,6 +1,7 @@
 """Asks about the DataLoader that is calling, which may be PyTorch's or torchdata's stateful one.
 
-Neither has an interface for this. If an attribute is missing, the answer is that for no loader.
+Neither has an interface for this. If an attribute is missing, the functions behave as if there were
+no loader.
 """
 
 from __future__ import annotations

@@ -155,7 +155,9 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
             yield from self._share_of_order(seed, epoch, 0)
             return
         if is_stateful(loader) and self.epoch == self._epoch_counter.epoch:
-            seed, epoch = self.seed, self.epoch  # unlike PyTorch's loader, it calls __iter__ long before this
+            # Unlike PyTorch's loader, a stateful one calls __iter__ long before it asks for an
+            # index.
+            seed, epoch = self.seed, self.epoch
         prepared = calling_prepared()
         start = self._resumed_position(loader, prepared) if self._order in (None, (seed, epoch)) else 0
         if start and self._pass_length(start) < smallest_batch(loader) and called_by_lightning():

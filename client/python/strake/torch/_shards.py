@@ -221,7 +221,10 @@ class ShardDataset(IterableDataset[Any]):
         return division.batch if division and division.ranks > 1 else 1
 
     def _check_resume(self, samples: Iterator[Sample], resumes_after: int) -> Iterator[Sample]:
-        """Warn if a resume skips past the end. Without a length, Trainer takes all its steps for those of epoch 0."""
+        """Warn if a resume skips past the end.
+
+        If the dataset has no length, Trainer assumes that all its steps belong to epoch 0.
+        """
         yield from samples
         counts = self._counts.tolist()
         if _UNKNOWN not in counts and sum(counts) <= resumes_after:

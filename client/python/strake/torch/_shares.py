@@ -108,7 +108,8 @@ def whole_batches(counts: Sequence[int], batch: int) -> list[int]:
 def top_up(counts: Sequence[int], quotas: Sequence[int], reader: int) -> Iterator[tuple[int, range]]:
     """Yield what a reader adds to its own share to reach its quota, as owners and positions in their shares.
 
-    Positions past the end of a share wrap around. Over all readers, no sample is used twice more than another.
+    Positions past the end of a share wrap around. Over all readers, the numbers of times that any
+    two samples are used differ by at most one.
     """
     rounds = max(sum(quotas) // sum(counts), 1)
     supplies = [count * rounds for count in counts]

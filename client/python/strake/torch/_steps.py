@@ -18,7 +18,8 @@ class Claim:
         _by_call[call] = self
 
     def step(self, lowest_unused: Callable[[], int]) -> int:
-        # These references keep the step of a save taken even if it ends while the run is being listed.
+        # These references keep a save's step reserved, even if the save ends while the run is being
+        # listed.
         claims = [claim for ref in _by_call.valuerefs() if (claim := ref()) and claim._run == self._run]
         lowest = lowest_unused()
         for claim in sorted({self, *claims}, key=lambda claim: claim._call):
