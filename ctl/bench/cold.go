@@ -49,8 +49,8 @@ func InMemory(dir string) bool {
 // cold reports whether the case's reads must reach the disk.
 func (b *bench) cold(c cases.Case) bool { return b.Cache == Cold && !c.Write }
 
-// evictIfCold empties the page cache before a cold case. That concerns the servers' indexes: their data
-// never enters it, and their own read cache is off.
+// evictIfCold empties the page cache before a cold case. This affects only the servers' indexes. Their data
+// bypasses the page cache, and their own read cache is off.
 func (b *bench) evictIfCold(c cases.Case) error {
 	if !b.cold(c) {
 		return nil

@@ -35,8 +35,8 @@ type Options struct {
 	Metas       int    // metadata servers of a throwaway cell; 0 means one
 	Dir         string // where a throwaway cell's data goes; empty means the temporary directory
 	Emulate     string // the device shape to emulate; empty means no emulation
-	FIFO        bool   // its chunk servers have no quality of service
-	ShardLength int64  // its maximum shard length in bytes; 0 means the default
+	FIFO        bool   // the throwaway cell's chunk servers have no quality of service
+	ShardLength int64  // the throwaway cell's maximum shard length in bytes; 0 means the default
 
 	Cell      string // an existing cell; empty means a throwaway one
 	Volume    string // a volume in it

@@ -321,7 +321,7 @@ func (b *bench) metered(ctx context.Context, c cases.Case, t worker.Group) (*sam
 	if _, err := t.All(ctx, worker.Same(worker.Request{Do: worker.DoSettle})); err != nil {
 		return nil, err
 	}
-	s.servers(c, begun, b.target.served(ctx)) // before the check, whose reads are no part of the case
+	s.servers(c, begun, b.target.served(ctx)) // before the check, whose reads are not part of the case
 	checks, err := t.All(ctx, worker.Same(worker.Request{Do: worker.DoCheck}))
 	for _, r := range checks {
 		s.Verified += float64(r.Blocks)

@@ -25,7 +25,7 @@ func NewSpawner() *Spawner {
 	go func() {
 		defer close(s.done)
 		runtime.LockOSThread()
-		defer runtime.UnlockOSThread() // if the thread ended, so would what other goroutines had started on it
+		defer runtime.UnlockOSThread() // keep the thread alive: its end would kill processes that other goroutines started on it
 		var started []*os.Process
 		for r := range s.requests {
 			err := r.cmd.Start()

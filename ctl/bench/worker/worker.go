@@ -61,7 +61,7 @@ type Reply struct {
 	Blocks  int64        `json:",omitempty"` // check: blocks compared
 }
 
-// Serve runs a worker: it reads requests from in until that ends, and writes replies to out.
+// Serve runs a worker: it reads requests from in until EOF, and writes replies to out.
 func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 	w := &worker{}
 	defer w.end()

@@ -62,8 +62,8 @@ func Read(p []byte, volume string, block uint64) (Stamp, error) {
 	return s, nil
 }
 
-// isWhole compares every byte with what the stamp implies. The block's own CRC would not do: the XOR
-// of three blocks has a valid one too.
+// isWhole compares every byte with what the stamp implies. The block's own CRC is not enough, because the
+// XOR of three blocks also has a valid CRC.
 func isWhole(p []byte, volume string, s Stamp) bool {
 	const body = BlockSize - 4
 	var want [BlockSize]byte

@@ -15,7 +15,7 @@ import (
 // maxNamedTenants bounds the tenants that a note names.
 const maxNamedTenants = 5
 
-// ClientAttainment is how an objective was kept in the applications' calls, by their clients' clocks.
+// ClientAttainment is how well the applications' calls met an objective, as measured by their clients.
 type ClientAttainment struct {
 	Compliance
 	// MissedBy names the tenants whose own calls missed the objective over the hour.

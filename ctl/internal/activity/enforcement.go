@@ -8,7 +8,7 @@ import (
 	"strake/internal/qos"
 )
 
-// Enforced adds their enforcements to a list of objectives, and returns it.
+// Enforced attaches each enforcement to its objective in list, and returns the list.
 func Enforced(list []Attainment, enforcements []client.Enforcement) []Attainment {
 	for i := range list {
 		for _, e := range enforcements {
@@ -41,7 +41,8 @@ func (a Attainment) EnforcementNotes() (notes []string) {
 	return notes
 }
 
-// advice says where to look for the cause of late requests. A miss that has just begun may not show on either side yet.
+// advice says where to look for the cause of late requests. A miss that has just begun may not show in the
+// servers' or the clients' metrics yet.
 func (a Attainment) advice() string {
 	switch {
 	case a.Burn5m > 1:

@@ -39,7 +39,8 @@ type Attainment struct {
 	Clients *ClientAttainment `json:"clients,omitempty"`
 	// Verdict combines the servers' and the clients' last hour.
 	Verdict string `json:"verdict"`
-	// Tenant is set if the caller is confined to it. Clients then has only its calls, and no server was asked.
+	// Tenant is the tenant that the caller is confined to, if any. Clients then has only that tenant's
+	// calls, and no server was asked.
 	Tenant string `json:"tenant,omitempty"`
 
 	Enforcement *client.Enforcement `json:"enforcement,omitempty"`

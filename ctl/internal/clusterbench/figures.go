@@ -16,7 +16,7 @@ import (
 // tally is what one node did in one run.
 type tally struct {
 	Sum worker.Measurement
-	// Late and Ended are when it began and ended. They count from a moment before any node began.
+	// Late and Ended are the node's start and end times. They are measured from a moment before any node began.
 	Late, Ended time.Duration
 }
 

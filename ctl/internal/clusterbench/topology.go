@@ -14,7 +14,7 @@ import (
 type Node struct {
 	Rank  int    `json:"rank"`
 	Host  string `json:"host"`
-	Cores int    `json:"cores"` // that it may use
+	Cores int    `json:"cores"` // how many cores the node may use
 	// MachineCores is 0 if it is unknown. Both count each hardware thread as a core.
 	MachineCores int `json:"machine_cores,omitempty"`
 }

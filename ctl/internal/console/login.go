@@ -46,10 +46,10 @@ func newLogins(password string, log *slog.Logger) *logins {
 // returns the wait without comparing the password.
 func (l *logins) check(r *http.Request) (ok bool, wait time.Duration) {
 	user, given, tried := r.BasicAuth()
-	if !tried { // every browser begins like this
+	if !tried { // a browser's first request has no password
 		return false, 0
 	}
-	from, _ := netip.ParseAddrPort(r.RemoteAddr) // otherwise it shares an allowance
+	from, _ := netip.ParseAddrPort(r.RemoteAddr) // addresses that do not parse share one allowance
 	now, got := time.Now(), sha256.Sum256([]byte(given))
 	l.mu.Lock()
 	defer l.mu.Unlock()

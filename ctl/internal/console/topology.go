@@ -35,7 +35,8 @@ func (s space) Own() space {
 // Free returns the bytes that can still be reserved.
 func (s space) Free() uint64 { return s.Total - s.Taken() }
 
-// Fill returns the fraction that is taken of what other programs' files leave. If they leave nothing, it is 1.
+// Fill returns the fraction of the space that is taken, ignoring the space of other programs' files. It is
+// 1 if nothing is free.
 func (s space) Fill() float64 {
 	if s.Total > 0 && s.Free() == 0 {
 		return 1

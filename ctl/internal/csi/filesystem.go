@@ -36,7 +36,7 @@ func (n *node) mountFileSystem(ctx context.Context, device attach.Attachment, di
 		}
 	}
 	if writable && !formatted { // a clone can be larger than its source
-		_ = n.growFileSystem(device, dir) // the pod can work without, and the volume's health reports it
+		_ = n.growFileSystem(device, dir) // on failure the pod still works, and the volume's health reports the error
 	}
 	return nil
 }
@@ -116,8 +116,8 @@ func (n *node) isEmpty(ctx context.Context, device attach.Attachment) (bool, err
 }
 
 // formatMarker names a file that exists while a device holds nothing but the output of an
-// unfinished mkfs, which may be overwritten. It is valid for one attachment only: as long
-// as that has the lease, nobody else can have written.
+// unfinished mkfs, which may be overwritten. It is valid for one attachment only: as long as that
+// attachment holds the lease, no other client can have written.
 func (n *node) formatMarker(device attach.Attachment) string {
 	return filepath.Join(filepath.Dir(n.host.RunDir), fmt.Sprintf("csi-format-%s-%d", hashOf(device.Name), device.Since.UnixNano()))
 }

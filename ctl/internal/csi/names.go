@@ -82,8 +82,8 @@ type Tenants struct {
 	Backup []string
 }
 
-// mayClone also allows a backup tool's tenant as the source, since the claims that the tool has
-// restored belong to that. Kubernetes passes only sources from a claim's own namespace.
+// mayClone also allows a backup tool's tenant as the source, since the claims that the tool has restored
+// belong to that tenant. Kubernetes passes only sources from a claim's own namespace.
 func (t Tenants) mayClone(from, to string) bool {
 	return from == to || slices.Contains(t.Shared, from) || slices.Contains(t.Backup, to) || slices.Contains(t.Backup, from)
 }

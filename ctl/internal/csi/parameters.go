@@ -56,7 +56,7 @@ type parameters struct {
 	volume               client.VolumeOptions // without its size and class
 	onFull               string               // as for `strake attach`
 	cacheNames           time.Duration        // as for `strake mount`
-	readAhead            int64                // the same
+	readAhead            int64                // as for `strake mount`
 	prefetch             bool
 	cache                bool   // of a shared file system
 	agent                bool   // the volume is the agent's socket

@@ -42,7 +42,7 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, r *spec.Contro
 		if err := rec.addNode(r.NodeId, readOnly && !rec.Shared); err != nil || !first {
 			return err
 		}
-		if err := c.thaw(ctx, v); err != nil { // readers get the content of today, not that of an earlier publication
+		if err := c.thaw(ctx, v); err != nil { // readers must get the current content, not an earlier publication's snapshot
 			return err
 		}
 		// If the call ends here, the reservation is reused, released by Unpublish, or expires.
@@ -103,7 +103,7 @@ func (c *controller) ControllerUnpublishVolume(ctx context.Context, r *spec.Cont
 		hadReaders := rec.ReadOnly
 		rec.removeNode(r.NodeId)
 		if hadReaders && len(rec.Nodes) == 0 {
-			_ = c.thaw(ctx, v) // or else the next publication does
+			_ = c.thaw(ctx, v) // on failure, the next publication removes the snapshot
 		}
 		return nil
 	})
@@ -115,7 +115,7 @@ func (c *controller) ControllerUnpublishVolume(ctx context.Context, r *spec.Cont
 
 // finishFencing opens the volume for writing, which fences the unpublished writer for good.
 // That is necessary even if the volume has no holder: a daemon whose session has expired
-// reconnects unless another writer has come between.
+// reconnects unless another writer has opened the volume in the meantime.
 func (c *controller) finishFencing(ctx context.Context, v id) error {
 	_, err := c.records.update(ctx, v, func(rec *record) error {
 		if !rec.Fencing {

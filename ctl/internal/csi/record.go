@@ -22,13 +22,13 @@ type record struct {
 	Overcommit bool `json:"overcommit,omitempty"`
 	// Adopted marks a volume that the driver did not create, once it has been published.
 	Adopted bool `json:"adopted,omitempty"`
-	// Deleted hides a volume that remains for the sake of its snapshots.
+	// Deleted hides a volume that is kept only because it has snapshots.
 	Deleted bool `json:"deleted,omitempty"`
 
 	// Shared marks a file system that is published.
 	Shared bool `json:"shared,omitempty"`
 
-	Nodes    []string `json:"nodes,omitempty"` // that it is published to
+	Nodes    []string `json:"nodes,omitempty"` // the nodes that it is published to
 	ReadOnly bool     `json:"read_only,omitempty"`
 	// Active is the service of the current publication. Its class stays until the last node
 	// is unpublished, because an attached device can't change its class.

@@ -76,7 +76,7 @@ func (c *controller) maintainAll(ctx context.Context) {
 }
 
 func (c *controller) maintainOne(ctx context.Context, e entry) error {
-	ctx, cancel := context.WithTimeout(ctx, c.ttl/renewalsPerTTL) // one stuck volume must not cost the others theirs
+	ctx, cancel := context.WithTimeout(ctx, c.ttl/renewalsPerTTL) // one stuck volume must not let other reservations expire
 	defer cancel()
 	unlock, err := c.locks.lock(ctx, e.id.volume())
 	if err != nil {

@@ -33,7 +33,8 @@ func (c *controller) createShared(ctx context.Context, o order) (client.VolumeIn
 	return c.cell.Volume(ctx, o.id.volume())
 }
 
-// checkUnused tells what an interrupted CreateVolume has left from somebody else's file system (I9).
+// checkUnused checks that an existing file system was left by an interrupted CreateVolume, and does not
+// belong to another user (I9).
 func (c *controller) checkUnused(ctx context.Context, o order) error {
 	switch fs, err := c.cell.FileSystem(ctx, o.id.volume()); {
 	case err != nil:

@@ -42,8 +42,8 @@ func (c *controller) CreateSnapshot(ctx context.Context, r *spec.CreateSnapshotR
 	return &spec.CreateSnapshotResponse{Snapshot: snapshotOf(created[0])}, nil
 }
 
-// checkNameUnused looks for the name among the tenant's other volumes. The cell requires
-// names to differ only within a volume, and CSI everywhere.
+// checkNameUnused looks for the name among the tenant's other volumes. The cell requires snapshot names to
+// be unique only within a volume, but CSI requires that across volumes.
 func (c *controller) checkNameUnused(ctx context.Context, s id) error {
 	volumes, err := c.cell.Volumes(ctx, s.Tenant, false)
 	for _, v := range volumes {

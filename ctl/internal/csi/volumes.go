@@ -55,7 +55,7 @@ func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeReque
 		return c.finishClone(ctx, o, &info)
 	})
 	if kind := errs.KindOf(err); created && (kind == errs.NoSpace || kind == errs.InvalidArgument) {
-		// Kubernetes takes these to mean that nothing was created, so it would never delete the clone.
+		// Kubernetes takes these errors to mean that nothing was created, so it would never delete the clone.
 		err = errors.Join(err, c.remove(ctx, o.id), c.dropTemporaryOrigin(ctx, o))
 	}
 	volume := volumeOf(o.id, info)
@@ -214,7 +214,7 @@ func (o order) matches(r record, info client.VolumeInfo) error {
 	return errs.New(errs.AlreadyExists, "create volume "+o.id.String(), "it exists %s", how)
 }
 
-// DeleteVolume leaves a snapshot that an administrator has provisioned as a volume.
+// DeleteVolume does not remove a snapshot that an administrator has provisioned as a volume.
 func (c *controller) DeleteVolume(ctx context.Context, r *spec.DeleteVolumeRequest) (*spec.DeleteVolumeResponse, error) {
 	v, unlock, err := c.locks.volume(ctx, r.VolumeId)
 	if err != nil {

@@ -73,7 +73,7 @@ func (d directory) write(name string, content func(io.Writer) error) error {
 	return fileError(errors.Join(err, f.Close()))
 }
 
-// complete gives the files their names, and then the metadata its name.
+// complete renames the data files to their final names, and the metadata file last.
 func (d directory) complete(files []string) error {
 	for _, names := range [][]string{files, {metadataFile}} {
 		for _, name := range names {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// The instructions that Python uses in protocol 4 of pickle, and two older ones that torch.save does.
+// The instructions that Python uses in protocol 4 of pickle, and two older ones that torch.save uses.
 const (
 	opMark, opStop, opPop, opPopMark                   = '(', '.', '0', '1'
 	opInt1, opInt2, opInt4, opLong1, opLong4, opFloat  = 'K', 'M', 'J', 0x8a, 0x8b, 'G'
@@ -207,7 +207,7 @@ func (u *unpickler) recall(n uint64) {
 	}
 }
 
-// pop returns n values in any case.
+// pop always returns n values. If the stack has too few, they are nil and u.bad is set.
 func (u *unpickler) pop(n int) []any {
 	values := make([]any, n)
 	u.bad = u.bad || n > len(u.stack)

@@ -63,8 +63,8 @@ type Server struct {
 	Address, Version string
 	Dialed           bool
 	Err              error          // of connecting to its data or control port
-	RDMA             bool           // a connection from here has used it
-	NoRDMA           *rdma.Fallback // why not, if that was tested
+	RDMA             bool           // a connection from this machine has used RDMA
+	NoRDMA           *rdma.Fallback // why RDMA was not used, if it was tested
 }
 
 // Answers reports whether a metadata server answered.

@@ -3,7 +3,7 @@
 //
 //   - by its path, if only root can change the file and each directory on the way to it;
 //   - through a descriptor, if only root can change the file;
-//   - as a copy in memory otherwise. Linux keeps a running program from being written, but not from another client of NFS.
+//   - as a copy in memory otherwise. Linux blocks writes to a running program, except those of another NFS client.
 //
 // The last two apply only to a file that root is running already, and so has chosen itself.
 package executable

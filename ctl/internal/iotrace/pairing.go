@@ -138,7 +138,8 @@ func (p *pairing) release(emit func(r Record, failed bool) error, all bool) erro
 	return nil
 }
 
-// forget drops the parts of a released request. One behind a younger part goes later, with that.
+// forget drops the parts of a released request. A part that is queued behind a part of an unreleased
+// request is dropped later, when that request is released.
 func (p *pairing) forget(r *request) {
 	for _, offset := range append(r.offsets, r.Offset) {
 		at := place{offset, r.File, r.Op}

@@ -12,8 +12,8 @@ import (
 // A mount would stay in the control group of the service that has called the helper, such as autofs, and would
 // end when that service restarts. So it gets a systemd scope of its own.
 
-// scopeCommand returns the words that run a program in a new scope, or nil if there is no need or no way. The
-// program keeps its process ID and its process group, which autofs requires.
+// scopeCommand returns the words that run a program in a new scope, or nil if a scope is unnecessary or
+// cannot be created. The program keeps its process ID and its process group, which autofs requires.
 func scopeCommand(ctx context.Context) []string {
 	groups, _ := os.ReadFile("/proc/self/cgroup") // Without the file, there is no systemd either.
 	if os.Geteuid() != 0 || !inService(string(groups)) {
@@ -21,8 +21,8 @@ func scopeCommand(ctx context.Context) []string {
 	}
 	// The network outlasts the mount at a shutdown.
 	plain := []string{"systemd-run", "--scope", "--quiet", "--collect", "--description=strake mount", "--property=After=network.target"}
-	// If the kernel kills the mount for memory, its standby must survive. Before version 253, systemd lacks both the
-	// setting and the danger.
+	// If the kernel kills the mount for memory, its standby must survive. Before version 253, systemd does
+	// not have this setting for scopes, and does not need it.
 	for _, words := range [][]string{append(slices.Clone(plain), "--property=OOMPolicy=continue"), plain} {
 		if exec.CommandContext(ctx, words[0], slices.Concat(words[1:], []string{"true"})...).Run() == nil {
 			return append(words, "--unit=strake-mount-"+strings.ToLower(rand.Text()), "--")

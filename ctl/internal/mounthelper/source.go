@@ -31,7 +31,8 @@ func sameFile(a, b string) bool {
 	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
 }
 
-// isMounted is the check that `mount -a` makes, unless it has taken the source for a path.
+// isMounted reports whether source is already mounted on dir. `mount -a` checks that itself, except when it
+// mistakes the source for a path.
 func isMounted(source, dir string) bool {
 	list, _ := remount.Mounts() // Without the table, `strake mount` refuses a directory that is mounted.
 	m, found := remount.At(list, dir)

@@ -6,7 +6,7 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// maxDepth is the greatest depth that is told apart.
+// maxDepth is the greatest depth that is counted separately.
 const maxDepth = 1 << 16
 
 // Depth is the number of requests in flight.

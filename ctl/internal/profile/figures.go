@@ -10,7 +10,7 @@ import (
 	"strake/internal/layout"
 )
 
-// This file words a profile's figures, for the text and for the page.
+// This file formats a profile's metrics for the text report and the HTML page.
 
 const none = "-"
 

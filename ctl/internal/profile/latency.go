@@ -6,7 +6,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// maxLatency is the longest time that percentiles tell apart.
+// maxLatency is the longest time that the histogram records. Longer times are clamped to it.
 const maxLatency = time.Hour
 
 // Latency is a distribution of times, in microseconds. Percentiles have three significant digits.

@@ -94,7 +94,8 @@ func (s *blockSample) result() WorkingSet {
 	return w
 }
 
-// cacheCurve gives the hit ratios from a cache of one slot to one of all that are read again.
+// cacheCurve returns the hit ratio for a range of cache sizes, from one slot up to all the slots that are
+// reread.
 func (s *blockSample) cacheCurve(rereads []int64, best float64) (curve []CachePoint) {
 	slices.SortFunc(rereads, func(a, b int64) int { return cmp.Compare(b, a) })
 	var missed int64

@@ -6,8 +6,8 @@
 // The mount then suspends its work and executes the program, so its process ID stays.
 //
 // For a crash, a mount in the background has a standby: a child that holds the connection open and waits. When the mount's process is
-// gone, the standby takes its place and starts a standby of its own. It does so too if a planned restart fails after the point of no
-// return, which rolls that back.
+// gone, the standby takes its place and starts a standby of its own. The standby also takes over if a
+// planned restart fails after the point of no return, which rolls the restart back.
 //
 // Package executable decides which programs a mount may run.
 package remount

@@ -111,8 +111,9 @@ func (p *Process) First() bool { return p.orders.Role == first }
 // TakesOver reports whether programs are waiting for this process to serve them.
 func (p *Process) TakesOver() bool { return p.orders.Role == successor || p.orders.Role == standby }
 
-// Verify takes an ID of what the process has opened, before it serves that. The kernel keeps the names and pages that it has, so a
-// mount can never show anything else. A trial that passes prints its abilities, and gets ErrDone.
+// Verify takes the ID of the content that the process has opened, and must be called before serving it. The
+// kernel keeps its cached names and pages, so a mount can never switch to different content. A trial that
+// passes prints its abilities, and gets ErrDone.
 func (p *Process) Verify(content string) error {
 	switch {
 	case p.First():
@@ -129,8 +130,8 @@ func (p *Process) Verify(content string) error {
 // Content returns what the mount's first process has given to Verify.
 func (p *Process) Content() string { return p.orders.Content }
 
-// KeepWaiting protects a mount from the moment at which the process has taken it over, because the cell may be down. Keep continues
-// that. The caller must call stop in any case.
+// KeepWaiting protects a mount as soon as the process has taken it over, without waiting for the cell,
+// which may be down. Keep continues the protection. The caller must call stop in any case.
 func (p *Process) KeepWaiting(ctx context.Context) (stop func()) {
 	tasksCtx, cancel := context.WithCancel(ctx)
 	p.tasksCtx, p.cancel = tasksCtx, cancel
@@ -200,9 +201,10 @@ func (p *Process) ordersFor(r role) orders {
 	return orders{Role: r, Content: p.orders.Content, Device: p.orders.Device, WorkDir: p.orders.WorkDir}
 }
 
-// environment returns that of a process with some orders. A process looks into some directories when
-// it starts: the program for credentials, and one of its libraries for Go's sources. Those that lie on
-// the mount are replaced, because the first process has not seen the mount's files there either.
+// environment returns the environment for a process with the given orders. A process looks into some
+// directories when it starts: the program for credentials, and one of its libraries for Go's sources. Those
+// that lie on the mount are replaced, because the first process has not seen the mount's files there
+// either.
 func (p *Process) environment(o orders) []string {
 	const nowhere = "/proc/nonexistent" // Not even root can create it.
 	env := os.Environ()
@@ -220,7 +222,8 @@ func (p *Process) environment(o orders) []string {
 // isOnMount reports whether the use of a path needs the mount.
 func (p *Process) isOnMount(path string) bool { return fusemount.PassesThrough(path, p.orders.Device) }
 
-// workDir returns the directory in which another process should start. It must not be in the mount, which no process may be serving.
+// workDir returns the directory in which another process should start. It must not be inside the mount,
+// because at that moment there may be no process that serves the mount.
 func (p *Process) workDir() string {
 	dir := p.orders.WorkDir
 	if dir == "" || p.isOnMount(dir) {

@@ -65,7 +65,8 @@ func scopedSocket(shared string) string {
 	return filepath.Join(filepath.Dir(shared), fmt.Sprintf("agent-%x.sock", sum[:6]))
 }
 
-// lasting reports whether an agent answers that a user runs on purpose, such as that of `strake dev`.
+// lasting reports whether the agent at socket answers and is not private. A user has then started it
+// explicitly, for example with `strake dev`.
 func lasting(ctx context.Context, socket string) bool {
 	conn, err := agent.Dial(ctx, agent.Options{Socket: socket, Job: "strake-cli"})
 	if err != nil {

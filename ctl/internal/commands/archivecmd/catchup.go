@@ -19,7 +19,8 @@ const (
 	withoutCatchUp = "to promote what has arrived, leave out --catch-up"
 )
 
-// catchUp returns when the replicas that match a pattern have all that their stores had at the call. A copy can take any time.
+// catchUp waits until the replicas that match a pattern have everything that their stores held when it was
+// called. There is no timeout, because a copy can take arbitrarily long.
 func (a *app) catchUp(ctx context.Context, cell *client.Cell, p layout.Pattern) error {
 	reply, err := standbys.Client(cell).CheckStandbys(ctx, patternRequest(p))
 	if errors.Is(err, errs.Version) {

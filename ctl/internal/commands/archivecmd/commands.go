@@ -162,7 +162,7 @@ func limitMemory() (undo func()) {
 
 func sizeText(n int64) string { return layout.SizeText(uint64(n)) }
 
-// qualified adds the tenant to a name from a result, which omits only default.
+// qualified adds the tenant to a name from a result. Results omit only the default tenant.
 func qualified(name string) string {
 	if strings.Contains(name, "/") {
 		return name

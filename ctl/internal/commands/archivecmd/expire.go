@@ -65,7 +65,7 @@ type expiring struct {
 	on         time.Time
 	yes, force bool
 	cell       *client.Cell // nil if it does not answer
-	absent     error        // says why
+	absent     error        // why the cell did not answer
 }
 
 // expiryPlan is what a run does once it is confirmed.
@@ -73,7 +73,7 @@ type expiryPlan struct {
 	due      bool
 	archives []archive.Info
 	waiting  []archive.Info // they are due, but their volumes can be undeleted
-	warning  string         // says which marks the cell has not confirmed
+	warning  string         // names the archives whose volumes the cell has not confirmed as removed
 }
 
 // canAsk reports whether the cell can say what has become of an archive's volume.
@@ -81,7 +81,8 @@ func (o expiring) canAsk(a archive.Info) bool {
 	return o.cell != nil && a.Cell == o.cell.ID() && (o.cell.Tenant() == "" || strings.HasPrefix(qualified(a.Name), o.cell.Tenant()+"/"))
 }
 
-// plan brings the store's marks up to date if it can, and then selects the archives.
+// plan updates the store's record of which volumes are removed, if it can ask the cell, and then selects
+// the archives.
 func (o expiring) plan(ctx context.Context) (p expiryPlan, _ error) {
 	list, err := archivesIn(ctx, o.store, o.scope)
 	if i := slices.IndexFunc(list, o.canAsk); err == nil && i >= 0 {
@@ -147,7 +148,7 @@ func (a *app) runExpiry(ctx context.Context, o expiring) error {
 		a.NewNotes().Add(p.warning)
 	}
 	dated := p.archives
-	if p.due { // the deletions come first, so that a failure leaves no date behind
+	if p.due { // delete first, so that no expiry date is set if a deletion fails
 		if err := a.deleteDue(ctx, o, p.archives); err != nil {
 			return err
 		}
@@ -195,7 +196,7 @@ type expiry struct {
 	Archives  []string  `json:"archives"`
 	ExpiresAt time.Time `json:"expires_at,omitzero"`
 	Removed   bool      `json:"removed"`
-	// Waiting are further archives, whose date has passed while their volumes can be undeleted.
+	// Waiting lists the archives that have expired but are kept, because their volumes can still be undeleted.
 	Waiting []string `json:"waiting,omitempty"`
 }
 

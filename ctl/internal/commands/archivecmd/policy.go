@@ -176,7 +176,8 @@ func reachOf(p client.Policy) time.Duration {
 	return time.Duration(min(float64(p.Every)*float64(max(p.Keep, p.KeepArchives)), longest))
 }
 
-// keepsEarlier reports whether a policy, or a pattern's copy for any volume, leaves what is from before. It ignores errors.
+// keepsEarlier reports whether a policy keeps the snapshots and archives that predate it. For a pattern, it
+// also checks the pattern's copy for each volume. It ignores errors.
 func keepsEarlier(ctx context.Context, cell *client.Cell, p client.Policy) bool {
 	if now, _ := cell.Policy(ctx, p.Volume); now.KeepsEarlier || !layout.IsPattern(p.Volume) {
 		return now.KeepsEarlier
@@ -190,7 +191,8 @@ func isTenant(ctx context.Context, cell *client.Cell, name string) bool {
 	return slices.ContainsFunc(tenants, func(t client.TenantInfo) bool { return t.Name == name })
 }
 
-// coversNothing ignores a pattern that is only for checkpoints, and errors.
+// coversNothing reports whether a policy's pattern matches no volume. It returns false for a policy that is
+// only for checkpoints, and after an error.
 func coversNothing(ctx context.Context, cell *client.Cell, p client.Policy) bool {
 	pattern, _ := layout.ParsePattern(p.Volume)
 	volumes, err := cell.Volumes(ctx, "", false)

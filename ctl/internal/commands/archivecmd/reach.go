@@ -38,7 +38,8 @@ func (a *app) withCellIfAny(ctx context.Context, f func(cell *client.Cell, absen
 	return f(nil, err)
 }
 
-// isCellOf reports whether an archive came from a cell, which may be nil. One that does not name its cell counts as any cell's.
+// isCellOf reports whether an archive came from a cell, which may be nil. An archive that does not name its
+// cell matches any cell.
 func isCellOf(cell *client.Cell, a archive.Info) bool {
 	return cell != nil && (a.Cell == "" || a.Cell == cell.ID())
 }

@@ -118,7 +118,7 @@ func (a *app) cat() *cobra.Command {
 			return err
 		}
 		err = datasetcmd.Cat(c.Context(), a.App, d, args[1])
-		if errors.Is(err, dataset.ErrNoEntry) || errors.Is(err, errs.NotAFile) { // Their advice needs the tag in the cell.
+		if errors.Is(err, dataset.ErrNoEntry) || errors.Is(err, errs.NotAFile) { // Their own hints assume that the tag is in the cell.
 			return &errs.Error{Kind: errs.KindOf(err), Cause: err, Hint: "check the path; to list the files, stage or restore the tag, then run `strake dataset ls`"}
 		}
 		return err

@@ -31,7 +31,8 @@ func (a *app) remove() *cobra.Command {
 		Example: "  strake archive rm train@monday s3://backup/cell1 --yes",
 	}, func(c *cobra.Command, store *archive.Store, args []string) error {
 		name := a.FullName(args[0])
-		// Earlier releases took such a name for default's, and scripts may rely on that.
+		// Earlier releases resolved a name without a tenant in the default tenant, and scripts may rely on
+		// that.
 		if name != args[0] && name != qualified(args[0]) && !a.TenantFlagGiven() {
 			return errs.New(errs.InvalidArgument, "remove archive "+args[0], "the name may mean %s or %s", name, qualified(args[0])).
 				WithHint("write TENANT/NAME@SNAPSHOT, or give --tenant")
@@ -40,7 +41,7 @@ func (a *app) remove() *cobra.Command {
 			return refuseRemoval(c.Context(), store, name)
 		}
 		o.WithCell = a.WithCell
-		listed, _ := store.List(c.Context(), name) // it only finds the archive's cell, and the removal meets the error again
+		listed, _ := store.List(c.Context(), name) // only needed to find the archive's cell; the removal reports any error
 		r, gone, err := removeArchive(c.Context(), store, name, o)
 		if gone {
 			_ = a.withCellIfAny(context.WithoutCancel(c.Context()), func(cell *client.Cell, absent error) error {

@@ -127,7 +127,8 @@ func (a *app) createStandby(ctx context.Context, cell *client.Cell, p layout.Pat
 	return a.Print(created, func(w io.Writer) { printStandbys(w, standbys.List{Standbys: []standbys.Standby{created}}) })
 }
 
-// awaitStandbys reads the list until it passes or the time is over, and returns the last one.
+// awaitStandbys polls the list of standbys until passes accepts it or the limit expires. It returns the
+// last list.
 func awaitStandbys(ctx context.Context, cell *client.Cell, limit time.Duration, passes func(standbys.List) bool) (standbys.List, error) {
 	for deadline := time.Now().Add(limit); ; {
 		list, err := standbys.Read(ctx, cell)
@@ -209,7 +210,7 @@ func printNotices(w io.Writer, list standbys.List) {
 	}
 }
 
-// printReplicas returns their problems.
+// printReplicas prints the replicas, and returns their problems.
 func printReplicas(w io.Writer, list []standbys.Replica) (problems []string) {
 	var rows [][]string
 	for _, r := range list {

@@ -95,7 +95,7 @@ func (a *app) runCluster(cmd *cobra.Command, o clusterbench.Options) (err error)
 	})
 }
 
-// placeOf returns the place that the launcher gives this process, as far as flags do not override it.
+// placeOf returns this process's place in the job, as the launcher sets it. Flags override the launcher.
 func placeOf(flags *pflag.FlagSet, given rendezvous.Place) (rendezvous.Place, error) {
 	if flags.Changed("rank") && flags.Changed("nodes") {
 		return given, nil // Such nodes may belong to different jobs of a launcher.
@@ -142,7 +142,7 @@ func (a *app) cleanCluster(ctx context.Context, name string) error {
 }
 
 // suggestCluster tells a user who has started `strake bench` on many nodes how to get one report.
-// Rank 1 does so, because it exists only then.
+// Only rank 1 prints the hint, because that rank exists only if there are several nodes.
 func (a *app) suggestCluster() {
 	if p, err := rendezvous.FindPlace(os.Getenv); err == nil && p.Rank == 1 {
 		a.Warnf("each process of this job measures alone; `strake bench cluster` starts them together and gives one report")

@@ -11,7 +11,7 @@ import (
 	"strake/ctl/internal/commands/cli"
 )
 
-// lateShare is the part of a run that the nodes' starts may be apart without a warning.
+// lateShare is how far apart the nodes may start without a warning, as a fraction of the run's length.
 const lateShare = 0.05
 
 // clusterText prints a report whose length does not depend on the number of nodes.

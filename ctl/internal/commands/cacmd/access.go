@@ -80,7 +80,7 @@ func accessTable(w io.Writer, list []client.Access) {
 	}
 }
 
-// issuedThrough returns the certificates that work, and whose tokens were made by some creators.
+// issuedThrough returns the valid certificates whose token was created by a name that isCreator accepts.
 func issuedThrough(list []client.Access, isCreator func(name string) bool) []client.Access {
 	return slices.DeleteFunc(slices.Clone(list), func(one client.Access) bool {
 		return one.Kind == "token" || !one.Works() || one.Creator == "" || !isCreator(one.Creator)

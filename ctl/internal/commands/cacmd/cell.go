@@ -71,7 +71,7 @@ func (a *app) checkNames(ctx context.Context, meta *rpc.Meta, roles identity.Rol
 	}
 	id.Role = identity.Client
 	if roles&id.Role != 0 && id.Name != "" {
-		tenants, _, _ := holdersOf(ctx, meta, id.String()) // it only serves a warning
+		tenants, _, _ := holdersOf(ctx, meta, id.String()) // the result is only needed for a warning
 		if others := slices.DeleteFunc(tenants, id.ActsFor); len(others) > 0 {
 			a.Warnf("%s is also a user of %s; to revoke only this one, add --tenant %s", id, strings.Join(others, ", "), id.Tenants[0])
 		}
@@ -83,7 +83,8 @@ func (a *app) checkNames(ctx context.Context, meta *rpc.Meta, roles identity.Rol
 	return a.CheckTenants(id.Tenants, existing, "the token's holder would have no quotas")
 }
 
-// milliseconds returns at least 1, which the cell refuses, because 0 would select a default.
+// milliseconds converts d, and returns at least 1. The cell refuses 1 ms as too short, whereas 0 would
+// select a default.
 func milliseconds(d time.Duration) uint64 { return uint64(max(d.Milliseconds(), 1)) }
 
 func (a *app) rotateCommand() *cobra.Command {
@@ -119,7 +120,7 @@ func (a *app) rotate(ctx context.Context, finish, force bool) error {
 		if err != nil {
 			return err
 		}
-		// Even if the leader has finished, the call is needed for servers that an earlier one missed.
+		// Even if the leader has finished, the call is needed for servers that an earlier call missed.
 		cas, _ := identity.ParseCertificates(before.GetCas()) // none with an outside CA
 		wasRotating = len(cas) > 1 && slices.ContainsFunc(cas[1:], identity.BuiltIn)
 		_, err = pb.NewTrustClient(meta.LeaderWithin(callTimeout)).RotateCA(ctx, &pb.RotateCARequest{Finish: finish, Force: force})

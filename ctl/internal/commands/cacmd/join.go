@@ -112,7 +112,8 @@ func (a *app) readToken(stdin io.Reader, text, file string) (ca.Token, error) {
 	if file != "" && file != "-" {
 		f, err := os.Open(file)
 		if err != nil {
-			return ca.Token{}, errs.As(err.(*os.PathError).Err, errs.NotFound, "open --token-file") // the name may be a token
+			// Omit the file name, which may be a misplaced token.
+			return ca.Token{}, errs.As(err.(*os.PathError).Err, errs.NotFound, "open --token-file")
 		}
 		defer f.Close()
 		stdin = f
@@ -160,7 +161,7 @@ func (a *app) join(ctx context.Context, token ca.Token, name string, replace boo
 	for i, role := range token.Roles.Each() {
 		files := joined.Files[role]
 		if sameCA[dirs[i]] {
-			files.Revoked = nil // it may have lines that the cell does not know
+			files.Revoked = nil // keep the existing file, which may list revocations that the cell does not know
 		}
 		if role == identity.Meta {
 			err = joined.Authority.Save(dirs[i])

@@ -170,8 +170,9 @@ func (a *app) warnIfRevoked(ctx context.Context, dirs []string) {
 	}
 }
 
-// renew has the authority sign, or the cell if it is nil. Credentials that lie beside the
-// authority may have missed its last rotation.
+// renew renews the certificate in dir. authority signs it, or the cell does if authority is nil. beside
+// means that the credentials are stored next to the authority. They are then renewed even if they missed
+// its last rotation.
 func (a *app) renew(ctx context.Context, authority *ca.Authority, dir string, beside bool) error {
 	own, err := identity.Load(dir)
 	if err != nil {

@@ -117,7 +117,7 @@ func (a *app) revoke(ctx context.Context, meta *rpc.Meta, subject string, all, y
 // holdersOf returns the tenants and the keys of the known holders of a ROLE/NAME.
 func holdersOf(ctx context.Context, meta *rpc.Meta, name string) (tenants, keys []string, err error) {
 	if own := meta.Pool().Policy().Credentials; own == nil || !own.Identity().Is(identity.Admin) {
-		return nil, nil, nil // the audit log should show the refusal of what the caller came for
+		return nil, nil, nil // so that the audit log shows the caller's real request as refused, not this lookup
 	}
 	reply, err := pb.NewTrustClient(meta.Leader()).ListHolders(ctx, &pb.ListHoldersRequest{Name: name})
 	if errs.KindOf(err) == errs.Version { // an older cell knows none

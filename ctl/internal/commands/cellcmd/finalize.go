@@ -62,7 +62,7 @@ func finalize(ctx context.Context, cell *client.Cell, r *opspb.FinalizeCellReque
 		Features: cli.OrEmpty(reply.Features), Skipped: cli.OrEmpty(reply.Skipped)}, nil
 }
 
-// checkLeaderFinalizes names a leader that is too old to know the call.
+// checkLeaderFinalizes returns an error that names the leader if its release does not support finalizing.
 func checkLeaderFinalizes(ctx context.Context, cell *client.Cell) error {
 	s, err := cell.Status(ctx)
 	if err != nil {

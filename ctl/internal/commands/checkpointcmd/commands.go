@@ -154,7 +154,8 @@ func (r removal) refuse(ctx context.Context, cell *client.Cell) error {
 	return errs.New(errs.InvalidArgument, op, "steps %v (%v) would be lost", steps, layout.SizeText(uint64(size))).WithHint("add --yes to remove them")
 }
 
-// prune acts for no job, so that it counts from the run's most recent checkpoint.
+// prune passes no job as the caller, so that the checkpoints to keep are counted from the run's most recent
+// one.
 func (r removal) prune(ctx context.Context, cell *client.Cell, dryRun bool) (checkpoint.Removal, error) {
 	return checkpoint.PruneWith(ctx, cell, r.run, checkpoint.PruneOptions{Keep: r.keep, By: checkpoint.Caller{Process: "checkpoint rm"}, Now: true, DryRun: dryRun})
 }

@@ -137,7 +137,7 @@ func (a *App) root() *cobra.Command {
 	for _, commands := range a.Program.Commands {
 		root.AddCommand(commands(a)...)
 	}
-	root.SetOut(a.Out) // before completion, which keeps it
+	root.SetOut(a.Out) // set first, because the completion command captures the writer
 	root.InitDefaultCompletionCmd()
 	giveCompletionExamples(root)
 	groupCommands(root)

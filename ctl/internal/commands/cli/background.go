@@ -104,7 +104,7 @@ func AnnounceReady(logPath string) error {
 	_, readyErr := ready.Write([]byte{1})
 	log, err := os.OpenFile(logPath, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
-		return errors.Join(err, os.Stdout.Close(), os.Stderr.Close()) // the parent waits for their end
+		return errors.Join(err, os.Stdout.Close(), os.Stderr.Close()) // the parent waits for EOF on both
 	}
 	defer log.Close()
 	// The working directory must not keep a file system busy.

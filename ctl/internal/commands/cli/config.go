@@ -212,7 +212,7 @@ func (a *App) checkRDMA(cmd *cobra.Command) error {
 	return err
 }
 
-// WarnOfAgentsRDMA warns that --rdma does not reach an agent that is running.
+// WarnOfAgentsRDMA warns that --rdma has no effect on an agent that is already running.
 func (a *App) WarnOfAgentsRDMA() {
 	if a.Config.from["rdma"] == "--rdma" {
 		a.Warnf("--rdma %s does not apply: the data goes through the agent, which has its own setting", a.Config.RDMA.Mode)

@@ -7,7 +7,8 @@ import (
 	"strake/internal/configfile"
 )
 
-// A process that stands in for another must start with that one's configuration, whatever has become of the file since.
+// A process that takes over from another must start with the same configuration, even if the file has
+// changed since.
 const (
 	inheritedVariable = "STRAKE_INHERITED_CONFIG"
 	// inheritedMark comes before the content, which may be empty.

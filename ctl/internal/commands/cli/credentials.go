@@ -48,7 +48,7 @@ func errHidden(dir string) *errs.Error {
 	return errs.New(errs.PermissionDenied, "", "user %d has no permission to read the credentials in %s", os.Geteuid(), dir)
 }
 
-// explainCredentials adds the reason to an error that comes of having no credentials.
+// explainCredentials adds the reason to an error that is caused by missing credentials.
 func (a *App) explainCredentials(err error) error {
 	var cause error
 	switch none := identity.PresentedNone(err); {
@@ -70,7 +70,7 @@ func (a *App) explainCredentials(err error) error {
 }
 
 // recallCell replaces the default cell by the one that `strake login` has saved with the
-// credentials in use. Servers go by their own settings alone.
+// credentials in use. Servers use only their own settings.
 func (c *config) recallCell(cmd *cobra.Command) {
 	isServer := func(noun string) bool { return daemonOf(cmd.Root(), noun) == cmd }
 	if c.from["cell"] != "default" || slices.ContainsFunc([]string{"meta", "chunkd"}, isServer) {

@@ -83,7 +83,7 @@ func Hanging(w io.Writer, lead, text string) {
 	fmt.Fprintln(w, lead+strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", len(lead))))
 }
 
-// OrEmpty makes an empty list of none, so that JSON has [] and not null.
+// OrEmpty turns a nil list into an empty one, so that JSON has [] and not null.
 func OrEmpty[T any](list []T) []T {
 	if list == nil {
 		return []T{}

@@ -26,7 +26,7 @@ func answersTo(s *client.ServerInfo, name string) bool {
 	})
 }
 
-// CheckName refuses, without a cell, what can name no server or device.
+// CheckName rejects a text that cannot be the name of a server or a device. It needs no cell.
 func CheckName(what, text string) error {
 	if _, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64); err == nil || strings.TrimSpace(text) == "" {
 		_, err := ParseID(what, strings.TrimSpace(text))

@@ -48,9 +48,9 @@ func shutsDownSlowly(cmd *cobra.Command) bool {
 // SetStopTimeout sets how long work may continue after a signal; 0 means no limit.
 func (a *App) SetStopTimeout(d time.Duration) { a.stopTimeout.Store(int64(d)) }
 
-// interruptible runs a command until it returns its exit code, or until it has had its
-// time after a signal. The latter covers calls that no context interrupts, such as a
-// write to a full pipe. abandoned then reports the signal.
+// interruptible runs a command until it returns its exit code, or until the stop timeout after a signal
+// expires. The timeout covers calls that no context interrupts, such as a write to a full pipe. abandoned
+// then reports the signal.
 func (a *App) interruptible(cmd *cobra.Command, run func(context.Context) int, abandoned func(error)) int {
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !shutsDownSlowly(cmd) {

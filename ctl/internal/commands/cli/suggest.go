@@ -8,7 +8,7 @@ import (
 )
 
 // closest returns the names that typed most likely stands for: those that it abbreviates,
-// or else those within the fewest edits, if that is few for its length.
+// or else those with the smallest edit distance, if that distance is small for the length of typed.
 func closest(typed string, names []string) (best []string) {
 	typed = strings.ReplaceAll(strings.ToLower(typed), "_", "-")
 	limit := min(2, (len(typed)+1)/3)
@@ -56,8 +56,8 @@ func didYouMean(suggestions []string) string {
 	return "did you mean " + strings.Join(suggestions, " or ") + "?"
 }
 
-// CheckTenants refuses a name that is no tenant but one typing error away from one, and warns of
-// other names that are none. Those are allowed, because a tenant works without being created.
+// CheckTenants refuses an unknown tenant name that is one typo away from an existing tenant, and warns of
+// other unknown names. Those are allowed, because a tenant works without being created.
 func (a *App) CheckTenants(names, existing []string, consequence string) error {
 	for _, name := range names {
 		if slices.Contains(existing, name) {
@@ -72,7 +72,8 @@ func (a *App) CheckTenants(names, existing []string, consequence string) error {
 	return nil
 }
 
-// mistyped is false for short names, and for those of a series such as team-a and team-b.
+// mistyped reports whether name looks like a typo of meant. It is false for short names, and for those of a
+// series such as team-a and team-b.
 func mistyped(name, meant string) bool {
 	n := len(name)
 	series := n > 0 && n == len(meant) && (name[1:] == meant[1:] || name[:n-1] == meant[:n-1]) || strings.ContainsAny(name+meant, "0123456789")

@@ -30,7 +30,8 @@ func (a *App) ConfinedTo() string {
 // TenantFlagGiven reports whether the command line has the global flag --tenant.
 func (a *App) TenantFlagGiven() bool { return a.Config.from["tenant"] == "--tenant" }
 
-// FullName returns TENANT/NAME[@SNAPSHOT]. It leaves an invalid name for its user to refuse.
+// FullName returns TENANT/NAME[@SNAPSHOT]. It passes an invalid name through, for the code that uses the
+// name to reject.
 func (a *App) FullName(name string) string {
 	if _, err := layout.ParseVolumeName(name); err != nil || strings.Contains(name, "/") {
 		return name
@@ -46,7 +47,8 @@ func NameIn(cell *client.Cell, name string) string {
 	return name
 }
 
-// NameForAgent is FullName if a setting names the tenant. Otherwise the agent chooses, by the user.
+// NameForAgent is FullName if a setting names the tenant. Otherwise it returns name unchanged, and the
+// agent picks the tenant from the calling user.
 func (a *App) NameForAgent(name string) string {
 	if a.Config.Tenant == "" {
 		return name

@@ -61,7 +61,8 @@ type mounted struct {
 	Dir   string `json:"dir"`
 	Files int64  `json:"files"`
 	Agent bool   `json:"agent"` // it uses an agent
-	// Direct says that the data comes straight from the cell. With an agent too, that gets only the stall reports.
+	// Direct says that the data comes straight from the cell. If Agent is also set, the agent gets only the
+	// stall reports.
 	Direct bool `json:"direct"`
 	// FileSystem says that it is a file system or its snapshot, not a dataset. Files then counts all names.
 	FileSystem bool   `json:"file_system,omitempty"`
@@ -164,7 +165,7 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 	default:
 		_, _, err = splitName(o.name)
 	}
-	if !serving && errs.KindOf(err) == errs.InvalidArgument { // it is no dataset
+	if !serving && errs.KindOf(err) == errs.InvalidArgument { // it is not a dataset
 		err = a.mountFileSystem(ctx, session, o, err, func() bool { serving = opened(); return serving })
 	}
 	if !serving && opening.Err() == context.DeadlineExceeded {
@@ -209,11 +210,13 @@ func (a *app) openForMount(ctx, session context.Context, o mountOptions, f serve
 	a.WaitForServers = true
 	return a.withDatasetVolume(session, o.name, o.class, func(_ context.Context, cell *client.Cell, vol *client.Volume, d *dataset.Dataset) error {
 		at := vol.Position()
-		return f(d, fmt.Sprintf("%s-%d-%d-%d", cell.ID(), at.Volume, at.Seq, vol.Size()), cell, true) // An agent names it so too.
+		// An agent uses the same content ID.
+		return f(d, fmt.Sprintf("%s-%d-%d-%d", cell.ID(), at.Volume, at.Seq, vol.Size()), cell, true)
 	})
 }
 
-// directTimeout is how long a mount tries to do without its agent. The cell may be out of its reach, as in a container.
+// directTimeout is how long a mount tries to reach the cell directly, bypassing its agent. The cell may be
+// unreachable from the mount, for example in a container.
 const directTimeout = 2 * time.Second
 
 // aroundAgent opens the agent's dataset directly. It returns nil if the reads must go through the agent.

@@ -58,7 +58,7 @@ func lacksSlash(arg string) bool {
 // bounds the opening, until opened reports whether that was in time.
 func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notDataset error, opened func() bool) error {
 	volume, snapshot, _ := strings.Cut(o.name, "@")
-	a.WaitForServers = !o.salvage // which has given them up
+	a.WaitForServers = !o.salvage // a salvage treats servers that are down as lost
 	reached := false
 	err := a.WithVolume(session, "mount", volume, func(session context.Context, cell *client.Cell) error {
 		reached = true
@@ -103,7 +103,7 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 }
 
 // warnOfUnknownClass explains why a new mount will fail its reads and writes. It does not refuse the
-// mount, because names work without the class, and a script may create that afterwards.
+// mount, because namespace operations work without the class, and a script may create the class afterwards.
 func (a *app) warnOfUnknownClass(ctx context.Context, cell *client.Cell, o mountOptions) {
 	class := cmp.Or(o.class, a.Config.ProcessClass())
 	if class == "" || o.process != nil && !o.process.First() {
@@ -114,8 +114,8 @@ func (a *app) warnOfUnknownClass(ctx context.Context, cell *client.Cell, o mount
 	}
 }
 
-// resolveFileSystem returns the name to open. It checks that this still stands for the file system or snapshot that the mount's first
-// process has opened.
+// resolveFileSystem returns the name to open. It checks that the name still refers to the file system or
+// snapshot that the mount's first process has opened.
 func resolveFileSystem(ctx context.Context, cell *client.Cell, info client.FileSystemInfo, o mountOptions) (string, error) {
 	if o.process == nil {
 		return o.name, nil

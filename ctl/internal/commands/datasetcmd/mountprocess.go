@@ -20,7 +20,7 @@ import (
 )
 
 // startMountProcess starts a mount in the background. While autofs mounts a directory, it blocks every
-// access to that from outside its own process group. So the mount helper's process leaves the group
+// access to the directory from outside its own process group. So the mount helper's process leaves the group
 // only when it has mounted.
 func (a *app) startMountProcess(ctx context.Context, o mountOptions) error {
 	if fromHelper := o.table.Source != ""; fromHelper {

@@ -20,7 +20,7 @@ func parseMountUser(text string) (u mountUser, _ error) {
 	}
 	for _, field := range strings.FieldsFunc(text, func(r rune) bool { return r == ':' || r == ',' }) {
 		id, err := strconv.ParseUint(strings.TrimSpace(field), 10, 32)
-		if err != nil || id == 1<<32-1 { // which means "unchanged"
+		if err != nil || id == 1<<32-1 { // to the kernel, an ID of -1 means "unchanged"
 			u.ids = nil
 			break
 		}
@@ -35,7 +35,7 @@ func parseMountUser(text string) (u mountUser, _ error) {
 	return u, nil
 }
 
-// become makes the process act as the user, which is also whom the agent sees. Root stays the
+// become makes the process act as the user, so the agent sees that user too. Root stays the
 // saved user, for asRoot. That also keeps the user from tracing the process.
 func (u mountUser) become() error {
 	if u.ids == nil {

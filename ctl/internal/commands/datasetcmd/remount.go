@@ -51,8 +51,8 @@ func (a *app) remountCommand() *cobra.Command {
 	return c
 }
 
-// selectMounts returns the mounts on some directories, or without any all that the user may restart. It returns each once, even if it
-// is on several directories.
+// selectMounts returns the mounts on the given directories. If there are none, it returns all mounts that
+// the user may restart. It returns each once, even if it is on several directories.
 func selectMounts(dirs []string) (selected []remount.Mount, _ error) {
 	mounts, err := remount.Mounts()
 	if err != nil {

@@ -48,7 +48,8 @@ func (a *app) removeVersion(ctx context.Context, cell *client.Cell, name string,
 	if err != nil {
 		return err
 	}
-	if _, err := infoOf(ctx, cell, tag); errors.Is(err, errs.InvalidArgument) { // a damaged dataset may go
+	// Other errors are ignored, so that a damaged dataset can be removed.
+	if _, err := infoOf(ctx, cell, tag); errors.Is(err, errs.InvalidArgument) {
 		return errs.New(errs.InvalidArgument, "remove dataset "+tag.Name, "it is not a dataset").WithHint("use `strake snapshot rm`")
 	}
 	return volumecmd.RemoveSnapshot(ctx, a.App, cell, "dataset", tag, yes)

@@ -69,7 +69,7 @@ func tagsOf(ctx context.Context, cell *client.Cell, volume string) (tags []clien
 	return tags, nil
 }
 
-// examine reads the trailer of each tag, and leaves out those that are no dataset.
+// examine reads the trailer of each tag, and leaves out those that do not hold a dataset.
 func examine(ctx context.Context, cell *client.Cell, tags []client.SnapshotInfo) ([]version, error) {
 	versions := make([]version, len(tags))
 	var group errgroup.Group

@@ -52,7 +52,7 @@ If a cell is given or configured, it ignores the daemons of other cells.
 
 It exits with 1 if it finds a problem. Warnings count only with --strict.`,
 		Example: "  strake doctor\n  strake doctor --role node\n  strake doctor --device /mnt/nvme0 --device /mnt/nvme1 --offline -o json",
-		// A configuration that does not load is a finding, and no reason to check nothing.
+		// A configuration that does not load is reported as a finding, and the other checks still run.
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			o.badConfig = cmd.Root().PersistentPreRunE(cmd, args)
 			if a.Format != "text" && !a.JSON() {

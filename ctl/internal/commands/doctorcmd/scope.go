@@ -46,7 +46,7 @@ func (a *app) cellOf(cmd, daemon *cobra.Command, role doctor.Role, p doctor.Proc
 	return strings.Join(append(others, cmp.Or(cell, configured)), ",")
 }
 
-// otherCell reports whether a cell was chosen, and addresses are certainly not of that one.
+// otherCell reports whether a cell was chosen, and addresses certainly belong to a different cell.
 func (a *app) otherCell(addresses string, o options) bool {
 	if o.badConfig != nil || !a.CellChosen() {
 		return false

@@ -25,8 +25,8 @@ type exportList struct {
 	invalid []error // the lines of the file that were skipped at the last read
 }
 
-// read returns the names. It skips a line of the file that has an invalid one, and logs that once. The other
-// words of such a line may be names by accident.
+// read returns the names. If a line of the file has an invalid name, read logs it once and skips the whole
+// line, because its other words may not be meant as names.
 func (l *exportList) read() ([]string, error) {
 	lines, err := l.lines()
 	if err != nil {

@@ -30,7 +30,7 @@ func exportNames(args []string) (names []string, err error) {
 	return names, nil
 }
 
-// shortNames drops the default tenant from names if it is the caller's, and then repeats.
+// shortNames drops the default tenant from names if it is the caller's tenant, and then removes duplicates.
 func shortNames(cell *client.Cell, names []string) (short []string) {
 	for _, name := range names {
 		if own := cell.Tenant(); own == "" || own == layout.DefaultTenant {
@@ -53,8 +53,8 @@ func (a *app) findAttachment(name string) (attach.Attachment, error) {
 	return attach.Local(nil).Find(name)
 }
 
-// detachTarget returns what to detach for a name. It refuses a name without a tenant under which
-// another tenant than the chosen one has attached a volume.
+// detachTarget returns what to detach for a name. It refuses a name without a tenant if the volume attached
+// under that name does not belong to the chosen tenant.
 func (a *app) detachTarget(name string) (string, error) {
 	if a.Config.Tenant == "" || strings.Contains(name, "/") {
 		return name, nil

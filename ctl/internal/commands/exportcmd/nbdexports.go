@@ -25,7 +25,7 @@ const (
 	exportsPoll = 500 * time.Millisecond
 	// openTimeout bounds an attempt to open an export, and openRetry is the time between two.
 	openTimeout, openRetry = time.Minute, 5 * time.Second
-	// startGrace is how long the exports that are open wait for the next one before the server starts.
+	// startGrace is how long startup waits for the next export to open, once at least one is open.
 	startGrace = 10 * time.Second
 )
 
@@ -35,7 +35,7 @@ type exports struct {
 	cell    *client.Cell
 	options export.Options
 	log     *slog.Logger
-	open    map[string]*export.Volume // also those that are dropped, until their clients have gone
+	open    map[string]*export.Volume // includes dropped exports until their clients have disconnected
 
 	opening  map[string]bool   // the attempts whose result has not been taken
 	failures map[string]string // what was last logged of each export that is not served
@@ -66,7 +66,8 @@ func (e *exports) start(names []string) error {
 	return leasewait.Outlast(e.ctx, e.log, func() error { return e.openFirst(names) })
 }
 
-// openFirst fails if it can open no export: with the error of one that has another writer, or else of the first.
+// openFirst fails if it can open no export. It then returns the error of an export that has another writer,
+// or else the first export's error.
 func (e *exports) openFirst(names []string) error {
 	timeout := openTimeout
 	if len(names) == 1 { // there is nothing else to serve
@@ -144,7 +145,8 @@ func (e *exports) disks(names []string) (list []export.Disk) {
 	return list
 }
 
-// follow keeps a server's exports equal to what list returns, until ctx ends. While that fails, they stay as they are.
+// follow keeps a server's exports equal to what list returns, until ctx ends. While list fails, the exports
+// stay as they are.
 func (e *exports) follow(ctx context.Context, server *nbd.Server, served []string, list func() ([]string, error)) {
 	poll := time.NewTicker(exportsPoll)
 	defer poll.Stop()

@@ -19,7 +19,7 @@ const reportTimeout = 2 * time.Second
 // nbdGuard gives each NBD client on TCP the exports of the tenants in its certificate.
 type nbdGuard struct {
 	policy network.Policy
-	tenant string // that the server acts for, which owns the exports whose names have no tenant
+	tenant string // the tenant that the server acts for; it owns the exports whose names have no tenant
 	cell   *client.Cell
 	log    *slog.Logger
 }

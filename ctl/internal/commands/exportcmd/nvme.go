@@ -116,7 +116,8 @@ func (o *nvmeOptions) complete(ctx context.Context) (err error) {
 	return nvmet.Available(o.Transport)
 }
 
-// readHostsFile skips and logs invalid lines, which admit no host, unless the file has no other.
+// readHostsFile skips and logs invalid lines, so they admit no host. It fails if the file has only invalid
+// lines.
 func readHostsFile(path string, log *slog.Logger) ([]nvmet.Host, error) {
 	f, err := os.Open(path)
 	if err != nil {

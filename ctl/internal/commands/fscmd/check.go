@@ -97,8 +97,8 @@ func describe(ctx context.Context, cell *client.Cell, name string) *filespb.File
 	return info
 }
 
-// noteUnreadableIndex says first why only a part of the index was checked. While that is because of servers that may
-// return, no file is known to be lost, and a script must not remove any.
+// noteUnreadableIndex adds, as the report's first problem, why only a part of the index was checked. If the
+// cause is servers that may return, no file is known to be lost, and a script must not remove any.
 func noteUnreadableIndex(report *fsck.Report, name, waitsFor string) {
 	advice := fmt.Sprintf("its index is damaged; read the files that are left: strake mount %s DIR --salvage", name)
 	if waitsFor != "" {
@@ -109,7 +109,8 @@ func noteUnreadableIndex(report *fsck.Report, name, waitsFor string) {
 	report.Problems = slices.Insert(report.Problems, 0, advice)
 }
 
-// recordPass ends the warning about a file system that was set back. A user with read-only access cannot do that.
+// recordPass records a passed check, which clears the warning about a file system that was rolled back to
+// an older state. This fails for a user with read-only access.
 func (a *app) recordPass(ctx context.Context, cell *client.Cell, name string, unchecked uint64) {
 	old, err := cell.Annotation(ctx, name, files.CheckedAnnotation)
 	if err == nil {

@@ -49,7 +49,8 @@ func askNameServer(ctx context.Context, cell *client.Cell, fs client.FileSystemI
 	return backend.Call(ctx, info.Server.Address, r)
 }
 
-// listNodes returns nil if the name server does not answer. The rest of what strake fs show prints does not need that.
+// listNodes returns nil if the name server does not answer. The rest of what strake fs show prints does not
+// need the name server.
 func listNodes(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo) []shownNode {
 	reply, err := askNameServer(ctx, cell, fs, &filespb.Request{Op: &filespb.Request_ListNodes{ListNodes: &filespb.ListNodes{}}})
 	if err != nil {

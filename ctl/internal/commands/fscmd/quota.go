@@ -120,7 +120,7 @@ func (a *app) changeQuota(ctx context.Context, cell *client.Cell, name string, q
 	})
 }
 
-// storedQuotas returns books that have a file system's quotas, and no usage.
+// storedQuotas returns a quota.Books with a file system's quota limits, but without usage.
 func storedQuotas(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo) (*quota.Books, error) {
 	leader, op := files.CellOf(cell).Meta(), "list the quotas of "+fs.Name
 	info, err := leader.GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: fs.ID})

@@ -104,7 +104,7 @@ func (a *app) withPath(ctx context.Context, arg string, f func(context.Context, 
 	return errs.New(errs.KindOf(missing[0]), "", "%v; %v", missing[0], missing[1]).WithHint("`strake fs ls` lists the file systems")
 }
 
-// measure works on a copy of the index. That serves snapshots and every release's name server alike.
+// measure works on a copy of the index. That works for snapshots, and with a name server of any release.
 func (a *app) measure(ctx context.Context, cell *client.Cell, at location, depth int) (_ *usageReport, err error) {
 	bar := a.NewProgress("reading the index", 0)
 	fs, err := a.openNode(ctx, cell, at.name, node.Config{Owner: "strake fs usage", Frozen: true, IndexProgress: bar.Add})

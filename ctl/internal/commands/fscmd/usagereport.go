@@ -38,13 +38,13 @@ type userUsage struct {
 	UID  uint32 `json:"uid"`
 	User string `json:"user"` // empty unless this machine's /etc/passwd has it
 	usage
-	// These are of the whole file system. A quota of 0 is none.
+	// These fields cover the whole file system. A quota of 0 means no limit.
 	RemovedBytes uint64 `json:"removed_bytes"`
 	QuotaBytes   uint64 `json:"quota_bytes"`
 	QuotaNames   uint64 `json:"quota_names"`
 }
 
-// openSpace is what a file system keeps for open files, and no name leads to.
+// openSpace is the space that a file system keeps for open files that have no name.
 type openSpace struct {
 	RemovedBytes  uint64 `json:"removed_bytes"`
 	RetainedBytes uint64 `json:"retained_bytes"`

@@ -27,13 +27,13 @@ type report struct {
 	RawBytes         float64             `json:"raw_bytes"`
 	UsableBytes      float64             `json:"usable_bytes"`
 	RecommendedBytes float64             `json:"recommended_bytes"`
-	OverwriteFill    float64             `json:"overwrite_fill"` // up to which overwrites continue with a server down
+	OverwriteFill    float64             `json:"overwrite_fill"` // the fill up to which overwrites continue with a server down
 	OverwriteBytes   float64             `json:"overwrite_bytes"`
 	Read             capacity.Throughput `json:"read"`
 	Write            capacity.Throughput `json:"write"`
 	Streams          capacity.Streams    `json:"streams"`
 	RebuildDevice    capacity.Rebuild    `json:"rebuild_device"`
-	RebuildServer    *capacity.Rebuild   `json:"rebuild_server"` // nil means it has no place
+	RebuildServer    *capacity.Rebuild   `json:"rebuild_server"` // nil if there are too few servers to rebuild onto
 	LossNew          capacity.Loss       `json:"loss_new"`
 	LossAged         capacity.Loss       `json:"loss_aged"`
 	Segments         float64             `json:"segments"`

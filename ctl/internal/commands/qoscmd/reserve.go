@@ -97,8 +97,8 @@ func tenantIn(ctx context.Context, cell *client.Cell, job string) string {
 	return ""
 }
 
-// unusedJob returns the job's name, with its tenant in front if another tenant has the bare name
-// or an earlier request had to do so. Clients name the job alike either way.
+// unusedJob returns the job's name, prefixed with its tenant if another tenant has the bare name, or if an
+// earlier request already used the prefix. Clients use the same job name in both cases.
 func unusedJob(ctx context.Context, cell *client.Cell, want client.Reservation) string {
 	full, name := qos.JobName(want.Tenant, want.Job), want.Job
 	list, _, _ := cell.Reservations(ctx, "") // Reserve reports an outage

@@ -40,8 +40,8 @@ func (c CopyResult) text(w io.Writer, verb string) {
 	c.list(w)
 }
 
-// wantsSHA256 decides whether a copy with so many bytes of holes is hashed. unhashed is
-// holes if they are the reason why not.
+// wantsSHA256 decides whether to hash a copy that has the given bytes of holes. If hashing is skipped
+// because of the holes, unhashed is their size.
 func (a *app) wantsSHA256(declined bool, holes int64) (wanted bool, unhashed int64) {
 	if !declined && !a.JSON() && holes > maxHashedHoles {
 		return false, holes

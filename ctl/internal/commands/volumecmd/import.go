@@ -216,7 +216,8 @@ func (j *importJob) print(r CopyResult, text func(io.Writer)) error {
 // failed adds to an error how much is durable and how to resume.
 func (j *importJob) failed(err error, r CopyResult, lead string) error {
 	hint := lead + j.resumeCommand(r)
-	// The emergency reserve is for a file system, and this volume may already be removed.
+	// Drop the advice about the emergency reserve. It is meant for a file system, and this volume may
+	// already be removed.
 	if cause, _, _ := strings.Cut(errs.HintOf(err), "; "+errs.EmergencyAdvice); cause != "" {
 		hint = cause + "; " + hint
 	}

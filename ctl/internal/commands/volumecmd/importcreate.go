@@ -82,7 +82,7 @@ func (j *importJob) creates() bool { return j.create && j.skip == 0 }
 // grows reports whether the volume's size follows the source.
 func (j *importJob) grows() bool { return j.create && j.size == 0 }
 
-// volumeSizeFor is the smallest size of a volume that holds so many bytes.
+// volumeSizeFor is the smallest size of a volume that holds the given number of bytes.
 func volumeSizeFor(bytes int64) int64 {
 	return max(layout.Blocks(bytes).Bytes(), layout.MinVolumeBytes)
 }
@@ -143,8 +143,8 @@ func (j *importJob) trim(ctx context.Context, now, end int64) (int64, error) {
 }
 
 // removeIfUnused removes a volume that this run created and failed to fill, so that the
-// same command can be run again. It leaves one that another writer has opened, and another
-// volume that has its name by now.
+// same command can be run again. It keeps the volume if another writer has opened it, or if the name now
+// refers to a different volume.
 func (j *importJob) removeIfUnused(ctx context.Context, cause error) {
 	if j.created == nil || errors.Is(cause, errs.LeaseHeld) || errors.Is(cause, errs.LeaseLost) || errors.Is(cause, errs.StaleEpoch) {
 		return

@@ -20,7 +20,8 @@ func isOfCheckpoint(volume string) bool {
 func isCheckpointVolume(v client.VolumeInfo) bool { return isOfCheckpoint(v.Name) }
 func isCheckpointEvent(e client.Event) bool       { return isOfCheckpoint(e.Volume) }
 
-// isCheckpointCall is false for a call that was denied.
+// isCheckpointCall reports whether an audit entry concerns a checkpoint's volume. It is false for a call
+// that was denied.
 func isCheckpointCall(e client.AuditEntry) bool {
 	return e.Result != errs.PermissionDenied.String() && slices.ContainsFunc(logfilter.VolumesIn(e.Arguments), isOfCheckpoint)
 }

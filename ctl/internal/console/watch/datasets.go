@@ -70,7 +70,8 @@ func (w *Watcher) Datasets(ctx context.Context) (list []Dataset, unchecked int) 
 	return list, unchecked
 }
 
-// retain forgets all but those of the volumes that have snapshots, and returns them by ID.
+// retain keeps only the results for the given volumes that have snapshots, and returns those results by
+// volume ID.
 func (c *catalog) retain(cell string, volumes []client.VolumeInfo) map[uint64]checked {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -121,7 +122,7 @@ func (c *catalog) scan(ctx context.Context, cell *client.Cell, volumes []client.
 	_ = checks.Wait() // each result holds its own error
 }
 
-// check finds a volume's newest tag, and reads it unless old is about the same one.
+// check finds a volume's newest tag, and reads it unless old already describes that tag.
 func check(ctx context.Context, cell *client.Cell, v client.VolumeInfo, old checked) checked {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

@@ -11,7 +11,7 @@ import (
 
 // State is what a Watcher knows of its cell.
 type State struct {
-	Tenant      string // that the credentials are confined to; empty means none
+	Tenant      string // the tenant that the credentials are confined to, or empty
 	Status      Reading[client.CellStatus]
 	Servers     Reading[[]client.ServerInfo]
 	Load        Reading[Load]
@@ -49,7 +49,7 @@ func (r Reading[T]) Known() bool { return !r.At.IsZero() }
 // Denied reports whether the credentials lack the right to read the value.
 func (r Reading[T]) Denied() bool { return denied(r.Err) }
 
-// NeedsTLS reports whether the value exists only in a cell with TLS, which this is not.
+// NeedsTLS reports whether the value is unavailable because the cell does not use TLS.
 func (r Reading[T]) NeedsTLS() bool { return errs.ReasonOf(r.Err) == errs.NeedsTLS }
 
 func denied(err error) bool { return errs.KindOf(err) == errs.PermissionDenied }

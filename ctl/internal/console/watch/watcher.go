@@ -207,7 +207,7 @@ func (w *Watcher) readers(cell *client.Cell) []reader {
 		into(w, &s.Scrub, func(ctx context.Context) ([]client.ScrubInfo, error) {
 			list, err := cell.Scrub(ctx, false, false)
 			if load := w.State().Load; err != nil && load.Denied() {
-				err = load.Err // it needs the same role, and Scrub reports a refusal as no answer
+				err = load.Err // both calls need the same role, but Scrub reports a refusal as no answer
 			}
 			return list, err
 		}),

@@ -125,7 +125,8 @@ func (l Local) install(ctx context.Context, program io.Reader) error {
 	return os.Rename(file.Name(), l.Program)
 }
 
-// catchUp restarts a new mount if an upgrade has come since the program was as in before. That upgrade may have missed the mount.
+// catchUp restarts a new mount if the program was upgraded while the mount was starting, because that
+// upgrade may have missed it. before describes the program's file when the mount started.
 func (l Local) catchUp(ctx context.Context, dir string, before fs.FileInfo) {
 	now, err := os.Stat(l.Program)
 	if !l.upgradable || err != nil || os.SameFile(before, now) {
