@@ -28,7 +28,7 @@ func reserveWindow() (bytes int, release func()) {
 }
 
 // digest is the SHA-256 of a copy, holes included. The zero value computes nothing.
-// One SHA-256 cannot be divided among cores, but it gets one of its own.
+// One SHA-256 cannot be divided among cores, but it runs on a goroutine of its own.
 type digest struct {
 	sum     hash.Hash
 	hashing sync.WaitGroup

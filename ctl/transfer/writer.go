@@ -39,7 +39,7 @@ func (w *writer) write(ctx context.Context, p []byte, off int64) error {
 	return nil
 }
 
-// zero starts to make a range read as zeros. Only old content needs a request.
+// zero starts to make a range read as zeros. It sends a request only if the range holds data.
 func (w *writer) zero(ctx context.Context, off, n int64) error {
 	start, end := off+n, off
 	for e, err := range w.vol.Extents(ctx, off, n) {

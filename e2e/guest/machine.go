@@ -138,7 +138,7 @@ func (m *Machine) result(ctx context.Context) (string, error) {
 	}
 }
 
-// ShutDown has the machine's systemd shut it down, and waits for the end of that.
+// ShutDown has the machine's systemd shut it down, and waits until the shutdown is complete.
 func (m *Machine) ShutDown(ctx context.Context) error {
 	if _, err := m.Run(ctx, "systemctl --no-block reboot"); m.hung { // The script may be killed before it ends.
 		return err

@@ -11,7 +11,8 @@ import (
 )
 
 // BackUp writes a backup of the metadata into a directory. restore puts it in place of the only metadata server, and
-// restarts some chunk servers. Those must include all that the backup knows, because running ones would be listened to.
+// restarts some chunk servers. known must include every chunk server in the backup, because the restored
+// service would listen to one that kept running.
 func (c *Cell) BackUp(dir string, known []*Chunkd) (restore func()) {
 	c.t.Helper()
 	var b bytes.Buffer

@@ -23,7 +23,7 @@ type delays struct {
 }
 
 func (w *world) drawDelays() (d delays) {
-	// The last is more than twice the mount's longest timer.
+	// The last choice is more than twice the mount's longest timer.
 	d.longest = pick(w, 3*time.Millisecond, 30*time.Millisecond, 3*time.Second, 3*time.Second, 70*time.Second)
 	for step := range d.percent {
 		d.percent[step] = pick(w, 0, 0, 2, 10, 30)
@@ -46,7 +46,7 @@ func (w *world) upTo(most time.Duration) time.Duration {
 }
 
 func (w *world) sleep(d time.Duration) {
-	_ = w.rt.Sleep(context.Background(), d) // It fails only with its context.
+	_ = w.rt.Sleep(context.Background(), d) // It fails only if its context ends.
 }
 
 func (w *world) chance(percent int) bool { return w.random.IntN(100) < percent }

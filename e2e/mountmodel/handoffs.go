@@ -10,7 +10,8 @@ import (
 	"strake/internal/files"
 )
 
-// document is a file that programs edit one after another. Each must find what the last has left.
+// document is a file that programs edit one after another. Each must see the content that the previous
+// editor left.
 type document struct {
 	*world
 	inode files.Inode
@@ -155,7 +156,7 @@ func playOpens(w *world) {
 	d.finish(machines)
 }
 
-// playWatcher checks that a writer's mapping comes to show another node's change without any call.
+// playWatcher checks that a writer's mapping eventually shows another node's change without any call.
 func playWatcher(w *world) {
 	d := newDocument(w)
 	w.with(w.boot(1, setup{})[0].Thread(0), file, syscall.O_RDWR, func(f *linux.File) {

@@ -15,8 +15,8 @@ import (
 	"strake/internal/files/server"
 )
 
-// notice is a directory that changes once, in one of several ways. Each is new to the name server, which would
-// otherwise back off and lease nothing.
+// notice is a directory that changes once, in one of several ways. Each notice uses a directory that is new
+// to the name server, which would otherwise back off and lease nothing.
 type notice struct {
 	outside   *node.FS
 	path      string
@@ -28,8 +28,9 @@ type notice struct {
 	known bool
 }
 
-// playLeases has programs on two machines keep looking at what their nodes may cache, while that changes. Meanwhile a
-// mount pauses, the mounts are cut off, the log stalls, or the name server is replaced.
+// playLeases has programs on two machines keep looking up names that their nodes may cache, while those
+// names change. Meanwhile a mount pauses, the mounts are cut off, the log stalls, or the name server is
+// replaced.
 func playLeases(w *world) {
 	w.delays.longest, w.namesChange = min(w.delays.longest, 30*time.Millisecond), true
 	var notices []*notice
@@ -100,7 +101,8 @@ func (n *notice) byReplacement() {
 	}
 }
 
-// byAppend is seen by an open. It is another node's, because a mount's own writes come through its kernel.
+// byAppend changes a file by an append, which an open detects. Another node makes the append, because a
+// mount's own writes come through its kernel.
 func (n *notice) byAppend() {
 	n.change = func(*node.FS) error {
 		ctx := context.Background()
@@ -154,7 +156,7 @@ func exists(t linux.Thread, path string) (bool, error) {
 	return true, err
 }
 
-// leaseNetwork causes the faults of the scene leases. None of them reaches the calls of the node outside.
+// leaseNetwork causes the faults of the scene leases. None of them affects the calls of the outsider node.
 type leaseNetwork struct {
 	*world
 	outsider     uint64 // its session
@@ -163,7 +165,7 @@ type leaseNetwork struct {
 	formerServer *server.Server // if not nil, the mounts still reach it, and no name server reaches the leader
 }
 
-// leaseNetwork must precede the mounts.
+// leaseNetwork must be called before the mounts are created.
 func (w *world) leaseNetwork() *leaseNetwork {
 	n := &leaseNetwork{world: w}
 	w.cell.SetFaults(filestest.Faults{Call: n.carry, Write: n.write, Report: n.report})
@@ -222,7 +224,7 @@ func (n *leaseNetwork) replaceServer() {
 	n.trace("the name server is replaced")
 	former := n.cell.Server()
 	n.cell.StartServer()
-	n.sleep(time.Microsecond) // The new one makes its first report.
+	n.sleep(time.Microsecond) // The new server makes its first report.
 	n.formerServer = former
 	n.sleep(2 * time.Second)
 	n.formerServer = nil

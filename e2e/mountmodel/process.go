@@ -21,7 +21,7 @@ type process struct {
 	task.Runtime
 	fs      *node.FS
 	stopped chan struct{} // is closed when it continues; nil while it runs
-	// life ends when it is killed, and waits when it is asked to suspend.
+	// The context life ends when the process is killed. The context waits ends when it is asked to suspend.
 	life, waits    context.Context
 	kill, endWaits context.CancelFunc
 	requests       int // in progress
@@ -115,7 +115,7 @@ type processKernel struct {
 
 func (k processKernel) Invalidate(node uint64, offset, length int64) {
 	k.Kernel.Invalidate(node, offset, length)
-	if offset >= 0 { // Otherwise it has not waited.
+	if offset >= 0 { // With a negative offset, the call has not waited.
 		k.p.schedule()
 	}
 }

@@ -8,7 +8,8 @@ import (
 	"strake/e2e/mountmodel/linux"
 )
 
-// maxBackgroundReaders bounds those that run at once, and backgroundReadersPerCall those between two other calls.
+// maxBackgroundReaders bounds the background readers that run at once, and backgroundReadersPerCall bounds
+// how many start between two other calls.
 const maxBackgroundReaders, backgroundReadersPerCall = 6, 4
 
 // backgroundReaders are short programs that change nothing, but make the kernel fetch and drop attributes

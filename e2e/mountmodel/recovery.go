@@ -10,7 +10,7 @@ import (
 )
 
 // startJob starts a program that prints to its own file, and that no fault may affect. It holds a lock
-// on another file meanwhile. The result checks its output.
+// on another file meanwhile. The returned function checks its output.
 func (m *troubled) startJob(output, locked string, flags int, kind uint32) (check func()) {
 	inode := m.create(output, nil)
 	d := &document{world: m.world, inode: inode}
@@ -67,8 +67,9 @@ type chain struct {
 	acknowledged []byte
 }
 
-// playLosses has another node take the lock of one that is away. The loser must not overwrite the
-// next holder's bytes, in the locked file or in another, and a job beside it must notice nothing.
+// playLosses has another node take over the lock of a node that is down or paused. The former holder must
+// not overwrite the next holder's bytes, in the locked file or in another, and a job beside it must notice
+// nothing.
 func playLosses(w *world) {
 	inodes := map[string]files.Inode{}
 	for _, name := range []string{file, "guarded", "own"} {

@@ -16,7 +16,7 @@ type slot struct {
 	attempted, written, synced byte
 }
 
-// check verifies that each byte of a slot has a value from least on.
+// check verifies that each byte of a slot has a value of least or more.
 func (s *slot) check(w *world, guarantee string, got []byte, least byte) {
 	if least > 0 && len(got) < s.length || len(got) > 0 && (slices.Min(got) < least || slices.Max(got) > s.attempted) {
 		w.violate(guarantee, "%d+%d has %s, want %d to %d", s.offset, s.length, runs(got), least, s.attempted)
@@ -85,7 +85,7 @@ func (s *slot) use(w *world, f *linux.File, onlyStores bool) {
 		if !w.ok(err) || bytes.Equal(got, filled(s.written, s.length)) {
 			return
 		}
-		err = f.Sync() // The bytes may be missing only if the program is told of that.
+		err = f.Sync() // The bytes may be missing only if the program gets an error.
 		if w.ok(err) {
 			s.check(w, "view", got, s.written)
 		}

@@ -24,7 +24,7 @@ type troubled struct {
 	ledger    *ledger.Ledger
 	takeovers uint64
 	current   *process
-	reading   chan struct{} // is closed while that reads requests
+	reading   chan struct{} // is closed while the current process reads requests
 	absences  int           // counts the faults that end a session
 }
 
@@ -110,7 +110,7 @@ func (m *troubled) replaceProcess(after time.Duration) {
 	m.startProcess()
 }
 
-// crash at times also kills the process that is taking over.
+// crash sometimes also kills the process that is taking over.
 func (m *troubled) crash(away time.Duration) {
 	m.replaceProcess(away)
 	if m.chance(25) {

@@ -124,7 +124,7 @@ func (w *world) violate(guarantee, format string, args ...any) {
 	}
 }
 
-// ok takes the result of a program's system call, and reports whether that has succeeded.
+// ok takes the result of a program's system call, and reports whether the call succeeded.
 func (w *world) ok(err error) bool {
 	w.returnedAt, w.backgroundReaders.left = w.now, backgroundReadersPerCall
 	w.count(err)
@@ -142,7 +142,7 @@ func (w *world) count(err error) {
 	if w.mayLose && err == syscall.EIO {
 		return
 	}
-	mayRestartTwice := w.namesChange || w.oldServer // The latter restarts an open for a new size too.
+	mayRestartTwice := w.namesChange || w.oldServer // With an old server, a new size also restarts an open.
 	timedOut := err == syscall.EIO || err == syscall.ESTALE && mayRestartTwice || err == syscall.EBUSY
 	if !timedOut || w.delays.longest < time.Second {
 		w.violate("success", "a call has failed without a cause: %v", err)

@@ -34,7 +34,7 @@ type world struct {
 	cell   Cell
 	c      *client.Cell
 	v      *client.Volume
-	prefix string // of names
+	prefix string // prefix of the volumes' names
 	name   string // of the volume
 	made   int    // number of names generated
 	// model is the volume's expected content. base is its content at the last flush, and unflushed lists the

@@ -35,7 +35,7 @@ type chunkServer struct {
 	busyUntil time.Duration // the device is busy until then
 	slowness  time.Duration // added to each call
 	damaged   bool          // its medium may be corrupted; true for at most m devices
-	lost      bool          // permanently
+	lost      bool          // the server is permanently gone
 	failing   bool          // the disk fails its calls, or is about to
 	failed    bool          // the store has reported that failure
 	hang      hang
@@ -89,7 +89,7 @@ func (c *chunkServer) drawPCG() *rand.Rand {
 	return rand.New(rand.NewPCG(c.s.Rand.Uint64(), c.s.Rand.Uint64()))
 }
 
-// fall ends this incarnation. The next one starts from the disk left.
+// fall ends this incarnation. The next incarnation starts with the disk in the argument left.
 func (c *chunkServer) fall(left *disk.Disk) {
 	if !c.s.stores.Pebble {
 		c.disk.Data.Cut() // Close need not write, because this disk is discarded

@@ -34,7 +34,7 @@ func (c *chunkServer) control(request any) (proto.Message, error) {
 	case *pb.FinalizeRequest:
 		for _, f := range q.Shards {
 			err := c.store.Finalize(refOf(f.Shard), layout.Seq(f.LastSeq), shardSealOf(f.Seal))
-			if f.Restored && errs.KindOf(err) == errs.Conflict { // it was sealed otherwise after the backup
+			if f.Restored && errs.KindOf(err) == errs.Conflict { // it got a different seal after the backup
 				err = c.store.Mend(refOf(f.Shard), layout.Seq(f.LastSeq), shardSealOf(f.Seal))
 			}
 			c.s.finalized(c, keyOf(f.Shard), err)

@@ -19,8 +19,8 @@ import (
 	"strake/proto/pb"
 )
 
-// fileDisaster ends a seed with a metadata restore, or with the loss of a block of the index. Neither is drawn, so that
-// the history before it stays the same.
+// fileDisaster ends a seed with a metadata restore, or with the loss of a block of the index. The choice
+// uses no random draw, so that the history before the disaster stays the same.
 func (s *Sim) fileDisaster(index layout.VolumeID) {
 	switch {
 	case s.Err != nil || s.room > 0: // its files might not fit
@@ -157,7 +157,8 @@ func (m *metaService) restore(saved *server.Machine) {
 	m.elect(m.s.Rand.IntN(metaServers))
 }
 
-// loseIndexBlock damages one block in all shards of a segment of the index, and then takes the name server's memory away.
+// loseIndexBlock damages one block in all shards of a segment of the index, and then restarts the name
+// server, which must load the index again.
 func (s *Sim) loseIndexBlock(index layout.VolumeID) {
 	d, cell := s.beginDisaster()
 	if s.Chance(500) {

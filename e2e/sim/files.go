@@ -28,7 +28,7 @@ const (
 	caches    = 250 // of 1000 seeds
 	// holderFaults is how many of 1000 chances to inject a fault at a holder are taken.
 	holderFaults = 50
-	// cacheBytes holds about two files, and fileSystemBytes all.
+	// cacheBytes holds about two files, and fileSystemBytes holds all of them.
 	cacheBytes, fileSystemBytes = 128 << 10, 1 << 20
 	// checkpointBytes is the length of the index's log at which a checkpoint is due.
 	checkpointBytes = 128 << 10
@@ -119,7 +119,8 @@ func (s *Sim) nameServerFaults() {
 	})
 }
 
-// cutOffFromLeader keeps a name server's host from the metadata servers for a time. The nodes still reach it.
+// cutOffFromLeader partitions a name server's host from the metadata servers for a while. The nodes still
+// reach it.
 func (s *Sim) cutOffFromLeader(host *chunkServer, d time.Duration) {
 	s.Note("name server is cut off from the leader", uint64(host.number))
 	for meta := range des.Node(metaServers) {
@@ -128,7 +129,8 @@ func (s *Sim) cutOffFromLeader(host *chunkServer, d time.Duration) {
 	}
 }
 
-// holderFault at times aims a fault at a node that holds a lock or has its turn, or at the name server that knows of that.
+// holderFault sometimes aims a fault at a node that holds a lock or has its turn to write, or at the name
+// server that has recorded the grant.
 func (s *Sim) holderFault(cell *simclient.Client, sessionEnded func() bool) {
 	if s.Healed || !s.Chance(holderFaults) {
 		return
@@ -157,7 +159,8 @@ func (s *Sim) holderFault(cell *simclient.Client, sessionEnded func() bool) {
 	})
 }
 
-// pauseUntil keeps a node paused until a few seconds after something has happened, or after the faults have ended.
+// pauseUntil keeps a node paused until a few seconds after happened returns true, or after the faults have
+// ended.
 func (s *Sim) pauseUntil(node *workload.Client, happened func() bool) {
 	node.Pause(s.Between(2*time.Second, 5*time.Second))
 	s.After(time.Second, func() {
@@ -167,7 +170,7 @@ func (s *Sim) pauseUntil(node *workload.Client, happened func() bool) {
 	})
 }
 
-// nameServer is the one that a chunk server runs.
+// nameServer is the name server that a chunk server runs.
 type nameServer struct {
 	*server.Server // nil while it connects
 	process        *simclient.Client

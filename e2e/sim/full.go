@@ -18,7 +18,7 @@ import (
 // the volumes with more than the cell has room for.
 
 const (
-	// churnRooms is how many times the room the check overwrites.
+	// churnRooms is how much the check overwrites, as a multiple of the free room.
 	churnRooms = 2
 	// churnReserve is the room that the check does not count on, in bytes with parity: that of
 	// open segments, map pages, and the garbage that is not worth collecting.
@@ -68,8 +68,8 @@ func (s *Sim) withParity(id layout.VolumeID, bytes int64) int64 {
 }
 
 // cannotFit reports whether a full cell lacks the room for the given additional bytes of a volume. Each server has an
-// equal share of the room, and that of a lost server is gone with it. A server takes at most one shard of each segment,
-// however much it has free.
+// equal share of the room, and a lost server's share is unavailable. A server takes at most one shard of
+// each segment, however much it has free.
 func (s *Sim) cannotFit(id layout.VolumeID, bytes int64) bool {
 	v, _ := s.meta.view().Volume(id)
 	share := int64(s.room) / int64(len(s.chunks))

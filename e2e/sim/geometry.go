@@ -9,7 +9,7 @@ import (
 )
 
 // changeGeometries gives volumes other geometries until the cell is healed, often before their last change has
-// ended. Each has at least the parity that the seed's faults count on.
+// ended. Each geometry has at least the parity that the seed's faults assume.
 func (s *Sim) changeGeometries() {
 	s.After(s.Between(500*time.Millisecond, 8*time.Second), func() {
 		if s.Healed {

@@ -217,7 +217,7 @@ func (m *metaService) agree() {
 	}
 }
 
-// committed shows a command to the oracle, and to the faults and checks that need the servers.
+// committed passes a command to the oracle, and to the faults and checks that need the servers.
 func (s *Sim) committed(cmd state.Command, r *state.Result, view *state.View) {
 	s.Oracle.Committed(cmd, r, view)
 	if c, ok := cmd.(state.CloseEpoch); ok && r.Err == nil && c.Undecided == "" && !r.Repeat {

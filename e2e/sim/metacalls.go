@@ -84,7 +84,8 @@ func (t *term) requested(request any) {
 	}
 }
 
-// checkMarked checks that those shards are marked lost when their segment is finalized.
+// checkMarked checks that the shards which requested has recorded are marked lost when their segment is
+// finalized.
 func (t *term) checkMarked(events []state.Event) {
 	for _, e := range events {
 		if e, ok := e.(state.SegmentFinalized); ok && t.corrupt[e.Segment] != 0 {

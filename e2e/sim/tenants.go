@@ -10,7 +10,7 @@ import (
 )
 
 // In some seeds the clients are confined to their tenant, so their calls pass the leader's checks
-// and their replies its filter. Another tenant sends copies of their requests.
+// and their replies pass its filter. Another tenant sends copies of their requests.
 
 // copied is how many of 1000 requests the other tenant copies.
 const copied = 100
@@ -36,7 +36,8 @@ func (t *term) serveForeign(request proto.Message) {
 	}
 }
 
-// ignored reports whether a reply is that of a call which leaves out what is not the caller's.
+// ignored reports whether a reply comes from a call that silently skips other tenants' objects instead of
+// failing.
 func ignored(reply any) bool {
 	switch r := reply.(type) {
 	case *pb.GetSegmentsReply:

@@ -45,9 +45,9 @@ type segment struct {
 	volume   *volume
 	geometry layout.Geometry
 	servers  []*server
-	length   int64    // that each shard takes of its device
+	length   int64    // the space that each shard takes on its device
 	blocks   []*block // in the order of writing
-	flushed  int      // so many of the blocks
+	flushed  int      // how many of the blocks are flushed
 	live     int      // blocks that the head or the snapshot refers to
 	held     int      // blocks that the snapshot refers to
 	isMap    bool
@@ -62,7 +62,7 @@ func (s *segment) stored() int64  { return s.written() * int64(len(s.servers)) }
 // block is one version of a block of a volume.
 type block struct {
 	in             *segment // nil while it fails over
-	head, snapshot bool     // refers to it
+	head, snapshot bool     // whether the head and the snapshot refer to it
 }
 
 // set changes where a block is and what refers to it, and keeps the segments' counts.
@@ -93,7 +93,7 @@ type cell struct {
 	servers   []*server
 	volumes   []*volume
 	lastID    layout.SegmentID
-	pending   []*segment // that wait to be trimmed or deleted
+	pending   []*segment // segments that wait to be trimmed or deleted
 	governor  *govern.Core
 	history   []string
 	violation *violation
@@ -222,7 +222,7 @@ func (c *cell) avoided(s *server) bool {
 	return s.away || s.returnsAt > s.failsAt && c.clock < s.failsAt+avoidFor
 }
 
-// serving returns the servers that are not away, and with avoid not avoided either.
+// serving returns the servers that are not away. If avoid is set, it also leaves out those that writers avoid.
 func (c *cell) serving(avoid bool) []*server {
 	return slices.DeleteFunc(slices.Clone(c.servers), func(s *server) bool { return s.away || avoid && c.avoided(s) })
 }

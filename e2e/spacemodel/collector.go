@@ -30,8 +30,8 @@ type collector struct {
 
 	round   *collect.Round // in progress, or nil
 	began   time.Duration
-	victims []collect.Segment // of the round, that have not been begun
-	moving  []*block          // of those that have
+	victims []collect.Segment // the round's victims that have not been started
+	moving  []*block          // blocks of the victims that have been started
 	moved   int64
 	err     error // why the round moves nothing more
 
@@ -52,7 +52,8 @@ func (v *volume) noteOnce(text string) {
 	v.lastNote = text
 }
 
-// collect is one step of the collector. It cannot work while stripes wait, because its own come after them.
+// collect is one step of the collector. It cannot work while stripes wait, because its own stripes are
+// ordered after them.
 func (v *volume) collect() {
 	idle := v.cell.clock - v.endedAt
 	due := v.woken || idle >= interval || idle >= shortInterval && v.core.Level() >= backpressure.Short

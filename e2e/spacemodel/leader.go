@@ -11,7 +11,7 @@ import (
 	"strake/internal/space/govern"
 )
 
-// epoch is that of every writer.
+// epoch is the epoch of every writer.
 const epoch = 1
 
 // lead does the leader's periodic work.
@@ -172,7 +172,7 @@ func (c *cell) place(a govern.Attempt, r request, longest, least layout.ShardOff
 	return nil
 }
 
-// withRoom returns those of some servers that can take a shard above a floor, the emptiest first.
+// withRoom returns the usable servers that can take a shard above a floor, the emptiest first.
 func (c *cell) withRoom(floor backpressure.Floor, length int64, usable func(*server) bool) (list []*server) {
 	above := func(s *server) int64 { return s.total - s.used - int64(floor.Bytes(uint64(s.total))) }
 	for _, s := range c.servers {

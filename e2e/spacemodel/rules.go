@@ -12,7 +12,7 @@ type rules struct {
 	failover   bool // few stripes are unflushed, and they take a narrow segment only all at once (I4)
 	devices    bool // room is counted by device, and not as a sum
 	reclaiming bool // a stuck writer waits while space may be freed elsewhere
-	stuck      bool // a collector that finds no room says so
+	stuck      bool // a collector that finds no room reports that it is stuck
 	width      bool // a writer has several open segments only while room is ample (I5)
 }
 

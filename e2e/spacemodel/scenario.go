@@ -8,7 +8,8 @@ import (
 	"strake/internal/space/fit"
 )
 
-// deviceBytes is the smallest device on which backpressure.LongestShard is the same part as on any larger one.
+// deviceBytes is the smallest device on which backpressure.LongestShard is the same fraction of the device
+// as on any larger one.
 const deviceBytes = 128 << 20
 
 // scenario is all that is chosen at random, apart from the addresses of writes.
@@ -17,7 +18,7 @@ type scenario struct {
 	geometry layout.Geometry
 	devices  []int64 // the size of each server's only device
 	volumes  []volumeSpec
-	percent  int64 // of the cell that the volumes and their snapshots take at most
+	percent  int64 // the largest share of the cell that the volumes and their snapshots take
 	quota    bool  // the first volume has a tenant of its own, with a quota that it fills
 	wide     bool  // the cell is large enough for writers to widen, and they do
 	events   []event
@@ -34,11 +35,11 @@ type eventKind uint8
 const (
 	kill     eventKind = iota // connections to the server break at once
 	stall                     // its requests time out
-	lose                      // it never returns, and is given up
+	lose                      // it never returns, and is marked lost
 	snapshot                  // of a volume
 )
 
-// event happens at a time, and is undone after another.
+// event is a fault or a snapshot. It begins at a set time, and is undone later.
 type event struct {
 	kind      eventKind
 	of        int // a server or a volume
@@ -84,7 +85,8 @@ func scenarioOf(seed uint64) scenario {
 	return s
 }
 
-// chooseVolumes divides the cell among the volumes. If it loses its last server, that does not count.
+// chooseVolumes divides the cell among the volumes. If loses is set, the last server will be lost, so its
+// space is not counted.
 func (s *scenario) chooseVolumes(random *rand.Rand, loses bool) {
 	var cell fit.Cell
 	for i, size := range s.devices {

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// A writer flushes every syncAfter. With the failover rule it also does when movableShards shard
+	// A writer flushes every syncAfter. With the failover rule it also flushes when movableShards shard
 	// lengths of data are unflushed. Both are as in package write.
 	syncAfter     = time.Second
 	movableShards = 4
@@ -34,10 +34,10 @@ type volume struct {
 	stored         int64 // the space that they took
 
 	open      *segment   // for the application's writes
-	others    []*segment // that a wide writer also has open, in the order of their turns
+	others    []*segment // further open segments of a wide writer, in round-robin order
 	width     int        // as of the latest grant
-	unflushed []*segment // with blocks that a failover would move
-	displaced []*block   // that wait for another segment. Nothing else is written until they have one.
+	unflushed []*segment // segments with blocks that a failover would move
+	displaced []*block   // blocks that wait for another segment. Nothing else is written until they have one.
 	starved   bool       // a write waits for a segment that was refused
 	failNext  bool       // it fails if it is refused again
 	limit     int64      // bytes per second

@@ -16,12 +16,12 @@ type ReadData struct {
 
 // Prefetching is the result of fs.prefetch: the progress since fs.begin_prefetch.
 type Prefetching struct {
-	Name string `json:"name"` // as the cache lists a pin of it
+	Name string `json:"name"` // the name under which the cache lists its pin
 	// Scanning says that the agent is still looking for files, and so does not know TotalBytes.
 	Scanning     bool  `json:"scanning"`
 	Files        int64 `json:"files"`
 	TotalBytes   int64 `json:"total_bytes"`
-	CachedBytes  int64 `json:"cached_bytes"` // were in the cache already
+	CachedBytes  int64 `json:"cached_bytes"` // bytes that were already in the cache
 	FetchedBytes int64 `json:"fetched_bytes"`
 	Done         bool  `json:"done"`
 }

@@ -2,8 +2,8 @@ package agentwire
 
 import wire "strake/proto/agent"
 
-// ReportPressure is a flag of a read. If the chunk servers have asked for restraint during the read, the reply's body
-// is then one byte of the bits below. Agents before release 0.6.0 ignore the flag.
+// ReportPressure is a flag of a read. If the chunk servers have signaled backpressure during the read, the
+// reply's body is then one byte of the bits below. Agents before release 0.6.0 ignore the flag.
 const ReportPressure wire.Flags = 8
 
 // The bits of that byte.

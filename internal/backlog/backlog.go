@@ -1,6 +1,6 @@
 // Package backlog describes the replies that a data connection still has to deliver, and how fast
-// it delivers them. The transport measures that, and the client decides by it when a read is late
-// and which connection takes the next. It is separate so that the transport's API does not grow.
+// it delivers them. The transport measures both. The client uses them to decide when a read is late, and
+// which connection gets the next read. It is separate so that the transport's API does not grow.
 package backlog
 
 import "time"
@@ -16,7 +16,7 @@ type State struct {
 	Transferring time.Duration
 	// RDMA says that the connection uses RDMA.
 	RDMA bool
-	// Crowded says that the latest reply has asked the client to do without further connections.
+	// Crowded says that the latest reply has asked the client not to open further connections.
 	Crowded bool
 }
 

@@ -9,7 +9,7 @@ import (
 type ID struct {
 	// Thread is 0 if the mount cannot see the calling thread.
 	Thread uint32
-	// Process is that of the thread, or 0 if it is not known. It is also the ID of its main thread.
+	// Process is the ID of the thread's process, or 0 if it is not known. It is also the ID of the main thread.
 	Process uint32
 	// Request is the kernel's number for the call, or 0. It stays the same if another process serves
 	// the request again after a crash.
@@ -18,8 +18,8 @@ type ID struct {
 	Returned bool
 }
 
-// Author returns the thread to record with a change. That is the main one if possible, which lasts as
-// long as the process.
+// Author returns the thread to record with a change. It prefers the main thread, which lasts as long as the
+// process.
 func (id ID) Author() uint32 { return cmp.Or(id.Process, id.Thread) }
 
 type key struct{}

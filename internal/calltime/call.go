@@ -44,7 +44,8 @@ type Timer struct {
 }
 
 // Stop counts a call for n bytes, if the objective covers that size. A failure of the cell counts as late, as it
-// does at a chunk server. A call that its caller canceled or got wrong counts only if it was late by then.
+// does at a chunk server. A call that its caller canceled, or that failed by the caller's fault, counts
+// only if it was late by then.
 func (t Timer) Stop(n int, err error) {
 	c := t.counter
 	if c == nil || c.objective.Bytes > 0 && int64(n) > c.objective.Bytes {
@@ -92,7 +93,7 @@ func callOf(ctx context.Context) *call {
 	return c
 }
 
-// Begin returns the context for a request that a front end received at a time. Without a call of End,
+// Begin returns the context for a request that a front end received at the given time. Without a call of End,
 // neither the request nor the I/O that it causes is counted.
 func Begin(ctx context.Context, received time.Time) context.Context {
 	return &call{Context: ctx, began: received}
@@ -126,7 +127,8 @@ func WasThrottled(ctx context.Context) bool {
 	return c != nil && c.throttled.Load()
 }
 
-// NoteCrowded records that a server has reported a crowd to a read of the request of ctx.
+// NoteCrowded records that a server has reported overcrowding (backlog.State.Crowded) in its reply to a
+// read for the request of ctx.
 func NoteCrowded(ctx context.Context) {
 	if c := callOf(ctx); c != nil {
 		c.crowded.Store(true)

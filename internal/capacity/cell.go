@@ -12,7 +12,7 @@ import (
 // servers. Rates are in bytes per second, and fractions at most 1.
 type Cell struct {
 	Servers     int
-	Devices     int // of each server
+	Devices     int // per server
 	DeviceBytes float64
 	ReadRate    float64 // of one device
 	WriteRate   float64
@@ -51,7 +51,7 @@ func (c Cell) UsableBytes() float64 {
 
 // RecommendedBytes is the most data with which the cell stays below its fill warning after a
 // server's shards were rebuilt on the others, and can be overwritten while a server is down.
-// Where no write continues without a server, only the first applies.
+// If the cell cannot write at all with one server down, only the first condition applies.
 func (c Cell) RecommendedBytes() float64 {
 	fill := warnFill * float64(c.Servers-1) / float64(c.Servers)
 	if limit := c.OverwriteFill(); limit > 0 {
@@ -65,7 +65,7 @@ func (c Cell) OverwriteBytes() float64 { return c.RawBytes() * c.OverwriteFill()
 
 // OverwriteFill is the same as a fraction of the raw space, with parity.
 func (c Cell) OverwriteFill() float64 {
-	// The fraction does not depend on the size of the equal servers, and this one cannot overflow.
+	// The fraction does not depend on the size of the equal servers, and this size cannot overflow.
 	const size = 1 << 40
 	var left fit.Cell
 	for id := range layout.ServerID(c.Servers - 1) {

@@ -6,9 +6,9 @@ const secondsPerYear = 365.25 * 24 * 3600
 
 // Loss holds the probabilities that any data is lost.
 type Loss struct {
-	// PerYear is from devices that fail independently.
+	// PerYear is the probability of a loss within a year, if devices fail independently.
 	PerYear float64 `json:"per_year"`
-	// DevicesAtOnce and ServersAtOnce are for m+1 random ones that fail together.
+	// DevicesAtOnce and ServersAtOnce are the probabilities if m+1 random devices or servers fail together.
 	DevicesAtOnce float64 `json:"devices_at_once"`
 	ServersAtOnce float64 `json:"servers_at_once"`
 }

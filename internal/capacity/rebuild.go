@@ -29,7 +29,8 @@ func (c Cell) RebuildServer() (r Rebuild, ok bool) {
 // to the other devices of its server, or to its replacement.
 func (c Cell) RebuildDevice() Rebuild { return c.rebuild(1) }
 
-// rebuild returns the time that the busiest resource needs for so many devices of one server.
+// rebuild returns the time that the busiest resource needs to rebuild the given number of devices of one
+// server.
 func (c Cell) rebuild(lost int) Rebuild {
 	k, peers := float64(c.Geometry.K), c.width()-1
 	servers := float64(c.Servers - 1)

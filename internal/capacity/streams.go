@@ -31,7 +31,8 @@ type Nodes struct {
 type Streams struct {
 	OneReader Throughput `json:"one_reader"`
 	OneWriter Throughput `json:"one_writer"`
-	// SameFile is the total of all nodes when they read one file in step, and OwnFiles when each reads another.
+	// SameFile is the total of all nodes when they read one file in step, and OwnFiles when each reads a
+	// different file.
 	SameFile Throughput `json:"same_file"`
 	OwnFiles Throughput `json:"own_files"`
 }

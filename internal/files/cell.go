@@ -28,7 +28,7 @@ type OpenOptions struct {
 	// Data is for a data volume. It reads nothing ahead, and fails with ErrHole where other volumes return zeros.
 	// A reader of one finds its blocks by the stripe headers if the volume's log or map is lost.
 	Data bool
-	// Salvage makes a reader give up at once on servers that are down.
+	// Salvage makes a reader skip servers that are down instead of waiting for them.
 	Salvage bool
 }
 
@@ -71,7 +71,7 @@ type Remains interface {
 	Written(ctx context.Context, blocks layout.Range) ([]layout.Range, error)
 	// Read fills p with whole blocks, and returns those that are lost, in ascending order.
 	Read(ctx context.Context, p []byte, first layout.BlockNumber) (lost []layout.Range, err error)
-	// Truncated reports whether writes may be missing of which Written knows nothing.
+	// Truncated reports whether there may be lost writes that Written does not report.
 	Truncated() bool
 	Close(ctx context.Context) error
 }
@@ -81,7 +81,7 @@ type Gap struct{ After, Before Clock }
 
 // IndexDamaged returns the error for a file system or snapshot whose index cannot be loaded.
 func IndexDamaged(name string, cause error) error {
-	if errs.KindOf(cause) == errs.Undecided { // Programs have always got Corrupt for this.
+	if errs.KindOf(cause) == errs.Undecided { // For compatibility, programs get Corrupt in this case.
 		return errs.As(cause, errs.Corrupt, "its index waits for its recovery").(*errs.Error).
 			WithHint("see which servers it needs: strake status")
 	}

@@ -21,7 +21,7 @@ type VolumeNumber uint64
 // Address is the number of a block in a data volume.
 type Address uint64
 
-// Plus returns the address that lies so many blocks later.
+// Plus returns the address that lies the given number of blocks after a.
 func (a Address) Plus(blocks uint64) Address { return a + Address(blocks) }
 
 // Offset returns the position of the block in its volume, in bytes.

@@ -7,8 +7,8 @@ import (
 	"strake/internal/layout"
 )
 
-// The versions of the stored format: see packages journal and names. An index has the first until it holds a hard link, a
-// pipe, a socket or an extended attribute, which FormatAnnotation must allow.
+// The versions of the stored format: see packages journal and names. An index has the first version until
+// it holds a hard link, a pipe, a socket or an extended attribute, which FormatAnnotation must allow.
 const (
 	FirstFormat   = 1
 	LinksFormat   = 2
@@ -94,7 +94,7 @@ func DataVolumeNumber(name string) (n VolumeNumber, ok bool) {
 // an epoch of at least this value shows that the volume has been through a restore.
 const RestoreEpochs = 1 << 32
 
-// Blocks returns how many blocks hold so many bytes.
+// Blocks returns the number of blocks needed to hold the given number of bytes.
 func Blocks(bytes uint64) uint64 { return (bytes + BlockSize - 1) / BlockSize }
 
 // XattrPrefix begins the names of the only extended attributes that a file system stores.

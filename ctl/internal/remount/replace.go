@@ -67,7 +67,7 @@ func (p *Process) serveRequests(ctx context.Context, listener *net.UnixListener)
 	}
 }
 
-// serveRequest does not return if it restarts the mount. It returns nil if there is no need to.
+// serveRequest does not return if it restarts the mount. It returns nil if no restart is needed.
 func (p *Process) serveRequest(ctx context.Context, conn *net.UnixConn) error {
 	peer, err := peerOf(conn)
 	if err != nil {
@@ -104,11 +104,11 @@ func (p *Process) serveRequest(ctx context.Context, conn *net.UnixConn) error {
 	return p.replace(ctx, program, next, conn)
 }
 
-// awaitServing reports whether the process serves the mount within some time.
+// awaitServing reports whether the process serves the mount within the timeout.
 func (p *Process) awaitServing(ctx context.Context, timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	_ = task.Real.Wait(ctx, p.serving) // Both may have happened.
+	_ = task.Real.Wait(ctx, p.serving) // Serves decides, because it may be true even after a timeout.
 	return p.Serves()
 }
 
@@ -154,7 +154,8 @@ func causeIn(stderr []byte) string {
 	return string(bytes.TrimSpace(stderr))
 }
 
-// replace suspends the mount, and executes a program in place of this one. It returns only if the mount works as before.
+// replace suspends the mount, and executes a program in place of this one. It returns only on a failure
+// that leaves the mount working as before.
 func (p *Process) replace(ctx context.Context, program *executable.Program, next fusemount.Abilities, requester *net.UnixConn) error {
 	p.replacing.Lock()
 	defer p.replacing.Unlock()
@@ -176,7 +177,7 @@ func (p *Process) replace(ctx context.Context, program *executable.Program, next
 		_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0) // It is open.
 	}
 	err = fusemount.AsOriginalUser(func() error {
-		_ = os.Chdir(dir) // Without it, only relative paths fail.
+		_ = os.Chdir(dir) // If this fails, only relative paths are affected.
 		newErr := unix.Exec(program.Path, os.Args, env)
 		return errors.Join(newErr, unix.Exec(executable.Running, os.Args, env))
 	})

@@ -68,11 +68,12 @@ type Mount struct {
 	Name, Dir string
 	// Device is its device number, which its bind mounts share.
 	Device string
-	// User is who has mounted it.
+	// User is the UID of the user who mounted it.
 	User int
 }
 
-// Mounts returns the mounts of datasets and file systems, oldest first. It asks none of them, so it never waits.
+// Mounts returns the mounts of datasets and file systems, oldest first. It sends no request to any mount,
+// so it never blocks.
 func Mounts() (list []Mount, _ error) {
 	table, err := procfs.GetMounts()
 	if err != nil {
@@ -88,7 +89,7 @@ func Mounts() (list []Mount, _ error) {
 	return list, nil
 }
 
-// At returns the newest of some mounts that is on a directory.
+// At returns the newest mount in list whose mount point is dir.
 func At(list []Mount, dir string) (_ Mount, found bool) {
 	for _, m := range slices.Backward(list) {
 		if m.Dir == dir {
@@ -98,15 +99,16 @@ func At(list []Mount, dir string) (_ Mount, found bool) {
 	return Mount{}, false
 }
 
-// deviceOf returns the device number of the mount on a directory, or "" if that has just been unmounted.
+// deviceOf returns the device number of the mount on a directory, or "" if the directory has just been
+// unmounted.
 func deviceOf(dir string) string {
 	list, _ := Mounts()
 	m, _ := At(list, dir)
 	return m.Device
 }
 
-// checkProgram refuses a program that a mount would have to read from itself. Both ends check that,
-// because release 0.4.0 checks it at neither.
+// checkProgram refuses a program that a mount would have to read from itself. Both the command and the
+// mount check this, because in release 0.4.0 neither does.
 func checkProgram(program, device string) error {
 	if fusemount.PassesThrough(program, device) {
 		return errs.New(errs.Conflict, "", "%s lies on the mount, which cannot serve its own program", program).
@@ -115,7 +117,7 @@ func checkProgram(program, device string) error {
 	return nil
 }
 
-// Restart sends a request to a mount, and returns once that serves again.
+// Restart sends a request to a mount, and returns once the mount serves requests again.
 func Restart(ctx context.Context, m Mount, request Request) (Result, error) {
 	if err := checkProgram(request.Program, m.Device); err != nil {
 		return Result{}, err

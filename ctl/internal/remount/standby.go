@@ -17,7 +17,8 @@ import (
 
 const (
 	// A process that was killed keeps its descriptors while one of its threads waits for the mount's own reply. So a standby also
-	// polls its state, and takes over once that has been ending for endingPolls polls in a row. An exec seems so only briefly.
+	// polls the process's state, and takes over once endingPolls polls in a row show it exiting. During an
+	// exec, a process appears to be exiting only briefly.
 	pollInterval = 250 * time.Millisecond
 	endingPolls  = 4
 	// A mount ends for good at its maxCrashes-th crash within crashWindow.
@@ -26,7 +27,8 @@ const (
 	crashesKey  = "crashes"
 )
 
-// standbyDelay is how long a mount waits before it replaces a standby that has ended. One that cannot start must not fill the log.
+// standbyDelay is how long a mount waits before it replaces a standby that has ended. The backoff keeps a
+// standby that cannot start from filling the log.
 var standbyDelay = task.Backoff{First: time.Second, Max: time.Minute}
 
 // child is a standby, as its mount sees it.
@@ -36,7 +38,7 @@ type child struct {
 	ended    chan struct{}
 }
 
-// replaceStandby starts a standby, and returns a channel that is closed when that has ended.
+// replaceStandby starts a standby, and returns a channel that is closed when the standby has ended.
 func (p *Process) replaceStandby() <-chan struct{} {
 	p.replacing.Lock()
 	defer p.replacing.Unlock()
@@ -93,7 +95,7 @@ func (p *Process) installedProgram() string {
 	return executable.Own()
 }
 
-// keepStandby replaces each standby that ends, and stops the last one when ctx does.
+// keepStandby replaces each standby that ends, and stops the last one when ctx ends.
 func (p *Process) keepStandby(ctx context.Context, ended <-chan struct{}) {
 	for try := 1; task.Real.Wait(ctx, ended) == nil && task.Real.Sleep(ctx, standbyDelay.Delay(try)) == nil; try++ {
 		ended = p.replaceStandby()

@@ -19,7 +19,8 @@ const (
 )
 
 // Barrier waits until all ranks have called it. It returns the last time, by this process's clock,
-// at which it knows that no rank had passed. That bounds how far this rank is behind the first.
+// at which the barrier was known to be still closed to all ranks. That time bounds how far this rank is
+// behind the first.
 func (g *Group) Barrier(ctx context.Context) (closedAt time.Time, err error) {
 	_, closedAt, err = g.meet(ctx, nil)
 	return closedAt, err

@@ -34,7 +34,7 @@ func Clean(ctx context.Context, cell *client.Cell, name string, logf func(string
 	return removed, err
 }
 
-// removeOrphans removes the volumes of an earlier group of this name, unless that still holds the gate.
+// removeOrphans removes the volumes of an earlier group of this name, unless that group still holds the gate.
 func (g *Group) removeOrphans(ctx context.Context) (int, error) {
 	volumes, err := g.volumes(ctx)
 	if err != nil || len(volumes) == 0 {
@@ -93,7 +93,7 @@ func (g *Group) removeAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// A process that has taken the gate in this moment removes it in turn.
+	// If another process has just taken the gate, that process will remove it.
 	return ignore(g.cell.RemoveVolume(ctx, g.gateName(), true), errs.NotFound, errs.LeaseHeld, errs.Busy)
 }
 

@@ -17,6 +17,6 @@
 //
 // I3. A rank replaces its post only after rank 0 has opened that post's barrier, or to leave.
 //
-// I4. Ranks leave only after the volumes are removed, or that has timed out, because launchers kill
+// I4. Ranks leave only after the volumes are removed, or the removal has timed out, because launchers kill
 // a whole job as soon as one of its processes fails.
 package rendezvous

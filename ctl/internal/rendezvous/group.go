@@ -30,9 +30,9 @@ const (
 // Config describes one member of a group.
 type Config struct {
 	Place
-	Name string // of the group; a tenant has one group of a name at a time
+	Name string // the group's name, unique among a tenant's running groups
 	Host string
-	Wait time.Duration // for the other ranks to join
+	Wait time.Duration // how long to wait for the other ranks to join
 	// Logf reports progress.
 	Logf func(format string, args ...any)
 }
@@ -83,7 +83,7 @@ func Run(ctx context.Context, cell *client.Cell, c Config, work func(context.Con
 	if c.Rank == 0 || g.started || errs.KindOf(err) != errs.Unavailable {
 		return err
 	}
-	// A killed rank 0 seems alive until its lease ends. This rank may have joined that of an earlier job.
+	// A killed rank 0 seems alive until its lease ends. This rank may have joined the rank 0 of an earlier job.
 	c.Wait = min(c.Wait, busyTimeout)
 	again := &Group{Config: c, cell: cell}
 	againErr := again.run(ctx, work)

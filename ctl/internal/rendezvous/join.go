@@ -14,13 +14,13 @@ import (
 const (
 	// busyTimeout is how long a rank waits for a name that is in use. It outlasts the leases of a killed job.
 	busyTimeout = 20 * time.Second
-	// reportEvery is how often a rank says for whom it waits.
+	// reportEvery is how often a rank reports which ranks it is waiting for.
 	reportEvery = 10 * time.Second
 	// listedRanks is how many ranks a message names.
 	listedRanks = 8
 )
 
-// join creates this rank's mailbox. Rank 0 also waits for those of the others.
+// join creates this rank's mailbox. Rank 0 also waits for the mailboxes of the other ranks.
 func (g *Group) join(ctx context.Context) error {
 	if g.Rank != 0 {
 		return g.whileBusy(ctx, g.follow)
@@ -75,7 +75,7 @@ func (g *Group) takeGate(ctx context.Context) error {
 	return err
 }
 
-// gateSize is the gate's size once so many barriers are open.
+// gateSize is the gate's size once step barriers have been opened.
 func gateSize(step int) int64 { return int64(step+1) * layout.BlockSize }
 
 // follow waits for rank 0, and joins it if it belongs to the same job.
@@ -132,7 +132,7 @@ func (g *Group) awaitRanks(ctx context.Context, missing func() ([]int, error)) e
 		case time.Since(began) > g.Wait:
 			return true, errs.New(errs.Deadline, "wait for the other nodes", "after %v, the job of %d nodes still lacks %s", g.Wait, g.Size, ranksText(ranks)).
 				WithHint("see the output of those nodes; all must run at once, with the same cell, tenant, --name, --nodes and --run-id; --wait allows more time")
-		case time.Since(reported) > reportEvery && g.Rank <= 1: // Rank 1 speaks for all that wait for rank 0.
+		case time.Since(reported) > reportEvery && g.Rank <= 1: // Of the ranks that wait for rank 0, only rank 1 reports.
 			reported = time.Now()
 			g.Logf("waiting for %s", ranksText(ranks))
 		}

@@ -23,7 +23,7 @@ const (
 // openTries bounds the attempts to open a mailbox whose log is changing.
 const openTries = 100
 
-// post is what a rank last said.
+// post is the latest message in a rank's mailbox.
 type post struct {
 	Place Place
 	Host  string

@@ -43,7 +43,7 @@ func (g *Group) checkRanks(ctx context.Context) (missing []int, err error) {
 	return missing, nil
 }
 
-// watchedMailboxes returns mailboxes by rank. Rank 0 watches all ranks, and those watch only rank 0.
+// watchedMailboxes returns mailboxes by rank. Rank 0 watches all ranks, and the others watch only rank 0.
 func (g *Group) watchedMailboxes(ctx context.Context) (mailboxes []client.VolumeInfo, err error) {
 	if g.Rank != 0 {
 		first, err := g.cell.Volume(ctx, g.mailboxName(0))
@@ -56,7 +56,7 @@ func (g *Group) watchedMailboxes(ctx context.Context) (mailboxes []client.Volume
 	return mailboxes, err
 }
 
-// whyGone returns why a rank's lease has ended. That is nil if it has finished its work.
+// whyGone returns why a rank's lease has ended. It returns nil if the rank has finished its work.
 func (g *Group) whyGone(ctx context.Context, rank int) error {
 	last, _ := g.receive(ctx, rank) // The rank is gone, even if its reason cannot be read.
 	if last.Left {

@@ -34,11 +34,11 @@ type Plan struct {
 	spool    *os.File
 	out      *bufio.Writer
 	requests int64
-	limit    int64 // of touched
+	limit    int64 // upper bound of touched
 	touched  int64 // bytes of the distinct blocks that are read or written
 	groups   map[group]blocks
-	ends     []int64 // of each file
-	longest  int64   // read or write
+	ends     []int64 // the end offset of each file
+	longest  int64   // length of the longest read or write
 }
 
 // group is 64 blocks of a file.

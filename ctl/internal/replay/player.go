@@ -12,7 +12,7 @@ import (
 )
 
 // maxBuffers bounds the memory for the requests in flight. A request that is longer than its share
-// goes in several calls.
+// is split into several calls.
 const maxBuffers = 1 << 30
 
 // disk is the part of client.Volume that a replay uses.

@@ -30,7 +30,8 @@ type Result struct {
 	Write         Figures  `json:"write"`
 	Flush         Figures  `json:"flush"`
 	Discard       Figures  `json:"discard"`
-	// StartDelay is how long after their time requests were sent; nil without pauses.
+	// StartDelay is how long after their scheduled time requests were sent. It is nil for a replay without
+	// pauses.
 	StartDelay *profile.Latency `json:"start_delay"`
 }
 

@@ -27,7 +27,7 @@ const (
 
 // Options say how to replay a trace.
 type Options struct {
-	Volume string  // to create; empty means a random name
+	Volume string  // the volume to create; empty means a random name
 	K, M   int     // its geometry; 0 means the cell's default
 	Class  string  // its class; empty means the default
 	Speed  float64 // 1 means the trace's own pace; 0 means no pauses
@@ -39,7 +39,7 @@ type Options struct {
 }
 
 // Run replays a plan on a new volume, which it removes afterwards. recorded is the profile of the
-// plan's requests. Errors: AlreadyExists if Options.Volume does, and those of package client.
+// plan's requests. Errors: AlreadyExists if Options.Volume exists, and those of package client.
 func Run(ctx context.Context, cell *client.Cell, plan *Plan, recorded *profile.Profile, o Options) (_ *Result, err error) {
 	bases, size, err := plan.placement()
 	if err != nil {

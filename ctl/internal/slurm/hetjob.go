@@ -71,7 +71,8 @@ func (n Node) sharedEnvironment(job Job) []string {
 	return readLines(n.path(job.owner(), environmentFile), exportPrefix)
 }
 
-// join records that a component uses its leader's directory, and links its own name to that.
+// join records that a component uses its leader's directory, and creates a symlink from the component's ID
+// to that directory.
 func (n Node) join(job Job) error {
 	if job.Leader == 0 {
 		return nil
@@ -88,7 +89,7 @@ func (n Node) join(job Job) error {
 func (n Node) leave(owner, id JobID) (last bool) {
 	_ = os.Remove(n.path(owner, componentsDir, id.String())) // an ordinary job has none
 	if id != owner {
-		_ = os.Remove(n.path(id)) // or else releaseStale does
+		_ = os.Remove(n.path(id)) // if this fails, releaseStale removes the link
 	}
 	others, _ := os.ReadDir(n.path(owner, componentsDir))
 	return len(others) == 0

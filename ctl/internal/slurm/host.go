@@ -104,7 +104,8 @@ func stopDetached(dir string) error {
 	return nil
 }
 
-// processIdentity tells a process from a later one with its PID. It is "" if there is none.
+// processIdentity returns a string that distinguishes a process from a later one with the same PID, or ""
+// if the process does not exist.
 func processIdentity(pid int) string {
 	const startTime = 19 // counted from the field after the name; see proc_pid_stat(5)
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))

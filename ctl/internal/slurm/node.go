@@ -61,7 +61,7 @@ func (n Node) Prolog(ctx context.Context, id JobID) (Prepared, error) {
 	none := Prepared{Environment: []string{}}
 	var job Job
 	if err := retry(ctx, func() (err error) { job, err = n.job(ctx, id); return err }); err != nil {
-		// Most jobs need nothing. The task prolog stops those that do.
+		// Most jobs need no storage. The task prolog stops the jobs that need some.
 		n.Logger.Warn("looking up the job failed", "job", id, "err", err)
 	}
 	// The job may have run here before it was requeued, or Slurm may have used its ID before.
@@ -248,7 +248,7 @@ func (n Node) release(ctx context.Context, id JobID) error {
 	fileSystems, _ := os.ReadDir(n.path(id, fileSystemsDir))
 	for _, d := range fileSystems {
 		dir := n.path(id, fileSystemsDir, d.Name())
-		err = errors.Join(err, unmountAll(dir), os.Remove(dir)) // which fails on a mount, whose files RemoveAll must never reach
+		err = errors.Join(err, unmountAll(dir), os.Remove(dir)) // Remove fails on a mount; RemoveAll would delete its files
 	}
 	if err == nil {
 		// The user may have left something that can't be removed, which must not drain the node (I5).

@@ -54,8 +54,8 @@ func (j Job) over() bool {
 		"OUT_OF_MEMORY", "PREEMPTED", "REVOKED", "SPECIAL_EXIT", "TIMEOUT"}, j.State)
 }
 
-// abandoned reports whether storage under the job's ID has no user. A job without directives
-// has the ID of an earlier one, since Slurm reuses them.
+// abandoned reports whether storage under the job's ID has no user. If the job has no directives, the
+// storage belongs to an earlier job with the same ID, since Slurm reuses IDs.
 func (j Job) abandoned() bool { return j.over() || j.Directives == "" }
 
 func (j Job) held() bool { return j.State == pending && j.Priority == 0 }
@@ -113,7 +113,7 @@ var jobFields = []string{"JobID", "State", "UserID", "GroupID", "PriorityLong", 
 
 // Jobs implements Scheduler.
 func (Commands) Jobs(ctx context.Context, id JobID) (map[JobID]Job, error) {
-	end := "|" + rand.Text() // of each field; a user who knew it could forge another job's record
+	end := "|" + rand.Text() // ends each field; a user who knew it could forge another job's record
 	args := []string{"--noheader", "--local", "--all", "--states=all", "--Format=" + strings.Join(jobFields, ":0"+end+",") + ":0" + end}
 	if id != 0 {
 		args = append(args, "--jobs="+id.String())

@@ -20,12 +20,12 @@ const (
 	directive           = "#STRAKE"
 	byteOrderMark       = "\ufeff"
 	quotesAndSeparators = `"' ,`
-	// minBareRate is the least bandwidth without a unit. Slurm's users often mean megabytes by that.
+	// minBareRate is the least bandwidth without a unit. Slurm's users often mean megabytes by a bare number.
 	minBareRate = 64 << 10
 	// maxHeaderBytes bounds the comments at the top of a script, and how much of it is checked.
 	maxHeaderBytes = 256 << 10
 	maxLineBytes   = 4096 // of a directive
-	maxDatasets    = 16   // and file systems
+	maxDatasets    = 16   // limits datasets, and separately file systems
 	minScratch     = 16 << 20
 	example        = "for example: " + directive + " bandwidth=2GiB/s class=training dataset=imagenet@v1 scratch=500GiB"
 )

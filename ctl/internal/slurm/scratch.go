@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// volumeFile, in a job's directory, names its scratch volume from before that is attached.
+	// volumeFile, in a job's directory, holds the name of its scratch volume. It is written before the
+	// volume is attached.
 	volumeFile = "volume"
 	// EXT4_IOC_SHUTDOWN, and its argument for writing nothing more.
 	ext4Shutdown, ext4NoFlush = 0x8004587d, 2
@@ -36,7 +37,7 @@ func (n Node) mountScratch(ctx context.Context, job Job, p Plan) error {
 		return err
 	}
 	err := n.withCell(ctx, p.Tenant, func(cell *client.Cell) error {
-		if err := removeScratch(ctx, cell, name); err != nil { // of an earlier run whose teardown failed
+		if err := removeScratch(ctx, cell, name); err != nil { // left by an earlier run whose teardown failed
 			return err
 		}
 		_, err := cell.CreateVolume(ctx, name, client.VolumeOptions{Size: p.Scratch, Class: p.Class, Tier: p.Tier})
@@ -81,8 +82,8 @@ func (n Node) discardScratch(ctx context.Context, id JobID) error {
 	return ignoreMissing(err)
 }
 
-// shutDown stops the file system at dir if it is that of the device, so that the loss of the
-// device floods no kernel log.
+// shutDown stops the file system at dir if it is on the given device, so that removing the device does not
+// flood the kernel log.
 func shutDown(dir, device string) {
 	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -42,7 +42,7 @@ func (c Controller) StageIn(ctx context.Context, id JobID) (Plan, error) {
 	}
 	asked := time.Now()
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
-		err := c.admit(ctx, p, pause > minPause) // the first attempt finds the reason to report
+		err := c.admit(ctx, p, pause > minPause) // the first attempt does not watch, so the reason is reported early
 		if err == nil || !temporary(err) || ctx.Err() != nil {
 			c.comment(ctx, &job, "")
 			return p, err
@@ -88,7 +88,7 @@ func (c Controller) lookUp(ctx context.Context, id JobID) (p Plan, job Job, err 
 	return p, job, err
 }
 
-// retry rides out a restart or a busy moment of slurmctld.
+// retry retries ask while slurmctld is restarting or briefly busy.
 func retry(ctx context.Context, ask func() error) error {
 	for pause := minPause; ; pause *= 2 {
 		if err := ask(); err == nil || pause > maxPause || task.Real.Sleep(ctx, pause) != nil {
@@ -102,7 +102,7 @@ func temporary(err error) bool {
 	return slices.Contains(kinds, errs.KindOf(err)) && !errors.Is(err, archive.ErrNoPolicy)
 }
 
-// comment leaves alone an AdminComment that somebody else has set.
+// comment sets a job's AdminComment, unless it holds a text that strake did not write.
 func (c Controller) comment(ctx context.Context, job *Job, text string) {
 	if text == job.AdminComment || job.AdminComment != "" && !strings.HasPrefix(job.AdminComment, commentPrefix) {
 		return
@@ -141,7 +141,7 @@ func (c Controller) admit(ctx context.Context, p Plan, watch bool) error {
 	})
 }
 
-// checkTenant finds what would otherwise fail only once the job has nodes.
+// checkTenant detects the problems that would otherwise fail only once the job has nodes.
 func checkTenant(ctx context.Context, cell *client.Cell, p Plan) error {
 	if p.Class != "" {
 		if _, err := cell.Class(ctx, p.Class); err != nil {
@@ -163,7 +163,7 @@ func checkTenant(ctx context.Context, cell *client.Cell, p Plan) error {
 	return nil
 }
 
-// checkFileSystems looks them up as the job's tenant (I2).
+// checkFileSystems looks up the job's file systems as the job's tenant (I2).
 func checkFileSystems(ctx context.Context, cell *client.Cell, p Plan) (err error) {
 	for _, name := range p.FileSystems {
 		volume, snapshot, _ := strings.Cut(name, "@")
@@ -201,7 +201,7 @@ func (c Controller) stage(ctx context.Context, cell *client.Cell, name string, w
 	if err != nil || tag.Evicted == nil {
 		return err
 	}
-	owner, _, _ := strings.Cut(name, "/") // only it may stage a tag that it has shared
+	owner, _, _ := strings.Cut(name, "/") // only the owner may stage a shared tag
 	return c.withCell(ctx, owner, func(cell *client.Cell) error {
 		s, err := archive.Stage(ctx, cell, name, archive.StageOptions{})
 		if err != nil || s.Ready {
@@ -232,7 +232,7 @@ func reserve(ctx context.Context, cell *client.Cell, p Plan) error {
 	if err != nil {
 		return err
 	}
-	if _, err = cell.Reserve(ctx, want, false); errs.KindOf(err) == errs.Conflict { // of an earlier job with this ID
+	if _, err = cell.Reserve(ctx, want, false); errs.KindOf(err) == errs.Conflict { // left by an earlier job with this ID
 		if err = ignoreMissing(cell.EndReservation(ctx, p.Job)); err == nil {
 			_, err = cell.Reserve(ctx, want, false)
 		}

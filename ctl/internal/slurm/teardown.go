@@ -37,7 +37,7 @@ func note(list *[]string, name string, err error) error {
 // holdings are the reservations and scratch volumes of a cluster's jobs that one connection sees.
 type holdings struct {
 	cell         *client.Cell
-	reservations map[JobID][]client.Reservation // one, unless a user has taken such a name
+	reservations map[JobID][]client.Reservation // one per job, unless a user has created another with the job's name
 	volumes      map[JobID][]string
 }
 

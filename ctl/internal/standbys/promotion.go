@@ -7,8 +7,8 @@ import (
 	"strake/internal/layout"
 )
 
-// WithProblemsOf completes the result of a promotion from the list before it, because the cell forgets the problems of
-// what it no longer follows.
+// WithProblemsOf adds the problems from the list before a promotion to the promotion's result, because the
+// cell forgets the problems of standbys and replicas that it no longer follows.
 func (l List) WithProblemsOf(before List) List {
 	type key struct{ name, kind string }
 	problems := map[key]string{}
@@ -22,7 +22,7 @@ func (l List) WithProblemsOf(before List) List {
 		}
 	}
 	for _, s := range before.Standbys {
-		p, _ := layout.ParsePattern(s.Pattern) // It is the cell's.
+		p, _ := layout.ParsePattern(s.Pattern) // The cell supplied it, so it is valid.
 		if s.Problem != "" && len(l.Matching(p).Replicas) > 0 {
 			l.Notices = append(l.Notices, Notice{s.URL, "the cell could not list this store, which may have newer archives: " + withoutHint(s.Problem)})
 		}
@@ -30,7 +30,7 @@ func (l List) WithProblemsOf(before List) List {
 	return l
 }
 
-// withoutHint drops a problem's advice, which is for a standby that goes on.
+// withoutHint drops a problem's advice, which applies only to a standby that is still running.
 func withoutHint(problem string) string {
 	cause, _, _ := strings.Cut(problem, "; try: ")
 	return cause

@@ -25,7 +25,7 @@ type Standby struct {
 	KeyFile         string        `json:"key_file,omitempty"`
 	Every           time.Duration `json:"every_ns"`
 	Keep            int           `json:"keep"`
-	// CheckedAt is when the cell last listed the store, and Names how many that match it found there.
+	// CheckedAt is when the cell last listed the store, and Names is how many matching names it found there.
 	CheckedAt time.Time `json:"checked_at,omitzero"`
 	Names     int       `json:"names"`
 	Problem   string    `json:"problem,omitempty"`
@@ -88,7 +88,7 @@ type List struct {
 // Matching returns the list with only the replicas and notices that a pattern matches.
 func (l List) Matching(p layout.Pattern) List {
 	differs := func(name string) bool {
-		n, _ := layout.ParseVolumeName(name) // It is the cell's.
+		n, _ := layout.ParseVolumeName(name) // The cell supplied it, so it is valid.
 		return !p.Matches(n)
 	}
 	l.Replicas = slices.DeleteFunc(slices.Clone(l.Replicas), func(r Replica) bool { return differs(r.Name) })
@@ -101,7 +101,7 @@ func Client(cell *client.Cell) standbypb.StandbysClient {
 	return standbypb.NewStandbysClient(leaderlink.Of(cell))
 }
 
-// Read asks a cell. One of an earlier release has no standbys.
+// Read fetches a cell's List. A cell that runs an earlier release has no standbys.
 func Read(ctx context.Context, cell *client.Cell) (List, error) {
 	reply, err := Client(cell).ListStandbys(ctx, &standbypb.StandbyPattern{})
 	if errs.KindOf(err) == errs.Version {
@@ -114,7 +114,7 @@ func Read(ctx context.Context, cell *client.Cell) (List, error) {
 func ListOf(reply *standbypb.StandbyReply) List {
 	list := List{Standbys: []Standby{}, Replicas: []Replica{}}
 	for _, s := range reply.GetStandbys() {
-		pattern, _ := layout.ParsePattern(s.Pattern) // It is the cell's.
+		pattern, _ := layout.ParsePattern(s.Pattern) // The cell supplied it, so it is valid.
 		standby := Standby{Pattern: pattern.String(), URL: s.Url, Endpoint: s.Endpoint, Region: s.Region, Profile: s.Profile, CredentialsFile: s.CredentialsFile,
 			KeyFile: s.KeyFile, Every: time.Duration(s.EveryNs), Keep: int(s.Keep), Names: int(s.Offers), Problem: s.Problem}
 		if s.CheckedUnix != 0 {
@@ -148,8 +148,8 @@ func replicaOf(r *standbypb.Replica) Replica {
 
 // Summary is a List in short.
 type Summary struct {
-	Replicas int `json:"replicas"` // that are not promoted
-	// Incomplete counts those of which no step has arrived.
+	Replicas int `json:"replicas"` // excludes promoted replicas
+	// Incomplete counts the replicas that have not received any step.
 	Incomplete int           `json:"incomplete"`
 	Furthest   string        `json:"furthest_behind,omitempty"`
 	Lag        time.Duration `json:"largest_lag_ns"`

@@ -14,8 +14,8 @@ const (
 	// shorter one would match ordinary text.
 	minLiteral = 8
 
-	// secretName matches the end of the name of a setting that holds a secret, and plainName
-	// those of them that are rare in error messages.
+	// secretName matches the end of the name of a setting that holds a secret, and plainName matches the
+	// subset of these endings that is rare in error messages.
 	secretName = `(?:token|signature|` + plainName + `)`
 	plainName  = `secret|passw(?:or)?d|passphrase|amz-credential|(?:access|api|private|secret)[_-]?key(?:[_-]?id)?`
 	// beforeValue matches a setting, or a flag in a command or a list, up to its value.
@@ -33,7 +33,8 @@ var (
 	privateKey = regexp.MustCompile(`(?s)-----BEGIN[A-Z ]* PRIVATE KEY-----(?:.*?-----END[A-Z ]* PRIVATE KEY-----|(?:\\[rn]|[\w+/=\s])*)` +
 		`|(?:[A-Za-z0-9+/=]+(?:\r?\n|\\n))+-----END[A-Z ]* PRIVATE KEY-----`)
 
-	// rules mask all of a match but its first group and the group rest. One runs only on lines that have one of its words.
+	// rules mask all of a match but its first group and the group rest. A rule runs only on lines that have
+	// one of its words.
 	rules = []struct {
 		words   []string
 		pattern *regexp.Regexp

@@ -18,11 +18,12 @@ type change struct {
 	published int64
 	// optional marks a store that may have been past the end of the file, where it has no effect.
 	optional bool
-	// unplaced marks an append that another node's change may have moved. Its Cell says nothing.
+	// unplaced marks an append that another node's change may have moved. Its Cell is meaningless.
 	unplaced bool
 }
 
-// endFor returns by when a change has taken effect, as another node's changes or those of its own node find.
+// endFor returns the latest time at which a change can have taken effect, relative to another node's
+// changes or to those of its own node.
 func (c *change) endFor(otherNode bool) int64 {
 	if c.Kind == storeMapped && otherNode {
 		return c.published
@@ -38,7 +39,7 @@ func (c *change) stampOf(cell int) (stamp uint64, touches bool) {
 	return c.Stamp, c.unplaced || c.Cell <= cell && cell < c.Cell+c.Count
 }
 
-// The values of the question whether a file is long enough to have a cell.
+// Presence values: whether a file is long enough to have a cell.
 const (
 	absent  = 0
 	present = 1
@@ -100,7 +101,7 @@ func publication(changed access, later []access) int64 {
 	return never
 }
 
-// checkAndExcuse allows for each effect of the kernel only if the history needs that.
+// checkAndExcuse allows for each effect of the kernel only if the history is invalid without it.
 func (f *file) checkAndExcuse(excused excuses) string {
 	fault := f.check()
 	for _, c := range f.changes {
@@ -155,7 +156,7 @@ func (f *file) check() string {
 	return ""
 }
 
-// changedElsewhere reports whether another node had begun to change the file by some time.
+// changedElsewhere reports whether another node had begun to change the file by the given time.
 func (f *file) changedElsewhere(node int, by int64) bool {
 	return slices.ContainsFunc(f.changes, func(c change) bool { return c.by.Node != node && c.Time.Start <= by })
 }
@@ -192,7 +193,7 @@ func (f *file) mayBePastTheEnd(store *change) bool {
 	return truncated || view{f, store.by, store.access}.checkPresence(store.Cell, absent) == ""
 }
 
-// truncatedDuring reports whether a truncation can have removed a cell within a time.
+// truncatedDuring reports whether a truncation can have removed a cell during the given span.
 func (f *file) truncatedDuring(during span, cell int) bool {
 	return slices.ContainsFunc(f.changes, func(c change) bool { return c.Kind == truncate && c.Cell <= cell && c.Time.overlaps(during) })
 }
@@ -241,7 +242,8 @@ func (v view) mustSee(c *change) bool {
 }
 
 // allows reports whether the access may find a value in a part of the file that begins as 0. The function effect says what a change
-// does to that part. The value must come from a change that was not over before a visible one began.
+// does to that part. The value must come from a change that is not superseded, which means that it had not
+// ended before a visible change began.
 func (v view) allows(value uint64, effect func(*change) (value uint64, touches bool)) bool {
 	var sources, visible []*change
 	for i := range v.changes {

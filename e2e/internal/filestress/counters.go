@@ -28,8 +28,8 @@ type visit struct {
 	File         string
 	Lock         lockRequest
 	Granted      int64
-	Count        uint64 // that it has found
-	How          string // it has read and written
+	Count        uint64 // the count that it found
+	How          string // the method by which it read and wrote the count
 }
 
 // counterFile is an open file with counters.
@@ -75,7 +75,7 @@ func (f counterFile) visit(l lockRequest) {
 	offset := l.First * counterBytes
 	value := f.mapped[offset:][:counterBytes]
 	size := int64(-1)
-	if l.Kind == flock && f.rand.IntN(2) == 0 { // Asking for the size could hide an old page, and a read an old size.
+	if l.Kind == flock && f.rand.IntN(2) == 0 { // Asking for the size could hide a stale page, and a read could hide a stale size.
 		size = f.sizeOf(f.fd)
 	}
 	if f.rand.IntN(2) == 0 {

@@ -150,9 +150,9 @@ type nameCall struct {
 	Op           nameOp
 	Name         int
 	Time         span
-	Inode        uint64 // that was found, created or moved onto the name
+	Inode        uint64 // the inode that was found, created or moved onto the name
 	Errno        unix.Errno
-	CachesNames  bool // its node does
+	CachesNames  bool // the caller's node caches names
 }
 
 // describe lists the sessions of a file around a time, for the report of a fault.

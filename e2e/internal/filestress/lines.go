@@ -40,7 +40,8 @@ func lineOf(worker, number int) string {
 	return fmt.Sprintf("%-*s\n", lineBytes-1, fmt.Sprintf("process %d, line %d", worker, number))
 }
 
-// writeLines gives the jobs processes of their own, because one that loses a lock can change no file.
+// writeLines gives the jobs processes of their own, because a process that loses a lock can no longer
+// change any file.
 func writeLines(w *worker) {
 	t := planTrouble(w.task)
 	until := now() + int64(t.delay+t.pause+settleTime)

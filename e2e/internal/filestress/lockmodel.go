@@ -11,13 +11,15 @@ import (
 )
 
 const (
-	// closingTime is how long after a close a mount has others wait for the kernel to report that it
-	// was the last one. If the report takes longer, they are refused until it comes.
+	// closingTime is how long after a close a mount delays conflicting lock calls, while it waits for the
+	// kernel to report that this was the file's last close. If the report takes longer, the calls are
+	// refused until it arrives.
 	closingTime = 200 * time.Millisecond
 	// unresponsiveAfter is the least time without a heartbeat after which a node counts as unresponsive. It
 	// may then have granted locks of which no other node knows.
 	unresponsiveAfter = time.Second
-	// stallTime is the duration from which a call that waits for no lock shows that the machine stalls.
+	// stallTime is the threshold for a stall: if a call that waits for no lock takes this long, the machine
+	// has stalled.
 	stallTime = 100 * time.Millisecond
 )
 
@@ -77,7 +79,7 @@ func excuseFor(refused lockCall, calls []lockCall) excuse {
 	return ""
 }
 
-// stalls reports whether a call has taken some time at least, during a refusal or just before it.
+// stalls reports whether a call has taken at least the given duration, during a refusal or just before it.
 func (c lockCall) stalls(least time.Duration, refused lockCall) bool {
 	return c.Time.duration() >= least && refused.Time.overlaps(span{c.Time.Start, c.Time.End + int64(closingTime)})
 }
@@ -85,7 +87,7 @@ func (c lockCall) stalls(least time.Duration, refused lockCall) bool {
 // closesLockAgainst reports whether a call is a close that has left the kernel to report the end of a
 // lock which conflicts with another call. A process's own locks end before its close returns.
 func (c lockCall) closesLockAgainst(other lockCall) bool {
-	const closedFile = -1 // It is another owner than the same process's next open file.
+	const closedFile = -1 // A closed file is a different lock owner from the process's next open file.
 	for offset, mode := range c.Closed {
 		held := lockRequest{Kind: c.Request.Kind, Mode: mode, First: offset, Last: offset}
 		if held.Kind != posixLock && other.conflicts(lockCall{Worker: closedFile, Request: held}) {
@@ -113,7 +115,7 @@ func checkLocks(h *history, _ []string, excused excuses) []string {
 	if !haveValidOrder(ordered) {
 		return []string{"the calls for locks have no valid order\n" + text.String()}
 	}
-	for _, c := range excusable { // Most of them have met a holder too, and need no excuse.
+	for _, c := range excusable { // Most of these refusals also conflict with a held lock, and need no excuse.
 		if with := append(ordered, c); haveValidOrder(with) {
 			ordered = with
 		} else {

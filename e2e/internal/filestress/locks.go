@@ -117,7 +117,7 @@ func releaseAll(kind lockKind) lockRequest {
 	return lockRequest{Kind: kind, Last: lockedBytes - 1}
 }
 
-// randomRequest returns one that waits only if the process holds nothing, so that there is no deadlock.
+// randomRequest returns a request that waits only if the process holds nothing, so that there is no deadlock.
 func (l *locker) randomRequest() lockRequest {
 	var holding []lockKind
 	for kind := range lockKinds {

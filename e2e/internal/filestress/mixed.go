@@ -69,7 +69,7 @@ func (w *worker) stat(name int) {
 	if !w.expect("stat", errno, unix.ENOENT) {
 		return
 	}
-	if w.CachesNames { // It may find what the name was earlier, but it makes the kernel cache that.
+	if w.CachesNames { // The stat may return a stale result, but it makes the kernel cache the name.
 		w.CachedStats++
 		return
 	}

@@ -71,7 +71,7 @@ func checkOwnBytes(h *history, dirs []string, _ excuses) []string {
 	return checkFinal(dirs, pagesFile, func(content []byte) string { return findBytes(h.Bytes, content, func(int) bool { return true }) })
 }
 
-// findBytes checks that each byte whose value is known has that of its last change.
+// findBytes checks that each byte whose value is known has the value of its last change.
 func findBytes(changes []ownByte, content []byte, known func(offset int) bool) (fault string) {
 	if len(content) != pagesBytes {
 		return fmt.Sprintf("the file has %d bytes", len(content))

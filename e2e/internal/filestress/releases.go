@@ -11,8 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// In this scene, directories change so rarely that the nodes cache them. Each process has one, in which it makes a few
-// releases. Release n adds the name n, appends a byte to a log, and replaces a file by one of n bytes.
+// In this scene, directories change so rarely that the nodes cache them. Each process has one directory, in
+// which it makes a few releases. Release n adds the name n, appends a byte to a log, and replaces a file by
+// one of n bytes.
 
 const (
 	releasesScene = "releases"
@@ -22,7 +23,8 @@ const (
 	latestRelease = "latest"
 )
 
-// release is one that a process has made, or the latest that a process has found in one way.
+// release records either a release that a process has made, or the latest release that a process has found
+// with one search method.
 type release struct {
 	Owner, Number int
 	Time          span
@@ -130,7 +132,7 @@ func checkReleases(h *history, _ []string, _ excuses) (faults []string) {
 	return faults
 }
 
-// pauseNodes pauses random mounts during the scene, for times around that of a lease.
+// pauseNodes pauses random mounts during the scene, each time for about the duration of a lease.
 func pauseNodes(t task, m Mounts) error {
 	random := rand.New(rand.NewPCG(t.Seed, t.Round))
 	for began := time.Now(); time.Since(began) < releasesTime; {

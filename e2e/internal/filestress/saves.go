@@ -23,8 +23,8 @@ type save struct {
 	Time    span
 }
 
-// saveVersions saves files of which one process on each node has the name. Two processes of one node could mix their
-// versions, as on a local disk.
+// saveVersions saves files whose names are each used by one process on every node. Two processes of one
+// node could mix their versions, as on a local disk.
 func saveVersions(w *worker) {
 	for i := range savedFiles {
 		s := save{Name: fmt.Sprintf("%d-%d", w.Worker/w.Nodes, i), Content: bytes.Repeat([]byte{byte(1 + w.Worker)}, 1+w.rand.IntN(20_000))}

@@ -23,8 +23,8 @@ func (w *worker) openPath(path string, flags int) (int, error) {
 	return w.retryIfStalled(runQueueWait, open)
 }
 
-// retryIfStalled repeats an open that a stall of its own thread has failed, and counts that. A wait for
-// the mount is no stall, however long it takes.
+// retryIfStalled retries an open that failed because its own thread stalled, and counts the retry. Waiting
+// for the mount is not a stall, however long it takes.
 func (h *history) retryIfStalled(stalled func() time.Duration, open func() (int, error)) (int, error) {
 	before := stalled()
 	fd, err := open()

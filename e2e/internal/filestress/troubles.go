@@ -8,7 +8,8 @@ import (
 
 const (
 	longestPause = 40 * time.Second
-	// expiringPause is the shortest that may end a session. That takes 20 s from the last heartbeat.
+	// expiringPause is the shortest pause that may end a session. A session expires 20 s after its last
+	// heartbeat.
 	expiringPause = 18 * time.Second
 	// killGap keeps a standby from exiting, which it does at the fifth crash within a minute.
 	killGap = 16 * time.Second

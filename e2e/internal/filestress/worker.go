@@ -42,7 +42,8 @@ func timed(call func() error) (span, unix.Errno) {
 	return span{start, now()}, errno
 }
 
-// expect records a fault unless a call succeeded or failed in one of the given ways. It reports which it was.
+// expect records a fault unless a call succeeded or failed in one of the given ways. It returns false if it
+// has recorded a fault.
 func (w *worker) expect(what string, errno unix.Errno, allowed ...unix.Errno) (succeededOrAllowed bool) {
 	if errno == 0 || slices.Contains(allowed, errno) {
 		return true

@@ -22,6 +22,7 @@
 //
 // # Fake time
 //
-// Fake time stands still while a goroutine waits for a mutex, so nothing may sleep under one that
-// others want. Servers hold one while they write to a connection. A link therefore delays the reader.
+// Fake time stands still while a goroutine waits for a mutex, so no goroutine may sleep while it holds a
+// contended mutex. Servers hold such a mutex while they write to a connection. A link therefore delays the
+// reader.
 package hardware

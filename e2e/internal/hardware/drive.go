@@ -62,7 +62,8 @@ func (d *Drive) BytesRead() int64 { return d.read.Load() }
 // BytesWritten returns how much has been written to shards.
 func (d *Drive) BytesWritten() int64 { return d.written.Load() }
 
-// TakesTime reports whether the model delays the I/O at or below a path. A store asks that about its index.
+// TakesTime reports whether the model delays the I/O at or below a path. A store calls it for the path of
+// its index.
 func (d *Drive) TakesTime(path string) bool {
 	return d.model.Load().AllFiles || strings.HasPrefix(path+"/", "shards/")
 }

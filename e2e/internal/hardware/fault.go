@@ -27,7 +27,7 @@ type Fault struct {
 // SetFault replaces the fault of the host's link. It applies to open connections too.
 func (h *Host) SetFault(f Fault) { h.fault.Store(&f) }
 
-// route is the way of a connection.
+// route is the network path of a connection.
 type route struct {
 	dialer, listener *Host
 	address          string

@@ -16,7 +16,7 @@ const (
 type FlashModel struct {
 	// Dies is how many operations run at once, up to 64.
 	Dies int
-	// Read and Program are the times for a page of 16 KiB, and Erase is that for a block of 256 pages.
+	// Read and Program are the times for a page of 16 KiB, and Erase is the time for a block of 256 pages.
 	Read, Program, Erase time.Duration
 	// Buffer is how many bytes the drive acknowledges before it has programmed them.
 	Buffer int
@@ -44,7 +44,8 @@ func (f *flash) read(m FlashModel, bytes int) (wait time.Duration) {
 	return wait
 }
 
-// write programs the dies in turn, and erases a block for each that it fills. The caller waits only for room in the buffer.
+// write programs the dies in turn, and erases one block for each block that it fills. The caller waits only
+// for room in the buffer.
 func (f *flash) write(m FlashModel, bytes int) (wait time.Duration) {
 	if m.Dies == 0 {
 		return 0

@@ -35,7 +35,8 @@ func NewSwitch(network *memnet.Network, connectionRate Rate) *Switch {
 type Host struct {
 	// Source, if it is set before the first Dial, is the address that peers see.
 	Source net.Addr
-	// Queued, if it is set before the first Dial, gives the link a deep queue. Each connection keeps up to so many bytes in it.
+	// Queued, if it is set before the first Dial, gives the link a deep queue. Each connection keeps up to
+	// this many bytes in the queue.
 	Queued int
 
 	sw             *Switch

@@ -24,7 +24,7 @@ const (
 type Machines struct {
 	// Each server has one drive, and MoreDrives further ones.
 	Servers, MoreDrives int
-	// Connection is the most that one connection moves.
+	// Connection is the maximum rate of one connection.
 	ServerLink, NodeLink, Connection hardware.Rate
 	Drive                            hardware.DriveModel
 	// DriveBytes is the capacity of a drive. Zero means 1 TiB.
@@ -35,7 +35,7 @@ type Machines struct {
 type Rig struct {
 	Cell   *inprocess.Cell
 	Hosts  []*hardware.Host  // of the chunk servers
-	Drives []*hardware.Drive // the first of each
+	Drives []*hardware.Drive // the first drive of each server
 	// DrivesOf has all drives, by server.
 	DrivesOf [][]*hardware.Drive
 

@@ -17,8 +17,8 @@ type inode struct {
 	size       int
 	mtime      time.Time
 	version    uint64    // Kernel.version when the attributes last changed
-	validUntil time.Time // the end of their lifetime
-	sizeStale  bool      // a write has ended the lifetime of the size alone
+	validUntil time.Time // when the cached attributes expire
+	sizeStale  bool      // a write has invalidated the cached size, but no other attribute
 	resizing   bool      // a write or a truncation is changing the size
 	writtenTo  int       // the highest end of a write into the pages since a reply has shortened the file
 
@@ -85,7 +85,7 @@ func (in *inode) apply(a *fuse.Attr, lifetime time.Duration, sentAt uint64) {
 func (in *inode) expired() bool { return !in.k.cfg.RT.Now().Before(in.validUntil) }
 
 // stat asks for the attributes if they have expired (cached-attributes). It returns the size in
-// the reply, even if it discards that.
+// the reply, even if it discards the reply.
 func (in *inode) stat(thread uint32) (size int, err error) {
 	if !in.expired() && !in.sizeStale {
 		return in.size, nil

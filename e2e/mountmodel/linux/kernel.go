@@ -47,9 +47,9 @@ type Config struct {
 	// that takes it over.
 	Deliver func(serve func() fuse.Status) fuse.Status
 	// ZeroedLate is called when the bytes of a page are used, after a thread has zeroed a write in it
-	// for an earlier reply that shortened the file (tail-zeroing). No mount can prevent that. It must let
-	// a reader's thread apply the smaller size, and it learns neither when that thread has finished, nor
-	// of a write before its bytes are in the page.
+	// for an earlier reply that shortened the file (tail-zeroing). No mount can prevent that. The mount
+	// must let a reader's thread apply the smaller size. It does not learn when that thread has finished,
+	// and it learns of a write only after the bytes are in the page.
 	ZeroedLate func()
 	// HoldsWriteBacks makes write-backs wait outside the queue, as behind a full window of
 	// read-ahead.
@@ -66,7 +66,7 @@ const (
 	Notification             // before it takes effect, or before it returns
 	WriteBack                // on its way to the file system
 	Preemption               // within a system call
-	Steps                    // their number
+	Steps                    // the number of steps
 )
 
 // Kernel is one machine's kernel with one mount. It implements mount.Kernel.
@@ -100,7 +100,7 @@ func New(cfg Config) *Kernel {
 // until blocks until a condition holds. The task that makes it true calls wake.
 func (k *Kernel) until(holds func() bool) {
 	for !holds() {
-		_ = k.cfg.RT.Wait(context.Background(), k.progress) // It fails only with its context.
+		_ = k.cfg.RT.Wait(context.Background(), k.progress) // It fails only if its context ends.
 	}
 }
 

@@ -52,7 +52,7 @@ func (t Thread) walk(p string, again bool) (name, error) {
 	return name{parent, last}, nil
 }
 
-// find resolves a name. If a cached name proves wrong, it looks that up a second time.
+// find resolves a name. If a cached name proves wrong, it looks the name up a second time.
 func (t Thread) find(n name, again bool) (*inode, error) {
 	k := t.k
 	if d := k.dentries[n]; d != nil {

@@ -16,8 +16,8 @@ func (k *Kernel) Offers(capability uint64) bool {
 // Minor implements mount.Kernel.
 func (k *Kernel) Minor() uint32 { return k.cfg.Minor }
 
-// ProcessEnded cancels the notifications that have yet to begin. Those that wait in the kernel go on.
-// A standby takes over only when each thread of the former process is gone or waits.
+// ProcessEnded cancels the notifications that have yet to begin. Notifications that already wait in the
+// kernel continue. A standby takes over only when each thread of the former process is gone or waits.
 func (k *Kernel) ProcessEnded() { k.crashes++ }
 
 // notify runs a notification, unless the kernel does not hold its inode.
@@ -32,8 +32,8 @@ func (k *Kernel) notify(what string, node uint64, run func(*inode)) {
 	k.cfg.Delay(Notification)
 }
 
-// Invalidate implements mount.Kernel. It is not delayed for attributes alone, because the mount
-// holds its mutex then. That would only delay all requests together.
+// Invalidate implements mount.Kernel. An invalidation of only the attributes is not delayed. The mount
+// holds its mutex during that call, so a delay would just stall all requests together.
 func (k *Kernel) Invalidate(node uint64, offset, length int64) {
 	if offset < 0 {
 		if in := k.inodes[node]; in != nil {

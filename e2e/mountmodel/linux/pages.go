@@ -102,7 +102,7 @@ func (in *inode) clean(from, to int) {
 	})
 }
 
-// sync is clean that waits. The caller holds the inode's lock.
+// sync is like clean, but waits for the write-backs. The caller holds the inode's lock.
 func (in *inode) sync(from, to int) {
 	in.clean(from, to)
 	in.freeze()

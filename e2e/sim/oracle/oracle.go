@@ -83,6 +83,6 @@ func (o *Oracle) CheckLinear() {
 }
 
 const (
-	LinearBlocks = 4                // of each volume, that clients compete for
+	LinearBlocks = 4                // blocks of each volume that clients compete for
 	linearCheck  = 20 * time.Second // real time for one check
 )

@@ -23,7 +23,7 @@ type Shard struct {
 // Suspect is a block that failed its checks in one reply.
 type Suspect struct {
 	Offset layout.ShardOffset
-	Tag    blocksum.Tag // that the block should have; NoTag: not known
+	Tag    blocksum.Tag // the tag that the block should have, or NoTag if it is unknown
 
 	// These are from the reply. If they have changed since, the block may have been repaired.
 	Incarnation layout.Incarnation

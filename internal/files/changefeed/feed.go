@@ -8,10 +8,10 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// kept is how many changes a Feed has at least, and half of how many it has at most.
+// A Feed retains at least kept changes, and at most twice as many.
 const kept = 1 << 16
 
-// Change is that of one inode.
+// Change records a change to one inode.
 type Change struct {
 	Clock   files.Clock
 	By      files.Session // 0 for the name server itself
@@ -22,7 +22,7 @@ type Change struct {
 // Feed has the last changes of a file system.
 type Feed struct {
 	changes []Change    // in the order of their clocks
-	from    files.Clock // it has all later ones
+	from    files.Clock // the feed has all changes after this clock
 }
 
 // New returns a Feed that begins after a clock.
@@ -40,7 +40,7 @@ func (f *Feed) Add(c Change) {
 // Between returns the changes after one clock and up to another, except those of a session. An inode
 // may come several times.
 func (f *Feed) Between(after, until files.Clock, except files.Session) *filespb.Changes {
-	if after < f.from || after > until { // The latter follows a restore.
+	if after < f.from || after > until { // The second case occurs after a restore.
 		return &filespb.Changes{Unknown: true}
 	}
 	past := func(clock files.Clock) int {

@@ -2,11 +2,11 @@ package coherence
 
 import "time"
 
-// SettleTime is how long a file must stay unchanged before its attributes get a lifetime again. It
-// spaces the invalidations of one inode far wider than the requests of one open.
+// SettleTime is how long a file must stay unchanged before its attributes get a lifetime again. It keeps
+// the invalidations of one inode much further apart than the requests of one open.
 const SettleTime = time.Second
 
-// Attributes are those of an inode that the kernel must not use once they are old.
+// Attributes are the inode attributes that the kernel must not use once they are stale.
 type Attributes struct {
 	Regular        bool
 	Version, Size  uint64
@@ -21,8 +21,8 @@ func (a Attributes) Differ(b Attributes) bool {
 	return content && a.Regular || rights
 }
 
-// Observe compares attributes from the node with the newest so far, and reports whether they take
-// their place. exclusive says that no other node can change the file now.
+// Observe compares attributes from the node with the newest known ones, and reports whether they replace
+// the known ones. exclusive says that no other node can change the file now.
 func (in *Inode) Observe(now time.Time, known, reported Attributes, exclusive bool) (newest bool) {
 	newest = reported.Version >= known.Version
 	switch {
@@ -36,7 +36,7 @@ func (in *Inode) Observe(now time.Time, known, reported Attributes, exclusive bo
 	return newest
 }
 
-// Changed records a change behind the kernel.
+// Changed records a change behind the kernel, that is, one that the kernel has not seen.
 func (in *Inode) Changed(now time.Time) {
 	s := &in.state
 	s.Revision++
@@ -45,8 +45,9 @@ func (in *Inode) Changed(now time.Time) {
 	s.Leased = false
 }
 
-// Reloaded takes the node's count of other nodes' versions, while a descriptor can write. Observe
-// misses those that come with a write lease, because the node is then the only writer again.
+// Reloaded takes the count of other nodes' versions that the node has loaded, while a descriptor can write.
+// Observe misses the versions that arrive together with a write lease, because the node is then the only
+// writer again.
 func (in *Inode) Reloaded(now time.Time, count uint64) {
 	if count != in.state.Reloads {
 		in.state.Reloads = count
@@ -77,7 +78,7 @@ func (in *Inode) HasStaleLease() bool {
 	return in.state.StaleLease && in.policy.Follows(FreshAttributes)
 }
 
-// EndLease reports whether it takes an invalidation to make the kernel ask for the attributes
+// EndLease reports whether an invalidation is needed to make the kernel ask for the attributes
 // again.
 func (in *Inode) EndLease() (invalidate bool) {
 	invalidate = in.state.Leased || in.state.StaleLease
@@ -91,8 +92,9 @@ func (in *Inode) Invalidated() {
 	in.state.Invalidated = in.state.Revision
 }
 
-// CheckSize is for an open that has just got the write lock. If the kernel's size is not exact, it
-// is once the kernel has asked again, and the caller may then pass the revision to ConfirmSize.
+// CheckSize is for an open that has just got the write lock. If the kernel's size is not exact, it becomes
+// exact once the kernel has fetched the attributes again. The caller may then pass the revision to
+// ConfirmSize.
 func (in *Inode) CheckSize() (exact, invalidate bool, _ Revision) {
 	s := &in.state
 	exact = s.Sized == s.Revision || !in.policy.Follows(ExactSize)

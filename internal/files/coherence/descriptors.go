@@ -48,9 +48,9 @@ func (in *Inode) Open(d Descriptor, reloads uint64) Opening {
 }
 
 // bypassesPages reports whether a new descriptor gets direct I/O. An append then never lands in the
-// wrong pages. But a read through the pages could find the zeros after an earlier end
+// wrong pages. But a read through the pages could find the zeros that followed an earlier end of the file
 // (late-size-check). So a file never has both a descriptor that writes directly and one that reads
-// through the pages, and the earlier one decides.
+// through the pages, and the descriptor that was opened first determines the mode.
 func (in *Inode) bypassesPages(d Descriptor) bool {
 	switch p := in.policy; {
 	case !p.Leases || !p.MapsDirect || !p.Follows(DirectAppend):
@@ -83,8 +83,8 @@ const (
 	CachedWrite Route = iota
 	// CachedAppend is in the kernel's pages, at what may not be the end of the file.
 	CachedAppend
-	// DirectWrite has O_DIRECT, so the kernel sees to its pages. Without write leases, that also
-	// serves an append, because the kernel's size is exact.
+	// DirectWrite has O_DIRECT, so the kernel keeps its cached pages coherent itself. Without write leases,
+	// appends take this route too, because the kernel's size is exact.
 	DirectWrite
 	// UncachedWrite has bypassed the pages by the mount's choice, so the mount must drop them.
 	UncachedWrite

@@ -13,7 +13,7 @@
 // # What the kernel does
 //
 //   - cached-attributes: It holds an inode's attributes for the time that the reply gave, counted
-//     from when it applies that. Afterwards it asks again before an open, a stat, a read or a seek
+//     from when it applies the reply. Afterwards it asks again before an open, a stat, a read or a seek
 //     to the end. It never asks before a write or a page fault.
 //   - discarded-replies: The thread that sent a request applies the reply, after any delay. The
 //     kernel discards the attributes in a reply if it has touched the inode since it sent the
@@ -51,7 +51,7 @@
 //     only after the reply. It holds such a request outside its queue during a truncation, an fsync
 //     or a full window of read-ahead.
 //   - late-release: It reports the last close of an open file after that call has returned, and may
-//     give the file's lock owner to another open file before then. Package locktable deals with that.
+//     give the file's lock owner to another open file before then. Package locktable handles this.
 //
 // The rules rely on nothing newer than Linux 5.8.
 package coherence

@@ -52,10 +52,10 @@ type Inode struct {
 	policy *Policy
 	state  State
 	open   descriptors
-	// fills counts the requests after which the kernel may have had more pages, and droppedFills
-	// those before its last full drop.
+	// fills counts the requests after which the kernel may have had more pages, and droppedFills is the
+	// value that fills had before the kernel last dropped all pages.
 	fills, droppedFills uint64
-	reads               []Request // since the last write, while a descriptor can write
+	reads               []Request // the reads since the last write, while a descriptor can write
 	guards              []guard
 }
 
@@ -72,8 +72,8 @@ func (in *Inode) Shows(size uint64) bool {
 	return !in.NeedsRefresh() && !in.state.StaleLease && in.state.KernelSize >= size
 }
 
-// StillShows tells an Unknown inode that Shows has held at the crash, and that the file has not changed
-// behind the kernel since. The kernel may have yet to fetch a smaller size, and a needless
+// StillShows records for an Unknown inode that Shows was true at the time of the crash, and that the file
+// has not changed behind the kernel since. The kernel may have yet to fetch a smaller size, and a needless
 // invalidation could discard that reply (discarded-replies).
 func (in *Inode) StillShows(size uint64) {
 	s := &in.state

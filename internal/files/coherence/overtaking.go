@@ -48,7 +48,7 @@ func (in *Inode) Read(r Request) {
 
 // Copied records the arrival of a write that the kernel has put into its pages.
 func (in *Inode) Copied(w Range) {
-	if w.To-w.From >= in.policy.PageSize { // A part of a page does not make it valid.
+	if w.To-w.From >= in.policy.PageSize { // Writing part of a page does not make the page valid.
 		in.fills++
 	}
 }
@@ -57,11 +57,12 @@ func (in *Inode) Copied(w Range) {
 type Stale struct {
 	// Unlocked can be dropped before the write's reply.
 	Unlocked Range
-	// Doubtful may be locked by the write itself, and then goes only after the reply.
+	// Doubtful may be locked by the write itself, in which case it is dropped only after the reply.
 	Doubtful Range
 }
 
-// ByLock divides all pages of a write that the kernel has copied.
+// ByLock splits the pages of a buffered write into those that the kernel has unlocked and those that it may
+// still keep locked.
 func (p *Policy) ByLock(w Range) Stale {
 	lockedFrom, lastPage := w.From, p.lastPage(w)
 	switch {
@@ -78,8 +79,8 @@ func (p *Policy) lastPage(w Range) Range {
 	return Range{max(w.From, (w.To-1)/p.PageSize*p.PageSize), w.To}
 }
 
-// Wrote records that the node has taken a write at the kernel's offset. No write-back may come
-// between that and this call. It guards the pages that it returns, until Unguard.
+// Wrote records that the node has accepted a write at the kernel's offset. No write-back may be applied
+// between the write and this call. It guards the pages that it returns, until Unguard.
 func (in *Inode) Wrote(w Request, data []byte, cached bool) Stale {
 	for _, g := range in.guards {
 		if both := g.within(w.Range); !both.Empty() {
@@ -107,7 +108,7 @@ func (in *Inode) overtaken(w Request) (stale Stale) {
 	all := in.policy.ByLock(w.Range)
 	for _, read := range in.reads {
 		both := read.within(w.Range)
-		if read.Unique > w.Unique { // It has locked its pages while the write was in flight.
+		if read.Unique > w.Unique { // The read locked its pages while the write was in flight.
 			stale.Unlocked = stale.Unlocked.spanning(both)
 			continue
 		}

@@ -3,7 +3,7 @@ package coherence
 // Range is a part of a file, in bytes.
 type Range struct{ From, To uint64 }
 
-// Span returns the range of so many bytes at an offset.
+// Span returns the range of length bytes at an offset.
 func Span(offset uint64, length int) Range { return Range{offset, offset + uint64(length)} }
 
 // Empty reports whether the range has no byte.

@@ -18,7 +18,7 @@ func (in *Inode) BeginRefresh() Refresh {
 	return Refresh{in.state.Revision, in.fills}
 }
 
-// EndRefresh records that the kernel has obeyed all of them.
+// EndRefresh records that the kernel has processed all notifications of a refresh.
 func (in *Inode) EndRefresh(r Refresh) {
 	in.state.Dropped = max(in.state.Dropped, r.revision)
 	in.droppedFills = r.fills
@@ -50,7 +50,7 @@ func (in *Inode) Resized(size uint64) {
 	in.state.KernelSize = size
 }
 
-// Extended records that the kernel makes the file at least so long. It returns the former size.
+// Extended records that the kernel makes the file at least size bytes long. It returns the former size.
 func (in *Inode) Extended(size uint64) (former uint64) {
 	former = in.state.KernelSize
 	in.state.KernelSize = max(former, size)
@@ -58,8 +58,8 @@ func (in *Inode) Extended(size uint64) (former uint64) {
 }
 
 // ExtendedOnlyTo takes back what Extended has recorded beyond a size, after a write that failed or
-// was short. A size that is too small only costs a refresh, but one that is too large would skip
-// one.
+// was short. A size that is too small only costs a refresh, but a size that is too large would cause a
+// needed refresh to be skipped.
 func (in *Inode) ExtendedOnlyTo(size uint64) {
 	in.state.KernelSize = min(in.state.KernelSize, size)
 	if size < in.state.NextAppend {

@@ -5,11 +5,11 @@ type Rule string
 
 // The rules for names.
 const (
-	// UncachedNames gives no name a lifetime unless the user asks for that, so each step of a path
+	// UncachedNames gives no name a lifetime unless the user enables name caching, so each step of a path
 	// is a lookup. The node answers most of those from its own cache.
 	UncachedNames Rule = "uncached-names"
 	// VerifiedPath has an open make every lookup that the kernel may have left out, on any path to
-	// the file. Unless all find what the kernel has, the open restarts with fresh lookups.
+	// the file. Unless every lookup matches what the kernel has cached, the open restarts with fresh lookups.
 	VerifiedPath Rule = "verified-path"
 	// NoticedChanges has a mount that caches names ask what other nodes have changed, and make the
 	// kernel drop those names and attributes.
@@ -30,14 +30,14 @@ const (
 // The rules for the node's own cache of names. Packages namelease and namecache have the protocol.
 const (
 	// LeasedNames has a node answer from its cache only during its lease, because a node that is
-	// paused or cut off hears of no change.
+	// paused or partitioned is not notified of changes.
 	LeasedNames Rule = "leased-names"
-	// RecalledLease has a change wait until each node that holds what it affects has dropped that,
-	// or has no lease.
+	// RecalledLease has a change wait until each node that caches the affected objects has dropped them, or
+	// has no lease.
 	RecalledLease Rule = "recalled-lease"
 	// FreshTerm has a node empty its cache for each new term.
 	FreshTerm Rule = "fresh-term"
-	// GuardedChange has a node bypass, and then drop, what its own change affects.
+	// GuardedChange has a node bypass the cache entries that its own change affects, and then drop them.
 	GuardedChange Rule = "guarded-change"
 	// CurrentGrant leases nothing that has changed since the state which the reply shows. Reads see
 	// only what is durable, so that includes each change that waits for the log.
@@ -49,9 +49,9 @@ const (
 // The rules for showing other nodes' changes.
 const (
 	// FreshAttributes invalidates the attributes once when a file has changed behind the kernel,
-	// and gives them no lifetime until it has settled. An open then asks twice in a row, and the
-	// second reply can only yield to one that is as new. Invalidating more often would not be
-	// safer, because each invalidation discards the replies in flight (discarded-replies).
+	// and gives them no lifetime until it has settled. An open then asks twice in a row, and the kernel can
+	// discard the second reply only in favor of one that is at least as new. Invalidating more often would
+	// not be safer, because each invalidation discards the replies in flight (discarded-replies).
 	FreshAttributes Rule = "fresh-attributes"
 	// FreshPages lets an open keep the pages only if those of older versions are gone (late-drop).
 	FreshPages Rule = "fresh-pages"
@@ -68,7 +68,7 @@ const (
 	// RefreshSoon refreshes a file that is open for writing a second after it was seen to change.
 	RefreshSoon Rule = "refresh-soon"
 	// GrowthByRefresh lets no reply raise the kernel's size while a descriptor can write into the
-	// pages (tail-zeroing). A refresh does that, and makes the kernel discard the reply.
+	// pages (tail-zeroing). A refresh raises the size instead, and makes the kernel discard the reply.
 	GrowthByRefresh Rule = "growth-by-refresh"
 	// RaiseBeforeTruncation has a truncation wait for a refresh that is raising the size.
 	RaiseBeforeTruncation Rule = "raise-before-truncation"

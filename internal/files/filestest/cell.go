@@ -37,7 +37,7 @@ type Faults struct {
 	Open   func(volume string, o files.OpenOptions) error
 	Write  func(volume string) error
 	Report func() error
-	// Call gets each request of a node, and what delivers it.
+	// Call gets each request of a node, and the function that delivers it.
 	Call func(r *filespb.Request, deliver func() (*filespb.Reply, error)) (*filespb.Reply, error)
 }
 
@@ -68,7 +68,8 @@ func NewOn(rt task.Runtime, bytes uint64, without coherence.Rule) *Cell {
 	return c
 }
 
-// StartServer starts a name server, which takes the index volume from the one before it. That one is not told.
+// StartServer starts a name server, which takes the index volume from the one before it. The previous
+// server is not notified.
 func (c *Cell) StartServer() *server.Server {
 	ctx, ended := context.Background(), make(chan struct{})
 	if c.t != nil {

@@ -18,7 +18,7 @@ type volume struct {
 
 func newVolume() *volume { return &volume{blocks: map[int64]*block{}, flushed: map[int64]*block{}} }
 
-// fence ends the volume's writer, and loses what that has not flushed.
+// fence ends the volume's writer, and discards its unflushed writes.
 func (v *volume) fence() {
 	v.epoch++
 	v.blocks = maps.Clone(v.flushed)

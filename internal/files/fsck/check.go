@@ -20,7 +20,8 @@ type Report struct {
 	Problems []string `json:"problems"`
 	// Lost has the paths of all files that cannot be read whole. Problems describes the first of them.
 	Lost []string `json:"lost_files"`
-	// Unavailable has the files that cannot be read while some servers are down. They are intact if those return.
+	// Unavailable has the files that cannot be read while some servers are down. They are intact if the
+	// servers return.
 	Unavailable []string `json:"unavailable_files"`
 	// Stranded has the other files with blocks in a data volume that is too damaged to be maintained.
 	Stranded []StrandedFile `json:"stranded_files"`
@@ -30,7 +31,7 @@ type Report struct {
 type StrandedFile struct {
 	Path  string      `json:"path"`
 	Inode files.Inode `json:"inode"`
-	Bytes int64       `json:"bytes"` // in such volumes
+	Bytes int64       `json:"bytes"` // the file's bytes in the damaged volumes
 }
 
 // maxProblems bounds the problems that a Report describes.
@@ -59,7 +60,8 @@ type Source struct {
 }
 
 // Check verifies the index, and that every file's blocks are stored. It reads the blocks in segments
-// that may be damaged, and with data all others too. progress gets the bytes of each extent that is done.
+// that may be damaged, and all other blocks too if data is set. progress gets the bytes of each extent that
+// is done.
 func Check(ctx context.Context, fs Source, data bool, progress func(bytes int64)) (Report, error) {
 	c := &checker{fs: fs, data: data, progress: progress, buf: make([]byte, readBytes), linked: map[uint64]*[]string{},
 		report: Report{Names: fs.Names, Problems: []string{}, Lost: []string{}, Unavailable: []string{}, Stranded: []StrandedFile{}}}

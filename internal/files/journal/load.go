@@ -100,7 +100,8 @@ func scan(ctx context.Context, v Reader, from uint64, visit func(record) error) 
 		if have >= n {
 			return buf, nil
 		}
-		// It reads ahead by as much as it has scanned, so a short log takes one small read, and a long one few.
+		// It reads ahead by as much as it has scanned, so a short log takes one small read, and a long one
+		// only a few reads.
 		more := max(n-have, min(end-from+minReadAhead, piece))
 		buf = slices.Grow(buf, int(more))[:have+more]
 		return buf, inRing(end+have, more, func(off int64, skip, n uint64) error { return v.ReadAt(ctx, buf[have+skip:][:n], off) })

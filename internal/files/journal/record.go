@@ -30,7 +30,7 @@ type record struct {
 	payload  []byte
 }
 
-// padded returns the stored size of a record with a payload of so many bytes.
+// padded returns the stored size of a record with a payload of the given length.
 func padded(payload uint64) uint64 { return files.Blocks(headerLen+payload) * files.BlockSize }
 
 func (r record) encode() []byte {

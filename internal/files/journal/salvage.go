@@ -17,7 +17,7 @@ const chainEntries = 8
 
 // Damage says what a salvage could not read.
 type Damage struct {
-	Blocks uint64 // that are known to be lost
+	Blocks uint64 // blocks that are known to be lost
 	Gaps   []files.Gap
 }
 
@@ -31,7 +31,8 @@ func Salvage(ctx context.Context, v files.Remains) (*kv.Tree, Damage, error) {
 	if err != nil {
 		return nil, Damage{}, err
 	}
-	// Without the superblock, a checkpoint may be in either area. If both have one, the log still has all that differs.
+	// Without the superblock, a checkpoint may be in either area. If both have one, the log still has every
+	// change between the two.
 	for area := range uint64(2) {
 		length := uint64(areaBytes)
 		if known {
@@ -62,7 +63,7 @@ type run struct {
 	data []byte
 }
 
-// read returns what is left of so many bytes at an offset, and how many blocks that were written are lost.
+// read returns the readable parts of a range, and the number of written blocks in it that are lost.
 func (s *salvager) read(ctx context.Context, off int64, length uint64) (runs []run, lost uint64, _ error) {
 	written, err := s.volume.Written(ctx, layout.Range{Start: layout.BlockNumber(off / files.BlockSize), Count: layout.Blocks(int64(length))})
 	if err != nil {

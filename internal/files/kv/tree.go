@@ -80,7 +80,7 @@ func (t *Tree) From(prefix, first string) iter.Seq2[string, string] {
 	}
 }
 
-// Apply stores or deletes an entry, and returns the entry that undoes that.
+// Apply stores or deletes an entry, and returns the entry that undoes the change.
 func (t *Tree) Apply(e Entry) (undo Entry) {
 	bound, page := t.pageOf(e.Key)
 	at, undo, n := seek(page, e.Key)

@@ -12,7 +12,7 @@ const (
 	// Beyond maxSessions or maxLocks, the sessions that have ended first are forgotten.
 	maxSessions = 2 * files.MaxNodes
 	maxLocks    = 1 << 18
-	// maxLater bounds the later locks in a record. One that needs more is forgotten.
+	// maxLater bounds the later locks in a record. A record that needs more is forgotten.
 	maxLater = 32
 	// expectedFor is how long a node counts as likely to return.
 	expectedFor = time.Hour
@@ -36,7 +36,7 @@ type File struct {
 
 type session struct {
 	id    files.Session
-	heir  files.Session // has reclaimed its locks, or is 0
+	heir  files.Session // the session that has reclaimed its locks, or 0
 	files []files.Inode
 	locks int
 }
@@ -44,13 +44,14 @@ type session struct {
 type record struct {
 	File
 	endedAt int64     // in Unix nanoseconds
-	later   locks.Set // were granted since, and conflict with Held
+	later   locks.Set // locks that were granted after the session ended, and conflict with Held
 }
 
 // Empty reports whether the table knows no ended session.
 func (t *Table) Empty() bool { return len(t.sessions) == 0 }
 
-// Add records the end of a session, at a time in Unix nanoseconds. It returns those that have made room.
+// Add records the end of a session, at a time in Unix nanoseconds. It returns the sessions that were
+// evicted to make room.
 func (t *Table) Add(id files.Session, list []File, now int64) (forgotten []files.Session) {
 	if t.byFile == nil {
 		t.byFile = map[files.Inode]map[files.Session]*record{}
@@ -91,7 +92,7 @@ func (t *Table) forget(file files.Inode, id files.Session) {
 
 // Granted records that an open session has got a lock or a delegation.
 func (t *Table) Granted(file files.Inode, l locks.Lock) {
-	// It only matters that the holder is another one.
+	// The holder's identity does not matter, as long as it differs from that of the lapsed locks.
 	l.Session, l.Owner, l.PID = 1, 0, 0
 	for id, r := range t.byFile[file] {
 		switch {
@@ -107,8 +108,8 @@ func (t *Table) Granted(file files.Inode, l locks.Lock) {
 // Written records that an open session has taken a file's write lock.
 func (t *Table) Written(file files.Inode) { delete(t.byFile, file) }
 
-// Expected reports whether a node may soon reclaim a lock on a file. A delegation would end that
-// chance, because it hides which locks are granted.
+// Expected reports whether a node may soon reclaim a lock on a file. A delegation would make the reclaim
+// impossible, because it hides which locks are granted.
 func (t *Table) Expected(file files.Inode, now int64) bool {
 	for _, r := range t.byFile[file] {
 		if now-r.endedAt < int64(expectedFor) {
@@ -129,7 +130,7 @@ func (t *Table) Proves(id files.Session, file files.Inode, state string, l locks
 	return wasHeld && !slices.ContainsFunc(r.later, l.Conflicts)
 }
 
-// Reclaimed records that a later session has taken all that it will get of an ended one's locks.
+// Reclaimed records that a later session has finished reclaiming the locks of an ended session.
 func (t *Table) Reclaimed(id, heir files.Session) {
 	for _, s := range t.sessions {
 		if s.id == id {
@@ -139,8 +140,8 @@ func (t *Table) Reclaimed(id, heir files.Session) {
 	}
 }
 
-// LastHeir returns the session to which the locks of one have passed, or else that one. A node does not
-// know it if a reply was lost, or if its process has crashed.
+// LastHeir returns the latest session that has inherited the locks of session id, or id itself if there is
+// none. A node does not know that session if a reply was lost, or if its process has crashed.
 func (t *Table) LastHeir(id files.Session) files.Session {
 	for _, s := range t.sessions { // An heir ends after the session that it has replaced.
 		if s.id == id && s.heir != 0 {

@@ -47,7 +47,7 @@ func (s Set) Without(l Lock) (rest Set) {
 	return rest
 }
 
-// Covers reports whether the owner of a lock holds all that it would gain by it.
+// Covers reports whether the owner of l already holds everything that l would grant.
 func (s Set) Covers(l Lock) bool {
 	missing := Set{l}
 	for _, held := range s {
@@ -63,7 +63,7 @@ func (s Set) Overlapping(l Lock) Set {
 	return slices.DeleteFunc(slices.Clone(s), func(other Lock) bool { return !other.SameOwner(l) || !other.overlaps(l) })
 }
 
-// HasOwner reports whether the owner of a lock holds any.
+// HasOwner reports whether the owner of l holds any lock in the set.
 func (s Set) HasOwner(l Lock) bool { return slices.ContainsFunc(s, l.SameOwner) }
 
 // Conflict returns one of the held locks that conflicts with a wanted one. It prefers a lock that is not closing.

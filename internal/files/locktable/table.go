@@ -31,7 +31,7 @@ type Holding[H comparable] struct {
 // Table has the locks of one file. The zero value has none.
 type Table[H comparable] struct {
 	Held     locks.Set
-	Lost     locks.Set    // could not be reclaimed after a session ended, and have not been released since
+	Lost     locks.Set    // locks that could not be reclaimed after a session ended, and have not been released since
 	Holdings []Holding[H] // to which handles the locks in Held and Lost belong
 }
 
@@ -47,7 +47,7 @@ func (t *Table[H]) Add(g Grant[H]) error {
 }
 
 // Remove records that the owner of a lock has released its range. It can fail like Add, because
-// releasing the middle of a range leaves two.
+// releasing the middle of a range leaves two ranges.
 func (t *Table[H]) Remove(l locks.Lock) error {
 	next := t.Held.Without(l)
 	if len(next) > files.MaxLocks {
@@ -115,9 +115,9 @@ func (t *Table[H]) unassign(l locks.Lock) {
 	t.Holdings = slices.DeleteFunc(t.Holdings, func(other Holding[H]) bool { return len(other.Ranges) == 0 })
 }
 
-// rangesOf returns the locks that end with a handle. After the crash of a release before 0.6.0, each
-// handle counts as having lost the whole file, so the ranges of two handles can overlap. Such bytes end with the last of
-// them.
+// rangesOf returns the locks that end with a handle. After the crash of a process that ran a release before
+// 0.6.0, each handle counts as having lost the whole file, so the ranges of two handles can overlap. The
+// lock on such bytes ends with the last of those handles.
 func (t *Table[H]) rangesOf(h H) (ending locks.Set) {
 	for _, own := range t.Holdings {
 		if own.Handle == h {

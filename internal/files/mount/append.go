@@ -36,7 +36,7 @@ func (w write) appendCached(ctx context.Context) (n int, err error) {
 	if err != nil || offset == w.From {
 		return n, err
 	}
-	if f.inodes.mayHavePages(w.h) { // The wrong pages should go before the kernel's size covers them.
+	if f.inodes.mayHavePages(w.h) { // Drop the misplaced pages before the kernel's size covers them.
 		err = w.dropMisplaced(ctx)
 	}
 	if !piece.More {
@@ -69,7 +69,7 @@ func (w write) appendUncached(ctx context.Context) (int, error) {
 	}
 	f.inodes.with(w.h.inode, func(c *coherence.Inode) { c.Appended(w.To) })
 	err = w.dropBypassed(ctx, offset)
-	if err == nil && offset > w.From { // The reply raises the kernel's size too little.
+	if err == nil && offset > w.From { // The reply alone leaves the kernel's size too small.
 		err = f.await(ctx, f.refresh(w.h))
 	}
 	return n, err
@@ -101,7 +101,7 @@ func (w write) awaitEarlierPieces(ctx context.Context) error {
 	if !mayFollow {
 		return nil
 	}
-	// Those may wait for the cell, so only the request's own timeout applies.
+	// The earlier pieces may wait for the cell, so only the request's own timeout applies.
 	kernel, id, unique := w.f.kernel, w.id, w.Unique
 	return w.f.await(ctx, w.f.startNotifying(func() { kernel.AwaitEarlierAppends(id, unique) }))
 }

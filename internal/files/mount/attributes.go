@@ -49,7 +49,8 @@ func (f *fileSystem) attributes(a node.Attr) (out fuse.Attr) {
 	return out
 }
 
-// ownerBits returns a user's rights to an inode, leaving groups aside, as an owner's.
+// ownerBits returns a user's permissions on an inode, ignoring groups, in the position of the owner's mode
+// bits.
 func ownerBits(a node.Attr, uid uint32) uint32 {
 	if a.UID == uid {
 		return a.Mode & 0o700
@@ -68,8 +69,8 @@ func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.At
 		if err != nil && err != syscall.ESTALE {
 			return err
 		}
-		// Of a removed file, the node may have nothing, or the older version that its open files
-		// read.
+		// For a removed file, the node may have no attributes, or only those of the older version that its
+		// open handles read.
 		_, last := f.inodes.last(f.ids.Inode(in.NodeId))
 		ofOpenFile := in.Flags()&fuse.FUSE_GETATTR_FH != 0
 		olderThanShown := !linked && a.Version < last.Version
@@ -139,13 +140,13 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 		if err == nil {
 			f.inodes.described(a)
 			f.inodes.resized(a)
-			out.Attr = f.attributes(a) // without a lifetime, because it does not know whether the file has a name
+			out.Attr = f.attributes(a) // no lifetime, because the mount does not know whether the file has a name
 		}
 		return err
 	})
 }
 
-// addUnprivileged makes a request also clear the bits that give a program another's rights, and
+// addUnprivileged makes a request also clear the set-user-ID and set-group-ID bits, and
 // reports whether there are any.
 func (f *fileSystem) addUnprivileged(r *filespb.SetAttr) bool {
 	_, last := f.inodes.last(files.Inode(r.Inode))

@@ -11,20 +11,20 @@ import (
 	"strake/internal/files/node"
 )
 
-// This file has what changes if the kernel may cache names (verified-path).
+// This file has the extra logic for mounts whose kernel may cache names (verified-path).
 //
-// The request for an open has only the inode, so the mount cannot tell by which path the kernel has
-// reached that. It therefore remembers every name that the kernel may have cached, and an open
-// checks all that lead to the file. No clock says when the kernel has stopped using a name: a
-// thread can stall before it applies a reply, or between its path and its open. So a name counts
-// until the kernel forgets its inode.
+// The request for an open has only the inode, so the mount cannot tell by which path the kernel has reached
+// the inode. It therefore remembers every name that the kernel may have cached, and an open checks all the
+// names that lead to the file. No clock says when the kernel has stopped using a name: a thread can stall
+// before it applies a reply, or between resolving a path and opening the file. So a name counts until the
+// kernel forgets its inode.
 
 // maxCachedNames bounds the names of one inode that the kernel may cache, and so the calls of an
 // open.
 const maxCachedNames = 4
 
 // maxDirectoryLifetime bounds the lifetime of a directory's name. A stale one misleads every call
-// below it, and only an open that reaches the mount corrects that. Renewing it takes one lookup.
+// below it, and only an open that reaches the mount corrects it. Renewing the name takes one lookup.
 const maxDirectoryLifetime = time.Second
 
 // lifetimes say for how long the kernel may use the name and the attributes in a reply.
@@ -63,7 +63,7 @@ func (c *inodes) cacheName(in *inode, a node.Attr) time.Duration {
 
 func isDirectory(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFDIR }
 
-// isLink reports whether an inode is a symbolic link. The name of one is never cached: programs
+// isLink reports whether an inode is a symbolic link. A link's name is never cached: programs
 // publish a new version by replacing a link, and only its lookup shows that the path of an open has
 // followed it.
 func isLink(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFLNK }
@@ -129,8 +129,8 @@ func (c *inodes) settled(number files.Inode) bool {
 // reports whether every cached path to an inode still leads there, and to a file with the
 // attributes that the kernel has seen. dirs are as for skippedLookups.
 //
-// The threads that the mount cannot see can take each other's restarts, and an open that is
-// restarted twice fails. So their opens restart only for the file's own names.
+// Threads whose IDs the mount cannot see all have the ID 0, so they can consume each other's restarts, and
+// an open that is restarted twice fails. So their opens restart only for the file's own names.
 func (f *fileSystem) verifyCached(ctx context.Context, thread uint32, seen node.Attr, dirs ...files.Inode) (current bool, err error) {
 	if f.inodes.cacheNames == 0 || !f.policy.Follows(coherence.VerifiedPath) {
 		return true, nil

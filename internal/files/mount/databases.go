@@ -12,9 +12,9 @@ import (
 	"strake/internal/fusemount"
 )
 
-// SQLite in WAL mode and LMDB coordinate their processes through a file that all of them map. That
-// is shared memory, which two nodes cannot have, and with working locks nothing would tell them so.
-// FUSE does not report mappings, so the mount knows these files by their names, and keeps each to
+// SQLite in WAL mode and LMDB coordinate their processes through a file that all of them map. Two nodes
+// cannot share memory in this way, and because their locks work, the processes would not notice the
+// problem. FUSE does not report mappings, so the mount knows these files by their names, and keeps each to
 // one node with a lock of the kind locks.OneNode.
 //
 // LMDB can read without its shared memory, and does so if opening that fails with EROFS. That is
@@ -100,7 +100,7 @@ func (f *fileSystem) openSharedMemory(ctx context.Context, h *handle) error {
 }
 
 // takeSharedMemory keeps a file to this node. The program may have opened the database's other
-// files while another node still wrote them, and takes no further lock on those.
+// files while another node still wrote them, and takes no further lock on those files.
 func (f *fileSystem) takeSharedMemory(ctx context.Context, h *handle, wait node.Wait) error {
 	if err := f.guard(ctx, h, locks.OneNode, true, wait); err != nil {
 		return err

@@ -29,7 +29,7 @@ type page struct {
 	first      uint64 // the offset of the first
 	attributes bool   // they have all their attributes, and not only an inode number and a kind
 	at         time.Time
-	ownChanges uint64 // the node's count before the call
+	ownChanges uint64 // the node's count of its own changes before the call
 }
 
 func (f *fileSystem) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
@@ -83,7 +83,7 @@ func (d *directory) cut(offset uint64) {
 	d.more = true
 }
 
-// fill lists the directory until it has two entries from an offset on, or all.
+// fill lists the directory until it has two entries from an offset on, or has reached the end.
 func (f *fileSystem) fill(ctx context.Context, d *directory, offset uint64, attributes bool) error {
 	for d.more && uint64(len(d.entries)) <= offset+1 {
 		after := ""
@@ -143,7 +143,8 @@ func (f *fileSystem) listWithAttributes(in *fuse.ReadIn, out *fuse.DirEntryList,
 		return fuse.EIO
 	}
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
-		// A page from before one of the node's own changes would bring back what that has replaced.
+		// A page from before one of the node's own changes would bring back the entries that the change has
+		// replaced.
 		usable := d.last.attributes && d.last.ownChanges == f.fs.OwnChanges() && f.rt.Now().Sub(d.last.at) < lifetime/2
 		usable = usable && !f.mayHaveMissedNotice(d.last.at)
 		if !usable && in.Offset < uint64(len(d.entries)) {

@@ -137,7 +137,7 @@ func (f *fileSystem) releaseNumber(number uint64) {
 func (f *fileSystem) release(h *handle, killed bool) {
 	ctx := context.Background()
 	h.clearLockHolders()
-	_ = h.MayClose(ctx, true) // these fail only with their context
+	_ = h.MayClose(ctx, true) // these fail only if their context ends
 	_ = f.ready(ctx, h)
 	if h.sharedMemory.Load() {
 		f.commitProtected(ctx, h)

@@ -16,7 +16,8 @@ import (
 // late-write-back.
 const unlocksEarlySince, writesBackInPlaceSince = 34, 44
 
-// expiresNamesSince is the one from which Kernel.ExpireName does no harm to a name that is still right.
+// expiresNamesSince is the minor version from which Kernel.ExpireName is harmless for a name that is still
+// valid.
 const expiresNamesSince = 38
 
 // Kernel is what the mount needs of a fusemount.Kernel, which documents the methods.

@@ -28,8 +28,7 @@ type inodes struct {
 	// overtake it.
 	invalidate func(number files.Inode)
 	cacheNames time.Duration // see Options
-	// afterCrash says that the kernel may hold inodes that a process has given it whose knowledge
-	// is lost.
+	// afterCrash says that the kernel may hold inodes from a crashed process, whose state for them is lost.
 	afterCrash bool
 	// unknownNames says that the kernel may use cached names of which this process has no record.
 	unknownNames bool
@@ -38,7 +37,7 @@ type inodes struct {
 	mu       sync.Mutex // guards the maps, their inodes, and the changing fields of all handles
 	byNumber map[files.Inode]*inode
 	byName   map[entryName]*inode // has the last name of each inode, and those that are cached
-	keptLogs int                  // counts the inodes that have one
+	keptLogs int                  // counts the inodes that have a keptLog
 	notices
 }
 
@@ -55,20 +54,20 @@ type inode struct {
 	name    entryName // as last seen
 	attr    node.Attr // the newest that the kernel was given
 	target  string    // of a symbolic link
-	// cached has the names that have got a lifetime, even if they are known to be gone since.
+	// cached has the names that were given a lifetime, even if they are now known to be gone.
 	cached []entryName
 	// unverifiedAt is when a lookup was last answered from memory.
 	unverifiedAt time.Time
 	// describedAt is when the node last reported the attributes, and hadXattrs says that any report
-	// has shown extended ones.
+	// has shown extended attributes.
 	describedAt time.Time
 	hadXattrs   bool
 
 	cache coherence.Inode
 
 	handles []*handle
-	writers []*handle // those of them that can write
-	keptLog *handle   // one of those that the kernel has released, or nil
+	writers []*handle // the handles that can write
+	keptLog *handle   // a writer that stays open although the kernel has released it, or nil
 	// applying is held while a write or a write-back goes into the node and into cache. It exists
 	// from the first open for writing on.
 	applying *task.Semaphore
@@ -146,8 +145,8 @@ func (c *inodes) give(name entryName, a node.Attr) *inode {
 	return in
 }
 
-// reportFound takes the attributes in such a reply, and returns their lifetime. The caller holds
-// mu.
+// reportFound records the attributes in a reply that finds or creates a name, and returns their lifetime.
+// The caller holds mu.
 func (c *inodes) reportFound(in *inode, a node.Attr) time.Duration {
 	newest := c.report(in, a)
 	if in.cache.HasStaleLease() {
@@ -230,8 +229,8 @@ func (c *inodes) revoke(in *inode) {
 }
 
 // lockedForWriting takes the attributes of a handle that has just got the file's lock. It reports
-// whether the kernel has the exact size. If not, it has once it has asked again, and the caller may
-// then pass the revision to confirmSize.
+// whether the kernel has the exact size. If not, the size becomes exact once the kernel has fetched the
+// attributes again. The caller may then pass the revision to confirmSize.
 func (c *inodes) lockedForWriting(a node.Attr) (exact bool, revision coherence.Revision) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -353,14 +352,14 @@ func (in *inode) current() node.Attr {
 	a := in.attr
 	if h := in.exclusiveWriter(); h != nil {
 		a, _ = h.Attr()
-	} else if len(in.handles) > 0 && in.handles[0].HasPrivateChanges() { // They outlast their writer.
+	} else if len(in.handles) > 0 && in.handles[0].HasPrivateChanges() { // Private changes outlast their writer's handle.
 		a, _ = in.handles[0].Attr()
 	}
 	a.Target = in.target
 	return a
 }
 
-// recall repeats the last answer to the lookup of a name, if the kernel still holds that.
+// recall repeats the last answer to the lookup of a name, if the kernel still holds the inode.
 func (c *inodes) recall(name entryName) (a node.Attr, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -422,7 +421,8 @@ func (c *inodes) dropName(in *inode, name entryName) {
 	}
 }
 
-// forget takes the kernel's word that it has dropped an inode, which so many replies gave it.
+// forget handles the kernel's FORGET: it subtracts lookups from the inode's lookup count, and drops the
+// inode at zero.
 func (c *inodes) forget(number files.Inode, lookups uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -17,11 +17,12 @@ import (
 const (
 	// maxKeptLogs bounds the files that are kept open. The lines of further ones are lost.
 	maxKeptLogs = 256
-	// keptLogInterval is how often the mount looks whether the node has committed a kept log.
+	// keptLogInterval is how often the mount checks whether the node has committed a kept log.
 	keptLogInterval = time.Second
 )
 
-// flushedLog takes the result of the commit at a thread's close, and returns that of the close.
+// flushedLog takes the result of the commit at a thread's close, and returns the result that the close
+// should report.
 func (f *fileSystem) flushedLog(h *handle, thread uint32, err error) error {
 	if h.flags&syscall.O_APPEND == 0 {
 		return err
@@ -49,7 +50,7 @@ func (f *fileSystem) setUnreported(h *handle, unreported bool) {
 	}
 }
 
-// keepLog precedes the release of a handle, and reports whether that has to wait. One handle is
+// keepLog precedes the release of a handle, and reports whether the release has to wait. One handle is
 // enough to keep all changes of its file.
 func (f *fileSystem) keepLog(h *handle) bool {
 	c, in := f.inodes, h.inode
@@ -62,7 +63,7 @@ func (f *fileSystem) keepLog(h *handle) bool {
 		return false
 	}
 	c.keep(h)
-	in.lookups++ // The inode must outlast the kernel's.
+	in.lookups++ // The mount must keep the inode even after the kernel forgets it.
 	f.recordHandle(h)
 	f.closeWhenCommitted(h)
 	return true
@@ -86,7 +87,7 @@ func (c *inodes) endKeeping(h *handle) (ended bool) {
 	return true
 }
 
-// watchKeptLogs continues to wait for the commits of those that an earlier process has kept.
+// watchKeptLogs continues to wait for the commits of the logs that an earlier process has kept.
 func (f *fileSystem) watchKeptLogs() {
 	for _, h := range f.allHandles() {
 		if h.inode.keptLog == h {

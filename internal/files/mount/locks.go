@@ -31,7 +31,7 @@ func (f *fileSystem) hasDescriptor(h *handle, thread uint32) (has, known bool) {
 	return guess.Inherited(thread, opens, func() []uint32 { return f.inodes.otherOpeners(h) }), false
 }
 
-// startProbe keeps the mount from being suspended during a probe. The node's own tasks ask for some too.
+// startProbe keeps the mount from being suspended during a probe. The node's own tasks request probes too.
 func (f *fileSystem) startProbe(probe func()) {
 	f.rt.Go(func() { f.background.UnlessStopped(probe) })
 }
@@ -155,7 +155,7 @@ func (f *fileSystem) finishLock(ctx context.Context, h *handle, l locks.Lock, he
 	return err
 }
 
-// unlock commits the file and releases a lock. If ctx ends first, that continues in the background.
+// unlock commits the file and releases a lock. If ctx ends first, the work continues in the background.
 func (f *fileSystem) unlock(ctx context.Context, h *handle, l locks.Lock) error {
 	if !h.Holds(l) {
 		return nil
@@ -168,7 +168,7 @@ func (f *fileSystem) unlock(ctx context.Context, h *handle, l locks.Lock) error 
 		ctx := context.Background()
 		_ = f.await(ctx, earlier)
 		if h.HoldsExclusive(l) && !h.sharedMemory.Load() {
-			_ = f.writeBackMappings(ctx, h) // It fails only with its context.
+			_ = f.writeBackMappings(ctx, h) // It fails only if its context ends.
 		}
 		err = h.Unlock(ctx, l)
 		f.recordLocks(h)
@@ -195,8 +195,8 @@ func (c *inodes) unlocked(h *handle) <-chan struct{} {
 	return h.inode.unlocked
 }
 
-// flushLocks does what the close of a descriptor means for the locks of a process and of the open
-// file.
+// flushLocks handles the close of a descriptor: it releases the process's fcntl locks, and tells the node
+// that the open file's locks may be about to end.
 func (f *fileSystem) flushLocks(in *fuse.FlushIn) fuse.Status {
 	h, ofProcess := f.handle(in.Fh), locks.Whole(locks.Range, in.LockOwner, false)
 	if !h.Holds(ofProcess) && !h.HasLocks() {

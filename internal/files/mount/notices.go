@@ -13,14 +13,14 @@ import (
 )
 
 // A mount that caches names asks the name server what other nodes have changed, and makes the kernel drop
-// that (noticed-changes). A reply that is on its way may still have the old state, so a notice has two
-// steps. At once, the inode's replies stop getting lifetimes. One interval later, when the kernel has
-// applied the earlier ones, it gets the notifications.
+// the affected names and attributes (noticed-changes). A reply that is in flight may still have the old
+// state, so a notice has two steps. At once, the inode's replies stop getting lifetimes. One interval
+// later, when the kernel has applied the earlier replies, it gets the notifications.
 
 const (
 	noticeInterval = 250 * time.Millisecond
-	// noticeAge is how long a notice keeps replies from getting lifetimes. What the name server has
-	// said longer ago gets none either.
+	// noticeAge is how long a notice keeps replies from getting lifetimes. An answer from the name server
+	// that is older than this gets no lifetime either.
 	noticeAge = time.Second
 	// expirationsAtOnce bounds the threads that wait for the locks of directories.
 	expirationsAtOnce = 16
@@ -30,7 +30,7 @@ const (
 type notices struct {
 	noticedAt    map[files.Inode]time.Time
 	allNoticedAt time.Time
-	due          *filespb.Changes // await their second step
+	due          *filespb.Changes // the changes that await their second step
 	// expiring has the cached names that the kernel has yet to drop, with their inodes, by their
 	// directories. Each directory has a task, because a request can keep it locked for long.
 	expiring map[files.Inode]map[string]files.Inode
@@ -77,12 +77,13 @@ func (c *inodes) isNoticed(number files.Inode) bool {
 	return now.Sub(c.noticedAt[number]) < noticeAge || now.Sub(c.allNoticedAt) < noticeAge
 }
 
-// mayHaveMissedNotice reports whether what the name server was asked at some time is too old for a lifetime.
+// mayHaveMissedNotice reports whether the answer to a call that began at askedAt is too old to be given a
+// lifetime.
 func (f *fileSystem) mayHaveMissedNotice(askedAt time.Time) bool {
 	return f.inodes.cacheNames > 0 && !f.fs.ReadOnly() && f.rt.Now().Sub(askedAt) >= noticeAge
 }
 
-// expireIfLate takes the lifetimes from such a reply.
+// expireIfLate zeroes the lifetimes in a reply that may have missed a notice.
 func (f *fileSystem) expireIfLate(askedAt time.Time, out *fuse.EntryOut) {
 	if f.mayHaveMissedNotice(askedAt) {
 		out.SetEntryTimeout(0)
@@ -122,7 +123,8 @@ func (c *inodes) dropAttributes(number files.Inode) {
 	}
 }
 
-// queueNames leaves a directory's own names out, which last only for maxDirectoryLifetime.
+// queueNames queues a file's cached names for expiry. The names of directories are left out, because they
+// last only for maxDirectoryLifetime.
 func (c *inodes) queueNames(number files.Inode) (newDirs []files.Inode) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

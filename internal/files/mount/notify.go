@@ -18,7 +18,7 @@ func (f *fileSystem) startNotifying(notify func()) <-chan struct{} {
 	return done
 }
 
-// notify makes a notification, without which the request must fail.
+// notify sends a notification that the request depends on. If it does not complete, the request must fail.
 func (f *fileSystem) notify(ctx context.Context, what kernelwait.Goal, id uint64, notify func()) error {
 	done := f.startNotifying(notify)
 	return f.waits.Require(ctx, what, id, func(ctx context.Context) error { return f.await(ctx, done) })

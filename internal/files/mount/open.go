@@ -27,15 +27,15 @@ type handle struct {
 	inode  *inode
 	// direct says that the kernel bypasses its pages for it, even without O_DIRECT.
 	direct bool
-	// sharedMemory says that it is a database's file of that kind: see databases.go.
+	// sharedMemory says that it is a database's shared-memory file: see databases.go.
 	sharedMemory atomic.Bool
-	// revision is the inode's at the open.
+	// revision is the inode's revision at the time of the open.
 	revision coherence.Revision
 
 	// The rest is guarded by inodes.mu.
 	opening   bool // no request has come with the handle yet
 	lossNoted bool // the inode has counted the loss of the handle's writes as a change
-	// unreported says that a close has left lines uncommitted, and no program was told: see keptlogs.go.
+	// unreported says that a close has left lines uncommitted, without reporting an error: see keptlogs.go.
 	unreported bool
 	// recorded is its record in the ledger. It is nil until the open has succeeded, and after the
 	// close.
@@ -213,7 +213,7 @@ func (f *fileSystem) openInsteadOfCreating(ctx context.Context, in *fuse.CreateI
 	return f.walkerWithGroups(&in.InHeader).OpenExisting(ctx, a, int(in.Flags))
 }
 
-// admit makes a handle of a file that a thread has opened. If it refuses that, it closes the file.
+// admit makes a handle of a file that a thread has opened. If it refuses the open, it closes the file.
 func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint32, name entryName, flags uint32) (*handle, error) {
 	h := &handle{Handle: opened, opener: thread, name: name, flags: flags, opening: true}
 	f.mu.Lock()
@@ -252,7 +252,7 @@ func (f *fileSystem) register(ctx context.Context, h *handle, out *fuse.OpenOut)
 	if h.direct {
 		out.OpenFlags |= fuse.FOPEN_DIRECT_IO
 	}
-	if !h.Writable() && !f.fs.SharesLocks() { // Otherwise its close ends locks.
+	if !h.Writable() && !f.fs.SharesLocks() { // With shared locks, even a reader's close releases locks.
 		out.OpenFlags |= fuse.FOPEN_NOFLUSH
 	}
 	f.recordOpen(h)

@@ -17,7 +17,7 @@ import (
 const doubtfulWait = 5 * time.Millisecond
 
 // apply puts a write into the node, and makes sure that no cached page hides or undoes it. put
-// returns the offset at which it has written. If that is not the kernel's, the pages are left to
+// returns the offset at which it has written. If that differs from the kernel's offset, the pages are left to
 // the caller.
 func (w write) apply(ctx context.Context, cached bool, put func() (offset uint64, err error)) error {
 	in := w.h.inode
@@ -61,16 +61,15 @@ func (w write) dropUnlocked(ctx context.Context, r coherence.Range) error {
 	return w.f.ready(ctx, w.h)
 }
 
-// dropDoubtful has the kernel drop pages that the write may keep locked. A locked page goes only
-// after the reply, but it has the written bytes. So the wait ends when the pages are gone, or when
-// none is seen to lack those. The kernel does not show every page, so the guard may outlast the
-// reply.
+// dropDoubtful has the kernel drop pages that the write may keep locked. A locked page is dropped only
+// after the reply, but it has the written bytes. So the wait ends when the pages are gone, or when no page
+// is seen to lack those bytes. The kernel does not show every page, so the guard may outlast the reply.
 func (w write) dropDoubtful(ctx context.Context, r coherence.Range) error {
 	f, dropped := w.f, make(chan struct{})
 	f.background.Run(func() {
 		w.drop(r)
 		close(dropped)
-		_ = f.ready(context.Background(), w.h) // It fails only with its context.
+		_ = f.ready(context.Background(), w.h) // It fails only if its context ends.
 		w.unguard(r)
 	})
 	gone := false

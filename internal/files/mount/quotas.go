@@ -34,7 +34,7 @@ func (f *fileSystem) showQuotas(in *fuse.InHeader, dest []byte) (uint32, fuse.St
 		return 0, status
 	}
 	text, _ := json.Marshal(list) // All its types can be encoded.
-	if len(dest) == 0 {           // The figures may have more digits when the caller comes back with a buffer.
+	if len(dest) == 0 {           // The numbers may have more digits when the caller comes back with a buffer.
 		return uint32(2 * len(text)), fuse.ERANGE
 	}
 	return fit(dest, text)

@@ -18,8 +18,8 @@ import (
 )
 
 // For the process that takes over after a crash, the ledger records the open files, their redo logs and locks, and
-// which handles have lost something. A change or a lock is recorded before its request is answered. That it is gone
-// may be recorded later, which at worst fails a descriptor that has lost nothing.
+// which handles have lost something. A change or a lock is recorded before its request is answered. Its
+// commit or release may be recorded later, which at worst fails a descriptor that has lost nothing.
 
 // recordInterval is how soon the ledger learns of a commit that no program has waited for.
 const recordInterval = time.Second
@@ -31,7 +31,7 @@ func recordOf(h *handle) *record.Handle {
 
 func labelOf(r *record.Handle) node.Label { return node.Label{Number: r.Number, Name: string(r.Name)} }
 
-// records is a mount's ledger, with the task that keeps that up to date.
+// records is a mount's ledger, with the task that keeps it up to date.
 type records struct {
 	*ledger.Ledger
 	started chan struct{}      // closed by start, when the mount has its kernel
@@ -69,8 +69,8 @@ func (r *records) put(key string, value any) {
 }
 
 // mustRecord takes the result of a change of the ledger, which fails only if the machine has no memory
-// left. The process must then end before it answers the request, because the next one would take a file
-// for safe that is not.
+// left. The process must then end before it answers the request, because the next one would wrongly
+// consider a file safe.
 func mustRecord(err error) {
 	if err != nil {
 		go panic(err) // A request's own panic would be recovered.
@@ -78,8 +78,8 @@ func mustRecord(err error) {
 	}
 }
 
-// recordRestarts has the ledger keep the opens that are between their two attempts, and takes over
-// those that it has.
+// recordRestarts has the ledger keep the opens that are between their two attempts, and resumes the ones
+// that the ledger already has.
 func (f *fileSystem) recordRestarts() error {
 	keys := f.records.Keys(record.RestartKeys)
 	inherited := make([]reopen.Saved, len(keys))
@@ -284,7 +284,7 @@ func (f *fileSystem) adoptOrphan(key string, r *record.Handle) (*node.Handle, er
 		Label: labelOf(r), Exposure: exposure}
 	if o.Write && r.Flags&syscall.O_APPEND != 0 {
 		o.AwaitAppend = func() {
-			_ = f.await(context.Background(), f.records.started) // It fails only with its context.
+			_ = f.await(context.Background(), f.records.started) // It fails only if its context ends.
 			f.background.UnlessStopped(func() { f.kernel.AwaitWriteCall(uint64(r.Inode)) })
 		}
 	}
@@ -304,7 +304,7 @@ func (f *fileSystem) restoreHandle(r *record.Handle, opened *node.Handle, in *in
 		f.inodes.keep(h)
 	}
 	if h.Writable() {
-		in.recorded = &node.Exposure{Version: math.MaxUint64} // That equals no exposure, so the next one is recorded.
+		in.recorded = &node.Exposure{Version: math.MaxUint64} // No real exposure has this value, so the next one is recorded.
 	}
 	return h
 }

@@ -8,15 +8,15 @@ import (
 
 // refreshes is the part of an inode that queues each coherence.Refresh. It is guarded by inodes.mu.
 type refreshes struct {
-	refreshed chan struct{} // closed when all so far are over; may be nil
-	queued    bool          // the last one has yet to begin
-	scheduled bool          // a timer will look whether one is needed
+	refreshed chan struct{} // closed when all refreshes so far have finished; may be nil
+	queued    bool          // the last refresh has not begun yet
+	scheduled bool          // a timer will check whether a refresh is needed
 	raised    chan struct{} // closed when the last raise of the size is over; may be nil
-	dropping  int           // counts those that have begun, and have yet to tell the node of the dropped pages
-	postponed bool          // a timer has left its look to the last of those
+	dropping  int           // counts running refreshes that have not yet reported the dropped pages to the node
+	postponed bool          // a timer's check is deferred until dropping reaches 0
 }
 
-// catchUp waits until the kernel shows the newest version of which the node has heard.
+// catchUp waits until the kernel shows the newest version that the node knows of.
 func (f *fileSystem) catchUp(ctx context.Context, h *handle) error {
 	if err := h.CatchUp(ctx); err != nil {
 		return err
@@ -34,7 +34,7 @@ func (f *fileSystem) catchUp(ctx context.Context, h *handle) error {
 }
 
 // writeBackMappings waits until the mount has what mappings have stored in a file. Only dropping
-// the pages makes the kernel send that.
+// the pages makes the kernel send that data.
 func (f *fileSystem) writeBackMappings(ctx context.Context, h *handle) error {
 	tracked, _, _ := h.CachedPages()
 	if tracked && f.inodes.mayHavePages(h) && f.policy.Follows(coherence.WriteBackOnUnlock) {
@@ -67,7 +67,7 @@ func (f *fileSystem) refreshSoon(h *handle) {
 	}
 	in.scheduled = true
 	f.rt.Go(func() {
-		_ = f.rt.Sleep(context.Background(), coherence.SettleTime) // It fails only with its context.
+		_ = f.rt.Sleep(context.Background(), coherence.SettleTime) // It fails only if its context ends.
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		in.scheduled = false
@@ -75,9 +75,9 @@ func (f *fileSystem) refreshSoon(h *handle) {
 	})
 }
 
-// refreshIfNeeded does not decide during another refresh, because the pages count as outdated until
-// that is over. A needless refresh would begin just as the waiters for the other one go on, and could
-// discard the reply that tells them of a truncation (discarded-replies). The caller holds inodes.mu.
+// refreshIfNeeded does not decide during another refresh, because the pages count as outdated until that
+// refresh has finished. A needless refresh would begin just as the waiters for the first one resume, and
+// could discard the reply that tells them of a truncation (discarded-replies). The caller holds inodes.mu.
 func (f *fileSystem) refreshIfNeeded(in *inode) {
 	in.postponed = in.dropping > 0
 	if !in.postponed && f.inodes.needsRefresh(in) {
@@ -102,7 +102,7 @@ func (c *inodes) needsRefresh(in *inode) bool {
 	return outdated || in.cache.NeedsRefresh()
 }
 
-// startRefresh queues a refresh, unless one has yet to begin. The caller holds inodes.mu.
+// startRefresh queues a refresh, unless one is already queued. The caller holds inodes.mu.
 func (f *fileSystem) startRefresh(in *inode) {
 	if in.queued {
 		return

@@ -49,7 +49,7 @@ func (f *fileSystem) maySkipChecks(ctx context.Context, r *reopen.Restart) bool 
 		return true
 	}
 	_, lookedUp := r.Walk.End()
-	current, _ := f.repeatLookups(ctx, f.lookupsOf(r.Walk)) // The checks meet an error again.
+	current, _ := f.repeatLookups(ctx, f.lookupsOf(r.Walk)) // The checks that follow will hit any error again.
 	return lookedUp && current
 }
 
@@ -64,7 +64,7 @@ func (f *fileSystem) verifyPath(ctx context.Context, a attempt, seen node.Attr, 
 	return f.repeatLookups(ctx, append(f.lookupsOf(a.restart.Walk), f.inodes.skippedLookups(seen.Inode, dirs...)...))
 }
 
-// lookupsOf returns those that have found their names.
+// lookupsOf returns the successful lookups of a walk.
 func (f *fileSystem) lookupsOf(w reopen.Walk) (list []lookup) {
 	for _, s := range w.Steps {
 		if s.Inode != 0 {
@@ -92,10 +92,10 @@ func (f *fileSystem) repeatLookups(ctx context.Context, list []lookup) (current 
 // its path.
 func (f *fileSystem) restartOpen(a attempt, ahead reopen.Ahead) error {
 	r := &reopen.Restart{Name: a.Name, Flags: a.Flags, First: a.Request, Ahead: ahead}
-	nameIsUnknown := f.inodes.cacheNames > 0 || a.Name == "" // The latter follows a crash.
+	nameIsUnknown := f.inodes.cacheNames > 0 || a.Name == "" // The name is empty after a crash.
 	r.AnyName = nameIsUnknown && a.Thread != 0
 	if former := a.restart; former != nil {
-		// Without a lookup, the doubt must end, or a path through /proc could never be opened.
+		// If no lookup was made, Doubtful must be cleared, or a path through /proc could never be opened.
 		_, lookedUp := former.Walk.End()
 		r.Doubtful = former.Late || lookedUp
 	}
@@ -107,10 +107,10 @@ func (f *fileSystem) restartOpen(a attempt, ahead reopen.Ahead) error {
 }
 
 // lookUpAgain is the lookup of a restarted open. It opens the file that it finds, so that no other
-// node can remove or change that before the kernel asks for it.
+// node can remove or change the file before the kernel asks for it.
 func (f *fileSystem) lookUpAgain(ctx context.Context, in *fuse.InHeader, name string, r *reopen.Restart, ahead reopen.Ahead) (node.Attr, error) {
-	// What the same system call has found a moment ago is as valid as a new answer. But the mount
-	// cannot tell the calls of the threads that it cannot see apart.
+	// What the same system call has found a moment ago is as valid as a new answer. But the mount cannot
+	// distinguish the calls of threads whose IDs it cannot see.
 	if ahead.Handle != nil && ahead.Dir == f.ids.Inode(in.NodeId) && in.Pid != 0 {
 		a, _ := ahead.Handle.Attr()
 		return a, nil

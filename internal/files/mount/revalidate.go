@@ -39,8 +39,8 @@ func (f *fileSystem) revalidate(ctx context.Context, h *handle) error {
 	return f.catchUp(ctx, h)
 }
 
-// endLeaseIfOwn saves the call for a file whose content has only ever changed through this kernel.
-// The next stat makes it instead, if there is one. It reports false for any other file.
+// endLeaseIfOwn avoids the call to the name server for a file whose content has only ever changed through
+// this kernel. The next stat, if any, makes the call instead. It reports false for any other file.
 func (c *inodes) endLeaseIfOwn(h *handle) (ended bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -66,7 +66,7 @@ func (c *inodes) endLeaseIfChanged(h *handle, now status) {
 	}
 }
 
-// endLease makes the next use of a file's attributes, or of its extended ones, ask for them. The
+// endLease makes the next use of a file's attributes, or of its extended attributes, fetch them again. The
 // caller holds mu.
 func (c *inodes) endLease(in *inode) {
 	in.describedAt = time.Time{}

@@ -33,7 +33,8 @@ func (f *fileSystem) reportSize(ctx context.Context, a node.Attr) {
 	refreshed := in.refreshed
 	c.mu.Unlock()
 	// A write that waits for the lease can hold up the refresh, and must not hold up every stat.
-	// Only an open and a lock promise a seek or a read the new size, and those wait by themselves.
+	// Only an open and a lock guarantee that later seeks and reads see the new size, and both wait for the
+	// refresh themselves.
 	f.waits.Prefer(ctx, refreshed, statWait, kernelwait.RaisingSize, uint64(a.Inode))
 }
 
@@ -55,8 +56,8 @@ var unreadable = sync.OnceValue(func() []byte {
 })
 
 // raiseSize makes the kernel's size at least the file's. The only means is to store the file's last
-// byte in its pages (store-raises-size). A real byte could overwrite a newer one from a program, so
-// the mount offers one that cannot be read.
+// byte in its pages (store-raises-size). A real byte could overwrite a newer one from a program, so the
+// mount passes a byte in unreadable memory.
 func (f *fileSystem) raiseSize(in *inode, id uint64) {
 	raised := make(chan struct{})
 	defer close(raised)

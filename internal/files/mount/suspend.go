@@ -85,7 +85,7 @@ func (f *fileSystem) Suspend(ctx context.Context, next fusemount.Abilities) erro
 		if f.rt.Now().After(deadline) {
 			return fusemount.ErrNotIdle
 		}
-		_ = f.rt.Sleep(context.Background(), time.Millisecond) // It fails only with its context.
+		_ = f.rt.Sleep(context.Background(), time.Millisecond) // It fails only if its context ends.
 	}
 	pending := f.restarts.TakeAll()
 	s, handles := f.describeState(pending)
@@ -184,7 +184,7 @@ type Inheritance struct {
 	state *suspended // nil after a crash
 }
 
-// Inherit prepares the node of a mount. It returns nil unless an earlier process has served that. c
+// Inherit prepares the node of a mount. It returns nil unless an earlier process has served the mount. c
 // may be nil. A suspended state serves only once: if this process fails too, the next one goes on
 // as after a crash.
 func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
@@ -192,7 +192,7 @@ func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
 		return nil, nil
 	}
 	cfg.RecordSession = func(session files.Session) {
-		_ = c.Ledger.PutJSON(record.SessionKey, session) // Without it, the session expires instead.
+		_ = c.Ledger.PutJSON(record.SessionKey, session) // If this fails, the session expires instead.
 	}
 	cfg.SaveLog = func(inode files.Inode, log []byte, saved int) {
 		mustRecord(c.Ledger.Extend(record.KeyOf(record.RedoKeys, uint64(inode)), log, saved))
@@ -220,7 +220,7 @@ func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
 		cfg.Predecessor.Logs, cfg.Predecessor.Locks = record.RedoLogs(c.Ledger), held
 		return &Inheritance{}, err
 	}
-	for inode := range record.RedoLogs(c.Ledger) { // The state has those that are still needed.
+	for inode := range record.RedoLogs(c.Ledger) { // The suspended state has the logs that are still needed.
 		cfg.SaveLog(inode, nil, 0)
 	}
 	var s suspended

@@ -90,7 +90,7 @@ func (w write) serveDirect(ctx context.Context, route coherence.Route, dropsPriv
 	if err := f.ready(ctx, h); err != nil {
 		return 0, err
 	}
-	if dropsPrivileges { // Only for a buffered write does the kernel ask for that separately.
+	if dropsPrivileges { // The kernel sends a separate request for this only before a buffered write.
 		if err := f.dropPrivileges(ctx, h); err != nil {
 			return 0, err
 		}

@@ -22,7 +22,7 @@ const maxWriteBack = 256 << 20
 // not wait for the cell.
 func (f *fileSystem) writeBack(h *handle, data []byte, offset uint64) {
 	bytes := int64(len(data))
-	_ = f.writeBackRoom.Acquire(context.Background(), bytes) // it fails only with its context
+	_ = f.writeBackRoom.Acquire(context.Background(), bytes) // It fails only if its context ends.
 	data = slices.Clone(data)
 	done := make(chan struct{})
 	earlier := f.inodes.queue(h, done)
@@ -39,9 +39,9 @@ func (f *fileSystem) writeBack(h *handle, data []byte, offset uint64) {
 }
 
 func (f *fileSystem) applyWriteBack(h *handle, data []byte, offset uint64) error {
-	// The request names no process. The likeliest one is that which opened the file.
+	// The request names no process. The most likely one is the process that opened the file.
 	ctx := fusemount.WithThread(context.Background(), h.opener)
-	_ = h.inode.applying.Acquire(ctx) // It fails only with its context.
+	_ = h.inode.applying.Acquire(ctx) // It fails only if its context ends.
 	defer h.inode.applying.Release()
 	var ok bool
 	f.inodes.with(h.inode, func(c *coherence.Inode) { ok = c.WriteBack(data, offset) })

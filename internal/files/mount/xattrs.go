@@ -14,7 +14,7 @@ import (
 
 // The kernel and tools such as ls ask for capabilities, ACLs and security labels all the time. A
 // file system stores none, so the mount answers by itself. It also knows from an inode's attributes
-// whether that has any extended ones.
+// whether the inode has any extended attributes.
 
 func (f *fileSystem) GetXAttr(_ <-chan struct{}, in *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
 	if name == files.QuotaXattr {
@@ -47,7 +47,7 @@ func (f *fileSystem) ListXAttr(_ <-chan struct{}, in *fuse.InHeader, dest []byte
 	return fit(dest, names)
 }
 
-// fit copies an answer if there is room for it. A caller that only wants its size gives none.
+// fit copies an answer if there is room for it. A caller that only wants the size passes an empty buffer.
 func fit(dest, answer []byte) (uint32, fuse.Status) {
 	if copy(dest, answer) < len(answer) {
 		return uint32(len(answer)), fuse.ERANGE
@@ -67,8 +67,8 @@ func (f *fileSystem) xattrs(in *fuse.InHeader) (list []*filespb.Xattr, _ fuse.St
 	return list, status
 }
 
-// lacksXattrs reports whether attributes that the kernel could still use say that an inode has no
-// extended ones.
+// lacksXattrs reports whether attributes that the kernel could still use say that an inode has no extended
+// attributes.
 func (c *inodes) lacksXattrs(number files.Inode) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -40,9 +40,11 @@ func (c *Cache) Begin(r *filespb.Request, now time.Time) *filespb.NameCache {
 	return out
 }
 
-// entriesWorthFetching counts a call for a name in a directory, and returns the size of the largest listing that would pay.
+// entriesWorthFetching counts a call for a name in a directory, and returns the size of the largest listing
+// that is worth fetching.
 func (c *Cache) entriesWorthFetching(dir files.Inode, now time.Time) uint32 {
-	// Lookups never fill the cache, or shuffled ones would keep replacing listings that they use only once.
+	// Lookups never fill the cache, or lookups in random order would keep replacing listings that they use
+	// only once.
 	if c.size > maxSize*3/4 || len(c.listings) > maxListings*3/4 {
 		return 0
 	}

@@ -11,7 +11,7 @@ import (
 const (
 	// maxSize bounds the names, inodes and extents together. Each takes about 200 bytes.
 	maxSize = 1 << 17
-	// These keep the node below what the name server gives it.
+	// These keep the node below the name server's limit for one node.
 	maxListings, maxDirectories = 1 << 12, 1 << 13
 	// maxListed bounds the names of one listing.
 	maxListed = 1 << 14
@@ -19,7 +19,7 @@ const (
 	longestTerm = time.Minute
 )
 
-// The numbers of Linux, which the messages have too.
+// Constants of Linux, which the messages use too.
 const (
 	kindBits, directoryKind = 0o170000, 0o040000
 	noSuchName              = 2
@@ -33,7 +33,7 @@ type Cache struct {
 	term    term
 	since   time.Time // when the term began
 	until   time.Time // when its lease ends, unless a reply renews it
-	dropped term      // it and all earlier ones are over for good
+	dropped term      // this term and all earlier ones have ended permanently
 	content
 
 	pending []ownChange
@@ -54,7 +54,7 @@ func (t term) before(other term) bool {
 type content struct {
 	listings map[files.Inode]*listing
 	inodes   map[files.Inode]inode
-	// directories has the names of those that were looked up one by one.
+	// directories has the names of the directories that were looked up one by one.
 	directories map[name]files.Inode
 	demand      map[files.Inode]demand
 	// size counts all that was added, whether or not it was dropped since.
@@ -91,9 +91,9 @@ func (c *Cache) begin(t term, now time.Time) {
 	}
 }
 
-// drop ends the terms up to one.
+// drop ends all terms up to and including t.
 func (c *Cache) drop(t term) {
-	if c.dropped.before(t) && t.epoch != 0 { // A token comes again after the cache was emptied.
+	if c.dropped.before(t) && t.epoch != 0 { // The same token can be granted again after the cache was emptied.
 		c.dropped = t
 	}
 	if !t.before(c.term) {

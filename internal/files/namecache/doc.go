@@ -14,9 +14,9 @@
 //
 // # What it asks for
 //
-// A List asks for a lease on its page, so a large directory is held up to some name. A Lookup asks for the whole listing if
-// that is small for the rate of the node's calls in the directory. Shuffled reads of a large tree thus fetch few listings,
-// and none once the cache is nearly full.
+// A List asks for a lease on its page, so only a prefix of a large directory may be cached. A Lookup asks
+// for the whole listing if the listing is small relative to the rate of the node's calls in the directory.
+// Shuffled reads of a large tree thus fetch few listings, and none once the cache is nearly full.
 //
 // A name server before release 0.6.0 leases only the directories that it finds, under a token.
 package namecache

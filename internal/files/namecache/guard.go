@@ -8,8 +8,8 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// ownChange is a request of the node, for which the name server does not end the node's term. Even if the node gives up on
-// it, it can take effect until its slot has had a reply.
+// ownChange is a request of the node, for which the name server does not end the node's term. Even if the
+// node abandons the request, it can still take effect until a reply arrives for its slot.
 type ownChange struct {
 	slot   uint32
 	names  []name
@@ -95,7 +95,7 @@ func (c *Cache) settle(slot uint32, clock files.Clock) {
 	c.pending = slices.DeleteFunc(c.pending, inSlot)
 }
 
-// forgetName drops what is older than a clock of a name, and of its directory's times.
+// forgetName drops the cached entry of a name and its directory's times, if they are older than clock.
 func (c *Cache) forgetName(n name, clock files.Clock) {
 	delete(c.directories, n)
 	c.forgetInode(n.dir, clock)

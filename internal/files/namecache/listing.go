@@ -16,7 +16,7 @@ type listing struct {
 	// unknown has the names that the node's own changes may have added, removed or replaced.
 	unknown map[string]struct{}
 	clock   files.Clock // of the first page
-	at      time.Time   // when the call for that began
+	at      time.Time   // when the call for the first page began
 }
 
 type entry struct {

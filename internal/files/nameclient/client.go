@@ -18,7 +18,7 @@ import (
 
 const (
 	// AttemptTimeout is how long a name server has before the node looks for another. After quickAttempts,
-	// one that is gone has been replaced, and a slow one gets longAttempt.
+	// a dead server will have been replaced, so the server is assumed to be slow and gets longAttempt.
 	AttemptTimeout = 2 * time.Second
 	quickAttempts  = 6
 	longAttempt    = 20 * time.Second
@@ -49,7 +49,7 @@ type Client struct {
 	server atomic.Pointer[filespb.NameServer]
 	// refusesCtime is the last value of server that has refused a commit's change time.
 	refusesCtime atomic.Pointer[filespb.NameServer]
-	// refusesCache is the last one that has refused the description of the node's cache.
+	// refusesCache is the last value of server that has refused the description of the node's cache.
 	refusesCache atomic.Pointer[filespb.NameServer]
 	gone         atomic.Pointer[error]
 }
@@ -158,7 +158,8 @@ func (c *Client) attemptCommit(ctx context.Context, server *filespb.NameServer, 
 	return c.cfg.Cell.Call(ctx, server.Address, r)
 }
 
-// locate asks the leader for the name server. Without an answer, the last one stays. It fails if the node is new, and none can start.
+// locate asks the leader for the name server. If the leader does not answer, the last known server is kept.
+// It fails if the node has never been served and no name server can start.
 func (c *Client) locate(ctx context.Context) error {
 	ctx, cancel := c.cfg.RT.WithTimeout(ctx, AttemptTimeout)
 	defer cancel()

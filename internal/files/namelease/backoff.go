@@ -31,7 +31,7 @@ func (l lastChange) followedBy(by files.Session, clock files.Clock, now time.Tim
 	return lastChange{clock, by, now, l.otherAt}
 }
 
-// isQuiet reports whether no other session has changed the object of late.
+// isQuiet reports whether no other session has changed the object recently.
 func (l lastChange) isQuiet(session files.Session, now time.Time) bool {
 	if session == l.by {
 		return now.Sub(l.otherAt) >= quietFor

@@ -8,23 +8,25 @@ import (
 	"strake/internal/files/coherence"
 )
 
-// withholdFor is how long no node gets what a change waits for. It is longer than any lease.
+// withholdFor is how long the objects that a change waits for are not leased to any node. It is longer than
+// any lease.
 const withholdFor = 2 * files.NameLease
 
 // Change describes what a request would change.
 type Change struct {
 	// Listings has the directories whose names or times change.
 	Listings []files.Inode
-	// Inodes has those that move or go, or whose attributes or extents change, apart from a directory's times.
+	// Inodes has the inodes that are moved or removed, or whose attributes or extents change, apart from a
+	// directory's times.
 	Inodes []files.Inode
-	// OfDirectory says that Inodes has a directory, and Moves that this moves.
+	// OfDirectory says that Inodes has a directory, and Moves says that this directory is moved.
 	OfDirectory, Moves bool
-	// By guards the names in its request, and the inodes in Guarded.
+	// By is the node that makes the change. It guards the names in its request, and the inodes in Guarded.
 	By      Node
 	Guarded []files.Inode
 }
 
-// objects returns what a change makes wrong, apart from the listings that have its inodes.
+// objects returns the objects that a change invalidates, apart from the listings that have its inodes.
 func (c Change) objects() (list []object) {
 	for _, dir := range c.Listings {
 		list = append(list, listingOf(dir))
@@ -53,9 +55,9 @@ func (t *Table) conflicts(c Change) (others, own []object) {
 	return others, own
 }
 
-// Prepare ends the terms that are in the way of a change, and returns how long the leases of the remaining ones last.
-// If that is not 0, the caller must wake the Watch of each session in recall, wait for that time or until Dropped
-// reports true, and call Prepare again.
+// Prepare ends the terms that conflict with a change, and returns how long the leases of the remaining ones
+// last. If that is not 0, the caller must wake the Watch of each session in recall, wait for that time or
+// until Dropped reports true, and call Prepare again.
 func (t *Table) Prepare(c Change, now time.Time) (wait time.Duration, recall []files.Session) {
 	others, own := t.conflicts(c)
 	if h := t.nodes[c.By]; h != nil && c.By.UsesTokens && c.OfDirectory && len(own) > 0 && now.Before(h.pausedUntil) {
@@ -94,7 +96,7 @@ func (t *Table) Prepare(c Change, now time.Time) (wait time.Duration, recall []f
 	return wait, recall
 }
 
-// isAnyHeld reports whether any node holds one of some objects, except one node, which may be nil.
+// isAnyHeld reports whether any node other than except holds one of the objects. except may be nil.
 func (t *Table) isAnyHeld(objects []object, except *holder) bool {
 	return slices.ContainsFunc(objects, func(o object) bool {
 		count := t.holders[o]
@@ -107,7 +109,7 @@ func (t *Table) isAnyHeld(objects []object, except *holder) bool {
 	})
 }
 
-// meets reports whether a node may use one of some objects. The listings among those count as contended.
+// meets reports whether a node may use one of the objects. Each listing that it may use is marked as contended.
 func (t *Table) meets(n Node, h *holder, objects []object, now time.Time) (met bool) {
 	for _, o := range objects {
 		until, held := h.holds[o]
@@ -122,8 +124,8 @@ func (t *Table) meets(n Node, h *holder, objects []object, now time.Time) (met b
 	return met
 }
 
-// Record follows the Prepare that has returned 0, and takes the clocks before and after the request. They are equal if that
-// was a repetition, whose node may have stopped guarding it.
+// Record follows the Prepare that has returned 0, and takes the clocks before and after the request. They
+// are equal if the request was a retry, in which case its node may have stopped guarding the change.
 func (t *Table) Record(c Change, before, after files.Clock, now time.Time) {
 	for _, o := range c.objects() {
 		delete(t.withheld, o)

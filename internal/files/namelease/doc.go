@@ -10,16 +10,17 @@
 // the term. Heartbeats do not renew it, so an idle node delays no other node, and its next call revalidates all that it
 // holds.
 //
-// A change ends the terms that it would make wrong. If such a term's lease is running, the name server recalls it through
-// the node's Watch, and the change waits until the node confirms or the lease ends. Safety thus rests on the lease, and
-// the recall only shortens the wait. A term ends as a whole, so no list of revocations can have a gap, and a writer that
-// works through a tree meets each reader once. A node's own change ends no term if the node guards what that affects.
+// A change ends the terms that it would invalidate. If such a term's lease is running, the name server
+// recalls it through the node's Watch, and the change waits until the node confirms or the lease ends.
+// Safety thus rests on the lease, and the recall only shortens the wait. A term ends as a whole, so no list
+// of revocations can have a gap, and a writer that works through a tree conflicts with each reader only
+// once. A node's own change ends no term if the node guards the affected objects.
 //
 // # Invariants
 //
 //	L1  Nothing changes while a node whose lease is running holds it, unless that node makes the change and guards it.
 //	L2  A term that has ended gets no further lease, and no two terms have the same epoch and number.
-//	L3  What a reply shows as it was before a change is not added to a term.
+//	L3  An object is not added to a term if the reply shows its state from before a change.
 //	L4  A lease ends at most files.DirectoryLease after the name server's own, which every release's successor waits out.
 //	L5  The table has at most maxHolds holds and maxListed listed inodes.
 //
@@ -28,7 +29,7 @@
 // Writers must not pay for readers' caches, so the table leases nothing that is likely to change:
 //
 //   - A listing, or an inode in it, that another node has changed within quietFor.
-//   - A listing whose lease was in the way of a change. That time doubles with each further conflict.
+//   - A listing whose lease conflicted with a change. The backoff doubles with each further conflict.
 //   - Any listing, to a node that was just recalled.
 //   - Anything, to a node that has made a change wait, for a multiple of that wait.
 //

@@ -25,15 +25,16 @@ type Lease struct {
 // Reply describes a reply that is about to be sent.
 type Reply struct {
 	To Node
-	// Clock is that of the state which the reply shows, and Durable that of the newest durable state.
+	// Clock is the clock of the state that the reply shows, and Durable is the clock of the newest durable
+	// state.
 	Clock, Durable files.Clock
-	// ServesUntil is when the name server's own lease ends. That has run at some time during the call.
+	// ServesUntil is when the name server's own lease ends. That lease was valid at some time during the call.
 	ServesUntil time.Time
 	// ReadOnly says that the node has no right to hold writers up, so its lease is short.
 	ReadOnly bool
 }
 
-// Renew returns the lease for a reply, or reports false if that gives none.
+// Renew returns the lease for a reply, or reports false if the reply grants no lease.
 func (t *Table) Renew(r Reply, now time.Time) (_ Lease, ok bool) {
 	h := t.nodes[r.To]
 	if h == nil {
@@ -63,7 +64,8 @@ func (t *Table) Renew(r Reply, now time.Time) (_ Lease, ok bool) {
 	return Lease{Term: h.term, Length: length, table: t, node: r.To, holder: h, clock: r.Clock, now: now}, true
 }
 
-// length keeps L4. A node counts from the start of its call, so the shortest lease always ends in time.
+// length returns a lease's length, which satisfies L4. A node counts from the start of its call, so the
+// shortest lease always ends in time.
 func (t *Table) length(r Reply, now time.Time) time.Duration {
 	switch {
 	case r.To.UsesTokens || r.ReadOnly:

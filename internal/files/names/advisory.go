@@ -95,8 +95,8 @@ func (v *View) LockedFiles() (list []files.Inode) {
 	return list
 }
 
-// Conflict returns a lock that keeps a program from getting another. The write lock of a node that does not share its
-// locks counts as one on the whole file: see keptFrom.
+// Conflict returns a lock that keeps a program from getting the wanted lock. The write lock of a node that
+// does not share its locks counts as one on the whole file: see keptFrom.
 func (v *View) Conflict(file files.Inode, wanted locks.Lock) (conflict locks.Lock, found bool) {
 	if writer := v.unsharedWriter(file); writer != 0 {
 		return locks.Whole(locks.Write, 0, true).In(writer), true
@@ -111,7 +111,7 @@ func (v *View) unsharedWriter(file files.Inode) files.Session {
 	return 0
 }
 
-// foreignConflict returns a lock of another session that conflicts with one.
+// foreignConflict returns a lock of another session that conflicts with wanted.
 func (v *View) foreignConflict(file files.Inode, wanted locks.Lock) (conflict locks.Lock, found bool) {
 	for l := range v.Locks(file) {
 		if l.Session != wanted.Session && l.Conflicts(wanted) {
@@ -122,7 +122,7 @@ func (v *View) foreignConflict(file files.Inode, wanted locks.Lock) (conflict lo
 }
 
 // setLocks replaces a session's locks on a file. The node has made sure that they do not conflict with each other.
-// The reply has the file's attributes, so that the new holder learns what the last one has written.
+// The reply has the file's attributes, so that the new holder learns what the previous holder has written.
 func (s *State) setLocks(session files.Session, r *filespb.SetLocks, reply *filespb.Reply) syscall.Errno {
 	file := files.Inode(r.GetInode())
 	if !s.SharesLocks(session) || len(r.GetLocks()) > files.MaxLocks {

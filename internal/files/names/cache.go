@@ -28,7 +28,8 @@ func (s *State) renew(in *inode, oldVersion files.Clock, stage filespb.Commit_St
 	}
 }
 
-// unlinkCached removes a file by its inode, and returns where it was. Only a cache stores that.
+// unlinkCached removes a file by its inode, and returns where it was. Only a cache stores a file's location
+// by its inode.
 func (s *State) unlinkCached(in *inode) (dir files.Inode, name string) {
 	place, _ := s.tree.Get(ageKey(in.version, in.number))
 	dir, name = placeOf(place)
@@ -57,7 +58,8 @@ func (s *State) renumber(in *inode, truncate bool) {
 	s.link(dir, name, in)
 }
 
-// evict removes the oldest files until so many blocks are left and the index has room. It reports whether it removed any.
+// evict removes the oldest files until at most blocksLeft blocks are in use and the index has room. It
+// reports whether it removed any.
 func (s *State) evict(blocksLeft uint64) (some bool) {
 	from := ""
 	for range maxEvictions {
@@ -76,7 +78,7 @@ func (s *State) evict(blocksLeft uint64) (some bool) {
 }
 
 // oldestComplete returns the first file that may be evicted, from a key in the order of eviction on.
-// The file that the current transaction commits may not.
+// It skips the file that the current transaction commits.
 func (s *State) oldestComplete(from string) (_ inode, found bool) {
 	for key := range s.tree.From(ages, from) {
 		in, errno := s.inode(fileOfAge(key))
@@ -115,7 +117,7 @@ func (s *State) evictFile(file files.Inode) syscall.Errno {
 	if errno != 0 {
 		return errno
 	}
-	if in.stage != visible { // It is up to its writer.
+	if in.stage != visible { // An incomplete file is left to its writer.
 		return syscall.EBUSY
 	}
 	s.unlinkCached(&in)
@@ -142,7 +144,8 @@ func (s *State) evictUnlisted(session files.Session, r *filespb.Remove) {
 	}
 }
 
-// Evict brings a cache that is over its size nearer to that. A commit can leave it so, and so can a change of its size.
+// Evict removes some files from a cache that exceeds its size limit. A commit or a change of the limit can
+// leave a cache in that state.
 func (s *State) Evict(now int64) {
 	s.now = now
 	if s.Cache {
@@ -154,7 +157,7 @@ func (s *State) Evict(now int64) {
 const minEvictedDepth = 3
 
 // EmptyDirectories looks at some names from a key on, and returns the requests that remove the directories which have
-// been empty since a time. next is the key to go on with, or "" at the end.
+// been empty since the given time. next is the key to go on with, or "" at the end.
 func (v *View) EmptyDirectories(first string, since int64) (list []*filespb.Remove, next string) {
 	for _, row := range v.rows(entries, first, maxEvictions) {
 		next = after(row.Key)
@@ -171,7 +174,7 @@ func (v *View) EmptyDirectories(first string, since int64) (list []*filespb.Remo
 	return list, next
 }
 
-// EvictDirectories removes those of a list that are still empty.
+// EvictDirectories removes the listed directories that are still empty.
 func (s *State) EvictDirectories(list []*filespb.Remove, now int64) {
 	s.now = now
 	for _, r := range list {

@@ -77,7 +77,8 @@ func (c *checker) checkXattrs() {
 	}
 }
 
-// checkLocks checks that the end of its session would find each row of advisory locks, and that no two sessions' locks conflict.
+// checkLocks checks that each row of advisory locks would be found when its session ends, and that no two
+// sessions' locks conflict.
 func (c *checker) checkLocks() {
 	for _, file := range c.LockedFiles() {
 		for l := range c.Locks(file) {

@@ -29,7 +29,8 @@ func (v *View) depth(dir files.Inode) int {
 	return steps
 }
 
-// mayBeWithin reports whether a directory is another one or lies below it. It also does so if the tree is too deep to tell.
+// mayBeWithin reports whether a directory is another one or lies below it. It also returns true if the tree
+// is too deep to tell.
 func (v *View) mayBeWithin(dir, other files.Inode) bool {
 	reached, steps := v.walkUp(dir, other)
 	return reached == other || steps == maxWalk

@@ -47,7 +47,8 @@ func (h *Holders) newestSnapshotWith(d dropped) (id uint64, found bool) {
 	return newest.ID, newest.Clock >= d.born
 }
 
-// HasGarbage reports whether anything that was dropped up to the holders' clock is neither sorted nor open.
+// HasGarbage reports whether anything that was dropped up to the holders' clock is still unsorted, and not
+// needed by an open file.
 func (v *View) HasGarbage(h *Holders) bool {
 	for key, value := range v.tree.From(garbage, "") {
 		d, file := garbageOf(key, value)

@@ -52,7 +52,8 @@ func (s *State) LoadLapsedLocks(now int64) {
 	})
 }
 
-// dropEndedLocks is for a state that was set back, which may have forgotten what has disturbed them.
+// dropEndedLocks is for a state that was set back, which may have lost the events that disturbed the locks
+// of ended sessions.
 func (s *State) dropEndedLocks() {
 	for _, session := range s.endedSharers() {
 		s.dropLocks(session)

@@ -14,8 +14,8 @@ import (
 // longestLeasedTarget keeps a page of symbolic links small.
 const longestLeasedTarget = 256
 
-// ChangeOf returns what a request may change of all that nodes can hold. It leaves out the common refusals, so that
-// those wait for nobody.
+// ChangeOf returns the leasable objects that a request may change. It returns none for the common kinds of
+// refused request, so that those requests do not wait for any lease.
 func (v *View) ChangeOf(r *filespb.Request) (c namelease.Change) {
 	switch op := r.Op.(type) {
 	case *filespb.Request_Create:

@@ -38,8 +38,8 @@ func (v *View) AddPaths(list []*filespb.LockedFile) {
 	findPaths(v, wanted, func(file *filespb.LockedFile, path string) { file.Path = []byte(path) })
 }
 
-// findPaths passes found the value and the path of each inode in wanted, and deletes it from that map. It stops after
-// maxPathBytes. A file does not know its name, so this may read all names.
+// findPaths calls found with the value and the path of each inode in wanted, and deletes the inode from
+// that map. It stops after maxPathBytes. A file does not know its name, so this may read all names.
 func findPaths[T any](v *View, wanted map[files.Inode]T, found func(value T, path string)) {
 	bytes := 0
 	directories := map[files.Inode]string{files.RootInode: ""}

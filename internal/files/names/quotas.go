@@ -28,7 +28,7 @@ func shareOf(row kv.Entry) share {
 	return share{in.owners(), int64(in.blocks), int64(in.extraLinks) + 1}
 }
 
-// countFiles returns the books of a state that was loaded.
+// countFiles returns the quota counters of a state that was loaded.
 func (v *View) countFiles() *quota.Books {
 	books := quota.NewBooks()
 	var run share // Files that were created one after another mostly have the same owners.
@@ -45,7 +45,7 @@ func (v *View) countFiles() *quota.Books {
 	return books
 }
 
-// store changes a row, and the books with it. It returns the entry that undoes that.
+// store changes a row, and updates the quota counters. It returns the entry that undoes the change.
 func (s *State) store(e kv.Entry) (undo kv.Entry) {
 	undo = s.tree.Apply(e)
 	if before, after := shareOf(undo), shareOf(e); before != after {

@@ -65,7 +65,8 @@ func (s *State) reclaim(session files.Session, r *filespb.Reclaim, reply *filesp
 	return 0
 }
 
-// replaceSession ends the session of a process that has crashed. The transaction lets no waiter in.
+// replaceSession ends the session of a process that has crashed. No waiter can take its locks during the
+// transaction.
 func (s *State) replaceSession(former, successor files.Session) {
 	s.noteLapse(former)
 	if s.UsesWriteLeases(successor) {

@@ -106,7 +106,7 @@ func (d *Disaster) Churn() {
 	d.pause(20 * time.Second)
 }
 
-// load reads a file, and fails the run if it has other bytes. One whose commit is forgotten is empty.
+// load reads a file, and fails the run if it has other bytes. A file whose commit was lost is empty.
 func (d *Disaster) load(fs *node.FS, name string) (whole bool, err error) {
 	a, err := fs.Lookup(background, files.RootInode, name)
 	if err != nil {
@@ -176,7 +176,7 @@ func (d *Disaster) CheckRestored(moved bool) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.content)) {
 		if h := d.open[name]; h != nil {
-			_, _ = d.holds(h, name) // it may be forgotten
+			_, _ = d.holds(h, name) // its commit may have been lost
 		}
 		for _, fs := range nodes {
 			_, _ = d.load(fs, name) // likewise

@@ -18,9 +18,9 @@
 //	F-job       A job that prints to its own file meets no error, except a sync that is refused for lack
 //	            of space. The file has each line exactly once, even if the node's process is killed.
 //	F-idle      Nodes that live on after their work keep no lock and no turn from another node.
-//	F-snapshot  A snapshot has such versions as of its creation, and never changes.
+//	F-snapshot  A snapshot has whole versions as of its creation, and never changes.
 //	F-end       In a healed cell the index is consistent, all files are readable, and new ones can be written.
-//	F-disaster  After a metadata restore or the loss of a block of the index, no file reads as other bytes.
+//	F-disaster  After a metadata restore or the loss of a block of the index, no read returns wrong bytes.
 //	F-restore   After a restore, each file from before the backup is whole, or was moved and is named by the check. New files
 //	            work on old and new nodes, and no inode number is used again.
 //	F-replaced  A name server that has been replaced answers no lookup from its old state.

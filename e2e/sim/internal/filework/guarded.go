@@ -29,7 +29,7 @@ type revision struct {
 	acked  bool   // it is known to be committed
 }
 
-// registers returns those that a lock guards in a file.
+// registers returns the registers that a lock guards in a file.
 func (h *hold) registers(f sharedFile) (list []register) {
 	if h.file == flockFile {
 		return []register{{f, lockedBytes * registerBytes}}
@@ -104,7 +104,8 @@ func (p *program) update(h *node.Handle, held *hold, f sharedFile) (written []ui
 	return written, nil
 }
 
-// readRegister returns the number in a register. That must descend from all revisions that have been acknowledged.
+// readRegister returns the number in a register. That revision must descend from all revisions that have
+// been acknowledged.
 func (p *program) readRegister(h *node.Handle, held *hold, r register) (number uint64, _ error) {
 	value := make([]byte, registerBytes)
 	if _, err := h.ReadAt(background, value, r.offset); err != nil {
@@ -152,7 +153,7 @@ func (p *program) readRegisters(held *hold, f sharedFile) error {
 	return cmp.Or(err, h.Close(background))
 }
 
-// ignoreMissing drops the error for a shared file that no node has got to create.
+// ignoreMissing drops the error for a shared file that no node has created yet.
 func ignoreMissing(err error) error {
 	if err == syscall.ENOENT {
 		return nil

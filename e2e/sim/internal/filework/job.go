@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// jobThread is that of no lock's holder.
+	// jobThread is the thread ID of a job's calls. No lock holder has this ID.
 	jobThread = math.MaxUint32
 	// maxOutput bounds a job's output, in bytes.
 	maxOutput = 32 << 10
@@ -45,7 +45,7 @@ func (m *Model) jobOn(machine int) *job {
 	return m.jobs[machine]
 }
 
-// inherit makes a node continue from a job's ledger, and keep that up to date.
+// inherit makes a node continue from a job's ledger, and keep the ledger up to date.
 func (p *program) inherit(j *job, cfg *node.Config) {
 	cfg.Predecessor = &node.Predecessor{SharedLocks: true, Logs: maps.Clone(j.ledger.Logs)}
 	if j.ledger.Session != 0 && p.Chance(takeovers) { // Other nodes must also meet sessions that expire.

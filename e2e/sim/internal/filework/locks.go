@@ -60,7 +60,8 @@ func (h *hold) conflicts(other *hold) bool {
 	return h.file == other.file && (h.Exclusive || other.Exclusive) && h.First <= other.Last && other.First <= h.Last
 }
 
-// superseded reports whether a lock that conflicts with one has been granted after it, in a session that still lives.
+// superseded reports whether a lock that conflicts with held has been granted after it, in a session that
+// is still alive.
 func (m *Model) superseded(held *hold) bool {
 	return slices.ContainsFunc(m.holds, func(next *hold) bool { return next.granted > held.granted && next.conflicts(held) && !next.mayBeLost() })
 }
@@ -79,7 +80,7 @@ func (p *program) wholeLock(f sharedFile, exclusive bool) *hold {
 	return h
 }
 
-// useLock takes a random lock, uses what that guards, and releases it.
+// useLock takes a random lock, uses the registers that it guards, and releases it.
 func (p *program) useLock() {
 	held := p.wholeLock(flockFile+sharedFile(p.Rand.IntN(2)), p.Chance(750))
 	if held.file == rangeFile && p.Chance(600) {
@@ -90,7 +91,7 @@ func (p *program) useLock() {
 	if err != nil {
 		return
 	}
-	if p.Chance(300) { // Only the lock can show what is written meanwhile.
+	if p.Chance(300) { // Only taking the lock makes other nodes' writes during this pause visible.
 		p.pause(2 * time.Second)
 	}
 	wait, timeout := node.WaitInQueue, time.Minute
@@ -112,7 +113,7 @@ func (p *program) useLock() {
 	}
 }
 
-// lock takes a lock, and records that.
+// lock takes a lock, and records the grant.
 func (p *program) lock(ctx context.Context, h *node.Handle, held *hold, wait node.Wait) error {
 	held.asked = p.tick()
 	firstSession := max(0, len(p.link.sessions)-1)
@@ -149,7 +150,8 @@ func (p *program) countHandover(next *hold) {
 	}
 }
 
-// unlockAndClose releases a lock, at times only by the close. It returns an error unless the file's changes are committed.
+// unlockAndClose releases a lock, sometimes only by closing the file. It returns an error unless the file's
+// changes are committed.
 func (p *program) unlockAndClose(h *node.Handle, held *hold) error {
 	held.releasing = p.tick()
 	p.Note("unlock", held.Owner)

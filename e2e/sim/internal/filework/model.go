@@ -26,7 +26,7 @@ type Model struct {
 	Cache bool
 	// Scarce says that the cell or the quota may be too full for a new name.
 	Scarce bool
-	Ops    int // that nodes have begun
+	Ops    int // operations that nodes have begun
 	// Resting makes the nodes begin no more operations, and Done says that the faults have ended and those nodes are dead.
 	Resting, Done bool
 	// Exposed is called when a node holds an advisory lock or has its turn to write, and so a fault would matter most.
@@ -34,7 +34,8 @@ type Model struct {
 
 	// expired is when a name server last ended a session. 0 means never.
 	expired time.Duration
-	// endedAt has the clock at which a name server first ended each session. That may be lost with the name server.
+	// endedAt has the clock at which a name server first ended each session. The end of the session may be
+	// lost if the name server fails.
 	endedAt map[files.Session]int64
 
 	clock     int64
@@ -178,7 +179,7 @@ func (m *Model) step(state, input, output any) (bool, any) {
 	return !got.known || got.errno == want, names
 }
 
-// CheckNames checks the history of the names. A cache changes them by itself.
+// CheckNames checks the history of the names. In a cache, names also change without any call.
 func (m *Model) CheckNames() {
 	calls := slices.DeleteFunc(m.calls, func(o porcupine.Operation) bool { return o.Input.(call).op == lookup && !o.Output.(outcome).known })
 	model := porcupine.Model{Init: func() any { return [nameCount]files.Inode{} }, Step: m.step}

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// Name is that of the file system.
+	// Name is the file system's name.
 	Name = "files"
 	// maxFile bounds the size of a file, in bytes.
 	maxFile = 128 << 10
@@ -30,7 +30,7 @@ const (
 
 var background = context.Background()
 
-// program is one life of a node. Its calls have no deadline, as those of a mount.
+// program is one incarnation of a node. Like a mount's calls, its calls have no deadline.
 type program struct {
 	*Model
 	cell     *simclient.Client
@@ -54,7 +54,7 @@ func nodeConfig(cell *simclient.Client, backend files.Cell, snapshot string, fro
 
 func (m *Model) start(cell *simclient.Client) *program { return m.startWith(cell, nil) }
 
-// startWith starts a node that continues a job, unless that is nil. The job waits for the next process
+// startWith starts a node that continues the job j, unless j is nil. The job waits for the next process
 // if this one does not share its locks.
 func (m *Model) startWith(cell *simclient.Client, j *job) *program {
 	p := &program{Model: m, cell: cell, writing: map[files.Inode]bool{}}
@@ -147,7 +147,7 @@ func (p *program) lookup(name int) (files.Inode, error) {
 	return a.Inode, err
 }
 
-// read reads a file, and at times keeps it open while others change or remove it.
+// read reads a file, and sometimes keeps it open while others change or remove it.
 func (p *program) read(name int) {
 	since, began := p.tick(), p.Now
 	inode, err := p.lookup(name)
@@ -180,7 +180,8 @@ func readAll(h *node.Handle) ([]byte, error) {
 	return content[:n], err
 }
 
-// openForWriting creates a file or opens the one that has the name, unless the node's other task writes that.
+// openForWriting creates a file or opens the one that has the name, unless the node's other task is writing
+// that file.
 func (p *program) openForWriting(name int) (h *node.Handle, inode files.Inode, err error) {
 	end := p.begin(call{op: create, name: name})
 	if h, err = p.fs.CreateFile(background, files.RootInode, strconv.Itoa(name), 0o644, 0, 0); err == nil {

@@ -2,11 +2,11 @@ package filework
 
 import "github.com/anishathalye/porcupine"
 
-// maxSearchSteps bounds the search for a valid order of one history. It is no time, so that a seed's
-// result does not depend on the machine.
+// maxSearchSteps bounds the search for a valid order of one history. It counts steps rather than time, so
+// that a seed's result does not depend on the machine.
 const maxSearchSteps = 50_000_000
 
-// checkOrder fails the run unless it shows within some steps that the calls are linearizable.
+// checkOrder fails the run unless it shows within maxSteps that the calls are linearizable.
 func (m *Model) checkOrder(property string, model porcupine.Model, calls []porcupine.Operation, maxSteps int) {
 	if m.Err != nil {
 		return

@@ -19,7 +19,7 @@ const (
 	slotFile                      // gets writes to bytes that nobody else writes
 	flockFile                     // is locked as a whole
 	rangeFile                     // is locked in ranges
-	guardedFile                   // is written under the locks of those two
+	guardedFile                   // is written under the locks of flockFile and rangeFile
 	sharedFiles
 )
 
@@ -64,7 +64,8 @@ func (p *program) openOrCreate(name string, write bool) (*node.Handle, error) {
 	return p.fs.OpenFound(background, found, write)
 }
 
-// TakeOver takes the locks of the shared files, and a turn at each. It never returns if a node that rests has kept one.
+// TakeOver takes the locks of the shared files, and a turn at each. It never returns if an idle node has
+// kept a lock or a turn.
 func (m *Model) TakeOver(cell *simclient.Client) {
 	if m.Cache {
 		return

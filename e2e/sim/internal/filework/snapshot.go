@@ -12,11 +12,11 @@ import (
 
 const maxSnapshots = 6
 
-// snapshot is one that a node has asked for.
+// snapshot is a snapshot that a node has requested.
 type snapshot struct {
 	name             string
-	since            int64 // when that was
-	created, removed bool  // for certain; perhaps
+	since            int64 // when it was requested
+	created, removed bool  // created: it is known to have been created; removed: it may have been removed
 	seen             map[int][]byte
 }
 

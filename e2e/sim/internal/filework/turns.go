@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// A record begins with its number. Those of the log have at most maxRecord bytes, and so many fit into maxFile.
+	// A record begins with its number. The log's records have at most maxRecord bytes, and maxRecords of
+	// them fit into maxFile.
 	numberBytes, maxRecord = 2, 256
 	maxRecords             = maxFile / maxRecord
 	// The slots fill three blocks. slotStride is prime to their count, so it scatters the records over all of them.
@@ -21,7 +22,8 @@ const (
 	slotStride               = 101
 )
 
-// record is some bytes that one task writes once. Its times are those of the model's clock, and 0 until they have come.
+// record is some bytes that one task writes once. Its times are those of the model's clock, and each is 0
+// until its event has happened.
 type record struct {
 	data   []byte
 	offset uint64 // of an append, only once it has returned
@@ -30,7 +32,7 @@ type record struct {
 	acked  int64 // a sync or the close has succeeded
 }
 
-// newRecord returns a record with no zeros after its number, or nil if the file has its most.
+// newRecord returns a record with no zeros after its number, or nil if the file already has maxRecords.
 func (p *program) newRecord(f sharedFile, size int) *record {
 	number := len(p.records[f]) + 1
 	if number > maxRecords {
@@ -193,7 +195,8 @@ func (m *Model) recordsOfLog(content []byte) (present []*record) {
 	return present
 }
 
-// recordsOfSlots returns the records in the slots, each of which must be empty or have its own.
+// recordsOfSlots returns the records in the slots, each of which must be empty or hold the record that
+// belongs there.
 func (m *Model) recordsOfSlots(content []byte) (present []*record) {
 	for offset := 0; offset < len(content); offset += slotBytes {
 		slot := content[offset:min(len(content), offset+slotBytes)]

@@ -48,7 +48,7 @@ func (b *Work) UnlessStopped(work func()) {
 	}
 }
 
-// StopIfIdle keeps timers from starting work, unless some is running.
+// StopIfIdle keeps timers from starting work, unless some work is still running.
 func (b *Work) StopIfIdle() (stopped bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

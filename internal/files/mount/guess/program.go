@@ -8,7 +8,7 @@ import (
 	"strake/internal/fusemount"
 )
 
-// Program is a process that has taken a lock, with the one that has opened the file if the lock
+// Program is a process that has taken a lock, together with the process that has opened the file if the lock
 // belongs to that open file. A shell script opens a lock file, and has flock(1) lock it.
 type Program struct {
 	Locker, Opener uint32
@@ -24,7 +24,7 @@ func (p Program) Made(ctx context.Context) bool {
 		return false
 	}
 	thread := id.Thread
-	if id.Returned && fusemount.Exited(thread) { // It may have been any program's.
+	if id.Returned && fusemount.Exited(thread) { // An exited thread may have belonged to any program.
 		return true
 	}
 	if fusemount.Descends(thread, p.Locker) { // A mapping keeps the lock even without a descriptor.

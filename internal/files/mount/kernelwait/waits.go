@@ -11,7 +11,8 @@ import (
 	"strake/internal/task"
 )
 
-// Limit ends a deadlock with the kernel. It is far longer than any delay of a busy machine.
+// Limit is the timeout that breaks a deadlock with the kernel. It is far longer than any delay of a busy
+// machine.
 const Limit = 30 * time.Second
 
 // Goal is what the mount has asked the kernel to do.

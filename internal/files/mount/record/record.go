@@ -39,7 +39,8 @@ type Handle struct {
 	Direct        bool         `json:",omitempty"`
 	SharedMemory  bool         `json:",omitempty"`
 	Owners        []locks.Lock `json:",omitempty"`
-	// Unreported says that no program knows of its uncommitted lines. Kept says that only those keep it open.
+	// Unreported says that no program knows of its uncommitted lines. Kept says that the file stays open
+	// only because of those lines.
 	Unreported bool `json:",omitempty"`
 	Kept       bool `json:",omitempty"`
 }
@@ -50,7 +51,7 @@ type Name struct {
 	Name []byte // It need not be UTF-8.
 }
 
-// RedoLogs returns those that a ledger has.
+// RedoLogs returns the redo logs in a ledger.
 func RedoLogs(l *ledger.Ledger) map[files.Inode][]byte {
 	logs := map[files.Inode][]byte{}
 	for _, key := range l.Keys(RedoKeys) {
@@ -79,7 +80,8 @@ func Locks(l *ledger.Ledger) (map[files.Inode]suspended.Locks, error) {
 	return all, nil
 }
 
-// InterimOptions returns what the ledger of an inherited mount says about its files. That of a dataset or a snapshot has no records.
+// InterimOptions returns what the ledger of an inherited mount says about its files. The ledger of a
+// dataset's or a snapshot's mount has no records.
 func InterimOptions(l *ledger.Ledger) (fusemount.InterimOptions, error) {
 	o := fusemount.InterimOptions{Mutable: l.Get(SharedLocksKey) != nil, Idle: map[uint64]bool{}}
 	keys := l.Keys(HandleKeys)

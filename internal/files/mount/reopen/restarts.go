@@ -46,8 +46,8 @@ type Restart struct {
 	// it. The restart then follows all lookups of its thread, for as long as they can be the second
 	// attempt's.
 	AnyName bool
-	// Doubtful says that the open may have been a late second attempt itself. The kernel does not
-	// repeat that, so the next one may belong to another system call.
+	// Doubtful says that the open may have been a late second attempt itself. The kernel does not retry a
+	// second attempt, so the next open may belong to another system call.
 	Doubtful bool
 	// First is the number of the request that was restarted.
 	First uint64
@@ -59,7 +59,7 @@ type Restart struct {
 	Late bool
 	// second is the number of the request that has taken the restart, which a crash may repeat.
 	second   uint64
-	requests int // of the thread, in progress
+	requests int // the thread's requests in progress
 	// left is the time that remained at startedAt, when its timer was last started. It never grows,
 	// so a thread that keeps polling the name after a failed open does not keep the file's lock.
 	left        time.Duration
@@ -67,7 +67,8 @@ type Restart struct {
 	cancelTimer context.CancelFunc // may be nil
 }
 
-// Ahead is the outcome of opening a file before the kernel asks for that. Its zero value is none.
+// Ahead is the outcome of opening a file before the kernel requests the open. The zero value means that no
+// open was tried.
 type Ahead struct {
 	Inode    files.Inode
 	Handle   *node.Handle
@@ -152,7 +153,7 @@ func (r *Restart) stopTimer() {
 
 // expire makes a restart late. The caller holds mu.
 func (rs *Table) expire(thread uint32, r *Restart) {
-	if thread == 0 { // The next open need not even be of the same thread.
+	if thread == 0 { // The next open may even come from a different thread.
 		rs.abandon(thread, r)
 		return
 	}
@@ -186,8 +187,8 @@ func (rs *Table) remove(thread uint32, r *Restart) bool {
 	return true
 }
 
-// BeginLookup returns the restart for which a lookup should open its file, or nil, and what has been
-// opened for that so far. The restart does not expire until End.
+// BeginLookup returns the restart for which a lookup should open its file, or nil, and the file that has
+// been opened for that restart so far. The restart does not expire until End.
 func (rs *Table) BeginLookup(thread uint32, parent uint64, name string) (*Restart, Ahead) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

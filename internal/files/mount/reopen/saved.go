@@ -13,8 +13,8 @@ type Saved struct {
 	Walk          Walk
 }
 
-// SaveWith has the table pass each change of a thread's restart to save, or nil at its end. It takes
-// over those that earlier processes have saved, as late ones. It must precede all other calls.
+// SaveWith has the table pass each change of a thread's restart to save, or nil at its end. It adopts the
+// restarts that earlier processes have saved, and marks them as late. It must precede all other calls.
 func (rs *Table) SaveWith(save func(thread uint32, s *Saved), inherited []Saved) {
 	rs.saver = save
 	for _, s := range inherited {
@@ -25,8 +25,8 @@ func (rs *Table) SaveWith(save func(thread uint32, s *Saved), inherited []Saved)
 	}
 }
 
-// isSaved leaves the restarts for a known name out, because those follow only
-// another node's change.
+// isSaved reports whether a restart is saved. Restarts for a known name are not, because they occur only
+// after another node's change.
 func (rs *Table) isSaved(r *Restart) bool { return rs.saver != nil && r.AnyName }
 
 // save must follow a change of a restart. The caller holds mu.

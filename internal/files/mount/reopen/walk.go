@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// usualMisses is how often one attempt looks a missing name up: to check what it has cached, and
-	// anew. It takes more only if another thread caches the name in between.
+	// usualMisses is how often one attempt looks a missing name up: once to revalidate the cached entry,
+	// and once afresh. It takes more only if another thread caches the name in between.
 	usualMisses = 2
 	// maxSteps is the most names that a path of 4,096 bytes has.
 	maxSteps = 2048
@@ -31,7 +31,7 @@ type Walk struct {
 	Misses int
 }
 
-// End returns the last step, if no path can go on from that.
+// End returns the last step, if no path can continue from that step.
 func (w Walk) End() (last Step, ended bool) {
 	if len(w.Steps) == 0 {
 		return last, false

@@ -17,8 +17,8 @@ const topKey = "top"
 
 // Find returns the attributes of the directory to mount. c may be nil.
 //
-// Only the mount's first process resolves the path. The kernel holds on to what that has found, so
-// later processes must serve the same inode, whatever has the path by then.
+// Only the mount's first process resolves the path. The kernel keeps using the inode that was found then,
+// so later processes must serve the same inode, even if the path leads elsewhere by now.
 func Find(ctx context.Context, w paths.Walker, path string, c *fusemount.Connection) (top node.Attr, err error) {
 	if c.Takeovers() > 0 {
 		_, err = c.Ledger.GetJSON(topKey, &top)
