@@ -12,7 +12,7 @@ import (
 
 // BackUp writes a backup of the metadata into a directory. restore puts it in place of the only metadata server, and
 // restarts some chunk servers. known must include every chunk server in the backup, because the restored
-// service would listen to one that kept running.
+// service would otherwise accept what a still-running server reports.
 func (c *Cell) BackUp(dir string, known []*Chunkd) (restore func()) {
 	c.t.Helper()
 	var b bytes.Buffer

@@ -98,7 +98,7 @@ type Sim struct {
 	parity       int // the smallest m of the volumes
 	features     features
 	room, filler uint64                     // the volumes' space, if it is short; each device's reported use by others
-	unflattened  bool                       // a clone is not flattened, because the full cell has no room for a copy of what it inherits
+	unflattened  bool                       // the full cell has no room to flatten a clone by copying what it inherits
 	scale        uint64                     // devices report their size divided by this
 	incomplete   map[shardCopy]bool         // shards whose rebuild has reported blocks that it could not decode
 	crashedIn    map[layout.ShardKey]string // which process crashed during a rebuild that has not finished yet

@@ -37,7 +37,8 @@
 //	F5  A read of a block that was discarded fails.
 //	F6  No clock, inode number or address is handed out twice, even after the index was set back.
 //	F7  Only an index that was loaded whole is written, or decides what is discarded.
-//	F8  Only the session that has a file's write lock commits the file, and it commits a change only if no other node has committed the same blocks since.
+//	F8  Only the session that has a file's write lock commits the file, and it commits a change only if no other
+//	    node has committed the same blocks since.
 //	F9  No two advisory locks that programs hold conflict. A node grants a lock only once the index has it, or under a delegation.
 //	F10 A program that has lost an exclusive lock with its node's session changes nothing until it has released that lock.
 //	F11 A commit changes none of the attributes that the committing node has shown, whatever the clocks say.

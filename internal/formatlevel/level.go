@@ -19,7 +19,7 @@ const (
 	Newest = Rewinds
 )
 
-// features lists what waits for each level above LastAutomatic. Scripts read the names.
+// features lists the features that require each level above LastAutomatic. Scripts read the names.
 var features = []struct {
 	level Level
 	name  string

@@ -45,7 +45,7 @@ func newReadAhead(begin func() (context.Context, context.CancelFunc)) *readAhead
 	return &readAhead{begin: begin, streams: s, held: prefetches{byChunk: map[chunkKey]*prefetch{}, awaited: s.awaits}}
 }
 
-// Read returns len(p) bytes of a file, or fewer at its end. It uses p for those not prefetched.
+// Read returns len(p) bytes of a file, or fewer at its end. It uses p for the bytes that were not prefetched.
 func (a *readAhead) Read(ctx context.Context, file File, p []byte, offset int64) (fuse.ReadResult, error) {
 	if file.Size <= chunkBytes || offset >= file.Size {
 		return a.ReadThrough(ctx, file, p, offset)
@@ -130,7 +130,7 @@ func (a *readAhead) sweep() {
 }
 
 // take waits for a chunk's prefetch, which the caller must release. It returns nil if the chunk is not
-// being prefetched, or that fails.
+// being prefetched, or the prefetch fails.
 func (a *readAhead) take(ctx context.Context, key chunkKey) *prefetch {
 	a.mu.Lock()
 	c := a.held.byChunk[key]

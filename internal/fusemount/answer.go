@@ -51,7 +51,8 @@ func isForget(request []byte) bool {
 	return opcode == opForget || opcode == opBatchForget
 }
 
-// answer serves a request. It reports false if a pause has ended that, so that it must be served again.
+// answer serves a request. It reports false if a pause has interrupted the request, which must then be
+// served again.
 func (s *server) answer(request []byte) (answered bool) {
 	header := copyOf[fuse.InHeader](request)
 	s.children.Load().note(header.Pid)
@@ -68,12 +69,12 @@ func (s *server) answer(request []byte) (answered bool) {
 	case opNotifyReply:
 		s.kernel.arrivals.deliver(header.Unique, retrievedData(request))
 	case opFlush:
-		if s.immutable { // go-fuse would accept that of declineRequests.
+		if s.immutable { // go-fuse would accept the flush from declineRequests, which must fail.
 			s.kernel.reply(header.Unique, fuse.ENOSYS)
 		} else {
 			s.answerByProtocol(header, request)
 		}
-	case opIoctl: // No file system has any, and the reply could have any size.
+	case opIoctl: // No strake file system supports an ioctl, and the reply could have any size.
 		s.kernel.reply(header.Unique, fuse.ENOSYS)
 	default:
 		s.answerByProtocol(header, request)
@@ -128,7 +129,8 @@ func (s *server) surviveAPanic(unique uint64) {
 	}
 }
 
-// lockWait is a request that waits for a lock. Only those are ended by a signal. Its flags are guarded by server.mu.
+// lockWait is a request that waits for a lock. Only such requests can be interrupted by a signal. Its flags
+// are guarded by server.mu.
 type lockWait struct {
 	cancel      func()
 	interrupted bool // by a signal
@@ -145,7 +147,7 @@ func (s *server) answerLockWait(in *fuse.LkIn) (answered bool) {
 	}
 	s.waits[in.Unique] = wait
 	s.mu.Unlock()
-	s.kernel.awaits(in.Unique) // Another worker may have read an interrupt before the wait was known.
+	s.kernel.awaits(in.Unique) // This makes the kernel resend an interrupt that arrived before the wait was registered.
 
 	status := fuse.EINTR
 	if s.interim.awaitTurn(&in.InHeader, canceled) {

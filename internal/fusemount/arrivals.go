@@ -80,8 +80,8 @@ func (k *Kernel) AwaitWriteBacks(node uint64) {
 	}
 }
 
-// AwaitEarlierAppends waits until each append is answered that the kernel has sent for
-// a node before some request.
+// AwaitEarlierAppends waits for the answers to all appends to a node that the kernel sent before the
+// request unique.
 func (k *Kernel) AwaitEarlierAppends(node, unique uint64) {
 	// Workers have already taken those appends from the queue, but may not have examined them yet.
 	last := k.arrivals.lastRead()
@@ -158,8 +158,8 @@ func (a *arrivals) isPending(last uint64) bool {
 	return false
 }
 
-// expect returns a channel that gets the answer to a notification, or is closed if no worker will
-// read that.
+// expect returns a channel that gets the answer to a notification, or is closed if no worker will read the
+// answer.
 func (a *arrivals) expect(number uint64) <-chan []byte {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -182,7 +182,7 @@ func (a *arrivals) deliver(number uint64, data []byte) {
 	}
 }
 
-// setStopped says whether the workers have stopped reading. That ends all waits.
+// setStopped says whether the workers have stopped reading. Stopping ends all waits.
 func (a *arrivals) setStopped(stopped bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

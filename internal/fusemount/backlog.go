@@ -57,7 +57,8 @@ func (i *interim) postpone(request []byte) bool {
 	return true
 }
 
-// markIfKilled returns a request that still shows that its thread was killed when the thread is gone.
+// markIfKilled returns a copy of a request. If its thread was killed, the copy is marked, so that this is
+// still known once the thread is gone.
 func markIfKilled(request []byte) []byte {
 	header := copyOf[fuse.InHeader](request)
 	if Killed(header.Pid) {
@@ -87,8 +88,9 @@ func (s *server) endInterim() {
 	close(i.ready)
 }
 
-// replayReleases is a worker that has been counted, so the server neither pauses nor ends before the backlog is empty. A release can
-// wait for a commit, and that for further requests. So it holds up only the later releases of its node.
+// replayReleases runs as a worker that is already counted in s.workers, so the server neither pauses nor
+// ends before the backlog is empty. A release can wait for a commit, and the commit can wait for further
+// requests. So a release holds up only the later releases of its node.
 func (s *server) replayReleases() {
 	defer s.work()
 	i := s.interim
@@ -112,7 +114,8 @@ func (s *server) replayReleases() {
 	nodes.Wait()
 }
 
-// abandon reports whether a mount that has ended can do without a file system.
+// abandon ends the wait for a file system after the mount has ended. It reports false if the file system is
+// already ready, or is still needed for write-backs.
 func (i *interim) abandon() bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()

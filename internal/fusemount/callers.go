@@ -14,7 +14,7 @@ import (
 const callerAge = 100 * time.Millisecond
 
 // callers finds the processes of the threads that change files. A request names only its thread, which
-// may have exited when the mount needs to know whose change that was.
+// may have exited when the mount needs to know which process made a change.
 type callers struct {
 	mu        sync.Mutex        // guards all below
 	processes map[uint32]uint32 // by thread

@@ -27,7 +27,7 @@ type Connection struct {
 	// takeovers counts the processes that have served the mount before this one.
 	takeovers uint64
 	dir       string
-	// entry is the mount's in the mount table. It is zero if the table could not be read.
+	// entry is the mount's entry in the mount table. It is zero if the table could not be read.
 	entry tableEntry
 	// releasing has the handles for WasReleasing.
 	releasing map[uint64]bool
@@ -74,7 +74,7 @@ func Inherit(descriptors []int) (*Connection, error) {
 	}
 	var files []*os.File
 	for _, fd := range descriptors {
-		if err := unix.SetNonblock(fd, false); err != nil { // A pause has set that.
+		if err := unix.SetNonblock(fd, false); err != nil { // A pause has made it non-blocking.
 			return nil, os.NewSyscallError("fcntl", err)
 		}
 		files = append(files, os.NewFile(uintptr(fd), "inherited"))
@@ -111,7 +111,7 @@ func (c *Connection) maintain() (err error) {
 	return err
 }
 
-// Simulated returns a connection without a kernel, for the process that follows so many others.
+// Simulated returns a connection without a kernel, for a process that has the given number of predecessors.
 func Simulated(l *ledger.Ledger, takeovers uint64, releasing map[uint64]bool) *Connection {
 	return &Connection{Ledger: l, takeovers: takeovers, releasing: releasing}
 }
@@ -169,7 +169,7 @@ func (c *Connection) mount(dir string, o Options) (err error) {
 	}
 	c.entry = entryAt(c.dir)
 	if c.Ledger != nil {
-		_ = c.Ledger.PutJSON(entryKey, c.entry) // Without it, later processes unmount by the first path.
+		_ = c.Ledger.PutJSON(entryKey, c.entry) // If this fails, later processes unmount by the original path.
 	}
 	return nil
 }

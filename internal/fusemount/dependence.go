@@ -11,7 +11,7 @@ import (
 )
 
 // A mount must need nothing from itself in order to serve, restart or end, because no process
-// answers it at those times. This file has the two ways to find out whether it would.
+// answers it at those times. This file has the two ways to detect such a dependency.
 
 // maxLinks is how many symbolic links Linux follows in one path.
 const maxLinks = 40

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// compareWait bounds the comparison of two descriptors. That waits for a process that is in exec, which
-// may in turn wait for the mount.
+// compareWait bounds the comparison of two descriptors. The comparison waits for a process that is in exec,
+// which may in turn wait for the mount.
 const compareWait = time.Second
 
 // Opened describes some opens of a file.
@@ -26,12 +26,12 @@ type descriptor struct {
 	number int
 }
 
-// CountOpens returns of how many different opens a thread and its ancestors have descriptors. It sends
-// no request to any mount.
+// CountOpens returns the number of distinct open files, matching wanted, for which a thread and its
+// ancestors have descriptors. It sends no request to any mount.
 func CountOpens(thread uint32, wanted Opened) int {
 	var distinct []descriptor
 	for ; thread > 1; thread = numberIn(statusOf(thread), "PPid") {
-		list, _ := descriptorsOf(thread, wanted) // Those that the mount may not see are not counted.
+		list, _ := descriptorsOf(thread, wanted) // Descriptors that the mount may not see are not counted.
 		for _, d := range list {
 			if !slices.ContainsFunc(distinct, d.sharesOpenWith) {
 				distinct = append(distinct, d)
@@ -66,7 +66,7 @@ func (d descriptor) matches(wanted Opened) bool {
 		return false
 	}
 	// The device is the same in bind mounts and other namespaces, unlike the mount's ID. With an empty
-	// mask, FUSE tells it even to a user who may not enter the mount.
+	// mask, FUSE reports it even to a user who may not enter the mount.
 	var st unix.Statx_t
 	if unix.Statx(unix.AT_FDCWD, fmt.Sprintf("/proc/%d/fd/%d", d.thread, d.number), unix.AT_STATX_DONT_SYNC, 0, &st) != nil {
 		return false

@@ -68,7 +68,8 @@ func mountDirectly(dir string, o Options) (int, error) {
 	return fd, nil
 }
 
-// mountByHelper has fusermount3 mount for a user who may not. It sends the device through a socket.
+// mountByHelper has fusermount3 mount for a user who may not mount directly. It sends the device through a
+// socket.
 func mountByHelper(dir string, o Options) (int, error) {
 	sockets, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -139,7 +140,7 @@ func unmount(dir string) error {
 }
 
 // declineRequests has the kernel learn that the mount does not support poll, nor flush if its files
-// cannot change. It uses a file that go-fuse makes up for that.
+// cannot change. It uses a file that go-fuse emulates for this purpose.
 //
 // Both requests can deadlock a program that also serves the mount, because Go's runtime cannot stop
 // the thread that waits for them. The runtime polls each file that it opens. And on some kernels, a

@@ -20,7 +20,7 @@ const interimDelay = time.Second
 
 // InterimOptions configure Connection.ServeInterim.
 type InterimOptions struct {
-	// Timeout is that of the file system's Requests.
+	// Timeout is the timeout of the file system's Requests.
 	Timeout time.Duration
 	Logger  *slog.Logger
 	// Mutable is as in Options.
@@ -29,8 +29,9 @@ type InterimOptions struct {
 	Idle map[uint64]bool
 }
 
-// interim stands in for the file system of a process that has taken over, until that has reached the cell. It treats the requests
-// as a file system does during an outage. Most wait. Those that must not are answered at once, and put into the backlog.
+// interim stands in for the file system of a process that has taken over, until the process has reached the
+// cell. It treats the requests as a file system does during an outage. Most requests wait. Those that must
+// not wait are answered at once, and put into the backlog.
 type interim struct {
 	InterimOptions
 	ledger   *ledger.Ledger
@@ -39,7 +40,7 @@ type interim struct {
 	begin func()
 	// ready is closed when the server has its file system.
 	ready chan struct{}
-	// abandoned is closed if the mount has ended before that, and needs none any more.
+	// abandoned is closed if the mount has ended before the server is ready, and no longer needs a file system.
 	abandoned chan struct{}
 	// releasing has a channel for each node with releases in the backlog, which is closed after them. It is set before ready.
 	releasing map[uint64]chan struct{}
@@ -70,8 +71,8 @@ func (c *Connection) ServeInterim(o InterimOptions) (abandoned <-chan struct{}) 
 	return s.interim.abandoned
 }
 
-// turn returns a channel that is closed when the file system may get a request, or nil if it may now. The caller must ask again
-// after that channel. i may be nil.
+// turn returns a channel that is closed when the file system may get a request, or nil if it may now. The
+// caller must ask again once that channel is closed. i may be nil.
 func (i *interim) turn(header *fuse.InHeader) <-chan struct{} {
 	if i == nil {
 		return nil
@@ -187,7 +188,7 @@ func (i *interim) knownAnswer(header *fuse.InHeader, request []byte) (body []byt
 			out.OpenFlags = fuse.FOPEN_CACHE_DIR | fuse.FOPEN_KEEP_CACHE
 		}
 		return bytesOf(out), fuse.OK, true
-	case opStatx: // No file system has it, so the kernel asks for the attributes instead.
+	case opStatx: // No strake file system supports statx, so the kernel asks for the attributes instead.
 		return nil, fuse.ENOSYS, true
 	}
 	key := keyOfReply(header)
@@ -209,7 +210,7 @@ func keyOfReply(header *fuse.InHeader) string {
 	return ""
 }
 
-// remember keeps a reply for the interim of a later process, if that needs it.
+// remember keeps a reply for the interim of a later process, if an interim would need it.
 func (s *server) remember(header *fuse.InHeader, reply []byte) {
 	key := keyOfReply(header)
 	if key == "" || s.ledger == nil || copyOf[fuse.OutHeader](reply).Status != 0 {

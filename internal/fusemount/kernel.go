@@ -22,7 +22,7 @@ type Kernel struct {
 	backlogServed <-chan struct{}
 }
 
-// Connected is a file system that needs its Kernel. It gets that before the first request.
+// Connected is a file system that needs its Kernel. It gets the Kernel before the first request.
 type Connected interface{ Connect(*Kernel) }
 
 // Offers reports whether the kernel has one of the capabilities fuse.CAP_*.
@@ -52,7 +52,7 @@ func (k *Kernel) Store(node, offset uint64, data []byte) {
 	_ = k.send(0, -fuse.NOTIFY_STORE_CACHE, bytesOf(&body), data) // The kernel may have forgotten the node.
 }
 
-// AwaitWriteCall waits until the system call has ended that is writing a regular file now, if any.
+// AwaitWriteCall waits for the end of the system call, if any, that is currently writing a regular file.
 // It asks the kernel to drop a name from the file. The kernel takes the inode's lock before it
 // refuses that, except in Linux 6.19 to early 7.1, where this does not wait.
 func (k *Kernel) AwaitWriteCall(node uint64) {
@@ -60,21 +60,21 @@ func (k *Kernel) AwaitWriteCall(node uint64) {
 	_ = k.send(0, -fuse.NOTIFY_INVAL_ENTRY, bytesOf(&body), []byte("-\x00")) // It fails with ENOTDIR.
 }
 
-// reply answers a request. The kernel refuses that if it has given up the request, which is no
-// concern of the mount's.
+// reply answers a request. The kernel rejects the reply if it has aborted the request, which the mount can
+// ignore.
 func (k *Kernel) reply(unique uint64, status fuse.Status, parts ...[]byte) {
 	_ = k.send(unique, -int32(status), parts...)
 }
 
 // awaits reports whether the kernel still waits for the reply to a request. If a signal has
-// interrupted that request, the kernel then says so once more.
+// interrupted that request, the kernel then resends the interrupt.
 func (k *Kernel) awaits(unique uint64) bool {
 	const interruptBit = 1
 	err := k.send(unique|interruptBit, -int32(fuse.EAGAIN))
-	return err == nil || err == unix.EINVAL // The latter says that it was not interrupted.
+	return err == nil || err == unix.EINVAL // EINVAL means that the request was not interrupted.
 }
 
-// send writes one message. That of a notification has the number 0, and its kind as the status.
+// send writes one message. A notification has the request number 0, and its kind as the status.
 func (k *Kernel) send(unique uint64, status int32, parts ...[]byte) error {
 	header := &fuse.OutHeader{Length: outHeaderBytes, Status: status, Unique: unique}
 	for _, part := range parts {

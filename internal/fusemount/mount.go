@@ -50,7 +50,7 @@ type Options struct {
 	noExec bool // from Connection.Table
 }
 
-// Check refuses options that Start would.
+// Check returns an error for options that Start would refuse.
 func (o Options) Check() error {
 	if o.ReadAhead < 0 || o.ReadAhead > MaxRequest || o.ReadAhead%layout.BlockSize != 0 {
 		return errs.New(errs.InvalidArgument, "", "the read-ahead is %d bytes", o.ReadAhead).WithHint("use a multiple of 4KiB, up to 1MiB")
@@ -131,8 +131,8 @@ func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, 
 	return m, nil
 }
 
-// protocolOptions returns what the mount asks of the kernel in their handshake. That happens once, so a mount that an earlier
-// release has made keeps what that release has asked for.
+// protocolOptions returns what the mount asks of the kernel in their handshake. The handshake happens only
+// once, so a mount that an earlier release has made keeps what that release has asked for.
 func protocolOptions(o Options) *fuse.MountOptions {
 	m := &fuse.MountOptions{
 		Name: subtype, MaxWrite: MaxRequest, MaxReadAhead: int(o.ReadAhead), MaxBackground: maxBackground,

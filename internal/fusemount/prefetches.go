@@ -14,8 +14,8 @@ const (
 	// budget. Wide windows borrow all their memory.
 	ownChunks = 64
 	maxChunks = 256
-	// A chunk of an ordinary window gives way to a new one after staleAfter, or once the mount has served
-	// staleTraffic bytes. Its reader would have come by then, unless it has jumped elsewhere. Time alone
+	// A chunk of an ordinary window may be evicted for a new one after staleAfter, or once the mount has served
+	// staleTraffic bytes. Its reader would have reached it by then, unless it has jumped elsewhere. Time alone
 	// does not show that, because a fast reader of slices leaves all chunks behind within a second.
 	staleAfter   = 2 * time.Second
 	staleTraffic = 2 * maxChunks * chunkBytes
@@ -32,7 +32,7 @@ type prefetch struct {
 	buf      *[]byte
 	borrowed bool // from the process's budget
 	began    time.Time
-	traffic  int64         // the mount's, when it began
+	traffic  int64         // the mount's traffic when the prefetch began
 	done     chan struct{} // closed when err and counter are set
 	err      error
 	counter  *calltime.Counter // counts the reads that it serves; may be nil
@@ -47,7 +47,7 @@ type prefetches struct {
 	awaited func(span) bool
 	// traffic counts the bytes that the kernel has asked for.
 	traffic int64
-	// ordinary counts the chunks of ordinary windows, and own those among them that are not borrowed.
+	// ordinary counts the chunks of ordinary windows, and own counts those of them that are not borrowed.
 	ordinary, own int
 	buffers       [readahead.WideChunk/readahead.Chunk + 1]sync.Pool // by their number of chunks
 }

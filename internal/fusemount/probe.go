@@ -32,7 +32,7 @@ func (p *Prober) Intercept(thread uint32, handle uint64) bool {
 
 // Has reports whether a thread or an ancestor has a descriptor of a handle, which is one of some opens.
 // known is false if the mount may not borrow their descriptors, or gets no request in time.
-// start runs a probe, during which the process must not be replaced. That may end after the caller's
+// start runs a probe, during which the process must not be replaced. The probe may end after the caller's
 // own request, because Linux can take the inode's lock to close a descriptor.
 func (p *Prober) Has(thread uint32, opens Opened, handle uint64, start func(probe func())) (has, known bool) {
 	known = true
@@ -56,7 +56,7 @@ func (p *Prober) Has(thread uint32, opens Opened, handle uint64, start func(prob
 	return false, known
 }
 
-// probe has the handle of a descriptor sent to a channel if it can, and then closes that.
+// probe causes the handle of a descriptor to be sent to found, if it can, and then closes found.
 func (p *Prober) probe(d descriptor, found chan uint64) {
 	defer close(found)
 	syscall.ForkLock.RLock() // A child would close its copy while this process waits for its exec.

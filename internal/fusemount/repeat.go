@@ -6,7 +6,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// maxTakeovers is how many processes try to answer a request. It may be what has ended them.
+// maxTakeovers is how many processes try to answer a request. The request itself may be what crashed them.
 const maxTakeovers = 2
 
 // repeatable lists the kinds of requests that do no harm if they are served twice.

@@ -12,7 +12,7 @@ type reply struct {
 
 func (r *reply) Size() int { return r.size }
 
-// Bytes makes a copy, which the server does without.
+// Bytes makes a copy, which the server avoids by not calling it.
 func (r *reply) Bytes(buf []byte) ([]byte, fuse.Status) {
 	buf = buf[:0]
 	for _, p := range r.parts {

@@ -48,7 +48,8 @@ type Requests struct {
 // Stalls receives the time in which at least one request was waiting.
 type Stalls interface{ ReportStall(time.Duration) }
 
-// NewRequests returns a Requests that the caller must close. A timeout of 0 is none, and stalls may be nil.
+// NewRequests returns a Requests that the caller must close. A timeout of 0 means no timeout, and stalls
+// may be nil.
 func NewRequests(ctx context.Context, timeout time.Duration, stalls Stalls, log *slog.Logger) *Requests {
 	r := &Requests{timeout: timeout, log: log}
 	r.ctx, r.cancel = context.WithCancel(ctx)
@@ -120,7 +121,7 @@ func (r *Requests) status(ctx context.Context, in *fuse.InHeader, err error) fus
 	return fuse.EIO
 }
 
-// WithTimeout returns the context of a request. A timeout of 0 is none.
+// WithTimeout returns the context of a request. A timeout of 0 means no timeout.
 func WithTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	if timeout > 0 {
 		return iotimeout.With(ctx, timeout)

@@ -111,7 +111,8 @@ func (s *server) start(inherited bool) {
 	go s.trimInputs()
 }
 
-// run starts a worker for new requests, and one for each slot that has an old one. The caller holds mu.
+// run starts a worker for new requests, and one for each slot that has an unanswered request. The caller
+// holds mu.
 func (s *server) run(unanswered []int) {
 	s.workers += 1 + len(unanswered)
 	appended := map[int]func(){}
@@ -206,7 +207,7 @@ func (s *server) endRead(from slot, request []byte, err error) {
 	}
 	switch err {
 	case nil:
-		if s.readers == 0 && !isForget(request) { // The kernel sends those without waiting, as fast as they are read.
+		if s.readers == 0 && !isForget(request) { // The kernel sends FORGETs without waiting, as fast as they are read.
 			s.workers++
 			go s.work()
 		}

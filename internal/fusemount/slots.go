@@ -11,10 +11,11 @@ import (
 const (
 	// slotCount bounds the requests in progress, which include those of all programs that wait for a lock.
 	slotCount = 16384
-	// slotBytes holds any request but a write or an extended attribute of some size. Of those it holds the start.
+	// slotBytes holds any request except a large write or a large extended attribute, of which it holds
+	// only the start.
 	slotBytes = 1024
 	// slotPrefix is the part of a slot before its request. Its first byte counts the processes that
-	// have taken the request over. At inputAt, 16 bits have one more than the number of its input.
+	// have taken the request over. The 16 bits at inputAt hold the number of its input plus one.
 	slotPrefix, inputAt = 8, 2
 	// An input takes what does not fit into the slot. The kernel requires room for the largest write
 	// with its header. The inputs follow the slots, and take memory only while they are in use (trim.go).
@@ -31,7 +32,7 @@ type slots struct {
 	memory []byte
 }
 
-// slot holds one request, or none if that has the length 0.
+// slot holds one request, or none if the request's length is 0.
 type slot []byte
 
 // sharedFile returns a file that exists only in memory.
@@ -53,7 +54,7 @@ func newSlots() (*slots, error) {
 
 // mapSlots takes over the file, even if it fails.
 func mapSlots(file *os.File) (*slots, error) {
-	if err := file.Truncate(sharedBytes); err != nil { // That of release 0.4.0 has no inputs.
+	if err := file.Truncate(sharedBytes); err != nil { // A file from release 0.4.0 has no inputs.
 		return nil, errors.Join(err, file.Close())
 	}
 	memory, err := unix.Mmap(int(file.Fd()), 0, sharedBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
@@ -97,7 +98,7 @@ func (s *slots) close() error { return errors.Join(unix.Munmap(s.memory), s.file
 // room returns the part that the kernel fills.
 func (s slot) room() []byte { return s[slotPrefix:] }
 
-// length returns that of the whole request, with which its header begins.
+// length returns the length of the whole request, which is the first field of its header.
 func (s slot) length() int { return int(binary.NativeEndian.Uint32(s.room())) }
 
 // request returns as much of the request as the slot holds.
@@ -106,7 +107,7 @@ func (s slot) request() []byte { return s.room()[:min(s.length(), len(s.room()))
 // overflows reports whether a part of the request is in an input.
 func (s slot) overflows() bool { return s.length() > len(s.room()) }
 
-// input returns the one that was offered to the kernel together with the slot.
+// input returns the input that was offered to the kernel together with the slot.
 func (s slot) input() (index int, ok bool) {
 	index = int(binary.NativeEndian.Uint16(s[inputAt:])) - 1
 	return index, index >= 0

@@ -15,7 +15,7 @@ const (
 	aheadWidth = 4
 	// maxFollowed bounds the files whose streams are remembered.
 	maxFollowed = 256
-	// maxRecent is for how many chunks it is remembered that the kernel has read from them.
+	// maxRecent is how many of the chunks that the kernel has recently read from are remembered.
 	maxRecent = 1024
 )
 
@@ -26,9 +26,10 @@ type streams struct {
 	cores int // that the process may use
 	// throttledUntil is when the streams stop counting as throttled. They all have the mount's class.
 	throttledUntil time.Duration
-	crowdedUntil   time.Duration // the same for being part of a crowd
+	crowdedUntil   time.Duration // when the streams stop counting as crowded
 	files          map[uint64]*directions
-	// recent holds the chunks in order, which is a ring. The kernel probably has their data.
+	// recent is the set of recently read chunks, and order is a ring of the same chunks. The kernel
+	// probably has their data.
 	recent map[chunkKey]bool
 	order  [maxRecent]chunkKey
 	oldest int
@@ -53,8 +54,8 @@ func (s *streams) read(file File, offset int64, n int) iter.Seq[span] {
 	return func(yield func(span) bool) {
 		d := s.of(file.ID)
 		s.remember(chunkKey{file.ID, offset / chunkBytes})
-		// The kernel splits a random read of 1 MiB into up to five ascending requests, which are no
-		// stream. Those at the start of a file are likely to be one.
+		// The kernel splits a random read of 1 MiB into up to five ascending requests, which must not count
+		// as a stream. Ascending requests at the start of a file probably are a stream.
 		after := 7
 		if offset < 2*chunkBytes {
 			after = 4

@@ -37,7 +37,8 @@ func entryAt(dir string) tableEntry {
 	return tableEntry{}
 }
 
-// locate returns the directory that a mount is on now. If the table cannot tell, that is the one on which it was made.
+// locate returns the directory that a mount is on now. If the table cannot tell, it returns the original
+// mount point.
 func (e tableEntry) locate(first string) (dir string, mounted bool) {
 	table, err := procfs.GetMounts()
 	if err != nil || e == (tableEntry{}) {

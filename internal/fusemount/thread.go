@@ -139,7 +139,7 @@ func WithThread(ctx context.Context, thread uint32) context.Context {
 	return caller.With(ctx, caller.ID{Thread: thread})
 }
 
-// ProcessOf returns the process of a thread, or 0 if that is gone.
+// ProcessOf returns the process of a thread, or 0 if the thread is gone.
 func ProcessOf(thread uint32) uint32 { return numberIn(statusOf(thread), "Tgid") }
 
 // Exited reports whether a thread is gone or a zombie, which shows no open files.

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// trimInterval is how long an input keeps its memory without a use, at least.
+// trimInterval is the minimum time for which an unused input keeps its memory.
 const trimInterval = 5 * time.Second
 
 // inputUse says whether an input has memory, and has needed it since the last trim.

@@ -17,5 +17,5 @@
 //     one outside CA can serve several cells.
 //   - I3. Files that cannot be loaded never replace credentials that work.
 //   - I4. An open connection ends when its peer is revoked or its CA is no longer trusted.
-//     It does not end when the certificate expires, unless that has a [Sponsor]. It ends when the peer's access ends.
+//     It does not end when the certificate expires, unless the certificate has a [Sponsor]. It ends when the peer's access ends.
 package identity

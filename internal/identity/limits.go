@@ -19,7 +19,7 @@ const (
 // Limits restrict what a certificate's role allows. The zero value restricts nothing.
 type Limits struct {
 	ReadOnly bool
-	Until    time.Time // in whole seconds: when access ends, whatever is renewed
+	Until    time.Time // in whole seconds: when access ends, regardless of renewals
 }
 
 // Within returns the limits that neither l nor other exceeds.
@@ -31,7 +31,7 @@ func (l Limits) Within(other Limits) Limits {
 	return l
 }
 
-// Ended reports whether the access has ended at a time.
+// Ended reports whether the access has ended at the given time.
 func (l Limits) Ended(now time.Time) bool { return !l.Until.IsZero() && !now.Before(l.Until) }
 
 // UntilUnix returns Until as a Unix time, or 0.

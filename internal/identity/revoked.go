@@ -176,7 +176,7 @@ func (c *Credentials) Revoke(subjects []string) {
 	l := c.current.Load()
 	if unsaved := slices.DeleteFunc(slices.Clone(all), func(s string) bool { return l.revoked.subjects[s] }); len(unsaved) > 0 {
 		text := strings.TrimSpace(string(l.files.Revoked)) + "\n" + strings.Join(unsaved, "\n") + "\n"
-		_ = c.Update(Files{Revoked: []byte(strings.TrimPrefix(text, "\n"))}) // else the cell sends them again
+		_ = c.Update(Files{Revoked: []byte(strings.TrimPrefix(text, "\n"))}) // on failure, the cell sends them again
 	}
 }
 

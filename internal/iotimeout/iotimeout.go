@@ -89,7 +89,8 @@ func Share(ctx, timed context.Context) context.Context {
 func Has(ctx context.Context) bool { return ctx.Value(key{}) != nil }
 
 // Pause stops the clock of ctx, if it has one, until resume is called. Pauses may overlap. If the last one ends
-// with counts set, their time is charged after all. That is for a wait for other work that has timed out itself.
+// with counts set, their time is charged after all. A caller sets counts if it was waiting for other work
+// that has itself timed out.
 func Pause(ctx context.Context) (resume func(counts bool)) {
 	t, ok := ctx.Value(key{}).(*timeout)
 	if !ok {

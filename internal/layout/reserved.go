@@ -17,7 +17,7 @@ func IsScratchVolume(name string) bool { return strings.HasPrefix(name, ScratchP
 
 const scheduledLayout = "auto-20060102-150405"
 
-// ScheduledSnapshot returns the name of the snapshot that a policy takes at a time.
+// ScheduledSnapshot returns the name of the snapshot that a policy takes at the given time.
 func ScheduledSnapshot(at time.Time) string { return at.UTC().Format(scheduledLayout) }
 
 // ScheduledTime is the inverse of ScheduledSnapshot. It reports false for a name of any other form.

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// retries of pause each outlast a session, which expires after 6 s.
+	// The total wait, retries times pause, outlasts a session, which expires after 6 s.
 	retries = 10
 	pause   = time.Second
 )

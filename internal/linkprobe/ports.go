@@ -100,7 +100,7 @@ func (p *dataPort) echo(ctx context.Context, n int) (time.Duration, error) {
 	return time.Since(began), nil
 }
 
-// encodePings returns pings that carry about n bytes when they are written so many times.
+// encodePings returns a batch of pings, and how many times to write it in order to send about n bytes.
 func encodePings(n int) (batch []byte, writes int) {
 	padding := min(n, PingPadding)
 	count := min(n/padding, pingsPerWrite)

@@ -97,7 +97,7 @@ func reachBoth(ctx context.Context, control, data port) linkpb.Outcome {
 }
 
 // measure returns the best times of several attempts, which leaves out TCP's slow start and brief
-// stalls of either process. What never finishes counts as Timeout.
+// stalls of either process. An attempt that never finishes counts as Timeout.
 func measure(ctx context.Context, p port, attempts int) (roundTrip, transfer time.Duration) {
 	roundTrip, transfer = Timeout, Timeout
 	for i := 0; i < attempts && transfer >= FastTransfer; i++ {

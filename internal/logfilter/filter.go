@@ -35,8 +35,8 @@ func (f Filter) MatchesEntry(at time.Time, caller, arguments, failure string) bo
 
 var refusedCertificate = regexp.MustCompile(`the certificate of (\w+/[\w.-]+)`)
 
-// usersIn returns those for whom a call was made, although they are not its caller: a user who logs in, the client of a
-// gateway, and the holder of a certificate that is revoked or has expired.
+// usersIn returns the users for whom a call was made, although they are not its caller: a user who logs in,
+// the client of a gateway, and the holder of a certificate that is revoked or has expired.
 func usersIn(arguments, failure string) (users []string) {
 	var roles []string
 	for _, match := range argument.FindAllStringSubmatch(arguments, -1) {

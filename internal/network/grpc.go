@@ -41,7 +41,7 @@ func (p Policy) DialOptions() []grpc.DialOption {
 		grpc.WithStaticStreamWindowSize(rpcWindow), grpc.WithStaticConnWindowSize(rpcWindow)}
 }
 
-// RPCDialer returns a gRPC client's dialer; with control, that for DialControl's calls.
+// RPCDialer returns a gRPC client's dialer; if control is set, the dialer uses DialControl.
 func (p Policy) RPCDialer(control bool) func(context.Context, string) (net.Conn, error) {
 	dial := p.Dial
 	if control {

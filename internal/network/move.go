@@ -7,8 +7,9 @@ import (
 	"strake/internal/network/rdma"
 )
 
-// Move continues a connection on RDMA, beneath TLS if it has that, and returns the connection to use from
-// then on. Raw returns to. No other goroutine may be reading or writing, and nothing may be buffered.
+// Move continues a connection on RDMA, beneath TLS if the connection uses TLS, and returns the connection
+// to use from then on. Afterwards, Raw returns the RDMA connection. No other goroutine may be reading or
+// writing, and nothing may be buffered.
 func Move(c net.Conn, to *rdma.Conn) net.Conn {
 	conn := ConnOf(c)
 	if conn == nil {

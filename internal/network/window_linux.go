@@ -46,7 +46,8 @@ func NewReceiveWindow(c net.Conn) ReceiveWindow {
 	return ReceiveWindow{socket: rawSocket(c), own: own}
 }
 
-// SizeFor returns the window that carries a rate, in bytes a second, while up to so many bytes wait in the network's queues.
+// SizeFor returns the window that carries a rate, in bytes a second, while up to queued bytes wait in the
+// network's queues.
 func (w *ReceiveWindow) SizeFor(rate, queued int64) uint32 {
 	var path unix.TCPInfo
 	w.control(func(fd int) {

@@ -25,7 +25,8 @@
 //     there in the end, and it does not end before a record that it must see. A read through the kernel's
 //     pages may find its own node's record where the kernel has put it, and zeros for a record that it need not see.
 //   - pages: each process changes its own bytes of shared pages, through a mapping or by writes, and none is ever undone.
-//   - counters: a holder of a lock reads the count and the size that the last holder left, whichever way each of them accesses the file.
+//   - counters: a holder of a lock reads the count and the size that the last holder left, whichever way each of them
+//     accesses the file.
 //   - locks: the calls of flock and fcntl are linearizable. A refusal is excused while a conflicting call waits, and in a stall
 //     that can have delayed the release of a conflicting lock or silenced another node.
 //   - saves: nodes that each save one small file leave one whole version, unless a save takes two seconds.

@@ -43,7 +43,7 @@ func (c *inodes) namesInKernel(number files.Inode) (names []entryName) {
 		return names
 	}
 	var recorded []record.Name
-	_, _ = c.records.GetJSON(record.KeyOf(record.NameKeys, uint64(number)), &recorded) // If this fails, the names just expire normally.
+	_, _ = c.records.GetJSON(record.KeyOf(record.NameKeys, uint64(number)), &recorded) // On failure, the names just expire.
 	for _, r := range recorded {
 		if n := (entryName{r.Dir, string(r.Name)}); !slices.Contains(names, n) {
 			names = append(names, n)

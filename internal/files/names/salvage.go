@@ -19,7 +19,7 @@ type Salvaged struct {
 	// Damaged holds the files whose extents are incomplete. Reading one fails.
 	Damaged map[files.Inode]bool
 	// Uncertain holds the files that were written both before and after a gap. If the gap overwrote some of their blocks in
-	// place and the old ones are still stored, they read as those.
+	// place and the old blocks are still stored, reads return the old data.
 	Uncertain map[files.Inode]bool
 	// Problems names what is left out.
 	Problems []string
@@ -125,7 +125,7 @@ func (s *salvager) repair(dir, number files.Inode, kind uint32, path string) boo
 	return true
 }
 
-// repairFile makes all reads of a file fail unless its extents are those of its version.
+// repairFile makes all reads of a file fail unless its extents match its version.
 func (s *salvager) repairFile(in *inode) {
 	list := slices.Collect(s.extentsFrom(in.number, 0))
 	var blocks, end uint64

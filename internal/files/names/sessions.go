@@ -86,7 +86,8 @@ func (s *State) dropLocks(session files.Session) {
 	s.delete(sharerKey(session))
 }
 
-// heartbeat takes back what a node no longer needs, and gives it garbage to discard if it asks for some.
+// heartbeat releases the locks and volumes that a node no longer needs, and hands it garbage to discard if
+// it asks for some.
 func (s *State) heartbeat(session files.Session, r *filespb.NodeHeartbeat, reply *filespb.Reply) {
 	for _, discarded := range r.GetDiscarded() {
 		s.delete(spanIn(discarded).discardKey())
@@ -120,7 +121,8 @@ func (s *State) releaseUnlisted(session files.Session, r *filespb.NodeHeartbeat)
 	}
 }
 
-// unlisted returns what the lock rows or grant rows with a prefix have held since a clock or before, and is not in a list.
+// unlisted scans the lock rows or grant rows with a prefix. It returns the inodes or volumes that were
+// acquired at or before the clock seen, and are not in list.
 func unlisted[T files.Inode | files.VolumeNumber](v *View, prefix string, list []uint64, seen files.Clock) (found []T) {
 	listed := make(map[T]bool, len(list))
 	for _, number := range list {

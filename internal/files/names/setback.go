@@ -32,7 +32,8 @@ func SetBack(present, snapshot *View, now int64) *View {
 	return after
 }
 
-// retirePurged keeps the volumes from being granted that were purged after the snapshot. They had only garbage, which is sorted again.
+// retirePurged prevents new grants of the volumes that were purged after the snapshot. They had only
+// garbage, which is sorted again.
 func (s *State) retirePurged(present *View) {
 	for _, row := range s.rows(volumes, "", all) {
 		v := volumeOf(row.Key, row.Value)

@@ -28,7 +28,7 @@ func (s span) limit() files.Address { return s.address.Plus(s.count) }
 
 // extent maps blocks of a file to a span.
 type extent struct {
-	block uint64 // the first in the file
+	block uint64 // its first block in the file
 	span
 	born files.Clock // of the commit that added it
 }
@@ -63,7 +63,7 @@ func extentOf(key, value string) extent {
 type volume struct {
 	number files.VolumeNumber
 	owner  files.Session // the session that may write it, or 0
-	next   files.Address // the first that was never granted
+	next   files.Address // the first address that was never granted
 	blocks uint64        // in extents, or in garbage that is not yet to be discarded
 	// flushed is a position in the volume's log that is past the writes of all its extents.
 	flushed files.Position

@@ -26,16 +26,16 @@ type State struct {
 	CacheLimit uint64
 	// NoRoom says that the cell or the quota has no room for the index to grow. New names and attributes are then refused.
 	NoRoom bool
-	// Books follow the rows. The name server gives them the quotas.
+	// Books holds the quota counters, which are updated with the rows. The name server supplies the limits.
 	Books *quota.Books
 	// Feed has the last changes, including those that are not durable yet.
 	Feed *changefeed.Feed
 
 	relocked []files.Inode // the files whose locks have changed since TakeRelocked
-	// lapsed is not undone with a transaction, so it changes only when that can no longer fail.
+	// lapsed is not undone with a transaction, so it changes only when the transaction can no longer fail.
 	lapsed lapse.Table
 
-	author       files.Session // whose kernel knows what the current transaction does, or 0
+	author       files.Session // the session whose kernel already knows of the current change, or 0
 	checksQuotas bool          // as in the current request
 	now          int64         // the time of the current request, in Unix nanoseconds
 	log          []byte        // the encoded entries of all transactions since Take
@@ -97,7 +97,8 @@ func (s *State) apply(e kv.Entry) {
 	s.log = e.Append(s.log)
 }
 
-// transact runs change as a transaction. If that fails or writes nothing, the state stays as it was, and so does its clock.
+// transact runs change as a transaction. If change fails or writes nothing, the state stays as it was, and
+// so does its clock.
 func (s *State) transact(change func() syscall.Errno) syscall.Errno {
 	before, logged := s.header, len(s.log)
 	s.undo = s.undo[:0]
@@ -182,7 +183,7 @@ func (s *State) executeOnce(r *filespb.Request) *filespb.Reply {
 
 func (s *State) execute(r *filespb.Request) *filespb.Reply {
 	reply := &filespb.Reply{}
-	if !s.Cache { // There, a request can also evict files.
+	if !s.Cache { // In a cache, a request can also evict files.
 		s.author = files.Session(r.Session)
 	}
 	errno := s.transact(func() syscall.Errno { return s.dispatch(r, reply) })

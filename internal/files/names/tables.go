@@ -117,7 +117,8 @@ func replyKey(session files.Session, slot uint32) string {
 	return pack(replyPrefix(session), uint64(slot))
 }
 
-// The rows of write locks and of grants say what a session has, and their value is the clock at which it got that.
+// The rows of write locks and of grants say what a session has, and their value is the clock at which the
+// session acquired it.
 func lockPrefix(session files.Session) string  { return pack(writeLocks, uint64(session)) }
 func grantPrefix(session files.Session) string { return pack(grants, uint64(session)) }
 

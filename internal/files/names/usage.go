@@ -8,11 +8,11 @@ import (
 	"strake/internal/files"
 )
 
-// Usage is what some files take. A file with several names counts once, except in Names.
+// Usage is the space that a set of files uses. A file with several names counts once, except in Names.
 type Usage struct {
 	UsedBytes     uint64 // in blocks, so without holes
-	ApparentBytes uint64 // the sum of the sizes; it stops at the largest number
-	Files         uint64 // the regular ones
+	ApparentBytes uint64 // the sum of the sizes; it saturates instead of overflowing
+	Files         uint64 // regular files
 	Names         uint64 // of any kind
 }
 
@@ -45,7 +45,7 @@ type charge struct {
 }
 
 // UsageBelow measures all that is below a directory, or a single file. It lists the directories down
-// to a depth. A file with names in several of those counts in the first.
+// to a depth. A file with names in several listed directories counts in the first one.
 func (v *View) UsageBelow(top files.Inode, depth int) TreeUsage {
 	list, charges := v.chargesBelow(top, depth)
 	// One pass over the inodes is several times faster than a search for each, and it brings the

@@ -144,14 +144,14 @@ func (v *View) extentsFrom(file files.Inode, block uint64) iter.Seq[extent] {
 	}
 }
 
-// volume returns a data volume. One that does not exist has only its number.
+// volume returns a data volume. If the volume does not exist, only its number is set.
 func (v *View) volume(number files.VolumeNumber) (_ volume, exists bool) {
 	key := volumeKey(number)
 	value, exists := v.tree.Get(key)
 	return volumeOf(key, value), exists
 }
 
-// Owner returns the owner of a session, if that is open.
+// Owner returns the owner of a session, if the session is open.
 func (v *View) Owner(session files.Session) (owner string, open bool) {
 	return v.tree.Get(sessionKey(session))
 }

@@ -78,8 +78,9 @@ func (s *State) openForWriting(session files.Session, r *filespb.Open, reply *fi
 
 // keptFrom returns the session that keeps another from taking a file's write lock, or 0.
 //
-// A node that does not share its locks has only the write lock to exclude other nodes, which it takes at the open. So
-// it does not get a file on which others hold advisory locks, and they get none while it has the file.
+// A node that does not share its locks has only the write lock, taken at the open, to exclude other nodes.
+// So it does not get the write lock while others hold advisory locks on the file, and others get no
+// advisory lock while it holds the write lock.
 func (v *View) keptFrom(session files.Session, in *inode) files.Session {
 	switch {
 	case in.writer == session:

@@ -30,7 +30,8 @@ func (v *View) getXattrs(number files.Inode, reply *filespb.Reply) syscall.Errno
 	return 0
 }
 
-// setXattr sets or removes an extended attribute. A cache gives its files new inodes, and has none.
+// setXattr sets or removes an extended attribute. A cache gives its files new inodes, so it stores no
+// extended attributes.
 func (s *State) setXattr(r *filespb.SetXattr, reply *filespb.Reply) syscall.Errno {
 	name, value := string(r.GetXattr().GetName()), string(r.GetXattr().GetValue())
 	in, errno := s.inode(files.Inode(r.GetInode()))

@@ -70,7 +70,7 @@ func (fs *FS) watch() {
 	for fs.tasks.Context().Err() == nil && !fs.Removed() {
 		reply, err := fs.conn.Watch(fs.tasks.Context())
 		if err != nil {
-			_ = fs.cfg.RT.Sleep(fs.tasks.Context(), heartbeatInterval) // The heartbeats meet the same error, and deal with it.
+			_ = fs.cfg.RT.Sleep(fs.tasks.Context(), heartbeatInterval) // The heartbeats get the same error, and handle it.
 			continue
 		}
 		fs.mu.Lock()
@@ -91,12 +91,12 @@ func (fs *FS) watch() {
 func (fs *FS) FollowChanges(ctx context.Context, interval time.Duration, seen func(*filespb.Changes)) {
 	var after files.Clock
 	if fs.cfg.Predecessor == nil {
-		after = files.Clock(fs.conn.CurrentSession()) // That is the clock of its opening.
+		after = files.Clock(fs.conn.CurrentSession()) // A session's number is the clock at which it was opened.
 	}
 	fs.tasks.Go(func() {
 		for fs.cfg.RT.Sleep(fs.tasks.Context(), interval) == nil && ctx.Err() == nil {
 			changes, until, err := fs.conn.Changes(fs.tasks.Context(), after)
-			if err == nil { // Otherwise the name server is too old, or the heartbeats meet the same error.
+			if err == nil { // Otherwise the name server is too old, or the heartbeats get the same error.
 				after = until
 			}
 			seen(changes)

@@ -40,18 +40,18 @@ type Config struct {
 	Restoring bool
 	// Salvage reads what is left of a damaged index, like a snapshot. It needs no name server, and changes nothing.
 	Salvage bool
-	// NoWait makes reads of data give up at once on servers that are down.
+	// NoWait makes reads of data fail immediately instead of waiting for servers that are down.
 	NoWait bool
 	// Cache is asked first for the data of files that the node does not write.
 	Cache Cache
-	// PageSize is that of the kernel which caches the files. With 0, it is this machine's.
+	// PageSize is the page size of the kernel that caches the files. 0 means this machine's page size.
 	PageSize int
 	// Predecessor, if not nil, is the process whose live file system the node continues.
 	Predecessor *Predecessor
 	// RecordSession gets each session of the node, so that the process after a crash can end it.
 	RecordSession func(files.Session)
 	// SaveLog keeps a file's redo log for the process after a crash, or removes it if it is empty. It
-	// may keep the slice. The first bytes, up to saved, are those of the last call.
+	// may keep the slice. The first saved bytes are unchanged since the last call.
 	SaveLog func(inode files.Inode, log []byte, saved int)
 	// SaveLocks does the same for a file's advisory locks, which are nil if it has none. It must not block.
 	SaveLocks func(inode files.Inode, l *SavedLocks)
@@ -67,7 +67,7 @@ type FS struct {
 	id       uint64            // of the index volume
 	cache    bool              // the file system itself is a cache, which evicts files; this is unrelated to Config.Cache
 	snapshot *localindex.Index // the index in the node's own memory; nil for a live file system
-	resumed  []*Handle         // those of a predecessor that was suspended
+	resumed  []*Handle         // the handles of a predecessor that was suspended
 
 	mu      sync.Mutex // is shared with conn, blocks and open
 	tasks   *tasks.Group
@@ -165,7 +165,7 @@ func (fs *FS) openFirstSession(ctx context.Context, info *filespb.FileSystem) er
 	return fs.conn.Begin(ctx, info)
 }
 
-// ID returns that of the index volume.
+// ID returns the ID of the index volume.
 func (fs *FS) ID() uint64 { return fs.id }
 
 // Name returns the name under which the FS was opened, with its tenant.
@@ -185,7 +185,7 @@ func (fs *FS) Cache() bool { return fs.cache }
 func (fs *FS) ReadOnly() bool { return fs.snapshot != nil }
 
 // Close commits the files that are still open, releases the node's volumes and ends its session. If ctx
-// ends first, those expire. No other call may be in progress or follow.
+// ends first, the session and the volumes' leases expire instead. No other call may be in progress or follow.
 func (fs *FS) Close(ctx context.Context) error {
 	err := fs.open.CommitForClose(ctx)
 	fs.tasks.Close()

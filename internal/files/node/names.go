@@ -121,7 +121,7 @@ func (fs *FS) publish(ctx context.Context, dir files.Inode, name string) error {
 }
 
 // Rename moves a name, atomically. With noReplace it fails with EEXIST instead of replacing another.
-// It first commits what the node has written to the file, and fails if that is lost.
+// It first commits what the node has written to the file, and fails if those writes are lost.
 func (fs *FS) Rename(ctx context.Context, dir files.Inode, name string, toDir files.Inode, toName string, noReplace bool) error {
 	if err := fs.publish(ctx, dir, name); err != nil {
 		return err

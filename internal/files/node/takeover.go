@@ -11,11 +11,11 @@ import (
 
 // Predecessor describes the process whose work a node continues.
 type Predecessor struct {
-	// SharedLocks is what its SharesLocks has returned. A mount cannot change that.
+	// SharedLocks is what its SharesLocks has returned. A mount cannot switch between the two modes.
 	SharedLocks bool
 	// Suspended is nil if it has crashed. The node then serves other nodes only after FinishAdoption.
 	Suspended *Suspended
-	// Session is the last one that it has given to Config.RecordSession, or 0.
+	// Session is the last session that it has given to Config.RecordSession, or 0.
 	Session files.Session
 	// Logs has what it has given to Config.SaveLog before its crash.
 	Logs map[files.Inode][]byte
@@ -25,7 +25,7 @@ type Predecessor struct {
 
 // Suspend commits all files, and ends the FS without ending its session. It takes all handles that should stay open. No other call
 // may be in progress, and none may follow unless Suspend fails. The FS then works as before. It fails if changes
-// cannot be committed, unless takesLogs says that the next process can continue with those.
+// cannot be committed, unless takesLogs says that the next process can continue from their redo logs.
 func (fs *FS) Suspend(ctx context.Context, handles []*Handle, takesLogs bool) (*Suspended, error) {
 	if err := fs.open.CommitForSuspend(ctx); err != nil {
 		return nil, err

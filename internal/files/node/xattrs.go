@@ -9,7 +9,7 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// Xattrs returns all extended attributes of an inode, by name. One that has been removed has none.
+// Xattrs returns all extended attributes of an inode, by name. A removed inode has none.
 func (fs *FS) Xattrs(ctx context.Context, inode files.Inode) ([]*filespb.Xattr, error) {
 	reply, err := fs.conn.Call(ctx, &filespb.Request{Op: &filespb.Request_GetXattrs{GetXattrs: &filespb.GetXattrs{Inode: uint64(inode)}}}, nil)
 	if err == syscall.ESTALE || errs.KindOf(err) == errs.Version { // An older name server stores none.

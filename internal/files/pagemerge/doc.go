@@ -3,15 +3,15 @@
 //
 // The kernel writes a mapped page back as a whole. If another node has written to that page
 // meanwhile, the old bytes would undo the write. So a [Tracker] knows each page's base, which is
-// what it held before a mapping changed it, and [Merge] takes only the bytes that differ from that.
+// what it held before a mapping changed it, and [Merge] takes only the bytes that differ from the base.
 //
 // A base equals the file, except as the Tracker records, block by block. It need not keep the old
 // bytes: a block is never overwritten in place, so it keeps the old extents, and the node's
 // heartbeats list their versions.
 //
 // The mount has the pages dropped soon after the file has changed. Their records end a little
-// later, because a page's last write-back can arrive after that. One that is later still is
-// refused.
+// later, because a page's last write-back can arrive after the drop. A write-back that arrives even later
+// is refused.
 //
 // A store of the value that a page already held leaves no trace. So a store over another node's
 // newer bytes may be found only in part. Merge fails where it finds such a store.

@@ -58,7 +58,7 @@ func (t *Tracker) Wrote(p []byte, off uint64) {
 	})
 }
 
-// confirm marks a block's last patch as harmless if the file has just got its bytes. That is so when
+// confirm marks a block's last patch as harmless if the file has just got its bytes. This happens when
 // an append lands where the kernel has copied it.
 func (t *Tracker) confirm(block uint64, at int, written []byte) {
 	if list := t.patches[block]; len(list) > 0 {

@@ -56,7 +56,7 @@ func (x *Extents) addHole(from, to uint64) {
 	x.replace(from, to, Extent{Block: from, Count: to - from})
 }
 
-// blocksOf returns the range of blocks that so many bytes at an offset touch.
+// blocksOf returns the range of blocks that length bytes at an offset touch.
 func blocksOf(off uint64, length int) (from, to uint64) {
 	return off / files.BlockSize, files.Blocks(off + uint64(length))
 }

@@ -23,14 +23,14 @@ func (t *Tracker) Differs(off uint64, length int) bool {
 	return length > 0 && (t.hasLayer(from, to) || t.forgotten.covers(from, to))
 }
 
-// Base says how to turn some of the file's bytes into those that their pages were given: read Old
-// over them, and then call Patch.
+// Base says how to turn some of the file's bytes into the bytes that their pages were originally filled
+// with: read Old over them, and then call Patch.
 type Base struct {
 	Old     Extents
 	patches []Patch
 }
 
-// Base returns that of a range of bytes. It reports false if the records have expired.
+// Base returns the Base of a range of bytes. It reports false if the records have expired.
 func (t *Tracker) Base(off uint64, length int) (b Base, known bool) {
 	from, to := blocksOf(off, length)
 	for _, l := range slices.Backward(t.layers) {
@@ -79,7 +79,7 @@ func TakeWritten(stored, base, cached []byte, from, to int) {
 	}
 }
 
-// Merge puts into the file's bytes those in which the cached ones differ from their base. If it
+// Merge copies each byte of cached that differs from base into stored, which holds the file's bytes. If it
 // fails, it returns the index of the word in conflict.
 func Merge(stored, base, cached []byte) (conflict int, ok bool) {
 	for at := 0; at < len(cached); at += wordBytes {
@@ -96,8 +96,9 @@ func Merge(stored, base, cached []byte) (conflict int, ok bool) {
 }
 
 // mergeWord puts into a word of the file the bytes in which a cached page differs from what it held
-// before. It fails if the two have changed one byte differently, and the file alone another: the
-// mapping may have stored that one too.
+// before. It fails if the page and the file have changed one byte to different values, and only the file
+// has changed another byte. The mapping may have stored to that second byte too, without changing its
+// value.
 func mergeWord(stored, base, cached []byte) (ok bool) {
 	var bothChangedAByte, onlyFileChangedAByte bool
 	for i := range stored {

@@ -23,8 +23,8 @@ type Tracker struct {
 	expiringSince     time.Time
 	// mayReturn says that a dropped page can still be written back.
 	mayReturn bool
-	// layers holds what other nodes have replaced, oldest first. A page has the oldest that covers
-	// it.
+	// layers holds what other nodes have replaced, oldest first. A page holds the content of the oldest
+	// layer that covers it.
 	layers []Layer
 	// patches holds, by block, the bytes that went into a page on top of its layer, or of the file.
 	patches map[uint64][]Patch

@@ -134,7 +134,7 @@ func (w Walker) Remove(ctx context.Context, path string) error {
 	})
 }
 
-// Rename moves a path, and replaces what has the new one.
+// Rename moves a path, and replaces whatever is at the new path.
 func (w Walker) Rename(ctx context.Context, path, toPath string) error {
 	return w.at(ctx, path, false, func(from place) error {
 		to, err := w.find(ctx, toPath, false)

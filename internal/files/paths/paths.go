@@ -25,7 +25,7 @@ const (
 	search = 1
 )
 
-// User is whose rights apply.
+// User is the identity whose permissions apply.
 type User struct {
 	UID, GID uint32
 	Groups   []uint32
@@ -39,7 +39,7 @@ type Walker struct {
 	// Released calls ignore that slash.
 	StrictLinks bool
 	// LinkOwner, if not nil, returns the rights of a link's owner. The rest of a path after another
-	// user's link then needs those too.
+	// user's link then also requires that owner's rights.
 	LinkOwner func(link node.Attr) User
 }
 
@@ -165,7 +165,8 @@ func (w Walker) follow(ctx context.Context, link node.Attr, rest []string, links
 	return append(split(target), rest...), nil
 }
 
-// at runs an operation on the place of a path, and again for as long as other nodes change that meanwhile.
+// at runs an operation on the place of a path, and retries it for as long as other nodes change the path
+// meanwhile.
 func (w Walker) at(ctx context.Context, path string, follow bool, do func(place) error) error {
 	for {
 		p, err := w.find(ctx, path, follow)

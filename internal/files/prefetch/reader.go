@@ -19,7 +19,7 @@ type Reader struct {
 	requests *fusemount.Requests
 
 	mu     sync.Mutex           // guards all below
-	reads  map[*node.Handle]int // those in progress
+	reads  map[*node.Handle]int // the number of reads in progress
 	closed bool
 }
 

@@ -14,8 +14,8 @@ import (
 // AllowanceAge is how long a node uses a balance. It bounds how far nodes overshoot a quota together.
 const AllowanceAge = time.Second
 
-// Allowance is the room that a node knows the owners of its files to have. Freed blocks add none, so
-// the node must renew it before it refuses a write. The zero value has no room.
+// Allowance is the room that a node knows the owners of its files to have. Freeing blocks does not increase
+// it, so the node must renew it before it refuses a write. The zero value has no room.
 type Allowance struct{ rooms map[Account]*room }
 
 type room struct {

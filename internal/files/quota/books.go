@@ -33,7 +33,7 @@ type report struct {
 	added  int64 // the sum over its removed files
 }
 
-// NewBooks returns those of an empty file system without quotas.
+// NewBooks returns the Books of an empty file system without quotas.
 func NewBooks() *Books {
 	return &Books{used: map[Account]usage{}, reports: map[files.Session]*report{}}
 }
@@ -70,7 +70,7 @@ func (b *Books) add(o Owners, more usage) {
 	}
 }
 
-// Report replaces a session's last report, unless that has a higher number.
+// Report replaces a session's last report, unless the stored report has a higher number.
 func (b *Books) Report(session files.Session, number uint64, open map[files.Inode]Uncommitted) {
 	if last := b.reports[session]; last != nil && last.number > number {
 		return
@@ -135,7 +135,7 @@ func (b *Books) RemovedFiles() map[files.Inode]bool {
 	return removed
 }
 
-// Accounts returns those that have files or a quota, in order.
+// Accounts returns the accounts that have files or a quota, in order.
 func (b *Books) Accounts() []Account {
 	list := slices.AppendSeq(slices.Collect(maps.Keys(b.used)), maps.Keys(b.quotas))
 	slices.SortFunc(list, Account.compare)

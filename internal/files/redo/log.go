@@ -55,10 +55,10 @@ type Summary struct {
 	Kept    uint64
 	// Attributes is the last value given to SetAttributes.
 	Attributes []byte
-	// Touched says that the content has changed after that, last at Mtime.
+	// Touched says that the content has changed since SetAttributes, most recently at Mtime.
 	Touched bool
 	Mtime   int64
-	// Threads lists those that have made the changes.
+	// Threads lists the threads that have made the changes.
 	Threads []uint32
 	Receipt Receipt
 	// InDoubt is a commit that was sent after the last change, or nil.
@@ -82,13 +82,13 @@ func New(base Base, last Receipt) *Log {
 	return l
 }
 
-// Rebase records that the changes apply to a version which does not have them yet. Unless that is
+// Rebase records that the changes apply to a version which does not have them yet. Unless that version is
 // the present base, the log must have no resize, and the version must be at least Size long.
 func (l *Log) Rebase(base Base) {
 	l.add(record{kind: baseKind, a: uint64(base.Version), b: uint64(base.Since), c: base.Size})
 }
 
-// Fits reports whether the log has room for one more change with so many bytes.
+// Fits reports whether the log has room for one more change of the given size.
 func (l *Log) Fits(bytes int) bool { return l.Changes < MaxChanges && l.Bytes+bytes <= MaxBytes }
 
 // Write records a write.

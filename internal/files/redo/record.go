@@ -40,7 +40,7 @@ func (r record) appendTo(encoded []byte) []byte {
 	return append(encoded, r.data...)
 }
 
-// nextRecord splits the first record off. It reports false unless that is whole and valid.
+// nextRecord splits the first record off. It reports false unless the record is whole and valid.
 func nextRecord(encoded []byte) (r record, rest []byte, ok bool) {
 	var length uint64
 	for _, field := range []*uint64{(*uint64)(&r.kind), &r.a, &r.b, &r.c, &r.d, &length} {

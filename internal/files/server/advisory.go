@@ -157,8 +157,8 @@ func (s *Server) recallDelegation(file files.Inode, holder files.Session) {
 	s.ask(holder, &filespb.Wanted{Inode: uint64(file), Claim: true})
 }
 
-// setLocks applies a SetLocks. It grants a delegation only on a file whose locks no other node has wanted of late, and that no
-// program waits for. The caller holds mu.
+// setLocks applies a SetLocks. It grants a delegation only on a file whose locks no other node has
+// requested recently, and that no program waits for. The caller holds mu.
 func (s *Server) setLocks(r *filespb.Request, now time.Time) *filespb.Reply {
 	set := r.GetSetLocks()
 	q := s.queues[files.Inode(set.Inode)]

@@ -63,7 +63,7 @@ func (s *Server) changes(ctx context.Context, session files.Session, after files
 	return &filespb.Reply{Clock: uint64(until), Changes: s.state.Feed.Between(after, until, session)}, nil
 }
 
-// serving waits until the index is loaded. It fails if that has failed, or if the server has ended.
+// serving waits until the index is loaded. It fails if loading has failed, or if the server has ended.
 func (s *Server) serving(ctx context.Context) error {
 	if s.durable.Load() == nil {
 		if err := s.wait(ctx, s.ready); err != nil {
@@ -136,7 +136,8 @@ func (s *Server) answerChange(ctx context.Context, r *filespb.Request) (*filespb
 	return s.durable.Load().Describe(reply), nil
 }
 
-// confirmFormat asks the leader before a request is refused for its format, because that may just have been allowed.
+// confirmFormat asks the leader before a request is refused for its format, because the format may just
+// have been allowed.
 func (s *Server) confirmFormat(ctx context.Context, version uint32) error {
 	if version <= s.durable.Load().Format() || version <= s.lastReply().GetFormat() {
 		return nil

@@ -21,7 +21,8 @@ const (
 	damagedDelay = 5 * time.Minute
 )
 
-// cleanVolumes returns the task that cleans the volumes without an owner. A node discards the garbage in its own.
+// cleanVolumes returns the task that cleans the volumes without an owner. A node discards the garbage in
+// its own volumes.
 func (s *Server) cleanVolumes() func() {
 	failedAt := map[files.VolumeNumber]time.Time{}
 	return func() {
@@ -42,7 +43,8 @@ func (s *Server) cleanVolumes() func() {
 	}
 }
 
-// cleanVolume cleans one volume, unless it has an owner again. One that is damaged can only be removed, once it is empty.
+// cleanVolume cleans one volume, unless it has an owner again. A damaged volume can only be removed, once
+// it is empty.
 func (s *Server) cleanVolume(number files.VolumeNumber, damaged bool) error {
 	var empty, ok bool
 	flushed := s.update(func(state *names.State) { empty, ok = state.BeginCleaning(number) })

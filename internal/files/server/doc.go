@@ -1,4 +1,5 @@
-// Package server is the name server of a file system, and the Host that runs those of a chunk server.
+// Package server is the name server of a file system, and the Host that runs the name servers of a chunk
+// server.
 //
 // A Server applies changes to a names.State under one mutex, and a single task writes them to the
 // journal in batches. Lookups use the View of the last flushed batch. Other tasks report to the metadata

@@ -23,7 +23,7 @@ const (
 	idleReportTicks = 4
 )
 
-// extendLease records that the server still had the index volume at a time.
+// extendLease records that the server still had the index volume at the given time.
 func (s *Server) extendLease(from time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,7 +100,7 @@ func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileS
 	if s.state != nil {
 		s.applyReport()
 	}
-	if s.state != nil && reply.SetBackTo != "" { // Only a server that starts can do that.
+	if s.state != nil && reply.SetBackTo != "" { // Only a starting server can set the index back.
 		s.stop(errs.New(errs.Canceled, "", "the file system must return to a snapshot"))
 	}
 	return reply, nil

@@ -17,7 +17,8 @@ const spaceDelay = time.Second
 // the leader knows whether another server would do better.
 const stalledAfter = 10 * time.Second
 
-// rewriteDelay is the time between checkpoints that replace a damaged index. The cell needs some of it to drop the old one.
+// rewriteDelay is the time between checkpoints that replace a damaged index. The cell needs some time to
+// drop the old index data.
 const rewriteDelay = time.Minute
 
 // noRoomDelay is the time after a checkpoint that did not fit, in which the log has the index's room to itself.
@@ -30,10 +31,11 @@ const defaultCheckpointBytes = 512 << 10
 type logWriter struct {
 	*Server
 	checkpointing atomic.Bool // a checkpoint is being written in the background, or one has just found no room
-	rewrittenAt   time.Time   // when the last checkpoint began that the leader had asked for
+	rewrittenAt   time.Time   // the start of the last checkpoint that the leader requested
 }
 
-// writeLog writes the changes in batches: each has those that arrived while the last was written.
+// writeLog writes the changes in batches: each batch has the changes that arrived while the previous one
+// was being written.
 func (s *Server) writeLog() {
 	w := &logWriter{Server: s}
 	for s.cfg.RT.Wait(s.ctx, s.wakeLog) == nil {

@@ -68,8 +68,8 @@ func (s *Server) proposeDirectories(r *filespb.Request, reply *filespb.Reply) (l
 	return list
 }
 
-// lease gives a reply its lease, with those of some directories and of the proposed listing that the node may keep.
-// The caller holds mu.
+// lease gives a reply its lease, and adds the parts of directories and of the proposed listing that the
+// node may keep. The caller holds mu.
 func (s *Server) lease(r *filespb.Request, reply *filespb.Reply, directories []*filespb.Attr) {
 	proposed, now := reply.Lease, s.cfg.RT.LeaseNow()
 	reply.Lease = nil
@@ -150,8 +150,8 @@ func (s *Server) changeOf(r *filespb.Request) namelease.Change {
 	return c
 }
 
-// changeAfterLeases applies a change once no node can use what it affects. That may be something else after each wait.
-// The caller holds mu, which it releases while it waits.
+// changeAfterLeases applies a change once no node can use a cached copy of the objects that it affects. The
+// set of those objects may differ after each wait. The caller holds mu, which it releases while it waits.
 func (s *Server) changeAfterLeases(ctx context.Context, describe func() namelease.Change, apply func()) error {
 	for {
 		change, now := describe(), s.cfg.RT.LeaseNow()

@@ -12,7 +12,7 @@ import (
 )
 
 // The queues are only in memory. A waiter keeps its place by asking again, so a new name server soon has all of them,
-// though in another order. Nothing that is safe depends on them: they only make the waiting fair and short.
+// though in another order. Safety does not depend on them: they only make the waiting fair and short.
 const (
 	// pollTime is the longest that a call waits, and half the time that a node allows for it.
 	pollTime = time.Second
@@ -90,7 +90,7 @@ func (q *queue) ahead(wanted locks.Lock, now time.Time) *waiter {
 	return nil
 }
 
-// poll tries a call until that reports that it is over, or for pollTime. The call runs under mu.
+// poll tries a call until the call reports that it is over, or for pollTime. The call runs under mu.
 func (s *Server) poll(ctx context.Context, file files.Inode, p *poll) error {
 	rt := s.cfg.RT
 	deadline := rt.Now().Add(pollTime)

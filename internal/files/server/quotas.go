@@ -9,10 +9,10 @@ import (
 	"strake/internal/files/quota"
 )
 
-// maxBalances bounds a list of them, so that it fits into a reply.
+// maxBalances bounds a list of balances, so that it fits into a reply.
 const maxBalances = 100_000
 
-// addSpace completes a reply with what only the books know. The caller holds mu.
+// addSpace completes a reply with the usage that only the quota counters have. The caller holds mu.
 func (s *Server) addSpace(session files.Session, reply *filespb.Reply) {
 	books := s.state.Books
 	reply.Used += books.Removed()
@@ -59,7 +59,7 @@ func (s *Server) getBalances(ctx context.Context, accounts []*filespb.Account) (
 	return reply, nil
 }
 
-// knownQuotas are those that the leader has last listed.
+// knownQuotas are the quotas that the leader has last listed.
 type knownQuotas struct {
 	stamp uint64
 	list  []*filespb.Quota
@@ -71,8 +71,8 @@ func (s *Server) quotaStamp() uint64 {
 	return s.quotas.stamp
 }
 
-// learnQuotas takes a reply that lists them. If it has overtaken a newer one, the next report corrects
-// that. The caller holds mu.
+// learnQuotas stores the quotas in a reply from the leader. If this overwrites those of a newer reply, the
+// next report corrects them. The caller holds mu.
 func (s *Server) learnQuotas(reply *filespb.ReportFileSystemReply) {
 	s.quotas = knownQuotas{reply.QuotaStamp, reply.Quotas}
 	if s.state != nil {

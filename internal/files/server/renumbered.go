@@ -16,7 +16,8 @@ type renumbering struct {
 // renumberings are keyed by the former inode. A name server that starts knows none, and the readers concerned may then get a miss.
 type renumberings map[files.Inode]renumbering
 
-// extend lets the readers of former inodes hold the blocks that have moved on. It forgets what no reader can need any more.
+// extend lets the readers of former inodes hold the blocks that have moved to the new inodes. It forgets
+// what no reader can need any more.
 func (r renumberings) extend(h *names.Holders) {
 	needed := map[files.Inode]bool{}
 	for file, versions := range maps.Clone(h.Open) {

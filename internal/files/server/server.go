@@ -183,7 +183,8 @@ func (s *Server) install(j *journal.Journal, tree *kv.Tree) {
 	s.durable.Store(view)
 }
 
-// announce reports that the index is loaded, so that no command calls a file system "starting" that nodes already use.
+// announce reports that the index is loaded, so that no command calls a file system "starting" while nodes
+// already use it.
 func (s *Server) announce() {
 	ctx, cancel := s.cfg.RT.WithTimeout(s.ctx, tick)
 	defer cancel()

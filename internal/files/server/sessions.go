@@ -22,7 +22,7 @@ const (
 // session is what the server knows of a node from its last heartbeat.
 type session struct {
 	ticks int // since that heartbeat
-	// The node has listed all that it needs of what it learned up to the clock seen. That is 0 until this
+	// seen is the clock up to which the node's list of what it still needs is complete. It is 0 until this
 	// server gets a heartbeat, so no garbage is freed before then.
 	seen files.Clock
 	open []uint64 // the files that it has open, as in its heartbeat: an inode, its version, the next inode, and so on
@@ -49,7 +49,7 @@ func (s *Server) addSession(id files.Session, seen files.Clock) {
 
 func (n *session) heard(beat *filespb.NodeHeartbeat) {
 	n.ticks = 0
-	if seen := files.Clock(beat.Seen); seen >= n.seen { // An older one was delayed on its way.
+	if seen := files.Clock(beat.Seen); seen >= n.seen { // A heartbeat with an older clock was delayed in the network.
 		n.seen, n.open = seen, beat.Open
 	}
 }
@@ -100,10 +100,10 @@ func (s *Server) holders(clock files.Clock) *names.Holders {
 	return h
 }
 
-// maxPathsListed bounds the files that a list of nodes names for each.
+// maxPathsListed bounds the files that a list of nodes names for each node.
 const maxPathsListed = 100
 
-// listNodes returns the sessions, each with so many paths at most.
+// listNodes returns the sessions, each with at most the given number of paths.
 func (s *Server) listNodes(ctx context.Context, paths int) (*filespb.Reply, error) {
 	if err := s.confirm(ctx); err != nil {
 		return nil, err

@@ -46,7 +46,8 @@ func (s *Server) holder(session files.Session, file files.Inode) *filespb.LockHo
 	return holder
 }
 
-// askHolder completes the holder in a refusal of the write lock, and asks that node for what is in the way. The caller holds mu.
+// askHolder completes the holder in a refusal of the write lock, and asks that node to release the
+// conflicting lock. The caller holds mu.
 func (s *Server) askHolder(file files.Inode, holder *filespb.LockHolder) {
 	session := files.Session(holder.Session)
 	holder.Silent = s.isSilent(session)
@@ -58,7 +59,7 @@ func (s *Server) askHolder(file files.Inode, holder *filespb.LockHolder) {
 	}
 }
 
-// ask tells a node, through its next Watch, that another wants something of it. The caller holds mu.
+// ask tells a node, through its next Watch, that another node wants one of its locks. The caller holds mu.
 func (s *Server) ask(id files.Session, wanted *filespb.Wanted) {
 	node := s.sessions[id]
 	if node == nil {

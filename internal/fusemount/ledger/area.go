@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// endMark is the highest byte of the key's length where a log ends. To every release, that is a
-	// record which a crash has cut, so whatever follows it is ignored.
+	// endMark is the highest byte of the key's length where a log ends. To every release, it looks like a
+	// record that a crash has truncated, so whatever follows it is ignored.
 	endMark, endMarkAt = 0xff, lengthBytes - 1
 	// usualBytes is the size of a file that keeps its memory while it is the spare.
 	usualBytes = 4 * slack
@@ -30,7 +30,7 @@ func (a *area) restart() error {
 	return a.markEnd(a.end)
 }
 
-// add appends a record. That takes effect with its last store, which is of one byte.
+// add appends a record. The record takes effect with the last store, which writes a single byte.
 func (a *area) add(key string, value []byte) error {
 	next := a.end + 2*lengthBytes + len(key) + len(value)
 	if err := a.markEnd(next); err != nil {

@@ -22,8 +22,8 @@ const (
 	generationBytes = 8
 	// A record begins with the lengths of its key and its value. An empty value removes the key.
 	lengthBytes = 4
-	// extension begins the key of a record whose value is appended to that of the rest of the key. To
-	// release 0.4.0 that is only a key that it does not use.
+	// extension begins the key of a record that appends to a value. The rest of the key names that value.
+	// Release 0.4.0 sees such a record as just another key that it does not use.
 	extension = "+"
 	// A log is rewritten when it is longer than slack plus twice its live records.
 	slack = 1 << 20
@@ -100,7 +100,7 @@ func (l *Ledger) set(key string, value []byte) {
 	}
 }
 
-// rewrite puts the live values into the spare file, and makes that the log. The caller holds mu.
+// rewrite puts the live values into the spare file, and makes that file the log. The caller holds mu.
 func (l *Ledger) rewrite() error {
 	if err := l.spare.restart(); err != nil {
 		return err
@@ -129,7 +129,8 @@ func (l *Ledger) Files() []*os.File {
 // No key may begin with a plus sign.
 func (l *Ledger) Put(key string, value []byte) error { return l.Extend(key, value, 0) }
 
-// Extend is Put for a value that begins with the key's current value, whose length is kept. It writes only the rest.
+// Extend is Put for a value that begins with the key's current value, which is kept bytes long. It writes
+// only the rest.
 func (l *Ledger) Extend(key string, value []byte, kept int) error {
 	recordKey := key
 	if kept > 0 {

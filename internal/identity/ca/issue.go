@@ -27,7 +27,7 @@ var hostName = regexp.MustCompile(`^(\*\.)?[a-zA-Z0-9_-]{1,63}(\.[a-zA-Z0-9_-]{1
 // Request describes a certificate. The authority supplies the trust domain.
 type Request struct {
 	identity.Identity
-	Hosts    []string      // the names and IP addresses that it is valid for; none: any
+	Hosts    []string      // the names and IP addresses that it is valid for; empty means any
 	Lifetime time.Duration // 0 means DefaultLifetime
 	Sponsor  []string      // see identity.Sponsor
 
@@ -163,6 +163,6 @@ func lifetimeOf(cert *x509.Certificate) time.Duration {
 // Due reports whether a certificate should be renewed: a third of its lifetime has passed and its access
 // outlasts it, or the signer, if it is known, is not the CA that issued it.
 func Due(cert, signer *x509.Certificate) bool {
-	id, _ := identity.Of(cert) // without one, nothing limits it
+	id, _ := identity.Of(cert) // a certificate without an identity has no limits
 	return time.Until(cert.NotAfter) < lifetimeOf(cert)/3*2 && !id.Ended(cert.NotAfter) || signer != nil && cert.CheckSignatureFrom(signer) != nil
 }

@@ -23,7 +23,7 @@ func newSerial(firstIssued time.Time) *big.Int {
 }
 
 // FirstIssued returns when a certificate's holder was given access. Renewals do not change it,
-// except those of an outside CA or an older release.
+// except for renewals by an outside CA or an older release.
 func FirstIssued(cert *x509.Certificate) time.Time {
 	if !identity.BuiltIn(cert) {
 		return cert.NotBefore

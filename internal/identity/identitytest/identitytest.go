@@ -44,7 +44,7 @@ func (c *CA) PolicyFor(r ca.Request) network.Policy {
 	return network.Policy{Network: c.network, Credentials: credentials}
 }
 
-// Dir returns a directory with new credentials. That of a metadata server also holds the CA.
+// Dir returns a directory with new credentials. A metadata server's directory also holds the CA.
 func (c *CA) Dir(role identity.Role, name string, tenants ...string) string {
 	c.t.Helper()
 	dir := filepath.Join(c.t.TempDir(), name)

@@ -38,7 +38,8 @@ func Find(root fs.FS, name string) Link {
 	return l
 }
 
-// FindRDMA returns the link of an RDMA device's port. If the port has a network interface, the link has the same ID as that.
+// FindRDMA returns the link of an RDMA device's port. If the port has a network interface, the link has the
+// same ID as the interface's link.
 func FindRDMA(root fs.FS, device string, port, gidIndex int) Link {
 	dir := path.Join(adapters, device, "ports", strconv.Itoa(port))
 	if readText(root, dir+"/link_layer") == "Ethernet" { // The interface may be a bond, or that of a software device.
@@ -70,7 +71,8 @@ func idOf(root fs.FS, port string) string {
 }
 
 // parentOf returns the interface of the port if name is that of an InfiniBand partition, such as ib0.8001, and otherwise name.
-// It follows iflink only between two such interfaces, because that of a pod's interface counts in another network namespace.
+// It follows iflink only between two such interfaces, because the iflink of a pod's interface is an index
+// in another network namespace.
 func parentOf(root fs.FS, name string) string {
 	attribute := func(of, file string) string { return readText(root, path.Join(interfaces, of, file)) }
 	if attribute(name, "type") != ipOverInfiniBand {

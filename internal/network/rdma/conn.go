@@ -28,7 +28,7 @@ type Conn struct {
 	port     verbs.Port
 	queue    verbs.Queue
 	memory   []byte
-	released chan struct{} // closed when the queue and the TCP connection are
+	released chan struct{} // closed when the queue and the TCP connection have been closed
 	in, out  direction
 	unread   []flow.Span // scratch; guarded by in.copying
 

@@ -68,7 +68,7 @@ func ClientSilent() *Fallback {
 	return fallback(NotOffered, "the client has no RDMA support, or has it off")
 }
 
-// Refusal is the error of a connection that who accepts only with RDMA.
+// Refusal returns the error for a connection that is refused because the end named by who requires RDMA.
 func (f *Fallback) Refusal(who string) error {
 	return errs.New(errs.Unavailable, "", "%s requires RDMA, which cannot be used: %s", who, f.Detail).WithHint("%s", f.Reason.Hint())
 }

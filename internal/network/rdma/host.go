@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// searchEvery spaces the searches for a port that is missing. One reads thousands of files on a GPU node.
+	// searchEvery spaces the searches for a port that is missing. One search reads thousands of files on a
+	// GPU node.
 	searchEvery = time.Second
 	// firstRetry and lastRetry bound the wait before RDMA to a server is tried again.
 	firstRetry = 2 * time.Second
@@ -74,7 +75,7 @@ type failure struct {
 // Warn is told when connections to a server do not use RDMA, once for each reason. It may be nil.
 type Warn func(server string, why *Fallback)
 
-// New returns a host for some adapters, or with nil for the machine's.
+// New returns a host for the given adapters, or for the machine's adapters if a is nil.
 // Error: InvalidArgument if RDMA is required of a program without it.
 func New(s Settings, a *Adapters, warn Warn) (*Host, error) {
 	a = cmp.Or(a, machine)
@@ -102,7 +103,7 @@ func (h *Host) Disabled() *Fallback {
 // Requires reports whether connections without RDMA are refused.
 func (h *Host) Requires() bool { return h != nil && h.settings.Mode == Require }
 
-// Port returns the port for connections with a local TCP address, or any port if that is invalid.
+// Port returns the port for connections with a local TCP address, or any port if the address is invalid.
 func (h *Host) Port(local netip.Addr) (verbs.Port, *Fallback) {
 	if why := h.Disabled(); why != nil {
 		return verbs.Port{}, why

@@ -82,7 +82,7 @@ func printable(r rune) rune {
 // Link is a connection that is being negotiated.
 type Link struct {
 	Messages io.ReadWriter // its frames, through TLS if they are encrypted; nil if the server does not negotiate
-	TCP      net.Conn      // beneath that. The caller sets its deadline, or closes it to abort.
+	TCP      net.Conn      // the connection beneath Messages. The caller sets its deadline, or closes it to abort.
 }
 
 func (l Link) local() netip.Addr {
@@ -90,9 +90,9 @@ func (l Link) local() netip.Addr {
 	return addr.Addr()
 }
 
-// Offer is the client's side of the negotiation. It returns either a connection that owns l.TCP, or why
-// l goes on as it is. Unless retry is set, it does not test a path that failed last time.
-// Errors: those of l, and Unavailable if either end requires RDMA.
+// Offer is the client's side of the negotiation. It returns either a connection that owns l.TCP, or the
+// reason why l stays on TCP. Unless retry is set, it does not test a path that failed last time. Errors:
+// those of l, and Unavailable if either end requires RDMA.
 func (h *Host) Offer(l Link, server string, retry bool) (c *Conn, why *Fallback, err error) {
 	var answer message
 	if l.Messages == nil {
@@ -198,7 +198,8 @@ func (c *Conn) connect(s Settings, peer verbs.Endpoint, dscp uint8) *Fallback {
 	return nil
 }
 
-// probe sends packets of the full MTU there and back. A wrong GID, MTU or partition shows no other way.
+// probe sends packets of the full MTU there and back. A wrong GID, MTU or partition cannot be detected in
+// any other way.
 func (c *Conn) probe(peer verbs.Endpoint) *Fallback {
 	out, back := make([]byte, probeBytes), make([]byte, probeBytes)
 	rand.Read(out)
@@ -219,7 +220,7 @@ func (c *Conn) echo(l Link) (*Fallback, error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = io.CopyN(c, c, probeBytes) // the verdict tells
+		_, _ = io.CopyN(c, c, probeBytes) // the client's verdict reports a failure
 	}()
 	verdict, err := receive(l.Messages, true)
 	c.SetDeadline(time.Unix(1, 0))

@@ -25,8 +25,8 @@ func (s Settings) choosePath(port verbs.Port, own, peer verbs.Endpoint, dscp uin
 	// Virtual functions can share a LID, and then only the GID in the header tells them apart.
 	// So the header is needed in both directions if either end needs it.
 	path.Global = own.NeedsGRH || peer.NeedsGRH
-	// Release 0.3.0 names no partition, and always uses the first key in its table. Ends that disagree
-	// meet there too, unless the user has chosen the partition.
+	// Release 0.3.0 names no partition, and always uses the first key in its table. Ends whose partitions
+	// differ also fall back to that key, unless the user has chosen the partition.
 	if s.PKey != 0 || samePartition(own.PKey, peer.PKey) {
 		path.PKeyIndex = port.PKeyIndex
 	}

@@ -50,10 +50,10 @@ func Skip(pieces net.Buffers, n int) net.Buffers {
 	return pieces
 }
 
-// LocalAddr returns that of the TCP connection.
+// LocalAddr returns the local address of the TCP connection.
 func (c *Conn) LocalAddr() net.Addr { return c.tcp.LocalAddr() }
 
-// RemoteAddr returns that of the TCP connection.
+// RemoteAddr returns the remote address of the TCP connection.
 func (c *Conn) RemoteAddr() net.Addr { return c.tcp.RemoteAddr() }
 
 // SetDeadline implements net.Conn.

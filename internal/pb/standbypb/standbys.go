@@ -21,7 +21,7 @@ const (
 	ReplicaPromoted  = "promoted"
 )
 
-// MaxReplicas is the most that a cell has.
+// MaxReplicas is the maximum number of replicas in a cell.
 const MaxReplicas = 4096
 
 // MaxCacheBytes bounds the cache of one name.
@@ -50,7 +50,7 @@ func (s *Step) IsAfter(other *Step) bool {
 	return s.GetTakenUnixNs() > other.GetTakenUnixNs()
 }
 
-// IsPromoted reports whether a replica, which may be nil, takes no more steps for good.
+// IsPromoted reports whether a replica, which may be nil, has permanently stopped receiving steps.
 func (r *Replica) IsPromoted() bool {
 	return r.GetState() == ReplicaPromoting || r.GetState() == ReplicaPromoted
 }

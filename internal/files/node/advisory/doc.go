@@ -7,8 +7,8 @@
 // server fills it in.
 //
 // A lock is held, lapsed or lost. It lapses when the node learns that its session has ended, and
-// still counts as held then, because no change can reach the name server. The next session reclaims
-// it first of all, or it is lost until its program releases it (F13).
+// still counts as held then, because no change can reach the name server. The next session reclaims it
+// before doing anything else. If that fails, the lock is lost until its program releases it (F13).
 //
 // Comments call the node's mutex mu: see package connection.
 package advisory

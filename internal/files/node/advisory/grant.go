@@ -86,7 +86,7 @@ func (t *Locks[H]) decideLocally(ctx context.Context, wanted locktable.Grant[H],
 	case err != nil:
 		return true, err
 	case granted:
-		_ = t.Sync(ctx) // The program has its lock, and the name server only learns that it needs less.
+		_ = t.Sync(ctx) // The program has its lock, and this sync can only reduce what the name server stores.
 		return true, nil
 	}
 	err = t.returnDelegation(ctx)
@@ -137,7 +137,7 @@ func (t *Locks[H]) acquire(ctx context.Context, wanted locktable.Grant[H], wait 
 	return err
 }
 
-// Test returns a lock that conflicts with one, if there is any. Its PID is 0 if it is held on another node.
+// Test returns a lock that conflicts with l, if there is one. Its PID is 0 if it is held on another node.
 func (t *Locks[H]) Test(ctx context.Context, l locks.Lock) (conflict locks.Lock, found bool, err error) {
 	for {
 		t.mu.Lock()

@@ -13,8 +13,8 @@ import (
 	"strake/internal/task"
 )
 
-// DelegationAge is how long a node keeps a delegation that it does not use. If it dies with one, others
-// wait for its session to end.
+// DelegationAge is how long a node keeps a delegation that it does not use. If a node dies while it holds a
+// delegation, others wait for its session to end.
 const DelegationAge = 5 * time.Second
 
 // Config configures New. All fields are required, and the functions are called under mu.

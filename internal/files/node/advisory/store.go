@@ -19,14 +19,14 @@ func (t *Locks[H]) whileStoring(ctx context.Context, work func() error) error {
 	t.mu.Lock()
 	t.users++
 	t.mu.Unlock()
-	return t.cfg.Tasks.Detached(ctx, t.storing, func() error { // It is left undone only when the node is closed.
+	return t.cfg.Tasks.Detached(ctx, t.storing, func() error { // The work is skipped only when the node is closed.
 		defer t.Done()
 		return work()
 	})
 }
 
-// storeWith stores the held locks and a new one. It takes nothing away yet, because the program may have given up
-// by the time of the reply. The caller holds storing.
+// storeWith stores the held locks and a new one. It removes no stored lock yet, because the program may
+// have stopped waiting by the time of the reply. The caller holds storing.
 func (t *Locks[H]) storeWith(l locks.Lock, install func(*filespb.Reply)) error {
 	t.mu.Lock()
 	session, set := t.cfg.Conn.Session(), append(slices.Clone(t.Held), l)
@@ -34,7 +34,7 @@ func (t *Locks[H]) storeWith(l locks.Lock, install func(*filespb.Reply)) error {
 		set = t.Held.With(l)
 	}
 	_, conflicts := locks.Conflict(slices.Values(t.Held), l)
-	outdated := t.delegated || session == 0 || t.Lost.HasOwner(l) // The caller must look again.
+	outdated := t.delegated || session == 0 || t.Lost.HasOwner(l) // The caller must check again.
 	t.mu.Unlock()
 	if conflicts || outdated {
 		return syscall.EAGAIN
@@ -67,12 +67,12 @@ func (t *Locks[H]) send(session files.Session, set locks.Set, r *filespb.SetLock
 	return err
 }
 
-// inSync reports whether the name server has to learn nothing. The caller holds mu.
+// inSync reports whether the name server needs no update. The caller holds mu.
 func (t *Locks[H]) inSync() bool { return t.delegated || slices.Equal(t.Held, t.stored) }
 
 // store has the name server store no more than what is held. If that fails, Maintain repeats it. The caller holds storing.
 func (t *Locks[H]) store() {
-	_, _ = t.cfg.Conn.Connect(t.cfg.Tasks.Context()) // That decides which lapsed locks are still held.
+	_, _ = t.cfg.Conn.Connect(t.cfg.Tasks.Context()) // Connecting determines which lapsed locks are still held.
 	t.mu.Lock()
 	session, set, needed := t.cfg.Conn.Session(), t.Held, !t.inSync()
 	t.mu.Unlock()

@@ -60,7 +60,8 @@ func set[T any](field, value *T) {
 	}
 }
 
-// Unprivileged returns a mode without the bits that give a program another's rights.
+// Unprivileged returns a mode without the set-user-ID bit and, if the group may execute the file, without
+// the set-group-ID bit.
 func Unprivileged(mode uint32) uint32 {
 	if mode&syscall.S_IXGRP != 0 {
 		mode &^= syscall.S_ISGID

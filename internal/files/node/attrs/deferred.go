@@ -7,14 +7,14 @@ import (
 )
 
 // Deferred holds the attributes that a file's next commit sets. The time of the last write is not among them,
-// because every commit can carry that.
+// because every commit can carry that time.
 type Deferred struct {
 	Set *filespb.SetAttr // nil if there are none
 	// Former has the mode and the owner that Set replaces. If another node changes one of them first, its change stays.
 	Former *filespb.SetAttr
 }
 
-// Add takes a change of a file that has some attributes before it.
+// Add records a change of attributes. before holds the file's attributes before the change.
 func (d *Deferred) Add(r *filespb.SetAttr, before Attr) {
 	if d.Set == nil {
 		d.Set = &filespb.SetAttr{}
@@ -32,7 +32,7 @@ func replace[T any](field **T, value *T) {
 	}
 }
 
-// Over returns the attributes that the name server will have after the commit, if it has some now.
+// Over returns the attributes that the name server will have after the commit, given its current attributes a.
 func (d Deferred) Over(a Attr) Attr {
 	if d.Set == nil {
 		return a
@@ -45,7 +45,8 @@ func (d Deferred) ChangesRights() bool {
 	return d.Set != nil && (d.Set.Mode != nil || d.Set.Uid != nil || d.Set.Gid != nil)
 }
 
-// OnlyWidens reports whether everyone keeps their rights through a change, and no program gains another user's.
+// OnlyWidens reports whether everyone keeps their rights through a change, and no set-user-ID or
+// set-group-ID bit is set afterwards.
 func OnlyWidens(from, to Attr) bool {
 	const setID = syscall.S_ISUID | syscall.S_ISGID
 	keepsBits := from.Mode&^to.Mode == 0 && to.Mode&setID == 0

@@ -28,8 +28,8 @@ func (b *IO) Locate(e blockmap.Extent) Stored {
 	return Stored{e.Volume, b.cfg.Volumes.Flushed(e.Volume), e.Address.Offset(), e.Bytes()}
 }
 
-// Read fills the parts of p that lie in some extents. p is for the bytes at an offset of their file, which has
-// a size. mayCache is asked before each use of a cache.
+// Read fills the parts of p that lie in some extents. p covers the bytes at off in a file of the given
+// size. mayCache is asked before each use of a cache.
 func (b *IO) Read(ctx context.Context, parts blockmap.Map, p []byte, off, size uint64, mayCache func() bool) error {
 	return tasks.ForEach(ctx, b.cfg.Tasks.RT, len(parts), func(ctx context.Context, i int) error {
 		e := parts[i]

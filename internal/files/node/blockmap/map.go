@@ -15,7 +15,7 @@ const PastEnd = math.MaxUint64
 // Extent maps blocks of a file to a data volume. A suspended node stores it, so its fields are
 // a format.
 type Extent struct {
-	Block   uint64 // the first in the file
+	Block   uint64 // its first block in the file
 	Count   uint64
 	Volume  files.VolumeNumber
 	Address files.Address
@@ -63,7 +63,7 @@ func (x Map) Within(from, to uint64) Map {
 	return parts
 }
 
-// Replace unmaps a range, maps it to e if that is not empty, and returns what was there.
+// Replace unmaps a range, maps it to e unless e is empty, and returns what was there.
 func (x *Map) Replace(from, to uint64, e Extent) (old Map) {
 	list := *x
 	old = list.Within(from, to)
@@ -130,7 +130,8 @@ func (x Map) after(block uint64) Map {
 	return x
 }
 
-// continues reports whether two extents can be committed as one. That keeps a file that is written in order in few.
+// continues reports whether two extents can be committed as one. Merging them leaves a sequentially written
+// file with few extents.
 func continues(a, b Extent) bool {
 	return a.Dirty && b.Dirty && a.End() == b.Block && a.Volume == b.Volume && a.Address.Plus(a.Count) == b.Address
 }

@@ -40,7 +40,7 @@ func (c *Conn) callServer(ctx context.Context, r *filespb.Request, install func(
 		}
 		defer c.returnSlot(r.Slot)
 	}
-	if r.GetAwaitLock() == nil { // That waits long, and its reply grants nothing.
+	if r.GetAwaitLock() == nil { // AwaitLock blocks for a long time, and its reply grants nothing.
 		defer c.Unmark(c.Mark())
 	}
 	c.describeCache(r)
@@ -124,7 +124,7 @@ func (c *Conn) takeSlot(ctx context.Context, r *filespb.Request) error {
 	return nil
 }
 
-// NextNumber returns one that is higher than any that the session has used. The caller holds mu.
+// NextNumber returns a request number that is higher than any that the session has used. The caller holds mu.
 func (c *Conn) NextNumber() uint64 {
 	c.lastNumber++
 	return c.lastNumber
@@ -181,8 +181,9 @@ func inDirectory(r *filespb.Request) bool {
 
 // send delivers a request to the current name server, and reports whether that took several attempts.
 //
-// A node that shares its locks waits while the name server is on an old chunk server, because no other
-// was up. But it can do without a former session's locks, and without quotas.
+// A node that shares its locks waits while the name server runs on a chunk server of an older release,
+// which happens if no other was up. Requests about a former session's locks or about quotas are optional,
+// so they do not wait.
 func (c *Conn) send(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, repeated bool, err error) {
 	optional := r.GetCloseSession().GetSuccessor() != 0 || r.GetReclaim() != nil || r.GetReportGrowth() != nil || r.GetGetBalances() != nil
 	return c.server.Send(ctx, r, c.shared && !optional)

@@ -27,8 +27,8 @@ type Config struct {
 	RecordSession func(files.Session)
 	// Lost is called under mu when a session has ended.
 	Lost func(why error)
-	// Lapsed lists the advisory locks that the next session should reclaim. Reclaimed gets those that
-	// it has, before any call can use it. Both are called under mu.
+	// Lapsed lists the advisory locks that the next session should reclaim. Reclaimed gets the locks that
+	// were reclaimed, before any call can use the new session. Both are called under mu.
 	Lapsed    func() []*filespb.LockedFile
 	Reclaimed func(kept []*filespb.LockedFile)
 	// MayChange can refuse a program's request to change a file or a name.
@@ -50,13 +50,13 @@ type Conn struct {
 
 	mu        *sync.Mutex   // guards all below
 	session   files.Session // 0 while the node has none
-	former    files.Session // while it has none, the one that it had, or 0
-	renewedAt time.Time     // when the last call began that has opened or renewed it
+	former    files.Session // the previous session while the node has none, or 0
+	renewedAt time.Time     // the start of the last call that opened or renewed the session
 	gone      error         // set permanently once the file system has been removed
 
 	lastNumber uint64   // of a numbered request
 	ownChanges uint64   // counts the numbered requests that have ended
-	freeSlots  []uint32 // those without a request in flight
+	freeSlots  []uint32 // the slots without a request in flight
 
 	clock files.Clock         // the highest in any reply
 	marks map[files.Clock]int // counts the calls in flight by the clock at their start; see Mark

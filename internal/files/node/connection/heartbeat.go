@@ -67,8 +67,8 @@ func (c *Conn) Unmark(clock files.Clock) {
 	}
 }
 
-// Watch waits until other nodes want something of this one, or for some time. It drops the cached names if those are
-// wanted, which the next Watch confirms.
+// Watch waits until other nodes want something of this one, or for some time. It drops the cached names if
+// the name server recalls them, and the next Watch confirms the drop.
 func (c *Conn) Watch(ctx context.Context) (*filespb.Reply, error) {
 	c.mu.Lock()
 	r := &filespb.Request{Session: uint64(c.session), Cache: c.cache.Dropped(), Op: &filespb.Request_Watch{Watch: &filespb.Watch{}}}

@@ -58,11 +58,12 @@ func (c *Conn) Connect(ctx context.Context) (files.Session, error) {
 }
 
 // Begin opens the first session, and decides whether the node shares its locks. It does so only if every chunk server that may run the
-// name server knows them, because the kernel cannot go back to its own locks while the file system is mounted.
+// name server supports shared locks, because the kernel cannot go back to its own locks while the file
+// system is mounted.
 func (c *Conn) Begin(ctx context.Context, info *filespb.FileSystem) error {
 	share := AllowsSharedLocks(info)
 	s, err := c.openSession(ctx, share)
-	if share && errs.KindOf(err) == errs.Version { // The leader has taken an old server for a new one.
+	if share && errs.KindOf(err) == errs.Version { // The leader has mistaken an old server for a new one.
 		s, err = c.openSession(ctx, false)
 	}
 	if err != nil {
@@ -78,7 +79,7 @@ func AllowsSharedLocks(info *filespb.FileSystem) bool {
 	return info.Format >= files.LinksFormat || info.Format == files.FirstFormat && len(info.OldServers) == 0
 }
 
-// newSession is one that is open, and that the node's calls do not use yet.
+// newSession is a session that is open, but that the node's calls do not use yet.
 type newSession struct {
 	id     files.Session
 	shared bool

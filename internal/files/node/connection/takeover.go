@@ -10,8 +10,8 @@ import (
 
 // This file passes a connection from one process to the next.
 
-// EndChanges waits for the numbered requests in flight, and lets no other begin. One that arrived late could undo a change of the
-// next process.
+// EndChanges waits for the numbered requests in flight, and lets no other begin. A request that arrived
+// late could undo a change of the next process.
 func (c *Conn) EndChanges(ctx context.Context) error {
 	for taken := range files.Slots {
 		if err := c.slots.Acquire(ctx); err != nil {
@@ -31,7 +31,7 @@ func (c *Conn) Describe(s *suspended.Node) {
 }
 
 // Continue takes the place of Begin for a node that continues another process, and must share its locks
-// if that did. s is nil after a crash. No task may be running yet.
+// if that process did. s is nil after a crash. No task may be running yet.
 func (c *Conn) Continue(shared bool, s *suspended.Node) {
 	c.shared = shared
 	if s != nil {
@@ -39,16 +39,16 @@ func (c *Conn) Continue(shared bool, s *suspended.Node) {
 	}
 }
 
-// EndSession ends that of a process that has crashed. All nodes would otherwise wait for its locks
+// EndSession ends the session of a process that has crashed. All nodes would otherwise wait for its locks
 // until it expires. This also keeps a commit that was in flight at the crash from changing a file after
-// the node has opened that again.
+// the node has reopened the file.
 func (c *Conn) EndSession(ctx context.Context, session files.Session) error {
 	_, _, err := c.send(ctx, closeSessionRequest(session))
 	return err
 }
 
 // Succeed is EndSession that first opens a new session, and passes the advisory locks and the write
-// locks on to that. It returns that session if it has got the write locks, and otherwise 0.
+// locks on to it. It returns the new session if that session has received the write locks, and otherwise 0.
 func (c *Conn) Succeed(ctx context.Context, former files.Session) (successor files.Session, err error) {
 	s, err := c.openAfter(ctx, former)
 	if err != nil { // There may be no room for one more session.

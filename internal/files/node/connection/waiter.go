@@ -21,11 +21,11 @@ type LockWaiter struct {
 	cfg    *Config
 	tries  int
 	since  files.Clock // the clock at which the holder took the lock
-	until  time.Time   // when to give up on that holder
+	until  time.Time   // when to stop waiting for that holder
 	logged bool
 }
 
-// LockWaiter returns one for a new wait.
+// LockWaiter returns a LockWaiter for a new wait.
 func (c *Conn) LockWaiter() LockWaiter { return LockWaiter{cfg: &c.cfg} }
 
 // Pause waits before the next attempt. It fails with EBUSY once one holder has kept the lock for LockWait, and

@@ -8,10 +8,10 @@ import (
 // A node that has a file's write lock hands it over when another node asks for it. It first waits
 // for these times.
 const (
-	// Save is how long a file stays with the program that has created or truncated it, unless
-	// that closes it. Nodes that save the same file at once therefore leave one whole version.
+	// Save is how long a file stays with the program that has created or truncated it, unless the program
+	// closes it. Nodes that save the same file at once therefore leave one whole version.
 	Save = 2 * time.Second
-	// A file counts as idle after IdleAfter without a change. One that never is stays for
+	// A file counts as idle after IdleAfter without a change. A file that never becomes idle is kept for
 	// Stream, which is long enough to make the cost of the handover small.
 	IdleAfter = 3 * time.Millisecond
 	Stream    = 200 * time.Millisecond
@@ -36,7 +36,7 @@ type Activity[H comparable] struct {
 	piece     int       // the size of the last change if it was a piece that more may follow, and otherwise 0
 }
 
-// Changed records the end of a change that had arrived at some time. piece is the length of an append
+// Changed records the end of a change that arrived at the given time. piece is the length of an append
 // that may continue in another call, and otherwise 0. It reports whether the file may be ready sooner.
 func (a *Activity[H]) Changed(arrived, now time.Time, piece int) (sooner bool) {
 	sooner = a.piece > 0
@@ -45,8 +45,8 @@ func (a *Activity[H]) Changed(arrived, now time.Time, piece int) (sooner bool) {
 	return sooner
 }
 
-// Keep makes the file stay for some time, or until StopKeeping. Programs that follow each other without
-// end must not keep it from a node that has asked.
+// Keep holds on to the lease for d, or until StopKeeping. An endless series of programs must not starve a
+// node that has asked for the lease.
 func (a *Activity[H]) Keep(h H, now time.Time, d time.Duration, asked bool) {
 	keptFromAnotherNode := asked && len(a.keepers) > 0
 	isEvacuation := d > Save
@@ -68,7 +68,7 @@ func (a *Activity[H]) MidAppend(now time.Time) bool {
 	return 0 < a.piece && a.piece <= BulkPiece && now.Sub(a.changedAt) < PieceWait
 }
 
-// ReadyAt returns the time from which the lease can go to a node that has asked at some time.
+// ReadyAt returns the time from which the lease can go to a node that asked for it at the given time.
 func (a *Activity[H]) ReadyAt(asked time.Time) (ready time.Time) {
 	if len(a.keepers) > 0 {
 		ready = a.keptUntil

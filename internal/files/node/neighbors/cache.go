@@ -42,7 +42,7 @@ type windowID struct {
 	offset int64
 }
 
-// window is the stored part of one, which may be empty if its fetch has failed.
+// window holds the stored blocks of one aligned window of a volume. It may be empty if its fetch has failed.
 type window struct {
 	id     windowID
 	usedAt time.Time
@@ -126,7 +126,7 @@ func (c *Cache) fetch(ctx context.Context, w *window, from, to int64) {
 }
 
 // storedRun widens a range of blocks in the window at an offset as far as they are stored. It reads
-// only the volume's map, and fails with files.ErrHole if that lacks the range itself.
+// only the volume's map, and fails with files.ErrHole if the map lacks the range itself.
 func storedRun(ctx context.Context, v files.Volume, offset, first, end int64) (_, _ int64, err error) {
 	holds := func(first, end int64) (stored bool) {
 		if err == nil {

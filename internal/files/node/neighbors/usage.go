@@ -10,7 +10,8 @@ import (
 const (
 	// watched is how many windows a usage covers, and so about how many programs can read trees at once.
 	watched = 8
-	// minShareDivisor is the inverse of the share of a window that must be read to justify fetching it. One file is always less.
+	// minShareDivisor is the inverse of the share of a window that must be read to justify fetching it. A
+	// single file is always less than that share.
 	minShareDivisor = 3
 )
 
@@ -21,7 +22,7 @@ type usage struct {
 
 type usedWindow struct {
 	id     windowID
-	blocks uint64 // has a bit for each
+	blocks uint64 // has a bit for each block that was read
 }
 
 // note records a read of a window's bytes from one offset to another, and reports whether the other

@@ -23,15 +23,16 @@ import (
 type Exposure struct {
 	// Uncommitted says that they would lose changes without the redo log, or have lost some.
 	Uncommitted bool
-	// Logged says that the saved redo log, if there is one, tells all that. Release 0.4.0 saves none.
+	// Logged says that the saved redo log, if there is one, describes all uncommitted changes. Release
+	// 0.4.0 saves none.
 	Logged bool `json:",omitempty"`
-	// Version is the one on which their cached pages are based, or 0 if they need a merge.
+	// Version is the file version on which their cached pages are based, or 0 if they need a merge.
 	Version files.Clock
 	// Shown is set by a mount whose kernel needs no notification to show that version.
 	Shown bool `json:",omitempty"`
 }
 
-// Exposure returns that of the handle's file.
+// Exposure returns the Exposure of the handle's file.
 func (h *Handle) Exposure() Exposure {
 	f := h.f
 	f.table.mu.Lock()
@@ -63,7 +64,7 @@ type Orphan struct {
 	Inode         files.Inode
 	Write, Tracks bool
 	Exposure      Exposure     // as last recorded
-	Owners        []locks.Lock // likewise
+	Owners        []locks.Lock // as last recorded
 	// AwaitAppend is Piece.AwaitEnd for an append that may be in progress, or nil.
 	AwaitAppend func()
 }
@@ -75,7 +76,7 @@ type adoption struct {
 	locks map[files.Inode]suspended.Locks
 	// If the session former was still open, it has passed its write locks to successor.
 	former, successor files.Session
-	mark              files.Clock // keeps the heartbeats from releasing those
+	mark              files.Clock // keeps the heartbeats from releasing those write locks
 }
 
 // BeginAdoption takes the redo logs and the advisory locks of a process that has crashed, and replaces its
@@ -178,7 +179,7 @@ func (f *file) continues(o Orphan) bool {
 }
 
 // adoptLog gives the file a log, which is incomplete if changes are lost. The former session has
-// ended, so the file shows all commits of that. The caller holds mu, and no task uses the file yet.
+// ended, so the file reflects all of its commits. The caller holds mu, and no task uses the file yet.
 func (f *file) adoptLog(encoded []byte) {
 	f.owned = f.attr.Version
 	log, err := redo.Decode(encoded)
@@ -203,8 +204,8 @@ func (f *file) adoptLog(encoded []byte) {
 	}
 }
 
-// keptLockFor reports whether only a commit, which may be nil, can have let its file change. The
-// caller holds mu.
+// keptLockFor reports whether the node has held the file's write lock throughout, unless the commit c
+// released it. The file can then have changed only if c succeeded. c may be nil. The caller holds mu.
 func (t *Table) keptLockFor(c *redo.Commit) bool {
 	return c != nil && c.Session != 0 && c.Session == t.adoption.former && t.Conn.Session() == t.adoption.successor
 }
@@ -235,7 +236,7 @@ func (f *file) restoreChanges(cause error) {
 	f.interrupted = cause
 }
 
-// FinishAdoption must follow the last Adopt, and precede any other use of the handles. It fails those
+// FinishAdoption must follow the last Adopt, and precede any other use of the handles. It fails the handles
 // whose changes depended on a lock.
 func (t *Table) FinishAdoption() {
 	t.mu.Lock()
@@ -259,7 +260,8 @@ func (t *Table) FinishAdoption() {
 	t.Conn.Unmark(a.mark)
 }
 
-// finishAdoptingLocks releases the locks of which no program was told, and stops the holders of lost ones.
+// finishAdoptingLocks releases the locks whose grants never reached a program, and stops the holders of
+// lost ones.
 func (f *file) finishAdoptingLocks(a *adoption) {
 	f.table.mu.Lock()
 	fileLocks := f.locks
@@ -267,7 +269,7 @@ func (f *file) finishAdoptingLocks(a *adoption) {
 		fileLocks.RemoveUnassigned()
 		f.stopHolders(fileLocks.Lost)
 		f.saveLocks()
-		fileLocks.ReturnDelegationSoon() // That stores what is held.
+		fileLocks.ReturnDelegationSoon() // This stores the held locks at the name server.
 	}
 	f.table.mu.Unlock()
 	if _, inUse := a.locks[f.inode]; inUse {
@@ -276,7 +278,7 @@ func (f *file) finishAdoptingLocks(a *adoption) {
 }
 
 // finishAdoption holds busy and a mark until the file has its write lock, so that neither a handover
-// nor a heartbeat gives away one that the session has inherited.
+// nor a heartbeat gives away a write lock that the session has inherited.
 func (f *file) finishAdoption(mark files.Clock) {
 	t := f.table
 	if f.busy.Acquire(t.ctx) != nil {

@@ -11,7 +11,7 @@ import (
 // The kernel may cut an append into pieces, and does not mark the last one. So the node hands a
 // file over only when it has seen the end of the system call that the last piece belongs to.
 
-// callWait is how long a piece waits for that when a handover is overdue.
+// callWait is how long a piece waits for the end of that call when a handover is overdue.
 const callWait = time.Millisecond
 
 // appendCall is the system call of one piece.
@@ -50,9 +50,9 @@ func (f *file) watchCall() (ended <-chan struct{}) {
 	return call.ended
 }
 
-// awaitCallBriefly keeps a program that appends without a pause from outrunning that task. After a
-// piece, it lets the task get in line before the next call. Before a piece, it lets the task
-// report.
+// awaitCallBriefly keeps a program that appends without a pause from outrunning the task that watchCall
+// starts. After a piece, it gives the task time to start waiting before the next system call begins. Before
+// a piece, it gives the task time to report that the previous call has ended.
 func (f *file) awaitCallBriefly(ctx context.Context) {
 	rt := f.table.RT
 	var ended <-chan struct{}

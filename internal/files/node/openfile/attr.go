@@ -25,7 +25,7 @@ func (t *Table) Current(reported *filespb.Attr) attrs.Attr {
 		f.heardOf(a.Version)
 		return a
 	}
-	if !f.exclusive() { // The changes may yet be lost, and an open must not get the version under them.
+	if !f.exclusive() { // The changes may yet be lost, and an open must not then get their outdated base version.
 		f.newest = max(f.newest, a.Version)
 	}
 	outdated := a.Version < f.attr.Version
@@ -44,8 +44,8 @@ func (t *Table) Current(reported *filespb.Attr) attrs.Attr {
 	return a
 }
 
-// GetAttr returns the attributes of an inode. It also knows one that was removed while the node has it open, or
-// just after the node has looked it up.
+// GetAttr returns the attributes of an inode. It also works for an inode that was removed while the node
+// has it open, or just after the node has looked it up.
 func (t *Table) GetAttr(ctx context.Context, inode files.Inode) (attr attrs.Attr, linked bool, err error) {
 	_, err = t.Conn.Call(ctx, requests.GetAttr(inode), func(reply *filespb.Reply) { attr = t.Current(reply.Attr) })
 	if err != syscall.ESTALE {
@@ -63,7 +63,7 @@ func (t *Table) GetAttr(ctx context.Context, inode files.Inode) (attr attrs.Attr
 }
 
 // SetAttr sets the attributes that are present. A time that it sets outlasts the commit of earlier writes. The change is
-// durable when it returns, except that one of a new file may wait for that file's commit: see deferred.go.
+// durable when it returns, except that a change to a new file may wait for that file's commit: see deferred.go.
 func (t *Table) SetAttr(ctx context.Context, r *filespb.SetAttr) (attr attrs.Attr, err error) {
 	t.mu.Lock()
 	f := t.files[files.Inode(r.Inode)]

@@ -74,7 +74,7 @@ func (h *Handle) WriteAt(ctx context.Context, p []byte, off uint64) (n int, err 
 	return n, err
 }
 
-// Append is WriteAt at the end of the file, wherever the nodes' earlier appends have put that.
+// Append is WriteAt at the end of the file, including all earlier appends by any node.
 func (h *Handle) Append(ctx context.Context, p []byte) (n int, err error) {
 	_, n, err = h.AppendPiece(ctx, Piece{Data: p})
 	return n, err
@@ -122,7 +122,8 @@ func (h *Handle) AppendPiece(ctx context.Context, p Piece) (off uint64, n int, e
 	return off, n, err
 }
 
-// Truncate sets the size. After emptying or shortening the file, the node keeps it as after creating it.
+// Truncate sets the size. After emptying or shortening the file, the node holds on to the write lease as it
+// does after creating a file.
 func (h *Handle) Truncate(ctx context.Context, size uint64) error {
 	return h.change(ctx, 0, func() error { return h.resize(ctx, size) })
 }

@@ -145,8 +145,8 @@ func (f *file) commitRequest(stage filespb.Commit_Stage) (r *filespb.Commit, rem
 	return r, false
 }
 
-// needsCommit reports whether the name server has anything to learn at a stage. A cache shows a file only once it
-// knows that the file is closed, even if nothing was written. The caller holds mu.
+// needsCommit reports whether there is anything to send to the name server at a stage. A cache shows a file
+// only once it knows that the file is closed, even if nothing was written. The caller holds mu.
 func (f *file) needsCommit(stage filespb.Commit_Stage) bool {
 	cacheAwaitsStage := f.table.IsCache && f.locked() && stage > f.stage
 	return f.changed || cacheAwaitsStage

@@ -34,8 +34,8 @@ func (f *file) tryToDefer(ctx context.Context, r *filespb.SetAttr) (_ attrs.Attr
 	return f.attr, true, nil
 }
 
-// commitDeferredRights commits a file whose mode or owner is deferred, so that a later change cannot overtake those.
-// The caller does not hold busy.
+// commitDeferredRights commits a file whose mode or owner is deferred, so that a later change cannot
+// overtake the deferred one. The caller does not hold busy.
 func (f *file) commitDeferredRights(ctx context.Context) error {
 	f.table.mu.Lock()
 	waiting := f.deferred.ChangesRights()

@@ -28,7 +28,7 @@
 // # Invariants
 //
 //	O1  A clean file has the size and the blocks of its last commit.
-//	O2  The node has the write lock of a dirty file, unless that was removed.
+//	O2  The node has the write lock of a dirty file, unless the file was removed.
 //	O3  The redo log of an undecided or interrupted file is complete.
 //	O4  A node without a session has no write lock.
 //	O5  Each failed writer counts as a writer, and each writer as a reference.
@@ -44,7 +44,7 @@
 //
 // Only the node with a file's write lock changes the file. A node that uses write leases asks for that lock at its first change,
 // and hands it over on request, after a commit (handover.go). Any other node takes it at the open, and keeps it until the close.
-// Advisory locks are the programs' own, and independent of that (locks.go).
+// Advisory locks are the programs' own, and independent of the write lock (locks.go).
 //
 // Another process can continue a node's work: see suspend.go and resume.go, and for a crash adopt.go.
 //

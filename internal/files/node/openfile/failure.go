@@ -7,16 +7,17 @@ import (
 	"strake/internal/errs"
 )
 
-// failures tracks the losses of a file's uncommitted changes. Most troubles cause none: see
+// failures tracks the losses of a file's uncommitted changes. Most faults cause no loss: see
 // interruption.go.
 //
 // A loss has two steps. Whatever notices it calls fail, which only records it, because writes may still be in flight.
-// The next holder of busy calls settle, which waits for those, returns the file to its last commit, and counts the loss.
-// Each handle remembers the count at its open, so the handles that were open fail from then on, and later ones work.
+// The next holder of busy calls settle, which waits for those writes, returns the file to its last commit,
+// and counts the loss. Each handle remembers the count at its open, so the handles that were open fail from
+// then on, and later ones work.
 type failures struct {
 	unsettled error // the cause of a loss that has yet to be settled
 	losses    int   // counts the losses that were settled
-	lastLoss  error // the cause of the last of those
+	lastLoss  error // the cause of the last settled loss
 	// failedWriters counts the writers that were open at the last loss, and are not closed yet.
 	failedWriters int
 }
@@ -66,7 +67,7 @@ func (f *file) abandonDropped() {
 	f.dropped = nil
 }
 
-// checkVolumes interrupts the file if one of its volumes has stopped, because that may have lost
+// checkVolumes interrupts the file if one of its volumes has stopped, because the volume may have lost
 // writes that it had acknowledged. The caller holds mu.
 func (f *file) checkVolumes() {
 	for _, v := range f.wrote {
@@ -143,7 +144,7 @@ func (f *file) revert() {
 	f.unmapDirty()
 	f.abandonDropped()
 	if f.changed {
-		delete(f.table.recent, f.inode) // An open must not return to the time before changes that others have seen.
+		delete(f.table.recent, f.inode) // An open must not use a lookup that predates changes that others have seen.
 	}
 	f.clearChanges()
 	f.attr.Size = f.committed.size

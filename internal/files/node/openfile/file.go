@@ -47,7 +47,7 @@ type file struct {
 	// generation changes with the content, and no other file of the node ever has the same. It is 0 until the first load.
 	generation uint64
 	stale      bool        // the extents are missing or old, so the next read must fetch them
-	newest     files.Clock // the highest version that the node has heard of
+	newest     files.Clock // the highest version known to the node
 	reloads    uint64      // counts the versions of other nodes that have replaced the extents
 	needsAll   bool        // the changes since its version did not add up to the file, so the next call asks for all extents
 
@@ -177,8 +177,9 @@ func (f *file) load(reply *filespb.Reply) {
 	f.markCommitted()
 }
 
-// extentsIn returns the file's extents as of a reply. One with only the changes does not show what a truncation has dropped.
-// The result then has more blocks than the file, and is not complete. The caller holds mu.
+// extentsIn returns the file's extents as of a reply. A reply with only the changes does not show what a
+// truncation has dropped. The result then has more blocks than the file, and is not complete. The caller
+// holds mu.
 func (f *file) extentsIn(reply *filespb.Reply) (next blockmap.Map, complete bool) {
 	if !reply.OnlyChanges {
 		for _, e := range reply.Extents {
@@ -193,7 +194,8 @@ func (f *file) extentsIn(reply *filespb.Reply) (next blockmap.Map, complete bool
 	return next, next.Blocks() == reply.Attr.Blocks
 }
 
-// knownVersion returns the version from which the changes would do instead of all extents, or 0. The caller holds mu.
+// knownVersion returns the version since which the node can fetch only the changes instead of all extents,
+// or 0. The caller holds mu.
 func (f *file) knownVersion() files.Clock {
 	if !f.table.UsesLeases() || f.needsAll || f.changed || len(f.extents) < manyExtents {
 		return 0

@@ -19,7 +19,8 @@ import (
 type Handle struct {
 	f     *file
 	write bool
-	// losses is the file's count when the handle was opened. Once they differ, its changes have been lost.
+	// losses is the file's count of losses when the handle was opened. Once they differ, its changes have
+	// been lost.
 	losses int
 
 	// The rest is guarded by Table.mu.
@@ -170,7 +171,7 @@ func (h *Handle) Exclusive() bool {
 // writers get the error.
 func (h *Handle) Fail(err error) { h.f.lose(err) }
 
-// Sync commits the file. If ctx ends first, that continues in the background.
+// Sync commits the file. If ctx ends first, the commit continues in the background.
 func (h *Handle) Sync(ctx context.Context) error { return h.commit(ctx, filespb.Commit_WRITING) }
 
 // Flush is Sync for the close of a descriptor, which may have duplicates.
@@ -201,7 +202,7 @@ func (h *Handle) Abandon(ctx context.Context) error {
 	return h.Close(ctx)
 }
 
-// end releases the handle. One that can write first runs last, with busy held.
+// end releases the handle. For a writable handle, it first calls the function last, with busy held.
 func (h *Handle) end(ctx context.Context, last func() error) error {
 	h.unlockAll(ctx)
 	if !h.write {

@@ -21,7 +21,7 @@ type handover struct {
 	releasing chan struct{}
 }
 
-// recall is another node's wish for a file's write lock.
+// recall is another node's request for a file's write lock.
 type recall struct {
 	at    time.Time
 	since files.Clock   // at which the name server gave this node the lock
@@ -74,8 +74,8 @@ func (f *file) handOver(asked *recall) {
 	}
 }
 
-// yield gives up the write lock if another node has asked for it, and the file was ready at some
-// time. The caller holds busy.
+// yield gives up the write lock if another node has asked for it, and the file was ready at the given time.
+// The caller holds busy.
 func (f *file) yield(at time.Time) {
 	f.table.mu.Lock()
 	due := f.asked != nil && !f.readyAt().After(at)
@@ -141,7 +141,7 @@ func (f *file) awaitRelease(ctx context.Context) error {
 	return f.table.RT.Wait(ctx, releasing)
 }
 
-// noteChanged records the end of a change that had arrived at some time.
+// noteChanged records the end of a change that arrived at the given time.
 // piece is the length of an append that may continue in another call, and otherwise 0.
 func (f *file) noteChanged(arrived time.Time, piece int) {
 	f.table.mu.Lock()
@@ -152,7 +152,7 @@ func (f *file) noteChanged(arrived time.Time, piece int) {
 	}
 }
 
-// keep makes the file stay on the node for some time, or until the handle is closed. The caller holds mu.
+// keep holds on to the file's write lease for d, or until the handle is closed. The caller holds mu.
 func (h *Handle) keep(d time.Duration) {
 	h.f.activity.Keep(h, h.f.table.RT.Now(), d, h.f.asked != nil)
 }

@@ -24,7 +24,8 @@ import (
 // further changes go only into the log. The next commit writes all of them again (F12).
 //
 // Before an interrupted file is used, the node regains its write lock, and learns what has happened
-// meanwhile. The changes are lost only if they conflict with that, or if their program has lost a lock.
+// meanwhile. The changes are lost only if they conflict with other nodes' changes, or if their program has
+// lost a lock.
 
 // interruption is guarded by Table.mu.
 type interruption struct {
@@ -62,7 +63,7 @@ func (f *file) isInterrupted() bool {
 func isRefusal(err error) bool { return err == syscall.ENOSPC || errs.KindOf(err) == errs.NoSpace }
 
 // buffered runs a step that uses the buffer and the data volumes, unless the file is interrupted
-// before or by it. The caller must then do with the log alone. The caller holds busy.
+// before or by it. The caller must then use only the log. The caller holds busy.
 func (f *file) buffered(ctx context.Context, step func() error) (logOnly bool, err error) {
 	if f.isInterrupted() {
 		return true, nil
@@ -121,7 +122,7 @@ func (f *file) regain(ctx context.Context) error {
 	return nil
 }
 
-// checkLostLockOwners loses the changes if a program that has lost an exclusive lock may have made one.
+// checkLostLockOwners loses the changes if a program that has lost an exclusive lock may have made one of them.
 // The lock's next holder may have read the file without them (F10). The caller holds busy.
 func (f *file) checkLostLockOwners() {
 	f.table.mu.Lock()
@@ -152,7 +153,7 @@ func (f *file) reconcile(reply *filespb.Reply) {
 		f.extents = f.attempted // The kernel's pages differ only in what other nodes have written since.
 		f.clearChanges()
 		f.load(reply)
-		if now.Mtime == f.log.InDoubt.Mtime { // No other node has.
+		if now.Mtime == f.log.InDoubt.Mtime { // No other node has written since.
 			f.owned = now.Version
 		}
 		f.restartLog(now.Version)

@@ -98,14 +98,14 @@ func (h *Handle) Lock(ctx context.Context, l locks.Lock, program locktable.Progr
 	return fileLocks.Lock(ctx, wanted, wait)
 }
 
-// TestLock returns a lock that conflicts with one, if there is any. Its PID is 0 if it is held on another node.
+// TestLock returns a lock that conflicts with l, if there is one. Its PID is 0 if it is held on another node.
 func (h *Handle) TestLock(ctx context.Context, l locks.Lock) (conflict locks.Lock, found bool, err error) {
 	fileLocks := h.f.useLocks()
 	defer fileLocks.Done()
 	return fileLocks.Test(ctx, l)
 }
 
-// CatchUp makes the handle read the newest version of which the node has heard.
+// CatchUp makes the handle read the newest version that the node knows of.
 func (h *Handle) CatchUp(ctx context.Context) error {
 	if err := h.f.decide(ctx); err != nil {
 		return err
@@ -118,7 +118,7 @@ func (h *Handle) CatchUp(ctx context.Context) error {
 	return h.f.fetch(ctx)
 }
 
-// heldIn returns the locks that the owner of one holds in its range, with those that it has lost.
+// heldIn returns the locks that the owner of l holds in the range of l, including those that it has lost.
 func (h *Handle) heldIn(l locks.Lock) locks.Set {
 	h.f.table.mu.Lock()
 	defer h.f.table.mu.Unlock()
@@ -160,7 +160,7 @@ func (h *Handle) Unlock(ctx context.Context, l locks.Lock) error {
 }
 
 // lossUnderLock returns why a writer that still has its locks has lost changes, or nil. The next holder
-// will not find those.
+// will not see those changes.
 func (h *Handle) lossUnderLock() error {
 	h.f.table.mu.Lock()
 	lostLock := h.hasLostLock()
@@ -185,8 +185,8 @@ func (h *Handle) commitBeforeUnlock(ctx context.Context) error {
 }
 
 // MayClose tells other programs that the handle's locks may be about to end, so that they wait a moment instead of failing.
-// Linux reports the close of a descriptor before the call returns, but only later that it was the last one. With certain, the
-// caller will close the handle.
+// Linux reports the close of a descriptor before the call returns, but only later that it was the last one.
+// certain says that the caller is about to close the handle.
 func (h *Handle) MayClose(ctx context.Context, certain bool) error {
 	if !h.HasLocks() {
 		return nil
@@ -211,7 +211,7 @@ func (h *Handle) MayClose(ctx context.Context, certain bool) error {
 			fileLocks.MarkClosing(h, false)
 		}
 		t.mu.Unlock()
-		_ = fileLocks.Sync(t.ctx) // It is repeated.
+		_ = fileLocks.Sync(t.ctx) // Maintain retries a failed sync.
 	})
 	return err
 }
@@ -237,7 +237,7 @@ func (h *Handle) unlockAll(ctx context.Context) {
 		return
 	}
 	fileLocks.ReleaseAll(h)
-	_ = fileLocks.Sync(ctx) // It is repeated.
+	_ = fileLocks.Sync(ctx) // Maintain retries a failed sync.
 }
 
 // DelegationRecalled gives up a delegation in the background. The reply that grants it may still be on its way. The caller holds mu.

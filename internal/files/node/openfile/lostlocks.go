@@ -13,7 +13,7 @@ import (
 
 // A program is not told that the node could not reclaim its lock, and another node may have the lock by then. So the
 // node fails the descriptor that had it. The lock may protect other files too, so a program that has lost an exclusive lock
-// can change nothing at all until it has released that (F10).
+// can change nothing at all until it has released that lock (F10).
 
 func errLostLock() error {
 	return errs.New(errs.LeaseLost, "", "the program's lock has ended with the node's session").
@@ -54,7 +54,8 @@ func (t *Table) Reclaimed(list []*filespb.LockedFile) {
 }
 
 // stopHolders fails the handles that have lost some locks, and the changes of the file that may have been
-// made under those. The file's other handles go on if there are none. The caller holds mu.
+// made under those locks. If there are no such changes, the file's other handles keep working. The caller
+// holds mu.
 func (f *file) stopHolders(lost locks.Set) {
 	mayHaveWritten := false
 	for _, own := range f.locks.Holdings {

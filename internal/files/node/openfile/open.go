@@ -31,12 +31,14 @@ func (t *Table) Open(ctx context.Context, inode files.Inode, write bool) (*Handl
 	return t.open(ctx, opening{inode: inode, write: write})
 }
 
-// OpenFound is Open for attributes that the caller has seen. The handle never has an older version than those.
+// OpenFound is Open for attributes that the caller has seen. The handle never has an older version than
+// those attributes.
 func (t *Table) OpenFound(ctx context.Context, found attrs.Attr, write bool) (*Handle, error) {
 	return t.open(ctx, opening{inode: found.Inode, least: found.Version, write: write})
 }
 
-// Reopen is Open for a file that was reached without a lookup. It can also write a removed one, if the node has that open.
+// Reopen is Open for a file that was reached without a lookup. It can also write a removed file, if the
+// node still has it open.
 func (t *Table) Reopen(ctx context.Context, inode files.Inode, write bool) (*Handle, error) {
 	return t.open(ctx, opening{inode: inode, write: write, reopen: true})
 }

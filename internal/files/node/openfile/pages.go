@@ -70,9 +70,9 @@ func (h *Handle) TailDropped(mark, size uint64) {
 }
 
 // needsRevalidation reports whether a new cached page must wait for the name server's version of the file.
-// That is so if a mapping may change the cached page, and another node may have written the file
-// unnoticed: the kernel asks for nothing before a page fault. Programs that take locks get the new
-// version with those.
+// It must if a mapping may change the cached page, and another node may have written the file
+// unnoticed: the kernel asks for nothing before a page fault. Programs that take locks get the new version
+// when a lock is granted.
 func (f *file) needsRevalidation() bool {
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
@@ -144,7 +144,7 @@ func (f *file) mayBeCut(end uint64) {
 }
 
 // WriteBack writes the bytes that a mapping has changed in the cached pages of some blocks. It
-// never extends the file. If p ends within a page, the caller may have zeroed the rest of that.
+// never extends the file. If p ends within a page, the caller may have zeroed the rest of that page.
 //
 // What looks like a conflicting store may be a write that the kernel has yet to send. So a conflict
 // waits for ExpectWrite, and the caller must already have answered the kernel.
@@ -214,8 +214,8 @@ func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 	return nil
 }
 
-// readBase turns p, the file's bytes at an offset, into those that their cached pages were given.
-// current is what those hold now.
+// readBase turns p, the file's bytes at an offset, into the bytes that the cached pages were originally
+// filled with. current is what the pages hold now.
 func (f *file) readBase(ctx context.Context, p, current []byte, off uint64) error {
 	f.table.mu.Lock()
 	base, known := f.pages.Base(off, len(p))

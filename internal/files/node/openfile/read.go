@@ -90,7 +90,8 @@ func (f *file) readWritten(ctx context.Context, p []byte, off uint64, intoPages 
 	return f.readChanged(ctx, p, off, intoPages)
 }
 
-// readChanged first has the bytes stored that it needs. The caller holds busy.
+// readChanged reads a changed file, after it has written out the buffered bytes that the read needs. The
+// caller holds busy.
 func (f *file) readChanged(ctx context.Context, p []byte, off uint64, intoPages bool) (int, error) {
 	if f.buffer.Overlaps(off, uint64(len(p))) {
 		if _, err := f.buffered(ctx, func() error { return f.spill(ctx) }); err != nil {

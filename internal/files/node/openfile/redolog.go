@@ -23,7 +23,7 @@ const (
 	longLine  = 64 << 10
 )
 
-// logged is a file's redo log. A change needs both busy and Table.mu, and a read either.
+// logged is a file's redo log. A change needs both busy and Table.mu, and a read needs either one.
 type logged struct {
 	// log is nil before the first change, after the last writer, and always in a cache.
 	log *redo.Log
@@ -52,14 +52,14 @@ func (f *file) restartLog(since files.Clock) {
 	f.log = redo.New(redo.Base{Version: f.owned, Since: since, Size: f.attr.Size}, last)
 }
 
-// logFits reports whether the log can take a change of so many bytes. The caller holds busy.
+// logFits reports whether the log can take a change of the given size. The caller holds busy.
 func (f *file) logFits(bytes int) bool {
 	nodeHasRoom := f.log.Bytes+bytes <= guaranteedLogBytes || f.table.logBytes.Load()+int64(bytes) <= maxLogged
 	return nodeHasRoom && f.log.Fits(bytes)
 }
 
 // commitLines commits a file that a mount's program is about to fill with more lines than the log
-// holds. That costs little next to so many requests. The caller holds busy.
+// holds. The commit costs little compared with that many write requests. The caller holds busy.
 func (f *file) commitLines(ctx context.Context) {
 	id, _ := caller.Of(ctx)
 	if id.Request == 0 || !f.canRedo() || f.logFits(longLine) || f.log.Bytes > f.log.Changes*lineBytes {
@@ -69,12 +69,13 @@ func (f *file) commitLines(ctx context.Context) {
 	removed := f.removed()
 	f.table.mu.Unlock()
 	if !removed {
-		_ = f.commit(filespb.Commit_WRITING) // The change meets the error if it matters.
+		_ = f.commit(filespb.Commit_WRITING) // The change that follows gets the error if it matters.
 	}
 }
 
-// reserveLog precedes a change of so many bytes. If they do not fit, the file does without its log
-// until the next commit. That fails while only the log has earlier changes. The caller holds busy.
+// reserveLog precedes a change of the given size. If the change does not fit, the file drops its log until
+// the next commit. If earlier changes exist only in the log and cannot be replayed, reserveLog fails
+// instead. The caller holds busy.
 func (f *file) reserveLog(ctx context.Context, bytes int) error {
 	f.table.mu.Lock()
 	f.beginLog()
@@ -141,7 +142,7 @@ func (f *file) logAttributes(ctx context.Context) {
 	f.log.SetAttributes(encoded, f.stamp(ctx))
 }
 
-// logCommit records a commit before it is sent (R3), or with the session 0 one that has failed. The
+// logCommit records a commit before it is sent (R3), or, if session is 0, a commit that has failed. The
 // caller holds busy.
 func (f *file) logCommit(r *filespb.Commit, session files.Session) {
 	if !f.canRedo() {

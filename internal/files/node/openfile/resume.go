@@ -100,7 +100,7 @@ func (f *file) resumeHandle(s suspended.Handle) *Handle {
 	return h
 }
 
-// assignLocks records that what some owners have among some locks belongs to the handle. The caller holds mu.
+// assignLocks assigns to the handle those locks in ranges that belong to the given owners. The caller holds mu.
 func (h *Handle) assignLocks(owners []locks.Lock, ranges locks.Set) {
 	for _, l := range owners {
 		if ofOwner := ranges.Overlapping(locks.Whole(l.Kind, l.Owner, false)); len(ofOwner) > 0 {

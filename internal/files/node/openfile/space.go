@@ -109,7 +109,7 @@ func (f *file) chargeOwners(ctx context.Context, blocks int64) error {
 	t := f.table
 	t.mu.Lock()
 	owners, charged := quota.OwnersOf(f.attr.UID, f.attr.GID), blocks
-	if !f.removed() { // What a truncation has freed counts as used until the commit, and serves this file meanwhile.
+	if !f.removed() { // What a truncation has freed counts as used until the commit, but this file may reuse it meanwhile.
 		charged += min(0, f.growth)
 	}
 	take := func() bool {

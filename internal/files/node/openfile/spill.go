@@ -78,8 +78,8 @@ func (f *file) endWrite(err error) {
 	}
 }
 
-// remap unmaps a range of blocks, maps it to e unless that is empty, and returns how many blocks were mapped before.
-// The caller holds mu.
+// remap unmaps a range of blocks, maps it to e unless e is empty, and returns how many blocks were mapped
+// before. The caller holds mu.
 func (f *file) remap(from, to uint64, e blockmap.Extent) (unmapped int64) {
 	if !f.committed.forked {
 		f.extents = slices.Clone(f.extents)

@@ -10,10 +10,11 @@ import (
 	"strake/internal/files/node/tasks"
 )
 
-// ErrMidAppend says that the rest of an append may be on its way, and must not let another node's come first.
+// ErrMidAppend says that the rest of an append may be on its way, and that another node's append must not
+// come before it.
 var ErrMidAppend = errors.New("an append is not complete")
 
-// CommitForSuspend commits all files that can be. Errors: ErrMidAppend, and those of ctx.
+// CommitForSuspend commits all files that can be committed. Errors: ErrMidAppend, and those of ctx.
 func (t *Table) CommitForSuspend(ctx context.Context) error {
 	if t.isMidAppend() {
 		return ErrMidAppend
@@ -90,7 +91,7 @@ func (f *file) describe() suspended.File {
 		interrupted = &suspended.Changes{Log: log, Removed: f.removed()}
 	}
 	if cause := cmp.Or(f.unsettled, f.interrupted); cause != nil {
-		f.failWriters(cause) // That is its Exposure, in case the next process crashes before it has saved the log.
+		f.failWriters(cause) // Exposure then reports a loss, in case the next process crashes before it has saved the log.
 		f.revert()
 	}
 	s := suspended.File{

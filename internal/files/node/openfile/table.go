@@ -47,7 +47,7 @@ type Config struct {
 // Table holds the files that a node has open. It is safe for concurrent use.
 type Table struct {
 	Config
-	ctx      context.Context // that of the tasks
+	ctx      context.Context // the context of the tasks
 	adoption *adoption       // nil except between BeginAdoption and FinishAdoption
 
 	reporting  *task.Semaphore // is held while a ReportGrowth is in flight

@@ -57,8 +57,8 @@ func (f *file) writeBuffer(ctx context.Context, p []byte, off uint64) (n int, er
 	return n, nil
 }
 
-// noteWrite records a write that ends at an offset, before its blocks are mapped. Those from a
-// block on count as new, unless they replace others.
+// noteWrite records a write that ends at an offset, before its blocks are mapped. The blocks from fromBlock
+// on count as new, unless they replace others.
 func (f *file) noteWrite(fromBlock, end uint64) {
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()

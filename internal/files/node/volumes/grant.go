@@ -57,7 +57,7 @@ func (v *Volume) unused() uint64 { return uint64(v.end - v.next) }
 
 // renewGrant makes a volume with a new grant the active one. The caller holds p.granting.
 func (p *Pool) renewGrant(ctx context.Context) (err error) {
-	var used []*Volume // They stay the session's until the end, so that each try gets another.
+	var used []*Volume // The session keeps them until the end, so that each try gets a different volume.
 	defer func() { p.Release(used...) }()
 	var wanted files.VolumeNumber
 	if v := p.endGrant(); v != nil {
@@ -85,7 +85,8 @@ func (p *Pool) renewGrant(ctx context.Context) (err error) {
 	return err
 }
 
-// endGrant abandons the rest of the current grant. It uses and returns the active volume if that can take another, or nil.
+// endGrant abandons the rest of the current grant. It uses and returns the active volume if the volume can
+// take another grant, or nil.
 func (p *Pool) endGrant() *Volume {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -25,7 +25,8 @@ func (p *Pool) abandon(number files.VolumeNumber, address files.Address, count u
 	}
 }
 
-// Report adds the volumes that the node needs to a heartbeat, and the addresses that it has done with.
+// Report adds the volumes that the node needs to a heartbeat, and the addresses that it has abandoned or
+// discarded.
 func (p *Pool) Report(beat *filespb.NodeHeartbeat) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -46,7 +47,7 @@ func (p *Pool) Reported(beat *filespb.NodeHeartbeat) {
 }
 
 // StartDiscarding discards garbage of one volume in the background. done gets a signal when a heartbeat
-// can report that.
+// can report the discards.
 func (p *Pool) StartDiscarding(ctx context.Context, ranges []*filespb.Range, done chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 
 const (
 	// OwnIdle is how soon an unused volume of the node is released. Its open segments reserve space.
-	// The handle of another node's is closed after followedIdle.
+	// The handle of another node's volume is closed after followedIdle.
 	OwnIdle      = time.Minute
 	followedIdle = 5 * time.Minute
 	closeTimeout = 10 * time.Second
@@ -40,7 +40,8 @@ type Config struct {
 	ID     uint64 // of the file system
 	// NoWait makes reads fail immediately instead of waiting for servers that are down.
 	NoWait bool
-	// Call asks the name server. It passes the reply to install before any heartbeat can omit what that grants.
+	// Call asks the name server. It passes the reply to install before any heartbeat can omit what the
+	// reply grants.
 	Call func(ctx context.Context, r *filespb.Request, install func(*filespb.Reply)) (*filespb.Reply, error)
 }
 
@@ -51,9 +52,9 @@ type Pool struct {
 	following *task.Semaphore // counts the volumes that are being opened for reading
 
 	mu       sync.Mutex                     // guards all below
-	own      map[files.VolumeNumber]*Volume // those that the session has been granted
-	active   *Volume                        // the one of them that takes new data; may be nil
-	followed map[files.VolumeNumber]*Volume // those that the node only reads
+	own      map[files.VolumeNumber]*Volume // the volumes that the session has been granted
+	active   *Volume                        // the own volume that takes new data; may be nil
+	followed map[files.VolumeNumber]*Volume // the volumes that the node only reads
 	// positions says how far each volume is known to be flushed. All extents that the node has lie before that.
 	positions map[files.VolumeNumber]files.Position
 

@@ -20,7 +20,8 @@ const (
 )
 
 // Window bounds a node's writes in flight. It grows while it is well used and big writes do not queue.
-// More of them would otherwise only take memory, and delay the next commit. It is safe for concurrent use.
+// Once they queue, more writes in flight would only take memory, and delay the next commit. It is safe for
+// concurrent use.
 type Window struct {
 	rt     task.Runtime
 	budget *membudget.Budget

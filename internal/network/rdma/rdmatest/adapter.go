@@ -37,7 +37,8 @@ type Adapter struct {
 
 func (a Adapter) infiniBand() bool { return len(a.PKeys) > 0 }
 
-// Adapters returns those of a new machine with RoCE. A host must name the Device, because its address is on loopback.
+// Adapters returns the adapters of a new machine with RoCE. A host must name the Device, because its
+// address is on loopback.
 func (f *Fabric) Adapters() *rdma.Adapters { return f.Machine(Adapter{}) }
 
 // Machine returns the adapters of a new machine. Their Root is an fstest.MapFS.

@@ -27,7 +27,7 @@ import (
 // Built reports whether this program can use RDMA.
 const Built = true
 
-// removalCheck is how often an open device is looked for.
+// removalCheck is how often an open device is checked for removal.
 const removalCheck = time.Second
 
 // device is an open adapter. It is closed with its last queue pair.
@@ -105,7 +105,8 @@ func (d *device) release() {
 	}
 }
 
-// raiseLockLimit lifts the soft limit on locked memory to the hard one. If that fails, so may a registration.
+// raiseLockLimit lifts the soft limit on locked memory to the hard one. If that fails, a later memory
+// registration may fail too.
 func raiseLockLimit() {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) == nil {
