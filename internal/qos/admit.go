@@ -38,8 +38,8 @@ func scaled(n, a, b int64) int64 {
 	return int64(q)
 }
 
-// Free returns the capacity that is not reserved. Each unit's value assumes that none of the other unit is used, and
-// then fits.
+// Free returns the capacity that is not reserved. Each of the two rates is the most that fits if the other
+// rate is zero.
 func Free(capacity, reserved Rate) Rate {
 	left := left(capacity, reserved)
 	return Rate{Bytes: scaled(max(0, capacity.Bytes), left, Whole), Ops: scaled(max(0, capacity.Ops), left, Whole)}

@@ -25,7 +25,7 @@ const (
 type SLO struct {
 	P99     time.Duration
 	Bytes   int64 // 0 means requests of any size
-	Enforce bool  // classes of lower weight are slowed to keep it
+	Enforce bool  // classes of lower weight are slowed to meet the objective
 }
 
 // Check validates the objective. Errors: InvalidArgument.

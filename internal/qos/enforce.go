@@ -14,15 +14,15 @@ func Work(r Rate) int64 { return max(r.Bytes, r.Ops*minWork) }
 const (
 	// AllowedLate is the share of requests that an objective lets be late.
 	AllowedLate = 0.01
-	// MinCeiling is the work a second that each tenant of a slowed class keeps on a device in any case.
+	// MinCeiling is the lowest ceiling for each tenant of a slowed class on one device, in work per second.
 	MinCeiling = 4 << 20
 	// MaxSlowdown is the largest factor by which a class is slowed.
 	MaxSlowdown = 32
 	// MaxUnconfirmedSlowdown replaces MaxSlowdown while the evidence is weak, so that a wrong decision cannot stall a cell.
 	MaxUnconfirmedSlowdown = 4
 
-	// writeBurden is how many bytes that are read delay other requests as much as one that is written. Writing takes about
-	// that much more CPU time, and the drive must also flush it.
+	// writeBurden is how many times more a written byte delays other requests than a read byte does.
+	// Writing takes about that much more CPU time, and the drive must also flush it.
 	writeBurden = 4
 	// A class is too small to be the cause of late requests if another one has this many times its burden.
 	insignificant = 8
@@ -48,7 +48,7 @@ func (l Load) Plus(other Load) Load {
 // Burden estimates how much the load delays other requests.
 func (l Load) Burden() int64 { return l.Work + (writeBurden-1)*l.Written }
 
-// Matters reports whether the load may be the cause of late requests, beside a class with the given burden.
+// Matters reports whether the load may be the cause of late requests, given the largest burden of any class.
 func (l Load) Matters(largest int64) bool { return l.Burden()*insignificant >= largest }
 
 // The states of an enforced objective.
@@ -56,7 +56,7 @@ const (
 	Idle       = "idle"     // its class is not in use
 	Watching   = "watching" // no class is slowed
 	Slowing    = "slowing"
-	OutOfReach = "out-of-reach" // slowing does not meet it
+	OutOfReach = "out-of-reach" // slowing other classes does not meet the objective
 )
 
 // DefaultObjective returns the objective that the class inference has in a new cell.

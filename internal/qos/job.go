@@ -32,7 +32,7 @@ func JobName(tenant, name string) string {
 	return prefix + strings.TrimPrefix(name, prefix)
 }
 
-// ServiceJob has the lists and probes that clients of every class send in the inference class. As a job
-// they have a queue of their own, so real inference does not wait behind those of a crowd. No client can
-// name it, because it lacks JobBit.
+// ServiceJob is the job of the list and probe requests that clients of every class send in the inference
+// class. A separate job gives them their own queue, so real inference requests do not wait behind the lists
+// and probes of many clients. No client can name this job, because it lacks JobBit.
 const ServiceJob JobID = 1

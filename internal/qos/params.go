@@ -7,13 +7,13 @@ import (
 	"strake/internal/layout"
 )
 
-// Rate is an amount of work per second. Zero in either field leaves that unit out.
+// Rate is an amount of work per second. A zero field means that the rate is not specified in that unit.
 type Rate struct {
 	Bytes int64
 	Ops   int64
 }
 
-// IsZero reports whether the rate leaves out both units.
+// IsZero reports whether the rate is specified in neither unit.
 func (r Rate) IsZero() bool { return r == Rate{} }
 
 // Params are the scheduling parameters of a class. The zero value means no reservation, no limit, the weight of the

@@ -18,13 +18,16 @@ const (
 	Most = 16 * Chunk
 	// rows is how many rows of units an ordinary window has at most.
 	rows = 2
-	// sliceShare bounds the wide window of a stream that began in the middle, as a part of what it has read.
+	// sliceShare bounds the wide window of a stream that began in the middle, as a fraction of what the
+	// stream has read.
 	sliceShare = 16
 	// Idle is the pause that ends a stream's wide window.
 	Idle = 10 * time.Second
-	// ThrottledFor is how long a stream counts as throttled after a reply that says so. It spans the replies of other servers.
+	// ThrottledFor is how long a stream counts as throttled after a reply that says so. Replies from other
+	// servers do not end that state early.
 	ThrottledFor = 250 * time.Millisecond
-	// CrowdedFor is how long a stream counts as part of a crowd after a reply that says so. Replies are rare in a crowd.
+	// CrowdedFor is how long a stream counts as crowded after a server has replied that many clients
+	// compete for it. It is long because each client then gets replies only rarely.
 	CrowdedFor = 2 * time.Second
 )
 
@@ -59,12 +62,12 @@ type stream struct {
 	first  layout.BlockNumber // where it began
 	next   layout.BlockNumber // the end of what was read
 	given  layout.BlockNumber // the end of what was returned for fetching
-	window layout.BlockCount  // the ordinary one
+	window layout.BlockCount  // the size of the ordinary window
 	wide   growth
 	reads  int
 	born   uint64        // tick of the first read
 	used   uint64        // tick of the last read
-	readAt time.Duration // and its time
+	readAt time.Duration // time of the last read
 }
 
 // Request is a read that is about to start.
@@ -80,7 +83,7 @@ type Request struct {
 	Cores int
 	// Throttled says that a server has held back a read of this class within ThrottledFor, while the class had a ceiling.
 	Throttled bool
-	// Crowded says that a server has reported a crowd to this class within CrowdedFor.
+	// Crowded says that a server has reported contention between clients to this class within CrowdedFor.
 	Crowded bool
 }
 
@@ -127,8 +130,8 @@ func (d *Detector) Read(r Request, start Start, k int, size layout.BlockNumber) 
 	return Fetch{Range: s.give(max(start.First, 2*r.Count), ordinary, end)}
 }
 
-// extend adds a read to its stream, and returns that. It returns nil for a read that begins a
-// stream, or that was overtaken.
+// extend adds a read to its stream, and returns the stream. It returns nil for a read that begins a new
+// stream, or that a later read has overtaken.
 func (d *Detector) extend(r Request) *stream {
 	d.tick++
 	s := d.find(r.Range)
@@ -184,7 +187,8 @@ func (s *stream) progress(r Request, ordinary layout.BlockCount) progress {
 	return p
 }
 
-// giveWide returns what is missing of the wide window, up to the end of a WideChunk or to limit.
+// giveWide returns the part of the wide window that has not been fetched yet, up to the end of a WideChunk
+// or to limit.
 func (s *stream) giveWide(room layout.BlockCount, limit layout.BlockNumber) layout.Range {
 	from := max(s.given, s.next)
 	end := min(s.next+layout.BlockNumber(s.wide.window), from+layout.BlockNumber(room))

@@ -21,12 +21,14 @@
 // the end, and gets up to twice what it has read. Slices usually have one length, so a wide window also stops
 // where its stream is as long as an earlier one, until the reader goes on from there.
 //
-// A throttled stream makes no trial. Its rate follows its ceiling, so a trial would seem to succeed whenever
-// that rises, and the memory and the bursts of a wide window would delay the class that the ceiling protects.
+// A throttled stream does not try larger windows. Its rate follows its ceiling, so a trial would seem to
+// succeed whenever the ceiling rises. Also, the memory and the bursts of a wide window would delay the
+// class that the ceiling protects.
 //
-// In a crowd, wasted bytes are taken from other readers, so the ordinary window obeys the same bounds, and a short
-// slice gets none. A long stream keeps its window: it wastes little, and nodes that load one model together
-// need wide windows to reach the servers that are not crowded.
+// When many clients compete for a server (a crowd), wasted read-ahead takes bandwidth from other readers.
+// The ordinary window then has the same bounds as a wide one, and a short slice gets no read-ahead. A long
+// stream keeps its window: it wastes little, and nodes that load one model together need wide windows to
+// reach the servers that are not crowded.
 //
 // # Invariants
 //

@@ -18,24 +18,25 @@ const (
 	gain = 1.1
 	// warmUp is the start of a stream that is not measured, because connections open during it.
 	warmUp = 16 * Chunk
-	// shortestMeasurement is the least that a rate is measured over.
+	// shortestMeasurement is the smallest number of blocks over which a rate is measured.
 	shortestMeasurement = 32 * Chunk
-	// After a failed trial, the stream goes on for so many times the window that was tried. The pause is
-	// longer if the rate fell, as it does where the CPU is the limit.
+	// After a failed trial, the stream reads this multiple of the tried window before the next trial. The
+	// pause is longer if the rate fell, as it does where the CPU is the limit.
 	pauseAfterNoGain = 8
 	pauseAfterLoss   = 64
 	// A stream that has reached coreRate for each core of its process, in blocks a second, makes no further
-	// trial. With TLS it then takes about a quarter of the CPU. Where that is the limit, a trial costs a
+	// trial. With TLS it then takes about a quarter of the CPU. Where the CPU is the limit, a trial costs a
 	// copy and fresh memory, and its result is mostly noise.
 	coreRate = 256 * Chunk
 )
 
 // growth finds a stream's wide window by trial. It measures the rate, tries larger windows, and keeps
-// one only if the rate has risen. A trial goes on through windows that change nothing, because a window
-// may gain only when it reaches the servers of the next segment.
+// one only if the rate has risen. If a larger window leaves the rate unchanged, the trial continues with a
+// still larger one, because a window may help only once it reaches the servers of the next segment.
 //
 // Other readers that start or widen can make a good window fail its trial. So the stream goes on measuring,
-// and returns to that window if it is now slower than it was then. The zero value is a stream that has just begun.
+// and tries that window again if the rate falls below the rate of the failed trial. The zero value is a
+// stream that has just begun.
 type growth struct {
 	// window is in use now. It is 0 while the stream has only its ordinary window.
 	window layout.BlockCount
@@ -97,7 +98,8 @@ func (g *growth) decide(rate float64, p progress) {
 	g.length = 2 * g.window
 }
 
-// widen tries a window, or as much of it as the stream may have. It reports whether that is worth a trial.
+// widen switches to a larger window, capped at the stream's maximum, if that window is worth a trial. It
+// reports whether it switched.
 func (g *growth) widen(window layout.BlockCount, p progress) bool {
 	current, next := max(g.window, p.inFlight), min(window, p.most, Widest)
 	isLarger := next >= 2*current || next == Widest && next > current

@@ -15,7 +15,7 @@ type Calendar [5]int
 type Rule struct {
 	// Store identifies where the archives are. It is empty if the policy makes none.
 	Store string
-	// Snapshots is the number of snapshots that stay on flash; 0 is all.
+	// Snapshots is the number of snapshots that stay on flash; 0 keeps all of them.
 	Snapshots int
 	// Archives is the number of newest archives that stay, if it is more than Snapshots.
 	Archives int

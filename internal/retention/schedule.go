@@ -10,8 +10,8 @@ import (
 const lateness = time.Minute
 
 // OnSchedule reports whether a policy with some period could have taken a snapshot: it is named after the start of a
-// period, and was taken in that period. It also returns that start. This recognizes what earlier releases have made,
-// which kept no record of it.
+// period, and was taken in that period. It also returns that start. This recognizes the scheduled snapshots
+// of earlier releases, which did not record that a policy took them.
 func OnSchedule(name string, taken time.Time, every time.Duration) (start time.Time, ok bool) {
 	start, ok = layout.ScheduledTime(name)
 	if !ok || every <= 0 {

@@ -53,7 +53,7 @@ var methods = map[string]Policy{
 	"Issuer/CreateJoinToken":  {meta, admins, Refused, lasting},
 	"Issuer/InstallCA":        {meta, meta, Refused, audited},
 	"Issuer/Join":             {meta, Anyone, Refused, audited}, // its token authenticates it
-	"Issuer/RenewCertificate": {meta, Anyone, Refused, audited}, // the certificate in the request does
+	"Issuer/RenewCertificate": {meta, Anyone, Refused, audited}, // the certificate in the request authenticates it
 
 	"LeafHashes/FindLeafHashes":  {meta, chunk, Refused, reading},
 	"LeafHashes/StoreLeafHashes": {meta, chunk, Refused, routine},

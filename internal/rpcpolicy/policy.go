@@ -21,7 +21,8 @@ const (
 	// their refusals are audited.
 	routine Use = 0
 	audited Use = 1
-	// reading calls are open to read-only callers. Where only some forms read, the handler refuses the others.
+	// reading calls are open to read-only callers. If only some requests of a method are read-only, its
+	// handler refuses the other requests from such callers.
 	reading Use = 2
 	// lasting calls are audited ones that can destroy data, or that change who has access. No other call pushes them out of the log.
 	lasting = audited | 4
@@ -49,7 +50,7 @@ const (
 // Checks is what a request must pass, in this order, if its caller is confined to a tenant.
 type Checks uint8
 
-// Refused closes a method to such callers.
+// Refused denies a method to callers that are confined to a tenant.
 const Refused Checks = 0
 
 const (

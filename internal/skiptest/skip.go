@@ -17,13 +17,13 @@ func Missing(t testing.TB, format string, args ...any) {
 	t.Skipf("NOT CHECKED: "+format, args...)
 }
 
-// Feature is something that CI cannot install. Those below are all that it may go without.
+// Feature is something that CI cannot install. The features below are the only ones that CI may lack.
 type Feature struct{ name string }
 
 var (
 	// Kernel options are chosen by the host: IPv6, congestion control, netem, huge pages, cachestat.
 	Kernel = Feature{"an optional kernel feature"}
-	// Disk is the host's as well: its sector size, and whether it has statistics.
+	// Disk properties also depend on the host: the sector size, and whether the disk has statistics.
 	Disk = Feature{"another kind of disk"}
 )
 

@@ -4,7 +4,8 @@ import "regexp"
 
 var (
 	suffix = regexp.MustCompile(`(?i)\.(tar(\.(gz|zstd?|bz2|xz|lz4?|lzma|br|z))?|tgz|tzst|tbz2?|txz|zip)$`)
-	// Paths in datasets depend on this list, so it never gains a suffix that a release could import.
+	// Paths in datasets depend on this list, so never add a suffix that an earlier release could already
+	// import.
 	trimmed = regexp.MustCompile(`(?i)\.(tar(\.(gz|zstd?|bz2|xz))?|tgz|tzst|tbz2|txz|zip)$`)
 	// PyTorch's checkpoints are often named like this, although they are not tar files.
 	model = regexp.MustCompile(`(?i)\.(pth?|ckpt)\.tar$`)

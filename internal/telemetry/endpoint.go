@@ -36,8 +36,8 @@ func Listen(ctx context.Context, policy network.Policy, addr string, log *slog.L
 	return listen(ctx, policy, addr, log, policy.RequiresTLS(), roles)
 }
 
-// ListenAmongTenants is Listen for a machine whose users belong to different tenants, which Listen
-// assumes only with TLS. Without a certificate, they get no series that names anything of a tenant.
+// ListenAmongTenants is Listen for a machine whose users belong to different tenants. Listen assumes such a
+// machine only with TLS. Users without a certificate get no series that names a tenant, volume or job.
 func ListenAmongTenants(ctx context.Context, policy network.Policy, addr string, log *slog.Logger, roles ...prometheus.Collector) (*Endpoint, error) {
 	return listen(ctx, policy, addr, log, !policy.Insecure, roles)
 }

@@ -12,7 +12,8 @@
 // Domains nest, so the sets of devices that obey a [Spacing] form a matroid. A caller can thus take devices in
 // any order, skip those that break the spacing, and will always get k+m of them if that is possible at all.
 //
-// Capacity comes before the cap. Where the racks differ in size, the cap fills the small ones first. Once some
-// servers have more free space than the others can match, each segment must use them, or that space would be of
-// no use at full width; see [Unmatched]. Nor does the cap fill a device that is [Overfull].
+// Capacity comes before the cap. Where the racks differ in size, the cap fills the small ones first. Once
+// some servers have so much free space that the others would fill up first, each segment must use those
+// servers. Otherwise no full-width segment could use that space; see [Unmatched]. The cap also never forces
+// a shard onto a device that is [Overfull].
 package topology

@@ -19,7 +19,8 @@ type Space struct {
 func (s Space) capacity() uint64 { return s.Total - min(s.Total, s.Other) }
 
 // Overfull marks the devices that another shard would bring to the level of an alarm, although the others have
-// much more room. Those of a small rack get there first, and then no longer take shards for the sake of a cap.
+// much more room. The devices of a small rack reach that level first. They then no longer get shards merely
+// to satisfy a cap.
 func Overfull(devices []Space, shard layout.ShardOffset) []bool {
 	var taken, capacity float64
 	for _, d := range devices {
@@ -46,7 +47,7 @@ func RoomForMoves(devices []Space, shard layout.ShardOffset) []uint64 {
 }
 
 // Unmatched returns the servers, the largest first, that would still have free space when the
-// others are full, even with a shard of every segment of a width.
+// others are full, even if they got a shard of every segment of the given width.
 func Unmatched(free []uint64, width int) (servers []int) {
 	var rest uint64
 	for _, bytes := range free {

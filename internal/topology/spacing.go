@@ -48,8 +48,8 @@ type Goal struct {
 	Needed []int
 }
 
-// Goal is Widest for places with so many free bytes, of which 0 makes one unusable. It returns false if the cap
-// would leave free space that no segment of this width could use.
+// Goal is like Widest, but takes the free bytes of each place. A place with 0 free bytes is unusable. It
+// returns false if the cap would leave free space that no segment of this width could use.
 func (t *Tree) Goal(g layout.Geometry, free []uint64) (Goal, bool) {
 	usable, ofServer := make([]bool, len(free)), make([]uint64, len(t.Domains[Server]))
 	for i, bytes := range free {

@@ -10,7 +10,7 @@ import (
 // Tolerance has, for each level, how many of its domains may be lost at once, whichever they are.
 type Tolerance [Levels]int
 
-// Tolerance returns what a set of members survives, of which so many are spare.
+// Tolerance returns the failures that a set of members survives, if it can afford to lose spare members.
 func (t *Tree) Tolerance(members []int, spare int) (tolerance Tolerance) {
 	for l := range Level(Levels) {
 		sizes := make([]int, 0, layout.MaxData+layout.MaxParity)
@@ -32,7 +32,7 @@ func (t *Tree) Tolerance(members []int, spare int) (tolerance Tolerance) {
 	return tolerance
 }
 
-// Least returns what both of two sets survive.
+// Least returns the failures that both a and b tolerate.
 func (a Tolerance) Least(b Tolerance) Tolerance {
 	for l := range a {
 		a[l] = min(a[l], b[l])

@@ -32,7 +32,7 @@ type Place struct {
 }
 
 // Domain returns the place's domain at a level, in which only one field is set. Its path is in the form of layout.CleanDomain.
-// One that is too short for the level counts whole, and all parts beyond the rack together name the host.
+// A path that is too short for the level is used in full, and all parts beyond the rack together name the host.
 func (p Place) Domain(l Level) Place {
 	p.Path = layout.CleanDomain(p.Path)
 	if l == Server || p.Path == "" {

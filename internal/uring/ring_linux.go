@@ -45,7 +45,7 @@ type Ring[S any] struct {
 	sqHead, sqTail, cqHead, cqTail *atomic.Uint32 // shared with the kernel
 }
 
-// New sets up a ring with at least so many entries.
+// New sets up a ring with at least the given number of entries.
 func New[S any](entries int, flags uint32) (*Ring[S], error) {
 	p := params{flags: flags}
 	fd, _, errno := unix.Syscall(unix.SYS_IO_URING_SETUP, uintptr(entries), uintptr(unsafe.Pointer(&p)), 0)

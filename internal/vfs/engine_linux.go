@@ -90,7 +90,7 @@ func lazyEngine(kind EngineKind, newQueue func() (*kio.Queue, error)) *Engine {
 	e := &Engine{kind: kind}
 	for range min(max(runtime.GOMAXPROCS(0)/2, 1), maxQueues) {
 		e.queues = append(e.queues, sync.OnceValue(func() *kio.Queue {
-			q, _ := newQueue() // the first queue takes its share, or else blocking calls do
+			q, _ := newQueue() // on failure, reads use the first queue, or else blocking calls
 			return q
 		}))
 	}

@@ -10,10 +10,10 @@ import (
 	"strake/internal/errs"
 )
 
-// Load reads one backup from a stream whose length says nothing, such as a pipe or a block
-// device, and returns its bytes for Open. A backup does not record its length, so
-// skipSnapshot must read exactly the snapshot, and fail with Corrupt if it cannot. Of a
-// damaged backup Load returns the part that it read, which Open then refuses.
+// Load reads one backup from a stream whose length does not show where the backup ends, such as a pipe or a
+// block device, and returns its bytes for Open. A backup does not record its length, so skipSnapshot must
+// read exactly the snapshot, and fail with Corrupt if it cannot. If the backup is damaged, Load returns the
+// part that it read, which Open then refuses.
 func Load(from io.Reader, skipSnapshot func(io.Reader) error) ([]byte, error) {
 	var kept bytes.Buffer
 	err := skipBackup(io.TeeReader(from, &kept), skipSnapshot)

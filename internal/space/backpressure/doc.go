@@ -19,5 +19,5 @@
 //     them, and a writer has few unflushed stripes while space is scarce. They block their
 //     collector until they are stored, so they must not be left half done.
 //   - I5 A writer spreads its writes over several segments only while they take a small part of
-//     [AmpleRoom]. The floors allow for a writer with one.
+//     [AmpleRoom]. The floors assume that each writer has one open segment.
 package backpressure

@@ -3,7 +3,7 @@ package backpressure
 import "strake/internal/layout"
 
 // Floor is the part of each device that an allocation must leave free. The leader applies it to
-// the figures of heartbeats, and the chunk servers enforce that of its purpose exactly.
+// the free space reported in heartbeats. The chunk servers enforce the floor of its Purpose exactly.
 type Floor struct {
 	Permille uint64
 	Purpose  layout.Purpose
@@ -12,13 +12,15 @@ type Floor struct {
 // The floors, from the top. The three that chunk servers enforce are those of [layout.Purpose.Kept].
 var (
 	DataFloor = Floor{50, layout.ForData}
-	// EmergencyFloor is a longest shard above RebuildFloor, which nothing else can keep from rebuilds.
+	// EmergencyFloor lies one longest shard above RebuildFloor. Writers cannot take the space between the
+	// two away from rebuilds.
 	EmergencyFloor = Floor{35, layout.ForUpkeep}
-	// RebuildFloor is three shards of the least length above IndexFloor: those that a writer has open.
+	// RebuildFloor lies three minimum-length shards above IndexFloor, which leaves room for the shards that
+	// a writer has open.
 	RebuildFloor = Floor{27, layout.ForUpkeep}
 	// IndexFloor is for the index of a file system, because removing a file takes a write to it.
 	IndexFloor = Floor{25, layout.ForUpkeep}
-	// CollectorFloor is a longest shard below IndexFloor, with a margin for the age of a heartbeat.
+	// CollectorFloor lies one longest shard below IndexFloor, plus a margin for stale heartbeat statistics.
 	CollectorFloor = Floor{15, layout.ForNeed}
 	LastFloor      = Floor{10, layout.ForNeed}
 )

@@ -18,8 +18,8 @@ const (
 	Urgent
 )
 
-// fillingHeadrooms is the room, in headrooms, below which a cell is filling up. With the reserve
-// that is a sixth of the tier, from where on busy volumes could otherwise fill it with garbage.
+// fillingHeadrooms is the room, in headrooms, below which a cell is filling up. Together with the reserve,
+// that is a sixth of the tier. With less room, busy volumes could otherwise fill the tier with garbage.
 const fillingHeadrooms = 3
 
 // LevelOf returns the level that a volume's room alone implies.
@@ -39,14 +39,14 @@ func AmpleRoom(room, headroom int64) int64 { return max(0, room-fillingHeadrooms
 // Report is what a collector sends the leader before each round. Sizes are in bytes with parity.
 // It travels as a pb.ReportSpaceRequest.
 type Report struct {
-	Needed      int64  // by the live blocks that no snapshot holds
+	Needed      int64  // space needed by the live blocks that no snapshot holds
 	Garbage     int64  // stored beyond what the volume and its snapshots need
 	Reclaimable int64  // the part of the garbage that the collector expects to free
 	WriteLimit  int64  // bytes a second to which writes are slowed; 0 means none
 	Waiting     bool   // writes wait for a segment that was refused for lack of space
 	Unmeasured  bool   // the snapshots could not be read this time, and may hold more garbage
 	Shortage    uint64 // the last shortage for which the writer has returned its unused space
-	Stamp       uint64 // of the volume's snapshots, when the measurement began
+	Stamp       uint64 // version of the volume's snapshot set when the measurement began
 	DataShards  uint8  // the k that the measurement assumed for relocated blocks
 }
 
@@ -58,10 +58,10 @@ type Answer struct {
 	Room         int64  // what the volume may still take, counting segments that are being deleted
 	Headroom     int64  // the room that collectors try to keep; 0 if the leader predates reports
 	Collect      bool   // this volume's garbage is needed now
-	Unpaced      bool   // with Collect: it has too little of the garbage to have its writes slowed
+	Unpaced      bool   // with Collect: the volume holds too small a share of the garbage for its writes to be slowed
 	Shortage     uint64 // not 0 while some writer is stuck
 	Reclaiming   bool   // for a stuck writer: space may still be freed elsewhere
-	DataShards   uint8  // the k that the servers which are up allow; while space is ample, the healthy ones
+	DataShards   uint8  // the k that fits the servers that are up (only the healthy ones while space is ample)
 	DownPermille int64  // the part of the tier that is on devices which are down
 	// FullWidth means that relocations can count on the volume's own geometry, so narrow segments are worth rewriting.
 	FullWidth bool

@@ -15,10 +15,11 @@ const (
 	// briefWait is how long a collection waits for room: as long as the leader's statistics may lag.
 	// It then reports that it is stuck, so that all writers return their unused space.
 	briefWait = 3 * time.Second
-	// longWait replaces it while no write waits but a caller does, which would get an error.
+	// longWait replaces briefWait if no write is waiting, but a caller waits for the collection and would
+	// get an error.
 	longWait = 10 * time.Second
 	// idleShare is the part of the headroom that an unsealed segment may leave unused while space is
-	// short. It is the part that the leader keeps for the volumes that do not pay for the shortage.
+	// short. It equals the part that the leader keeps for the volumes that are not throttled during a shortage.
 	idleShare = 8
 )
 
@@ -37,9 +38,9 @@ type Core struct {
 	Geometry layout.Geometry
 
 	cfg       Config
-	target    layout.Geometry     // that relocated blocks get
-	report    backpressure.Report // the last, with what was really found reclaimable
-	answer    backpressure.Answer // to that report
+	target    layout.Geometry     // the geometry that relocated blocks get
+	report    backpressure.Report // the last report, corrected to what was actually reclaimable
+	answer    backpressure.Answer // the leader's answer to that report
 	returned  uint64              // the shortage for which all unused space was returned
 	stuck     bool                // writes depended on the last collection, and no round has succeeded since it failed
 	limit     int64               // of the application's writes, in bytes a second; 0 means none
@@ -53,12 +54,12 @@ type Core struct {
 type collection struct {
 	number     int  // from 1
 	background bool // no caller waits for the result
-	rounds     int  // that were started
+	rounds     int  // number of rounds started
 	pass       pass
-	tried      map[attempt]bool // by the rounds that are not part of a pass
-	compacted  int              // the most victims of a compaction
-	// refusedAt is when the refusals of room began, and zero after any progress. fits is the most
-	// live blocks of a victim that may fit meanwhile.
+	tried      map[attempt]bool // attempts made by the rounds that are not part of a pass
+	compacted  int              // maximum number of victims in one compaction
+	// refusedAt is when allocations began to be refused for lack of space. Any progress resets it to zero.
+	// While the refusals last, only a victim with at most fits live blocks may still fit.
 	refusedAt time.Time
 	fits      layout.BlockCount
 }
@@ -100,8 +101,8 @@ type Unsealed struct {
 	Shards          int
 }
 
-// Unneeded returns the segments that keep space from others, which in a new shortage are all.
-// A writer that waits needs its data sealed, because only then can it be collected.
+// Unneeded returns the unsealed segments that hold space which other volumes need. In a new shortage it
+// returns all of them. A writer that waits needs its data sealed, because only then can it be collected.
 func (c *Core) Unneeded(list []Unsealed, waiting bool) (ids []layout.SegmentID) {
 	for _, s := range list {
 		idle := c.answer.Level() == backpressure.Short && s.Unused > c.answer.Headroom/idleShare
@@ -169,7 +170,8 @@ func (c *Core) Answered(a backpressure.Answer) (fail bool) {
 }
 
 // Start notes that a round begins, and returns the bytes a second to which the application's
-// writes are limited during it, or 0. They have taken stored bytes for payload since the last call.
+// writes are limited during it, or 0. payload is the number of bytes written since the last call, and
+// stored is the space that they took.
 func (c *Core) Start(r *Round, payload, stored int64) (limit int64) {
 	c.run.rounds++
 	c.mark(r, true)
@@ -200,7 +202,7 @@ func (c *Core) Finished(now time.Time, r *Round, o Outcome) (again bool) {
 	}
 	if o.Err == nil {
 		c.stuck = false
-		if r != nil && r.Compact { // Each compaction writes new maps, so one failure must not keep them all small.
+		if r != nil && r.Compact { // Each compaction writes new maps, so let the batch grow again after a failure.
 			c.run.compacted = min(2*c.run.compacted, maxCompacted)
 		}
 		return true
@@ -241,8 +243,8 @@ func (c *Core) Retry(r *Round) {
 }
 
 // End ends a collection with its error. If the garbage that was reported cannot be freed now, it
-// returns a report that says so, which the shell must send. It does not while the writer is avoiding
-// a server, because that will end.
+// returns a report that says so, which the shell must send. It returns no report while the writer is
+// avoiding a server, because that condition is temporary.
 func (c *Core) End(err error, waiting, avoiding bool) (_ backpressure.Report, send bool) {
 	c.limit = 0
 	failed := errs.KindOf(err) == errs.NoSpace || c.run.background && c.run.pass.number > maxPasses

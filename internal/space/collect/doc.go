@@ -6,9 +6,9 @@
 // # What garbage is
 //
 // A segment stores bytes on k+m shards. Its live blocks, packed into full stripes of the geometry
-// that relocations get now, would need fewer: the difference is its gain. So one number covers
-// overwritten and discarded blocks, for narrow stripes, and for segments that were narrowed while
-// servers were missing.
+// that relocations get now, would need fewer: the difference is its gain. So one number accounts for
+// overwritten and discarded blocks, for narrow stripes, and for segments that were narrowed while servers
+// were missing.
 //
 // A segment that a snapshot needs gains nothing by relocation, unless snapshots are taken and removed in rotation
 // (layout.Held.Rolls). The newest snapshot then always holds the old segments, and the volume can grow to store ten
@@ -18,7 +18,7 @@
 // # When it collects, and how far
 //
 // The volume's backpressure.Level selects a [Goal]. While a volume is written and space is ample, garbage
-// may pile up to as much as is needed, so that blocks which will soon be overwritten are not moved.
+// may grow as large as the live data, so that blocks which will soon be overwritten are not moved.
 //
 // # Which segments
 //

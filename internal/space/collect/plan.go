@@ -40,8 +40,8 @@ func (c *Core) Plan(now time.Time, u *Usage) (*Round, error) {
 	return c.planFlattening(now, u)
 }
 
-// Replan is Plan after the segment for a round has come in another geometry than it assumed, which
-// changes the gains. Error: NoSpace also if that leaves an urgent collection nothing to do.
+// Replan is like Plan, for when the segment allocated for a round has a different geometry than the round
+// assumed, which changes the gains. Error: NoSpace also if that leaves an urgent collection nothing to do.
 func (c *Core) Replan(now time.Time, u *Usage, planned *Round, granted layout.Geometry) (*Round, error) {
 	c.target = granted
 	r, err := c.Plan(now, u)
@@ -68,7 +68,7 @@ func (c *Core) roundBytes() int64 {
 	return RoundBytes
 }
 
-// planInPass is planCleaning that begins another pass when the current one has nothing left.
+// planInPass calls planCleaning, and begins another pass when the current one has nothing left.
 func (c *Core) planInPass(now time.Time, u *Usage) Round {
 	p := &c.run.pass
 	if changed := u.Stripes != p.stripes || u.Stamp != p.stamp; changed && c.run.background {
@@ -96,7 +96,8 @@ func (c *Core) planCleaning(now time.Time, u *Usage, p *pass) Round {
 	garbage, needed := Garbage(list, c.target)
 	excess := goal.Excess(garbage, needed+fresh)
 
-	// A narrow victim frees nothing on some servers that its copies take from, and those may be the full ones.
+	// The copies of a narrow victim take space on servers where the victim frees none, and those servers
+	// may be the full ones.
 	wide := slices.DeleteFunc(slices.Clone(list), func(s Segment) bool { return s.Shards < c.target.Shards() && !s.dead() })
 	inReserve := r.Level >= backpressure.Short && c.answer.Room == 0
 	if inReserve && Reclaimable(wide, c.target) > goal.Least {
@@ -125,8 +126,9 @@ func (c *Core) planCleaning(now time.Time, u *Usage, p *pass) Round {
 	return r
 }
 
-// goal returns how much garbage may stay, and the bytes that count as needed beside the sealed
-// segments. Without those, blocks would move that a sequential writer is about to overwrite.
+// goal returns how much garbage may stay, and the live bytes in unsealed segments that also count as
+// needed. If they did not count, the collector would move blocks that a sequential writer is about to
+// overwrite.
 func (c *Core) goal(u *Usage) (goal Goal, fresh int64) {
 	switch level := c.Level(); {
 	case level == backpressure.Urgent:
@@ -206,7 +208,7 @@ func (c *Core) planReshaping(now time.Time, u *Usage) Round {
 
 // addFormer adds as many segments to a round as it may move, and as there is room for. A geometry
 // that takes more space than the old one leaves the headroom alone. Several segments take at most
-// half of the room, because a compaction that runs out of it loses all that it has copied.
+// half of the room, because a compaction that runs out of space loses all that it has copied.
 func (c *Core) addFormer(r *Round, u *Usage, list []Segment) {
 	var stored int64
 	for _, s := range list {

@@ -15,19 +15,20 @@ const (
 	longestPause = time.Hour
 )
 
-// repacking has an effort for each part of the work.
+// repacking holds the backoff state of each kind of repacking.
 type repacking struct{ merge, widen, seal effort }
 
-// effort keeps work that fails, or that yields more of itself, from being repeated at once. It is reset
-// to its zero value when nothing is left to do.
+// effort is the backoff state of one kind of work. It delays the next attempt if the work fails or creates
+// more work of the same kind. It is reset to its zero value when nothing is left to do.
 type effort struct {
-	collection int              // that last began it
-	newest     layout.SegmentID // when it did; it leaves later segments alone
+	collection int              // number of the collection that last started the work
+	newest     layout.SegmentID // the newest segment at that time; the work skips later segments
 	began      time.Time
 	pause      time.Duration
 }
 
-// resume lets the current collection take up an effort whose pause is over. It reports whether it did.
+// resume restarts the work in the current collection if its backoff has expired, and reports whether it
+// restarted.
 func (c *Core) resume(now time.Time, e *effort, u *Usage) bool {
 	if e.collection == c.run.number || c.run.background && now.Before(e.began.Add(e.pause)) {
 		return false
@@ -105,8 +106,8 @@ func (c *Core) SealNarrow(now time.Time, u *Usage, list []Unsealed) (ids []layou
 	return ids
 }
 
-// planMerging plans a round that empties small segments. Any width will do, because they pile up
-// just when servers fail.
+// planMerging plans a round that empties small segments. The copies may have any width, because small
+// segments accumulate precisely when servers are failing.
 func (c *Core) planMerging(now time.Time, u *Usage) Round {
 	r := c.planRepacking(now, u, &c.repacking.merge, c.Shape().Small, nil)
 	if len(r.Victims) == 1 && len(r.Dead) == 0 { // Its copy would be as small.

@@ -25,7 +25,7 @@ type Round struct {
 	MapSegments []layout.SegmentID // whose pages are written again
 	Compact     bool               // snapshots hold the victims, and get new maps too
 	Flat        bool               // the root declares the clone independent of its ancestors
-	Widens      bool               // it is of use only for the width of its copies
+	Widens      bool               // the round is useful only if its copies are wider than the victims
 	// Level is how pressing the round is. From backpressure.Short on, it must follow Next.
 	Level backpressure.Level
 	// Geometry is what the relocated blocks must get for the round to be of use, or zero if any will do.
@@ -65,8 +65,9 @@ func (s *Segment) Length(k uint8) layout.ShardOffset {
 	return layout.ShardOffset((rows + rows/paddingShare) * layout.BlockSize)
 }
 
-// Next returns how many of the victims to move into a segment that has so much of each shard unused
-// (I3 of package backpressure). The shell has asked for the length of the first, so that always goes.
+// Next returns how many of the victims to move into a segment with unused bytes free in each shard (I3 of
+// package backpressure). The first victim is always included, because the shell requested a segment of its
+// length.
 func Next(victims []Segment, k uint8, unused layout.ShardOffset) int {
 	for i := range victims {
 		unused -= victims[i].Length(k)
@@ -78,7 +79,8 @@ func Next(victims []Segment, k uint8, unused layout.ShardOffset) int {
 }
 
 // Bytes a second that a round moves. The devices' schedulers limit its reads further, but not its
-// use of processors and the network. The first two are measured to leave the latency of others alone.
+// use of processors and the network. Measurements show that the first two rates do not affect the latency
+// of other requests.
 const (
 	readRate    = 22 << 20  // beside foreground reads
 	busyRate    = 32 << 20  // beside the application's writes
@@ -97,7 +99,7 @@ type Activity struct {
 const maxPace = 2
 
 // Rate returns how many bytes a second the round may move now, or 0 if there is no limit. Wide
-// writes can outrun any fixed rate, so beside them a round frees space as fast as they take it.
+// writes can outrun any fixed rate, so while they run, a round frees space as fast as they consume it.
 func (r *Round) Rate(a Activity) int64 {
 	if r.Level == backpressure.Urgent {
 		return 0
@@ -127,8 +129,8 @@ func (r *Round) minRate(a Activity) int64 {
 // retries what failed, and the third packs what the earlier ones wrote.
 const maxPasses = 3
 
-// pass tries once each segment that existed when it began. So every collection ends, and none
-// needs to decide whether its rounds were useful. The zero value offers no segment.
+// pass makes one attempt on each segment that existed when the pass began. So every collection ends without
+// having to decide whether its rounds were useful. The zero value offers no segment.
 type pass struct {
 	number  int
 	newest  layout.SegmentID
@@ -146,7 +148,7 @@ func (p *pass) skips(id layout.SegmentID) bool { return id > p.newest || p.tried
 // NewPasses starts the passes over, after something other than a round has made garbage.
 func (c *Core) NewPasses() { c.run.pass = pass{} }
 
-// attempt is one way to empty a segment for another reason than its garbage.
+// attempt is one way to empty a segment for a reason other than garbage.
 type attempt struct {
 	segment layout.SegmentID
 	kind    kind

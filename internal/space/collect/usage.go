@@ -19,11 +19,12 @@ type Usage struct {
 	Head          layout.Seq       // the log's last seq
 	Newest        layout.SegmentID // the newest that the volume or its snapshots refer to
 	Stripes       int64            // stripes written by the application; anything that creates garbage changes this or Stamp
-	Stamp         uint64           // of the volume's snapshots
+	Stamp         uint64           // changes whenever the volume's snapshots change
 	Busy          bool             // the application writes, so more garbage is tolerated
 	FailedSurveys int              // how often in a row the snapshots could not be measured
 
-	// Lost segments cannot be read in full. Evacuate has those whose live blocks can.
+	// Lost segments cannot be read in full. Evacuate lists the lost segments whose live blocks are all
+	// readable.
 	Lost, Evacuate []layout.SegmentID
 	// Former, FormerHeld and FormerPages are those of Own, Compactable and Pages that are to be
 	// rewritten because the volume's geometry was changed.
@@ -40,7 +41,7 @@ type Usage struct {
 	Flatten        bool
 }
 
-// totals returns what the live blocks need that no snapshot holds, and the garbage.
+// totals returns the space needed by the live blocks that no snapshot holds, and the amount of garbage.
 func (u *Usage) totals(g layout.Geometry) (needed, garbage int64) {
 	own := Free(u.Own)
 	garbage, _ = Garbage(slices.Concat(own, u.Compactable), g)
@@ -56,8 +57,8 @@ func (u *Usage) totals(g layout.Geometry) (needed, garbage int64) {
 }
 
 // emptiable returns the segments that a round may choose from. With soon it counts only the space
-// that writes can use soon: none that a snapshot keeps, and none on the servers that a narrow
-// segment has to do without.
+// that writes can use soon: it excludes space that a snapshot keeps, and space on servers that new,
+// narrower segments cannot use.
 func (c *Core) emptiable(u *Usage, soon bool) []Segment {
 	list := slices.Clone(u.Own)
 	for _, s := range u.Compactable {
@@ -82,8 +83,8 @@ func (c *Core) emptiable(u *Usage, soon bool) []Segment {
 }
 
 const (
-	// While writes depend on it, a segment that could not be read is tried again after urgentSkip,
-	// up to transientFailures times. Together they outlast the restart of a server.
+	// While writes depend on the collection, a segment that could not be read is tried again after urgentSkip,
+	// up to transientFailures times. In total, the retries take longer than the restart of a server.
 	urgentSkip        = 2 * time.Second
 	transientFailures = 15
 	// Otherwise it is skipped for FirstSkip, which doubles with each failure up to longestSkip.
@@ -120,7 +121,7 @@ func (l skipList) filter(list []Segment, now time.Time, urgent bool) []Segment {
 	})
 }
 
-// readable returns a copy of list without the segments for which no writer should wait.
+// readable returns a copy of list without the unreadable segments, whose space no writer should wait for.
 func (l skipList) readable(list []Segment) []Segment {
 	return slices.DeleteFunc(slices.Clone(list), func(s Segment) bool {
 		e, failed := l[s.ID]

@@ -11,9 +11,9 @@ import (
 // Device is a device that takes new shards.
 type Device struct {
 	Server layout.ServerID
-	Domain string // its server's: zone/rack/host, outermost first
+	Domain string // its server's failure domain: zone/rack/host, outermost first
 	Total  uint64
-	Used   uint64 // by shards
+	Used   uint64 // bytes used by shards
 	// Free is what new shards may take. It is negative if shards lie in the device's reserve.
 	Free int64
 }
@@ -40,11 +40,11 @@ type Cell struct {
 }
 
 // Room returns how many more bytes fit in segments of a geometry, such that everything that is
-// promised still fits afterwards. If the promises do not fit even now, it is negative by what
-// they lack. The room of a volume with a promise of its own is Room plus that promise.
+// promised still fits afterwards. If the promises do not fit even now, the result is the shortfall, as a
+// negative number. The room of a volume with a promise of its own is Room plus that promise.
 //
-// The promises survive an eighth of the room wherever placement puts it. A caller that enforces
-// them therefore asks again after each eighth.
+// The promised data still fits after an eighth of the room is allocated, wherever placement puts that
+// eighth. A caller that enforces the promises must therefore call Room again after each eighth.
 //
 // Segments are as wide as [Cell.Geometry] says. Room does not count the narrower ones that
 // placement resorts to when devices are full.
@@ -74,7 +74,7 @@ func (c Cell) Room(g layout.Geometry) int64 {
 	return int64(least)
 }
 
-// precision bounds the search of Room: its result is at most this part too low.
+// precision bounds the search of Room: its result is too low by at most 1/precision.
 const precision = 1024
 
 // Fits reports whether the loads fit at their full width, beside what is promised.
@@ -88,10 +88,10 @@ func (c Cell) Fits(loads ...Load) bool {
 	return c.Lacking() == 0
 }
 
-// Lacking returns how much of what is promised is not sure to find room.
+// Lacking returns how many of the promised bytes are not guaranteed to fit.
 func (c Cell) Lacking() uint64 { return uint64(newFill(c).placeAll(c.promises())) }
 
-// MayFit reports whether what is promised fits without a margin, so if placement chooses well.
+// MayFit reports whether the promised data fits without a safety margin, that is, if placement chooses well.
 func (c Cell) MayFit() bool {
 	f := newFill(c)
 	for _, l := range slices.Backward(c.promises()) {
@@ -136,7 +136,7 @@ func (c Cell) Servers() int {
 }
 
 // Geometry returns the geometry of new segments: g, with a lower k if there are too few servers.
-// With m servers or fewer it returns g, of which nothing fits.
+// With m servers or fewer it returns g, although no segment can be placed.
 func (c Cell) Geometry(g layout.Geometry) layout.Geometry {
 	if k := c.Servers() - int(g.M); k >= 1 && k < int(g.K) {
 		g.K = uint8(k)

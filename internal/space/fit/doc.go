@@ -1,12 +1,12 @@
 // Package fit answers whether data fits in a tier, and how much more would. Everything that
 // promises, admits or takes away space asks it.
 //
-// A sum of free bytes is no answer, because a segment needs the same room on k+m servers.
-// Nor is the best possible packing, because placement does not pack: it spreads a segment
-// over the widest failure domains that have room, and prefers the devices with the largest
-// part free. [Cell.Room] follows those two rules with segments of arbitrarily short shards.
+// The sum of free bytes is not enough, because a segment needs the same room on k+m servers. The best
+// possible packing would be wrong too, because placement does not pack: it spreads a segment over the
+// widest failure domains that have room, and prefers the devices with the largest part free. [Cell.Room]
+// follows those two rules with segments of arbitrarily short shards.
 //
-// [Cell.OverwriteLimit] asks the same of a cell that lacks a server.
+// [Cell.OverwriteLimit] answers the same question for a cell that has lost a server.
 //
 // The package is pure, and owns no state. Sizes are in bytes with parity.
 //

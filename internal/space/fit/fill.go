@@ -13,7 +13,8 @@ const (
 	// rounding is the number of bytes below which a difference comes from floating point.
 	rounding = layout.BlockSize / 4
 	// Placement treats devices as equally empty if their free parts differ by less than a quarter,
-	// or by less than a hundredth of the device. A fill lowers its mark in such steps.
+	// or by less than a hundredth of the device. A fill lowers its free-space threshold, the mark, in steps
+	// of that size.
 	markStep   = 0.75
 	lowestMark = 0.01
 	// pathLevels is the depth of a domain path: zone, rack and host.
@@ -44,7 +45,8 @@ type domains struct {
 	count int
 }
 
-// supply is what some servers can take if each gets at most a depth: bytes + depths*depth.
+// supply is the capacity of a set of servers as a function of the depth, which is the most that one server
+// may get: bytes + depths*depth.
 type supply struct {
 	bytes  float64
 	depths int
@@ -97,7 +99,7 @@ func domainsAt(paths []string, level int) (d domains) {
 
 func (f fill) clone() fill { return fill{f.topology, slices.Clone(f.free)} }
 
-// place places up to so many bytes, and returns how many found room.
+// place places up to the given number of bytes, and returns how many fit.
 func (f fill) place(g layout.Geometry, bytes float64) float64 {
 	placed := f.placeSpread(g, bytes)
 	return placed + f.placeCrowded(g, bytes-placed)
@@ -164,10 +166,10 @@ func (f fill) above(device int, mark float64) float64 {
 	return max(0, f.free[device]-mark*f.total[device])
 }
 
-// deepest returns the greatest depth, the sum of the shard lengths of segments, that the offered
-// bytes hold. A server takes at most the depth, a domain share times it, and all of them together
-// must take width times it. Each pass lowers the depth to what the servers and domains that are
-// not at their limit can support, which brings at least one more to its limit.
+// deepest returns the greatest depth that fits in the offered bytes. The depth is the sum of the segments'
+// shard lengths. A server takes at most depth bytes and a domain at most share*depth. All servers together
+// must take width*depth. Each pass lowers the depth to what the servers and domains that are not at their
+// limit can support, which brings at least one more to its limit.
 func (f fill) deepest(level domains, share, width int) float64 {
 	depth := math.MaxFloat64 / float64(f.servers+width)
 	for {
@@ -204,7 +206,7 @@ func (f fill) supplies(level domains, depth float64) []supply {
 	return list
 }
 
-// take takes a part of the segments of a depth from the devices.
+// take subtracts from the devices' free space the fraction part of the segments with the given depth.
 func (f fill) take(level domains, share int, mark, depth, part float64) {
 	if depth == 0 {
 		return

@@ -9,7 +9,7 @@ import (
 // Headroom returns the part of a device or a tier that garbage collection keeps free to work in.
 func Headroom(total uint64) uint64 { return total / 25 }
 
-// Headroom returns that of all devices.
+// Headroom returns the total headroom of all devices.
 func (c Cell) Headroom() (bytes uint64) {
 	for _, d := range c.Devices {
 		bytes += Headroom(d.Total)
@@ -23,7 +23,7 @@ func (c Cell) Without(servers ...layout.ServerID) Cell {
 	return c
 }
 
-// Largest returns the server with the most space, which is the one that the cell misses most.
+// Largest returns the server with the most space, whose failure costs the cell the most capacity.
 func (c Cell) Largest() (largest layout.ServerID) {
 	totals := map[layout.ServerID]uint64{}
 	for _, d := range c.Devices {
@@ -35,10 +35,10 @@ func (c Cell) Largest() (largest layout.ServerID) {
 	return largest
 }
 
-// OverwriteLimit returns how much live data of a geometry the cell can go on overwriting. It is
-// meant for a cell [Cell.Without] the servers that are down. All of the data ends up on the
-// servers that are left, beside their headroom and what is promised. If they are fewer than k+m,
-// its segments get narrower and so larger; the result is what the data takes at its full width.
+// OverwriteLimit returns how much live data of a geometry the cell can go on overwriting. Call it on the
+// result of [Cell.Without] for the servers that are down. All of the data ends up on the servers that are
+// left, beside their headroom and what is promised. If they are fewer than k+m, its segments get narrower
+// and so larger; the result is what the data takes at its full width.
 func (c Cell) OverwriteLimit(g layout.Geometry) uint64 {
 	empty := c.Emptied()
 	for i := range empty.Devices {

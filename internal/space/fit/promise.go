@@ -7,14 +7,14 @@ import (
 	"strake/internal/layout"
 )
 
-// This file holds what a promise counts beyond the model in fill.go, because real placement draws at
-// random. The figures are from the test that compares the two.
+// This file holds the safety margins that a promise needs on top of the model in fill.go, because real
+// placement is random. The constants come from the test that compares the model with real placement.
 
-// strayShare is the part of some data that is taken to land on the worst servers for a later promise.
-// It is also the most of its room that a volume may take in one allocation.
+// strayShare is the fraction of a load that is assumed to land on the servers where it most harms a later
+// promise. It is also the largest fraction of its room that a volume may take in one allocation.
 const strayShare = 1.0 / 8
 
-// placeAll places promised loads in order, and returns the bytes that are not sure to find room.
+// placeAll places promised loads in order, and returns the bytes that are not guaranteed to fit.
 func (f fill) placeAll(loads []Load) (lacking float64) {
 	for i, l := range loads {
 		g, width, bytes := l.Geometry, l.Geometry.Shards(), float64(l.Bytes)
@@ -60,7 +60,8 @@ func (f fill) crowded(g layout.Geometry) bool {
 	return hosts > 1 && hosts < f.servers && hosts < g.Shards()
 }
 
-// even reports whether all servers have about as much free, and the domains of each level as many servers.
+// even reports whether all servers have about as much free, and the domains of each level have equally many
+// servers.
 func (f fill) even() bool {
 	for _, level := range f.levels {
 		servers := make([]int, level.count)
@@ -77,7 +78,8 @@ func (f fill) even() bool {
 
 // surely returns what fits whichever servers placement chooses. That is nearly everything on exactly
 // width servers and on very many. Segments fit until all but width-1 servers are full. At worst the full ones
-// are those with the least free. To fill them takes the sum of that, and width times the most that one has.
+// are those with the least free. Filling those servers takes at least the sum of their free space, and at
+// least width times the largest free space among them.
 func (f fill) surely(width int) float64 {
 	if f.servers < width {
 		return 0

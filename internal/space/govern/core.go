@@ -35,7 +35,7 @@ type Reported struct {
 
 	epoch  layout.Epoch
 	scopes [2]Scope
-	room   int64 // of the answer
+	room   int64 // the Room in the leader's answer
 }
 
 // scopeState is the recent history of a scope.

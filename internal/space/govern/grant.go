@@ -16,7 +16,8 @@ type Grant struct {
 	// Bytes limits the new data segments. LimitedBy is the cause, or nil if nothing limits them.
 	Bytes     int64
 	LimitedBy *Limit
-	// Ahead limits the volume's unsealed segments, beyond which it gets none before it needs them.
+	// Ahead limits the size of the volume's unsealed segments. Beyond it, the volume gets no spare segments
+	// in advance.
 	Ahead int64
 	// AwaitsGarbage means that data is not narrowed for lack of space. The writer can wait for a
 	// full-width segment, and a narrow one would add to the garbage.
@@ -28,8 +29,9 @@ type Grant struct {
 	emergency bool  // data may use the emergency reserve
 	index     bool  // the data is the index of a file system
 	fullK     uint8 // the k that the servers allow once those that are down have returned
-	// lastResort lets relocations go below backpressure.RebuildFloor. That is for a collector which last learned that
-	// it has no room, because only then does it choose victims that give back what they take (I3 of package backpressure).
+	// lastResort lets relocations go below backpressure.RebuildFloor. It is set only if the collector's
+	// last answer showed no room, because only then does the collector choose victims that free as much as
+	// their copies take (I3 of package backpressure).
 	lastResort bool
 }
 
@@ -57,14 +59,15 @@ func (c *Core) Grant(now time.Time, all *Limits) Grant {
 			c.scope(l.Scope).shortAt = now
 		}
 	}
-	// Only the leader keeps a release to its part, so its statistics must already show the devices full.
+	// Only the leader limits a volume to the released part of the reserve, so the leader's statistics must
+	// already show the devices full.
 	g.emergency = v.Release != Unreleased && tier.Free < tier.reserve+tier.Headroom
 	g.AwaitsGarbage = reported && tier.Free < tier.Headroom && tier.freesSegment(v.Geometry)
 	g.Ample = all.Tightest().Level() == backpressure.Ample
 	return g
 }
 
-// Attempt is one way to place a segment: above a floor, with at least so many data shards.
+// Attempt is one way to place a segment: above a floor, with at least LeastK data shards.
 type Attempt struct {
 	backpressure.Floor
 	LeastK uint8
@@ -75,7 +78,7 @@ type Attempt struct {
 }
 
 // Attempts returns the ways to place a segment for a purpose, the most conservative first. availableK is
-// the k that the servers allow which are up, and which the writer does not avoid.
+// the largest k that fits on the servers that are up and that the writer does not avoid.
 func (g *Grant) Attempts(purpose layout.Purpose, availableK uint8) []Attempt {
 	list := []Attempt{{Floor: backpressure.DataFloor, LeastK: availableK}}
 	add := func(allowed bool, a Attempt) {
@@ -89,7 +92,7 @@ func (g *Grant) Attempts(purpose layout.Purpose, availableK uint8) []Attempt {
 		add(!g.AwaitsGarbage, Attempt{Floor: backpressure.DataFloor, LeastK: 1})
 		add(g.index, Attempt{Floor: backpressure.IndexFloor, LeastK: availableK})
 		add(g.index && !g.AwaitsGarbage, Attempt{Floor: backpressure.IndexFloor, LeastK: 1})
-	case layout.ForUpkeep: // Relocated blocks leave the map pages of their round some room below them.
+	case layout.ForUpkeep: // Relocated blocks stop at a higher floor, to leave room for their round's map pages.
 		add(availableK < g.fullK, Attempt{Floor: backpressure.EmergencyFloor, LeastK: availableK})
 		add(true, Attempt{Floor: backpressure.RebuildFloor, LeastK: g.fullK, AnyServer: true})
 		add(g.lastResort, Attempt{Floor: backpressure.CollectorFloor, LeastK: g.fullK, AnyServer: true})

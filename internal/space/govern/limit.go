@@ -9,14 +9,14 @@ const (
 	// headroomShare is the part of a tier that collectors try to keep free for data. Any more
 	// would come out of the garbage, and less garbage makes collecting it more expensive.
 	headroomShare = 25
-	// payerShare says which volumes pay for a shortage: those that can reclaim at least this part
-	// of what any can. They also leave this part of the headroom to the others.
+	// payerShare says which volumes pay for a shortage: those that can reclaim at least 1/payerShare of the
+	// most that any one volume can. They also leave that fraction of the headroom to the other volumes.
 	payerShare = 8
 	// segmentShare is the part of a volume's room that one new segment takes at most, so that
 	// several writers can each hold a few.
 	segmentShare = 8
-	// marginShare is the part of a quota's slack that needs no garbage. The first overwrite of a
-	// tenant whose data fills its quota goes there.
+	// marginShare is the part of a quota's slack that a tenant may use without having any garbage. It makes
+	// room for the first overwrite of a tenant whose data fills its quota.
 	marginShare = 8
 	// shortestShard holds the largest map page.
 	shortestShard = 64 << 10
@@ -44,8 +44,8 @@ type Volume struct {
 	Tenant   string
 	Geometry layout.Geometry
 	Release  Release
-	// Index says that it is the index of a file system. No quota or promise refuses it a segment. Its name
-	// server stops adding to it instead, by [Core.Exhausted].
+	// Index says that it is the index of a file system. No quota or promise refuses it a segment. Instead,
+	// its name server stops adding to it when [Core.Exhausted] reports true.
 	Index bool
 	// Rewriting says that it has segments of a former geometry.
 	Rewriting bool
@@ -69,7 +69,7 @@ func ScopesOf(tier layout.Tier, tenant string) [2]Scope {
 // Pool adds up the volumes of a scope, in bytes with parity.
 type Pool struct {
 	Coming      int64 // in segments that wait to be deleted or trimmed
-	Garbage     int64 // by the collectors' reports
+	Garbage     int64 // according to the collectors' reports
 	Reclaimable int64 // the part of that which they expect to free
 	Largest     int64 // the most that one volume can reclaim
 	Reserved    int64 // for volumes that have not used it yet
@@ -88,10 +88,10 @@ type Limit struct {
 	ForWork bool
 
 	soon      int64 // what Free becomes once the pending deletions are done
-	collected int64 // of a quota: what Free becomes once all garbage is collected
+	collected int64 // for a quota: what Free becomes once all garbage is collected
 	reserve   int64 // the size of the emergency reserve
 	binding   bool  // only the leader enforces it, because the devices may have more
-	outgrown  bool  // of a tier: the live data is too much for its smaller servers
+	outgrown  bool  // for a tier: the live data has outgrown its smaller servers
 }
 
 // Level returns the level that the limit implies.
@@ -110,7 +110,7 @@ func (l *Limit) freesSegment(g layout.Geometry) bool {
 	return expected > l.Free && expected >= l.minSegment(g)
 }
 
-// pays reports whether a volume that can reclaim so much must do so now.
+// pays reports whether a volume with the given reclaimable bytes must collect them now.
 func (l *Limit) pays(reclaimable int64) bool {
 	return l.Level() == backpressure.Short && reclaimable > 0 && reclaimable*payerShare >= l.Pool.Largest
 }
@@ -149,11 +149,11 @@ func (q *Quota) Limit(v *Volume) Limit {
 	return l
 }
 
-// Limits are all that limit one volume.
+// Limits holds all limits that apply to one volume.
 type Limits struct {
 	Volume Volume
 	Tier   *Tier
-	List   []Limit // that of the tier first
+	List   []Limit // the tier's limit comes first
 }
 
 // LimitsOf returns a volume's limits. quota is nil if its tenant has none.
@@ -165,7 +165,7 @@ func LimitsOf(v Volume, tier *Tier, quota *Quota) *Limits {
 	return all
 }
 
-// Tightest returns the limit with the least room for its headroom.
+// Tightest returns the limit with the least room relative to its headroom.
 func (all *Limits) Tightest() *Limit {
 	tier, last := &all.List[0], &all.List[len(all.List)-1]
 	if float64(last.Room)*float64(tier.Headroom) < float64(tier.Room)*float64(last.Headroom) {

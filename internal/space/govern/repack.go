@@ -8,7 +8,7 @@ import (
 )
 
 // steadyFor is how long a tier must have had the servers for a width before data is rewritten at that
-// width. Beside a server that comes and goes, the copies would turn out narrow too.
+// width. While a server is flapping, the copies would turn out narrow too.
 const steadyFor = time.Minute
 
 // healthySince says since when a tier has had at least i+1 healthy servers. It is zero while it has fewer.
@@ -25,8 +25,8 @@ func (c *Core) SawHealthy(now time.Time, tier layout.Tier, servers int) {
 	}
 }
 
-// Repacking returns the fields FullWidth and SmallShard of a volume's backpressure.Answer, in a cell
-// with a shard length.
+// Repacking returns the fields FullWidth and SmallShard of a volume's backpressure.Answer, given the cell's
+// shard length.
 func (c *Core) Repacking(now time.Time, all *Limits, length layout.ShardOffset) (fullWidth bool, smallShard layout.ShardOffset) {
 	// Once data has outgrown some servers, a relocation at full width would take from their reserve.
 	if all.Tightest().Level() >= backpressure.Short || all.List[0].outgrown {

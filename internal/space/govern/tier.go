@@ -18,7 +18,7 @@ type Tier struct {
 	Coming []int64
 	// Work is nil if no room is kept for any.
 	Work *Work
-	// Down is the size of the devices that are down and have not been given up.
+	// Down is the size of the devices that are down but not yet marked lost.
 	Down int64
 	// Servers counts the servers of Cell and those that are down.
 	Servers int
@@ -26,15 +26,17 @@ type Tier struct {
 	rooms map[question]rooms
 }
 
-// question is all that the room of a volume depends on, so that volumes can share the result.
+// question holds all inputs to the computation of a volume's room. It is the cache key by which volumes
+// share the result.
 type question struct {
 	geometry layout.Geometry
 	release  Release
 	promises bool // the promises must be kept
-	work     bool // so must the room for the tier's Work
+	work     bool // the room for the tier's Work must be kept
 }
 
-// rooms is what a tier has for the segments of a question: when it is empty, now, and after Coming.
+// rooms is the cached result for a question: the tier's room if it were empty, its room now, and its room
+// after Coming is freed.
 type rooms struct {
 	capacity, now, soon int64
 	outgrown            bool // see usableGeometry
@@ -139,7 +141,7 @@ func (t *Tier) usableGeometry(want layout.Geometry) (g layout.Geometry, capacity
 	return g, capacity, outgrown
 }
 
-// with returns the tier's cell with other figures of free space, and other promises.
+// with returns the tier's cell with its free space and its promises replaced.
 func (t *Tier) with(free func(i int, d fit.Device) int64, promised []fit.Load) fit.Cell {
 	cell := fit.Cell{Single: t.Cell.Single, Devices: make([]fit.Device, len(t.Cell.Devices))}
 	for i, d := range t.Cell.Devices {
@@ -171,8 +173,8 @@ func (t *Tier) longestShard() layout.ShardOffset {
 	return backpressure.LongestShard(t.Size() / int64(max(len(t.Cell.Devices), 1)))
 }
 
-// DataShards returns the k that so many servers allow a geometry. With m or fewer it is the
-// geometry's own, because no segment can be placed at all.
+// DataShards returns the k that a geometry can have on the given number of servers. With m servers or fewer
+// it returns the geometry's own k, because no segment can be placed at all.
 func DataShards(g layout.Geometry, servers int) uint8 {
 	if servers <= int(g.M) {
 		return g.K

@@ -19,7 +19,7 @@ const (
 	// unresponsiveAfter is how old a collector's last report may be before writers stop waiting for its
 	// next one. It is the longest delay of a collector after a failure.
 	unresponsiveAfter = time.Minute
-	// remindAfter keeps the leader from waking a collector more often than it looks at the cell.
+	// remindAfter keeps the leader from waking a collector more often than the leader surveys the cell.
 	remindAfter = time.Second
 )
 

@@ -12,8 +12,8 @@ const MaxWidth = 16
 
 // width is what limits a writer's open segments (I5 of package backpressure).
 type width struct {
-	devices int   // of the tier, that are up
-	bytes   int64 // that the segments beyond the first may take
+	devices int   // number of the tier's devices that are up
+	bytes   int64 // space that the segments beyond the first may take
 }
 
 func widthOf(all *Limits) width {
@@ -25,8 +25,9 @@ func widthOf(all *Limits) width {
 	return w
 }
 
-// Width returns how many segments with shards of a length the volume's writer may keep open for its
-// large writes. In a tier that two segments cover, more than one would gain too little.
+// Width returns how many segments with the given shard length the volume's writer may keep open for its
+// large writes. If two segments already span all devices of the tier, a second open segment would gain too
+// little.
 func (g *Grant) Width(geometry layout.Geometry, length layout.ShardOffset) int {
 	if g.width.devices < 2*geometry.Shards() || g.index {
 		return 1

@@ -15,7 +15,8 @@ const (
 	// LeftByRewrites is what the collector leaves free. The difference holds the victim of its last round, and
 	// what the map pages and relocations of other volumes take meanwhile.
 	LeftByRewrites = 1.0 / 8
-	// LastRound is what the last round needs: that, and a longest shard of each device for its victim.
+	// LastRound is what the last round needs: LeftByRewrites, plus one longest shard on each device for its
+	// victim.
 	LastRound = LeftByRewrites + 1.0/5
 )
 
@@ -36,7 +37,8 @@ type Progress struct {
 	NeedsGarbage bool   // it does not fit until garbage is collected
 }
 
-// workState is the least that was left of a tier's work, and until when writers wait for more progress.
+// workState holds the lowest remaining size seen for a tier's work, and the deadline until which writers
+// wait for more progress.
 type workState struct {
 	left  uint64
 	until time.Time

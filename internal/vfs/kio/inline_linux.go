@@ -3,8 +3,8 @@ package kio
 import "time"
 
 const (
-	// maxInline and maxInlineBytes bound a batch that its caller submits. Beside more work than that,
-	// waking the Queue's goroutine costs little.
+	// maxInline and maxInlineBytes bound a batch that its caller submits. For a larger batch, waking the
+	// Queue's goroutine costs little.
 	maxInline      = 32
 	maxInlineBytes = 1 << 20
 	// tick is the period of the watchdog. A caller that waits for the device is replaced within two.
@@ -29,13 +29,13 @@ type inlineBackend interface {
 type inline struct {
 	backend inlineBackend // nil means callers never submit
 
-	calls    int       // of SubmitInline, since the last tick or since counting began
+	calls    int       // calls of SubmitInline since the last tick or since counting began
 	counting time.Time // when counting began; in the future during a stallPause
 	watchdog *time.Timer
 	watched  bool // the watchdog runs, and the Queue's goroutine stays even if it is idle
 
-	slots   []slot // of the caller that is in the kernel; empty if there is none
-	replace func() // that caller's; nil once it has been started
+	slots   []slot // the slots of the caller that is in the kernel; empty if there is none
+	replace func() // that caller's replacement; nil once it has been started
 	overdue bool   // the last tick saw the same caller
 }
 
@@ -55,8 +55,8 @@ func (q *Queue) SubmitInline(replace func(), ops ...*Op) (kept bool) {
 	return kept
 }
 
-// beginInline gives slots to ops, unless the Queue's goroutine should submit them. If that is awake, it
-// takes them at no cost, and in longer batches.
+// beginInline gives slots to ops, unless the Queue's goroutine should submit them. If that goroutine is
+// awake, it can submit them without a wake-up, and in longer batches.
 func (q *Queue) beginInline(replace func(), ops []*Op) bool {
 	bytes := 0
 	for _, op := range ops {

@@ -98,8 +98,9 @@ func (q *Queue) Submit(ops ...*Op) {
 	}
 }
 
-// run serves the Queue until it is idle. It does the work that the last completion of a batch returned
-// itself, which saves waking another thread, but first submits what the completions have queued.
+// run serves the Queue until it is idle. If the last completion of a batch returns more work, run executes
+// that work on its own goroutine, which saves waking another thread. Before that, it submits the operations
+// that the completions have queued.
 func (q *Queue) run() {
 	if q.pinned {
 		runtime.LockOSThread()
@@ -131,7 +132,7 @@ func (q *Queue) completeOrWait() (last func()) {
 	return last
 }
 
-// startAllButLast starts the work that the completions returned, but for one piece.
+// startAllButLast starts the work that the completions returned, except for the last piece, which it returns.
 func (q *Queue) startAllButLast() (last func()) {
 	for _, then := range q.then {
 		if last != nil {
