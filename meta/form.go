@@ -12,7 +12,7 @@ type peerView struct {
 	id      string
 	empty   bool
 	wiped   bool
-	formed  bool // it knows a cell, or holds commands of one
+	formed  bool // it knows a cell, or its log holds a cell's commands
 	peers   []string
 }
 

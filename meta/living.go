@@ -113,7 +113,7 @@ func (s *survivorSearch) listedServers(ctx context.Context, cellAddress string) 
 type contact struct {
 	// known says that the chunk server has answered the question, or is certainly not running.
 	known bool
-	// address is that of the metadata server. It is empty if the chunk server has named none.
+	// address is the metadata server's address. It is empty if the chunk server has named none.
 	address string
 	silence time.Duration
 }

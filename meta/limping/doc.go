@@ -18,14 +18,13 @@
 //
 //   - Many probes in a row were slow.
 //   - A much larger share of its recent probes was slow than on the other servers (see history).
-//   - Two witnesses agree. Its own server is one after a few slow probes in a row. All sessions of a tenant
-//     count as one, and a session that blames more than a quarter of the devices does not count.
+//   - Two witnesses agree. The device's own server is a witness after a few slow probes in a row. All sessions of a tenant count as one witness, and a session that blames more than a quarter of the devices does not count.
 //
 // # Recovery
 //
-// A slow device is up again once it has been fast, and has met none of those cases, for its hold. One witness
-// therefore cannot keep it slow either. The hold doubles with each quick relapse. The limit for a fast probe is
-// lower than that for a slow one, which gives hysteresis.
+// A slow device is up again once it has been fast, and has met none of those cases, for its hold time. One
+// witness therefore cannot keep it slow either. The hold doubles with each quick relapse. The limit for a
+// fast probe is lower than that for a slow one, which gives hysteresis.
 //
 // # Invariants
 //

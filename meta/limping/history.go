@@ -38,7 +38,7 @@ func (h *history) stalls(others []*record) string {
 	if h.slow < minStalls {
 		return ""
 	}
-	usual := history{all: 1, slow: 1} // Few probes of the others prove little.
+	usual := history{all: 1, slow: 1} // A prior, in case the other devices have had only a few probes.
 	for _, other := range others {
 		usual.all += other.history.all
 		usual.slow += other.history.slow

@@ -41,7 +41,7 @@ type Device struct {
 type Word struct {
 	Took, Others time.Duration // the latency of its requests, and that of other devices
 	Sound        bool          // withdraws an earlier report
-	Tenant       string        // that the client is confined to, if any
+	Tenant       string        // the tenant that the client is confined to, if any
 }
 
 // Measure is the result of a probe. A latency of 0 is unknown.
@@ -75,8 +75,8 @@ type record struct {
 	measured   Measure
 	measuredAt time.Duration
 	slow       int // slow probes in a row; those of one heartbeat count once
-	fast       int // fast probes since the last streak of others
-	notFast    int // other probes in a row
+	fast       int // fast probes since the last streak of probes that were not fast
+	notFast    int // consecutive probes that were not fast
 	slowText   string
 	history    history
 	stalls     string // set from history if a probe since the last Look revealed stalls
@@ -111,7 +111,7 @@ func (j *Judge) Say(witness uint64, id layout.DeviceID, w Word, now time.Duratio
 	}
 }
 
-// Measured records a probe. Those of one heartbeat have the same time.
+// Measured records a probe. All probes of one heartbeat have the same time.
 func (j *Judge) Measured(id layout.DeviceID, m Measure, now time.Duration) {
 	r := j.devices[id]
 	if r == nil {

@@ -11,7 +11,7 @@
 // Package topology has the rule: at most m shards in a zone or else in a rack wherever that is
 // possible, and distinct domains of the widest level that has enough of them. Only a cell of one
 // server, which is a development cell, goes down to devices. No segment is narrowed, refused or
-// put on a slow device for the sake of a rack.
+// put on a slow device just to spread it over racks.
 // Where shards have to share hosts, no host gets more than m of them if the other hosts
 // can take the rest, so that the segment survives the loss of any one host.
 //

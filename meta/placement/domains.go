@@ -65,7 +65,8 @@ type separation struct {
 	tree  *topology.Tree
 }
 
-// separation drops a cap that follows from the distinct domains, so that both ways to reach a spacing share their copysets.
+// separation returns the separation for a spacing. It drops the cap if distinct domains already imply it,
+// so that equivalent spacings share their copysets.
 func (p *Placer) separation(s topology.Spacing) separation {
 	if s.Apart == s.Capped {
 		s = topology.Spacing{Apart: s.Apart}
@@ -116,7 +117,8 @@ func (p *Placer) spacingFor(g layout.Geometry, usable []bool) (topology.Spacing,
 	return topology.Spacing{}, false
 }
 
-// overfull marks the devices that get no shard for the sake of a cap, among those that a function selects.
+// overfull marks the devices that are too full to get a shard just to satisfy a cap. It considers only the
+// devices that counts selects.
 func (p *Placer) overfull(shard layout.ShardOffset, counts func(*Device) bool) []bool {
 	spaces := make([]topology.Space, len(p.c.Devices))
 	for i := range spaces {

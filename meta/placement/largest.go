@@ -8,8 +8,8 @@ import (
 )
 
 // withLargest returns a group that includes each server which has more free space than the others
-// can match. Such a server needs a shard of every segment: what it misses is of no use once the
-// others are full. Cells of equal servers have none, and keep their copysets.
+// can match. Such a server needs a shard of every segment: any space that it has left is unusable once the
+// others are full. Cells of equal servers have no such server, and keep their copysets.
 func (p *Placer) withLargest(sep separation, req *Request, usable []bool, group []int) []int {
 	servers, domainOf := p.domains[levelServer], sep.apart.of
 	if sep.Apart == levelDevice {
@@ -34,7 +34,8 @@ func (p *Placer) withLargest(sep separation, req *Request, usable []bool, group 
 	}
 	unmatched := topology.Unmatched(free, len(group))
 	for _, server := range unmatched {
-		// It replaces the member in its own domain, or else one that keeps the cap, or else the one whose server has the least free.
+		// The server's emptiest device replaces the member in its own domain, or else a member whose
+		// removal keeps the cap satisfied, or else the member whose server has the least free space.
 		device := emptiest[server]
 		n := slices.IndexFunc(group, func(member int) bool { return domainOf[member] == domainOf[device] })
 		if n < 0 && sep.atCap(group, device) {

@@ -31,8 +31,9 @@ func (p *Placer) load(req *Request, members []int) (sum int) {
 }
 
 // repairByLoad replaces a group's unusable members with the least loaded devices. It returns nil if the request has
-// no load, or the group needs no repair. The next device of the permutation may be among the busiest. It would
-// then make the group useless, and the other members would lack their share of the load.
+// no load, or the group needs no repair. The usual replacement, the next device of the permutation, may be
+// among the busiest. The group would then never be chosen, and its other members would not get their share
+// of the load.
 func (p *Placer) repairByLoad(group []int, sep separation, req *Request, usable []bool) []int {
 	unusable := func(i int) bool { return !usable[i] }
 	if len(req.Load) == 0 || !slices.ContainsFunc(group, unusable) {

@@ -74,7 +74,7 @@ func (p *Placer) sample(req *Request, rnd Source) []int {
 }
 
 // sampleAt is pick with groups that are drawn uniformly. It compares the room of all their
-// members: by the fullest alone, some of thousands of devices would stay far below the mean.
+// members: if it compared only the fullest member, some of thousands of devices would stay far below the mean.
 func (p *Placer) sampleAt(sep separation, req *Request, rnd Source) (best []int) {
 	usable := func(i int) bool {
 		d := &p.c.Devices[i]

@@ -104,7 +104,7 @@ func (p *Planner) SnapshotRemoved(view *state.View, f *state.Frozen) {
 	p.cleaning.outlived[f.Volume] = o
 }
 
-// SnapshotOpened notes that a reader has opened a snapshot, which keeps its branch and that one's
+// SnapshotOpened notes that a reader has opened a snapshot, which keeps its branch and the branch's
 // ancestors from being compacted. The reader may be gone before the next plan.
 func (p *Planner) SnapshotOpened(view *state.View, id layout.SnapshotID, now time.Duration) {
 	pl := &plan{p: p, view: view, now: now}

@@ -26,8 +26,8 @@ type stand struct {
 // outweighs the copies. That data is what a rollback left behind, and what the branches have overwritten since.
 // Nothing else reclaims it.
 //
-// The branches' snapshots keep the origin beside the copies until they are removed. So while a
-// tag is not expected to go, the copies must be small compared with the origin.
+// The branches' snapshots keep the origin beside the copies until they are removed. So while a branch has a
+// tag that is not expected to be removed, the copies must be small compared with the origin.
 func (pl *plan) flattens(page []state.Volume) {
 	for i := range page {
 		v := &page[i]
@@ -76,7 +76,7 @@ func (pl *plan) mayDouble(v state.Volume) bool {
 	return !v.Purged && !v.Counted() && v.Flat == 0 && pl.snapshotsOn(v.ID) > 0
 }
 
-// hasLastingTag reports whether a branch has a tag, and its tags are not being removed in turn.
+// hasLastingTag reports whether a branch has a tag, and its tags are not being rotated.
 func (pl *plan) hasLastingTag(v state.Volume) bool {
 	if pl.p.cleaning.outlived[v.ID].Tag != 0 && pl.p.Held(pl.view, v.ID).Outlived != 0 {
 		return false

@@ -12,12 +12,12 @@ const (
 	lossTries = 2
 )
 
-// Loss lists the segments beyond parity that a volume's map still names. What cannot be
-// read in them may have been overwritten or discarded. Only the volume's writer can find
-// that out; it then stops naming them, and the volume is no longer lost.
+// Loss lists the segments that miss more than m shards and that a volume's map still refers to. Their
+// unreadable blocks may since have been overwritten or discarded. Only the volume's writer can find that
+// out. It then removes the segments from the map, and the volume is no longer lost.
 type Loss struct {
 	Segments []layout.SegmentID
-	// Evacuate are those that wait for no server: their live blocks are worth moving.
+	// Evacuate lists the segments that no returning server can restore, so their live blocks are worth moving.
 	Evacuate []layout.SegmentID
 
 	since layout.Seq // the volume's last seq when the loss was first seen
@@ -50,7 +50,7 @@ func (p *Planner) NoteLost(view *state.View, lost []*state.Segment) {
 func (p *Planner) LossOf(id layout.VolumeID) Loss { return p.losses[id] }
 
 // mayBeReadable reports whether a chunk server should check that a volume still needs its lost
-// segments. An outage alone is no reason, unless the volume was written during it.
+// segments. An outage alone does not justify that check, unless the volume was written during it.
 func (pl *plan) mayBeReadable(v *state.Volume) bool {
 	l, lost := pl.p.losses[v.ID]
 	return lost && (len(l.Evacuate) > 0 || v.LastSeq > l.since) &&

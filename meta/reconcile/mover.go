@@ -14,7 +14,7 @@ const moverPage = 4
 // mover creates the rebalance moves of one plan.
 type mover struct {
 	builder
-	goal    Balance // of the tier whose devices are being emptied
+	goal    Balance // the balance of the tier whose devices are being emptied
 	targets []Fill  // its devices below the mean whose servers can start another move
 	scan    int     // records that may still be read
 	waits   bool    // a segment waits after a failed move, or a server is busy

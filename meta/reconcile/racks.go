@@ -12,8 +12,8 @@ import (
 // racks is what the last full scan found of a cell's zones and racks. Its methods say which shards
 // should move so that their segments survive the loss of one; see package topology.
 type racks struct {
-	devices []placement.Device      // that are not dead
-	index   map[layout.DeviceID]int // in devices, and in tree
+	devices []placement.Device      // the devices that are not dead
+	index   map[layout.DeviceID]int // each device's position in devices and in tree
 	tree    *topology.Tree
 	room    [len(layout.Tiers)][]uint64 // of each device; 0 if it may not get a moved shard of that tier now
 	goals   map[goalKey]goal
@@ -29,7 +29,8 @@ type goal struct {
 	exists bool
 }
 
-// noteRacks renews what is known of the racks. It has all volumes scanned if shards may have gained a place.
+// noteRacks renews what is known of the racks. It triggers a scan of all volumes if misplaced shards may
+// now have somewhere to move.
 func (pl *plan) noteRacks() {
 	r := &pl.p.racks
 	devices := placement.Of(pl.view, func(id layout.ServerID) bool { return !pl.silent(id) && !pl.faultyLink(id) }, pl.p.figuresOf).Devices
@@ -120,8 +121,8 @@ func (r *racks) relieves(s *state.Segment, tier layout.Tier, to layout.DeviceID)
 	return ok && r.room[tier][i] > 0 && r.tree.Sharing(goal.Capped, r.members(nil, s), i) < goal.Most
 }
 
-// exposing returns a function that reports whether the move of a shard to a device would cost its
-// segment the survival of a zone or a rack.
+// exposing returns a function that reports whether the move of a shard to a device would leave its segment
+// unable to survive the loss of a zone or a rack.
 func (r *racks) exposing(s *state.Segment, from layout.DeviceID) func(to layout.DeviceID) bool {
 	members, m := r.members(nil, s), int(s.Geometry.M)
 	var survived []topology.Level

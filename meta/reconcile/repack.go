@@ -39,7 +39,7 @@ func (pl *plan) postponeRepacking(id layout.VolumeID) {
 	}
 }
 
-// wantsRepacking is wantsCleaning for repacking. It is separate because no write should wait for that.
+// wantsRepacking is wantsCleaning for repacking. It is separate because no write should wait for repacking.
 func (pl *plan) wantsRepacking(v *state.Volume) string {
 	if s, ok := pl.p.cleaning.repackable[v.ID]; !ok || pl.now < s.due || !atRest(v) {
 		return ""

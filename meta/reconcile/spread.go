@@ -21,11 +21,11 @@ const spreadPause = 2 * time.Second
 type spreading struct {
 	seen   []location    // the arrangement at the last plan
 	due    bool          // another pass is needed
-	notYet time.Duration // the earliest time for it
+	notYet time.Duration // the earliest time for the next pass
 
 	device      layout.DeviceID // where the current pass continues; 0 means that none is running
 	after       layout.SegmentID
-	found, last int // shards, in the current and in the last complete pass
+	found, last int // crowded shards found in the current and in the last complete pass
 }
 
 // location is where a device is.
@@ -37,14 +37,14 @@ type location struct {
 }
 
 // Crowded counts the shards that share a host with another shard of their segment although
-// the cell has enough hosts, or a server although it has more than one.
+// the cell has enough hosts, or that share a server although the cell has more than one server.
 func (p *Planner) Crowded() int { return max(p.spreading.last, p.spreading.found) }
 
 // spreader is the part of a plan that separates such shards.
 type spreader struct {
 	builder
 	locations      []location // of the devices that are not dead, by id
-	hosts, servers int        // that have such a device
+	hosts, servers int        // how many hosts and servers have such a device
 }
 
 // spread continues the pass by at most Scan records.

@@ -23,16 +23,16 @@ const (
 
 // tiering is the search for shards that are outside their volume's tier, or too many for their zone or rack.
 type tiering struct {
-	warm     []layout.DeviceID // at the last plan
-	scanAt   time.Duration     // of all volumes
-	retryAt  time.Duration     // of again
-	vacateAt time.Duration     // of the next pass that vacates
+	warm     []layout.DeviceID // the warm tier's devices at the last plan
+	scanAt   time.Duration     // when all volumes are next scanned
+	retryAt  time.Duration     // when the volumes in again are next scanned
+	vacateAt time.Duration     // when a pass next asks writers to leave misplaced segments
 	newest   layout.SegmentID  // the segments after it have not been looked at
 
-	queue   []layout.VolumeID // that the current pass has yet to scan
-	after   layout.SegmentID  // where it continues in the first of them
-	again   []layout.VolumeID // in which it has found shards to move
-	busy    bool              // some of these are moving
+	queue   []layout.VolumeID // volumes that the current pass has yet to scan
+	after   layout.SegmentID  // where the pass continues in the first volume of queue
+	again   []layout.VolumeID // volumes in which the pass has found shards to move
+	busy    bool              // some of those shards are moving
 	vacates bool              // the current pass asks writers to leave misplaced segments
 }
 

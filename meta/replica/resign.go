@@ -14,7 +14,7 @@ var errResigned = errors.New("this server has given up the leadership")
 
 // resign makes the others elect another leader. Raft's own transfer first brings a follower up to date,
 // which a link that loses large packets prevents. So the server just stops sending, and its lease ends.
-// It also asks for no votes, which it would win with the longest log. It still answers the others.
+// It also starts no election, because it has the longest log and would win. It still answers the others.
 func (r *Replica) resign() {
 	until := time.Now().Add(muteHeartbeats * r.opts.Timing.Heartbeat)
 	r.net.mutedUntil.Store(&until)

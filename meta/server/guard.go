@@ -16,7 +16,8 @@ import (
 )
 
 // guarded confines a handler to the caller's tenant, protects replicas, and records its calls in the audit log.
-// It also warns the caller if the call has created a tenant in passing, or ended the chance of a rollback.
+// It also warns the caller if the call has created a tenant implicitly, or made it impossible to roll an
+// upgrade back.
 func (s *Server) guarded(method string, handle grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, req any) (any, error) {
 		before := s.store.View()
@@ -62,8 +63,9 @@ func (s *Server) recordIssue(ctx context.Context, issue audit.Issue, err error) 
 	s.audit.RecordIssue(ctx, tenancy.LogOf(ctx, s.store.View()), s.leader.Leading(), issue, err)
 }
 
-// withClaimant tells the audit log who is behind a refused call without a valid certificate: the holder of one that is revoked
-// or has ended, or of a token for some tenants. A later tenant of the same name does not learn of an earlier one's users.
+// withClaimant tells the audit log who is behind a refused call without a valid certificate: the holder of
+// a revoked or expired certificate, or of a token for some tenants. A later tenant of the same name does
+// not learn of an earlier one's users.
 func (s *Server) withClaimant(ctx context.Context, ofToken []string) context.Context {
 	caller := network.Caller(ctx)
 	if caller.Refusal == nil {

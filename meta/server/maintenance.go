@@ -16,7 +16,8 @@ import (
 	"strake/meta/state"
 )
 
-// SetMaintenance runs one at a time with the changes of devices, because two that are safe alone may not be together.
+// SetMaintenance is serialized with changes of devices, because two changes that are each safe may be
+// unsafe together.
 func (o operations) SetMaintenance(ctx context.Context, r *opspb.SetMaintenanceRequest) (*opspb.SetMaintenanceReply, error) {
 	if r.GetSeconds() > uint64(maintenance.Longest/time.Second) {
 		return nil, errs.New(errs.InvalidArgument, "", "maintenance lasts at most %s", layout.DurationText(maintenance.Longest)).WithHint("for longer, drain the server")
@@ -63,7 +64,7 @@ func maintenanceText(w maintenance.Window) string {
 	return "is in maintenance until " + w.Until().Format(time.RFC3339)
 }
 
-// MayStop reserves nothing, so two callers can both be told that they may.
+// MayStop reserves nothing, so two callers can both be told that their servers may stop.
 func (o operations) MayStop(ctx context.Context, r *opspb.MayStopRequest) (*opspb.MayStopReply, error) {
 	view, servers, err := o.freshView(ctx, r.GetServers()...)
 	if err == nil {
@@ -81,8 +82,9 @@ func (o operations) MayStop(ctx context.Context, r *opspb.MayStopRequest) (*opsp
 	return reply, nil
 }
 
-// freshView returns the state once each chunk server that counts as up has shown that it still is. A server that
-// was killed would otherwise count for some seconds more. It checks that some servers exist.
+// freshView returns the state once each chunk server that counts as up has sent a new heartbeat. A server
+// that was killed would otherwise count as up for a few more seconds. It also checks that the servers in
+// ids exist.
 func (o operations) freshView(ctx context.Context, ids ...uint64) (view *state.View, servers []layout.ServerID, err error) {
 	var all []layout.ServerID
 	for _, s := range o.s.store.View().Servers() {

@@ -108,8 +108,9 @@ func (s *Server) setGeometry(ctx context.Context, ref state.VolumeRef, g layout.
 	return err
 }
 
-// placeable reports whether a geometry is valid, and a tier has the servers for it. If not, the command says
-// so, and a check of space would only hide that. CheckSize refuses a size beyond the tier in just that case.
+// placeable reports whether a geometry is valid, and a tier has the servers for it. If not, the command
+// reports the error, which a failed space check would only hide. CheckSize refuses a size beyond the tier
+// in just that case.
 func placeable(view *state.View, g layout.Geometry, tier layout.Tier) bool {
 	return g.Valid() && view.CheckSize("", layout.MaxVolumeBytes, g, tier, 1) != nil
 }

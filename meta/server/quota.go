@@ -16,8 +16,8 @@ import (
 // maxRestores bounds a tenant's scratch volumes that its size and volume quotas do not count.
 const maxRestores = 64
 
-// admitStored refuses a new volume of a tenant that stores too much. The leader checks this, and
-// not the command, because only it knows the garbage. A repeated command passes.
+// admitStored refuses a new volume of a tenant that stores too much. The check runs on the leader rather
+// than in the state machine, because only the leader knows the garbage. A repeated command passes.
 func (s *Server) admitStored(command uint64, name, volume string) error {
 	view, name := s.store.View(), cmp.Or(name, layout.DefaultTenant)
 	if view.Remembers(state.CommandID(command)) {

@@ -88,7 +88,7 @@ func (s *Server) changeSettings(ctx context.Context, ref state.VolumeRef, change
 	})
 }
 
-// createReserved creates a volume with reserved space, or leaves none.
+// createReserved creates a volume with reserved space. If the reservation fails, it leaves no volume behind.
 func (s *Server) createReserved(ctx context.Context, cmd state.CreateVolume) (layout.VolumeID, error) {
 	if err := s.store.CheckVersion(ctx, version10); err != nil {
 		return 0, err
@@ -175,8 +175,8 @@ func undeleted(view *state.View, ref state.VolumeRef) (state.Volume, bool) {
 	return state.Volume{}, false
 }
 
-// proposeUndelete brings a volume back. If its reservation no longer fits, it ends that and
-// returns a warning: the data matters more.
+// proposeUndelete brings a volume back. If its reservation no longer fits, it ends the reservation and
+// returns a warning, because getting the data back matters more.
 func (s *Server) proposeUndelete(ctx context.Context, cmd state.UndeleteVolume) (result state.Result, warnings []string, err error) {
 	if err := s.reserving.Acquire(ctx); err != nil {
 		return result, nil, err

@@ -150,7 +150,7 @@ func (s *Server) Lead(ctx context.Context, term uint64) {
 		controllers.Go(func() { s.archiveJobs.Run(ctx) })
 		controllers.Go(func() { s.names.Run(ctx) })
 		controllers.Go(func() { s.upgrade.Run(ctx) })
-	} else if len(s.store.View().FileSystems()) > 0 { // its polling would change the histories of the other seeds
+	} else if len(s.store.View().FileSystems()) > 0 { // its polling would change the simulated runs of seeds without file systems
 		s.opts.Runtime.Go(func() { s.names.Run(ctx) })
 	}
 	s.leader.Lead(ctx, term)

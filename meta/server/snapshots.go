@@ -81,7 +81,8 @@ func (s *Server) ListSnapshots(ctx context.Context, r *pb.ListSnapshotsRequest) 
 // as long as it exists.
 const maxRestoreDepth = 16
 
-// markBases says which snapshots a restore may build on. Until every member can adopt a clone, there are none.
+// markBases says which snapshots a restore may build on. It marks none until every metadata server supports
+// adopting a clone.
 func (s *Server) markBases(ctx context.Context, view *state.View, list []*pb.Snapshot) {
 	if len(list) == 0 || !s.store.Knows(ctx, state.AdoptSnapshot{Digest: "00"}) {
 		return

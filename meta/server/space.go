@@ -13,7 +13,7 @@ import (
 	"strake/proto/pb"
 )
 
-// versionTimeout bounds the question whether all metadata servers can record a compaction.
+// versionTimeout bounds the check of whether all metadata servers can record a compaction.
 const versionTimeout = 500 * time.Millisecond
 
 // recoveryPoll is how often a purge checks whether its volume has been recovered.

@@ -12,8 +12,8 @@ type Floor struct {
 // The floors, from the top. The three that chunk servers enforce are those of [layout.Purpose.Kept].
 var (
 	DataFloor = Floor{50, layout.ForData}
-	// EmergencyFloor lies one longest shard above RebuildFloor. Writers cannot take the space between the
-	// two away from rebuilds.
+	// EmergencyFloor lies one longest shard above RebuildFloor. The space between the two stays available
+	// to rebuilds.
 	EmergencyFloor = Floor{35, layout.ForUpkeep}
 	// RebuildFloor lies three minimum-length shards above IndexFloor, which leaves room for the shards that
 	// a writer has open.

@@ -206,7 +206,7 @@ func (f fill) supplies(level domains, depth float64) []supply {
 	return list
 }
 
-// take subtracts from the devices' free space the fraction part of the segments with the given depth.
+// take subtracts segments of the given total depth, scaled by part, from the devices' free space.
 func (f fill) take(level domains, share int, mark, depth, part float64) {
 	if depth == 0 {
 		return

@@ -26,8 +26,8 @@ func widthOf(all *Limits) width {
 }
 
 // Width returns how many segments with the given shard length the volume's writer may keep open for its
-// large writes. If two segments already span all devices of the tier, a second open segment would gain too
-// little.
+// large writes. If the tier has too few devices for two disjoint segments, a second open segment would gain
+// too little.
 func (g *Grant) Width(geometry layout.Geometry, length layout.ShardOffset) int {
 	if g.width.devices < 2*geometry.Shards() || g.index {
 		return 1

@@ -42,7 +42,7 @@ type check struct {
 type directory struct {
 	*pb.FoundDevice
 	device  state.Device // ID 0 means that the cell does not know it
-	owner   layout.UUID  // its server: by the state, or else by its superblock
+	owner   layout.UUID  // its server, according to the state or else to its superblock
 	refusal error
 }
 

@@ -53,7 +53,7 @@ func (ch *Checker) RegisterServer(ctx context.Context, r *pb.RegisterServerReque
 	return reply, nil
 }
 
-// checkRegistration refuses a server of a later restore, and devices that were removed.
+// checkRegistration refuses a server that knows a later restore of the cell, and devices that were removed.
 func checkRegistration(view *state.View, r *pb.RegisterServerRequest) error {
 	if uint64(view.Cell().ID) != r.GetCell() {
 		return nil // all devices are new, or the state refuses them
@@ -77,7 +77,7 @@ func movedAway(view *state.View, server layout.UUID, report *state.DeviceReport)
 	return known && owner.UUID != server && report.State == state.DeviceDown && report.Incarnation < d.Incarnation
 }
 
-// arriving lists the devices of a registration that belong to other servers so far.
+// arriving lists the devices of a registration that currently belong to other servers.
 func arriving(view *state.View, c *state.RegisterServer) (list []state.Device) {
 	for _, report := range c.Devices {
 		d, known := view.DeviceByUUID(report.UUID)

@@ -40,8 +40,9 @@ func (a *check) formerlyAt(d *directory, identity layout.UUID) (list []state.Dev
 	return list
 }
 
-// missingFor finds the missing device that explains an empty directory: the one that
-// was there or, if that is mounted at another path, another one of its server.
+// missingFor finds the missing device that explains an empty directory: the device that was formerly at
+// this path. If that device is now mounted at another path, it looks for another missing device of the same
+// server.
 func (a *check) missingFor(former *state.Device) (state.Device, bool) {
 	ids := []layout.DeviceID{former.ID}
 	if a.presented(former.ID) {
@@ -60,8 +61,8 @@ func (a *check) presented(id layout.DeviceID) bool {
 	return slices.ContainsFunc(a.dirs, func(d *directory) bool { return d.device.ID == id })
 }
 
-// succeeded reports whether a device holds nothing and a later one took its place, which
-// has been replaced in turn.
+// succeeded reports whether a device is empty and was superseded at its path by a later device, which has
+// itself been removed.
 func (a *check) succeeded(d *state.Device, atPath []state.Device) bool {
 	return a.view.Empty(d.ID) && slices.ContainsFunc(atPath, func(o state.Device) bool { return o.ID > d.ID && o.Wish == state.WishRemoved })
 }

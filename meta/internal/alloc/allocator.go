@@ -153,7 +153,7 @@ type allocation struct {
 	wide        bool                                   // the writer keeps several segments open
 	purpose     layout.Purpose
 	createFor   layout.Purpose // how far into the reserve this attempt's shards may go
-	grant       govern.Grant   // of this attempt
+	grant       govern.Grant   // the space granted to this attempt
 	claimed     []layout.SegmentID
 }
 
@@ -265,7 +265,7 @@ func (a *allocation) note(f fleet.Failure) {
 	id := f.Placement.Device
 	if kind := errs.KindOf(f.Err); !f.Answered && (kind == errs.Canceled || kind == errs.Deadline) {
 		a.avoidLateServer(f.Server)
-		if kind == errs.Canceled { // It has not had its whole timeout, so it may still be the last resort.
+		if kind == errs.Canceled { // The call was canceled before its timeout, so the device stays usable as a last resort.
 			return
 		}
 	}

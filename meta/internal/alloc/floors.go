@@ -50,7 +50,7 @@ func available(placer *placement.Placer, view *state.View, req *placement.Reques
 			}
 		}
 	}
-	return max(placer.Accepting(except), int(req.Geometry.M)+1) // Placement avoids no server that it cannot do without.
+	return max(placer.Accepting(except), int(req.Geometry.M)+1) // Placement uses avoided servers if it needs them.
 }
 
 // placeAbove places a segment in the reserve, down to an attempt's floor. It returns the longest
@@ -92,7 +92,7 @@ func (a *allocation) minLength(g layout.Geometry, k uint8) layout.ShardOffset {
 	switch {
 	case a.urgent: // Stripes that fail over move all at once, or not at all (I4 of package backpressure).
 		return govern.Widened(asked, g, k)
-	case a.purpose == layout.ForUpkeep && !a.copies: // A victim from before that limit takes several segments.
+	case a.purpose == layout.ForUpkeep && !a.copies: // A victim that predates the length limit takes several segments.
 		return min(asked, a.grant.Longest)
 	}
 	return asked

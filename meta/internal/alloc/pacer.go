@@ -10,8 +10,8 @@ import (
 // pacer admits one call for each volume in each paceInterval, and adds up by tenant how much the excess segments
 // of those volumes have grown. The zero value is ready.
 //
-// It counts growth, and not the excess itself, because earlier releases never merged segments. A volume that
-// comes from one may have any number, and its writer must still be able to merge them.
+// It counts growth, and not the excess itself, because earlier releases never merged segments. A volume
+// from such a release may have any number of segments, and its writer must still be able to merge them.
 type pacer struct {
 	mu        sync.Mutex
 	volumes   map[layout.VolumeID]*pacedVolume // guarded by mu

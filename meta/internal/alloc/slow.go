@@ -16,7 +16,8 @@ const (
 	sparesAfterLate = 2
 )
 
-// waiting says whether this attempt abandons a lone straggler. Only one attempt does, and only if a write waits for it.
+// waiting says whether this attempt abandons a lone straggler. Only one attempt of an allocation may do so,
+// and only if a write waits for the segment.
 func (a *allocation) waiting() fleet.Waiting {
 	if a.grant.Ample && !a.avoidedLate && a.ahead < uint64(a.cmd.Count) && a.purpose != layout.ForUpkeep {
 		return fleet.LeaveStraggler
@@ -81,8 +82,9 @@ func (al *Allocator) WasUnavoidable(slow layout.DeviceID) bool {
 	return al.unavoidable[slow] != 0
 }
 
-// ShouldLeave reports whether a writer should seal a segment because one of its devices is slow. It should not
-// if the segment was placed there in spite of that, because the next would be too.
+// ShouldLeave reports whether a writer should seal a segment because one of its devices is slow. It returns
+// false if the segment had to be placed on the device while it was already slow, because the next segment
+// would be placed there too.
 func (al *Allocator) ShouldLeave(segment layout.SegmentID, slow layout.DeviceID) bool {
 	al.mu.Lock()
 	defer al.mu.Unlock()

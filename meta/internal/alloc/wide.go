@@ -52,8 +52,8 @@ func (n neighbors) load() (shards, data map[layout.DeviceID]int) {
 	return shards, data
 }
 
-// putDataOnLeastUsed orders a segment's devices so that parity, which readers leave alone, goes to
-// those that have the most data.
+// putDataOnLeastUsed orders a segment's devices so that the parity shards, which readers normally do not
+// read, go to the devices with the most data shards.
 func putDataOnLeastUsed(devices []layout.DeviceID, data map[layout.DeviceID]int) {
 	slices.SortStableFunc(devices, func(a, b layout.DeviceID) int { return cmp.Compare(data[a], data[b]) })
 }

@@ -142,8 +142,8 @@ func (s *Service) prune(tx *consensus.Tx, written string) {
 	}
 }
 
-// Rename makes a volume's annotations follow it to a new name. Those of programs such as the CSI driver show that
-// they know it by its name, so it refuses.
+// Rename makes a volume's annotations follow it to a new name. It refuses if the volume has an annotation
+// from a program such as the CSI driver, because that program refers to the volume by name.
 func Rename(tx *consensus.Tx, v *state.Volume, name string) error {
 	prefix := prefixOf(*v)
 	for key, r := range rows.All(tx, prefix) {

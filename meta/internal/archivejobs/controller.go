@@ -183,9 +183,9 @@ func (c *Controller) startPolicy(ctx context.Context, running *task.Group, view 
 		selective: h.KeptUpTo != 0 || scheduled > len(h.Snapshots)})
 }
 
-// takeSnapshot takes the snapshot of the current period unless that has one, and adds it to the history.
-// It is named after the start of the period, so two leaders cannot take it twice. If a user has given that name to
-// a snapshot, it is named after the first second that is free.
+// takeSnapshot takes the snapshot of the current period unless the period already has one, and adds it to
+// the history. It is named after the start of the period, so two leaders cannot take it twice. If a user
+// has given that name to a snapshot, it is named after the first second that is free.
 func (c *Controller) takeSnapshot(ctx context.Context, p policy) error {
 	view, now := c.store.View(), c.rt.Now()
 	v, err := p.volume(view)
@@ -216,7 +216,7 @@ func (c *Controller) takeSnapshot(ctx context.Context, p policy) error {
 	})
 }
 
-// startJobs applies a policy if it or the input has changed, and verifies its archives.
+// startJobs applies a policy if the policy or its input has changed, and verifies its archives.
 func (c *Controller) startJobs(ctx context.Context, running *task.Group, p policy, w work) {
 	c.startVerification(ctx, running, p)
 	if p.writes() { // A job also finds what the store has lost.

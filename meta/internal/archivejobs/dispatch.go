@@ -48,7 +48,8 @@ func (c *Controller) dispatch(view *state.View) {
 	}
 }
 
-// chooseServer returns a chunk server with the fewest jobs of a kind, if that has room. Each run of a job takes the next such server.
+// chooseServer returns a chunk server with the fewest jobs of a kind, if that server has a free slot. Each
+// run of a job takes the next such server.
 func (c *Controller) chooseServer(view *state.View, kind jobKind, j *job, load map[slot]int) (best layout.ServerID, ok bool) {
 	if kind == snapshotJob {
 		return 0, load[slot{kind, 0}] < maxSnapshotsAtOnce

@@ -10,7 +10,7 @@
 //
 //   - I1. A policy counts only the snapshots that are in its volume's history, which are those that policies have taken.
 //   - I2. A volume comes under a retention that keeps less only by SetPolicy, whose caller can preview the loss. After any
-//     other change, the retention leaves all that the volume had before. Function governing decides that for every change.
+//     other change, retention keeps everything that the volume had before. Function governing decides that for every change.
 //   - I3. No job starts ahead of one of its kind that has been due for longer, so busy names cannot starve the others.
 //
 // Schedules use the leader's wall clock. A wrong clock shifts them, and loses no data.

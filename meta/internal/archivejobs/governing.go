@@ -9,14 +9,15 @@ import (
 	"strake/meta/state/table"
 )
 
-// parked has the own policies of volumes whose name has another policy, by familyKey. That happens to a removed volume
-// whose name is used again, and to a volume that gets the name of a run. The policy returns when the volume has the name to itself.
+// parked holds a volume's own policy, by familyKey, while another policy is stored under the volume's name.
+// That happens to a removed volume whose name is used again, and to a volume that gets the name of a run.
+// The policy is restored once nothing else uses the name.
 const parked table.Table[policy] = "parked-policies"
 
 // isNone reports whether p stands for the absence of a policy.
 func (p policy) isNone() bool { return p.Volume == "" }
 
-// isFor reports whether a policy that has a volume's name is that volume's.
+// isFor reports whether a policy that is stored under a volume's name belongs to that volume.
 func (p policy) isFor(v *state.Volume) bool {
 	return !p.isNone() && !p.isPattern() && (p.Family == 0 || p.Family == v.FamilyID())
 }
@@ -157,7 +158,7 @@ func renameWarnings(view *state.View, v, renamed *state.Volume, old, next policy
 	return warnings
 }
 
-// wasBackedUp reports whether a volume with a policy has had the name that another is about to get.
+// wasBackedUp reports whether the renamed volume's new name formerly belonged to a volume with a policy.
 func wasBackedUp(view *state.View, renamed *state.Volume) bool {
 	for _, p := range policies.All(view, policyKey(renamed.Tenant, "")) {
 		if p.backsUp() && slices.Contains(storedHistory(view, p.historyKey()).FormerNames, renamed.Name) {

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// afterBackup starts the problem of a job that failed only in retention or eviction.
+	// afterBackup is the prefix of the problem text of a job that failed only in retention or eviction.
 	afterBackup = "its newest snapshot is archived, but: "
-	// inVerification starts the problem that a verification has found or had.
+	// inVerification is the prefix of the problem text of a verification that found damage or failed.
 	inVerification = "verification: "
 	// A backup is overdue after overduePeriods, and not before minOverdue.
 	overduePeriods = 3

@@ -14,31 +14,33 @@ import (
 )
 
 const (
-	// maxOwnSnapshots keeps a history within one row. Older snapshots stop counting, and so stay.
+	// maxOwnSnapshots keeps a history within one row. Older snapshots drop out of the history, so retention
+	// no longer removes them.
 	maxOwnSnapshots = 6000
 	maxFormerNames  = 64
 )
 
-// histories are keyed by familyKey for volumes, and by patternKey for patterns. A volume's outlasts its policies.
-// The table needs no new version of the state, so that taking a snapshot does not end the chance to roll an upgrade back.
-// Only KeptUpTo ends it; see KeepsEarlierArchives.
+// histories are keyed by familyKey for volumes, and by patternKey for patterns. A volume's history outlasts
+// its policies. The table needs no new version of the state, so that an upgrade can still be rolled back
+// after a snapshot is taken. Only KeptUpTo prevents a rollback; see KeepsEarlierArchives.
 const histories table.Table[history] = "policy-histories"
 
-// history is what policies have done with a volume. That of a pattern has only the last three fields.
+// history is what policies have done with a volume. A pattern's history uses only the last three fields.
 type history struct {
 	// Snapshots are those that policies have taken and that still exist, oldest first.
 	Snapshots []layout.SnapshotID `cbor:"1,keyasint,omitempty"`
 	// Checked is the newest snapshot that is named like those of a policy. It was added to Snapshots, or found to be a user's.
 	Checked layout.SnapshotID `cbor:"2,keyasint,omitempty"`
-	// PeriodUnix is the start of the last period that got a snapshot. Removing that snapshot does not bring another,
-	// because a user could otherwise have as many taken as it needs to push the archives out.
+	// PeriodUnix is the start of the last period that got a snapshot. Removing that snapshot does not
+	// trigger another one in the same period. Otherwise a user could trigger enough snapshots to make the
+	// older archives expire.
 	PeriodUnix int64 `cbor:"3,keyasint,omitempty"`
 	// FormerNames are the volume's earlier names, under which archives may remain.
 	FormerNames []string `cbor:"4,keyasint,omitempty"`
 
 	// KeptUpTo is the newest snapshot that retention must leave, with all older ones and their archives.
 	KeptUpTo layout.SnapshotID `cbor:"5,keyasint,omitempty"`
-	// Restoration is that of the state in which the history was stored.
+	// Restoration is the value of View.Restoration when the history was stored.
 	Restoration uint64 `cbor:"6,keyasint,omitempty"`
 	// NewlyPlain says that the policy has no key, and that its store has not been found free of encrypted archives since.
 	NewlyPlain bool `cbor:"7,keyasint,omitempty"`
@@ -56,7 +58,8 @@ func (p policy) historyKey() string {
 	return familyKey(p.Family)
 }
 
-// patternHistoryKey returns the key for the pattern that a policy is a copy of. No history has the key that it returns for other policies.
+// patternHistoryKey returns the key for the pattern that a policy is a copy of. If the policy is not a
+// copy, the key matches no history.
 func (p policy) patternHistoryKey() string {
 	if strings.Contains(p.From, "/") {
 		return patternKey(p.From)
@@ -64,8 +67,9 @@ func (p policy) patternHistoryKey() string {
 	return patternKey(policyKey("", p.From))
 }
 
-// storedHistory allows for a restore of the metadata, which may have brought back a retention that had been raised
-// or removed. Snapshots from before a restore have lower IDs than its Restoration.
+// storedHistory returns the history stored under key. A metadata restore may have brought back a retention
+// that had since been raised or removed, so after a restore the history keeps all earlier snapshots.
+// Snapshots from before a restore have lower IDs than its Restoration.
 func storedHistory(view *state.View, key string) history {
 	h, exists := histories.Get(view, key)
 	if exists && h.Restoration != view.Restoration() {
@@ -75,9 +79,10 @@ func storedHistory(view *state.View, key string) history {
 	return h
 }
 
-// historyOf returns the history of a volume that has had a policy, or none, since the history was stored. Snapshots that
-// are newer than the history count if they are on that policy's schedule: a leader of an earlier release has taken
-// them, or one that failed before it could record them.
+// historyOf returns a volume's current history. had is the policy that the volume has had since the history
+// was stored, and may be none. Snapshots that are newer than the history count if they are on that policy's
+// schedule: they were taken by a leader of an earlier release, or by a leader that failed before it could
+// record them.
 func historyOf(view *state.View, v *state.Volume, had policy) history {
 	h := storedHistory(view, familyKey(v.FamilyID()))
 	recorded := h.Snapshots
@@ -164,7 +169,7 @@ func (s *setting) historyOf(view *state.View, v *state.Volume) history {
 	}
 	seen := s.seen(view, old, h)
 	if s.isPattern() {
-		seen.NewlyPlain = h.takenOver(old, s.policy).NewlyPlain // the pattern's own history speaks for its copies
+		seen.NewlyPlain = h.takenOver(old, s.policy).NewlyPlain // the pattern's own history records this change for its copies
 	}
 	return seen
 }
@@ -174,13 +179,13 @@ func (s *setting) historyOfPattern(view *state.View) history {
 	old, _ := policies.Get(view, s.key())
 	h := s.seen(view, old, storedHistory(view, patternKey(s.key())))
 	if !s.Checkpoints {
-		h.KeptUpTo = 0 // its volumes have their own
+		h.KeptUpTo = 0 // each of its volumes has its own KeptUpTo
 	}
 	return h
 }
 
-// seen is takenOver for a change whose effect an administrator could see. What was kept before stays kept unless the call
-// adopts it, so that setting the same policy again never deletes anything.
+// seen is like takenOver, but for a change whose effect an administrator could see. What was kept before
+// stays kept unless the call adopts it, so that setting the same policy again never deletes anything.
 func (s *setting) seen(view *state.View, old policy, h history) history {
 	if s.adopt {
 		h.KeptUpTo = 0

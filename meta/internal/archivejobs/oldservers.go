@@ -12,10 +12,11 @@ import (
 	"strake/proto/pb"
 )
 
-// Chunk servers before release 0.4.0 apply a retention to everything that looks like a policy's, and
-// refuse a job that asks them to be selective. Backups must go on while a cell has such servers. A
-// job looks its policy up by name, so the leader repeats it under an alias, for which it returns the
-// policy with a retention that keeps everything. The next job on a newer server deletes what expired.
+// Chunk servers before release 0.4.0 apply a retention to everything that looks as if a policy had created
+// it, and refuse a job that asks them to be selective. Backups must go on while a cell has such servers. A
+// job looks its policy up by name, so the leader reruns the job with an alias as the policy's name. A
+// lookup of the alias returns the policy with a retention that keeps everything. The next job on a newer
+// server deletes what expired.
 
 // keepEverything is a count of snapshots and archives that no policy reaches.
 const keepEverything = math.MaxInt32
@@ -35,8 +36,8 @@ func (c *Controller) applyPolicy(ctx context.Context, server layout.ServerID, p 
 	return c.call(ctx, server, &pb.RunArchiveJobRequest{Policy: alias, Extended: p.isExtended()})
 }
 
-// addAlias returns a new name for a policy. Another leader does not know it, so a job that outlasts
-// this one fails instead of getting the real retention.
+// addAlias returns a new name for a policy. Another leader does not know it, so a job that outlasts this
+// leader fails instead of getting the real retention.
 func (c *Controller) addAlias(p policy) string {
 	alias := fmt.Sprintf("job-%016x", c.rt.Uint64())
 	c.mu.Lock()

@@ -11,8 +11,9 @@ import (
 	"strake/meta/state"
 )
 
-// A policy shares the fate of its volume: it is hidden while that is removed, resumes if it is
-// undeleted, and is deleted once it is purged. A tenant is removed only after all its volumes.
+// A policy follows the life cycle of its volume. It is hidden while the volume is removed, resumes if the
+// volume is undeleted, and is deleted once the volume is purged. A tenant is removed only after all its
+// volumes.
 
 // listed returns the policies whose volume's name is in use. If another volume has taken the
 // name, the policy's problem says that it does not cover that one.
@@ -42,10 +43,12 @@ func (p policy) isOrphan(view *state.View) bool {
 	}
 }
 
-// orphanAttempts is how often the store of a policy is asked to mark its volume as removed. They take about 4 minutes.
+// orphanAttempts is how often the store of a policy is asked to mark its volume as removed. All attempts
+// together take about 4 minutes.
 const orphanAttempts = 8
 
-// retireOrphan deletes a policy once its store knows that the volume is gone, because no other policy may name that store.
+// retireOrphan deletes a policy once its store knows that the volume is gone, because this may be the last
+// policy that names the store.
 func (c *Controller) retireOrphan(ctx context.Context, running *task.Group, view *state.View, p policy) {
 	key := jobKey{storeJob, "mark for the removal of " + p.key()}
 	c.mu.Lock()
@@ -104,7 +107,7 @@ func (c *Controller) dropOrphan(ctx context.Context, p policy) {
 	}
 }
 
-// displaced returns why a policy has no volume, unless it needs none.
+// displaced returns why a policy has no volume. It returns nil if the policy has one or needs none.
 func (p policy) displaced(view *state.View) error {
 	if _, err := p.volume(view); !p.isPattern() {
 		return err

@@ -15,8 +15,8 @@ import (
 	"strake/meta/state"
 )
 
-// A pattern gives a copy of its policy to each volume that it covers, unless that has its own or a more
-// specific pattern covers it. The pattern's own job archives checkpoints.
+// A pattern gives a copy of its policy to each volume that it covers, unless the volume has its own policy
+// or a more specific pattern covers it. The pattern's own job archives checkpoints.
 
 const (
 	// scanInterval is how soon a pattern finds a new volume or checkpoint.
@@ -26,7 +26,7 @@ const (
 	maxCopies   = 64
 )
 
-// scan is what a look at all volumes has found.
+// scan is the result of one pass over all volumes.
 type scan struct {
 	at        time.Time
 	published map[string]uint64 // by pattern's key: changes when a checkpoint of its tenants is published, held, released or removed
@@ -76,7 +76,8 @@ func copyFromPatterns(patterns []policy, v *state.Volume) policy {
 	return best.copyFor(v)
 }
 
-// isCurrent reports whether a policy is no copy, or is what its volume should have now.
+// isCurrent reports whether a policy is up to date: either it is not a copy of a pattern, or it is the copy
+// that its volume should have now.
 func (p policy) isCurrent(view *state.View, patterns []policy) bool {
 	v, err := p.volume(view)
 	return p.From == "" || err != nil || wantedFor(view, patterns, &v).settings() == p.settings()
@@ -105,7 +106,8 @@ func allVolumes(view *state.View, removed bool) iter.Seq[state.Volume] {
 	}
 }
 
-// needsChange reports whether the table has another policy under a volume's name than the volume should have.
+// needsChange reports whether the table has a policy under a volume's name that differs from the one that
+// the volume should have.
 func needsChange(view *state.View, patterns []policy, v *state.Volume) bool {
 	stored, _ := policies.Get(view, policyKey(v.Tenant, v.Name))
 	wanted := wantedFor(view, patterns, v)
@@ -193,7 +195,7 @@ func (c *Controller) updateCopies(ctx context.Context, volumes []layout.VolumeID
 }
 
 // notePublished hashes the published checkpoints of each pattern's tenants. A volume's name may
-// abbreviate its run, so only the job can match that.
+// abbreviate its run, so only the job can match the run against the pattern.
 func notePublished(view *state.View, patterns []policy, v *state.Volume, published map[string]uint64) {
 	if !strings.HasPrefix(v.Name, layout.CheckpointPrefix) {
 		return

@@ -40,7 +40,7 @@ type policy struct {
 	KeepArchives uint32        `cbor:"10,keyasint,omitempty"`
 	EvictAfter   time.Duration `cbor:"11,keyasint,omitempty"`
 
-	SetUnix      uint64 `cbor:"12,keyasint,omitempty"` // no tag counts as idle from before
+	SetUnix      uint64 `cbor:"12,keyasint,omitempty"` // a tag's idle time starts no earlier than this
 	ArchivedUnix uint64 `cbor:"13,keyasint,omitempty"` // when the newest archived snapshot was taken
 	Problem      string `cbor:"14,keyasint,omitempty"` // of the last job
 
@@ -61,7 +61,7 @@ type policy struct {
 	Wildcard bool `cbor:"29,keyasint,omitempty" since:"10"` // older servers would take a pattern for an orphan
 
 	VerifiedUnix uint64 `cbor:"27,keyasint,omitempty" since:"10"`
-	Damage       string `cbor:"28,keyasint,omitempty" since:"10"` // that the last verification found
+	Damage       string `cbor:"28,keyasint,omitempty" since:"10"` // found by the last verification
 
 	KeepYearly  uint32 `cbor:"30,keyasint,omitempty" since:"11"`
 	Unencrypted bool   `cbor:"31,keyasint,omitempty" since:"11"`
@@ -75,7 +75,7 @@ func (p policy) key() string          { return policyKey(p.Tenant, p.Volume) }
 func (p policy) ref() state.VolumeRef { return state.VolumeRef{Tenant: p.Tenant, Name: p.Volume} }
 func (p policy) name() string         { return layout.VolumeName{Tenant: p.Tenant, Volume: p.Volume}.String() }
 
-// volume returns the volume that the policy was set for, if that still has its name.
+// volume returns the volume that the policy was set for, if the volume still has that name.
 func (p policy) volume(view *state.View) (state.Volume, error) {
 	v, err := view.Resolve(p.ref())
 	switch {

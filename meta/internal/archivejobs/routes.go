@@ -20,11 +20,13 @@ const (
 	// suspectAfter is how long a job runs before its route is checked, and checkEvery the pause between checks.
 	suspectAfter = 5 * time.Second
 	checkEvery   = 10 * time.Second
-	// A witness has less time than the suspect, so that a store which is slow for all condemns nobody.
+	// The second server (the witness) gets a shorter timeout than the suspect, so that no server is blamed
+	// when the store is slow for all of them.
 	suspectTimeout = 5 * time.Second
 	witnessTimeout = 2 * time.Second
 	maxWitnesses   = 3
-	// checkRounds is how often the suspect must fail and a witness then succeed. The end of an outage explains one round.
+	// checkRounds is how often the suspect must fail and a witness then succeed. One round is not enough,
+	// because an outage of the store may end between the two lookups.
 	checkRounds = 2
 )
 
@@ -142,8 +144,8 @@ func (c *Controller) takesWork(id layout.ServerID) bool {
 	return c.leader.TakesWork(&server)
 }
 
-// serversFor lists the chunk servers that may run a store's jobs. Those whose route is blocked may only if
-// there is no other, so that the jobs then fail visibly. The caller holds mu.
+// serversFor lists the chunk servers that may run a store's jobs. Servers whose route is blocked are listed
+// only if there are no others, so that the jobs then fail visibly. The caller holds mu.
 func (c *Controller) serversFor(view *state.View, to access) (ids []layout.ServerID) {
 	var blocked []layout.ServerID
 	for _, s := range view.Servers() {

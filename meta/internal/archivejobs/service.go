@@ -149,11 +149,11 @@ func (c *Controller) ListPolicies(ctx context.Context, r *pb.ListPoliciesRequest
 	if err != nil {
 		return nil, err
 	}
-	var h history // of a policy whose volume is removed: it has no snapshots to count
+	var h history // stays empty if the policy's volume is removed, since there are no snapshots to count
 	if v, displaced := p.volume(view); p.isPattern() {
 		h = storedHistory(view, p.historyKey())
 	} else if displaced == nil {
-		p, h = governing(view, patternsOf(view), &v) // the copy may lag, and a job must not apply a retention that has been raised
+		p, h = governing(view, patternsOf(view), &v) // the copy may lag, and a job must not apply an old, shorter retention
 	}
 	if p.isNone() {
 		return nil, errNoPolicy()

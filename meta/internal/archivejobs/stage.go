@@ -23,7 +23,8 @@ type staging struct {
 	Tag     layout.SnapshotID `cbor:"1,keyasint"`
 	Epoch   uint64            `cbor:"2,keyasint,omitempty"` // the tag's eviction epoch
 	Request uint64            `cbor:"3,keyasint,omitempty"` // counts the requests after a failure
-	// The last attempt's error. Unless its kind may pass, the cell waits for another request.
+	// The last attempt's error. Unless the error is transient, the cell does not retry until another
+	// request arrives.
 	Kind    errs.Kind `cbor:"4,keyasint,omitempty"`
 	Problem string    `cbor:"5,keyasint,omitempty"`
 }

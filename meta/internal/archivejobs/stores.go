@@ -14,7 +14,8 @@ import (
 	"strake/proto/pb"
 )
 
-// reviewInterval is how often a store is searched for archives whose date has come, and for encrypted ones.
+// reviewInterval is how often a store is searched for archives whose expiry date has passed, and for
+// encrypted ones.
 const reviewInterval = time.Hour
 
 // startStoreJobs starts the work that concerns a store as a whole, once for each way in which policies reach it.
@@ -50,8 +51,9 @@ func (c *Controller) listVolumes(ctx context.Context, server layout.ServerID, p 
 	return err
 }
 
-// review removes the archives whose date has come. If the store has no encrypted archives, the policies that
-// wrote plaintext to it in an earlier view may continue when it gets some.
+// review removes the archives whose expiry date has passed. If the store has no encrypted archives, review
+// clears NewlyPlain for the store's policies in the view earlier. Those policies may then keep writing
+// plaintext even if the store gets encrypted archives later.
 func (c *Controller) review(ctx context.Context, server layout.ServerID, earlier *state.View, p policy) error {
 	reply, err := c.call(ctx, server, &pb.RunArchiveJobRequest{Policy: p.name(), Review: true})
 	if err != nil || p.KeyFile != "" {
@@ -96,7 +98,8 @@ func (c *Controller) warningOf(p policy) string {
 	return "its archives are not encrypted, although others in " + p.URL + " are; set it again with --encryption-key, or with --unencrypted"
 }
 
-// announceStoreJob is announce for a storeJob. Chunk servers of earlier releases do not know those, which is no fault.
+// announceStoreJob is announce for a storeJob. Chunk servers of earlier releases do not support store jobs,
+// which does not count as a failure.
 func (c *Controller) announceStoreJob(key jobKey, err error) {
 	if err != nil && !errors.Is(err, errs.Version) {
 		c.leader.EventLog.Add("store-maintenance-failed", fmt.Sprintf("the %s: %s", key.key, oneLine(err)))

@@ -13,8 +13,9 @@ import (
 	"strake/proto/pb"
 )
 
-// startVerification has a chunk server read a policy's archives back, if that is due. Damage is a
-// result: it is reported until the next verification, and is no reason to download everything again.
+// startVerification has a chunk server read a policy's archives back, if that is due. Damage counts as a
+// result rather than a failure: it is reported until the next verification, and does not trigger a retry
+// that would download everything again.
 func (c *Controller) startVerification(ctx context.Context, running *task.Group, p policy) {
 	last := cmp.Or(p.VerifiedUnix, p.SetUnix)
 	if p.VerifyEvery == 0 || c.rt.Now().Sub(time.Unix(int64(last), 0)) < p.VerifyEvery {

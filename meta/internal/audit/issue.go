@@ -25,7 +25,7 @@ func (l *Log) RecordIssue(ctx context.Context, tenant string, leader bool, issue
 	if errs.KindOf(failure) == errs.NotLeader {
 		return
 	}
-	if len(issue.Tenants) > 1 { // none of them may learn the others
+	if len(issue.Tenants) > 1 { // no tenant may learn the names of the others
 		tenant = ""
 	}
 	var roles []string

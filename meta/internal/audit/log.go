@@ -25,7 +25,7 @@ import (
 
 const (
 	tenantRing = 1000   // entries in each ring of a tenant
-	roleRing   = 10_000 // the same for a role
+	roleRing   = 10_000 // entries in each ring of a role
 	maxBatch   = 256    // entries in one Raft entry
 
 	// Failed calls are recorded at this rate for each tenant or role, after a burst.
@@ -40,7 +40,7 @@ const (
 
 const (
 	entries table.Table[entry]  = "audit"        // by ring and slot
-	counts  table.Table[uint64] = "audit-counts" // entries ever written, by ring; "": to all rings
+	counts  table.Table[uint64] = "audit-counts" // entries ever written, by ring; the key "" has the total
 	// notices repeats the entries of unconfined callers for the tenants that they concern.
 	notices table.Table[entry] = "audit-notices"
 )
@@ -279,8 +279,8 @@ func (b *batch) put(tx *consensus.Tx) error {
 	return nil
 }
 
-// List returns a page of entries. After 0 selects the newest, and the largest uint64, which is
-// -1 in two's complement, the oldest. It leaves out those up to since.
+// List returns a page of entries. If r.After is 0, it returns the newest entries. If r.After is the largest
+// uint64 (-1 in two's complement), it returns the oldest. It omits entries recorded at or before since.
 func (l *Log) List(ctx context.Context, r *pb.ListAuditRequest, since time.Time) (*pb.ListAuditReply, error) {
 	view, err := l.store.Read(ctx)
 	if err != nil {

@@ -23,7 +23,7 @@ func isDenial(failure error) bool {
 // Claimant is what the cell knows about an anonymous caller whose certificate or token was once valid.
 type Claimant struct {
 	Certificate string   // ROLE/NAME; empty for a token
-	Tenants     []string // whose logs get its refusals
+	Tenants     []string // the tenants whose logs record its refused calls
 }
 
 type claimantKey struct{}

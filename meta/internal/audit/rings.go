@@ -18,7 +18,8 @@ import (
 	"strake/proto/pb"
 )
 
-// The names of rings are stored. Each lasting call, joins and renewals have a ring that is named after the call.
+// The names of rings are stored. Joins, renewals and each call that rpcpolicy marks as lasting have their
+// own ring, which is named after the call.
 const (
 	ringOther              = "ok"
 	ringFailed             = "failed"
@@ -33,7 +34,7 @@ const (
 // call is a finished call.
 type call struct {
 	caller  identity.Identity
-	tenant  string // that the caller is confined to
+	tenant  string // the tenant that the caller is confined to
 	before  *state.View
 	method  string
 	request any // nil if it was not read
@@ -96,7 +97,8 @@ func (c call) describe() (args *arguments, ring string) {
 	return args, ring
 }
 
-// volumes returns those that the call names, as TENANT/VOLUME. A tenant does not learn another's name by guessing its ID.
+// volumes returns the volumes that the call names, as TENANT/VOLUME. A tenant cannot learn the name of
+// another tenant's volume by guessing its ID.
 func (c call) volumes(fields string) []string {
 	if v, ok := volumeByID(c.before, c.request); ok && (c.result == errs.OK || c.tenant == "" || c.tenant == v.Tenant) {
 		return []string{v.Tenant + "/" + v.Name}
@@ -113,7 +115,7 @@ func (c call) lookUp(volume string) state.Volume {
 	return v
 }
 
-// knownName returns the name under which users know a volume, unless the request has that.
+// knownName returns the name under which users know a volume, or "" if the request already has that name.
 func (c call) knownName(volume string) string {
 	tenant, _, _ := strings.Cut(volume, "/")
 	if checkpoint, ok := layout.ParseCheckpointVolume(volume); ok {

@@ -108,7 +108,7 @@ func (e entry) noticeFor(tenant string) entry {
 }
 
 // mayNameOthers reports whether a failed call of a caller that works for several tenants may
-// have been meant for another one than that to which it was confined.
+// have been meant for a tenant other than the one to which the call was confined.
 func mayNameOthers(ctx context.Context, tenant string) bool {
 	id := identity.FromContext(ctx)
 	return id.Role == identity.Admin || len(id.Tenants) > 1 && pb.ClaimedTenant(ctx) != tenant

@@ -87,7 +87,8 @@ func (s *Store) CheckedMembers(ctx context.Context) []replica.Member {
 		}
 		group.Go(func() error {
 			reply, err := s.ping(ctx, m.Address)
-			// A refusal is an answer too. The connection may date from before the renewal of an expired certificate.
+			// A refusal also shows that the member is reachable. The connection may date from before the
+			// renewal of an expired certificate.
 			answered := err == nil || errs.KindOf(err) == errs.Unauthenticated
 			// A voter that has restarted on an empty directory answers, but is not that member.
 			members[i].Reachable = answered && !(m.Voter && reply.GetEmpty())

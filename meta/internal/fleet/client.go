@@ -188,7 +188,7 @@ func (cl *Client) DeleteShards(ctx context.Context, view *state.View, shards []S
 	})
 }
 
-// statusTimeout limits the question whether a server still runs at its registered address.
+// statusTimeout bounds the call that checks whether a server still runs at its registered address.
 const statusTimeout = time.Second
 
 // Statuses returns the status of those servers that answer. It ignores an answer from

@@ -11,7 +11,8 @@ const (
 	// A pause loses half of its weight in pauseHalfLife.
 	pauseHalfLife = time.Minute
 	// A server is pausing once it has minPauses, and pauseFactor times the mean of the other servers. If
-	// the leader stalls, all of them seem to pause. It is steady again below steadyBelow.
+	// the leader stalls, all of them seem to pause. A server is steady again once its count falls below
+	// steadyBelow.
 	minPauses   = 5
 	pauseFactor = 4
 	steadyBelow = 2

@@ -13,10 +13,10 @@ import (
 
 const (
 	// refusalSilences is for how many heartbeat timeouts a failed create is
-	// reported, unless a later one succeeds. Heartbeats report the causes that last.
+	// reported, unless a later one succeeds. Persistent causes are reported by heartbeats instead.
 	refusalSilences = 5
-	// probesPerSilence is how often a control address that failed or is new gets probed,
-	// and probeAllEvery is in which of those rounds all others do.
+	// probesPerSilence is the number of probe rounds per heartbeat timeout. Each round probes the control
+	// addresses that are new or have failed. All other addresses are probed once in probeAllEvery rounds.
 	probesPerSilence = 3
 	probeAllEvery    = 10
 )
@@ -51,7 +51,7 @@ func (r *Prober) Created(segments []state.Segment, failed []Failure) {
 		switch kind := errs.KindOf(f.Err); {
 		case !f.Answered && r.control[f.Server].text == "":
 			delete(r.control, f.Server) // probe it in the next round
-		case f.Answered && kind != errs.NoSpace && kind != errs.Conflict: // about space, or this shard alone
+		case f.Answered && kind != errs.NoSpace && kind != errs.Conflict: // these two kinds concern space or one shard, not the device
 			r.creates[f.Placement.Device] = refusal{r.rt.Now(), wire.Bounded(f.Err.Error())}
 		}
 	}

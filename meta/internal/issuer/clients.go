@@ -41,7 +41,7 @@ func (s *Service) NoteSession(ctx context.Context, id layout.SessionID) {
 	c.mu.Lock()
 	known := c.bySession[id].leaf == now.leaf
 	c.mu.Unlock()
-	if !known { // every way into the cell has a session, whether or not it follows the cell's trust
+	if !known { // every kind of client opens a session, even one that does not fetch the cell's trust settings
 		s.noteUse(peer)
 	}
 	c.mu.Lock()

@@ -23,11 +23,13 @@ const (
 	holders table.Table[holder] = "key-holders"
 	// serverKeys has the certificates that servers have used, by place and key ID.
 	serverKeys table.Table[holder] = "server-keys"
-	// creators has the ROLE/NAME and key ID of the creator of the token that a key was certified with, by key ID.
+	// creators maps a key ID to the ROLE/NAME and key ID of whoever created the join token with which that
+	// key was certified.
 	creators table.Table[[]string] = "key-creators"
 
 	maxHolders = 1 << 16
-	// maxUnsaved bounds the holders that one update adds, and those that it deletes. Each takes two of its rows.
+	// maxUnsaved bounds the holders that one update adds, and those that it deletes. Each holder takes two
+	// rows of the update.
 	maxUnsaved = 250
 	// tablesVersion is the first version of the state that has tables.
 	tablesVersion = 9
@@ -61,7 +63,8 @@ func holderOf(id identity.Identity, cert *x509.Certificate) holder {
 	return h
 }
 
-// merge returns the newer certificate of a key, or other if they are as old, with the last use of both.
+// merge returns the newer of two certificates of one key, or other if they are equally old. The result has
+// the later of their last uses.
 func (h holder) merge(other holder) holder {
 	if other.Issued < h.Issued {
 		h, other = other, h
@@ -112,7 +115,8 @@ func (s *Service) NoteChain(encoded []byte) {
 	}
 }
 
-// noteIssued records a certificate that the authority has just signed. creator is that of its token, if it had one.
+// noteIssued records a certificate that the authority has just signed. creator identifies who created the
+// join token, if one was used.
 func (s *Service) noteIssued(id identity.Identity, signed []byte, creator []string) {
 	chain, _ := identity.ParseCertificates(signed) // the authority has encoded it
 	h := holderOf(id, chain[0])
@@ -137,7 +141,7 @@ func (s *Service) noteHolder(h holder) {
 	}
 }
 
-// note queues a row unless it is stored. It may drop it, because holders call again.
+// note queues a row unless it is stored. It may drop the row, because the holder's next call queues it again.
 func (s *Service) note(at row, h holder) {
 	was, _ := at.table.Get(s.Store.View(), at.key)
 	h = was.merge(h)

@@ -32,7 +32,7 @@ const (
 	maxValidity = 7 * 24 * time.Hour
 )
 
-// grant is what a token is good for.
+// grant is what a token authorizes.
 type grant struct {
 	Roles      uint32   `cbor:"1,keyasint,omitempty"`
 	Name       string   `cbor:"2,keyasint,omitempty"` // empty means that the joiner chooses
@@ -95,7 +95,7 @@ func (s *Service) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequ
 	return &pb.CreateJoinTokenReply{Token: token.Encode(), ExpiresUnix: uint64(g.Expires)}, nil
 }
 
-// newGrant gives no more than the creator has.
+// newGrant returns a grant with no more rights than its creator has.
 func (s *Service) newGrant(authority *ca.Authority, r *pb.CreateJoinTokenRequest, creator identity.Limits) (grant, error) {
 	roles, err := identity.ParseRoles(r.GetRoles())
 	if err != nil {

@@ -138,9 +138,9 @@ func (s *Service) members() (list []string) {
 	return list
 }
 
-// RenewCertificate implements pb.IssuerServer. The request has the certificate, because that
-// of the connection may be an older one. The holder of an expired certificate is anonymous,
-// but only the holder of its key can use the new one.
+// RenewCertificate implements pb.IssuerServer. The request carries the certificate, because the connection
+// may still use an older one. The holder of an expired certificate is anonymous, but only the holder of its
+// key can use the new one.
 func (s *Service) RenewCertificate(ctx context.Context, r *pb.RenewCertificateRequest) (_ *pb.RenewCertificateReply, err error) {
 	caller, issue := network.Caller(ctx), audit.Issue{Call: "RenewCertificate"}
 	defer func() { s.Record(ctx, issue, err) }()

@@ -11,7 +11,7 @@ import (
 	"strake/proto/pb"
 )
 
-// leavers has the chunk servers that are about to stop in good order. It is safe for concurrent use.
+// leavers has the chunk servers that are about to shut down gracefully. It is safe for concurrent use.
 type leavers struct {
 	mu   sync.Mutex
 	byID map[layout.ServerID]*leaver // guarded by mu
@@ -19,7 +19,8 @@ type leavers struct {
 
 type leaver struct {
 	until time.Time // when it is forgotten, unless it asks again
-	// segments were unsealed when it first asked. Later ones could not avoid it, and neither would their successors.
+	// segments lists the server's segments that were unsealed when it first asked to leave. Segments placed
+	// on it later had no alternative, so sealing them would not help.
 	segments []layout.SegmentID
 }
 

@@ -82,7 +82,7 @@ func (m *Monitor) Run(ctx context.Context) {
 func (m *Monitor) Heartbeat(id layout.ServerID, r *pb.HeartbeatRequest) {
 	var served uint64
 	for _, d := range r.GetDemands() {
-		if d.GetTenant() == 0 { // The others are parts of these.
+		if d.GetTenant() == 0 { // The per-tenant entries are included in these totals.
 			served += uint64(max(0, d.GetServed().GetBytes()))
 		}
 	}

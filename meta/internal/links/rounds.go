@@ -71,7 +71,8 @@ func (m *Monitor) decide(round verdict.Round, now time.Duration) []verdict.Chang
 	return changes
 }
 
-// participants returns the chunk servers that are up and know probes, which began with format levels in release 0.5.0.
+// participants returns the chunk servers that are up and support probes. Probes were introduced in release
+// 0.5.0, together with format levels.
 func (m *Monitor) participants(view *state.View) (servers []verdict.Node) {
 	for _, srv := range view.Servers() {
 		if levels, _ := m.cfg.Alive.Levels(srv.ID); levels.Newest > 0 && m.cfg.Alive.Up(srv.ID) {

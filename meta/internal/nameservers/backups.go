@@ -28,11 +28,11 @@ const (
 
 type backedUpSegment struct {
 	Backup uint64 `cbor:"1,keyasint,omitempty"` // the newest backup that names it, by the log index at its start
-	Bytes  uint64 `cbor:"2,keyasint,omitempty"` // that it stores, if it was sealed
+	Bytes  uint64 `cbor:"2,keyasint,omitempty"` // the segment's stored size, if it was sealed
 }
 
 type backedUpIndex struct {
-	Seq uint64 `cbor:"1,keyasint,omitempty"` // that the log had reached at the newest backup
+	Seq uint64 `cbor:"1,keyasint,omitempty"` // the log's position at the newest backup
 }
 
 const (

@@ -13,8 +13,8 @@ const (
 	// While a writer is refused space, a cache evicts 1/refusedSteps of its data every refusedStep.
 	refusedSteps = 16
 	refusedStep  = 2 * time.Second
-	// While its tier is so full that status warns, it evicts the excess every crowdedStep. It then keeps
-	// 1/minShare of the tier, which is also the smallest step.
+	// While its tier is so full that status warns, it evicts the excess every crowdedStep. In that case it
+	// keeps at least 1/minShare of the tier, which is also the smallest step.
 	crowdedStep = 10 * time.Second
 	minShare    = 100
 	// freedWithin is how long writers wait after a cache's last step.
@@ -53,7 +53,7 @@ func (s *spacePressure) step(now time.Time, interval time.Duration, used, by, le
 }
 
 // GiveWay makes caches shrink for a writer that was refused space in a tier or, if tenant is not empty, in that tenant's
-// quota. It reports whether the writer should wait for them. That ends even if they free nothing.
+// quota. It reports whether the writer should wait for them. The wait is bounded even if they free nothing.
 func (c *Controller) GiveWay(view *state.View, tier layout.Tier, tenant string) (wait bool) {
 	now := c.rt.Now()
 	for _, v := range view.FileSystems() {

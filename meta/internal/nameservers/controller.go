@@ -60,7 +60,7 @@ type fileSystem struct {
 	stallMovedAt time.Time // when a stalled log last moved its name server
 	witnesses    witnesses
 
-	spacePressure spacePressure    // of a cache
+	spacePressure spacePressure    // used only if the file system is a cache
 	sealUpTo      layout.SegmentID // the last segment that a backup wants sealed
 }
 

@@ -43,8 +43,8 @@ func (c *Controller) indexWaitsFor(view *state.View, index *state.Volume) string
 	return c.status.IndexWaitsFor(view, index)
 }
 
-// damagedAfter is how long an index must seem damaged before that is reported. After an outage, it seems so until the next
-// name server has recovered it.
+// damagedAfter is how long an index must seem damaged before that is reported. After an outage, an index
+// seems damaged until the next name server has recovered it.
 const damagedAfter = 30 * time.Second
 
 // indexDamage says why no name server can load an index, or returns "" if one may yet.

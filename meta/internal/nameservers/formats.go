@@ -32,8 +32,8 @@ func oldServers(view *state.View) (ids []uint64) {
 	return ids
 }
 
-// format returns the highest format version that a file system's index may use. A metadata restore can take the
-// annotation back, but not what the index holds.
+// format returns the highest format version that a file system's index may use. A metadata restore can
+// revert the annotation, but not the content of the index.
 func (c *Controller) format(view *state.View, index *state.Volume) uint32 {
 	allowed, _ := strconv.ParseUint(annotation.Value(view, index, files.FormatAnnotation), 10, 32) // It is 0 if there is none.
 	return max(files.FirstFormat, uint32(allowed), c.Server(index).GetFormat())
@@ -63,8 +63,9 @@ func (c *Controller) UpgradeFileSystem(ctx context.Context, r *filespb.UpgradeFi
 	})
 }
 
-// candidates returns the chunk servers that may run a file system's name server. An old one may only if no other is up,
-// because nodes that share their locks wait while it does.
+// candidates returns the chunk servers that may run a file system's name server. An old server is a
+// candidate only if no other is up, because nodes that use shared locks are blocked while an old server
+// runs the name server.
 func (c *Controller) candidates(view *state.View, index *state.Volume) (ids []layout.ServerID) {
 	var old []layout.ServerID
 	for _, s := range view.Servers() {

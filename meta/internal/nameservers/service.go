@@ -104,7 +104,8 @@ func (c *Controller) RemoveFileSystem(ctx context.Context, r *filespb.RemoveFile
 }
 
 // WhileStopped makes a change that a name server must not see. Only a name server knows whether nodes use the file
-// system, so without force it needs one. Its error is then Unavailable, which the caller retries.
+// system, so without force WhileStopped needs a running name server. If there is none, the error is
+// Unavailable, which the caller retries.
 func (c *Controller) WhileStopped(ctx context.Context, v *state.Volume, force bool, change func() error) error {
 	report := c.Server(v)
 	if report == nil && !force {
@@ -169,7 +170,7 @@ func (c *Controller) ReportFileSystem(ctx context.Context, r *filespb.ReportFile
 	if r.GetFloor() == 0 {
 		return reply, nil
 	}
-	if floor := layout.Seq(r.GetFloor()); floor > v.FileSystem.Floor && !v.FileSystem.Cache { // which has no snapshots
+	if floor := layout.Seq(r.GetFloor()); floor > v.FileSystem.Floor && !v.FileSystem.Cache { // a cache has no snapshots
 		if err := c.store.Do(ctx, state.RaiseFloor{Volume: v.ID, Epoch: v.Epoch, Seq: floor}); err != nil {
 			return nil, err
 		}

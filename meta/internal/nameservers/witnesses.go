@@ -39,15 +39,16 @@ var moveDelay = task.Backoff{First: 2 * time.Minute, Max: time.Hour}
 // witness is a client host that cannot connect to a chunk server.
 type witness struct {
 	server      layout.ServerID
-	since, last time.Time // of its reports
-	moves       int       // that it has caused
-	countsFrom  time.Time // when it may cause another
+	since, last time.Time // times of its first and latest reports
+	moves       int       // number of name server moves that it has caused
+	countsFrom  time.Time // when it may cause another move
 }
 
 // witnesses holds the reports about one file system. The zero value has none.
 type witnesses struct {
 	byHost map[string]witness
-	// The last move took the name server from the chunk server left, at leftAt, for the hosts leftFor.
+	// These fields describe the last move: the chunk server that the name server left, when it left, and
+	// the hosts that caused the move.
 	left    layout.ServerID
 	leftAt  time.Time
 	leftFor []string

@@ -18,8 +18,8 @@ import (
 const (
 	// ForgetAfter is how long the record of an absent reader lasts. It equals the longest maintenance of a server.
 	ForgetAfter = 7 * 24 * time.Hour
-	// RewriteAfter replaces it while a change of geometry waits. A drain may depend on that change, so
-	// this is the time after which an absent server is given up by default.
+	// RewriteAfter replaces ForgetAfter while a change of geometry waits. A drain may depend on that change, so
+	// this is the time after which an absent server is marked lost by default.
 	RewriteAfter = 10 * time.Minute
 )
 
@@ -121,7 +121,7 @@ func (g *Registry) Record(ctx context.Context, id layout.SessionID) error {
 	})
 }
 
-// Release ends the records that a session has of some snapshots, which it has closed.
+// Release deletes a session's records of the given snapshots, which the session has closed.
 func (g *Registry) Release(ctx context.Context, s *state.Session, snapshots ...layout.SnapshotID) error {
 	for page := range slices.Chunk(snapshots, state.MaxPage) {
 		err := g.update(ctx, func(view *state.View, to table.Writer) (changes int) {
@@ -194,7 +194,8 @@ func rewriteWaits(view *state.View, f state.Frozen) bool {
 	return false
 }
 
-// update commits a change of the table. It first tries the change on the local state, because most calls have none.
+// update commits a change of the table. It first tries the change on the local state, because most calls
+// change nothing.
 func (g *Registry) update(ctx context.Context, change func(*state.View, table.Writer) (changes int)) error {
 	if change(g.store.View(), new(table.Batch)) == 0 {
 		return nil

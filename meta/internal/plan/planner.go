@@ -14,7 +14,7 @@ import (
 // told, because the next leader starts all timeouts again.
 //
 // Its clock skips periods in which the process was paused (a suspended machine, SIGSTOP):
-// a server or session that was not heard then may well have called.
+// a server or session that seemed unresponsive during a pause may in fact have called.
 type Planner struct {
 	rt     task.Runtime
 	limits reconcile.Limits
@@ -61,7 +61,8 @@ func (c *Planner) With(f func(p *reconcile.Planner, now time.Duration)) {
 	f(c.planner, c.now)
 }
 
-// StopClock stops or restarts the clock. Time in which the leader cannot be reached counts no more than a pause.
+// StopClock stops or restarts the clock. Like a pause, time in which the leader cannot be reached does not
+// count.
 func (c *Planner) StopClock(stopped bool) {
 	c.With(func(*reconcile.Planner, time.Duration) { c.stopped = stopped })
 }

@@ -33,7 +33,7 @@ type Meter struct {
 	ended            time.Time // of the last task
 	burst            uint64    // bytes in the current burst
 	begun            time.Time // of the current window
-	window, previous uint64    // bytes in it and in the one before
+	window, previous uint64    // bytes in the current window and in the previous one
 }
 
 // Begin starts a term.

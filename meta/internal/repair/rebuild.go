@@ -90,7 +90,7 @@ func (m Rebuild) placeIncomplete(t reconcile.Rebuild) error {
 	return m.Propose(state.ReplaceShard{Segment: t.Segment, Shard: t.Shard, Generation: t.Old.Generation, Device: t.Device, Incomplete: true})
 }
 
-// markBad marks the sources lost in which the rebuild found corruption.
+// markBad marks as lost the source shards in which the rebuild found corruption.
 func (m Rebuild) markBad(bad []*pb.ShardRef) error {
 	var reports []*pb.ShardReport
 	for _, ref := range bad {

@@ -99,8 +99,8 @@ func Reported(view *state.View, reports []*pb.ShardReport) (lost []state.ShardAt
 	return lost
 }
 
-// segmentOf returns a report's segment, if the report counts. A missing shard on a device that is
-// down does not: the device may come back with it.
+// segmentOf returns a report's segment, if the report counts. A report of a missing shard on a device that
+// is down does not count: the device may come back with it.
 func segmentOf(view *state.View, r *pb.ShardReport) (state.Segment, bool) {
 	seg, ok := placedIn(view, r.GetShard())
 	d, _ := view.Device(layout.DeviceID(r.GetShard().GetDevice()))

@@ -33,7 +33,7 @@ func strays(view *state.View, r *pb.CheckShardsRequest) (list []*pb.StrayShard) 
 	return list
 }
 
-// strayIn reports whether a server's shard is a stray, and of which segment.
+// strayIn reports whether a server's shard is a stray, and returns its segment.
 func strayIn(view *state.View, holder layout.ServerID, ref *pb.ShardRef) (seg state.Segment, stray state.Stray, ok bool) {
 	d, ok := view.Device(layout.DeviceID(ref.GetDevice()))
 	if !ok || d.Server != holder || len(view.Cell().Restored) == 0 {

@@ -9,9 +9,9 @@ import (
 
 // departures counts the moves away from each server in the current minute. The zero value is empty.
 //
-// A wide writer uses most of a cell's servers, so one slow server makes most writers move. That is
-// no overload, and the cell pays for it only once. In an overload every server is slow, so this
-// applies only to the few that writers leave most often.
+// A wide writer uses most of a cell's servers, so one slow server makes most writers move. That is not an
+// overload, so the cell's budget is charged for only one of those moves. In an overload every server is
+// slow, so this discount applies only to the few servers that writers leave most often.
 type departures struct {
 	since time.Duration
 	from  map[layout.ServerID]int
@@ -24,7 +24,7 @@ func (d *departures) advance(now time.Duration) {
 	}
 }
 
-// paid reports whether the cell has already paid for leaving a server.
+// paid reports whether the cell's budget has already been charged for a move away from a server.
 func (d *departures) paid(id layout.ServerID, servers int) bool {
 	moves, rank := d.from[id], 0
 	for _, others := range d.from {

@@ -13,8 +13,9 @@ const (
 	volumeMovesPerSecond = 1.0
 	// cellMovesShare is the share of open segments that may move in a minute.
 	cellMovesShare = 0.05
-	// minCellMoves is the number of moves per minute that even the smallest cell grants. That few cannot sustain an
-	// overload, and a writer that loses contact with a second server must not wait for a minute.
+	// minCellMoves is the number of moves per minute that even the smallest cell grants. So few moves
+	// cannot sustain an overload, and a writer that loses contact with a second server must not wait for a
+	// minute.
 	minCellMoves = 10
 	// maxMoveVolumes bounds the volumes whose budgets are remembered.
 	maxMoveVolumes = 1 << 16
@@ -105,7 +106,8 @@ func (t *MoveLimiter) Begin(now time.Time) {
 	t.budget, t.left, t.began, t.latest = MoveBudget{}, departures{}, now, 0
 }
 
-// Take is MoveBudget.Take for a move away from a server. The cell pays once a minute for a slow one; see departures.
+// Take is MoveBudget.Take for a move away from a server. Moves away from a slow server are charged to the
+// cell's budget only once a minute; see departures.
 func (t *MoveLimiter) Take(now time.Time, volume layout.VolumeID, from layout.ServerID, view *state.View) (retry time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -24,7 +24,7 @@ type Table struct {
 
 	mu      sync.Mutex
 	leading bool                          // guarded by mu
-	nextID  uint64                        // guarded by mu: of events; the term in the high half
+	nextID  uint64                        // guarded by mu: the next event ID, with the term in its high half
 	byID    map[layout.SessionID]*mailbox // guarded by mu; empty while not leading
 }
 

@@ -32,7 +32,7 @@ func (v *Vacating) Add(view *state.View, id layout.SegmentID) {
 	v.segments[id] = true
 }
 
-// Of returns those of a session's writers that are still open.
+// Of returns the recorded segments that belong to a session's writers and are still open.
 func (v *Vacating) Of(view *state.View, session layout.SessionID) (list []layout.SegmentID) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -21,7 +21,7 @@ func (l *load) add(u usage) {
 	l.busiest = higher(l.busiest, u.served)
 }
 
-// of returns the load as parts of a reservation, in whichever unit is nearer to it.
+// of returns the load as a fraction of a reservation, in whichever unit comes closer to the reservation.
 func (l *load) of(reserved qos.Rate) regulate.Usage {
 	part := func(r qos.Rate) (most float64) {
 		if reserved.Bytes > 0 {
@@ -42,7 +42,7 @@ func higher(a, b qos.Rate) qos.Rate {
 	return qos.Rate{Bytes: max(a.Bytes, b.Bytes), Ops: max(a.Ops, b.Ops)}
 }
 
-// scaled rounds up, because 0 would leave a unit out.
+// scaled rounds up, because a rate of 0 would mean that the unit is not set.
 func scaled(r qos.Rate, fraction float64) qos.Rate {
 	return qos.Rate{Bytes: int64(math.Ceil(float64(r.Bytes) * fraction)), Ops: int64(math.Ceil(float64(r.Ops) * fraction))}
 }
@@ -52,7 +52,7 @@ func boosted(share, reserved qos.Rate, b regulate.Boost) qos.Rate {
 	return higher(share, scaled(reserved, float64(b)))
 }
 
-// boost takes a step for the reservations of classes and tenants.
+// boost runs one control step for the reservations of classes and tenants.
 func (s *Table) boost() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,7 +61,7 @@ func (s *Table) boost() {
 	}
 }
 
-// boost takes a step for the reservations of jobs.
+// boost runs one control step for the reservations of jobs.
 func (t *jobs) boost() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -11,7 +11,8 @@ import (
 // payloadShare is the part of a link's speed that carries data. The rest goes to headers, acknowledgements and other traffic.
 const payloadShare = 0.9
 
-// diskKey names a disk, by a device if the disk is unknown. One that has devices of several tiers counts in each.
+// diskKey identifies a disk. If the disk's ID is unknown, a device ID stands in for it. A disk with devices
+// in several tiers counts in each tier.
 type diskKey struct {
 	id     string
 	device layout.DeviceID
@@ -20,11 +21,12 @@ type diskKey struct {
 
 type disk struct {
 	rate   qos.Rate
-	server layout.ServerID // 0 if several use it, so that it outlives any one of them
+	server layout.ServerID // 0 if several servers use the disk, which then survives the loss of any one of them
 	link   link
 }
 
-// link is the network link that carries a disk's data. One that is unknown counts as its server's own.
+// link is the network link that carries a disk's data. An unknown link is assumed not to be shared with
+// other servers.
 type link struct {
 	id     string
 	server layout.ServerID

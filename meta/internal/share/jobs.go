@@ -32,7 +32,7 @@ type jobs struct {
 
 // jobTables are guarded by jobs.mu.
 type jobTables struct {
-	version uint64 // the QoSChanged that the next four reflect
+	version uint64 // the QoSChanged that the next four fields reflect
 	keys    []*pb.JobKey
 	byKey   map[jobKey]*job
 	byID    map[partID]*job
@@ -227,7 +227,7 @@ func (t *jobs) unused(r state.Reservation) qos.Rate {
 		return min(1, float64(wanted)/float64(reserved))
 	}
 	steps := unusedSteps - int64(math.Ceil(unusedSteps*max(used(j.load.wanted.Bytes, j.rate.Bytes), used(j.load.wanted.Ops, j.rate.Ops))))
-	part := func(n int64) int64 { return (n*steps + unusedSteps - 1) / unusedSteps } // up, as 0 would leave the unit out
+	part := func(n int64) int64 { return (n*steps + unusedSteps - 1) / unusedSteps } // round up, as 0 would mean unset
 	return qos.Rate{Bytes: part(r.Bytes), Ops: part(r.Ops)}
 }
 

@@ -266,8 +266,8 @@ type claim struct {
 	part
 }
 
-// claims returns the claims of classes, and of tenants whose jobs have reservations. A tenant
-// claims the part of each that rateOf returns.
+// claims returns the claims of classes, and of tenants whose jobs have reservations. A tenant's claim is
+// the sum of rateOf over its reservations in a class.
 func claims(view *state.View, rateOf func(state.Reservation) qos.Rate) (list []claim) {
 	for _, record := range view.Classes() {
 		p := record.Class().Params

@@ -13,7 +13,7 @@ import (
 // segments that are being deleted.
 type Account struct {
 	Live        uint64
-	Snapshots   uint64 // beyond that, including removed ones on which clones or readers depend
+	Snapshots   uint64 // in addition to Live; includes removed snapshots on which clones or readers depend
 	Removed     uint64 // volumes and checkpoints that can be undeleted
 	Checkpoints uint64
 }
@@ -34,8 +34,8 @@ func AccountOf(view *state.View, name string, garbage Garbage) Account {
 	return accounts(view, name, garbage, heldBySnapshots)[name]
 }
 
-// Accounts returns the accounts of all tenants without reading segments. Those that are being
-// deleted from a volume with snapshots therefore still count.
+// Accounts returns the accounts of all tenants without reading segments. Segments that are being deleted
+// from a volume with snapshots therefore still count.
 func Accounts(view *state.View, garbage Garbage) map[string]Account {
 	return accounts(view, "", garbage, func(_ *state.View, v *state.Volume) uint64 { return unnamed(v) })
 }

@@ -70,8 +70,8 @@ func (g *Governor) CheckDrain(view *state.View, ids []layout.DeviceID, narrowed 
 }
 
 // worsensShortage reports whether a drain is the reason that a tier's promises would lack the given number of bytes. In
-// a full cell they often lack a little already, so it is enough that they would lack more. A promise that is already
-// broken does not keep a failing device in service, though.
+// a full cell they often lack a little already, so a larger shortfall also counts. However, an existing
+// shortfall does not prevent draining a failing device.
 func (g *Governor) worsensShortage(view *state.View, ids []layout.DeviceID, tier layout.Tier, lacking uint64) bool {
 	now := g.forecast(view, change{})
 	healthy := slices.ContainsFunc(ids, func(id layout.DeviceID) bool {
@@ -152,7 +152,7 @@ func (f *forecast) storedBy(v *state.Volume) (bytes uint64) {
 	return bytes
 }
 
-// growthOf returns by how much that changes with the new geometry.
+// growthOf returns by how much the result of storedBy changes with the new geometry.
 func (f *forecast) growthOf(v *state.Volume) (bytes int64) {
 	for _, part := range Parts(f.view, v) {
 		live := less(part.StoredBytes, f.g.freeable(f.view, part))
@@ -168,7 +168,8 @@ func promised(cell fit.Cell) (bytes uint64) {
 	return bytes
 }
 
-// roomText says why a tier cannot promise a load: what it has for that geometry, and what is promised of that.
+// roomText says why a tier cannot promise a load: its room for that geometry, and how much of that room is
+// already promised.
 func roomText(cell fit.Cell, tier layout.Tier, need fit.Load) string {
 	g := need.Geometry
 	if servers := cell.Servers(); servers < g.Shards() {
@@ -178,7 +179,7 @@ func roomText(cell fit.Cell, tier layout.Tier, need fit.Load) string {
 	cell.Promised = nil
 	free := uint64(cell.Room(g))
 	text := fmt.Sprintf("the %v tier has %s free for %v segments", tier, layout.SizeText(free), g)
-	if others >= layout.BlockSize*uint64(g.Shards()) { // less is rounding
+	if others >= layout.BlockSize*uint64(g.Shards()) { // anything smaller is a rounding error
 		text += fmt.Sprintf(", and %s reserved for other volumes", layout.SizeText(others))
 	}
 	if need.Bytes+others <= free {

@@ -16,11 +16,13 @@ const retention table.Table[retained] = "retention"
 const retentionKey = "removed-volumes"
 
 type retained struct {
-	// Seconds is one more than the time. A zero would not mark the record as of version 10.
+	// Seconds is the retention time plus one. A zero would be omitted, so the record would not be marked as
+	// version 10.
 	Seconds uint64 `cbor:"1,keyasint,omitempty" since:"10"`
 }
 
-// KeepRemoved returns how long the cell keeps removed volumes, or unset if nobody has chosen that.
+// KeepRemoved returns how long the cell keeps removed volumes, or the argument unset if that has not been
+// configured.
 func KeepRemoved(view *state.View, unset time.Duration) time.Duration {
 	if r, ok := retention.Get(view, retentionKey); ok {
 		return time.Duration(r.Seconds-1) * time.Second
@@ -28,12 +30,12 @@ func KeepRemoved(view *state.View, unset time.Duration) time.Duration {
 	return unset
 }
 
-// SetKeepRemoved records that time.
+// SetKeepRemoved records how long the cell keeps removed volumes.
 func SetKeepRemoved(to table.Writer, seconds uint64) {
 	retention.Put(to, retentionKey, retained{Seconds: seconds + 1})
 }
 
-// Overdue returns the names of the removed volumes that have been kept for at least so long.
+// Overdue returns the names of the removed volumes that have been kept for at least the duration keep.
 func Overdue(view *state.View, now time.Time, keep time.Duration) (names []string) {
 	for v := range branches(view, "") {
 		if v.Removed && !v.Purged && now.Sub(time.Unix(int64(v.RemovedAtUnix), 0)) >= keep {

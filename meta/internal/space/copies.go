@@ -9,8 +9,8 @@ import (
 	"strake/meta/state/tenant"
 )
 
-// RestoreTarget returns the existing volume into which a scratch volume restores a snapshot. The
-// scratch volume's name has the first 40 characters of its name.
+// RestoreTarget returns the existing volume into which a scratch volume restores a snapshot. The scratch
+// volume's name contains the first 40 characters of the target's name.
 func RestoreTarget(view *state.View, name, scratch string) (state.Volume, bool) {
 	if !layout.IsScratchVolume(scratch) {
 		return state.Volume{}, false
@@ -27,8 +27,8 @@ func RestoreTarget(view *state.View, name, scratch string) (state.Volume, bool) 
 }
 
 // copies adds up a tenant's staged and restored snapshots, by the ID of their volume. Each is a
-// full copy, though it may have shared all its blocks before it was archived. So of a volume and
-// its copies only the largest is charged, until the others reach the tenant's limit once more.
+// full copy, though it may have shared all its blocks before it was archived. So among a volume and its
+// copies, only the largest is charged. The uncharged bytes are capped at the tenant's stored limit.
 type copies map[layout.VolumeID]struct{ sum, largest uint64 }
 
 // add counts a branch, and reports whether it is such a copy or is becoming one.

@@ -36,8 +36,8 @@ func (g *Governor) IndexFull(view *state.View, index *state.Volume) bool {
 	return g.core.Exhausted(g.now(), limits, func(scope govern.Scope) int64 { return storedIn(view, scope) })
 }
 
-// Release changes a volume's settings so that it may use the emergency reserve for a time, or no
-// longer if that is 0. Error: Conflict if its waiting writes have used up the first part.
+// Release changes a volume's settings so that it may use the emergency reserve for the duration d. A d of 0
+// revokes that permission. Error: Conflict if its waiting writes have used up the first part.
 func (g *Governor) Release(view *state.View, v *state.Volume, s *Settings, d time.Duration) error {
 	now := g.store.Runtime.Now()
 	s.EmergencyAll = s.EmergencyAll && s.Emergency(now) && d > 0
@@ -56,7 +56,8 @@ func (g *Governor) Release(view *state.View, v *state.Volume, s *Settings, d tim
 	return nil
 }
 
-// WithEmergencyHint adds to the refusal of a segment how a file system on the volume can free space.
+// WithEmergencyHint adds a hint to the error for a refused segment. The hint says how a file system on the
+// volume can free space.
 func (g *Governor) WithEmergencyHint(view *state.View, id layout.VolumeID, err error) error {
 	v, ok := view.Volume(id)
 	needsNone := v.IsData() || layout.IsScratchVolume(v.Name) // Files can always be removed, and a restore removes its volume.

@@ -59,8 +59,8 @@ func (f *forecast) leavingShards() []leavingSegment {
 	return list
 }
 
-// unsealedOn returns what a device holds beside its sealed shards. Only the device knows that, and not
-// by segment, so it moves in equal pieces that any server may take.
+// unsealedOn returns what a device holds beside its sealed shards. Only the device knows that amount, and
+// only as a total, so the forecast moves it in equal pieces that any server may take.
 func (f *forecast) unsealedOn(d *state.Device, inSealed uint64) []leavingSegment {
 	const pieces = 64
 	used := d.Used
@@ -122,7 +122,7 @@ func moveInOrder(cluster placement.Cluster, placer *placement.Placer, segments [
 }
 
 // substitution asks for another device for a shard, as the rebuild does. The rebuild may also use
-// half of the reserve, which is the margin for its other random choices.
+// half of the reserve, which serves as a margin in case its random choices differ from these.
 func (s *leavingSegment) substitution(cluster placement.Cluster, shard int) placement.Substitution {
 	req := placement.Substitution{Tier: s.tier, Length: s.length, KeepReserve: true}
 	for i, id := range s.devices {

@@ -26,7 +26,7 @@ func (g *Governor) FreesEach(view *state.View, id layout.VolumeID) map[layout.Sn
 	for i, f := range bySeq {
 		var freed Freed
 		switch {
-		case i == len(bySeq)-1: // only the newest has an estimate of what follows
+		case i == len(bySeq)-1: // only the newest snapshot has an estimate of what is freed later
 			freed.Now, freed.Later = view.Frees(f)
 		case !described[i].InUse && described[i].Dependents == 0:
 			freed.Now = alone[f.ID]

@@ -68,7 +68,8 @@ func (g *Governor) tally(view *state.View, v *state.Volume) tally {
 	return t
 }
 
-// forgetTallies drops those of volumes that are gone, whenever their number has doubled. The caller holds g.mu.
+// forgetTallies drops the tallies of volumes that are gone, whenever the number of tallies has doubled. The
+// caller holds g.mu.
 func (g *Governor) forgetTallies(view *state.View) {
 	if len(g.tallies) <= 2*g.keptTallies {
 		return
@@ -135,7 +136,7 @@ func (g *Governor) needed(view *state.View, v *state.Volume) int64 {
 }
 
 // Collected returns a cluster as it is likely to be once its garbage is collected, for alarms. Each device of
-// a tier frees the same part of what it holds. No promise may rest on it.
+// a tier frees the same part of what it holds. The estimate is too optimistic for admitting promises.
 func (g *Governor) Collected(view *state.View, cluster placement.Cluster) placement.Cluster {
 	var freed, taken [len(layout.Tiers)]uint64
 	for v := range branches(view, "") {
@@ -157,8 +158,8 @@ func (g *Governor) Collected(view *state.View, cluster placement.Cluster) placem
 }
 
 // likelyFreed returns what the collector of a volume is likely to free. If the volume will soon be measured
-// again, all that was written since the last time counts as overwrites. An alarm thus comes a measurement
-// late, and is not false.
+// again, all that was written since the last time counts as overwrites. An alarm may thus be delayed until
+// the next measurement, but is not a false alarm.
 func (g *Governor) likelyFreed(view *state.View, v *state.Volume) uint64 {
 	r, reported := g.reportOf(v)
 	var live uint64

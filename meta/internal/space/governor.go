@@ -39,7 +39,7 @@ type Governor struct {
 	exclusive   map[layout.VolumeID]measured // guarded by mu
 	work        work                         // guarded by mu
 	tallies     map[layout.VolumeID]tally    // guarded by mu
-	keptTallies int                          // guarded by mu: how many forgetTallies last left
+	keptTallies int                          // guarded by mu: the number of tallies after the last forgetTallies
 }
 
 // New returns a Governor. It never calls willClean with its lock held.
@@ -146,7 +146,7 @@ func (g *Governor) Grant(view *state.View, v *state.Volume) govern.Grant {
 	return g.core.Grant(g.now(), g.limits(view, v))
 }
 
-// Allocated accounts for segments whose shards were just created, until heartbeats do. forWrites
+// Allocated accounts for segments whose shards were just created, until heartbeats report them. forWrites
 // means that the application can write to one of them. Once the cell is filling up, each
 // allocation wakes the volume's collector.
 func (g *Governor) Allocated(view *state.View, segments []state.Segment, forWrites bool) {
@@ -170,7 +170,7 @@ func (g *Governor) Allocated(view *state.View, segments []state.Segment, forWrit
 	}
 }
 
-// Deleted accounts for a segment whose shards were just deleted, until heartbeats do.
+// Deleted accounts for a segment whose shards were just deleted, until heartbeats report the freed space.
 func (g *Governor) Deleted(s *state.Segment) {
 	if s.State == state.Dropped { // Its shards may have been short, or never created.
 		return

@@ -33,8 +33,8 @@ func holders(view *state.View, id layout.VolumeID) (list []*state.Frozen, descri
 }
 
 // HeldStamp returns a number that changes with a branch's snapshots, with their use, with its geometry,
-// and when a segment is sealed that was open at the newest. It is 0 if there are none, unless the branch is
-// behind its origin.
+// and when a segment is sealed that was open at the newest snapshot. It is 0 if there are no snapshots,
+// unless the branch is behind its origin.
 func HeldStamp(view *state.View, v *state.Volume) uint64 {
 	list, _, stamp := holders(view, v.ID)
 	if v.Behind {
@@ -90,13 +90,13 @@ func heldBy(list []*state.Frozen, s *state.Segment) *pb.HeldSegment {
 		FirstHolder: uint32(first), Holders: uint32(end - first)}
 }
 
-// measured is what a collector found that each snapshot of a branch alone refers to.
+// measured is a collector's measurement of the data that each snapshot of a branch holds exclusively.
 type measured struct {
 	stamp uint64
 	bytes map[layout.SnapshotID]uint64
 }
 
-// noteExclusive keeps that part of a report. The caller holds g.mu.
+// noteExclusive stores a report's measurement of each snapshot's exclusive data. The caller holds g.mu.
 func (g *Governor) noteExclusive(v *state.Volume, r *pb.ReportSpaceRequest) {
 	if len(r.GetExclusive()) == 0 || len(r.GetExclusive()) > state.MaxSnapshots {
 		return
@@ -113,8 +113,8 @@ func (g *Governor) forgetExclusive(view *state.View) {
 	maps.DeleteFunc(g.exclusive, func(id layout.VolumeID, _ measured) bool { return view.FrozenSeq(id) == 0 })
 }
 
-// Frees returns what removing a snapshot frees at once, and about what garbage collection frees
-// after that. The second is the collector's measurement, or an estimate if that is out of date.
+// Frees returns what removing a snapshot frees at once, and roughly what garbage collection frees later.
+// The second result is the collector's measurement, or an estimate if that is out of date.
 func (g *Governor) Frees(view *state.View, f *state.Frozen) (now, later uint64) {
 	now, later = view.Frees(f)
 	g.mu.Lock()

@@ -18,7 +18,8 @@ func (g *Governor) limitsWith(view *state.View, v *state.Volume, release govern.
 		Release: release, Index: v.IsIndex(), Rewriting: v.FormerSegments > 0}, v.SizeBytes)
 }
 
-// limitsOf adds its reservation to a volume of a size, and returns its limits. The caller holds g.mu.
+// limitsOf fills in the reservation of a volume of the given size, and returns the volume's limits. The
+// caller holds g.mu.
 func (g *Governor) limitsOf(view *state.View, v govern.Volume, size uint64) *govern.Limits {
 	s := g.usageSummary(view)
 	if unused, reserved := s.unused[v.ID]; reserved {

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// sizeMultiple bounds a tenant that has a size quota and no stored quota, in size quotas.
+	// A tenant that has a size quota and no stored quota may store sizeMultiple times its size quota.
 	sizeMultiple = 4
 	// finishingSnapshots is how many snapshots a restore or a checkpoint takes of one volume.
 	finishingSnapshots = 6
@@ -33,7 +33,7 @@ func (g *Governor) Admit(view *state.View, name string) error {
 }
 
 // AdmitRestore is Admit for a restore into an existing volume, which may add nothing to the
-// charge. It is refused only past what the tenant could have written.
+// charge. It is refused only above the limit plus its slack, which is as much as the tenant could have written.
 func (g *Governor) AdmitRestore(view *state.View, name string) error {
 	record, _ := tenant.Records.Get(view, name)
 	if most := min(StoredLimit(record), layout.MaxVolumeBytes); most > 0 {

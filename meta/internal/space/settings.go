@@ -22,12 +22,12 @@ type Settings struct {
 	Reserved bool `cbor:"3,keyasint,omitempty" since:"10"`
 	// EmergencyUntil is the Unix time until which the volume may use the emergency reserve.
 	EmergencyUntil int64 `cbor:"4,keyasint,omitempty" since:"10"`
-	// EmergencyAll releases all of it, instead of the first part.
+	// EmergencyAll releases the whole emergency reserve, instead of the first part.
 	EmergencyAll bool `cbor:"5,keyasint,omitempty" since:"10"`
 }
 
-// Key returns a volume's key in VolumeSettings. A rollback keeps it, and a new volume of the
-// same name has another.
+// Key returns a volume's key in VolumeSettings. A rollback keeps it, and a new volume of the same name gets
+// a different key.
 func Key(v *state.Volume) string { return fmt.Sprintf("%020d", uint64(v.FamilyID())) }
 
 // Emergency reports whether the volume may use the emergency reserve.

@@ -24,7 +24,7 @@ type work struct {
 	tiers [len(layout.Tiers)]tierWork
 }
 
-// tierWork is the zero value if the work in a tier cannot finish. It then keeps no room from writes.
+// tierWork is the zero value if the work in a tier cannot finish. No room is then withheld from writes.
 type tierWork struct {
 	finishes bool
 	loads    []fit.Load // the data that is written again, and the room that its collectors need
@@ -69,7 +69,7 @@ func (g *Governor) nextForecast(view *state.View) time.Time {
 	return g.now().Add(time.Duration(view.Counts().Segments) * forecastPausePerSegment)
 }
 
-// Foresee finds the room that accepted work needs, and keeps it from writes. The caller that accepts
+// Foresee finds the room that accepted work needs, and withholds that room from writes. The caller that accepts
 // or cancels such work calls it before it replies.
 func (g *Governor) Foresee() {
 	view := g.store.View()
@@ -116,7 +116,8 @@ func (f *forecast) work(tier layout.Tier) (tierWork, govern.Progress) {
 }
 
 // mayFinish reports whether the data that moves within or into a tier can find room, beside a part of the headroom.
-// It counts with no margin, because writes may take all but the margin, and that must not end the promise.
+// It uses no safety margin, because writes may leave only the margin free, and the work must keep its
+// promised room even then.
 func (f *forecast) mayFinish(tier layout.Tier, part float64) bool {
 	cell := f.tier(tier, 0)
 	tooWide := slices.ContainsFunc(f.moving[tier], func(l fit.Load) bool { return l.Geometry.Shards() > cell.Servers() })

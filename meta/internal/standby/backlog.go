@@ -53,8 +53,8 @@ func (s *Service) cacheOf(n layout.VolumeName) []byte {
 	return s.outcomeOf(n).cache
 }
 
-// backlogOf returns what a replica is known to lack. The last listing knows of archives that no job has looked at, and the replica's
-// row knows of an unfinished step even after a change of leader.
+// backlogOf returns what a replica is known to lack. The last listing supplies the archives that no job has
+// examined, and the replica's row supplies an unfinished step even after a change of leader.
 func backlogOf(view *state.View, r replica, o *outcome, listed offer) *standbypb.Backlog {
 	reported := o.report.GetVolume()
 	if r.isRun() || r.Kind == "" && reported.GetNewer() == "" {

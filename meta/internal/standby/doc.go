@@ -9,9 +9,9 @@
 //
 //	S1  A replica's row is created with its volume. Until the replica is promoted, only a job with a token changes that volume.
 //	S2  A job records a step before it changes anything. The volume therefore has the content of the base, except where one of the
-//	    unfinished steps differs from that.
+//	    unfinished steps differs from the base.
 //	S3  A token is valid only in the leader that has issued it, and while its job runs. When it is revoked, no call with it is in progress.
 //	S4  A job that has lost its token can change nothing that is kept. For a volume, the next job or the promotion takes the lease.
 //	    A file system with an unfinished step gets a new name server, whose secret the job cannot learn.
-//	S5  A replica is promoted only when it has the content of its newest step. That step's snapshot cannot be removed before.
+//	S5  A replica is promoted only when it has the content of its newest step. That step's snapshot cannot be removed until then.
 package standby

@@ -27,8 +27,8 @@ func Describe(view *state.View, index *state.Volume, fs *filespb.FileSystem) {
 	}
 }
 
-// Reset takes the report of the name server that holds an index, and returns the snapshot to which that must set the index back, or "".
-// It fails with LeaseLost if the server must make way for another.
+// Reset handles the report of the name server that holds an index. It returns the snapshot to which the
+// name server must revert the index, or "". It fails with LeaseLost if the name server must be replaced.
 func Reset(ctx context.Context, store *consensus.Store, view *state.View, index *state.Volume, isSetBack bool) (snapshot string, _ error) {
 	r, _ := of(view, index)
 	switch {

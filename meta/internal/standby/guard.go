@@ -19,8 +19,8 @@ import (
 type use struct {
 	volume   state.VolumeRef
 	action   action
-	session  uint64 // of a lease
-	snapshot string // that is to be removed
+	session  uint64 // the session that asks for a lease
+	snapshot string // the snapshot that is to be removed
 }
 
 type action int
@@ -79,7 +79,8 @@ func usesOf(view *state.View, request any) (uses []use) {
 	return uses
 }
 
-// Guard keeps users from changing replicas or reading half a step, and keeps jobs to the replicas that take steps (S1).
+// Guard keeps users from changing replicas or reading half a step, and restricts jobs to the replicas that
+// still follow their source (S1).
 func (s *Service) Guard(handle grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, request any) (reply any, _ error) {
 		view := s.store.View()
@@ -105,7 +106,8 @@ func (s *Service) Guard(handle grpc.UnaryHandler) grpc.UnaryHandler {
 	}
 }
 
-// replica returns the replica that a use concerns, unless that has been promoted. The volumes of a run's checkpoints concern the run.
+// replica returns the replica that a use concerns, unless the replica has been promoted. The volumes of a
+// run's checkpoints concern the run.
 func (u use) replica(view *state.View) (replica, bool) {
 	name := keyOf(u.volume.Tenant, u.volume.Name)
 	v, missing := view.Resolve(u.volume)
@@ -168,7 +170,7 @@ func (u use) checkUser(view *state.View) error {
 	return errs.New(errs.ReadOnly, "", "%s is a standby's replica", name).WithHint("work on a copy of its newest step, %s@%s; %s", name, r.Newest.Snapshot, promote)
 }
 
-// isAllowed reports whether a replica lets anybody but its job use it so.
+// isAllowed reports whether a caller other than the replica's job may use the replica in this way.
 func (u use) isAllowed(view *state.View, r replica) bool {
 	_, covered := standbysOf(view).governing(r.name())
 	switch {
@@ -176,7 +178,7 @@ func (u use) isAllowed(view *state.View, r replica) bool {
 		return false
 	case r.isRun() && (u.action == reads || !covered):
 		return true
-	case u.action == looks || u.action == creates: // The name is taken, and the command says so.
+	case u.action == looks || u.action == creates: // A create fails later, because the name is taken.
 		return true
 	case u.action == removes:
 		return r.Phase == following && (!covered || r.Gone != "")

@@ -14,7 +14,8 @@ import (
 	"strake/meta/state"
 )
 
-// revisitInterval is how often a job runs although nothing has changed. It frees what was being read the last time.
+// revisitInterval is how often a job runs although nothing has changed. Such a run frees the steps that
+// were still being read during the previous run.
 const revisitInterval = time.Hour
 
 // Job is work for a chunk server. A standby has one that lists its store, and one for each name that it finds there.
@@ -41,7 +42,7 @@ type offer struct {
 
 // scan is what the last listing of a store has found.
 type scan struct {
-	setting uint64 // of the standby
+	setting uint64 // the standby's Setting at the time of the listing
 	at      time.Time
 	offers  map[layout.VolumeName]offer
 	err     error
@@ -52,12 +53,12 @@ type outcome struct {
 	// upToDate is when a listing last showed nothing that the cell lacks, or else when this term first saw the name.
 	upToDate time.Time
 
-	// These are of the last job that has ended. input is empty if none has.
+	// These fields describe the last job that ended. input is empty if no job has ended yet.
 	input   string
 	setting uint64
 	err     error
 
-	// report is the last one of a job, without its cache. It covers the archives up to examined.
+	// report is the last report that a job sent, without its cache. It covers the archives up to examined.
 	report   *standbypb.BacklogReport
 	examined offer
 	cache    []byte
@@ -125,7 +126,8 @@ func (s *Service) outcomeOf(n layout.VolumeName) *outcome {
 	return s.outcomes[n]
 }
 
-// names returns those that a standby covers, and that are in its store or have a replica. The caller holds mu.
+// names returns the names that a standby covers, and that are in its store or have a replica. The caller
+// holds mu.
 func (s *Service) names(view *state.View, list standbyList) []layout.VolumeName {
 	if len(list) == 0 {
 		return nil

@@ -12,7 +12,8 @@ import (
 	"strake/meta/state"
 )
 
-// PromoteStandby implements standbypb.StandbysServer. Once a replica is marked, Maintain finishes its promotion, whatever becomes of the caller.
+// PromoteStandby implements standbypb.StandbysServer. Once a replica is marked, Maintain finishes its
+// promotion, even if the caller disconnects.
 func (s *Service) PromoteStandby(ctx context.Context, request *standbypb.StandbyPattern) (*standbypb.StandbyReply, error) {
 	p, err := patternIn(request.GetPattern())
 	if err != nil {
@@ -31,7 +32,8 @@ func (s *Service) PromoteStandby(ctx context.Context, request *standbypb.Standby
 	}
 	err = s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 		for _, old := range standbysOf(tx.View) {
-			// Taken as a name, a pattern matches another only if that is at least as wide, or has ? where it has *.
+			// Treat the old pattern as a name. p matches it only if p is at least as wide, or has ? where
+			// the old pattern has *.
 			isWithin := p.Matches(layout.VolumeName{Tenant: old.Tenant, Volume: old.Volume})
 			if isWithin {
 				standbys.Delete(tx, old.key())
@@ -67,7 +69,8 @@ func markForPromotion(tx *consensus.Tx, r replica) {
 	}
 }
 
-// withUncopied adds what the store offered before a promotion, and the cell lacks: the backlogs, and the names of which it has nothing.
+// withUncopied adds to list what was in the store before a promotion but was never copied: each replica's
+// backlog, and the names that have no replica at all.
 func withUncopied(list, before []*standbypb.Replica) []*standbypb.Replica {
 	listed := map[layout.VolumeName][]*standbypb.Replica{}
 	for _, r := range list {

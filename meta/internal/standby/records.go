@@ -35,7 +35,7 @@ type standby struct {
 	KeyFile     string        `cbor:"7,keyasint,omitempty" since:"11"`
 	Every       time.Duration `cbor:"8,keyasint,omitempty" since:"11"`
 	Keep        uint32        `cbor:"9,keyasint,omitempty" since:"11"`
-	// Setting differs for each call that has set it, so that the call starts its jobs at once.
+	// Setting changes with each call that sets the standby, so that the standby's jobs start again at once.
 	Setting uint64 `cbor:"10,keyasint,omitempty" since:"11"`
 }
 
@@ -47,7 +47,8 @@ type store struct {
 	Endpoint string `cbor:"2,keyasint,omitempty" since:"11"`
 }
 
-// mayBe reports whether a URL and an endpoint can name the store. An empty endpoint is in a file that the leader cannot read.
+// mayBe reports whether a URL and an endpoint can name the store. An empty endpoint matches any other,
+// because its real value is in a file that the leader cannot read.
 func (s store) mayBe(url, endpoint string) bool {
 	return s.URL == url && (s.Endpoint == endpoint || s.Endpoint == "" || endpoint == "")
 }

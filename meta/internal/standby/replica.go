@@ -15,7 +15,8 @@ import (
 // maxUnfinished bounds the steps that a replica remembers. Beyond it, the next step compares all of the volume.
 const maxUnfinished = 8
 
-// replicas are keyed by TENANT/VOLUME. The key of a run has the start of the names of its volumes instead, which no other volume can have.
+// replicas are keyed by TENANT/VOLUME. For a run, VOLUME is the common prefix of the names of its volumes,
+// which no other volume can have as its name.
 const replicas table.Table[replica] = "replicas"
 
 type phase uint8
@@ -40,7 +41,8 @@ type replica struct {
 	Unfinished []step `cbor:"8,keyasint,omitempty" since:"11"`
 	Gone       string `cbor:"9,keyasint,omitempty" since:"11"`
 
-	// ResetFrom, unless it is 0, is the first epoch of a file system's index whose name server may go on. That first returns to the newest step.
+	// ResetFrom, unless it is 0, is the first epoch of a file system's index whose name server may keep
+	// running. That name server first reverts the index to the newest step.
 	ResetFrom layout.Epoch `cbor:"10,keyasint,omitempty" since:"11"`
 }
 
@@ -87,13 +89,14 @@ func runKey(run layout.VolumeName) string {
 	return keyOf(run.Tenant, layout.CheckpointStem(run.Volume))
 }
 
-// volume returns the replica's volume, unless that is removed.
+// volume returns the replica's volume, unless the volume is removed.
 func (r replica) volume(view *state.View) (state.Volume, bool) {
 	v, ok := view.VolumeByName(r.Tenant, r.Name)
 	return v, ok && !r.isRun() && (r.Family == 0 || r.Family == v.FamilyID())
 }
 
-// find returns the replica with a key, settled. One whose volume or checkpoints are removed counts as none.
+// find returns the replica with a key, after calling settle on it. A replica whose volume or checkpoints
+// are removed counts as not found.
 func find(view *state.View, key string) (replica, bool) {
 	r, ok := replicas.Get(view, key)
 	switch {
@@ -171,7 +174,7 @@ func (r *replica) rewind(tx *consensus.Tx, now time.Time) {
 	r.Base, r.Unfinished = r.Newest, nil
 }
 
-// snapshots returns those of the replica's volume, oldest first. A run has none.
+// snapshots returns the snapshots of the replica's volume, oldest first. A run has none.
 func (r replica) snapshots(view *state.View) iter.Seq[state.Frozen] {
 	return func(yield func(state.Frozen) bool) {
 		for after, more := layout.SnapshotID(0), !r.isRun(); more; {
@@ -190,7 +193,7 @@ func (r replica) snapshots(view *state.View) iter.Seq[state.Frozen] {
 // isAtNewest reports whether the volume has the content of the newest step.
 func (r replica) isAtNewest() bool { return r.isRun() || len(r.Unfinished) == 0 && r.Base == r.Newest }
 
-// of returns the replica that a volume is, unless that has been promoted.
+// of returns a volume's replica record, unless the replica has been promoted.
 func of(view *state.View, v *state.Volume) (replica, bool) {
 	r, ok := find(view, keyOf(v.Tenant, v.Name))
 	return r, ok && r.Phase != promoted && r.Family == v.FamilyID()
@@ -202,7 +205,7 @@ func IsReplica(view *state.View, v *state.Volume) bool {
 	return ok
 }
 
-// Rename makes a replica's row follow its volume. That of a promoted one is dropped.
+// Rename makes a replica's row follow its volume. The row of a promoted replica is dropped.
 func Rename(tx *consensus.Tx, v *state.Volume, name string) {
 	r, ok := find(tx.View, keyOf(v.Tenant, v.Name))
 	if !ok {
@@ -215,7 +218,7 @@ func Rename(tx *consensus.Tx, v *state.Volume, name string) {
 	}
 }
 
-// all returns the replicas, settled.
+// all returns the replicas, after calling settle on each.
 func all(view *state.View) (list []replica) {
 	for key := range replicas.All(view, "") {
 		if r, ok := find(view, key); ok {

@@ -20,8 +20,9 @@ const maxBatch = 256
 // Service implements standbypb.StandbysServer. It is safe for concurrent use.
 type Service struct {
 	standbypb.UnimplementedStandbysServer
-	// PolicyStores returns the URL and the endpoint of each store to which a policy writes. DisownSnapshots keeps policies from taking
-	// a volume's present snapshots for their own. Overlap reports whether some text matches two patterns. Set all before the first call.
+	// PolicyStores returns the URL and the endpoint of each store to which a policy writes. DisownSnapshots
+	// keeps policies from treating a volume's existing snapshots as snapshots that they took. Overlap
+	// reports whether some text matches two patterns. Set all before the first call.
 	PolicyStores    func(*state.View) [][2]string
 	DisownSnapshots func(_ *consensus.Tx, family layout.VolumeID)
 	Overlap         func(a, b string) bool

@@ -12,7 +12,7 @@ type Policies interface {
 
 // Standbys is the service of the standbys.
 type Standbys interface {
-	// Warnings describes those that fail or are behind.
+	// Warnings describes the standbys that fail or are behind.
 	Warnings(view *state.View) []string
 }
 

@@ -70,14 +70,14 @@ var (
 type conditions struct {
 	problems []condition // make the cell degraded: status exits 1
 	warnings []condition // leave its health alone
-	tenant   string      // during about
+	tenant   string      // set while the method about runs a check
 }
 
 // condition is one finding. Its kind is a fixed word in snake_case, and becomes a
 // metric's label.
 type condition struct {
 	kind, text string
-	tenant     string // that it concerns, and that may see it; empty means that only administrators may
+	tenant     string // the tenant that it concerns, who may see it; if empty, only administrators see it
 	tenantText string // if not empty, the tenant sees it instead of text
 }
 

@@ -45,7 +45,7 @@ func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Vol
 	})
 	if full {
 		out.SnapshotBytes, out.OffTierBytes = view.HeldBySnapshots(v), view.BytesOffTier(v)
-		var exclusive uint64 // measured, where HeldBySnapshots estimates
+		var exclusive uint64 // a measured value, whereas HeldBySnapshots is an estimate
 		for _, freed := range rp.Space.FreesEach(view, v.ID) {
 			exclusive += freed.Now + freed.Later
 		}

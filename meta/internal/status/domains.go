@@ -88,7 +88,8 @@ func (s *shape) smallestDomains(l topology.Level) string {
 	return strings.Join(parts, ", ")
 }
 
-// checkCrowdedDomains reports the segments that are not in place, although the cell's shape allows that.
+// checkCrowdedDomains reports the segments that have too many shards in one domain, although the cell has
+// enough domains to spread them.
 func checkCrowdedDomains(view *state.View, found *survival, l topology.Level, c *conditions) {
 	var segments int
 	var lacksServers, lacksRoom bool
@@ -131,7 +132,8 @@ func (s *shape) hasRoomToMove(view *state.View, key crowdedKey) bool {
 }
 
 // metadataCover says whether the metadata majority survives the loss of any one domain of a level: yes, no or unknown.
-// Metadata servers name no domain, so one counts as being where the chunk servers with its address are.
+// Metadata servers name no domain, so each is assumed to be in the domain of the chunk servers on the same
+// host.
 func metadataCover(view *state.View, members []*pb.Member, l topology.Level) (covered, text string) {
 	voters := slices.DeleteFunc(slices.Clone(members), func(m *pb.Member) bool { return !m.Voter })
 	majority := len(voters)/2 + 1

@@ -108,7 +108,7 @@ type shortfall struct {
 	degraded, risk, lost int
 	missing              map[layout.ServerID]int // shards, by their server
 	onSlow               map[layout.DeviceID]int // shards, by their limping device
-	looked               int                     // at so many segments
+	looked               int                     // number of segments examined
 }
 
 // countShortfall adds the segments of a volume. d includes what a clone has inherited.
@@ -190,7 +190,7 @@ func (e *explanation) stateOf(srv *state.Server) string {
 	return "down"
 }
 
-// servers says whether enough of them accept shards, and reports whether writes can go on.
+// servers adds a finding on whether enough servers accept shards, and reports whether writes can go on.
 func (e *explanation) servers(accepting int) bool {
 	count := layout.CountText(accepting, "server accepts", "servers accept")
 	if len(e.view.Servers()) == 1 {
@@ -209,7 +209,7 @@ func (e *explanation) servers(accepting int) bool {
 	return true
 }
 
-// conditions adds those of the volume and of its cell. The cell's problems are warnings
+// conditions adds the conditions of the volume and of its cell. The cell's problems are warnings
 // here: where they affect the volume, another finding says so.
 func (e *explanation) conditions(own, cell *conditions) {
 	for _, c := range own.problems {

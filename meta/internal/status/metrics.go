@@ -149,8 +149,8 @@ func (f *metrics) objectives(view *state.View, gauge func(d *prometheus.Desc, v 
 	}
 }
 
-// calls exports what clients have reported to this server. A follower does so too, so that the series
-// exist before it leads, and a rate over them misses no call.
+// calls exports what clients have reported to this server. A follower exports these series too, so that the
+// series exist before it leads, and a rate over them misses no call.
 func (f *metrics) calls(ch chan<- prometheus.Metric, view *state.View) {
 	for _, class := range view.Classes() {
 		if class.Class().SLO.P99 == 0 {

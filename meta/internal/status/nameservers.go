@@ -14,8 +14,8 @@ import (
 // NameServers is the controller of the file systems.
 type NameServers interface {
 	Health(view *state.View) []FileSystemHealth
-	// HeldBySnapshots returns the data of files that only a file system's snapshots have, and the part of it that one
-	// has alone. Both are as its name server last reported, in bytes with parity.
+	// HeldBySnapshots returns the data of files that only a file system's snapshots have, and the part of
+	// it that only the given snapshot has. Both are as the name server last reported, in bytes with parity.
 	HeldBySnapshots(index *state.Volume, snapshot layout.SnapshotID) (total, alone uint64)
 }
 
@@ -178,7 +178,7 @@ func (rp *Reporter) explainData(e *explanation, d damage) {
 			break
 		}
 	}
-	if len(e.bad) > indexBad { // what is well with the index may not hold for the data
+	if len(e.bad) > indexBad { // healthy findings about the index may not hold for the data
 		e.good = slices.DeleteFunc(e.good, func(f *pb.Finding) bool { return f.Text == noRecoveryNeeded || f.Text == allShardsPresent })
 	}
 }

@@ -15,12 +15,12 @@ import (
 // outage says whether the volumes of a tier can be overwritten while some servers are down.
 // Sizes are in bytes with parity.
 type outage struct {
-	total    uint64            // of the tier's devices, with those that are down
+	total    uint64            // size of the tier's devices, including those that are down
 	live     uint64            // what its volumes store, without garbage
 	limit    uint64            // the most live data with which overwrites continue
-	stopped  []layout.Geometry // that have too few servers left to take any write
+	stopped  []layout.Geometry // geometries that have too few servers left to take any write
 	limited  bool              // some geometry is not stopped, so limit applies
-	promised uint64            // beyond live; it lowers the limit
+	promised uint64            // promised space in addition to live; it lowers the limit
 }
 
 // outageOf returns the outage of a tier of which only some devices are left.
@@ -32,7 +32,8 @@ func (rp *Reporter) outageOf(view *state.View, tier layout.Tier, whole, left fit
 	for _, load := range left.Promised {
 		o.promised += load.Bytes
 	}
-	// Each geometry takes its share of the data divided by its limit, and the shares may add up to one.
+	// Each geometry uses a fraction of the cell, which is its data divided by its limit. The overall limit
+	// is reached when those fractions add up to one.
 	var weights, taken float64
 	for _, load := range rp.liveData(view, tier, whole) {
 		o.live += load.Bytes
@@ -72,7 +73,7 @@ func (rp *Reporter) liveData(view *state.View, tier layout.Tier, cell fit.Cell) 
 
 func (o outage) past() bool { return o.limited && o.live > o.limit }
 
-// beside completes a limit with the promises that lower it.
+// beside returns the text to append to a limit, which names the promised space that lowers it.
 func (o outage) beside() string {
 	if o.promised == 0 {
 		return ""

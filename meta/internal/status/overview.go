@@ -13,13 +13,13 @@ type overview struct {
 	shape     *shape
 	tiers     [len(layout.Tiers)]tierOverview
 	tiered    bool
-	placement conditions // that affect where new data of any volume goes
+	placement conditions // conditions that affect where new data of any volume goes
 }
 
 // tierOverview is the same for the devices of a tier.
 type tierOverview struct {
 	hosts         placement.Hosts
-	servers, room int // all, and those that can take a shard
+	servers, room int // number of servers, and how many of them can take a shard
 	space         usage
 	shared        bool     // space is less than the sum of the devices
 	empty         fit.Cell // see emptied

@@ -9,7 +9,7 @@ import (
 	"strake/meta/state"
 )
 
-// goneForGood stands between what could bring data back and the steps that abandon it.
+// goneForGood is printed between the advice for getting data back and the steps that abandon the data.
 const goneForGood = "only if that is impossible:"
 
 // checkRecoveries reports the volumes whose recovery is blocked.
@@ -45,7 +45,8 @@ func blockedRecovery(view *state.View, v *state.Volume, subject string) (text, h
 }
 
 // silentServers names the servers that did not answer a volume's last recovery, by whether they are up now. It
-// leaves out those whose devices in the volume's unsealed segments were replaced, because they never will.
+// leaves out those whose devices in the volume's unsealed segments were replaced, because those servers
+// will never answer for the replaced devices.
 func silentServers(view *state.View, v *state.Volume) (running, down string) {
 	silent := layout.SilentServers(v.Undecided)
 	byState := map[bool]map[uint64]bool{true: {}, false: {}}

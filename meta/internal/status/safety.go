@@ -38,7 +38,7 @@ func (rp *Reporter) checkDrainRoom(view *state.View, ids []layout.DeviceID, narr
 
 // MayRemove refuses to remove devices without which a segment would be lost. Unless atRisk is set,
 // it also refuses if a segment would have no redundancy, if its shards would have nowhere to go, or if
-// a promise needs the space. A device that is already down takes nothing away.
+// a promise needs the space. Removing a device that is already down does not count as a further loss.
 func (rp *Reporter) MayRemove(view *state.View, ids []layout.DeviceID, atRisk bool) error {
 	const op = "remove devices"
 	lost := volumesOn(view, ids, func(seg *state.Segment) bool {

@@ -52,7 +52,7 @@ func (rp *Reporter) CheckSize(view *state.View, op string, size uint64, g layout
 		return nil
 	}
 	most := uint64(t.empty.Room(g)) / uint64(g.Shards()) * uint64(g.K)
-	beyondTheSum := view.CheckSize(op, size, g, tier, t.space.total) != nil // the command says so
+	beyondTheSum := view.CheckSize(op, size, g, tier, t.space.total) != nil // the command itself reports that error
 	if size <= most+layout.BlockSize || beyondTheSum {
 		return nil
 	}

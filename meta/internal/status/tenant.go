@@ -30,7 +30,7 @@ func (rp *Reporter) Tenant(ctx context.Context, view *state.View, tenant string)
 	r.SegmentsLost = c.segmentsOf(view, own, d.lost, kindLost, unreadableText)
 	r.SegmentsAtRisk = c.segmentsOf(view, own, d.atRisk, kindAtRisk, atRiskText)
 	r.SegmentsDegraded = r.SegmentsLost + r.SegmentsAtRisk + c.segmentsOf(view, own, d.degraded, kindDegraded, degradedText)
-	r.Segments = max(r.Segments, r.SegmentsDegraded) // which counts inherited ones
+	r.Segments = max(r.Segments, r.SegmentsDegraded) // SegmentsDegraded includes inherited segments
 	c.segmentsOf(view, own, view.BadParity(), kindBadParity, badParityText)
 
 	foreign := func(one condition) bool { return one.tenant != tenant }

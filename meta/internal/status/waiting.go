@@ -80,8 +80,8 @@ func userOf(view *state.View, f *state.Frozen) string {
 }
 
 // behind says that a branch has not caught up with a rewrite of its origin, which has the given name. It
-// returns "" for a volume that was rolled back to it and has no writer: a chunk server does that as a step
-// of the volume's own change.
+// returns "" for a volume that was rolled back to the origin and has no writer, because a chunk server
+// catches that volume up as a step of the volume's own change.
 func behind(view *state.View, branch *state.Volume, origin *state.Frozen, name string) string {
 	writer, open := view.Session(branch.Holder)
 	open = open && !writer.Janitor

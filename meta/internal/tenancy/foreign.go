@@ -69,7 +69,8 @@ func (c *call) getSnapshot(r *pb.GetSnapshotRequest) error {
 	return err
 }
 
-// sharedTagByDigest leaves it to the client to compare tags that have the same version 1 digest.
+// sharedTagByDigest finds a shared tag by its digest. The client must compare tags that have the same
+// version 1 digest.
 func (c *call) sharedTagByDigest(r *pb.GetSnapshotRequest) error {
 	var found []*pb.Snapshot
 	for _, f := range c.sharedTags(r.Tenant, r.Volume) {

@@ -9,8 +9,9 @@ import (
 	"strake/proto/pb"
 )
 
-// checkReadOnly completes what package rpc has checked by the method alone. A read-only caller must not use a
-// writer's session, with which it could get a token to write, or end that writer's leases.
+// checkReadOnly checks the request of a read-only caller, since package rpc checks only the method. A
+// read-only caller must not use a writer's session, with which it could get a token to write, or end that
+// writer's leases.
 func checkReadOnly(ctx context.Context, view func() *state.View, request any) error {
 	caller := identity.FromContext(ctx)
 	if !caller.ReadOnly {

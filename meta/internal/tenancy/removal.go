@@ -33,7 +33,8 @@ func removedAt(view *state.View, name string) time.Time {
 	return time.Unix(0, ns)
 }
 
-// checkCurrent refuses a tenant that is removed, or was since the certificate first named it.
+// checkCurrent refuses a tenant that is removed, or that was removed at some time after the certificate was
+// first issued.
 func checkCurrent(view *state.View, p identity.Peer, name string) error {
 	if record, _ := tenant.Records.Get(view, name); record.Removed {
 		return tenant.ErrRemoved("", name)
@@ -45,8 +46,8 @@ func checkCurrent(view *state.View, p identity.Peer, name string) error {
 	return nil
 }
 
-// LogOf returns the tenant whose audit log takes a caller's calls. That is none for the users
-// of a removed tenant, whose names a later one must not learn.
+// LogOf returns the tenant whose audit log takes a caller's calls. It returns no tenant for the users of a
+// removed tenant, because a later tenant of the same name must not learn their names.
 func LogOf(ctx context.Context, view *state.View) string {
 	if name := Of(ctx); name != "" && checkCurrent(view, network.Caller(ctx).Peer, name) == nil {
 		return name
@@ -95,7 +96,7 @@ func (s *Service) RemoveTenant(ctx context.Context, r *pb.RemoveTenantRequest) (
 	return &pb.RemoveTenantReply{}, err
 }
 
-// cleanUp runs sweepers and ends the reservations of a tenant, if that is removed.
+// cleanUp runs sweepers and ends the reservations of a tenant, if the tenant is removed.
 func (s *Service) cleanUp(ctx context.Context, name string, sweepers ...Sweeper) error {
 	for _, sweep := range append(sweepers, endReservation) {
 		for changed := 1; changed > 0; {

@@ -14,7 +14,7 @@ import (
 func (c *call) filter(reply proto.Message) {
 	switch r := reply.(type) {
 	case *pb.GetSegmentsReply, *pb.ListSegmentsReply, *pb.AllocateSegmentsReply:
-		return // large, and decided by their requests
+		return // these replies are large, and their requests were already checked
 	case *pb.ListReservationsReply:
 		r.Reservations = slices.DeleteFunc(r.Reservations, func(one *pb.Reservation) bool { return one.Tenant != c.tenant })
 	case *pb.ListEventsReply:
@@ -33,7 +33,7 @@ func (c *call) filter(reply proto.Message) {
 }
 
 func (c *call) filterVolume(v *pb.Volume) {
-	if v.Tenant != c.tenant { // that of a shared tag; its present state is not shared
+	if v.Tenant != c.tenant { // the volume of a shared tag; its current state is not shared
 		*v = pb.Volume{Id: v.Id, Tenant: v.Tenant, Name: v.Name, SizeBytes: v.SizeBytes, Geometry: v.Geometry,
 			Class: v.Class, ClassName: v.ClassName, Limit: v.Limit, QosChanges: v.QosChanges, RootNumber: v.RootNumber, Covers: v.Covers}
 	}

@@ -215,7 +215,7 @@ func (c *call) getSegments(r *pb.GetSegmentsRequest) error {
 func (c *call) reportShards(r *pb.ReportShardsRequest) error {
 	r.Reports = slices.DeleteFunc(r.Reports, func(s *pb.ShardReport) bool { return !c.ownsSegment(s.GetShard().GetSegment()) })
 	if !c.ownsSession(r.Session) {
-		r.Session = math.MaxUint64 // no session has it; 0 would make the caller a scrub
+		r.Session = math.MaxUint64 // no session has it; 0 would mark the report as a scrub's
 	}
 	return nil
 }
@@ -232,8 +232,8 @@ func ownJob(c *call, request proto.Message) error {
 	})
 }
 
-// grantedJob follows ownJob. Unless the tenant has that job, it names the one that an
-// administrator has reserved for the tenant without the prefix.
+// grantedJob runs after ownJob. If the prefixed job name has no reservation, but an administrator has
+// reserved the name without the prefix for this tenant, it changes the request to that name.
 func grantedJob(c *call, request proto.Message) error {
 	r := request.ProtoReflect()
 	f := field(r, "job", protoreflect.StringKind)

@@ -17,7 +17,8 @@ import (
 
 // A withdrawal is the removal of a tenant or the end of a share. A restore of the metadata would forget it, and so give
 // the access back. Chunk servers therefore keep withdrawals among their revocations, and return both to a restored cell.
-// A withdrawal has the form of a revoked name that no user has, so chunk servers of earlier releases do that too.
+// A withdrawal has the form of a revoked name that no user has, so chunk servers of earlier releases also
+// keep and return it.
 const (
 	removedTenant = "client/tenant-removed.%d/%s"        // the time in Unix nanoseconds, and the tenant
 	endedShare    = "client/share-ended.%x.%x.%x/strake" // the time, the tag, and the checksum of the recipient
@@ -29,7 +30,7 @@ const (
 // endedShares is the set of the withdrawals of shares.
 const endedShares table.Table[bool] = "ended-shares"
 
-// Withdrawals returns those of the newest removals of tenants, and those of shares.
+// Withdrawals returns the withdrawals for the most recently removed tenants and for the ended shares.
 func Withdrawals(view *state.View) (list []string) {
 	type removal struct {
 		name string
@@ -57,13 +58,13 @@ func noteEndedShares(tx *consensus.Tx, tag layout.SnapshotID, recipients []strin
 	}
 }
 
-// IsWithdrawal tells a withdrawal from the subject of a revocation.
+// IsWithdrawal reports whether subject is a withdrawal rather than an ordinary revocation.
 func IsWithdrawal(subject string) bool {
 	return strings.HasPrefix(subject, "client/tenant-removed.") || strings.HasPrefix(subject, "client/share-ended.")
 }
 
-// WithdrawAgain applies a withdrawal to a restored state, unless that knows it. A removed tenant stays, because its
-// volumes are back, but the certificates from before its removal no longer work.
+// WithdrawAgain applies a withdrawal to a restored state, unless the state already has it. A removed tenant
+// stays, because its volumes are back, but the certificates from before its removal no longer work.
 func WithdrawAgain(ctx context.Context, store *consensus.Store, withdrawal string) error {
 	var at int64
 	var name string

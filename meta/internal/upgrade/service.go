@@ -47,8 +47,8 @@ func (s *Service) needed(view *state.View) formatlevel.Level {
 	return levelOf(view)
 }
 
-// Run keeps I3 for the records that no call has protected. It returns when ctx ends, or when the
-// level is so high that none can need it.
+// Run enforces invariant I3 for the records that no call has protected. It returns when ctx ends, or when the
+// level is so high that no record can need a higher one.
 func (s *Service) Run(ctx context.Context) {
 	for levelOf(s.Store.View()) < formatlevel.LastAutomatic && s.Store.Runtime.Sleep(ctx, protectEvery) == nil {
 		s.protect(ctx)
@@ -69,8 +69,8 @@ func (s *Service) protect(ctx context.Context) {
 	}
 }
 
-// AfterCall keeps I3 and I4 for a call that began in the state before. Only administrative calls
-// write records that need protection.
+// AfterCall enforces invariants I3 and I4 after a call. before is the state when the call began. Only
+// administrative calls write records that need protection.
 func (s *Service) AfterCall(ctx context.Context, before *state.View, administrative bool) {
 	view := s.Store.View()
 	switch {

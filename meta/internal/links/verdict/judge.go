@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// A link gains points in a round that blames it, and loses one in any other. It is faulty once
-	// it has faultyPoints, and until it has none and its hold is over.
+	// A link gains points in a round that blames it, and loses one in any other. It becomes faulty at
+	// faultyPoints, and stays faulty until it has no points and its hold time is over.
 	slowPoints   = 1
 	brokenPoints = 2
 	faultyPoints = 4
@@ -20,8 +20,8 @@ const (
 // Limits are the thresholds that the rule takes from its caller.
 type Limits struct {
 	TransferBytes   int64         // the size of a timed transfer
-	FastTransfer    time.Duration // no transfer is slow that takes less
-	StalledTransfer time.Duration // a transfer that takes so long has all but failed
+	FastTransfer    time.Duration // a transfer that takes less is never slow
+	StalledTransfer time.Duration // a transfer that takes this long has practically failed
 	Hold            time.Duration // how long a faulty link must go without blame
 }
 
@@ -40,10 +40,10 @@ type Judge struct {
 	records map[Node]*record
 	failed  failedPaths
 
-	usual        time.Duration // of a transfer, when that was last measured
+	usual        time.Duration // the typical duration of a transfer, as last measured
 	nextTimed    uint64        // the first routine round that times transfers again
-	hosts        int           // in the last round that was not repeated
-	repeats      int           // since that round
+	hosts        int           // number of hosts in the last round that was not repeated
+	repeats      int           // number of repeated rounds since then
 	leaderBroken bool
 }
 

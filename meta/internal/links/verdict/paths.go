@@ -80,7 +80,8 @@ func (f failedPaths) inOrder() []ends {
 	return slices.SortedFunc(maps.Keys(f), func(a, b ends) int { return cmp.Or(compare(a.from, b.from), compare(a.to, b.to)) })
 }
 
-// Blocked returns the paths whose probes keep failing, unless a faulty link explains that. There may be more than it knows.
+// Blocked returns the paths whose probes keep failing, unless a faulty link explains that. The list may be
+// incomplete.
 func (j *Judge) Blocked() (paths []Path) {
 	for _, e := range j.failed.inOrder() {
 		if p := j.failed[e]; p.points >= blockedPoints && j.Fault(e.from).Symptom == None && j.Fault(e.to).Symptom == None {

@@ -9,13 +9,14 @@ import (
 const (
 	// MinServers is the fewest chunk servers among which a majority can outvote one.
 	MinServers = minWitnesses + 1
-	// fullWitnesses is how many servers probe each node in a full round. In a routine round, one does.
+	// fullWitnesses is how many servers probe each node in a full round. In a routine round, one server
+	// probes each node.
 	fullWitnesses = 3
 	// fullTransfers is how many transfers a full round may time on a path.
 	fullTransfers = 3
 
 	// Routine rounds time transfers so rarely that a path spends about transferBudget a round on them,
-	// but every minTimedEvery to maxTimedEvery rounds.
+	// but the interval stays between minTimedEvery and maxTimedEvery rounds.
 	transferBudget = 5 * time.Millisecond
 	minTimedEvery  = 2
 	maxTimedEvery  = 12

@@ -14,7 +14,7 @@ const (
 	// A transfer is slow if it takes more than slowTimes as long as is usual.
 	slowTimes = 8
 	// Distance and a busy processor delay small messages too. So a slow transfer must also take more than
-	// roundTrips of those, each counted as at most maxRoundTrip.
+	// roundTrips round trips of a small message, each counted as at most maxRoundTrip.
 	roundTrips   = 4
 	maxRoundTrip = 50 * time.Millisecond
 )
@@ -45,7 +45,7 @@ const (
 type Path struct {
 	From, To  Node
 	Attempts  int  // how many transfers may be timed
-	Repeat    bool // it is probed only because it has failed before, so it is no fair witness of a link
+	Repeat    bool // it is probed only because it has failed before, so it is biased evidence about a link
 	Symptom   Symptom
 	RoundTrip time.Duration
 	Transfer  time.Duration // 0 means that none was timed
@@ -77,7 +77,7 @@ type Fault struct {
 // analysis is a Round with what follows from it.
 type analysis struct {
 	Round
-	repeats []Path // are not in Paths
+	repeats []Path // the repeated paths, which are not in Paths
 	limits  Limits
 	hosts   map[Node]Host
 	servers []Node        // the chunk servers
@@ -147,7 +147,7 @@ func (a *analysis) suspicious() bool {
 		}
 		leaderProbed = leaderProbed || p.To == a.Leader
 	}
-	// A leader that loses packets may lose the very reply that says so.
+	// A leader that loses packets may also lose the reply that reports the loss.
 	if !leaderProbed && slices.ContainsFunc(a.Hosts, func(h Host) bool { return h.Unanswered }) {
 		return true
 	}
@@ -183,10 +183,11 @@ func (a *analysis) blame() map[Node]Fault {
 	return faults
 }
 
-// most reports whether so many witnesses are enough, and more than half of all.
+// most reports whether the witnesses number at least minWitnesses, and more than half of all.
 func most(witnesses, all int) bool { return witnesses >= minWitnesses && 2*witnesses > all }
 
-// slowLinks returns the slow links among those that are not broken. If many are slow, the cell is built that way (I3).
+// slowLinks returns the slow links among those that are not broken. If many links are slow, that is taken
+// to be the cell's normal speed (I3).
 func (a *analysis) slowLinks(broken map[Node]Fault) map[Node]Fault {
 	faults := map[Node]Fault{}
 	for n, paths := range a.cutOff(func(p Path) bool { return failed(p) || a.slow(p) }) {

@@ -2,7 +2,7 @@ package clients
 
 import "strake/internal/pb/objectivepb"
 
-// The lengths of the two windows, in minutes. They are those of the chunk servers.
+// The lengths of the two windows, in minutes. The chunk servers use the same lengths.
 const (
 	shortMinutes = 5
 	longMinutes  = 60

@@ -141,7 +141,8 @@ func (c *Controller) suspect() *class {
 // isSteep says that the miss lasts, and is clearly beyond the objective.
 func (c *Controller) cut(now time.Duration, factor float64, large, isSteep bool) {
 	cl := c.suspect()
-	// Slowing one more class takes the full debt, so that a few late requests by chance do not cause it.
+	// Another class is slowed only once the debt has reached engageAt, so that a few randomly late requests
+	// do not trigger that.
 	if cl == nil || !cl.slowed() && c.debt < engageAt {
 		return
 	}

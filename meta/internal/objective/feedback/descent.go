@@ -7,12 +7,13 @@ import "time"
 // descent has not helped, it restores the ceiling, and spares the class for as long as the miss stays mild.
 
 const (
-	// mild is the highest late share of a mild miss. A worse one reaches the floor quickly, and gets its verdict there.
+	// mild is the highest late share of a mild miss. A worse miss drives the ceiling to the floor quickly,
+	// where the tenant gets its verdict.
 	mild = 2 * allowed
 	// steepExcess is the excess from which a miss that lasts is known at once not to be mild.
 	steepExcess = 1.5
-	// Requests count as being at the lower ceiling once that is below lowerAt of where the descent began. The descent is
-	// evaluated from evaluateAt on.
+	// Requests count as being at the lower ceiling once the ceiling is below lowerAt times the rate at
+	// which the descent began. The descent is evaluated from evaluateAt on.
 	lowerAt    = 0.75
 	evaluateAt = 0.65
 	// comparedLate is how many late requests at the lower ceiling are needed to evaluate a descent.
@@ -43,8 +44,8 @@ func (d *descent) softFloor(now time.Duration) int64 {
 	return 0
 }
 
-// evaluateDescent adds the requests of a step in which the class has had a ceiling, and restores that if the descent
-// has not helped.
+// evaluateDescent adds the requests of a step in which the class has had a ceiling, and restores the
+// original ceiling if the descent has not helped.
 func (cl *class) evaluateDescent(now time.Duration, requests tally) {
 	d := &cl.descent
 	if d.from == 0 {

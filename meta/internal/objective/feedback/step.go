@@ -12,8 +12,8 @@ import (
 
 const (
 	allowed = qos.AllowedLate
-	// budget is the share of late requests to steer to. The margin below allowed is for chance,
-	// and for requests that wait in the application behind a late one.
+	// budget is the share of late requests to steer to. The margin below the constant allowed covers random
+	// variation, and requests that wait in the application behind a late one.
 	budget = 0.004
 	// engageAt is the debt, in late requests, at which one more class may be slowed.
 	engageAt = 3
@@ -64,7 +64,8 @@ func (s sample) tolerated() float64 { return max(s.budgeted, allowed*s.requests)
 // guards alone hold the late share near that, and would keep the controller from ever starting.
 func (s sample) harmless() float64 { return (s.budgeted + s.tolerated()) / 2 }
 
-// budgetFactor returns by what factor verdicts have raised the budget. A run of timely requests shows room that much sooner.
+// budgetFactor returns the factor by which verdicts have raised the budget. A run of timely requests needs
+// to be shorter by the same factor to show spare capacity.
 func (s sample) budgetFactor() float64 { return max(1, s.budgeted/(budget*max(1, s.requests))) }
 
 // excess returns the ratio of late to tolerated requests, less one standard deviation of their count.

@@ -17,8 +17,9 @@ const (
 	// The first verdict holds for firstBackoff. Each further one holds four times as long, up to maxBackoff.
 	firstBackoff = time.Minute
 	maxBackoff   = 16 * time.Minute
-	// briefVerdict replaces that for a tenant that has kept the objective since its last verdict. What makes it late is new,
-	// and may pass in seconds. The lower classes then speed up, and a tenant that they make late would not show a recovery.
+	// briefVerdict replaces that duration for a tenant that has met the objective since its last verdict.
+	// The cause of its late requests is new, and may end within seconds. The lower classes speed up during
+	// a verdict and can themselves make the tenant late, which would hide its recovery.
 	briefVerdict = 3 * time.Second
 	// ignoredBaseline is the baseline from which a tenant's requests are ignored altogether.
 	ignoredBaseline = 0.1

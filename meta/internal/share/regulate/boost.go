@@ -12,7 +12,7 @@ const (
 // Boost is the least fraction of a reservation that every device grants, whatever its share by demand.
 type Boost float64
 
-// Next returns the Boost after a step. The usage is in parts of the reservation, and Throttled means that
+// Next returns the Boost after a step. The usage is a fraction of the reservation, and Throttled means that
 // requests were queued.
 func (b Boost) Next(u Usage) Boost {
 	fraction := float64(b)

@@ -1,6 +1,6 @@
 // Package regulate delivers a cell-wide limit or reservation to any access pattern. It is pure.
 //
-// Dividing a limit by past demand fails a stream that moves on to other devices, and a shallow queue that
+// Dividing a limit by past demand starves a stream that moves on to other devices, and a shallow queue that
 // uses only a few at a time. So every device gets the same fraction of the limit, whatever it served before,
 // and a [Regulator] adjusts that fraction until the cell-wide rate matches the limit. The fractions add up to
 // more than one, so a load that suddenly spreads exceeds its limit. It then repays the excess.
@@ -12,9 +12,10 @@ import "math"
 const (
 	// gain is the part of an error that one step corrects. It is below one because reports lag.
 	gain = 0.5
-	// From farOver times the limit, one step corrects all of it.
+	// If the rate is at least farOver times the limit, one step corrects the whole error.
 	farOver = 1.4
-	// Debt is in seconds at the limit. It is repaid over repayTime seconds, at no less than minGoal of the limit.
+	// Debt is the excess traffic, measured in seconds of traffic at the limit. It is repaid over repayTime
+	// seconds, during which the target rate stays at or above minGoal times the limit.
 	maxDebt   = 30
 	maxCredit = 0.2
 	repayTime = 8
@@ -25,13 +26,13 @@ const (
 	idleSteps = 3
 )
 
-// Usage is a flow's rate during one step, as parts of its limit.
+// Usage is a flow's rate during one step, as a fraction of its limit.
 type Usage struct {
 	Total     float64
 	Busiest   float64 // on one device
 	Throttled bool    // on any device
-	// Changed means that the limit is new or has changed, and that the rates are parts of the higher one. They
-	// can then prove an excess, but no shortfall.
+	// Changed means that the limit is new or has changed, and that the rates are fractions of the higher of
+	// the old and the new limit. They can then prove an excess, but not a shortfall.
 	Changed bool
 }
 
@@ -46,7 +47,7 @@ type Regulator struct {
 // Idle reports whether the flow has stopped, and owes nothing.
 func (r *Regulator) Idle() bool { return r.idle >= idleSteps && r.debt <= 0 }
 
-// Step takes the usage of the last seconds, in a cell of so many devices.
+// Step takes the usage of the last seconds, in a cell with the given number of devices.
 func (r *Regulator) Step(u Usage, seconds float64, devices int) {
 	r.idle++
 	if u.Total > 0 {
