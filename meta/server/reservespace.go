@@ -88,7 +88,8 @@ func (s *Server) changeSettings(ctx context.Context, ref state.VolumeRef, change
 	})
 }
 
-// createReserved creates a volume with reserved space. If the reservation fails, it leaves no volume behind.
+// createReserved creates a volume with reserved space. If the reservation is refused, it removes the new
+// volume.
 func (s *Server) createReserved(ctx context.Context, cmd state.CreateVolume) (layout.VolumeID, error) {
 	if err := s.store.CheckVersion(ctx, version10); err != nil {
 		return 0, err

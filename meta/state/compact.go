@@ -19,12 +19,12 @@ import (
 // are kept for them. Each catches up by this command with Rebased. A later compaction finds those
 // segments Unused, and frees them.
 //
-// The new segments were allocated as map segments, so that no recovery takes them for a part of
-// the log. Copies become data segments here. Their stripes reuse seqs from the time when the
-// blocks were written, so the usual intervals say which snapshots hold them. Every map that
-// refers to them covers those seqs, so they are never replayed.
+// The new segments were allocated as map segments, so that recovery does not mistake them for part of the
+// log. Copies become data segments here. Their stripes reuse seqs from the time when the blocks were
+// written, so the usual intervals say which snapshots hold them. Every map that refers to them covers those
+// seqs, so they are never replayed.
 type CompactSnapshots struct {
-	Root      RecordRoot         `cbor:"1,keyasint,omitempty" since:"10"` // refers to none of Released
+	Root      RecordRoot         `cbor:"1,keyasint,omitempty" since:"10"` // refers to none of the Released segments
 	Shared    []Seal             `cbor:"2,keyasint,omitempty" since:"10"` // copies to which Root may refer
 	Unshared  []Seal             `cbor:"3,keyasint,omitempty" since:"10"` // copies for snapshots alone
 	Pages     []Seal             `cbor:"4,keyasint,omitempty" since:"10"` // the snapshots' new map pages
@@ -32,8 +32,8 @@ type CompactSnapshots struct {
 	Released  []layout.SegmentID `cbor:"6,keyasint,omitempty" since:"10"`
 	// Unused are those of Released that no snapshot's old map refers to or replays.
 	Unused []layout.SegmentID `cbor:"7,keyasint,omitempty" since:"10"`
-	// Rebased says that of its ancestors' segments, the branch and all its snapshots now need
-	// only those that the origin's map refers to.
+	// Rebased says that the branch and all its snapshots no longer need any segment of their ancestors,
+	// except those that the origin's map refers to.
 	Rebased bool `cbor:"8,keyasint,omitempty" since:"10"`
 }
 

@@ -36,7 +36,8 @@ func (c SetGeometry) check() error {
 	return catalog.CheckRef(c.Volume, "")
 }
 
-// apply also takes the ID of a volume that is removed, or purged but still needed, because that may block a drain.
+// apply also accepts the ID of a volume that is removed, or purged but still needed, because such a volume
+// may block a drain.
 func (c SetGeometry) apply(t *machine, r *Result) (err error) {
 	v, g := t.Volume(c.Volume.ID), layout.Geometry{K: c.K, M: c.M}
 	if v == nil {

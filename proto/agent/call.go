@@ -32,7 +32,7 @@ type failure struct {
 	Kind    string `json:"kind"`
 	Message string `json:"message"`
 	Hint    string `json:"hint"`
-	Errno   int    `json:"errno,omitempty"` // of a file system's refusal
+	Errno   int    `json:"errno,omitempty"` // set if a file system refused the operation
 }
 
 // EncodeError returns the body of the reply that reports err.
@@ -74,7 +74,8 @@ type Welcome struct {
 	Cache   bool   `json:"cache"`
 	// Private says that a library started the agent, which may end with that library's program.
 	Private bool `json:"private,omitempty"`
-	// Optional says that the agent has no cache and exports no metrics, so nothing is lost by reading around it.
+	// Optional says that the agent has no cache and exports no metrics, so nothing is lost by bypassing it
+	// for reads.
 	Optional bool `json:"optional,omitempty"`
 }
 
@@ -118,7 +119,7 @@ type Entry struct {
 type Prefetch struct {
 	Handle uint32 `json:"handle"`
 	Offset int64  `json:"offset"`
-	Length int64  `json:"length"` // of stored data; holes do not count
+	Length int64  `json:"length"` // bytes of stored data; holes do not count
 	Pin    bool   `json:"pin,omitempty"`
 }
 

@@ -61,9 +61,9 @@ type HelloBody struct {
 	Cell   layout.CellID
 	Volume layout.VolumeID // unused: the token names the volume
 	Token  []byte          // empty in the first hello
-	Job    qos.JobID       // of all the connection's requests; only the first hello's counts
-	Class  layout.Class    // of the connection's requests, for RDMA's traffic class; it travels in the header
-	Tenant layout.TenantID // of the connection's requests, or 0 if that is not known; it travels in the header
+	Job    qos.JobID       // the job of all the connection's requests; only the first hello sets it
+	Class  layout.Class    // the requests' class, for RDMA's traffic class; it travels in the header
+	Tenant layout.TenantID // the requests' tenant, or 0 if unknown; it travels in the header
 	// Successor says that the connection replaces one that the client will then close, so that even a full
 	// server should take it. It travels in the header.
 	Successor bool

@@ -67,8 +67,8 @@ func FromStatus(err error) error {
 	return errs.New(errs.Unavailable, "", "%s", plain(st.Message()))
 }
 
-// reasonOf returns the reason of a server's error. Servers before 0.4.0 send none, so theirs is
-// recognized by its wording, which can no longer change.
+// reasonOf returns the reason of a server's error. Servers before 0.4.0 send none, so their errors are
+// recognized by their wording, which can no longer change.
 func reasonOf(detail *ErrorDetail) errs.Reason {
 	kind := errs.Kind(detail.Kind)
 	switch {

@@ -17,7 +17,7 @@ import (
 
 // The services of the standard health protocol (grpc.health.v1) that a daemon answers for.
 const (
-	// Alive means that the process responds. One that does not may be restarted.
+	// Alive means that the process responds. A process that does not respond may be restarted.
 	Alive = ""
 	// Ready means that the daemon has joined its cell and serves. One that is not ready may
 	// be waiting for its peers, so a restart would not help.

@@ -35,7 +35,7 @@ func (in *input) Read(p []byte) (int, error) {
 	n := copy(p, in.unread)
 	in.unread = in.unread[n:]
 	if len(in.unread) > 0 {
-		return n, nil // A lasting error comes back with the next read.
+		return n, nil // A persistent error recurs on the next read.
 	}
 	inputBuffers.Put(in.buffer)
 	in.buffer, in.unread = nil, nil

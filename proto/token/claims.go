@@ -20,7 +20,7 @@ const (
 type Claims struct {
 	Cell   layout.CellID
 	Holder string          // see the function Holder
-	Volume layout.VolumeID // that owns the segments; a clone needs a token for each ancestor too
+	Volume layout.VolumeID // the volume that owns the segments; a clone needs a token for each ancestor too
 	// WriteEpoch allows appends, syncs and fences up to this epoch. 0 allows none.
 	WriteEpoch layout.Epoch
 	// Limit hides what the volume has written since a snapshot. It is zero in the tokens of

@@ -10,7 +10,7 @@ import (
 // rdmaLink is a link over RDMA. It copies between the callers' buffers and the registered ones.
 type rdmaLink struct {
 	conn   *rdma.Conn
-	closer net.Conn // what conn lies beneath
+	closer net.Conn // the connection that wraps conn
 	yield  *cpuyield.Yielder
 }
 

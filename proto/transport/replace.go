@@ -8,8 +8,9 @@ import (
 const (
 	// replaceCheck is how often a lane with an outdated connection asks whether to replace it.
 	replaceCheck = time.Second
-	// keyLifetime is after how many bytes an encrypted connection is replaced, because crypto/tls never changes
-	// its keys. RFC 8446 allows AES-GCM about 360 GiB. This leaves time to replace it before 128 GiB.
+	// keyLifetime is the number of bytes after which an encrypted connection is replaced, because
+	// crypto/tls never changes its keys. RFC 8446 allows AES-GCM about 360 GiB. This leaves time to replace
+	// it before 128 GiB.
 	keyLifetime = 96 << 30
 )
 
@@ -22,8 +23,8 @@ func (c *conn) keysExpired() bool {
 type replacement struct {
 	due     time.Time
 	cancel  func() // ends the dial in flight; nil means none
-	next    Conn   // waits for a moment without calls
-	retired Conn   // closes when it is idle
+	next    Conn   // the new connection, which takes over when no call is in flight
+	retired Conn   // the old connection, which is closed once it is idle
 }
 
 // refresh replaces a working connection that is outdated, without failing or delaying a call. It dials in

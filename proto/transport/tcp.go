@@ -27,9 +27,10 @@ const (
 type Settings struct {
 	Window int           // payload bytes in flight in each direction
 	Idle   time.Duration // a connection closes after one to two times this without calls
-	// Yield is asked when a reply has Quick set, and large transfers then yield the CPU. It may be nil.
+	// Yield is notified when a reply has Quick set, and large transfers then yield the CPU. It may be nil.
 	Yield *cpuyield.Yielder
-	// IgnoreQuick keeps replies from asking Yield. A chunk server sets it, because only its own devices should.
+	// IgnoreQuick keeps replies from triggering Yield. A chunk server sets it, because only its own devices
+	// should make it yield.
 	IgnoreQuick bool
 	// RDMA, if set, is used to upgrade connections to RDMA. NewTCP defaults to the policy's.
 	RDMA *rdma.Host

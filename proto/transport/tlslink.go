@@ -6,7 +6,7 @@ import (
 	"strake/proto/tlsconn"
 )
 
-// tlsLink encrypts another link. It waits where that one does, so over a socket a lone
+// tlsLink encrypts another link. It blocks only where the underlying link blocks, so over a socket a lone
 // call is still written and read by its caller's goroutine.
 type tlsLink struct {
 	link
@@ -57,7 +57,7 @@ func (l *tlsLink) readv(pieces [][]byte) (n int, err error) {
 			m, err := l.tls.Read(p)
 			n, p = n+m, p[m:]
 			if err != nil && n > 0 {
-				return n, nil // a lasting error comes back with the next call
+				return n, nil // a persistent error recurs on the next call
 			} else if err != nil {
 				return 0, err
 			}

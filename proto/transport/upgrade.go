@@ -18,7 +18,7 @@ import (
 type route struct {
 	host   *rdma.Host
 	why    *rdma.Fallback // nil means that RDMA is in use
-	class  layout.Class   // whose DSCP an RDMA connection has
+	class  layout.Class   // the class whose DSCP an RDMA connection uses
 	dscp   uint8
 	closed func() // ends its count in rdma.Dialed
 	// outdated says that a new connection may be better: this one fell back to TCP for a reason that
@@ -44,7 +44,7 @@ func (t *TCP) upgrade(ctx context.Context, c net.Conn, addr string, hello frame.
 		l.Messages = l.TCP
 	}
 	abort := context.AfterFunc(ctx, func() {
-		if ctx.Err() == context.DeadlineExceeded { // only that says something about the server
+		if ctx.Err() == context.DeadlineExceeded { // only a timeout is evidence against the server
 			l.TCP.SetDeadline(time.Unix(1, 0))
 		} else {
 			l.TCP.Close()

@@ -55,7 +55,7 @@ func JoinReplacing(ctx context.Context, n network.Network, token ca.Token, name 
 	}
 	j.Files = map[identity.Role]identity.Files{}
 	for i, role := range roles {
-		j.Files[role] = identity.Files{CA: reply.GetCas(), Cert: reply.GetCertificates()[i], Key: keys[i], Revoked: []byte{}} // not another cell's
+		j.Files[role] = identity.Files{CA: reply.GetCas(), Cert: reply.GetCertificates()[i], Key: keys[i], Revoked: []byte{}} // keep no revocations of another cell
 	}
 	if token.Roles&identity.Meta != 0 {
 		j.Authority, err = ca.Parse(reply.GetCaKey())

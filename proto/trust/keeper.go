@@ -67,7 +67,7 @@ func (k *Keeper) Refresh(ctx context.Context) {
 	}
 }
 
-// lasting drops the errors of an outage or an older cell, which others report.
+// lasting returns nil for errors that an outage or an older cell causes, because those are reported elsewhere.
 func lasting(err error) error {
 	if kind := errs.KindOf(err); kind == errs.Unavailable || kind == errs.Version {
 		return nil

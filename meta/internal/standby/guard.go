@@ -79,8 +79,8 @@ func usesOf(view *state.View, request any) (uses []use) {
 	return uses
 }
 
-// Guard keeps users from changing replicas or reading half a step, and restricts jobs to the replicas that
-// still follow their source (S1).
+// Guard keeps users from changing replicas or reading half a step, and restricts each job to its own
+// replica, for as long as the replica follows its source (S1).
 func (s *Service) Guard(handle grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, request any) (reply any, _ error) {
 		view := s.store.View()

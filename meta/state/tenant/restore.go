@@ -9,8 +9,8 @@ import (
 // to become a snapshot of an existing volume, and snapshots have no size.
 const Restores table.Table[Restore] = "quota-restores"
 
-// Restore is the exemption of one scratch volume. The leader records it as pending, and clears
-// that in the entry that creates the volume.
+// Restore is the exemption of one scratch volume. The leader records it as pending, and clears the pending
+// mark in the log entry that creates the volume.
 type Restore struct {
 	Name    string `cbor:"1,keyasint,omitempty" since:"10"`
 	Bytes   uint64 `cbor:"2,keyasint,omitempty" since:"10"`

@@ -21,18 +21,19 @@ const Records table.Table[Record] = "tenants"
 
 // Record is what an administrator has set for a tenant. Zero means no limit.
 type Record struct {
-	QuotaBytes   uint64   `cbor:"1,keyasint,omitempty"` // on the sum of the sizes of its volumes
+	QuotaBytes   uint64   `cbor:"1,keyasint,omitempty"` // limit on the sum of the sizes of its volumes
 	QuotaVolumes uint64   `cbor:"2,keyasint,omitempty"`
 	LimitBytes   int64    `cbor:"3,keyasint,omitempty"` // per second, over all devices and classes
 	LimitOps     int64    `cbor:"4,keyasint,omitempty"`
-	Classes      []string `cbor:"5,keyasint,omitempty"` // that it may use; the first is its default
+	Classes      []string `cbor:"5,keyasint,omitempty"` // the classes that it may use; the first is its default
 	// Removed keeps the certificates of a removed tenant from working as those of a tenant without limits.
 	Removed bool `cbor:"6,keyasint,omitempty"`
 	// QuotaStored limits what its volumes store, with parity, snapshots and removed volumes.
 	QuotaStored uint64 `cbor:"7,keyasint,omitempty" since:"10"`
 	// QuotaBandwidth is the percentage of a tier's capacity that its jobs may reserve.
 	QuotaBandwidth uint32 `cbor:"8,keyasint,omitempty" since:"10"`
-	// Geometries are those that it may give its volumes, the default first. Empty allows all.
+	// Geometries lists the geometries that the tenant may give its volumes, the default first. Empty allows
+	// all.
 	Geometries []layout.Geometry `cbor:"9,keyasint,omitempty" since:"10"`
 }
 

@@ -12,7 +12,7 @@ import (
 
 // An evicted tag is a snapshot of an empty, hidden branch of its volume, so it needs no segment.
 // Staging moves it to the branch that holds the restored data. Hidden branches are purged volume
-// records, as after a rollback, and go with their last snapshot.
+// records, as after a rollback, and are deleted with their last snapshot.
 
 // maxArchiveURL limits Eviction.URL, in bytes.
 const maxArchiveURL = 1024
@@ -98,7 +98,7 @@ func (f *Frozen) takePlace(of *Frozen) {
 
 // MakeBranch makes v a hidden branch of head, and puts both.
 func (t *Tables) MakeBranch(v, head *Volume) {
-	head.Family = head.FamilyID() // a volume without one is taken to have no other branches
+	head.Family = head.FamilyID() // a volume whose Family is 0 is assumed to have no other branches
 	v.Tenant, v.Name, v.Class, v.Family, v.Removed, v.Purged = head.Tenant, head.Name, head.Class, head.Family, true, true
 	t.PutVolume(head)
 	t.PutVolume(v)
@@ -123,8 +123,9 @@ func (t *Tables) Adoptable(id layout.SnapshotID, mayBeClone bool) (*Frozen, *Vol
 	return f, v, nil
 }
 
-// SpareOriginTag moves a branch that stands on a tag to a hidden copy of that tag, so that the tag can still be evicted. It does
-// nothing unless the tag is the newest snapshot of its own branch, because before version 13 a copy must not lie before another.
+// SpareOriginTag changes a branch's origin from a tag to a hidden copy of that tag, so that the tag can
+// still be evicted. It does nothing unless the tag is the newest snapshot of its own branch, because before
+// version 13 a copy must not precede another snapshot.
 func (t *Tables) SpareOriginTag(branch layout.VolumeID) {
 	v := t.Volume(branch)
 	origin := t.SnapshotOf(v.Origin)

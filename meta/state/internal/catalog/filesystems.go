@@ -8,7 +8,7 @@ import (
 // FileSystem marks the volumes of a file system. It is zero in all others.
 type FileSystem struct {
 	// In the index volume, which has the file system's name:
-	Bytes uint64     `cbor:"1,keyasint,omitempty" since:"10"` // its size, which quotas count instead of the volumes'
+	Bytes uint64     `cbor:"1,keyasint,omitempty" since:"10"` // its size, which quotas count instead of its volumes' sizes
 	Cache bool       `cbor:"2,keyasint,omitempty" since:"10"`
 	Floor layout.Seq `cbor:"3,keyasint,omitempty" since:"10"` // no new snapshot may be below it
 	// In a data volume: the index volume, with which it is purged.
@@ -41,8 +41,8 @@ func (v *Volume) NotInFileSystem(op string) error {
 	return nil
 }
 
-// DataVolumes returns copies of the data volumes of a file system. With 0 it returns all index volumes. Neither
-// has purged ones.
+// DataVolumes returns copies of the data volumes of a file system. With 0 it returns all index volumes.
+// Purged volumes are never included.
 func (t *Tables) DataVolumes(index layout.VolumeID) (list []*Volume) {
 	t.fileSystems.Ascend(uint64(index), 0, func(id uint64) bool {
 		list = append(list, t.Volume(layout.VolumeID(id)))

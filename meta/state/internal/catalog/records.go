@@ -370,7 +370,7 @@ func (v *Volume) Counted() bool { return v.Root.Pages > 0 }
 // content, so they leave the record in place. Any other writer replaces it.
 type Resumable struct {
 	Token uint64       `cbor:"1,keyasint,omitempty" since:"8"` // chosen by the writer; 0 means that the last writer is not resumable
-	Epoch layout.Epoch `cbor:"2,keyasint,omitempty" since:"8"` // the writer's epoch until that is closed, then 0
+	Epoch layout.Epoch `cbor:"2,keyasint,omitempty" since:"8"` // the writer's epoch until the epoch is closed, then 0
 	Cut   layout.Seq   `cbor:"3,keyasint,omitempty" since:"8"` // where that epoch's log ended, once Epoch is 0
 }
 

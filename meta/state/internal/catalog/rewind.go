@@ -5,8 +5,8 @@ import (
 	"strake/internal/layout"
 )
 
-// maxRewindDepth bounds the origins that a rewound volume stands on, because those keep their
-// blocks for as long as it does.
+// maxRewindDepth bounds the chain of origins that a rewound volume depends on, because their blocks are
+// kept for as long as the volume depends on them.
 const maxRewindDepth = 16
 
 // Rewindable checks that a volume has had no writer since an epoch, and that a branch of the

@@ -66,7 +66,8 @@ type Frozen struct {
 	// LastCopy is the highest ID of a segment that Compacted may refer to.
 	LastCopy layout.SegmentID `cbor:"33,keyasint,omitempty" since:"10"`
 
-	// Restored is the version 2 digest of the archive that it was restored from. The cell has not computed it.
+	// Restored is the version 2 digest of the archive that the snapshot was restored from. The cell did not
+	// compute this digest itself.
 	Restored []byte `cbor:"34,keyasint,omitempty" since:"11"`
 }
 

@@ -21,7 +21,7 @@ type Tables struct {
 
 	Classes      ClassTable
 	Reservations ReservationTable
-	QoSChanged   uint64 // log index of the last change of either
+	QoSChanged   uint64 // log index of the last change of a class or reservation
 
 	Servers   *btree.Map[layout.ServerID, *Server]
 	Devices   *btree.Map[layout.DeviceID, *Device]

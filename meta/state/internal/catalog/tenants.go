@@ -8,7 +8,7 @@ import (
 
 // Usage is the total usage of one tenant's volumes.
 type Usage struct {
-	Volumes     uint64 // that are not removed
+	Volumes     uint64 // volumes that are not removed
 	Bytes       uint64 // the sum of their sizes
 	Removed     uint64 // volumes that undelete could bring back
 	StoredBytes uint64 // in sealed segments, including parity, snapshots and removed volumes
