@@ -37,8 +37,8 @@ func (s *Server) chooseCell(ctx context.Context) (err error) {
 	return err
 }
 
-// leaveOut drops the devices that refuse returns an error for. It returns the first of those errors if no
-// formatted device is left, unless AllowFormat is set and an unformatted one remains.
+// leaveOut drops each device for which the refuse function returns an error. It returns the first of those
+// errors if no formatted device is left, unless AllowFormat is set and an unformatted one remains.
 func (s *Server) leaveOut(refuse func(i int, d *device) error) (first error) {
 	var kept []*device
 	for i, d := range s.devices {
@@ -59,8 +59,8 @@ func (s *Server) leaveOut(refuse func(i int, d *device) error) (first error) {
 	return first
 }
 
-// admit asks the metadata leader which directories may be used, and as which server,
-// before anything is written to them.
+// admit asks the metadata leader which directories may be used, and under which server identity, before
+// anything is written to them.
 func (s *Server) admit(ctx context.Context) error {
 	req := &pb.CheckDevicesRequest{DataAddress: s.dataAddress, Domain: s.cfg.Domain, AllowFormat: s.cfg.AllowFormat, AcceptStale: s.cfg.AcceptStale}
 	for _, d := range s.devices {

@@ -79,8 +79,9 @@ type Server struct {
 // restarts in place when a restored metadata service gives it new ids, and when a disk
 // that hung during the start responds.
 //
-// Unlike with Start and Close, writers get up to 5 s to leave the server, and the metadata leader counts
-// the server as down by the time that Run returns. That takes 3 s if the leader is unreachable, or older than release 0.6.0.
+// Unlike with Start and Close, writers get up to 5 s to seal their segments on the server, and the metadata
+// leader counts the server as down by the time that Run returns. That takes 3 s if the leader is
+// unreachable, or older than release 0.6.0.
 func Run(ctx context.Context, cfg Config) error {
 	cfg.daemon = true
 	if cfg.Ready != nil {

@@ -61,7 +61,7 @@ type Config struct {
 	Listen           string      // address to listen on for data
 	Control          string      // control address; empty means Listen's host and port + 1000 (any port for port 0)
 	Advertise        string      // data address to advertise to clients; empty means the one listened on
-	AdvertiseControl string      // the same for the control plane
+	AdvertiseControl string      // control address to advertise; empty means the one listened on
 	Domain           string      // failure domain, zone/rack/host, outermost first; empty means the host's name
 	Devices          []string    // directories
 	Tier             layout.Tier // tier of all devices
@@ -73,7 +73,7 @@ type Config struct {
 	AllowFormat bool
 	// AcceptStale lists devices to use although the cell has seen a later incarnation.
 	AcceptStale []uint64
-	// DiskTimeout is how long a start waits for a disk once another is ready; default 5 s.
+	// DiskTimeout is how long startup waits for a slow disk once another disk is ready; default 5 s.
 	DiskTimeout time.Duration
 	// OpenFiles is how many file descriptors the server may use; 0 means the process's limit.
 	OpenFiles int
@@ -101,8 +101,8 @@ type Config struct {
 	// own checks and cannot reach a metadata leader. A machine can thus boot while the cell is down.
 	Ready func()
 
-	// FS opens a device's directory; nil means the real file system. Tests put another
-	// in its place. Calls overlap only if one blocks for a second.
+	// FS opens a device's directory; nil means the real file system. Tests substitute their own. Calls
+	// overlap only if one blocks for a second.
 	FS func(dir string) (vfs.FS, error)
 
 	daemon      bool              // set by Run: the server announces its readiness and its stop

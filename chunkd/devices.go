@@ -54,7 +54,7 @@ type device struct {
 	sizes    sizing.Device
 
 	// These fields come from the metadata leader.
-	registered layout.Incarnation // before this start
+	registered layout.Incarnation // the incarnation registered before this start
 	id         layout.DeviceID    // 0 until this start is registered
 
 	measuring bounded.Call

@@ -10,7 +10,8 @@ import (
 	"strake/internal/vfs"
 )
 
-// shared opens directories of the real file system; those on one disk share it equally.
+// shared returns a function that opens directories of the real file system. Directories on the same disk
+// get equal shares of its space.
 func shared() func(dir string) (vfs.FS, error) {
 	var disks sync.Map // device number -> *atomic.Int64, the directories on it
 	return func(dir string) (vfs.FS, error) {

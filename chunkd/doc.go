@@ -10,7 +10,7 @@
 //	I1  Nothing is served before every device's store was opened (its incarnation
 //	    raised and synced) and the metadata leader has recorded the registration.
 //	I2  Nothing is written to a directory before the metadata leader has accepted it.
-//	    A device of another cell is left out; one of another server moves to this one.
+//	    A device of another cell is left out; a device of another server moves to this server.
 //	I3  Only an empty directory is formatted. If the cell is missing a device that was
 //	    expected here, formatting also requires Config.AllowFormat.
 //	I4  A device stops serving if the metadata leader knows a later incarnation of it.

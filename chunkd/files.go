@@ -29,7 +29,7 @@ type fileBudget struct {
 	data, control int // accepted connections
 }
 
-// divideFiles gives half of what exceeds the minimum to the devices, and the rest to connections.
+// divideFiles gives half of the descriptors above the minimum to the devices, and the rest to connections.
 // A device takes less if its drive is small.
 func divideFiles(limit, devices int) (fileBudget, error) {
 	least := minFiles(devices)

@@ -47,7 +47,7 @@ func (j *jobs) demands(d server.DeviceStats, seconds float64) (list []*pb.JobDem
 	return list
 }
 
-// apply sets the shares that have changed, and ends those that are gone.
+// apply sets the shares that have changed, and resets the flows of jobs that no longer have a share.
 func (j *jobs) apply(plane *server.Server, shares map[workOn][]jobShare) error {
 	want := map[jobOn]qos.Rate{}
 	for _, list := range shares {

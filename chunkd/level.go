@@ -5,7 +5,7 @@ import (
 	"strake/internal/layout"
 )
 
-// levelFile holds the format level that a device may hold, encoded like restoredFile. It exists
+// levelFile records the highest format level that a device's data may use, encoded like restoredFile. It exists
 // once the cell is finalized, so that the level outlasts a restore of older metadata. If it is
 // missing or damaged, the server relies on its other devices and on the leader.
 const levelFile = "LEVEL"
@@ -25,8 +25,8 @@ func (s *Server) noteUnhashed(id layout.DeviceID, shards int) {
 	}
 }
 
-// learnLevel raises the server's level to one that the cell has reached, as far as this program
-// supports it. Calls do not race: after startup only the heartbeat loop calls it.
+// learnLevel raises the server's format level to a level that the cell has reached, capped at the newest
+// that this program supports. Calls do not race: after startup only the heartbeat loop calls it.
 func (s *Server) learnLevel(level formatlevel.Level) {
 	if level > formatlevel.LastAutomatic {
 		s.level.Store(max(s.level.Load(), uint32(min(level, formatlevel.Newest))))

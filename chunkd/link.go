@@ -27,7 +27,8 @@ type dataLink struct {
 	port      atomic.Pointer[linkpb.Port] // as of the last heartbeat, for replies to probes
 }
 
-// localAddress returns the address at which clients reach the data plane, or the zero one if its name does not resolve.
+// localAddress returns the address at which clients reach the data plane, or the zero address if the host
+// name does not resolve.
 func (s *Server) localAddress(ctx context.Context) netip.Addr {
 	bound, _ := netip.ParseAddrPort(s.data.Addr().String())
 	if !bound.Addr().IsUnspecified() {

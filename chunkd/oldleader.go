@@ -10,8 +10,8 @@ import (
 )
 
 // checkWithOldLeader stands in for CheckDevices during a rolling upgrade, while the leader
-// lacks that call. It refuses stale copies and unmounted drives from the list of servers,
-// but moves no device between servers.
+// lacks that call. It uses the leader's list of servers to detect and refuse stale copies and unmounted
+// drives, but it cannot move a device between servers.
 func checkWithOldLeader(ctx context.Context, m pb.MetaClient, req *pb.CheckDevicesRequest) (*pb.CheckDevicesReply, error) {
 	list, err := m.ListServers(ctx, &pb.ListServersRequest{})
 	if err != nil && errs.KindOf(pb.FromStatus(err)) != errs.Version { // the registration finds incompatible versions

@@ -18,7 +18,7 @@ import (
 
 // classes reports each device's demand to the metadata leader. It configures the schedulers with the leader's
 // class definitions and each device's share of cell-wide reservations and limits. A class's reservation on a
-// device is divided among the tenants that use it there. A tenant may use what its jobs leave of their
+// device is divided among the tenants that use it there. A tenant may use the unused part of its jobs'
 // reservations. Only the heartbeat goroutine uses classes, except for the name method.
 type classes struct {
 	reporter *protect.Reporter // may be nil
@@ -52,7 +52,8 @@ type done struct {
 	limitWaits            uint64
 }
 
-// since returns the rates over the seconds since was. wanted is the served work plus the queued work.
+// since returns the rates between the earlier totals was and d, which are the given number of seconds
+// apart. wanted is the served work plus the queued work.
 func (d done) since(was done, seconds float64) (served, hits, wanted qos.Rate) {
 	rate := func(now, was qos.Rate) qos.Rate {
 		return qos.Rate{Bytes: perSecond(now.Bytes-was.Bytes, seconds), Ops: perSecond(now.Ops-was.Ops, seconds)}

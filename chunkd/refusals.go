@@ -15,8 +15,8 @@ type refusalCount struct {
 	grewAt           time.Time
 }
 
-// recent records the current total. It returns how many connections were refused since refusalsShownFor
-// last passed without a refusal.
+// recent records the current total. It returns how many connections were refused since the last quiet
+// period, which is refusalsShownFor without a refusal.
 func (r *refusalCount) recent(total uint64, now time.Time) uint64 {
 	if now.Sub(r.grewAt) >= refusalsShownFor {
 		r.forgotten = r.total

@@ -19,8 +19,8 @@ const (
 	// The wait between rounds doubles from minBackoff to maxBackoff.
 	minBackoff = 100 * time.Millisecond
 	maxBackoff = 2 * time.Second
-	// defaultInterval is the heartbeat interval if the leader's reply names none. The leader's value is
-	// clamped between shortestInterval and longestInterval.
+	// defaultInterval is the heartbeat interval if the leader's reply does not specify one. The leader's
+	// value is clamped between shortestInterval and longestInterval.
 	defaultInterval  = time.Second
 	shortestInterval = 10 * time.Millisecond
 	longestInterval  = 10 * time.Second
@@ -79,8 +79,8 @@ func (s *Server) findCell(ctx context.Context) (cell layout.CellID, err error) {
 	return cell, err
 }
 
-// enroll registers the open devices for the first time, and records on each its ID and its server. If the registration
-// is refused, it withdraws their new incarnations.
+// enroll registers the open devices for the first time, and records the device ID and the owning server on
+// each device. If the registration is refused, it withdraws their new incarnations.
 func (s *Server) enroll(ctx context.Context) error {
 	ids, refused, err := s.register(ctx)
 	if refused {

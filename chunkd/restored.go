@@ -19,7 +19,7 @@ func encodeNumber(n uint64) []byte {
 	return fmt.Appendf(b, " %08x\n", crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// decodeNumber returns 0 for bytes that encodeNumber does not write.
+// decodeNumber returns 0 if b is not a valid output of encodeNumber.
 func decodeNumber(b []byte) uint64 {
 	text, _, _ := strings.Cut(string(b), " ")
 	n, err := strconv.ParseUint(text, 10, 64)

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// defaultDiskTimeout is how long a start waits for a disk once another is ready.
+	// defaultDiskTimeout is how long startup waits for a slow disk once another disk is ready.
 	defaultDiskTimeout = 5 * time.Second
 	// longestStall caps the timeout that stalls.end derives from a late disk's delay. Repeated doubling may
 	// still take the timeout beyond it.
 	longestStall = 5 * time.Minute
 )
 
-// stalls tracks the directories that a start stopped waiting for. A call that hangs in the
+// stalls tracks the directories whose disk calls timed out during startup. A call that hangs in the
 // kernel cannot be cancelled, so its goroutine keeps the device until the call returns.
 type stalls struct {
 	ended chan struct{} // capacity 1: a late directory has become usable
@@ -159,7 +159,7 @@ func (s *Server) await(ctx context.Context, do func(*device) error) map[*device]
 	return results
 }
 
-// finishLate releases a device that the start has stopped waiting for.
+// finishLate releases a device whose startup step returned after the timeout.
 func (s *Server) finishLate(d *device, err error, begun time.Time) {
 	if d.id == 0 { // it was not registered
 		err = errors.Join(err, withdraw([]*device{d}))

@@ -25,11 +25,11 @@ const maxQueueDepth = 4096
 type Tuning struct {
 	// Memory bounds all caches and buffers together.
 	Memory int64
-	// ReadCache is the part for hot data; a negative value means none. By default it gets the memory that
-	// the other parts leave, and serves only the devices whose reads bypass the page cache and are not
-	// emulated.
+	// ReadCache is the part of Memory that caches hot data; a negative value means none. By default it gets
+	// the memory that the other parts leave, and serves only the devices whose reads bypass the page cache
+	// and are not emulated.
 	ReadCache int64
-	// ChecksumCache and IndexCache are the parts for each device.
+	// ChecksumCache and IndexCache are the sizes of those two caches for each device.
 	ChecksumCache, IndexCache int64
 	// QueueDepth bounds the I/Os in flight at each device.
 	QueueDepth int

@@ -64,7 +64,7 @@ type Config struct {
 	// Trace records every read, write, flush and discard of the cell's volumes. It may
 	// be nil.
 	Trace *Trace
-	// Meter counts and times them, by volume and class. It may be nil.
+	// Meter counts and times the same operations, by volume and class. It may be nil.
 	Meter *Meter
 	// SharedBuffers says that other processes can write to the buffers of reads. A block that
 	// fails its checksum there is read again, privately, before its shard is reported as corrupt.
@@ -91,10 +91,10 @@ type Config struct {
 
 	transport transport.Transport // set by Counted; nil means a new one
 	yield     *cpuyield.Yielder   // shared with the transport; nil means a new one
-	rdma      *rdma.Host          // likewise
+	rdma      *rdma.Host          // also shared with the transport; nil means a new one
 	cell      layout.CellID       // the only cell that may answer; 0 means any
 	janitor   bool                // other clients may take its leases without force
-	loaded    bool                // it came from LoadConfig
+	loaded    bool                // the Config came from LoadConfig
 	rdmaPKey  string              // set by LoadConfig; empty means STRAKE_RDMA_PKEY
 	loginErr  error               // why LoadConfig got no certificate from the agent
 
@@ -121,7 +121,7 @@ type Network = dialer
 //
 // Deprecated: Tuning exists for strake's own tests. Applications should leave it zero.
 type Tuning struct {
-	// MapHeaders is how many stripes make a map checkpoint due; default 1 Mi.
+	// MapHeaders is the number of stripes after which a map checkpoint is due; default 1 Mi.
 	MapHeaders int64
 	// CloseHeaders is how many stripes trigger a checkpoint when a volume is closed;
 	// default 512.
@@ -193,7 +193,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	}
 	c := &Cell{cfg: cfg.withJob(), rdmaWorks: new(atomic.Bool)}
 	c.linkBackend()
-	host, _ := os.Hostname() // Without a name, the leader shows the address.
+	host, _ := os.Hostname() // Without a host name, the leader shows the client's address.
 	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
 		session.Config{Owner: cfg.Owner, Host: host, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, MismatchLog: *privatefield.In(&cfg.mismatchLog),
 			Waiting: cfg.Waiting, WaitForServers: cfg.WaitForServers})

@@ -18,8 +18,8 @@ type Credentials struct {
 	Files CredentialFiles
 	// Optional also permits servers without TLS. It is for a cell that is moving to TLS.
 	Optional bool
-	// OptionalOnLoopback permits them on loopback, so that `strake dev` works for a user who
-	// has logged in to another cell.
+	// OptionalOnLoopback permits servers without TLS on loopback addresses, so that `strake dev` works for
+	// a user who has logged in to another cell.
 	OptionalOnLoopback bool
 }
 
@@ -27,7 +27,7 @@ type Credentials struct {
 type CredentialFiles interface {
 	// Dir returns the directory that they came from.
 	Dir() string
-	// Reload picks up files that have changed. After an error the old ones stay in use.
+	// Reload picks up files that have changed. After an error the old credentials stay in use.
 	Reload() error
 }
 
@@ -70,8 +70,8 @@ func (c Config) policy() network.Policy {
 	return policy
 }
 
-// keepCredentials renews the certificate now if it is due, so that short commands do it too,
-// and then for as long as the session lasts.
+// keepCredentials renews the certificate immediately if it is due, so that short-lived commands renew it
+// too. It then keeps renewing it for as long as the session lasts.
 func (c *Cell) keepCredentials(ctx context.Context) {
 	if c.cfg.Credentials.loaded() == nil {
 		return

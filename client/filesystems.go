@@ -17,8 +17,8 @@ import (
 	"strake/proto/pb"
 )
 
-// nameServerHeaders is the number of stripes after which an index volume's map checkpoint is due. A
-// failover must replay the stripes since the last one.
+// nameServerHeaders is the number of stripes after which an index volume's map checkpoint is due. A name
+// server that takes over must replay the stripes since the last checkpoint.
 const nameServerHeaders = 16 << 10
 
 // backendField has an unexported name, so that embedding it adds no field to the API.

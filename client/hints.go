@@ -10,7 +10,7 @@ import (
 var settingFlag = regexp.MustCompile("`[^`]*`|--(cell|credentials|rdma[a-z-]*)( HOST| etcd:| auto| off)?")
 
 // adviseVariables replaces the command's flags in the hint of err with environment variables, if
-// the configuration came from LoadConfig. A program that calls it has no such flags.
+// the configuration came from LoadConfig. A program that calls LoadConfig has no such flags.
 func (c Config) adviseVariables(err error) error {
 	e, typed := err.(*Error)
 	if !typed || !c.loaded {

@@ -14,14 +14,15 @@ const shardAddressBits = 48
 // Location says where a cell stores Length bytes at Offset of a snapshot.
 type Location struct {
 	Offset, Length int64
-	// Segment and Address identify the first byte, and the others follow it. Within a cell
-	// they never refer to other data, and snapshots and clones that share data share them.
+	// Segment and Address identify the first byte, and the remaining bytes have consecutive addresses.
+	// Within a cell, an address is never reused for other data. Snapshots and clones that share data have
+	// the same addresses for it.
 	Segment uint64
 	Address int64
 }
 
-// Locate appends the locations of n bytes at off of a snapshot to into, in order. The bytes
-// that it leaves out read as zeros. It exists for caches, and reads only the extent map.
+// Locate appends the locations of n bytes at off of a snapshot to into, in order. Bytes that have no
+// location read as zeros. It exists for caches, and reads only the extent map.
 //
 // Errors: ErrInvalidArgument unless the handle is a snapshot's, ErrOutOfRange, ErrClosed,
 // and those of ReadAtContext.

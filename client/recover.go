@@ -51,7 +51,7 @@ func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions)
 	if err != nil {
 		return Recovered{}, err
 	}
-	own, err := Dial(ctx, c.config()) // its session ends with it, and the lease too
+	own, err := Dial(ctx, c.config()) // a separate session, so that closing it releases the lease
 	if err != nil {
 		return Recovered{}, err
 	}

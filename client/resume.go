@@ -10,7 +10,7 @@ import (
 type Position struct {
 	Volume uint64 `json:"volume"` // the volume's id
 	Token  uint64 `json:"token"`  // names a writer across its restarts; 0 if the cell does not track it
-	Epoch  uint64 `json:"epoch"`  // of the writer's lease; never decreases
+	Epoch  uint64 `json:"epoch"`  // epoch of the writer's lease; never decreases
 	Seq    uint64 `json:"seq"`    // the last acknowledged stripe, or a snapshot's last stripe; never decreases
 }
 

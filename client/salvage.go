@@ -10,14 +10,14 @@ import (
 )
 
 // Salvage reads what is left of a volume that has lost more shards than parity covers.
-// It neither asks servers that the cell knows to be down nor waits for any. Safe for
-// concurrent use.
+// It does not contact servers that the cell knows to be down, and does not wait for any server to come
+// back. Safe for concurrent use.
 type Salvage struct {
 	v      *Volume
 	source *salvage.Source
 	// Cut is nil unless part of the log or the map is unreadable, or the log's end is unknown.
-	// Writes after this seq may then be missing. Blocks are read as they were at this seq; those
-	// without readable data from then are read from the newest stripe that survives.
+	// Writes after this seq may then be missing. Blocks are read as they were at this seq. A block that has
+	// no readable data as of this seq is read from the newest surviving stripe that holds it.
 	Cut *uint64
 }
 

@@ -14,8 +14,8 @@ import (
 )
 
 // OpenDigest opens one of a tenant's tags for reading, by its content digest of either
-// version (64 hexadecimal digits). An empty tenant means the caller's own. Tags with one digest
-// hold the same data, but their sizes may differ by trailing zeros; see Volume.Size.
+// version (64 hexadecimal digits). An empty tenant means the caller's own. Tags with the same digest hold
+// the same data, but their sizes may differ by trailing zeros; see Volume.Size.
 //
 // A version 1 digest covers only checksums. If several tags have it, their data may have
 // to be compared first, and if it differs the digest is ambiguous and opens none of them.
@@ -49,7 +49,7 @@ type TagReport struct {
 	Name    string `json:"name"`
 	Digest  string `json:"digest"`           // the content digest, computed from the data that was read
 	Ready   bool   `json:"ready"`            // the tag has a recorded digest to compare with
-	SHA256  string `json:"sha256,omitempty"` // of all bytes, holes included; see VerifyOptions
+	SHA256  string `json:"sha256,omitempty"` // hash of all bytes, holes included; see VerifyOptions
 	Bytes   int64  `json:"bytes"`            // the tag's size
 	Content int64  `json:"content"`          // bytes in blocks that are not zero
 	// DigestVersion is the version of Digest: that of the recorded digest, or 2 if there is none.
@@ -84,7 +84,7 @@ func (j *Janitor) DigestTag(ctx context.Context, id SnapshotID) error {
 	return tags.Record(ctx, uint64(id))
 }
 
-// VerifyTag is VerifyTagWith with read as the Progress function and no other option.
+// VerifyTag calls VerifyTagWith, with read as the Progress function and no other option.
 func (c *Cell) VerifyTag(ctx context.Context, name string, read func(n int64)) (TagReport, error) {
 	return c.VerifyTagWith(ctx, name, VerifyOptions{Progress: read})
 }

@@ -25,7 +25,7 @@ func (v *Volume) WriteAtContext(ctx context.Context, p []byte, off int64) (int, 
 	return v.writeAt(ctx, p, off, false)
 }
 
-// WriteDurable is WriteAtContext that returns only when the write is durable, like a
+// WriteDurable is like WriteAtContext, but returns only when the write is durable, like a
 // disk write with FUA. It takes one round trip less than a write and a Flush.
 func (v *Volume) WriteDurable(ctx context.Context, p []byte, off int64) (int, error) {
 	return v.writeAt(ctx, p, off, true)
@@ -138,8 +138,8 @@ type CleanReport struct {
 	Moved    int64 `json:"moved_bytes"`     // live data, parity not counted
 	Segments int   `json:"segments"`        // segments that were emptied
 	Garbage  int64 `json:"garbage_bytes"`   // remaining, parity included
-	Needed   int64 `json:"needed_bytes"`    // what the live data needs
-	Blocked  int64 `json:"blocked_bytes"`   // in segments that snapshots need
+	Needed   int64 `json:"needed_bytes"`    // space that the live data needs
+	Blocked  int64 `json:"blocked_bytes"`   // bytes in segments that snapshots need
 	Inherits int64 `json:"inherited_bytes"` // live data in segments of ancestors
 	// Unreadable counts the segments that could not be emptied because a live block was unreadable. They are retried
 	// after a minute, and then at longer intervals.

@@ -19,9 +19,9 @@ import (
 // queued reports.
 const maxWriters, maxReports = 1 << 16, 4096
 
-// writerReporter tells the audit log who changes the file systems whose name servers a chunk server runs. The metadata
-// service does not see those changes. writerReporter reports the first change of each session, and never
-// delays a change.
+// writerReporter reports to the audit log which clients change the file systems whose name servers run on
+// this chunk server. The metadata service does not see those changes. writerReporter reports the first
+// change of each session, and never delays a change.
 type writerReporter struct {
 	filespb.NameServersServer
 	janitor *Janitor
@@ -64,7 +64,7 @@ func changesFiles(r *filespb.Request) bool {
 
 func (w *writerReporter) note(ctx context.Context, r *filespb.Request) {
 	user, session := identity.FromContext(ctx), [2]uint64{r.FileSystem, r.Session}
-	if user.Name == "" { // without TLS, there is nobody to name
+	if user.Name == "" { // without TLS, the caller has no identity to report
 		return
 	}
 	w.mu.Lock()

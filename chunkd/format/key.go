@@ -16,7 +16,7 @@ import (
 //	                                                is damaged: a Doubt (mark.go)
 //	't' segment (8) shard (1)                       a Tombstone (mark.go)
 //	'm'                                             the Mark of the last move (mark.go)
-//	'm' 1                                           the Mark of the last other batch
+//	'm' 1                                           the Mark of the last batch that was not a move
 //
 // There are no other kinds. A program version that adds one, or that encodes tombstones or doubts differently,
 // must raise the superblock's version.

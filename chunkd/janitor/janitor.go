@@ -75,7 +75,7 @@ func (j *Janitor) Restored(number uint64) { j.scrubber.Restored(number) }
 
 // Close cancels all work and waits for it.
 func (j *Janitor) Close() {
-	var both sync.WaitGroup // a hung disk in one must not keep the other running
+	var both sync.WaitGroup // close them concurrently: if one blocks on a hung disk, the other must still stop
 	both.Go(j.scrubber.Close)
 	j.rebuilder.Close()
 	both.Wait()

@@ -10,7 +10,7 @@ const blocksPerHistorySet = 16
 type history struct {
 	mu    sync.Mutex // guards all below
 	sets  []historySet
-	clock uint64 // blocks that have missed
+	clock uint64 // logical time: the total number of blocks that have missed
 }
 
 // historySet is one set of the set-associative history: the slots that a region may occupy.

@@ -25,7 +25,7 @@
 //
 // # Design notes
 //
-//   - A flow saves up to 250 ms of its limit, because a load with a low queue depth moves from
+//   - A flow can save 250 ms of its limit as burst credit, because a load with a low queue depth moves from
 //     device to device. A full second would let other loads exceed their limit by a tenth.
 //   - A device's share of a cell-wide rate changes only when it moves by an eighth or more,
 //     because each change restarts the accounting.

@@ -16,8 +16,9 @@ var OwnKey = mclock.Key{Class: layout.ClassBackground}
 // background limit, which would be mistaken for the device's capacity.
 var TrialKey = mclock.Key{Class: layout.ClassDefault}
 
-// Own adapts a QoS to store.Queue. The log, the index and the moves share a flow with the default weight. At
-// the background weight, writers would wait for their log records long after their units were dispatched.
+// Own adapts a QoS to store.Queue. Writes of the log and the index, and moves from the log to data files,
+// share a flow with the default weight. At the background weight, writers would wait for their log records
+// long after their units were dispatched.
 type Own struct{ *QoS }
 
 // UrgentKey is the flow of rebuilds of data that is close to being lost. It has the default weight and a

@@ -20,9 +20,9 @@ import (
 // SetTime records the metadata leader's current time, which decides when block tokens expire.
 func (s *Server) SetTime(leader time.Time) { s.tokens.SetTime(leader) }
 
-// accessOf returns the checks for a new connection.
+// accessOf returns the access control state for a new connection.
 func (s *Server) accessOf(nc net.Conn) access.Conn {
-	peer, _ := s.policy.Peer(nc) // no token names an anonymous peer
+	peer, _ := s.policy.Peer(nc) // on an error the peer is anonymous, and no token is valid for it
 	find := func(ref frame.ShardRef) (access.Store, error) {
 		d, err := s.devices.find(ref)
 		if err != nil {

@@ -22,14 +22,16 @@ func (c *conn) claim(r *request, bytes int) admission.Claim {
 	return admission.Claim{Line: admission.Line{Flow: r.flow(), Job: r.Job, Kind: r.Kind}, Connection: c.number, Bytes: bytes}
 }
 
-// leaveDevice lets the next read of the same line into the scheduler.
+// leaveDevice marks the read as served by the device, so that the next read of its admission.Line can enter
+// the scheduler.
 func (r *request) leaveDevice() {
 	r.inCrowd = r.memory.Served()
 	r.reply.Crowded = r.reply.Crowded || r.inCrowd
 }
 
-// waitsInCrowd reports whether a flow's reads are late only because many connections take turns. A ping then says
-// that the flow is throttled, which keeps clients of every release from hedging, and from multiplying the load.
+// waitsInCrowd reports whether a flow's reads are slow only because many of its connections compete for
+// admission. The reply to a ping then reports the flow as throttled. That stops clients of every release
+// from hedging, which would multiply the load.
 func (ds *devices) waitsInCrowd(flow admission.Flow) (waits bool) {
 	for _, d := range ds.all {
 		crowded, stalled := d.memory.Progress(flow)
@@ -86,8 +88,8 @@ func (c *conn) countedFlow(r *request) admission.Flow {
 
 const connectionsHint = "let the programs of a node share an agent, or raise the chunk server's open-file limit and --memory"
 
-// assignByHello refuses a connection before it is used, if its hello names a flow that gets no room.
-// The client then learns the reason, and backs off.
+// assignByHello refuses a connection before it is used, if the server has no room for another connection of
+// the flow that its hello names. The client then learns the reason, and backs off.
 func (c *conn) assignByHello(r *request) error {
 	if r.Tenant == 0 {
 		return nil
@@ -101,7 +103,7 @@ func (c *conn) assignByHello(r *request) error {
 	return refusal
 }
 
-// countRefusal records that a connection which a client needed was closed for lack of room.
+// countRefusal records that a connection was refused, or evicted while in use, because of the connection limit.
 func (s *Server) countRefusal() {
 	refused, now := s.Counters.Refused.Add(1), time.Now().UnixNano()
 	logged := s.refusalLogged.Load()

@@ -178,7 +178,8 @@ func (c *conn) payload(r *request, inPlace bool) error {
 }
 
 // checksumBlocks checksums the newly completed blocks of p, the payload received so far. It runs after each
-// socket read, while the blocks are in the CPU cache. A mebibyte later they would have been evicted.
+// socket read, while the blocks are in the CPU cache. After another MiB of payload they would have been
+// evicted.
 func (r *request) checksumBlocks(p []byte) {
 	for at := len(r.sums) * layout.BlockSize; at+layout.BlockSize <= len(p); at += layout.BlockSize {
 		block := p[at : at+layout.BlockSize]

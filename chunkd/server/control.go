@@ -13,7 +13,8 @@ import (
 	"strake/proto/pb"
 )
 
-// Recoverer recovers and seals volumes whose writer is gone, digests tags, and cleans.
+// Recoverer recovers and seals volumes whose writer is gone, computes the digests of tags, and collects the
+// garbage of volumes.
 type Recoverer interface {
 	// RecoverVolume closes the volume's last epoch. cut is the last seq that is kept, and sealed is the number
 	// of segments sealed. If recovery cannot decide the cut, undecided says what blocks it.
@@ -187,8 +188,9 @@ func (c *Control) with(s *pb.ShardRef, do func(*device, frame.ShardRef) error) e
 	return do(d, ref)
 }
 
-// device returns the device that a reference names, which must be on this server. No other device may answer
-// for it, because a statement about a shard applies to a disk and not to an address.
+// device returns the device that a reference names, which must be on this server. It never substitutes
+// another device, because the caller needs the shard's state on that disk, not on whichever disk now serves
+// this address.
 func (c *Control) device(s *pb.ShardRef) (*device, error) {
 	d := c.srv.devices.byID(layout.DeviceID(s.GetDevice()))
 	if d == nil {

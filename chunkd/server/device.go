@@ -24,7 +24,7 @@ type Device struct {
 	Sched  sched.Scheduler // nil means a QoS, or a FIFO under Config.FIFO, with defaults
 	Engine *vfs.Engine     // for its reads; nil means one of vfs.EngineAuto
 
-	QueueDepth int // the most requests that Sched gives the drive at once; 0 means its default
+	QueueDepth int // the most requests that Sched keeps in flight at the drive; 0 means its default
 	DataFiles  int // how many data files requests may keep open; 0 means any number
 }
 

@@ -56,7 +56,8 @@ func (c *conn) allowed(r *request) error {
 	return r.late()
 }
 
-// hello opens the connection to requests under a token.
+// hello verifies the cell and the block token, and returns the token's handle, which later requests on the
+// connection present.
 func (c *conn) hello(r *request) error {
 	body := frame.HelloReply{Server: c.srv.id}
 	first := !c.access.Greeted()

@@ -40,7 +40,7 @@ type reading struct {
 	pieces  []piece
 	waiter  admission.Ticket // its place in the queue for the device's memory
 	missed  bool             // the read missed the cache entirely before that wait; the miss is already counted
-	inCrowd bool             // many connections of its flow were waiting when it finished
+	inCrowd bool             // many connections of its flow were waiting for admission when it finished
 	limited bool             // the flow has a limit, so cached pieces are scheduled too
 	parts   *[maxParts]part  // see makeParts
 	place   int              // index in conn.reads.active; guarded by conn.reads.mu
@@ -182,7 +182,8 @@ func (p *part) readBlocking() {
 	}
 }
 
-// finish frees the part's dispatch slot and reuses the part for the next quantum. For reply, see dropHold.
+// finish frees the part's dispatch slot and reuses the part for the next quantum. The result is as for
+// dropHold.
 func (p *part) finish(err error) (reply func()) {
 	r := p.r
 	p.io.Buf, p.io.File = nil, nil
@@ -230,7 +231,8 @@ func spawn(work func()) {
 	}
 }
 
-// dropHold is like release, but does not start the reply writer. The caller must run reply unless it is nil.
+// dropHold is like release, but does not start the reply writer. It returns the writer as reply instead,
+// and the caller must run it unless it is nil.
 func (r *request) dropHold(err error) (reply func()) {
 	r.mu.Lock()
 	r.holds--

@@ -45,7 +45,7 @@ func (s *Server) classOf(class layout.Class) layout.Class {
 }
 
 // SetJobs sets the jobs that have a reservation. Only they get flows of their own, so a client gains nothing
-// by inventing jobs. The server keeps the map.
+// by inventing jobs. The server takes ownership of the map.
 func (s *Server) SetJobs(reserved map[mclock.Key]bool) { s.jobs.Store(&reserved) }
 
 // reservedJob returns job if it has a reservation in the request's tenant and class, and else 0.

@@ -93,8 +93,8 @@ func (r *request) allot() {
 // wantsCRCs reports whether the reply carries block checksums.
 func (r *request) wantsCRCs() bool { return r.Flags&(frame.NoCRCs|frame.Headers) == 0 }
 
-// usesSource reports whether the read goes through a store.Source. Recovery reads do not: they
-// are rare, and must see what the device has.
+// usesSource reports whether the read goes through a store.Source. Recovery reads do not: they are rare,
+// and must bypass the cache to see what is on the device.
 func (r *request) usesSource() bool {
 	return r.dev.sources != nil && r.Flags&(frame.Recovery|frame.Headers) == 0
 }

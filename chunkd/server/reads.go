@@ -179,7 +179,7 @@ func (d *device) submit(io *vfs.Read) {
 }
 
 // dispatchTogether submits tickets to the scheduler, and returns the reads that are dispatched immediately, for
-// the caller to pass to the engine. It takes ownership of the empty slice room.
+// the caller to pass to the engine. It takes ownership of `room`, an empty slice that the plug reuses.
 func (d *device) dispatchTogether(tickets []*sched.Ticket, room []*vfs.Read) []*vfs.Read {
 	d.plug.mu.Lock()
 	d.plug.holders++

@@ -6,7 +6,8 @@ import "strake/internal/poison"
 // that much delays the engine's other completions by some tens of microseconds.
 const inlineBytes = 256 << 10
 
-// finished queues a read for its reply. If there is no writer, it returns one, which the caller must run.
+// finished queues a read for its reply. If no reply writer is running, it returns a function that starts
+// one, which the caller must run.
 func (s *reads) finished(r *request) (write func()) {
 	poison.Handoff()
 	s.mu.Lock()
@@ -70,7 +71,7 @@ func (s *reads) exitIfIdle() bool {
 }
 
 // startReplies begins the writer's work on the goroutine that finished a read, usually the engine's, which saves
-// a wake-up. It never blocks. Whatever is long or has to wait for the peer moves to a new goroutine, so a peer
+// a wake-up. It never blocks. Long replies, and writes that would block, are left to a new goroutine, so a peer
 // that receives slowly holds up neither a device nor its engine.
 func (s *reads) startReplies() {
 	c := s.conn

@@ -26,7 +26,7 @@ type request struct {
 	meta     []byte        // in the connection's input; valid on its goroutine until the next request
 
 	dev    *device
-	memory admission.Grant // of dev, for the payload
+	memory admission.Grant // the payload's share of dev's memory
 	read   frame.ReadBody  // Ranges is reused
 	reading
 	shards      []frame.ShardRef // shards to sync
@@ -91,7 +91,8 @@ func (r *request) isService() bool {
 	return r.Kind == frame.List || r.Kind == frame.Read && r.Flags&frame.NoCRCs != 0
 }
 
-// isMaintenance reports whether r is a rebuild or scrub read by another server, which has the checksums.
+// isMaintenance reports whether r is a rebuild or scrub read by another server, which already has the
+// checksums from the stripe headers.
 func (r *request) isMaintenance() bool {
 	return r.Kind == frame.Read && r.Flags == frame.NoCRCs && r.Class == layout.ClassBackground
 }
@@ -132,7 +133,7 @@ func (r *request) served() {
 	}
 }
 
-// servedIn is served for a caller that knows the scheduler's state.
+// servedIn is like served, for a caller that knows the scheduler's state.
 func (r *request) servedIn(state sched.State) {
 	r.reply.Incarnation = r.dev.Store.Incarnation()
 	r.reply.Load, r.reply.Quick = uint32(state.Load), state.Quick

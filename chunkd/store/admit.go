@@ -22,7 +22,7 @@ func (s *Store) admit(sh *shardtable.Shard, a *Append, h *stripe.Header, e shard
 			return false, err
 		}
 		if sh.Exclusive {
-			// Reject the append now. Waiting would end in the same error, and would close a cycle:
+			// Reject the append now. Waiting would end in the same error, and could deadlock:
 			//   1. This append may hold the device's dispatch slot.
 			//   2. A sync, move or other append that is in flight on the shard may be waiting for that slot.
 			//   3. The fence, finalize or delete waits for everything in flight on the shard.
@@ -120,7 +120,7 @@ func (s *Store) loadTail(sh *shardtable.Shard) error {
 	return errs.As(it.Close(), errs.Corrupt, "read index")
 }
 
-// fitsIndex is fits against the stripes in the index.
+// fitsIndex is like fits, but checks against the stripes in the index.
 func (s *Store) fitsIndex(key layout.ShardKey, header []byte, e *shardtable.Entry) (repeat bool, err error) {
 	it, err := s.index.KeysOf(format.KindStripe, key)
 	if err != nil {

@@ -14,7 +14,7 @@ const (
 	// A shard's small units bypass the log if one sync has more than LogBytes/bypassDivisor of them
 	// (512 KiB by default), and more than device.LeastBatch.
 	bypassDivisor = 64
-	// Their runs must also average at least 1/bypassRunDivisor of that threshold.
+	// Their runs of adjacent units must also average at least 1/bypassRunDivisor of that threshold.
 	bypassRunDivisor = 4
 )
 

@@ -21,7 +21,7 @@ func (s *Store) Check() error {
 	if err := s.dev.Err(); err != nil {
 		return err
 	}
-	s.moveMu.Lock() // keeps the mover out
+	s.moveMu.Lock() // keeps the mover from running
 	defer s.moveMu.Unlock()
 	charged, stored := int64(0), int64(0)
 	for i := range s.table.Size() {

@@ -26,8 +26,8 @@ type Unit struct {
 	// Holes lists the blocks of Payload that could not be decoded, in ascending order. They are neither checked
 	// nor written. The file keeps its old bytes there, which fail their checksum when read.
 	Holes []int
-	// Hashes are the hashes of the unit's blocks, for Record. If it is nil, or an element is 0, the
-	// stored hash stays.
+	// Hashes are the hashes of the unit's blocks, for Record. If it is nil, or an element is 0, the stored
+	// hash is kept.
 	Hashes []uint32
 }
 
@@ -35,9 +35,9 @@ type Unit struct {
 // Record then makes them durable, and Mend completes the shard. Overwriting is safe: a sealed stripe has
 // only one offset and content, and Fill first verifies each unit against its header.
 //
-// Fill has exclusive access to the shard. It dispatches its writes through turns, or immediately if
-// that is nil. Errors: NotHere, StaleGeneration, Corrupt (a unit does not match its header, or the
-// header does not match the shard), OutOfRange, NoSpace.
+// Fill has exclusive access to the shard. It schedules its writes through the turns argument, or writes
+// immediately if turns is nil. Errors: NotHere, StaleGeneration, Corrupt (a unit does not match its header,
+// or the header does not match the shard), OutOfRange, NoSpace.
 func (s *Store) Fill(ref frame.ShardRef, units []Unit, turns Turns) error {
 	err := s.withCheckedUnits(ref, units, func(sh *shardtable.Shard, file *datafile.File, views []format.View) error {
 		return s.writeUnits(sh, file, units, views, turns)
@@ -198,7 +198,7 @@ func (s *Store) putRecords(sh *shardtable.Shard, units []Unit, views []format.Vi
 		return err
 	}
 	sh.Mu.Lock()
-	sh.TailKnown = false // the tail is read again
+	sh.TailKnown = false // makes the next append reload the tail
 	sh.Mu.Unlock()
 	if s.table.Row(sh.Slot).State != format.ShardFinalized {
 		s.table.Update(sh.Slot, func(r *shardtable.Row) { r.Stored, r.Stripes = r.Stored+blocks, r.Stripes+stripes })
@@ -238,7 +238,7 @@ func (u *Unit) verify(v *format.View) error {
 }
 
 // write writes the unit, except for its holes. In a new shard a hole reads as zeros. If the lost block had the
-// checksum of zeros, the hole is filled with other bytes so that it still fails.
+// checksum of zeros, the hole is filled with other bytes so that it still fails its checksum.
 func (u *Unit) write(file *datafile.File, v *format.View, isNew bool, turns Turns) error {
 	from := 0
 	for _, hole := range u.Holes {

@@ -10,7 +10,7 @@ import (
 )
 
 // flushShard writes all of a shard's entries to its data file and syncs it. It then commits their
-// records, and anything that the callback more adds, in one synced batch. The caller has exclusive access
+// records, and anything that the `more` callback adds, in one synced batch. The caller has exclusive access
 // to the shard.
 func (s *Store) flushShard(sh *shardtable.Shard, more func(b *pebble.Batch) error) error {
 	file, err := s.files.Acquire(datafile.Name{Key: sh.Ref.ShardKey, Generation: sh.Ref.Generation})

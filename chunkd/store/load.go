@@ -59,7 +59,7 @@ func (s *Store) count(r *shardtable.Row) error {
 		}
 		if err != nil {
 			s.logger.Error("a stripe's record is damaged", "segment", r.Segment, "shard", r.Shard, "seq", seq, "err", err)
-			return nil // the key identifies the stripe, so no other is in doubt
+			return nil // the key identifies the stripe, so no other stripe is in doubt
 		}
 		r.Stored += v.Unit / layout.BlockSize
 		return nil

@@ -90,7 +90,8 @@ func (s *Store) moveAll() error {
 
 // moveFile moves a log file's units: it writes and syncs the data files, and then commits the
 // records in one synced batch (I1, I5). Only then may the log file be reused. A reader with a stale
-// log position detects the move and retries. freed is false if a shard could not be entered.
+// log position detects the move and retries. freed is false if a shard was skipped because another
+// operation has exclusive access to it.
 func (s *Store) moveFile(f *applog.File) (freed bool, err error) {
 	live := s.log.LiveIn(f)
 	slices.SortFunc(live, func(a, b applog.LiveRecord) int {

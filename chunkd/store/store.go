@@ -63,7 +63,7 @@ func (s *Store) Incarnation() layout.Incarnation { return s.super.Load().Incarna
 // assigns a new ID if it was restored from a backup that is older than the device.
 func (s *Store) SetDevice(id layout.DeviceID) error { return s.SetOwner(s.Superblock().Server, id) }
 
-// SetOwner is SetDevice that also records the device's server, which changes when the
+// SetOwner is like SetDevice, but also records the device's server, which changes when the
 // drive is moved.
 func (s *Store) SetOwner(server layout.UUID, id layout.DeviceID) error {
 	err := s.changeSuperblock(func(sb *format.Superblock) { sb.Device, sb.Server = id, server })

@@ -182,7 +182,8 @@ func has(list []shardtable.Entry, e *shardtable.Entry) bool {
 	return found
 }
 
-// indexed drops the entries that moved selects, which are now in the index, and counts them in the row.
+// indexed drops the entries for which moved returns true, because they are now in the index. It adds them
+// to the totals in the shard's row.
 func (s *Store) indexed(sh *shardtable.Shard, moved func(e *shardtable.Entry) bool) {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()

@@ -18,11 +18,11 @@ import (
 // Options are the properties of a store; the zero value takes the defaults.
 type Options struct {
 	Logger           *slog.Logger      // nil means no log lines
-	LogBytes         int64             // bound of the log of small appends; default 32 MiB
+	LogBytes         int64             // size limit of the log of small appends; default 32 MiB
 	SmallAppend      int               // payloads up to this many bytes go to the log; default 64 KiB
-	HeaderCacheBytes int64             // bound of the cache of checksums; default 8 MiB
-	IndexCacheBytes  int64             // bound of the index's block cache; default 8 MiB
-	Cache            *readcache.Cache  // of hot data, shared by a server's stores; nil means none
+	HeaderCacheBytes int64             // size limit of the checksum cache; default 8 MiB
+	IndexCacheBytes  int64             // size limit of the index's block cache; default 8 MiB
+	Cache            *readcache.Cache  // cache of hot data, shared by a server's stores; nil means none
 	Queue            Queue             // schedules the store's own writes; nil means that they run immediately
 	Yield            *cpuyield.Yielder // while Yield.Asked, removed files are freed in steps; may be nil
 	// FlushEarly reports whether to flush the drive's write cache after every few writes. Many drives serve no
@@ -83,7 +83,8 @@ type Append struct {
 	// while the bytes are in the CPU cache. If Sums is nil, the store computes them. Either way
 	// they are compared with the header's.
 	Sums []uint32
-	// Hashes are likewise the hashes of Payload's blocks. Unless Digest is 0, they must have that digest.
+	// Hashes are the hashes of Payload's blocks; like Sums, they are optional. If Digest is not 0, the
+	// digest of the hashes must equal it.
 	Hashes  []uint32
 	Digest  uint32
 	Turns   Turns // the device's scheduler, for a large unit; nil means that it is written at once
@@ -145,7 +146,7 @@ type Counters struct {
 	DataBytes, LogBytes, IndexBytes uint64 // written
 	ReadBytes                       uint64
 	Fsyncs                          uint64
-	Copies                          uint64 // payloads copied in memory, once into a record each
+	Copies                          uint64 // payloads copied in memory; each is copied once, into its log record
 	CopiedBytes                     uint64 // bytes of those payloads, and of records copied into log batches
 	CacheHitBytes, CacheMissBytes   uint64 // looked up in the read cache
 }

@@ -17,16 +17,16 @@ type Access struct {
 	ReadOnly bool      `json:"read_only"`
 	Until    time.Time `json:"until,omitzero"` // when the access ends, regardless of renewals
 	Expires  time.Time `json:"expires"`
-	LastUsed time.Time `json:"last_used,omitzero"` // up to an hour early after a change of the leader
+	LastUsed time.Time `json:"last_used,omitzero"` // may be up to an hour too old after a leader change
 	// State is valid, unused (a token), not-renewed (since a rotation of the CA began), or why it no longer works:
 	// revoked, ended, expired, tenant-removed or missed-rotation.
 	State string `json:"state"`
-	// Creator is who created the token or, for a certificate, the token that was exchanged for it. For a
-	// user of an agent, it is the node.
+	// Creator identifies who created the token. For a certificate, it is the creator of the token that was
+	// exchanged for it. For a user of an agent, it is the node.
 	Creator string `json:"creator,omitempty"`
 }
 
-// Works reports whether it gives access now.
+// Works reports whether the certificate or token currently grants access.
 func (a Access) Works() bool {
 	return a.State == "valid" || a.State == "unused" || a.State == "not-renewed"
 }

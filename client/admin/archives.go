@@ -22,12 +22,13 @@ func callArchives[Q, R any](ctx context.Context, c *Client, op string,
 
 // Eviction says where the data of an evicted tag is.
 type Eviction struct {
-	URL    string `json:"url"`    // of the store
+	URL    string `json:"url"`    // URL of the store
 	Digest string `json:"digest"` // the version 2 digest of the archive
 }
 
-// EvictTag frees the data of a tag as Snapshot described it. It trusts that the archive exists:
-// applications use archive.Store.Evict. Errors: ErrBusy, ErrConflict, ErrNotFound.
+// EvictTag frees the data of a tag. The tag argument must come from Snapshot. EvictTag does not check that
+// the archive exists, so applications should use archive.Store.Evict. Errors: ErrBusy, ErrConflict,
+// ErrNotFound.
 func (c *Client) EvictTag(ctx context.Context, tag SnapshotInfo, to Eviction) error {
 	n, err := c.session.ParseSnapshot("evict tag", tag.Name)
 	if err != nil {
@@ -38,7 +39,7 @@ func (c *Client) EvictTag(ctx context.Context, tag SnapshotInfo, to Eviction) er
 	return err
 }
 
-// CancelEviction makes sure that a tag is not evicted in an epoch, now or later. It is for
+// CancelEviction makes sure that a tag is not evicted in the given eviction epoch, now or later. It is for
 // package archive. Error: ErrBusy if the tag is already evicted.
 func (c *Client) CancelEviction(ctx context.Context, tenant string, tag, epoch uint64) error {
 	_, err := callArchives(ctx, c, "", pb.ArchivesClient.CancelEviction, &pb.CancelEvictionRequest{Tenant: tenant, Tag: tag, Epoch: epoch})
@@ -69,7 +70,8 @@ func (c *Client) RequestStaging(ctx context.Context, name string) (StagingStatus
 	return c.staging(ctx, name, pb.ArchivesClient.RequestStaging)
 }
 
-// Staging reports on a request. If the cell has abandoned the request, Staging returns the error that ended it.
+// Staging returns the status of a request made with RequestStaging. If the cell has abandoned the request,
+// Staging returns the error that ended it.
 func (c *Client) Staging(ctx context.Context, name string) (StagingStatus, error) {
 	return c.staging(ctx, name, pb.ArchivesClient.GetStaging)
 }
@@ -87,8 +89,8 @@ func (c *Client) staging(ctx context.Context, name string,
 // Policy describes the snapshots, archives and evictions that the cell performs automatically for a volume.
 type Policy struct {
 	Volume string        `json:"volume"`   // [tenant/]volume; with * or ?, or as TENANT/, a pattern for all volumes without a policy of their own
-	Every  time.Duration `json:"every_ns"` // between snapshots; 0 means none
-	Keep   int           `json:"keep"`     // snapshots
+	Every  time.Duration `json:"every_ns"` // interval between snapshots; 0 means none
+	Keep   int           `json:"keep"`     // number of snapshots to keep
 
 	// URL is the store that each snapshot is archived to, s3://BUCKET/PREFIX/; empty means none.
 	URL             string        `json:"url,omitempty"`
@@ -116,7 +118,7 @@ type Policy struct {
 	Tags bool `json:"tags,omitempty"`
 	// Checkpoints archives each checkpoint of the runs that Volume matches. Without a retention, all those archives stay.
 	Checkpoints   bool          `json:"checkpoints,omitempty"`
-	VerifyEvery   time.Duration `json:"verify_every_ns,omitempty"` // between verifications of its archives; 0 means never
+	VerifyEvery   time.Duration `json:"verify_every_ns,omitempty"` // interval between verifications of its archives; 0 means never
 	VerifyPercent float64       `json:"verify_percent,omitempty"`  // percentage of the data that each verification reads; 0 means all
 
 	// The remaining fields are set by the cell.
@@ -127,10 +129,10 @@ type Policy struct {
 	VerifiedAt time.Time `json:"verified_at,omitzero"`
 	Warning    string    `json:"warning,omitempty"` // a problem that does not stop the policy from running
 	// KeepsEarlier says that the retention spares the snapshots and archives from before the volume came
-	// under this policy, or from before a restore of the metadata, because no administrator has seen what
-	// it would delete.
+	// under this policy, or from before a restore of the metadata, because no administrator has reviewed
+	// what the retention would delete.
 	KeepsEarlier bool `json:"keeps_earlier,omitempty"`
-	// History is set only by Client.Policy, and not by a cell of a release before 0.4.0.
+	// History is set only by Client.Policy. It is nil if the cell runs a release before 0.4.0.
 	History *PolicyHistory `json:"-"`
 }
 

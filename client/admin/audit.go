@@ -54,10 +54,10 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery) (list []AuditEntry, er
 	return list, err
 }
 
-// OpenReport tells the audit log of an open that the metadata service cannot see itself.
+// OpenReport describes, for the audit log, an open that the metadata service cannot see itself.
 type OpenReport struct {
 	Volume string // [tenant/]name of a volume or a file system
-	ID     uint64 // instead of the name
+	ID     uint64 // the volume's ID, as an alternative to its name
 	Write  bool
 	Via    string // the access method, such as mount or nbd
 	// User is the ROLE/NAME of the client that a server has admitted, and Host its address. If they are
@@ -90,7 +90,8 @@ func (c *Client) witness() witnesspb.WitnessClient {
 	return witnesspb.NewWitnessClient(c.session.Conn.Leader())
 }
 
-// unlessOlderCell drops the error of a report that the cell is too old to take.
+// unlessOlderCell returns err, or nil if err only means that the cell's release is too old to accept the
+// report.
 func unlessOlderCell(err error) error {
 	if errs.KindOf(err) == errs.Version {
 		return nil

@@ -31,7 +31,7 @@ type Class struct {
 	SLOBytes int64         `json:"slo_bytes"` // the SLO applies to requests up to this size; 0: any size
 	Changed  uint64        `json:"changed"`   // the version of these settings; 0 for the built-in ones
 	DSCP     uint32        `json:"dscp"`      // marks the packets of its data connections, 0 to 63; 0: unmarked
-	Enforce  bool          `json:"enforce"`   // classes of lower weight are slowed to keep the SLO
+	Enforce  bool          `json:"enforce"`   // classes of lower weight are throttled to meet the SLO
 }
 
 // Classes lists the cell's classes, ordered by number.

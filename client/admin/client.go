@@ -51,7 +51,7 @@ func eachServer[T any](servers []ServerInfo, f func(ServerInfo) T) []T {
 // refusals notes whether chunk servers refused the caller. It is safe for concurrent use.
 type refusals struct{ last atomic.Pointer[error] }
 
-// note returns err as text.
+// note records err if it is a refusal, and returns its text.
 func (r *refusals) note(err error) string {
 	if kind := errs.KindOf(err); kind == errs.PermissionDenied || kind == errs.Unauthenticated {
 		r.last.Store(&err)
@@ -59,7 +59,8 @@ func (r *refusals) note(err error) string {
 	return err.Error()
 }
 
-// orUnavailable is the error of a call that failed on every server.
+// orUnavailable returns the error for a call that failed on every server: the last refusal if there was
+// one, and otherwise Unavailable.
 func (r *refusals) orUnavailable(op, format string, args ...any) error {
 	if err := r.last.Load(); err != nil {
 		return errs.Wrap(*err, "%s", op)

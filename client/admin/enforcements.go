@@ -7,7 +7,7 @@ import (
 	"strake/proto/pb"
 )
 
-// Enforcement says what the cell does now to keep a class's latency objective.
+// Enforcement describes what the cell is currently doing to meet a class's latency objective.
 type Enforcement struct {
 	Class string `json:"class"`
 	// State is idle, watching (no class is slowed), slowing, or out-of-reach (slowing does not meet the objective).
@@ -16,8 +16,8 @@ type Enforcement struct {
 	Slowed []Slowdown `json:"slowed"`
 }
 
-// Slowdown is a class that is slowed for another. Its rates are bytes a second on the servers involved,
-// with small requests counted as 16 KiB.
+// Slowdown describes a class that is throttled to protect another class's latency. Its rates are bytes a
+// second on the servers involved, with small requests counted as 16 KiB.
 type Slowdown struct {
 	Class   string `json:"class"`
 	Rate    int64  `json:"bytes_per_s"`

@@ -16,7 +16,7 @@ type RebuildInfo struct {
 	MovingBytes    uint64   `json:"moving_bytes"`
 	AtRisk         uint64   `json:"segments_at_risk"`  // have no redundancy left
 	Lacking        uint64   `json:"segments_lacking"`  // have fewer than k shards available
-	Homeless       uint64   `json:"segments_homeless"` // no device is left for a shard
+	Homeless       uint64   `json:"segments_homeless"` // have a shard for which no target device is available
 	Running        uint64   `json:"running"`
 	RebuiltShards  uint64   `json:"rebuilt_shards"`
 	RebuiltBytes   uint64   `json:"rebuilt_bytes"`
@@ -50,7 +50,7 @@ const (
 	DrainDevices   DeviceChange = iota + 1 // move their shards elsewhere; they take no new ones
 	UndrainDevices                         // cancel a drain
 	RemoveDevices                          // remove them permanently and rebuild their shards elsewhere
-	RemoveAtRisk                           // the same, even if segments are left without redundancy or a rebuild target
+	RemoveAtRisk                           // like RemoveDevices, even if segments are left without redundancy or a rebuild target
 )
 
 // ChangeServer applies a change to all devices of a server and returns their IDs.
@@ -72,7 +72,7 @@ func (c *Client) MayChangeServer(ctx context.Context, server uint64, change Devi
 	return err
 }
 
-// MayChangeDevice is MayChangeServer for one device.
+// MayChangeDevice is like MayChangeServer, for one device.
 func (c *Client) MayChangeDevice(ctx context.Context, device uint64, change DeviceChange) error {
 	_, err := c.changeDevices(ctx, pb.MetaClient.MayChangeDevices, &pb.ChangeDevicesRequest{Devices: []uint64{device}}, change)
 	return err
@@ -103,7 +103,8 @@ type Retired struct {
 	Warnings []string // warnings about the access that the server's machine still has
 }
 
-// RetireServer is RemoveServer with a choice of whether to revoke, and a report.
+// RetireServer is like RemoveServer, but revokes the server's key only if revoke is set, and reports what
+// it revoked.
 func (c *Client) RetireServer(ctx context.Context, server uint64, revoke bool) (Retired, error) {
 	r, err := session.Call(ctx, c.session, "remove server", pb.MetaClient.RemoveServer, &pb.RemoveServerRequest{Server: server, KeepCertificate: !revoke})
 	return Retired{r.GetRevoked(), r.GetWarnings()}, err

@@ -25,7 +25,8 @@ func (c *Client) RemoveMember(ctx context.Context, address string) error {
 // revokeTimeout allows the leader to wait for a metadata server that is down.
 const revokeTimeout = 10 * time.Second
 
-// RetireMember is RemoveMember with a choice of whether to revoke its key, and a report.
+// RetireMember is like RemoveMember, but also revokes the server's key if revoke is set, and reports what
+// it revoked.
 func (c *Client) RetireMember(ctx context.Context, address string, revoke bool) (done Retired, err error) {
 	r, err := session.Call(ctx, c.session, "remove metadata server "+address, pb.MetaClient.RemoveMember, &pb.RemoveMemberRequest{Address: address})
 	if err != nil {

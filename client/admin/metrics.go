@@ -15,8 +15,8 @@ const metricsTimeout = 2 * time.Second
 type ServerFigures struct {
 	Server    ServerInfo
 	Err       error         // why the request failed; the other fields are then empty
-	RoundTrip time.Duration // of the request
-	At        time.Time     // of the reply
+	RoundTrip time.Duration // duration of the request
+	At        time.Time     // when the reply arrived
 	Devices   []DeviceFigures
 	Classes   []ClassFigures
 	Volumes   []VolumeFigures

@@ -14,8 +14,9 @@ func (c *Client) operations() opspb.OperationsClient {
 	return opspb.NewOperationsClient(c.session.Conn.Leader())
 }
 
-// RenameVolume gives a volume or a file system another name within its tenant. Snapshots, tags, shares and its policy
-// follow, and readers that have it open continue. Archives keep the old name.
+// RenameVolume gives a volume or a file system another name within its tenant. Its snapshots, tags, shares
+// and policy move to the new name, and readers that have it open are not interrupted. Archives keep the old
+// name.
 //
 // Errors: ErrNotFound, ErrExists, ErrLeaseHeld (it has a writer), ErrBusy (it is mounted, has an evicted tag, or
 // belongs to Kubernetes).
@@ -83,7 +84,8 @@ type DrainOptions struct {
 	Narrow bool
 }
 
-// Drain is ChangeServer or ChangeDevice with DrainDevices. It also describes the geometries that it has changed.
+// Drain is equivalent to ChangeServer or ChangeDevice with DrainDevices, but also describes the geometries
+// that it has changed.
 func (c *Client) Drain(ctx context.Context, o DrainOptions) (devices []uint64, narrowed []string, _ error) {
 	r := &pb.ChangeDevicesRequest{Command: c.session.NewCommand(), Change: pb.ChangeDevicesRequest_DRAIN, Server: o.Server, Narrow: o.Narrow}
 	if o.Server == 0 {
@@ -103,7 +105,8 @@ func (c *Client) SetMaintenance(ctx context.Context, server uint64, d time.Durat
 	return until, err
 }
 
-// SetMaintenanceWithWarnings is SetMaintenance, and also says which writes may wait while the server is down.
+// SetMaintenanceWithWarnings is like SetMaintenance, but also returns warnings about which writes may wait
+// while the server is down.
 func (c *Client) SetMaintenanceWithWarnings(ctx context.Context, server uint64, d time.Duration, atRisk bool) (until time.Time, warnings []string, _ error) {
 	r, err := c.operations().SetMaintenance(ctx, &opspb.SetMaintenanceRequest{Server: server, Seconds: uint64((max(d, 0) + time.Second - 1) / time.Second), AtRisk: atRisk})
 	return unixTime(r.GetUntilUnix()), r.GetWarnings(), errs.Wrap(err, "set the maintenance of server %d", server)

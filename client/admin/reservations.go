@@ -16,7 +16,7 @@ type Reservation struct {
 	ID     uint64        `json:"id"`
 	Job    string        `json:"job"`
 	Class  string        `json:"class"`
-	Tenant string        `json:"tenant"` // "" is the tenant default
+	Tenant string        `json:"tenant"` // "" means the tenant named default
 	Rate   Rate          `json:"rate"`
 	TTL    time.Duration `json:"ttl_ns"`
 	Left   time.Duration `json:"left_ns"` // until it expires
@@ -67,12 +67,14 @@ type DeviceCapacity struct {
 	Rate   Rate          `json:"rate"`
 	Age    time.Duration `json:"age_ns"`
 	How    string        `json:"how"` // calibrated, scheduler or peak
-	// Disk is equal for devices that share one. Rate is then that of the whole disk, which counts once.
+	// Disk has the same value for devices that share a disk. Rate is then that of the whole disk, which
+	// counts once.
 	Disk string `json:"disk,omitempty"`
 	// Corrected means that observed work has changed the calibrated rate.
 	Corrected bool `json:"corrected,omitempty"`
-	// Link is equal for devices whose servers share a network link. LinkSpeed is its speed in bytes a second, or 0 if that
-	// is unknown. All devices on a link together count for at most 90% of its speed.
+	// Link has the same value for devices whose servers share a network link. LinkSpeed is its speed in
+	// bytes a second, or 0 if that is unknown. All devices on a link together count for at most 90% of its
+	// speed.
 	Link      string `json:"link,omitempty"`
 	LinkSpeed int64  `json:"link_bytes_per_s,omitempty"`
 }

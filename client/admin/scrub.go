@@ -110,7 +110,7 @@ type ScrubInfo struct {
 	ParityCompared uint64         `json:"parity_compared_bytes"`
 	ETASeconds     uint64         `json:"eta_s"`
 	LateSeconds    uint64         `json:"late_s"`               // projected overrun of the cycle at its current rate
-	FinishedAt     time.Time      `json:"finished_at,omitzero"` // of the last cycle; zero means none has finished yet
+	FinishedAt     time.Time      `json:"finished_at,omitzero"` // end of the last cycle; zero means none has finished yet
 	NextAt         time.Time      `json:"next_at,omitzero"`     // when the next is due; zero means one is running, or none is scheduled
 	Queued         bool           `json:"queued"`               // a requested cycle starts after the running one
 	Findings       []ScrubFinding `json:"findings"`             // the latest

@@ -138,8 +138,8 @@ func (c *Client) Snapshots(ctx context.Context, volume string, after uint64, mos
 	return c.snapshots(ctx, volume, after, most, tags, false)
 }
 
-// SnapshotsWithSpace is Snapshots with FreesBytes and CleanableBytes, for which each page scans
-// the volume's segments. Servers of older releases leave them 0.
+// SnapshotsWithSpace is like Snapshots, but also sets FreesBytes and CleanableBytes. To compute them, each
+// page scans the volume's segments. Servers of older releases leave them 0.
 func (c *Client) SnapshotsWithSpace(ctx context.Context, volume string, after uint64, most int, tags bool) (list []SnapshotInfo, next uint64, err error) {
 	if list, next, err = c.snapshots(ctx, volume, after, most, tags, true); errs.KindOf(err) == errs.Version {
 		return c.Snapshots(ctx, volume, after, most, tags)

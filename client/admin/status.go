@@ -61,8 +61,9 @@ type CellStatus struct {
 	// DataBytes and RoomBytes are zero, while the metadata leader runs a release before 0.5.0.
 	RoomGeometry string `json:"room_geometry,omitempty"`
 	// CanLose holds, for each level, how many arbitrary failure domains can be lost now without making data unreadable.
-	// Its keys are "server", and those of "zone", "rack" and "host" into which the cell is divided. It is empty for a
-	// confined caller, in a cell without data, while a large cell is being surveyed, and before release 0.6.0.
+	// Its keys are "server", plus each of "zone", "rack" and "host" into which the cell is divided. It is
+	// empty for a confined caller, in a cell without data, while a large cell is being surveyed, and before
+	// release 0.6.0.
 	CanLose map[string]uint32 `json:"can_lose,omitempty"`
 	// CanLoseText describes CanLose in words, such as "any 1 rack, or any 2 servers".
 	CanLoseText string `json:"can_lose_text,omitempty"`

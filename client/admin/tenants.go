@@ -25,20 +25,21 @@ type TenantInfo struct {
 	RemovedVolumes uint64 `json:"removed_volumes"`
 	StoredBytes    uint64 `json:"stored_bytes"` // including parity, snapshots and removed volumes
 
-	// QuotaStored limits Charged, and writes too. A tenant that has reached StoredLimit gets no new
-	// volumes, snapshots or imports. StoredLimit is QuotaStored if that is set, and otherwise 4 times
-	// QuotaBytes.
+	// QuotaStored limits Charged. Unlike the default limit, it also stops writes. A tenant that has reached
+	// StoredLimit gets no new volumes, snapshots or imports. StoredLimit is QuotaStored if that is set, and
+	// otherwise 4 times QuotaBytes.
 	QuotaStored uint64       `json:"quota_stored_bytes"`
 	StoredLimit uint64       `json:"stored_limit_bytes"`
 	Charged     TenantCharge `json:"charged"`
 
 	// QuotaBandwidth is the percentage of the capacity that its jobs may reserve. If it is 0, the tenant
-	// may reserve half of what others have left, and an administrator may reserve any amount for it.
+	// may reserve half of the capacity that other tenants have not reserved, and an administrator may
+	// reserve any amount for it.
 	QuotaBandwidth uint32 `json:"quota_bandwidth_percent"`
 	// Geometries lists the geometries that the tenant may give its volumes, such as 4+2, its default first.
 	// Empty allows all.
 	Geometries []string `json:"geometries,omitempty"`
-	// Served is the rate that the chunk servers give it now, with parity and cache hits.
+	// Served is the tenant's current rate at the chunk servers, with parity and cache hits.
 	Served Rate `json:"served,omitzero"`
 }
 
@@ -88,8 +89,8 @@ func (c *Client) CreateTenant(ctx context.Context, name string, settings TenantC
 	return tenantInfo(r), err
 }
 
-// SetTenant changes a tenant's settings. A quota below the usage keeps the volumes, and refuses
-// growth. Errors: ErrInvalidArgument, ErrNotFound.
+// SetTenant changes a tenant's settings. A quota below the current usage leaves existing volumes in place,
+// but refuses further growth. Errors: ErrInvalidArgument, ErrNotFound.
 func (c *Client) SetTenant(ctx context.Context, name string, change TenantChange) (TenantInfo, error) {
 	r, err := callTenants(ctx, c, "set tenant "+name, pb.TenantsClient.SetTenant, c.changeRequest(name, change))
 	return tenantInfo(r), err

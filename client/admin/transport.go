@@ -2,7 +2,7 @@ package admin
 
 import "strake/proto/pb"
 
-// TransportInfo says what carries a chunk server's data connections.
+// TransportInfo describes which transport, RDMA or TCP, a chunk server's data connections use.
 type TransportInfo struct {
 	// RDMADevice is the DEVICE:PORT:GID of its address. If it is empty, NoRDMA says why.
 	RDMADevice      string     `json:"rdma_device,omitempty"`
@@ -19,8 +19,8 @@ type TransportInfo struct {
 type RDMACause struct {
 	Reason string `json:"reason"` // not-offered, not-built, off, loopback, no-device, no-driver, memory, no-path, timeout, failed
 	Detail string `json:"detail"`
-	Peer   string `json:"peer,omitempty"` // of the latest connection
-	Open   uint32 `json:"open,omitempty"` // connections
+	Peer   string `json:"peer,omitempty"` // peer of the latest such connection
+	Open   uint32 `json:"open,omitempty"` // number of such connections that are open
 }
 
 // RDMAStatus sums up the transports of the chunk servers that are up.

@@ -7,7 +7,7 @@ import (
 	"strake/proto/pb"
 )
 
-// QoSChange sets the settings of a volume that are not empty or nil.
+// QoSChange holds changes to a volume's QoS settings. Fields that are empty or nil leave a setting unchanged.
 type QoSChange struct {
 	Class string // for the handles that were opened without one
 	// The limits are per second, for the reads and writes of all clients together. A value of 0 removes the
@@ -15,8 +15,9 @@ type QoSChange struct {
 	LimitBytes, LimitOps *int64
 }
 
-// SetVolumeQoS changes the class and the rate limit of a volume and its snapshots. Open handles follow within a
-// second. Errors: ErrNotFound, ErrInvalidArgument, ErrPermissionDenied if the tenant may not use the class.
+// SetVolumeQoS changes the class and the rate limit of a volume and its snapshots. Open handles pick up the
+// change within a second. Errors: ErrNotFound, ErrInvalidArgument, ErrPermissionDenied if the tenant may
+// not use the class.
 func (c *Client) SetVolumeQoS(ctx context.Context, name string, change QoSChange) (VolumeInfo, error) {
 	op := "set volume " + name
 	n, err := c.session.ParseVolume(op, name)

@@ -69,10 +69,10 @@ type VolumeInfo struct {
 	GuaranteedBytes uint64 `json:"guaranteed_bytes,omitempty"`
 	// EmergencyUntil is set while it may use the emergency reserve.
 	EmergencyUntil time.Time `json:"emergency_until,omitzero"`
-	// Health is healthy, degraded, at-risk or lost, by the worst segment that it or its snapshots
-	// need. It is empty if the call does not determine it; Client.Volume and Volumes do.
+	// Health is healthy, degraded, at-risk or lost, according to the worst segment that the volume or its
+	// snapshots need. Client.Volume and Volumes set it; other calls may leave it empty.
 	Health string `json:"health,omitempty"`
-	// FamilyID is the first ID that the volume had, which no rollback changes. It is 0 from a cell of a
+	// FamilyID is the first ID that the volume had, which no rollback changes. It is 0 if the cell runs a
 	// release before 0.4.0.
 	FamilyID uint64 `json:"-"`
 	// Limit is the rate limit that SetVolumeQoS has set.
@@ -80,7 +80,7 @@ type VolumeInfo struct {
 	// FileSystem reports that the volume represents a file system. Size, StoredBytes, ReservedBytes and Health then
 	// describe the whole file system.
 	FileSystem bool `json:"file_system,omitempty"`
-	// ReshapeBytes is what the volume and its snapshots still store in a former geometry, with parity.
+	// ReshapeBytes is how much the volume and its snapshots still store in a former geometry, with parity.
 	ReshapeBytes uint64 `json:"reshape_bytes,omitempty"`
 	// WaitsFor says why a change of its geometry or tier cannot finish; advice follows after a newline.
 	// Only Client.Volume sets this field and the next three.
@@ -108,7 +108,7 @@ func (c *Client) CreateVolume(ctx context.Context, name string, o VolumeOptions)
 	return c.createVolume(ctx, "create volume "+name, name, o, &pb.CreateVolumeRequest{})
 }
 
-// createVolume creates a volume, or the file system that kind asks for.
+// createVolume creates a volume, or a file system if kind.FileSystem is set.
 func (c *Client) createVolume(ctx context.Context, op, name string, o VolumeOptions, kind *pb.CreateVolumeRequest) (VolumeInfo, error) {
 	n, err := c.session.ParseVolume(op, name)
 	if err != nil {

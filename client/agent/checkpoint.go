@@ -28,7 +28,8 @@ func checkpointMethods() methods {
 	}
 }
 
-// runningSave is a save that ends when its handle is closed, and therefore when its application exits.
+// runningSave is a checkpoint save that ends when its handle is closed, and therefore when its application
+// exits.
 type runningSave struct{ *checkpoint.Save }
 
 // Close implements io.Closer.

@@ -49,7 +49,7 @@ type Options struct {
 	mountRelease
 }
 
-// mountRelease lets strake's own mount command name its release to the agent.
+// mountRelease lets strake's own mount command report its release to the agent.
 type mountRelease = privatefield.Value[string]
 
 // Conn is a connection to an agent. It runs one request at a time and is not safe for
@@ -61,7 +61,7 @@ type Conn struct {
 	socket *net.UnixConn
 	in     *bufio.Reader
 	out    []byte
-	dialed Options // with the socket that was found
+	dialed Options // the options passed to Dial, with Socket set to the socket that was found
 }
 
 // Dial connects to a running agent. Errors: ErrNoAgent, and those of the hello method.
@@ -179,7 +179,7 @@ func (c *Conn) receive() (wire.Reply, []byte, error) {
 	if err != nil {
 		return reply, nil, err
 	}
-	_, _ = c.in.Discard(wire.ReplySize) // they are buffered
+	_, _ = c.in.Discard(wire.ReplySize) // cannot fail: the bytes are buffered
 	body := make([]byte, reply.Length)
 	_, err = io.ReadFull(c.in, body)
 	return reply, body, err

@@ -12,7 +12,7 @@ import (
 // maxLinkScan bounds the directories and links that one call of dataset.links examines.
 const maxLinkScan = 16384
 
-// contentMethods answer questions about a whole volume or dataset.
+// contentMethods returns the methods that examine the content of a whole volume or dataset.
 func contentMethods() methods {
 	return methods{"empty": method(isEmpty), "dataset.links": method(listLinks)}
 }
@@ -35,7 +35,7 @@ func isEmpty(ctx context.Context, c *session, p handleParams) (emptiness, error)
 
 type link struct {
 	Path     string      `json:"path"`
-	Resolved *wire.Entry `json:"resolved,omitempty"` // nil if the link leads to nothing in the dataset
+	Resolved *wire.Entry `json:"resolved,omitempty"` // nil if the link's target is not in the dataset
 }
 
 type linkPage struct {

@@ -109,7 +109,8 @@ func (c *session) flush(ctx context.Context, r *request) error {
 }
 
 // countForObjective counts a finished request against its class's latency objective, if it is a read, or a write or
-// a flush of a volume. Writes to files are buffered, so only the few that fill a buffer would be seen.
+// a flush of a volume. Writes to files are buffered, so they are not counted: only the few that fill a
+// buffer would be measured.
 func (c *session) countForObjective(ctx context.Context, r *request, err error) {
 	if calltime.CounterOf(ctx) == nil {
 		return

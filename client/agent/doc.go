@@ -16,7 +16,7 @@
 //	A2  Nothing that the cache stores has passed through an application's memory, and no
 //	    shard is reported as corrupt because of what that memory holds.
 //	A3  The cache is reached only through an open snapshot or data volume, and each
-//	    tenant hits only what was read from the cell with its own rights.
+//	    tenant gets cache hits only on data that was read from the cell with its own rights.
 //	A4  Whatever a session holds counts against its own, its user's and the agent's limits.
 //
 // Concurrency: each session has one goroutine, which reads a request, runs it and writes

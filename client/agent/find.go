@@ -23,10 +23,11 @@ var ErrNoAgent = errors.New("no agent is running")
 
 // PrivateSocket returns the socket of this user's own agent for a cell, and creates its
 // directory. Processes get different agents if they are in different network namespaces,
-// where an address may mean another cell, or in different Slurm jobs, whose end kills the agent.
+// where the same address may refer to another cell, or in different Slurm jobs, because the end of a job
+// kills its agent.
 func PrivateSocket(cell string) (string, error) {
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("strake-%d", os.Geteuid()))
-	namespace, _ := os.Readlink("/proc/self/ns/net") // without /proc, assume that there is one
+	namespace, _ := os.Readlink("/proc/self/ns/net") // without /proc, assume a single namespace
 	cell = strings.ReplaceAll(strings.TrimSpace(cell), "localhost:", "127.0.0.1:")
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d %q %q %q", wire.Version, cell, namespace, os.Getenv("SLURM_JOB_ID")))
 	name := fmt.Sprintf("agent-%x.sock", sum[:6])

@@ -20,8 +20,8 @@ import (
 // recovers the volume.
 const closeTimeout = 30 * time.Second
 
-// hold keeps x under a new handle number until the close method or the end of the
-// connection closes it. If the session has too many handles, hold closes x and fails.
+// hold registers x under a new handle number. x stays open until the application calls the close method, or
+// the connection ends. If the session has too many handles, hold closes x and fails.
 func (c *session) hold(x io.Closer) (uint32, error) {
 	if err := c.quota.take(handles, 1); err != nil {
 		return 0, errors.Join(err, x.Close())
@@ -43,7 +43,7 @@ func (c *session) nextNumber() uint32 {
 	}
 }
 
-// held returns what hold keeps under a number.
+// held returns the object that is registered under a handle number.
 func held[T io.Closer](c *session, number uint32) (T, error) {
 	c.mu.Lock()
 	x := c.handles[number]
@@ -63,7 +63,7 @@ func notOpen(what string, number uint32) error {
 		WithHint("open it again; handles and buffers do not carry over to another connection")
 }
 
-// drop closes what hold keeps under a number.
+// drop unregisters a handle and closes its object.
 func (c *session) drop(ctx context.Context, number uint32) error {
 	c.mu.Lock()
 	x := c.handles[number]

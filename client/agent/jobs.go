@@ -17,7 +17,7 @@ const (
 	// maxJobs bounds the values of the job label.
 	maxJobs    = 256
 	maxJobName = 64 // bytes
-	// jobRetention is how long the counters of a finished job are sure to stay exported.
+	// jobRetention is the minimum time for which the counters of a finished job stay exported.
 	jobRetention = 10 * time.Minute
 	// maxStallReport bounds one report, so that a wrong unit cannot overflow the counter.
 	maxStallReport = 24 * time.Hour
@@ -60,7 +60,7 @@ type jobs struct {
 	byName map[string]*job // guarded by mu
 }
 
-// join returns the counters for a new session, which must leave them at its end.
+// join returns the job's counters for a new session. The session must call leave when it ends.
 func (t *jobs) join(name string) *job {
 	name = cmp.Or(strings.ToValidUTF8(name[:min(len(name), maxJobName)], ""), unnamedJob)
 	t.mu.Lock()

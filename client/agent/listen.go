@@ -36,8 +36,8 @@ func CheckSocketPath(path string) error {
 	return nil
 }
 
-// listen creates the socket. It replaces one that a crashed agent left behind, and with
-// replace also that of a running agent.
+// listen creates the socket. It replaces a stale socket that a crashed agent left behind. If replace is
+// set, it also replaces the socket of a running agent.
 func listen(path string, replace bool) (*listener, error) {
 	op := "listen on " + path
 	if err := CheckSocketPath(path); err != nil {

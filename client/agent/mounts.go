@@ -29,9 +29,10 @@ func (c *session) noteMount(hello wire.Hello) {
 	}
 }
 
-// reportMounts tells the metadata leader about the mounts that read through this agent, until ctx ends.
+// reportMounts periodically reports the mounts that read through this agent to the metadata leader, until
+// ctx ends.
 func (s *Server) reportMounts(ctx context.Context) {
-	host, _ := os.Hostname() // Without a name, the leader shows the address.
+	host, _ := os.Hostname() // Without a host name, the leader shows the agent's address.
 	for task.Real.Sleep(ctx, reportMountsEvery) == nil {
 		if mounts := s.mounts(); len(mounts) > 0 {
 			call, cancel := context.WithTimeout(ctx, reportMountsEvery)

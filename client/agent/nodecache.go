@@ -35,8 +35,8 @@ type nodeCache struct {
 	cell    uint64
 }
 
-// openNodeCache opens the configured cache. A broken disk does not keep the agent from
-// starting; a wrong size, or a second agent on the same directory, does.
+// openNodeCache opens the configured cache. If the disk is broken, the agent starts without the cache. An
+// invalid size, or a second agent on the same directory, is an error.
 func openNodeCache(cfg Config, cell *client.Cell, log *slog.Logger) (*nodeCache, error) {
 	n := &nodeCache{dir: cfg.CacheDir}
 	if cfg.CacheDir == "" {

@@ -19,13 +19,13 @@ const (
 )
 
 // limit bounds a resource at three levels, so that a connection cannot use up its user's
-// share, nor a user the agent's.
+// share, and a user cannot use up the agent's.
 type limit struct {
 	name                    string
 	connection, user, agent int64
 }
 
-// limit returns the bounds of r. Those of buffers keep the agent well within the kernel's
+// limit returns the bounds of r. The bounds on buffers keep the agent well within the kernel's
 // default of 65,530 mappings and within its address space.
 func (r resource) limit() limit {
 	return [resources]limit{

@@ -16,7 +16,8 @@ import (
 // keptSelections is how many selections of samples an open dataset remembers.
 const keptSelections = 64
 
-// sampleMethods serve the lines and the tar samples that a dataset's index of samples lists.
+// sampleMethods returns the methods that serve the samples in a dataset's sample index: lines of text, or
+// tar samples.
 func sampleMethods() methods {
 	return methods{"samples.open": method(openSamples), "samples.locate": method(locateSample)}
 }

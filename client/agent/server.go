@@ -139,7 +139,7 @@ func (s *Server) release() error {
 	return errors.Join(s.closeBurstBuffer(), s.cache.close(), s.tenants.close(), s.socketTenants.cells.close(), s.cell.Close())
 }
 
-// accept serves the socket of a tenant, or the main one for "".
+// accept serves the socket of a tenant, or the main socket if tenant is "".
 func (s *Server) accept(ctx context.Context, l *listener, tenant string) {
 	for {
 		conn, err := l.AcceptUnix()

@@ -23,7 +23,8 @@ const (
 	helloTimeout = 10 * time.Second
 	// refusalTimeout is how long a refused connection may take to send its hello.
 	refusalTimeout = 5 * time.Second
-	// replyTimeout is how long an application may leave a full socket unread.
+	// replyTimeout is the timeout for writing a reply, which blocks if the application does not read its
+	// socket.
 	replyTimeout = 30 * time.Second
 	// maxConcurrent bounds the concurrent requests of one connection.
 	maxConcurrent = 64
@@ -155,7 +156,7 @@ func (c *session) receive(r *request) bool {
 		if err == nil {
 			break
 		}
-		_, _ = c.in.Discard(int(r.Length)) // the next header reports an error
+		_, _ = c.in.Discard(int(r.Length)) // after an error, reading the next header fails too
 		if r.Op == wire.OpRegister {
 			c.socket.CloseFiles()
 		}
@@ -208,7 +209,7 @@ func (c *session) receiveHeader(r *request) bool {
 		c.reply(r, err)
 		return false
 	}
-	_, _ = c.in.Discard(wire.RequestSize) // they are buffered
+	_, _ = c.in.Discard(wire.RequestSize) // cannot fail: the bytes are buffered
 	return true
 }
 
@@ -286,7 +287,7 @@ func (c *session) release(ctx context.Context) {
 	c.socket.CloseFiles()
 	c.closeHandles(ctx)
 	for number := range c.buffers {
-		_ = c.unregister(number) // it exists
+		_ = c.unregister(number) // cannot fail: the buffer is registered
 	}
 	if c.job != nil {
 		c.server.jobs.leave(c.job)

@@ -132,8 +132,8 @@ func (s *Shared) ReadBatch(ctx context.Context, ranges []client.Range) (err erro
 	}
 }
 
-// ReportStall adds to the job's stall time. It blocks for at most a second. What the agent has not accepted by
-// then is added to the next report.
+// ReportStall adds to the job's stall time. It blocks for at most a second. Stall time that the agent has
+// not accepted by then is added to the next report.
 func (s *Shared) ReportStall(d time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -143,7 +143,7 @@ func (s *Shared) ReportStall(d time.Duration) {
 	}
 }
 
-// sendStall uses a connection of its own, because all lanes are busy just when reads stall.
+// sendStall uses a connection of its own, because all lanes are likely to be busy when reads stall.
 func (s *Shared) sendStall(ctx context.Context, d time.Duration) (err error) {
 	var conn *Conn
 	var open bool

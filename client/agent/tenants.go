@@ -22,7 +22,7 @@ type TenantUsers struct {
 }
 
 // tenantOf returns the tenant that a peer is confined to, or "" if it has the agent's own rights.
-// A match by user comes before one by group, and otherwise the first match counts.
+// A match by user takes precedence over a match by group. Otherwise the first match wins.
 func (cfg *Config) tenantOf(p peer) (string, error) {
 	if len(cfg.Tenants) == 0 {
 		return "", cfg.Access.check(p)
@@ -118,7 +118,8 @@ func (t tenantCells) close() (err error) {
 }
 
 // partition returns the cell part of a tenant's cache keys. Tenants share no cached data: a
-// tenant writes its own extent maps, so a map that names a segment proves no right to read it.
+// tenant writes its own extent maps, so a segment's presence in a map does not prove that the tenant may
+// read it.
 func partition(cell uint64, tenant string) uint64 {
 	if tenant == "" {
 		return cell
@@ -127,7 +128,7 @@ func partition(cell uint64, tenant string) uint64 {
 	return binary.LittleEndian.Uint64(sum[:])
 }
 
-// pinPrefix starts the names of a tenant's pins.
+// pinPrefix returns the prefix of the names of a tenant's pins.
 func pinPrefix(tenant string) string {
 	if tenant == "" {
 		return ""

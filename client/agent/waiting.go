@@ -73,7 +73,7 @@ func noticeWait(ctx context.Context, o Options, name string) (stop func()) {
 	}
 }
 
-// askWhy asks the agent on a connection of its own, since the caller's is blocked.
+// askWhy asks the agent what a request is waiting for. It uses a new connection, since the caller's is blocked.
 func askWhy(ctx context.Context, o Options, name string) string {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -93,8 +93,9 @@ func askWhy(ctx context.Context, o Options, name string) string {
 	return cmp.Or(result.Reason, "the agent gave no reason")
 }
 
-// doExcludingLimit is Do for a context of package iotimeout. Only the agent knows when a request waits for the volume's
-// limit, so the agent enforces the timeout, and this side only checks that the agent still answers.
+// doExcludingLimit is like Do, for a context of package iotimeout, whose timeout excludes time spent
+// waiting for the volume's rate limit. Only the agent knows when a request waits for that limit, so the
+// agent enforces the timeout, and this side only checks that the agent still answers.
 func (s *Shared) doExcludingLimit(ctx context.Context, conn *Conn, r wire.Request, body []byte) (result []byte, err error) {
 	resume := iotimeout.Pause(ctx)
 	defer func() { resume(errors.Is(err, errs.Deadline)) }()
@@ -102,7 +103,7 @@ func (s *Shared) doExcludingLimit(ctx context.Context, conn *Conn, r wire.Reques
 	interval := max(time.Until(deadline)/2, replyGrace)
 	watching, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	greeting, stopGreeting := context.WithCancel(context.Background()) // its timeouts must run during the pause
+	greeting, stopGreeting := context.WithCancel(context.Background()) // its timeouts must run while that of ctx is paused
 	defer stopGreeting()
 	defer time.AfterFunc(interval, func() { stop(s.awaitSilence(greeting, interval)) }).Stop()
 	r.Flags |= wire.ExcludeLimit

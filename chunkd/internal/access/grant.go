@@ -24,7 +24,7 @@ type Grant struct {
 	expires time.Time // on the local monotonic clock
 }
 
-// admit checks what does not depend on the shard, and sets the request's tenant.
+// admit runs the checks that do not depend on the shard, and sets the request's tenant.
 func (g *Grant) admit(r *frame.Request, class layout.Class, now time.Time) error {
 	switch {
 	case now.After(g.expires):

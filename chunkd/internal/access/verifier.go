@@ -15,7 +15,7 @@ import (
 // the cell, or the cell allows unauthenticated connections.
 type Peer struct {
 	Holder string          // a client's identity
-	Tenant layout.TenantID // of a client that belongs to one
+	Tenant layout.TenantID // the client's tenant, if it belongs to one
 }
 
 // PeerOf returns the Peer for an identity. A server that still accepts plaintext requires no
@@ -42,7 +42,7 @@ type Verifier struct {
 	clock atomic.Pointer[reading] // nil until the leader has reported its time
 }
 
-// reading is the leader's time at a moment of the local monotonic clock.
+// reading pairs the leader's time with the local monotonic time at which it was received.
 type reading struct{ leader, local time.Time }
 
 // SetTime records the metadata leader's current time.

@@ -10,9 +10,10 @@ import (
 )
 
 const (
-	// idleAfter is the time without a request after which any new connection may replace a connection.
+	// idleAfter is how long a connection must go without a request before any new connection may evict it.
 	idleAfter = 5 * time.Second
-	// greetWithin is how long a connection beyond the limit has to name its flow, before a newer one may replace it.
+	// greetWithin is how long a connection beyond the limit has to identify its flow, before a newer
+	// connection may evict it.
 	greetWithin = 250 * time.Millisecond
 	// sampled is the size of the sample from which the least recently used connection is chosen.
 	sampled = 32
@@ -23,7 +24,8 @@ type Connection struct {
 	io.Closer
 	// Busy reports whether requests are in flight. It must not block.
 	Busy func() bool
-	// Successor says that its client will close another connection in exchange. It may be set until Connections.Assign.
+	// Successor means that this connection replaces an older one, which its client will close. It may be
+	// set until Connections.Assign.
 	Successor bool
 
 	lastUsed atomic.Int64 // Unix ns
@@ -67,12 +69,13 @@ func NewConnections(limit int) *Connections {
 	return &Connections{limit: limit, byFlow: map[Flow]map[*Connection]struct{}{}}
 }
 
-// Crowded reports whether so few connections are left that clients should not open additional ones.
+// Crowded reports whether the server is so close to its limit that clients should not open additional
+// connections.
 func (t *Connections) Crowded() bool { return int(t.count.Load()) > t.limit*3/4 }
 
-// MustWait reports whether Add would drop a connection that has not had time to name its flow. It might be an
-// inference connection, and its client would not be given a reason. New connections should then stay in the
-// kernel's backlog.
+// MustWait reports whether Add would drop a connection that has not had time to identify its flow. It might
+// be an inference connection, and its client would not be given a reason. New connections should then stay
+// in the kernel's backlog.
 func (t *Connections) MustWait(now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -143,7 +146,7 @@ func (t *Connections) victim(flow Flow, now time.Time) (c *Connection, idle bool
 	}
 	largest, most := flow, 0
 	if class == flow.Class {
-		most = len(t.byFlow[flow]) + 1 // With a difference of one, two flows would replace each other for ever.
+		most = len(t.byFlow[flow]) + 1 // Without the +1, two flows would keep evicting each other's connections.
 	}
 	for other, members := range t.byFlow {
 		if other.Class == class && len(members) > most {

@@ -3,8 +3,8 @@
 // a request waits for another class only in the scheduler.
 //
 // It knows nothing of weights, reservations or limits. A second scheduler in front of the first
-// would spoil the guarantees of both. It only makes sure that every flow with work has some of it
-// in the scheduler, and that the connections of one flow take turns.
+// would spoil the guarantees of both. It only makes sure that every flow with pending requests has some of
+// them in the scheduler, and that the connections of one flow are served round-robin.
 //
 // [Memory] and [Workers] belong to one device, so a hung drive holds up nothing else.
 // [Connections] belongs to a server.

@@ -58,7 +58,7 @@ type Grant struct {
 	scheduled int64
 }
 
-// Device is what a Memory must know of its device.
+// Device holds the limits of a Memory's device.
 type Device struct {
 	Bytes      int64 // the memory for payloads
 	QueueDepth int   // the most requests that the drive gets at once
@@ -115,7 +115,8 @@ func (m *Memory) Cancel(t *Ticket) bool {
 	return true
 }
 
-// Wait blocks until a request is admitted, or ctx ends. The caller must hold no grant that only it can release.
+// Wait blocks until a request is admitted, or ctx ends. To avoid a deadlock, the caller must not hold a
+// grant that no other goroutine can release.
 func (m *Memory) Wait(ctx context.Context, c Claim) (Grant, error) {
 	granted := make(chan Grant, 1)
 	t := &Ticket{Claim: c, Admitted: func(g Grant) { granted <- g }}
@@ -180,7 +181,7 @@ func (m *Memory) admitAndUnlock() {
 
 // Served records that a read has left the scheduler and the device. It keeps its memory until Release, but a
 // client that is slow to receive the reply no longer keeps other reads from the device. Served reports whether
-// many connections are waiting in the same line.
+// many connections are waiting in the same Line.
 func (g *Grant) Served() (crowded bool) { return g.giveBack(0) }
 
 // Release frees the memory. A second call does nothing.

@@ -2,25 +2,25 @@ package admission
 
 import "container/list"
 
-// Memory is shared by dynamic thresholds, as the buffer of a switch is: the more a holder has, the
-// more it must leave free. A request is admitted while
+// Memory is shared by dynamic thresholds, like the packet buffer of a network switch: the more memory a
+// user holds, the more it must leave free. A request is admitted while
 //
-//	held by its class + by its flow + by its line + by its connection < alpha × free
+//	held by its class + by its flow + by its Line + by its connection < alpha × free
 //
-// So no class gets more than two thirds of what the others leave. Within a class, a tenant that holds
-// little memory is still admitted when a tenant that holds a lot must wait. The same applies to jobs and
-// connections. Nothing needs to be set aside for classes or tenants that are idle. The request's own size
-// does not count, or small requests could starve a large one.
+// So no class gets more than two thirds of the memory that the other classes do not use. Within a class, a
+// tenant that holds little memory is still admitted when a tenant that holds a lot must wait. The same
+// applies to jobs and connections. Nothing needs to be set aside for classes or tenants that are idle. The
+// request's own size does not count, or small requests could starve a large one.
 
 const (
 	alpha = 2
-	// maxReadBytes bounds the reads that one line has in the scheduler, which serves a flow in the order of
-	// arrival. It is enough to keep a drive busy. The rest wait here, where connections take turns.
-	// The scheduler's own gate puts a similar bound on writes.
+	// maxReadBytes bounds the reads that one Line has in the scheduler, which serves a flow in the order of
+	// arrival. It is enough to keep a drive busy. Further reads wait here, where connections are served
+	// round-robin. The scheduler's own gate puts a similar bound on writes.
 	maxReadBytes = 16 << 20
 	// In each round, a connection gets turnBytes, in at most turnRequests requests.
 	turnBytes, turnRequests = 256 << 10, 16
-	// crowd is the number of waiting connections at which a line counts as crowded. It is high enough for a
+	// crowd is the number of waiting connections at which a Line counts as crowded. It is high enough for a
 	// few clients with several connections each, which they need to keep a fast drive busy.
 	crowd = 12
 	// firstSweep is the least number of accounts at which idle ones are dropped.
@@ -30,8 +30,8 @@ const (
 // shares records which accounts hold a device's memory, and which wait for it. It has no lock.
 type shares struct {
 	size, held int64
-	maxReads   int // most reads that one line may have in the scheduler
-	waiting    int // tickets
+	maxReads   int // most reads that one Line may have in the scheduler
+	waiting    int // number of waiting tickets
 
 	byClass  [256]int64
 	flows    map[Flow]*flowShare
@@ -73,7 +73,7 @@ type account struct {
 
 func (q *queue) crowded() bool { return q.turns.Len() >= crowd }
 
-// crowded reports whether any line of a flow is crowded.
+// crowded reports whether any Line of a flow is crowded.
 func (s *shares) crowded(flow Flow) bool {
 	for place := s.turns.Front(); place != nil; place = place.Next() {
 		if q := place.Value.(*queue); q.Flow == flow && q.crowded() {
@@ -162,7 +162,7 @@ func (s *shares) dequeue(t *Ticket) {
 	}
 }
 
-// next returns the ticket to admit, or nil if all must wait. The queues take turns.
+// next returns the ticket to admit, or nil if all must wait. The queues are served round-robin.
 func (s *shares) next() *Ticket {
 	for place := s.turns.Front(); place != nil; place = place.Next() {
 		q := place.Value.(*queue)

@@ -13,7 +13,8 @@ const (
 // rate is the work per second that each tenant of a class may do on each device.
 type rate struct {
 	work int64
-	// writes is the rate for writing, which is at most work. Loading a checkpoint says nothing about how fast one can be saved.
+	// writes is the rate for writing, which is at most work. It is separate because a harmless read rate,
+	// as when a checkpoint is loaded, does not show that writes at that rate are harmless.
 	writes int64
 }
 

@@ -13,5 +13,5 @@
 //   - Ceilings and allowances outlast pauses of either class, and a change of leader.
 //   - A class that already runs when the protected class starts does not go through a slow start.
 //   - A class's reads do not raise the allowance of its writes, except through the floor.
-//   - The guard trusts only the server's own clock, and ignores the tenants that the leader has excused.
+//   - The guard trusts only the server's own clock, and ignores the tenants that the leader has exempted.
 package protect

@@ -14,8 +14,8 @@ const cutAt = 3
 
 // guard protects one class on one server. It is pure: time passes only in steps.
 type guard struct {
-	// orders and ceilings are from the leader's last reply. orders is nil if that leader runs a release
-	// without guards.
+	// orders and ceilings are from the leader's last reply. orders is nil if that
+	// leader runs a release without guards.
 	orders   *objectivepb.Guard
 	ceilings []*pb.Ceiling
 
@@ -25,7 +25,7 @@ type guard struct {
 	armed bool
 	// debt counts the late requests beyond those that the objective allows. Timely requests pay it off.
 	debt float64
-	// justCut says that the last step has halved an allowance. The next step still sees requests from
+	// justCut means that the last step halved an allowance. The next step still sees requests from
 	// before the cut.
 	justCut bool
 }

@@ -16,7 +16,7 @@ import (
 
 const (
 	reportTimeout = time.Second
-	// ceilingTTL is how long ceilings hold without a leader. It outlasts an election.
+	// ceilingTTL is how long ceilings stay in effect without a leader. It outlasts an election.
 	ceilingTTL = 10 * time.Second
 	// alarmInterval is how often the guards look for late requests between two reports.
 	alarmInterval = qos.ReportInterval / 4
@@ -70,8 +70,8 @@ func (r *Reporter) Forget(class layout.Class) {
 	}
 }
 
-// tick ends an interval if it is over or a guard must cut a rate, and then returns its report.
-// active says that a protected class is in use.
+// tick closes the reporting interval if its time is up or a guard must cut a rate, and returns the report
+// for that interval. active means that a protected class is in use.
 func (r *Reporter) tick(now time.Time) (report *pb.ReportLatencyRequest, active bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,7 +79,7 @@ func (r *Reporter) tick(now time.Time) (report *pb.ReportLatencyRequest, active 
 		return nil, true
 	}
 	defer r.apply()
-	if len(r.active) == 0 { // No reports were sent, so the leader's silence does not count.
+	if len(r.active) == 0 { // No reports were sent, so no replies are overdue.
 		r.answered = now
 	}
 	counts := r.Counter.take(now)
@@ -117,13 +117,13 @@ func (r *Reporter) setActive(counts []count) {
 	}
 }
 
-// leaderless reports whether the leader has been silent for so long that its ceilings have expired.
+// leaderless reports whether the leader has been unresponsive for so long that its ceilings have expired.
 func (r *Reporter) leaderless() bool { return r.meter.at.Sub(r.answered) > ceilingTTL }
 
 func (r *Reporter) stepGuards(counts []count, loads map[layout.Class]qos.Load) {
 	for _, class := range r.active {
 		g, maxSlowdown := r.guards[class], int64(qos.MaxSlowdown)
-		if r.leaderless() { // Only a leader can find out that slowing does not help.
+		if r.leaderless() { // Only the leader can detect that throttling does not help.
 			g.ceilings, maxSlowdown = nil, qos.MaxUnconfirmedSlowdown
 		}
 		g.step(counts, loads, maxSlowdown)

@@ -56,14 +56,15 @@ type Window struct {
 	peak    int64
 }
 
-// bound limits one direction, by a window in bytes or else by a pace in KiB a second. The zero value is no limit.
+// bound limits one direction, by a window in bytes or else by a pacing rate in KiB a second. The zero value
+// is no limit.
 type bound struct{ window, pace uint32 }
 
 // Carried counts the bytes of a finished request. Any goroutine may call it.
 func (w *Window) Carried(n int) { w.carried.Add(int64(n)) }
 
-// Limit applies the server's part of the bounds, before a request's payload of tag.Bytes is received.
-// It puts the client's part into the reply.
+// Limit applies the limits that the server enforces, before a request's payload of tag.Bytes is received.
+// It puts the limits that the client must enforce into the reply.
 func (w *Window) Limit(now time.Time, tag sched.Tag, reply *frame.Reply) {
 	if tag.Class != w.class || tag.Tenant != w.tenant || now.After(w.expires) {
 		w.class, w.tenant, w.expires = tag.Class, tag.Tenant, now.Add(WindowValid)

@@ -12,16 +12,16 @@ import (
 	"strake/proto/stripe"
 )
 
-// A wrong block can match its CRC, and even its hash if the hash was added after the damage. Only the
-// rest of its row exposes it. A row is correct if its blocks form one code word that matches the header's
-// CRCs. A block is the culprit of a wrong row if it is the only block whose replacement makes the row
-// correct.
+// A wrong block can match its CRC, and even its hash if the hash was added after the damage. It can then be
+// detected only by comparing it with the rest of its row: the blocks at the same offset in the other
+// shards. A row is correct if its blocks form one code word that matches the header's CRCs. A block is the
+// culprit of a wrong row if it is the only block whose replacement makes the row correct.
 
-// rowFault is a row whose blocks match their sums, but not each other.
+// rowFault is a row whose blocks match their checksums, but are inconsistent with each other.
 type rowFault struct {
 	row     int
 	culprit layout.ShardIndex
-	right   []byte // the culprit's right content; nil if there is no culprit
+	right   []byte // the culprit's correct content; nil if there is no culprit
 }
 
 // faults returns the wrong rows among those that have enough blocks to be checked.
@@ -58,8 +58,8 @@ func (r *rows) faults(coder *erasure.Coder) (list []rowFault, _ error) {
 	return list, nil
 }
 
-// codeWord returns the whole row, by shard, if the blocks of some shards belong to a right row.
-// Otherwise it returns nil.
+// codeWord returns the whole row, indexed by shard, if the blocks of the given shards are part of a correct
+// row. Otherwise it returns nil.
 func (r *rows) codeWord(coder *erasure.Coder, row int, shards layout.Mask) ([][]byte, error) {
 	h, from := r.header, shards
 	for from.Count() > h.Shape.Data.Count() {
@@ -125,7 +125,7 @@ func (t *operation) rowFaults(w *stripeFetch) (faults []rowFault, differing layo
 	return faults, differing, err
 }
 
-// keepOwnBlocks puts the target's blocks that match their sums back into its decoded unit. If one of them
+// keepOwnBlocks puts the target's blocks that match their checksums back into its decoded unit. If one of them
 // differs from the decoded block, the fault may be in a source, and the target may hold the only correct
 // copy.
 func (t *operation) keepOwnBlocks(w *stripeFetch) {

@@ -52,7 +52,7 @@ func (w *stripeFetch) present() (m layout.Mask) {
 	return m
 }
 
-// damaged counts the units of which some blocks may be good.
+// damaged counts the corrupt or unreadable units, which may still have some good blocks.
 func (w *stripeFetch) damaged() int {
 	if w.ownUnreadable {
 		return len(w.damagedUnits) + len(w.unreadable) + 1

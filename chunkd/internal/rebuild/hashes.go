@@ -11,7 +11,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// sumStore is a Store that exposes its blocks' sums. *store.Store implements it.
+// sumStore is a Store that exposes its blocks' checksums. *store.Store implements it.
 type sumStore interface {
 	OpenSource(src *store.Source, ref frame.ShardRef, ranges []frame.ReadRange, checksums bool) error
 }

@@ -14,7 +14,7 @@ import (
 type ShardCheck struct {
 	Shard    *pb.ShardRef
 	Corrupt  bool     // it returned data that fails its checksums
-	Wrong    Mismatch // stripes in which it has the one wrong block of a row; a repair corrects those
+	Wrong    Mismatch // stripes in which this shard is the culprit of a wrong row; a repair corrects them
 	Mismatch          // for a parity shard, the stripes in which it disagrees with the data, and either may be wrong
 }
 
@@ -22,7 +22,7 @@ type ShardCheck struct {
 type Mismatch struct {
 	Stripes int
 	First   layout.Seq
-	At      layout.ShardOffset // of the first wrong row
+	At      layout.ShardOffset // offset of the first wrong row
 	last    layout.Seq
 }
 
@@ -39,8 +39,8 @@ func (m *Mismatch) add(seq layout.Seq, at layout.ShardOffset) {
 
 // CheckParity reads all of r's sources, and checks that each row's parity is the encoding of its
 // data. For a wrong row it finds the wrong block if it can. It writes nothing, paces its reads with
-// w.Pace and passes the bytes of parity that it has compared to compared. After an error it
-// returns what it had found, and whether a source had moved.
+// w.Pace and reports the number of parity bytes that it has checked through the compared callback. After an
+// error it returns its findings so far, and whether a source had moved.
 func (w Work) CheckParity(ctx context.Context, r *pb.RebuildShard, compared func(bytes uint64)) (checks []ShardCheck, moved bool, err error) {
 	b, err := jobOf(r)
 	if err != nil {

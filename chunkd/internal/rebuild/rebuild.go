@@ -17,12 +17,12 @@ import (
 type operation struct {
 	*job
 	Work
-	memory memory // of the batch in flight
+	memory memory // buffers of the batch in flight
 
 	written    uint64
 	stripes    uint32
 	crossCheck bool // the target's own units are compared with the rest of their rows
-	disputed   bool // one of the target's blocks matches its sums, but differs from its decode
+	disputed   bool // one of the target's blocks matches its checksums, but differs from the decoded block
 
 	holes     map[layout.Seq][]int // blocks that could not be decoded, by stripe
 	firstHole error                // why the first hole could not be decoded
@@ -57,8 +57,8 @@ func (t *operation) run(ctx context.Context) error {
 		return err
 	}
 	if t.inPlace && (t.stripes == 0 || t.disputed) {
-		// Every block now matches its checksums, but the shard is still suspect. Only comparing the rows can find
-		// more.
+		// Every block now matches its checksums, but the shard is still suspect. Any remaining damage can
+		// be found only by comparing the rows.
 		t.crossCheck = true
 		if err := t.fillAll(ctx, list); err != nil {
 			return err
@@ -133,7 +133,7 @@ func (t *operation) fill(ctx context.Context, list []sealed) error {
 	return t.Device.Store.Record(t.ref(), units)
 }
 
-// parts splits a list. A part ends as soon as its bytes of data reach the limit most, or it has
+// parts splits a list. A part ends as soon as it holds `most` bytes of data or more, or has
 // batchStripes stripes.
 func parts(list []sealed, most int) iter.Seq[[]sealed] {
 	return func(yield func([]sealed) bool) {

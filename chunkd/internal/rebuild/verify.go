@@ -94,7 +94,7 @@ func (v *verifier) add(offset layout.ShardOffset, crcs []uint32) (at layout.Shar
 	return 0, nil
 }
 
-// end checks what is left, and that a restart would find the file.
+// end checks the remaining blocks, and that a restart would find the file.
 func (v *verifier) end(st Store, ref frame.ShardRef) (at layout.ShardOffset, err error) {
 	if at, err := v.check(); err != nil {
 		return at, err
@@ -144,9 +144,9 @@ func (v *verifier) checkBlock(at layout.ShardOffset, block []byte, want uint32) 
 }
 
 // verifyWritten reads the whole shard back from the device, because a lost or misdirected
-// write returns no error, and the leader may delete another copy once this one counts. It
-// checks against the sealed list, since a shard with doubts cannot list itself until Mend has
-// run.
+// write returns no error, and the leader may delete another copy once this one is in the placement. It
+// checks against the sealed list, since a shard with doubts (records of damaged stripes) cannot be listed
+// until Mend has run.
 func (t *operation) verifyWritten(ctx context.Context, list []sealed) (err error) {
 	v := newVerifier(t.Device, t.ref(), func(at layout.ShardOffset, buf []byte) error {
 		return t.Device.Read(ctx, t.ref(), at, buf)

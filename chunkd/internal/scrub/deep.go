@@ -27,8 +27,9 @@ func (s *deviceScrub) compares(ref frame.ShardRef) bool {
 	return err == nil && int(ref.Shard) == int(st.Geometry.K)
 }
 
-// compare checks a segment's parity against its data, and reports whether they agree. It also
-// settles a dispute about the segment if it can.
+// compare checks a segment's parity against its data, and reports whether they agree. If they do, and the
+// metadata marks the segment as disputed, it asks the leader to clear that mark, unless a shard was rebuilt
+// or moved.
 func (s *deviceScrub) compare(ctx context.Context, ref frame.ShardRef) (agrees bool) {
 	var placed *pb.GetSegmentsReply
 	agrees = s.compareAt(ctx, ref, s.owner.cfg.Rebuilder.Work(&s.dev, false), func() (_ *pb.RebuildShard, err error) {
@@ -140,8 +141,9 @@ func comparisonOf(reply *pb.GetSegmentsReply, ref frame.ShardRef) *pb.RebuildSha
 	return r
 }
 
-// mismatchText describes rows in which no single block can be blamed. A copy of the volume gets the data
-// blocks, while only the parity may hold the right content, so the advice is to keep the original.
+// mismatchText describes rows in which no single block can be blamed. Copying the volume would preserve
+// only the data blocks, although the correct content may be only in the parity. The advice is therefore to
+// keep the original volume.
 func mismatchText(o rebuild.Mismatch, volume uint64) string {
 	return fmt.Sprintf("deep scrub: the parity of %s, from seq %d on, does not match the data, and the scrub cannot tell which is wrong. "+
 		"Keep the volume with id %d (`strake volume ls -o json`), and compare its content with the source or a backup",
@@ -149,7 +151,7 @@ func mismatchText(o rebuild.Mismatch, volume uint64) string {
 }
 
 // withoutRemovalAdvice corrects a stored finding. Releases before 0.5.0 always blamed the parity, and
-// advised replacing the volume with a copy, which can destroy the only right content.
+// advised replacing the volume with a copy, which can destroy the only correct content.
 func withoutRemovalAdvice(text string) string {
 	fact, _, hasAdvice := strings.Cut(text, " and can't be repaired")
 	if !hasAdvice {

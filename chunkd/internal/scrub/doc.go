@@ -6,7 +6,7 @@
 //
 // # Invariants
 //
-//	I1  A cycle reads all durable data of every shard that counts, unless the device was too
+//	I1  A cycle reads all durable data of every shard that Scrubbed selects, unless the device was too
 //	    busy for minutes. A busy device is never mistaken for a bad shard.
 //	I2  After a restart a cycle resumes at the cursor. The cursor moves past a shard only once the
 //	    leader has accepted its findings. A cycle's first shard is exempt, so that every run makes

@@ -28,10 +28,10 @@ type finding struct {
 	at       layout.ShardOffset
 	kind     errs.Kind // Internal if it cannot be repaired; otherwise the leader has the shard rebuilt
 	text     string
-	accepted bool // by the metadata service
+	accepted bool // the metadata service has accepted the report
 	// unsealed means that the shard was not finalized. The leader holds such a report in memory only.
 	unsealed bool
-	restored bool // from before a restart
+	restored bool // loaded from the history after a restart
 }
 
 // same reports whether two findings describe the same damage.
@@ -107,7 +107,7 @@ func (s *deviceScrub) update(change func(*finding) bool) {
 	}
 }
 
-// follow repeats the reports that the leader may not have. These are the ones that were not accepted before a
+// follow resends the reports that the leader may not have. These are the ones that were not accepted before a
 // restart, and the ones for unsealed shards, which a new leader does not know about.
 func (s *deviceScrub) follow() {
 	for ctx := s.owner.ctx; task.Real.Sleep(ctx, reportRetry) == nil; {

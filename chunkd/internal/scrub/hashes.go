@@ -14,20 +14,21 @@ import (
 )
 
 // Shards from before a cell was finalized lack block hashes. Once hashes are permitted, a scan finds those
-// shards in the index, and each cycle adds hashes to the ones that it reads. No new shard lacks them, so a device
-// that has none left records that in its history, and is never scanned again.
+// shards in the index, and each cycle adds hashes to the ones that it reads. No new shard lacks them, so
+// once all of a device's shards have hashes, its history records that, and it is never scanned again.
 
 const (
 	// permitPoll is how often a device checks whether hashes are permitted yet.
 	permitPoll = time.Second
-	// rescanEvery is how often it looks for shards that were sealed, repaired or deleted meanwhile.
+	// rescanEvery is how often a device looks for shards that were sealed, repaired or deleted meanwhile.
 	rescanEvery = 10 * time.Minute
 )
 
-// unhashed has the shards of a device that may lack hashes.
+// unhashed tracks the shards of a device that may lack hashes.
 type unhashed struct {
 	mu sync.Mutex // held during a scan; taken before deviceScrub.saving
-	// shards is nil before the first scan. A value is true if the shard lacks hashes, and false until it is finalized.
+	// shards is nil before the first scan. A value is true if the shard is known to lack hashes, and false
+	// if it is not finalized yet or could not be checked.
 	shards map[layout.ShardKey]bool // guarded by mu
 	count  int                      // guarded by mu: number of true values in shards
 }

@@ -21,7 +21,7 @@ type Sweep struct {
 	Server layout.ServerID
 	Device layout.DeviceID
 	Store  rebuild.Store
-	// Claim keeps rebuilds away from a shard until release. A shard that is busy is skipped.
+	// Claim locks a shard against rebuilds until release is called. A shard that is busy is skipped.
 	Claim func(layout.ShardKey) (release func(), err error)
 	// Check calls the metadata leader.
 	Check   func(context.Context, *pb.CheckShardsRequest) (*pb.CheckShardsReply, error)
@@ -60,7 +60,7 @@ func (s *Sweep) Run(ctx context.Context) error {
 }
 
 // page checks refs, which are all of the device's shards in the segments (after, through]. It
-// claims them first, so that no rebuild begins on one that the reply calls an orphan.
+// claims them first, so that no rebuild begins on a shard that the reply lists as an orphan.
 func (s *Sweep) page(ctx context.Context, refs []frame.ShardRef, after, through layout.SegmentID) (*pb.CheckShardsReply, error) {
 	req := &pb.CheckShardsRequest{Server: uint64(s.Server), Device: uint64(s.Device), After: uint64(after), Through: uint64(through)}
 	claimed := map[layout.ShardKey]frame.ShardRef{}

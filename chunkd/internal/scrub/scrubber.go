@@ -51,7 +51,7 @@ type Scrubber struct {
 	log    *slog.Logger
 	scrubs []*deviceScrub
 
-	restored atomic.Uint64 // the cell's last restore
+	restored atomic.Uint64 // number of the cell's last restore
 	askAgain atomic.Bool   // the last sweep found orphans that a rebuild may need
 	sweepNow chan struct{} // requests a sweep
 

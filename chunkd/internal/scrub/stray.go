@@ -8,8 +8,8 @@ import (
 	"strake/proto/pb"
 )
 
-// offer verifies a stray shard that the leader wants and offers it. A shard that is not
-// finalized belongs to a running or aborted rebuild, and is skipped.
+// offer verifies a stray shard that the leader has asked for, and then asks the leader to adopt it into the
+// placement. A shard that is not finalized belongs to a running or aborted rebuild, and is skipped.
 func (sc *Scrubber) offer(ctx context.Context, d *rebuild.Device, stray *pb.StrayShard) error {
 	ref := refFromPB(stray.GetShard())
 	if st, err := d.Store.Stat(ref); err != nil || st.State != store.StateFinalized || stray.Seal == nil {

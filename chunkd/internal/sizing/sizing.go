@@ -19,16 +19,16 @@ const (
 	minPayloads, maxPayloads = 32 * mib, 256 * mib
 	// minDefault is the smallest default for Memory.
 	minDefault = 512 * mib
-	// dataPerChecksumByte is the data that one byte of the checksum cache covers: an entry for 64 KiB
-	// takes 208 bytes.
+	// dataPerChecksumByte is the number of data bytes that one byte of the checksum cache covers: an entry
+	// for 64 KiB takes 208 bytes.
 	dataPerChecksumByte = 315
-	// dataPerIndexByte is the data for which the index cache gets one byte: enough for the index
-	// blocks of the index's tables, though not for the stripe headers.
+	// dataPerIndexByte is the number of data bytes per byte of index cache. That is enough for the index
+	// blocks of Pebble's tables, though not for the stripe headers.
 	dataPerIndexByte = 16 << 10
 	// fileBytes is the heap that an open data file takes. A drive is expected to hold a file for
 	// every dataPerFile bytes.
 	fileBytes, dataPerFile = 1 << 10, 16 * mib
-	// fileDescriptors is what an open data file takes.
+	// fileDescriptors is the number of descriptors that an open data file uses.
 	fileDescriptors = 2
 )
 
@@ -56,7 +56,7 @@ type Device struct {
 	OpenFiles                 int // file descriptors that the device can use and has enough memory for
 }
 
-// Divide makes the plan for drives of the given capacities. usable is what the server may take by
+// Divide makes the plan for drives of the given capacities. usable is the memory that the server may use by
 // default, see UsableMemory.
 //
 // Explicit settings always take precedence over defaults: the default total grows to hold the configured

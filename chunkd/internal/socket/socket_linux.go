@@ -17,8 +17,8 @@ import (
 // maxPieces is how many buffers one system call takes (IOV_MAX).
 const maxPieces = 1024
 
-// Socket performs a connection's reads and writes. Deadlines and Close remain with the connection. One goroutine
-// may read and one may write at a time.
+// Socket performs a connection's reads and writes. To set deadlines or to close it, use the connection
+// itself. One goroutine may read and one may write at a time.
 type Socket struct {
 	nc    net.Conn
 	raw   syscall.RawConn // nil means not a socket
@@ -49,8 +49,8 @@ type vector [maxPieces]unix.Iovec
 
 var vectors = sync.Pool{New: func() any { return new(vector) }}
 
-// New returns a Socket that counts its system calls in calls. Long reads are split into the steps of y, which may
-// be nil.
+// New returns a Socket that counts its system calls in calls. Long reads are split into steps, between
+// which y may yield the CPU. y may be nil.
 func New(nc net.Conn, calls *atomic.Uint64, y *cpuyield.Yielder) *Socket {
 	s := &Socket{nc: nc, calls: calls, yield: y}
 	if c, ok := nc.(syscall.Conn); ok {

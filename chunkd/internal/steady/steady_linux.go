@@ -46,7 +46,7 @@ func Run(ctx context.Context, devices int, events func() uint64) {
 func holdProcessor() {
 	for range period / nap {
 		length := unix.NsecToTimespec(int64(nap))
-		_ = unix.Nanosleep(&length, nil) // a signal only shortens the nap
+		_ = unix.Nanosleep(&length, nil) // a signal only shortens the sleep
 		runtime.Gosched()                // otherwise the monitor treats the goroutine as having run too long
 	}
 }

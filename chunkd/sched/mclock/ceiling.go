@@ -9,7 +9,8 @@ import (
 	"strake/internal/qos"
 )
 
-// unpaced is the tag of a flow without a ceiling. It is not 0, because the core's time may be negative.
+// unpaced is the value of flow.paced for a flow without a ceiling. It is not 0, because the core's time may
+// be negative.
 const unpaced = math.MinInt64
 
 // A drive acknowledges writes from its buffer, and the reads that follow wait while it programs them. Ordering cannot prevent

@@ -2,9 +2,9 @@ package mclock
 
 import "time"
 
-// Next returns the request to dispatch, or nil. With nil, a wait above 0 says when to call again even if
-// nothing else happens. A request with Late set must not be run. After any other call, call Next until it
-// returns nil.
+// Next returns the request to dispatch, or nil. If it returns nil and a positive wait, the caller must call
+// it again after that time, even if nothing else happens. A request with Late set must not be run. After
+// any other call, call Next until it returns nil.
 func (c *Core) Next(now time.Duration) (r *Request, wait time.Duration) {
 	if c.waiting == 0 {
 		c.watch(now, false)
@@ -52,10 +52,10 @@ func (c *Core) promote(now time.Duration) {
 	}
 }
 
-// urgent returns a flow that may be dispatched beyond the width, or else when to ask again. The flow's
-// class must have a latency target, and no other request may have started or ended for the duration of the
-// target. Without this, one slow write would block everything at a width of one. A single request that is
-// next in order does not wait at all, since it overtakes nothing.
+// urgent returns a flow that may be dispatched beyond the width, or else how long to wait before checking
+// again. The flow's class must have a latency target, and no other request may have started or ended for
+// the duration of the target. Without this, one slow write would block everything at a width of one. A
+// single request that is next in order does not wait at all, since it overtakes nothing.
 func (c *Core) urgent(now time.Duration) (f *flow, wait time.Duration) {
 	f, _ = c.heaps[byUrgency].top()
 	if f == nil || c.extra >= extraWidth {

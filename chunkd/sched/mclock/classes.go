@@ -93,8 +93,8 @@ func (c *Core) flowOf(now time.Duration, k Key) *flow {
 	return c.newFlow(now, k)
 }
 
-// newFlow creates a flow. At the maximum number of flows, it first evicts those that have no state to lose. It
-// returns nil if that frees no room.
+// newFlow creates a flow. At the maximum number of flows, it first evicts the idle flows that have no state
+// worth keeping. It returns nil if that frees no room.
 func (c *Core) newFlow(now time.Duration, k Key) *flow {
 	if len(c.order) >= c.opts.Flows {
 		c.evictIdle(now)
@@ -186,10 +186,10 @@ func (c *Core) retryLargerSize(now time.Duration, r *Request, lat *latency) {
 	}
 }
 
-// splitIsUseless reports whether the time of an n-byte quantum is mostly fixed cost, so that splitting it would
-// not help. That is the case if n bytes take at most half of the target at the rate of pieces at least that long.
-// A longer piece's time is stale once a shorter one is slower. Only maintenance reads count, since others may have
-// hit a cache.
+// splitIsUseless reports whether the latency of an n-byte quantum is mostly fixed cost, so that splitting
+// it would not help. That is the case if some piece size of n bytes or more has a throughput at which n
+// bytes take at most half of the target. A size's measurement is ignored as stale if a smaller size has
+// measured slower. Among reads, only those of maintenance count, since others may have hit a cache.
 func (c *Core) splitIsUseless(kind, n int) bool {
 	var shorter time.Duration
 	for long := n; long <= MaxWrite; long *= 2 {

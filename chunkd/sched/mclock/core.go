@@ -38,7 +38,7 @@ type Core struct {
 	heaps   [heaps]heap
 	virtual int64         // the P tag of the request last served by weight
 	behind  time.Duration // how far R tags lag behind wall time; see lag
-	owed    time.Duration // cost served by reservation while others waited, see floorShare
+	owed    time.Duration // device time spent on reservations while other flows waited; see floorShare
 
 	running, waiting int
 	extra            int           // the running requests that are beyond the width

@@ -111,7 +111,8 @@ func (c *costs) of(write bool, bytes int) time.Duration {
 	return max(1, time.Duration((c.op[k]+c.byte[k]*float64(bytes))*c.sizeFactor[k][sizeOf(bytes)]))
 }
 
-// charged returns what a request's flow pays: its cost, with the current sample's dither.
+// charged returns the amount to charge to a request's flow: the request's cost, with the current sample's
+// dither.
 func (c *costs) charged(r *Request) int64 {
 	if c.random>>(kindOf(r.Write)*sizes+sizeOf(r.Bytes))&1 == 0 {
 		return int64(r.cost) * (8 - dither) / 8

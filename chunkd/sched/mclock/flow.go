@@ -28,8 +28,8 @@ const (
 	catchUp = 100 * time.Millisecond
 	// A flow that was idle for debtExpiry resumes without debt in its P tag.
 	debtExpiry = 100 * time.Millisecond
-	// maxCredit bounds the device time that a flow may make up for after gaps in its queue, and creditPart is how
-	// many quarters of each request's cost that credit pays.
+	// maxCredit bounds a flow's credit: the device time that it missed while its queue was briefly empty,
+	// and may catch up on. The credit pays for up to creditPart quarters of each request's cost.
 	maxCredit  = 100 * time.Millisecond
 	creditPart = 3
 	// weightScale is the precision of P tags.
@@ -87,8 +87,8 @@ func (t *tag) advance(r Rate, n, ops int64) {
 	}
 }
 
-// rescaled converts a tag to a new rate. The result is as many bytes and operations ahead of or behind from as the
-// tag was at the old rate.
+// rescaled converts a tag to a new rate. It preserves the tag's distance from the time `from`, measured in
+// bytes and operations.
 func (t tag) rescaled(from time.Duration, old, now Rate) tag {
 	unit := func(at time.Duration, old, now int64) time.Duration {
 		switch {

@@ -8,7 +8,7 @@ import (
 )
 
 // A job has a flow inside the flow of its tenant and class, its parent. It has its own queue, gate
-// and reservation. Weight and limit stay the parent's, so a tenant gains nothing by having many
+// and reservation. It shares the parent's weight and limit, so a tenant gains nothing by having many
 // jobs. The parent's dispatch slots are shared evenly among its jobs and its own queue.
 
 const (
@@ -83,8 +83,8 @@ func (f *flow) served() *flow {
 	return f
 }
 
-// chargeSibling charges one of f's dispatch slots to the flow that it served. Tags are compared only among
-// siblings, and would take centuries of device time to overflow.
+// chargeSibling charges one of f's dispatch slots to the flow that used it: f itself, or one of its jobs.
+// Tags are compared only among siblings, and would take centuries of device time to overflow.
 func (f *flow) chargeSibling(served *flow, cost int64) {
 	f.servedTag = served.siblingTag
 	served.siblingTag += cost

@@ -3,9 +3,9 @@ package mclock
 import "time"
 
 const (
-	// A piece's latency counts as contention above the higher of two thresholds. One is the latency of fast pieces of its
-	// size, plus contendedAfter times the latency target. The other is jitter times its unloaded latency, which allows
-	// for the device's own variation. Pacing cannot reduce that.
+	// A piece's latency counts as contention above the higher of two thresholds. One is latency.best for
+	// its size, plus contendedAfter times the latency target. The other is jitter times its unloaded
+	// latency, which allows for the device's own variation. Pacing cannot reduce that.
 	contendedAfter = 2
 	jitter         = 3
 	// 1/contendedShare of the time may be contended, in bursts of up to contendedBurst.
@@ -20,8 +20,9 @@ const (
 )
 
 // contention is a leaky bucket of the time in which the device, the CPUs or a bus were too busy to meet a
-// latency target. Reordering or a lower queue depth cannot help then, because even one piece in flight is too much.
-// Contention is measured on maintenance I/O, which gives many similar samples where the affected requests give few.
+// latency target. Reordering or a lower queue depth cannot help then, because even one piece in flight is
+// too much. Contention is measured on maintenance I/O, which gives many comparable samples, whereas the
+// foreground requests that suffer give only a few.
 type contention struct {
 	level time.Duration // the level at time at; at most contendedBurst+maxContended
 	at    time.Duration

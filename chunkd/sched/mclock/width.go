@@ -49,7 +49,7 @@ func (w *width) allows() int {
 	return w.now
 }
 
-// saturated notes that requests wait because the width is used up.
+// saturated records that requests are waiting because the device already has the maximum number in flight.
 func (w *width) saturated(now time.Duration, hasTarget bool) {
 	w.wanted = true
 	if since := now - w.probed; since >= probeEvery || hasTarget && since >= probeEveryWithTarget {

@@ -89,9 +89,9 @@ type group struct {
 }
 
 // Commit makes records durable and sets their File and Pos. The first caller in a group leads
-// it: it waits for the previous write, closes the group and writes it. The others wait only
-// for their own group, because the next write may wait for a move that waits for them to
-// publish their records.
+// it: it waits for the previous write, closes the group and writes it. The other callers wait only for
+// their own group. Waiting any longer could deadlock: the next write may wait for a move, which waits for
+// these callers to publish their records.
 func (l *Log) Commit(records []*Record) error {
 	if len(records) == 0 {
 		return nil

@@ -99,8 +99,9 @@ func (l *Log) scanFile(f *File, b []byte, freed format.LSN) (records []Found, er
 	return records, nil
 }
 
-// read fills b from offset off, piece bytes at a time. It retries a failed piece in shorter reads, so that a
-// bad sector hides little else. Bytes that still fail are left zero, and appear as missing records.
+// read fills b from offset off, piece bytes at a time. It retries a failed piece in shorter reads, so that
+// little data is lost along with a bad sector. Bytes that still fail are left zero, and appear as missing
+// records.
 func (f *File) read(b []byte, off int64, piece int) {
 	for at := 0; at < len(b); at += piece {
 		p := b[at:min(at+piece, len(b))]
@@ -111,7 +112,7 @@ func (f *File) read(b []byte, off int64, piece int) {
 	}
 }
 
-// shortRead is how many bytes of the log one bad sector may hide.
+// shortRead is the size of a retried read, and so the most that one bad sector makes unreadable.
 const shortRead = 64 << 10
 
 // Resume restores the marks after a replay. durable is the highest LSN that the index or a later

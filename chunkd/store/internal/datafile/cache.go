@@ -113,7 +113,7 @@ func (c *Cache) Acquire(name Name) (*File, error) {
 	return f, nil
 }
 
-// Share is Acquire for a file that is open; otherwise it returns nil.
+// Share is like Acquire, but returns nil if the file is not already open.
 func (c *Cache) Share(name Name) *File {
 	h := c.partitionOf(name)
 	h.mu.Lock()

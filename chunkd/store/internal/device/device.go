@@ -27,7 +27,7 @@ const (
 type Device struct {
 	failure        atomic.Pointer[errs.Error]
 	Failed         chan struct{} // closed by the first failure that is not Close
-	Disk           vfs.FS        // has the superblock, for WrapRead
+	Disk           vfs.FS        // the file system with the superblock, which WrapRead reads to test the drive
 	once           sync.Once
 	releaseReserve func() bool  // releases the ballast; reports whether to retry the call
 	CloseIdle      func()       // closes idle files

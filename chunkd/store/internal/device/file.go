@@ -13,8 +13,8 @@ type file struct {
 	vfs.File
 	fsys  *FS
 	dirty atomic.Int64 // bytes written since the last Sync or StartWriteback
-	// The kernel reports a failed write to only one sync. So an early flush holds syncing exclusively until its
-	// error is latched, and no Sync can succeed in between.
+	// The kernel reports a failed write to only one sync. So an early flush holds this lock exclusively
+	// until its error is latched, and no Sync can succeed in between.
 	syncing sync.RWMutex
 }
 
@@ -113,7 +113,7 @@ func (f *file) flushEarly(n int) error {
 	return d.synced(f.File.Sync())
 }
 
-// WriteScattered is for vfs.WriteScattered.
+// WriteScattered is the method that vfs.WriteScattered looks for.
 func (f *file) WriteScattered(extents []vfs.Extent) error {
 	if drop, err := f.fsys.dropped(); drop {
 		return err

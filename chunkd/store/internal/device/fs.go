@@ -190,8 +190,8 @@ func (g *FS) Usage() (u vfs.Usage, err error) {
 }
 
 const (
-	// dataFileWait and indexFileWait bound the wait for a free descriptor. A request that
-	// gets none fails alone, but the index cannot recover from a failed call.
+	// dataFileWait and indexFileWait bound the wait for a free descriptor. If a data file gets no
+	// descriptor, only that request fails, but the index cannot recover from a failed call.
 	dataFileWait  = time.Second
 	indexFileWait = time.Minute
 )

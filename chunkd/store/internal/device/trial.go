@@ -12,7 +12,7 @@ type Trial struct {
 	size int64
 }
 
-// NewTrial writes a new file once, until it has size bytes or enough returns true. After an
+// NewTrial fills a new file until it has size bytes, or until the enough callback returns true. After an
 // error it closes the file.
 func NewTrial(f vfs.File, size int64, enough func() bool) (*Trial, error) {
 	t := &Trial{file: f}

@@ -75,7 +75,7 @@ func (r *Reader) CRCs(ref frame.ShardRef, ranges []frame.ReadRange, dst []uint32
 
 // rangeSums appends the sums of one range. On a miss with keep set, it caches the sums of every unit that
 // it sees in the index, because reading and verifying the header is nearly the whole cost of a miss. Scrubs
-// and rebuilds read each block once, and so do not keep them.
+// and rebuilds read each block only once, so they do not set keep.
 func (r *Reader) rangeSums(sh *Pinned, g frame.ReadRange, dst []blocksum.Sum, keep bool) ([]blocksum.Sum, error) {
 	version := sh.Row.Version
 	if dst, ok := r.Checksums.Append(dst, version, g); ok {
@@ -146,7 +146,7 @@ func coverEntries(sh *shardtable.Shard, from, to layout.ShardOffset, visit visit
 		if err != nil {
 			return err
 		}
-		if header != nil { // else it moved: the index has it
+		if header != nil { // nil means that the stripe has moved to the index
 			values = append(values, header)
 		}
 	}

@@ -5,6 +5,6 @@
 // vfs.Engine.
 //
 // Both caches are keyed by a shard's version (shardtable.Row), which changes with every repair,
-// rebuild and finalization. A read that overlaps such a change fills them under the old version,
-// where no later read looks.
+// rebuild and finalization. A read that overlaps such a change fills them under the old version, which no
+// later read looks up.
 package shardread

@@ -33,7 +33,7 @@ type Reader struct {
 type Pinned struct {
 	Row    shardtable.Row
 	file   *datafile.File
-	Active *shardtable.Shard // nil when nothing of it is in memory or in the log
+	Active *shardtable.Shard // nil if the shard has no stripes in memory or in the log
 }
 
 // Pin finds a shard and its file. Unpin must follow.

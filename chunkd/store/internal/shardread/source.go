@@ -20,15 +20,15 @@ type Source struct {
 	// CRCs has the checksum of each block of the request's ranges, if they were asked for. It
 	// stays valid after Close.
 	CRCs []uint32
-	// Sums has the sums of the same blocks, and stays valid too. It is empty only if checksums were
-	// not asked for, and some are unreadable.
+	// Sums has the sums of the same blocks, and stays valid too. It is empty only if the caller did not ask
+	// for checksums and some of them are unreadable.
 	Sums []blocksum.Sum
 	// Revision is the shard's revision before any block was read.
 	Revision blocksum.Revision
 
 	reader *Reader
 	row    shardtable.Row
-	file   *datafile.File // nil means closed, or the data file does not have all the bytes
+	file   *datafile.File // nil if the Source is closed, or the data file does not have all the bytes yet
 	cached bool           // the read cache may be used
 }
 
@@ -107,7 +107,7 @@ func (s *Source) File() vfs.File {
 	return device.Unguarded(s.file.File)
 }
 
-// Check takes the result of a read of File into p. It zeroes what lies past the end of the file,
+// Check processes the result of a read from File into p. It zeroes what lies past the end of the file,
 // and returns the store's error for the read. After an EIO it waits for the device.
 func (s *Source) Check(p []byte, n int, err error) error {
 	s.reader.Device.Read.Add(uint64(n))

@@ -31,7 +31,7 @@ func (t *Table) sums() account {
 	return account{Charged: t.Charged, Stored: t.Stored, Removed: t.removed, Shards: len(t.slots)}
 }
 
-// Reserve charges n bytes, or refuses with NoSpace unless kept bytes stay free. diskFree is
+// Reserve charges n bytes, or returns NoSpace if fewer than `kept` bytes would stay free. diskFree is
 // what the disk reported after before was read.
 func (t *Table) Reserve(n int64, before account, diskFree, kept uint64) error {
 	t.mu.Lock()

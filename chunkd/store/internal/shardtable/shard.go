@@ -39,7 +39,7 @@ type Entry struct {
 	LSN       format.LSN
 	Record    *applog.Record // small: the unit in memory; nil for one that a replay found in the log
 	Large     []byte         // large: the stripe header
-	Hashes    []uint32       // of the unit's blocks; nil for an entry that a replay found in the log
+	Hashes    []uint32       // hashes of the unit's blocks; nil for an entry that a replay found in the log
 }
 
 func (e *Entry) End() layout.ShardOffset { return e.Offset + layout.ShardOffset(e.Unit) }
@@ -112,7 +112,7 @@ func ByPlace(a, b Entry) int {
 	return cmp.Or(cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Seq, b.Seq))
 }
 
-// Drop removes the entries that gone selects. The caller holds Mu.
+// Drop removes the entries for which gone returns true. The caller holds Mu.
 func (sh *Shard) Drop(gone func(e *Entry) bool) {
 	kept := sh.Entries[:0]
 	for i := range sh.Entries {
@@ -179,7 +179,7 @@ func (sh *Shard) LeaveExclusive() {
 	sh.Changed.Broadcast()
 }
 
-// TryEnter is Enter for the mover. It never waits, and it overtakes a pending exclusive
+// TryEnter is the mover's variant of Enter. It never waits, and it overtakes a pending exclusive
 // caller, which may be waiting for a sync that waits for the move.
 func (sh *Shard) TryEnter() bool {
 	sh.Mu.Lock()
@@ -234,7 +234,7 @@ func (sh *Shard) Look(off layout.ShardOffset, n int) (drops uint64, covered bool
 	return sh.Drops, covered
 }
 
-// Filed reports whether the data file has every unit with bytes in a range.
+// Filed reports whether every unit that overlaps a range is in the data file.
 func (sh *Shard) Filed(off layout.ShardOffset, n int) bool {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()

@@ -163,7 +163,7 @@ func (t *Table) Pin(ref frame.ShardRef) (*Shard, error) {
 	return sh, nil
 }
 
-// PinActive is Pin for a shard that is already active. Any other shard has no entries, and it returns nil.
+// PinActive is like Pin, but returns nil unless the shard is already active. An inactive shard has no entries.
 func (t *Table) PinActive(i Slot, ref frame.ShardRef) *Shard {
 	t.mu.Lock()
 	defer t.mu.Unlock()

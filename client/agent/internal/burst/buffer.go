@@ -83,7 +83,7 @@ func (b *Buffer) load() error {
 		case err == nil:
 			p.tenant = b.tenantOf(p.Tenant)
 			if p.tenant.space.TryAcquire(p.Size) {
-				p.reserve() // A buffer that was made smaller still drains all that it has.
+				p.reserve() // A part that no longer fits, after the buffer was shrunk, is still drained.
 			}
 			p.tenant.enqueue(p)
 		case errors.Is(err, fs.ErrNotExist):

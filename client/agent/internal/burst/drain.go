@@ -17,7 +17,7 @@ const (
 	lastRetry  = 30 * time.Second
 )
 
-// errLost marks data that the local drive did not keep.
+// errLost marks data that is missing or corrupt on the local drive.
 var errLost = errors.New("the buffered data is lost")
 
 // drainAll drains a tenant's queue until ctx ends.
@@ -69,7 +69,7 @@ func (p *Part) drain(ctx context.Context) error {
 	if err == nil && !finished {
 		err = p.copy(ctx, cell.ForJob(p.Job, ""))
 	}
-	if errors.Is(err, errLost) && state == checkpoint.Buffered { // an earlier state cannot be abandoned yet
+	if errors.Is(err, errLost) && state == checkpoint.Buffered { // a save in an earlier state cannot be abandoned yet
 		p.buffer.cfg.Log.Error("giving up a buffered checkpoint", "checkpoint", p.Save, "rank", p.Rank, "err", err)
 		return checkpoint.Abandon(ctx, cell, p.Save)
 	}

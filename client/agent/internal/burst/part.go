@@ -60,7 +60,8 @@ func (p *Part) WriteAt(data []byte, offset int64) error {
 			p.failed = cmp.Or(p.failed, driveError(err, p.op()))
 			return p.failed
 		}
-		// The drive works while the next piece is copied. Close reports its errors.
+		// Start write-back now, so that it overlaps with copying the next piece. Close reports any
+		// write-back error.
 		_ = unix.SyncFileRange(int(p.file.Fd()), offset, x.Length, unix.SYNC_FILE_RANGE_WRITE)
 		offset += x.Length
 	}

@@ -11,12 +11,12 @@ const (
 	// maxFillBytes bounds the memory of fills. A disk that cannot keep up makes the cache
 	// skip fills; it does not slow reads down.
 	maxFillBytes = 512 << 20
-	// minFillCharge is the least that a fill counts for, which bounds their number.
+	// minFillCharge is the minimum memory that a fill is charged, which bounds the number of fills.
 	minFillCharge = 16 << 10
 	fillWriters   = 4
 )
 
-// Fill is a permission to store a span. Its holder reads the span into Buf, and then calls
+// Fill is a reservation for storing a span in the cache. Its holder reads the span into Buf, and then calls
 // either Commit or Abort.
 type Fill struct {
 	Span Span // whole blocks
@@ -51,7 +51,7 @@ func (f *Fill) withBuffer() *Fill {
 	return f
 }
 
-// Prefetch is Lookup for a caller that wants s stored: it evicts whatever is not pinned, and
+// Prefetch is like Lookup, but always tries to store s: it may evict any slot that is not pinned, and
 // counts neither a hit nor a miss. It returns no fill if s is cached.
 //
 // Errors: Unavailable while the disk is failing, Overloaded while too many fills are in

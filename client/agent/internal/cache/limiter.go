@@ -9,9 +9,11 @@ import (
 )
 
 const (
-	// A flow that has the disk to itself keeps up to exclusiveBytes of reads there, which is enough for an array of drives.
+	// A flow that has the disk to itself may have up to exclusiveBytes of reads in flight, which is enough
+	// for an array of drives.
 	exclusiveBytes = 16 << 20
-	// For sharedFor after another flow's read, it keeps only sharedBytes, which one drive reads in under a millisecond.
+	// For sharedFor after another flow's read, the limit is only sharedBytes, which one drive reads in
+	// under a millisecond.
 	sharedBytes = 2 << 20
 	sharedFor   = time.Second
 	// minReadCharge is the minimum cost of a read, which bounds the number of small reads.

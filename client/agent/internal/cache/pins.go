@@ -92,7 +92,7 @@ func (c *Cache) fits(p Pin) error {
 // Pin adds a pin durably, replacing one of the same name. Errors: NoSpace, Unavailable.
 func (c *Cache) Pin(p Pin) error { return c.PinWithin(p, Share{}) }
 
-// PinWithin is Pin for an owner that has a share of the cache.
+// PinWithin is like Pin, but fails if the owner's pins would exceed its share of the cache.
 func (c *Cache) PinWithin(p Pin, share Share) error { return c.changePin(p.Name, &p, share) }
 
 // Unpin removes a pin durably. Its slots stay until they are evicted. Errors: NotFound, Unavailable.
@@ -114,7 +114,7 @@ func (c *Cache) changePin(name string, p *Pin, share Share) error {
 		return errs.New(errs.NotFound, "", "%s is not pinned", name).WithHint("`strake cache show` lists the pins")
 	}
 	if err := c.savePins(); err != nil {
-		_, _ = c.swapPin(name, old) // it fitted before
+		_, _ = c.swapPin(name, old) // cannot fail: the old pin fitted before
 		return diskFailed(err)
 	}
 	return nil

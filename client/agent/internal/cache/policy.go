@@ -25,13 +25,13 @@ type policy struct {
 	clock   uint64 // counts reads
 	readers [4096]reader
 
-	// ghosts remembers refused keys. When it is full it becomes oldGhosts.
+	// ghosts remembers the keys whose misses were not admitted. When it is full it becomes oldGhosts.
 	ghosts, oldGhosts map[Key]ghost
 	ghostLimit        int
 }
 
-// reader says when a snapshot was last read. Snapshots that share an entry only keep each
-// other's slots longer. Entry 0 stands for the slots found at Open.
+// reader says when a snapshot was last read. If several snapshots hash to the same entry, the only effect
+// is that their slots stay cached longer. Entry 0 stands for the slots found at Open.
 type reader struct {
 	lastRead uint64
 	at       time.Time
@@ -40,7 +40,7 @@ type reader struct {
 // ghost is the history of a key that is not cached. A round ends when a block is read again;
 // reads of different blocks of one slot are no sign of reuse.
 type ghost struct {
-	seen            blocks // in this round
+	seen            blocks // the blocks that were read in this round
 	round, previous uint64 // when this round and the one before it began
 }
 

@@ -19,7 +19,7 @@ var (
 	errTimeout  = errs.New(errs.Deadline, "", "a read took more than %v", diskTimeout)
 )
 
-// Lookup records a read of s through a snapshot, which only the eviction policy cares about.
+// Lookup records a read of s. The snapshot through which it is read matters only to the eviction policy.
 // If the span is cached, the caller calls Read. Otherwise it reads from the cell, into the
 // fill if it gets one.
 func (c *Cache) Lookup(snapshot uint64, s Span) (cached bool, fill *Fill) {

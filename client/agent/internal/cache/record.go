@@ -16,8 +16,9 @@ import (
 // The slot holds the bytes from number*SlotSize of the segment. Bit i of valid says that
 // block i is present. The CRC32C covers the 40 bytes before it. Each of the 64 checksums is
 // the low half of XXH3(block i) xor XXH3(cell, segment, number, i, the block's offset in its volume),
-// where each number takes 8 bytes. So a slot's former content is a miss, and so is a block to which
-// a wrong extent map leads. A CRC would not do: it is the same for all blocks that end in their own CRC.
+// where each number takes 8 bytes. Stale content of a slot therefore reads as a miss, and so does a block
+// that a wrong extent map points to. A CRC would not be enough: it is the same for all blocks that end in
+// their own CRC.
 const (
 	// Version is the version of the records. Those of another version are ignored, and their blocks
 	// are fetched again. Version 1 had CRCs, which cannot show that a slot holds the right block.

@@ -31,7 +31,7 @@ func newTable(slots int32) table {
 	return table{slots: make([]slot, slots), byKey: map[Key]int32{}, pinned: map[Key]int32{}, held: map[uint64]int{}, newest: noSlot, oldest: noSlot}
 }
 
-// restore enters a record of the index. After a crash, two records may have the same key.
+// restore adds a slot that was read from the index file. After a crash, two records may have the same key.
 func (t *table) restore(i int32, key Key, valid blocks) {
 	if _, duplicate := t.byKey[key]; !duplicate && int(i) < len(t.slots) && valid != 0 {
 		t.assign(i, key)
