@@ -33,7 +33,7 @@ func (s *Server) chooseCell(ctx context.Context) (err error) {
 		return errs.New(errs.WrongCell, "open device "+d.dir, "it belongs to cell %x, and this is cell %x", uint64(d.super.Cell), uint64(s.identity.cell)).
 			WithHint("keep it unchanged, and serve it with a chunk server whose --cell names its own cell")
 	})
-	s.recallMetas()
+	s.loadSavedMetas()
 	return err
 }
 

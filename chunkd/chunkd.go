@@ -54,8 +54,8 @@ type Server struct {
 	rdma     atomic.Pointer[rdmaState]
 	link     dataLink
 
-	metas      []string // metadata addresses saved on the devices; after startup only noteWriter uses it
-	noteWriter bounded.Call
+	metas           []string // metadata addresses saved on the devices; after startup only stateFileWriter uses it
+	stateFileWriter bounded.Call
 
 	plane        *server.Server
 	classes      *classes
@@ -172,7 +172,7 @@ func (s *Server) start(ctx context.Context) (err error) {
 		s.log.Error("cannot use a device, continuing without it", "path", b.dir, "err", b.err, "hint", errs.HintOf(b.err))
 	}
 	s.learnMetas(nil)
-	s.noteWriter.Run(&s.done, s.cfg.DiskTimeout, s.keepNotes)
+	s.stateFileWriter.Run(&s.done, s.cfg.DiskTimeout, s.saveStateFiles)
 	s.serve()
 	if s.cfg.Metrics != "" {
 		s.metrics, err = telemetry.Listen(ctx, s.cfg.Policy, s.cfg.Metrics, s.log, s.Figures())

@@ -99,7 +99,7 @@ func (s *Server) inspect(ctx context.Context) error {
 	if len(s.devices) == 0 {
 		return s.unused[0].err
 	}
-	if err := s.step(ctx, func(d *device) error { return d.look(&s.cfg) }); err != nil {
+	if err := s.step(ctx, func(d *device) error { return d.readIdentity(&s.cfg) }); err != nil {
 		return err
 	}
 	for i, d := range s.devices {
@@ -119,8 +119,8 @@ func (s *Server) inspect(ctx context.Context) error {
 	return nil
 }
 
-// look opens a device's directory and reads its superblock and its METAS, LEVEL and RESTORED files.
-func (d *device) look(cfg *Config) (err error) {
+// readIdentity opens a device's directory and reads its superblock and its METAS, LEVEL and RESTORED files.
+func (d *device) readIdentity(cfg *Config) (err error) {
 	if d.fs, err = cfg.FS(d.dir); err != nil {
 		return errs.As(err, errs.NotFound, "open device %s", d.dir).(*errs.Error).WithHint("make the directory, or mount the device")
 	}
@@ -133,8 +133,8 @@ func (d *device) look(cfg *Config) (err error) {
 	if d.super, err = superblock(d.fs); err == nil && !d.formatted() {
 		return errs.Wrap(store.CheckEmpty(d.fs), "format device %s", d.dir)
 	}
-	d.metas, d.restored = readMetas(d.fs), decodeNumber(readNote(d.fs, restoredFile))
-	d.level = formatlevel.Level(decodeNumber(readNote(d.fs, levelFile)))
+	d.metas, d.restored = readMetas(d.fs), decodeNumber(readStateFile(d.fs, restoredFile))
+	d.level = formatlevel.Level(decodeNumber(readStateFile(d.fs, levelFile)))
 	return errs.Wrap(err, "open device %s", d.dir)
 }
 

@@ -33,15 +33,15 @@ func (s *Server) learnLevel(level formatlevel.Level) {
 	}
 }
 
-// keepLevel updates the LEVEL files that are out of date.
-func (s *Server) keepLevel() {
+// saveLevel updates the LEVEL files that are out of date.
+func (s *Server) saveLevel() {
 	level := formatlevel.Level(s.level.Load())
 	for _, d := range s.devices {
 		if d.level >= level {
 			continue
 		}
 		d.level = level // After a failure, the next start tries again.
-		if err := writeNote(d.fs, levelFile, encodeNumber(uint64(level))); err != nil {
+		if err := writeStateFile(d.fs, levelFile, encodeNumber(uint64(level))); err != nil {
 			s.log.Warn("cannot record the format level on a device", "device", d.dir, "err", err)
 		}
 	}

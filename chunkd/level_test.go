@@ -40,7 +40,7 @@ func TestTheLevelRisesWithAHeartbeatAndOutlastsARestore(t *testing.T) {
 		s := started(t, d.config(m, "a"))
 		<-m.registered
 		announce(formatlevel.LastAutomatic)
-		if s.storesBlockHashes() || readNote(d["a"], levelFile) != nil {
+		if s.storesBlockHashes() || readStateFile(d["a"], levelFile) != nil {
 			t.Fatal("the server uses a new format before the cell is finalized")
 		}
 		announce(formatlevel.BlockHashes)

@@ -21,10 +21,10 @@ import (
 //	HOST:PORT, one per line, 1 to maxMetas
 //	CRC32C of all preceding bytes, 8 hexadecimal digits
 const (
-	metasFile    = "METAS"
-	metasFirst   = "strake metadata servers 1\n"
-	maxMetas     = 64
-	maxNoteBytes = 64 << 10 // largest file that readNote accepts
+	metasFile         = "METAS"
+	metasFirst        = "strake metadata servers 1\n"
+	maxMetas          = 64
+	maxStateFileBytes = 64 << 10 // largest file that readStateFile accepts
 )
 
 func encodeMetas(list []string) []byte {
@@ -50,8 +50,8 @@ func decodeMetas(b []byte) []string {
 	return list
 }
 
-// recallMetas loads the saved metadata addresses from the first device that has them.
-func (s *Server) recallMetas() {
+// loadSavedMetas loads the saved metadata addresses from the first device that has them.
+func (s *Server) loadSavedMetas() {
 	for _, d := range s.devices {
 		if d.metas != nil {
 			s.meta.Remember(d.metas)
@@ -61,15 +61,15 @@ func (s *Server) recallMetas() {
 	}
 }
 
-// readNote reads a small file of a device; nil if that fails.
-func readNote(fsys vfs.FS, name string) []byte {
+// readStateFile reads a small file of a device; nil if that fails.
+func readStateFile(fsys vfs.FS, name string) []byte {
 	f, err := fsys.OpenRead(name)
 	if err != nil {
 		return nil
 	}
 	defer f.Close()
 	size, err := f.Size()
-	if err != nil || size > maxNoteBytes {
+	if err != nil || size > maxStateFileBytes {
 		return nil
 	}
 	b := make([]byte, size)
@@ -79,7 +79,7 @@ func readNote(fsys vfs.FS, name string) []byte {
 	return b
 }
 
-func readMetas(fsys vfs.FS) []string { return decodeMetas(readNote(fsys, metasFile)) }
+func readMetas(fsys vfs.FS) []string { return decodeMetas(readStateFile(fsys, metasFile)) }
 
 // learnMetas passes the leader's list of members to the metadata client and the recoverer.
 func (s *Server) learnMetas(members []string) {
@@ -89,22 +89,22 @@ func (s *Server) learnMetas(members []string) {
 	}
 }
 
-// keepMetas saves the metadata addresses on every device if they have changed. Write errors are only logged.
-func (s *Server) keepMetas() {
+// saveMetas saves the metadata addresses on every device if they have changed. Write errors are only logged.
+func (s *Server) saveMetas() {
 	list := s.meta.Known()
 	if len(list) == 0 || len(list) > maxMetas || slices.Equal(list, s.metas) {
 		return
 	}
 	for _, d := range s.devices {
-		if err := writeNote(d.fs, metasFile, encodeMetas(list)); err != nil {
+		if err := writeStateFile(d.fs, metasFile, encodeMetas(list)); err != nil {
 			s.log.Warn("cannot record the metadata servers on a device", "device", d.dir, "err", err)
 		}
 	}
 	s.metas = slices.Clone(list)
 }
 
-// writeNote replaces a small file of a device, durably.
-func writeNote(fsys vfs.FS, name string, b []byte) error {
+// writeStateFile replaces a small file of a device, durably.
+func writeStateFile(fsys vfs.FS, name string, b []byte) error {
 	temp := name + ".tmp"
 	_ = fsys.Remove(temp)
 	f, err := fsys.Create(temp)

@@ -168,7 +168,7 @@ func (s *Server) heartbeats(ctx context.Context) {
 		switch {
 		case err == nil:
 			interval = requested
-			s.noteWriter.Run(&s.done, diskWait, s.keepNotes)
+			s.stateFileWriter.Run(&s.done, diskWait, s.saveStateFiles)
 			if failure != errs.OK {
 				s.log.Info("metadata service answers again")
 			}

@@ -32,17 +32,17 @@ func decodeNumber(b []byte) uint64 {
 // learnRestored records a restore. Calls do not race: after startup only the heartbeat loop calls it.
 func (s *Server) learnRestored(n uint64) { s.restored.Store(max(s.restored.Load(), n)) }
 
-// keepNotes updates the METAS, LEVEL and RESTORED files on the devices if they are out of date.
-func (s *Server) keepNotes() {
-	s.keepMetas()
-	s.keepLevel()
+// saveStateFiles updates the METAS, LEVEL and RESTORED files on the devices if they are out of date.
+func (s *Server) saveStateFiles() {
+	s.saveMetas()
+	s.saveLevel()
 	n := s.restored.Load()
 	for _, d := range s.devices {
 		if d.restored >= n {
 			continue
 		}
 		d.restored = n // after a failure, the next start tries again
-		if err := writeNote(d.fs, restoredFile, encodeNumber(n)); err != nil {
+		if err := writeStateFile(d.fs, restoredFile, encodeNumber(n)); err != nil {
 			s.log.Warn("cannot record the cell's restore on a device", "device", d.dir, "err", err)
 		}
 	}

@@ -20,12 +20,12 @@ func (c Config) withRDMA() (Config, error) {
 	settings, err := rdma.Parse(cmp.Or(c.RDMA, os.Getenv("STRAKE_RDMA")), cmp.Or(c.RDMADevice, os.Getenv("STRAKE_RDMA_DEVICE")),
 		memory, cmp.Or(c.rdmaPKey, os.Getenv("STRAKE_RDMA_PKEY")))
 	if err == nil && c.rdma == nil {
-		c.rdma, err = network.NewRDMA(c.Network, settings, c.fellBack)
+		c.rdma, err = network.NewRDMA(c.Network, settings, c.reportFallback)
 	}
 	return c, err
 }
 
-func (c Config) fellBack(server string, why *rdma.Fallback) {
+func (c Config) reportFallback(server string, why *rdma.Fallback) {
 	switch {
 	case c.Logger != nil:
 		why.Log(c.Logger, server)

@@ -46,7 +46,7 @@ func (q *QoS) now() time.Duration { return time.Since(q.start) }
 // Do implements Scheduler.
 func (q *QoS) Do(ctx context.Context, tag Tag, fn func()) error {
 	if tag.Upkeep && tag.Tenant != UrgentKey.Tenant {
-		if err := q.rest(ctx, tag); err != nil {
+		if err := q.throttleMaintenance(ctx, tag); err != nil {
 			return err
 		}
 	}
@@ -59,8 +59,8 @@ func (q *QoS) Do(ctx context.Context, tag Tag, fn func()) error {
 	return nil
 }
 
-// rest delays maintenance I/O for the time that mclock.Core.Rest returns.
-func (q *QoS) rest(ctx context.Context, tag Tag) error {
+// throttleMaintenance delays maintenance I/O for the time that mclock.Core.Rest returns.
+func (q *QoS) throttleMaintenance(ctx context.Context, tag Tag) error {
 	q.mu.Lock()
 	d := q.core.Rest(q.now(), tag.key(), tag.Bytes)
 	q.mu.Unlock()
@@ -84,7 +84,7 @@ func (q *QoS) enter(ctx context.Context, tag Tag) (*pending, time.Duration, erro
 		q.mu.Unlock()
 		return nil, 0, err
 	}
-	q.turn(now, w)
+	q.dispatch(now, w)
 	granted := w.granted
 	q.unlock()
 	if !granted {
@@ -106,7 +106,7 @@ func (q *QoS) leave(w *pending, began time.Duration) {
 	now := q.now()
 	q.core.Done(now, &w.req, now-began)
 	q.recycle(w)
-	q.turn(now, nil)
+	q.dispatch(now, nil)
 }
 
 // Submit implements Scheduler.
@@ -120,7 +120,7 @@ func (q *QoS) Submit(tickets ...*Ticket) {
 		if err := q.core.Enqueue(now, &t.request); err != nil {
 			q.ready.add(t, err)
 		}
-		q.turn(now, nil)
+		q.dispatch(now, nil)
 	}
 }
 
@@ -131,7 +131,7 @@ func (q *QoS) Finish(tickets ...*Ticket) {
 	now := q.now()
 	for _, t := range tickets {
 		q.core.Done(now, &t.request, now-t.request.Dispatched())
-		q.turn(now, nil)
+		q.dispatch(now, nil)
 		t.State = q.state(now, t.request.Key())
 	}
 }
@@ -142,7 +142,7 @@ func (q *QoS) Cancel(t *Ticket) bool {
 	defer q.unlock()
 	now := q.now()
 	canceled := q.core.Cancel(now, &t.request)
-	q.turn(now, nil)
+	q.dispatch(now, nil)
 	return canceled
 }
 
@@ -153,9 +153,9 @@ func (q *QoS) unlock() {
 	ready.notify()
 }
 
-// turn dispatches every request that may run now. self is the caller's own request, which needs no signal. The
+// dispatch starts every request that may run now. self is the caller's own request, which needs no signal. The
 // caller holds mu and releases it with unlock.
-func (q *QoS) turn(now time.Duration, self *pending) {
+func (q *QoS) dispatch(now time.Duration, self *pending) {
 	for {
 		r, wait := q.core.Next(now)
 		if r == nil {
@@ -201,7 +201,7 @@ func (q *QoS) tick() {
 	q.mu.Lock()
 	defer q.unlock()
 	q.armed = 0
-	q.turn(q.now(), nil)
+	q.dispatch(q.now(), nil)
 }
 
 // wait blocks until the waiter is granted. If it returns an error, the waiter has been recycled.
@@ -245,7 +245,7 @@ func (q *QoS) abortWait(w *pending, cause error) error {
 	}
 	q.admitted(key)
 	q.recycle(w)
-	q.turn(now, nil)
+	q.dispatch(now, nil)
 	return cause
 }
 
@@ -383,7 +383,7 @@ func (q *QoS) change(do func(now time.Duration) error) error {
 	defer q.unlock()
 	now := q.now()
 	err := do(now)
-	q.turn(now, nil)
+	q.dispatch(now, nil)
 	return err
 }
 

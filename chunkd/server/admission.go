@@ -25,14 +25,14 @@ func (c *conn) claim(r *request, bytes int) admission.Claim {
 // leaveDevice marks the read as served by the device, so that the next read of its admission.Line can enter
 // the scheduler.
 func (r *request) leaveDevice() {
-	r.inCrowd = r.memory.Served()
-	r.reply.Crowded = r.reply.Crowded || r.inCrowd
+	r.contended = r.memory.Served()
+	r.reply.Crowded = r.reply.Crowded || r.contended
 }
 
-// waitsInCrowd reports whether a flow's reads are slow only because many of its connections compete for
+// isContended reports whether a flow's reads are slow only because many of its connections compete for
 // admission. The reply to a ping then reports the flow as throttled. That stops clients of every release
 // from hedging, which would multiply the load.
-func (ds *devices) waitsInCrowd(flow admission.Flow) (waits bool) {
+func (ds *devices) isContended(flow admission.Flow) (waits bool) {
 	for _, d := range ds.all {
 		crowded, stalled := d.memory.Progress(flow)
 		if stalled {

@@ -182,7 +182,7 @@ func (ds *devices) restraint(r *request) (most mclock.Restraint) {
 	for _, d := range ds.all {
 		most = max(most, d.Sched.State(r.tag(false, 0)).Restraint)
 	}
-	if ds.waitsInCrowd(r.flow()) {
+	if ds.isContended(r.flow()) {
 		return max(most, mclock.Throttled)
 	}
 	return most

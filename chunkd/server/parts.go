@@ -34,16 +34,16 @@ const (
 //  3. When the engine completes a part, the part is reused for the next quantum.
 //  4. When the last part is done, conn.reads writes the reply.
 type reading struct {
-	conn    *conn
-	source  store.Source
-	headers []byte // the reply's meta, if the request asked for stripe headers
-	pieces  []piece
-	waiter  admission.Ticket // its place in the queue for the device's memory
-	missed  bool             // the read missed the cache entirely before that wait; the miss is already counted
-	inCrowd bool             // many connections of its flow were waiting for admission when it finished
-	limited bool             // the flow has a limit, so cached pieces are scheduled too
-	parts   *[maxParts]part  // see makeParts
-	place   int              // index in conn.reads.active; guarded by conn.reads.mu
+	conn      *conn
+	source    store.Source
+	headers   []byte // the reply's meta, if the request asked for stripe headers
+	pieces    []piece
+	waiter    admission.Ticket // its place in the queue for the device's memory
+	missed    bool             // the read missed the cache entirely before that wait; the miss is already counted
+	contended bool             // many connections of its flow were waiting for admission when it finished
+	limited   bool             // the flow has a limit, so cached pieces are scheduled too
+	parts     *[maxParts]part  // see makeParts
+	place     int              // index in conn.reads.active; guarded by conn.reads.mu
 
 	mu sync.Mutex // guards all below, and the times of the reply
 	// holds is a reference count of the parts in use and other users of the read. At zero it is finished.

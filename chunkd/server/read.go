@@ -229,7 +229,7 @@ func (c *conn) replyToRead(r *request, out *batch) error {
 		return nil
 	}
 	r.servedIn(r.state)
-	r.reply.Limited = r.reply.Limited || r.inCrowd // The client then pings before it hedges: see waitsInCrowd.
+	r.reply.Limited = r.reply.Limited || r.contended // The client then pings before it hedges: see isContended.
 	c.recordOutcome(r, nil)
 	r.offerToCache()
 	if !r.reply.Sums {

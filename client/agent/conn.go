@@ -118,7 +118,7 @@ func (c *Conn) Do(ctx context.Context, r wire.Request, body []byte) (value uint6
 
 func (c *Conn) exchange(ctx context.Context, r wire.Request, body, rights []byte) (uint64, []byte, error) {
 	if ctx.Done() != nil {
-		defer c.breakWith(ctx)()
+		defer c.closeWhenDone(ctx)()
 	}
 	defer noticeWait(ctx, c.dialed, "")()
 	if deadline, ok := ctx.Deadline(); ok && r.TimeoutMS == 0 {
@@ -150,9 +150,9 @@ func (c *Conn) exchange(ctx context.Context, r wire.Request, body, rights []byte
 	return reply.Value, body, nil
 }
 
-// breakWith closes the connection when ctx ends, unless stop is called first. After a deadline it
+// closeWhenDone closes the connection when ctx ends, unless stop is called first. After a deadline it
 // first gives the agent time to reply, because the agent's error names the cause.
-func (c *Conn) breakWith(ctx context.Context) (stop func()) {
+func (c *Conn) closeWhenDone(ctx context.Context) (stop func()) {
 	replied := make(chan struct{})
 	unwatch := context.AfterFunc(ctx, func() {
 		if ctx.Err() == context.DeadlineExceeded {

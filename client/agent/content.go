@@ -71,7 +71,7 @@ func listLinks(ctx context.Context, c *session, p struct {
 		target, err := d.Resolve(ctx, e.Name)
 		if err == nil {
 			l.Resolved = new(entryOf(target))
-		} else if !leadsNowhere(err) {
+		} else if !isBrokenLink(err) {
 			return page, err
 		}
 		page.Links, nameBytes = append(page.Links, l), nameBytes+len(e.Name)+len(target.Name)
@@ -79,7 +79,7 @@ func listLinks(ctx context.Context, c *session, p struct {
 	return page, nil
 }
 
-// leadsNowhere reports whether Resolve failed because of the link, and not because it could not read the index.
-func leadsNowhere(err error) bool {
+// isBrokenLink reports whether Resolve failed because of the link, and not because it could not read the index.
+func isBrokenLink(err error) bool {
 	return errors.Is(err, errs.NotFound) || errors.Is(err, errs.InvalidArgument)
 }

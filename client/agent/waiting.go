@@ -58,7 +58,7 @@ func noticeWait(ctx context.Context, o Options, name string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	timer := time.AfterFunc(firstNotice, func() {
 		for ctx.Err() == nil {
-			if reason := askWhy(ctx, o, name); ctx.Err() == nil {
+			if reason := queryWaitReason(ctx, o, name); ctx.Err() == nil {
 				o.Logger.Warn("waiting", "dur", time.Since(began).Round(time.Second), "err", reason)
 			}
 			select {
@@ -73,8 +73,8 @@ func noticeWait(ctx context.Context, o Options, name string) (stop func()) {
 	}
 }
 
-// askWhy asks the agent what a request is waiting for. It uses a new connection, since the caller's is blocked.
-func askWhy(ctx context.Context, o Options, name string) string {
+// queryWaitReason asks the agent what a request is waiting for. It uses a new connection, since the caller's is blocked.
+func queryWaitReason(ctx context.Context, o Options, name string) string {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	o.Logger = nil
@@ -103,9 +103,9 @@ func (s *Shared) doExcludingLimit(ctx context.Context, conn *Conn, r wire.Reques
 	interval := max(time.Until(deadline)/2, replyGrace)
 	watching, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	greeting, stopGreeting := context.WithCancel(context.Background()) // its timeouts must run while that of ctx is paused
-	defer stopGreeting()
-	defer time.AfterFunc(interval, func() { stop(s.awaitSilence(greeting, interval)) }).Stop()
+	probing, stopProbing := context.WithCancel(context.Background()) // its timeouts must run while that of ctx is paused
+	defer stopProbing()
+	defer time.AfterFunc(interval, func() { stop(s.waitUntilUnresponsive(probing, interval)) }).Stop()
 	r.Flags |= wire.ExcludeLimit
 	_, result, err = conn.Do(watching, r, body)
 	if ctx.Err() == nil && watching.Err() != nil {
@@ -114,9 +114,9 @@ func (s *Shared) doExcludingLimit(ctx context.Context, conn *Conn, r wire.Reques
 	return result, err
 }
 
-// awaitSilence sends the agent a hello every interval. It returns when the agent fails to answer within the
+// waitUntilUnresponsive sends the agent a hello every interval. It returns when the agent fails to answer within the
 // interval, or when ctx ends.
-func (s *Shared) awaitSilence(ctx context.Context, interval time.Duration) error {
+func (s *Shared) waitUntilUnresponsive(ctx context.Context, interval time.Duration) error {
 	for {
 		limited, cancel := context.WithTimeout(ctx, interval)
 		conn, err := s.dial(limited)

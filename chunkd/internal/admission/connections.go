@@ -12,9 +12,9 @@ import (
 const (
 	// idleAfter is how long a connection must go without a request before any new connection may evict it.
 	idleAfter = 5 * time.Second
-	// greetWithin is how long a connection beyond the limit has to identify its flow, before a newer
+	// helloTimeout is how long a connection beyond the limit has to identify its flow, before a newer
 	// connection may evict it.
-	greetWithin = 250 * time.Millisecond
+	helloTimeout = 250 * time.Millisecond
 	// sampled is the size of the sample from which the least recently used connection is chosen.
 	sampled = 32
 )
@@ -79,7 +79,7 @@ func (t *Connections) Crowded() bool { return int(t.count.Load()) > t.limit*3/4 
 func (t *Connections) MustWait(now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.surplusIsFull() && time.Duration(now.UnixNano()-t.surplus[0].lastUsed.Load()) < greetWithin
+	return t.surplusIsFull() && time.Duration(now.UnixNano()-t.surplus[0].lastUsed.Load()) < helloTimeout
 }
 
 func (t *Connections) surplusIsFull() bool { return len(t.surplus) >= max(t.limit/32, 4) }

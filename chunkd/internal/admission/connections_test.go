@@ -38,7 +38,7 @@ func TestABurstAtTheLimitWaitsUntilEarlierConnectionsHaveHadTimeToGreet(t *testi
 			t.Fatal("a connection was dropped at once")
 		}
 	}
-	if table.MustWait(now.Add(greetWithin)) {
+	if table.MustWait(now.Add(helloTimeout)) {
 		t.Error("silent connections keep new ones out")
 	}
 }

@@ -20,9 +20,9 @@ const (
 	maxReadBytes = 16 << 20
 	// In each round, a connection gets turnBytes, in at most turnRequests requests.
 	turnBytes, turnRequests = 256 << 10, 16
-	// crowd is the number of waiting connections at which a Line counts as crowded. It is high enough for a
+	// crowdedAt is the number of waiting connections at which a Line counts as crowded. It is high enough for a
 	// few clients with several connections each, which they need to keep a fast drive busy.
-	crowd = 12
+	crowdedAt = 12
 	// firstSweep is the least number of accounts at which idle ones are dropped.
 	firstSweep = 1024
 )
@@ -71,7 +71,7 @@ type account struct {
 	place *list.Element // in queue.turns, while there are tickets
 }
 
-func (q *queue) crowded() bool { return q.turns.Len() >= crowd }
+func (q *queue) crowded() bool { return q.turns.Len() >= crowdedAt }
 
 // crowded reports whether any Line of a flow is crowded.
 func (s *shares) crowded(flow Flow) bool {

@@ -59,10 +59,10 @@ func (a *allowance) grow(load qos.Load, ceiling int64, hasRoom bool) {
 	}
 }
 
-// easeWrites lowers the write rate of a throttled load by up to a quarter. The first late request is the
+// reduceWriteRate lowers the write rate of a throttled load by up to a quarter. The first late request is the
 // only warning before a drive's buffer is full. The cut is proportional to the excess of late requests, so
 // the few late requests that the objective allows cost little throughput.
-func (a *allowance) easeWrites(load qos.Load, excess float64, maxSlowdown int64) {
+func (a *allowance) reduceWriteRate(load qos.Load, excess float64, maxSlowdown int64) {
 	if load.Throttled && load.Written > 0 {
 		cut := int64(float64(a.writes) * min(excess/3, 0.25))
 		a.writes = max(a.writes-cut, a.floor(maxSlowdown))

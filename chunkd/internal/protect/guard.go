@@ -14,9 +14,9 @@ const cutAt = 3
 
 // guard protects one class on one server. It is pure: time passes only in steps.
 type guard struct {
-	// orders and ceilings are from the leader's last reply. orders is nil if that
+	// settings and ceilings are from the leader's last reply. settings is nil if that
 	// leader runs a release without guards.
-	orders   *objectivepb.Guard
+	settings *objectivepb.Guard
 	ceilings []*pb.Ceiling
 
 	allowances map[layout.Class]*allowance
@@ -33,7 +33,7 @@ type guard struct {
 // outcome sums the requests of the protected class, without those of excused tenants.
 func (g *guard) outcome(counts []count) (sum Outcome) {
 	for _, n := range counts {
-		if uint32(n.class) == g.orders.GetProtected() && !slices.Contains(g.orders.GetExcusedTenants(), uint32(n.tenant)) {
+		if uint32(n.class) == g.settings.GetProtected() && !slices.Contains(g.settings.GetExcusedTenants(), uint32(n.tenant)) {
 			sum = sum.plus(n.Outcome)
 		}
 	}
@@ -60,11 +60,11 @@ func (g *guard) shouldCut(counts []count) bool {
 // step adjusts the allowances for the requests and the loads since the last step. No class is slowed by a
 // larger factor than maxSlowdown.
 func (g *guard) step(counts []count, loads map[layout.Class]qos.Load, maxSlowdown int64) {
-	if g.orders == nil {
+	if g.settings == nil {
 		return
 	}
 	excess, shouldCut := g.excess(counts), g.shouldCut(counts)
-	for _, number := range g.orders.Lower {
+	for _, number := range g.settings.Lower {
 		class := layout.Class(number)
 		a, load := g.allowanceOf(class), loads[class]
 		a.observe(load, maxSlowdown)
@@ -74,7 +74,7 @@ func (g *guard) step(counts []count, loads map[layout.Class]qos.Load, maxSlowdow
 		case shouldCut || g.justCut:
 			// cutRate responds to these late requests.
 		case excess > 0:
-			a.easeWrites(load, excess, maxSlowdown)
+			a.reduceWriteRate(load, excess, maxSlowdown)
 		case load.Throttled:
 			a.grow(load, g.ceilingOf(class), g.hasRoom(counts))
 		}
@@ -95,7 +95,7 @@ func (g *guard) step(counts []count, loads map[layout.Class]qos.Load, maxSlowdow
 func (g *guard) cutRate(loads map[layout.Class]qos.Load, maxSlowdown int64) {
 	var suspects []layout.Class
 	var largest int64
-	for _, number := range g.orders.Lower {
+	for _, number := range g.settings.Lower {
 		class := layout.Class(number)
 		a, load := g.allowances[class], loads[class]
 		if min(a.work, load.Busiest) > a.floor(maxSlowdown) {
@@ -138,7 +138,7 @@ func (g *guard) restrict(rates map[layout.Class]rate) {
 	for _, c := range g.ceilings {
 		lower(layout.Class(c.Class), rate{work: c.Work, writes: c.Work})
 	}
-	for _, number := range g.orders.GetLower() {
+	for _, number := range g.settings.GetLower() {
 		if a := g.allowances[layout.Class(number)]; g.armed && a != nil {
 			lower(layout.Class(number), a.rate)
 		}

@@ -159,11 +159,11 @@ func (r *Reporter) send(ctx context.Context, made time.Time, report *pb.ReportLa
 	r.answered = made
 	for _, n := range report.Counts {
 		g := r.guards[n.Class]
-		g.orders, g.ceilings = nil, nil
+		g.settings, g.ceilings = nil, nil
 	}
-	for _, orders := range reply.Guards {
-		if g := r.guards[orders.Protected]; g != nil {
-			g.orders = orders
+	for _, settings := range reply.Guards {
+		if g := r.guards[settings.Protected]; g != nil {
+			g.settings = settings
 		}
 	}
 	for _, ceiling := range reply.Ceilings {

@@ -239,7 +239,7 @@ func countsOf(o Outcome) []count { return []count{{flow: flow{class: inference},
 func TestWritesGrowByTheRateThatTheyUseAndByAnEighthOfItNearTheObjective(t *testing.T) {
 	for took, want := range map[time.Duration]int64{time.Millisecond: 80 * mib, 2 * time.Millisecond: 66 * mib} {
 		a := &allowance{rate: rate{work: 64 * mib, writes: 64 * mib}}
-		g := &guard{orders: guarded().Guards[0], armed: true, allowances: map[layout.Class]*allowance{checkpoint: a}}
+		g := &guard{settings: guarded().Guards[0], armed: true, allowances: map[layout.Class]*allowance{checkpoint: a}}
 		loads := map[layout.Class]qos.Load{checkpoint: {Work: 16 * mib, Busiest: 16 * mib, Written: 16 * mib, Throttled: true}}
 		g.step(countsOf(Judge(took, 5*time.Millisecond, false)), loads, qos.MaxSlowdown)
 		if a.writes != want {
@@ -251,7 +251,7 @@ func TestWritesGrowByTheRateThatTheyUseAndByAnEighthOfItNearTheObjective(t *test
 func TestLateRequestsCutBurstyWritesFromTheirAllowanceAndNotFromTheirMean(t *testing.T) {
 	for late, want := range map[int64]int64{1: 48 * mib, 4: 32 * mib} {
 		a := &allowance{rate: rate{work: 256 * mib, writes: 64 * mib}}
-		g := &guard{orders: guarded().Guards[0], armed: true, allowances: map[layout.Class]*allowance{checkpoint: a}}
+		g := &guard{settings: guarded().Guards[0], armed: true, allowances: map[layout.Class]*allowance{checkpoint: a}}
 		loads := map[layout.Class]qos.Load{checkpoint: {Work: 20 * mib, Busiest: 20 * mib, Written: 20 * mib, Throttled: true}}
 		g.step(countsOf(Outcome{Requests: 20, Late: late}), loads, qos.MaxSlowdown)
 		if a.writes != want {
@@ -263,7 +263,7 @@ func TestLateRequestsCutBurstyWritesFromTheirAllowanceAndNotFromTheirMean(t *tes
 func TestLateRequestsWellWithinTheObjectiveDoNotHoldWritesDown(t *testing.T) {
 	const steps, lateShare = 3000, 0.005
 	for _, requests := range []int64{10, 50, 90, 190, 1000} {
-		g := &guard{orders: guarded().Guards[0], armed: true, allowances: map[layout.Class]*allowance{}}
+		g := &guard{settings: guarded().Guards[0], armed: true, allowances: map[layout.Class]*allowance{}}
 		a, random := g.allowanceOf(checkpoint), rand.New(rand.NewPCG(1, 0))
 		var mean int64
 		for range steps {

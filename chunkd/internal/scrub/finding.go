@@ -107,9 +107,9 @@ func (s *deviceScrub) update(change func(*finding) bool) {
 	}
 }
 
-// follow resends the reports that the leader may not have. These are the ones that were not accepted before a
+// resendLoop resends the reports that the leader may not have. These are the ones that were not accepted before a
 // restart, and the ones for unsealed shards, which a new leader does not know about.
-func (s *deviceScrub) follow() {
+func (s *deviceScrub) resendLoop() {
 	for ctx := s.owner.ctx; task.Real.Sleep(ctx, reportRetry) == nil; {
 		s.mu.Lock()
 		list := slices.Clone(s.findings)
@@ -117,7 +117,7 @@ func (s *deviceScrub) follow() {
 		for _, f := range list {
 			switch {
 			case f.unsealed:
-				s.followUnsealed(ctx, f)
+				s.resendUnsealed(ctx, f)
 			case f.restored && !f.accepted:
 				s.send(ctx, []*pb.ShardReport{f.report()})
 			}
@@ -125,9 +125,9 @@ func (s *deviceScrub) follow() {
 	}
 }
 
-// followUnsealed reports a finding again until its shard is finalized, and then once more
+// resendUnsealed reports a finding again until its shard is finalized, and then once more
 // unless the shard has been repaired. It claims the shard, so that no repair can run in the meantime.
-func (s *deviceScrub) followUnsealed(ctx context.Context, f finding) {
+func (s *deviceScrub) resendUnsealed(ctx context.Context, f finding) {
 	ref := refFromPB(f.shard)
 	end, err := s.owner.cfg.Rebuilder.Claim(ref.ShardKey)
 	if err != nil {

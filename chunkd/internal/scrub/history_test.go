@@ -45,12 +45,12 @@ func TestAFindingInAnUnsealedShardIsRepeatedUntilItIsFinalized(t *testing.T) {
 	r.Flip(0, 2)
 	s, heard := scrubOf(r, 0, &shardtest.Scheduler{Bytes: 1 << 20})
 	s.cycle(t.Context())
-	s.followUnsealed(t.Context(), s.findings[0])
+	s.resendUnsealed(t.Context(), s.findings[0])
 	if len(heard.said) != 2 || !s.findings[0].unsealed {
 		t.Fatalf("while it is unsealed: reported %v", heard.said)
 	}
 	r.Finalize()
-	s.followUnsealed(t.Context(), s.findings[0])
+	s.resendUnsealed(t.Context(), s.findings[0])
 	if len(heard.said) != 3 || s.findings[0].unsealed {
 		t.Errorf("once it is finalized: reported %v; still followed: %v", heard.said, s.findings[0].unsealed)
 	}

@@ -66,7 +66,7 @@ func (s *deviceScrub) run() {
 	ctx := s.owner.ctx
 	s.load()
 	close(s.loaded)
-	s.owner.done.Go(s.follow)
+	s.owner.done.Go(s.resendLoop)
 	s.owner.done.Go(s.watchHashes)
 	for {
 		timer := (<-chan time.Time)(nil)

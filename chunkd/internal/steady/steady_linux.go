@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// nap is shorter than the 10 ms after which the monitor takes a processor from a system call.
-	nap = 8 * time.Millisecond
+	// sleepInterval is shorter than the 10 ms after which the monitor takes a processor from a system call.
+	sleepInterval = 8 * time.Millisecond
 	// The load is sampled every period. A processor is held only if there were at least busyEvents events.
-	period     = 12 * nap
+	period     = 12 * sleepInterval
 	busyEvents = 24
 	// sparePerDevice counts a device's spare processors: one for the engine's thread, one for a sync of the
 	// log or the index, and one for a sync of a data file.
@@ -44,8 +44,8 @@ func Run(ctx context.Context, devices int, events func() uint64) {
 
 // holdProcessor sleeps for a period without releasing its processor.
 func holdProcessor() {
-	for range period / nap {
-		length := unix.NsecToTimespec(int64(nap))
+	for range period / sleepInterval {
+		length := unix.NsecToTimespec(int64(sleepInterval))
 		_ = unix.Nanosleep(&length, nil) // a signal only shortens the sleep
 		runtime.Gosched()                // otherwise the monitor treats the goroutine as having run too long
 	}

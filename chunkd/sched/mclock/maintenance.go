@@ -15,8 +15,8 @@ const (
 	// a second, or to its reservation if that is higher.
 	maxContended       = 20 * time.Millisecond
 	minMaintenanceRate = 4 << 20
-	// maxRest bounds one wait, so that no request times out, however many are waiting.
-	maxRest = 50 * time.Millisecond
+	// maxMaintenanceDelay bounds one wait, so that no request times out, however many are waiting.
+	maxMaintenanceDelay = 50 * time.Millisecond
 )
 
 // contention is a leaky bucket of the time in which the device, the CPUs or a bus were too busy to meet a
@@ -66,7 +66,7 @@ func (c *Core) Rest(now time.Duration, k Key, n int) time.Duration {
 		return 0
 	}
 	cr := &c.contention
-	rest := min(max(0, cr.next-now), maxRest)
+	rest := min(max(0, cr.next-now), maxMaintenanceDelay)
 	atFloor := time.Duration(n) * time.Second / time.Duration(max(minMaintenanceRate, c.ParamsOf(k.tenantKey()).Reservation.Bytes))
 	cr.next = now + rest + atFloor*max(0, cr.levelAt(now)-contendedBurst)/maxContended
 	return rest

@@ -127,7 +127,7 @@ func TestMaintenanceDelayIsBounded(t *testing.T) {
 	s.infer(maintenanceLatency)
 	s.maintain(time.Second, 10*ms)
 	for range 1000 {
-		if rest := s.Rest(s.now, Key{}, MaxBytesOfRequest); rest < 0 || rest > maxRest {
+		if rest := s.Rest(s.now, Key{}, MaxBytesOfRequest); rest < 0 || rest > maxMaintenanceDelay {
 			t.Fatalf("one of many callers rests for %v", rest)
 		}
 	}

@@ -30,7 +30,7 @@ func Wrap(err error, op string, args ...any) error {
 // But if the drive fails every read, the error is Unavailable, because the drive may recover with its data
 // intact. To distinguish that case from a bad sector, WrapRead reads from the drive after an EIO.
 func (d *Device) WrapRead(err error, op string, args ...any) error {
-	if errors.Is(err, syscall.EIO) && errs.KindOf(err) != errs.Unavailable && (d.Err() != nil || readsNothing(d.Disk)) {
+	if errors.Is(err, syscall.EIO) && errs.KindOf(err) != errs.Unavailable && (d.Err() != nil || failsAllReads(d.Disk)) {
 		return errs.As(fmt.Errorf("the drive fails every read: %w", err), errs.Unavailable, op, args...)
 	}
 	var e *errs.Error

@@ -52,8 +52,8 @@ func WriteSuperblock(fsys vfs.FS, sb format.Superblock) error {
 	return errors.Join(writeSlots(f, sb), f.Close())
 }
 
-// readsNothing reports whether a drive can read neither slot of its superblock.
-func readsNothing(fsys vfs.FS) bool {
+// failsAllReads reports whether a drive can read neither slot of its superblock.
+func failsAllReads(fsys vfs.FS) bool {
 	f, err := fsys.OpenRead(SuperblockFile)
 	if err != nil {
 		return errors.Is(err, syscall.EIO)

@@ -20,7 +20,7 @@ const (
 //     reads span a whole epoch, so a dataset never evicts itself.
 //   - The victim's snapshot has not been read for abandonedAfter.
 //
-// A single scan therefore evicts only abandoned data of its own tenant. See also crowdsOut.
+// A single scan therefore evicts only abandoned data of its own tenant. See also exceedsFairShare.
 type policy struct {
 	clock   uint64 // counts reads
 	readers [4096]reader

@@ -48,7 +48,7 @@ func (c *Cache) locate(snapshot uint64, s Span, now time.Time, force bool) (i in
 		if i == noSlot || !c.mayFill(now) {
 			return noSlot, false
 		}
-		if victim := &c.slots[i]; victim.assigned && !force && c.pinned[s.Key] == 0 && !c.crowdsOut(victim.key, s.Key) && !c.admits(s, victim, now) {
+		if victim := &c.slots[i]; victim.assigned && !force && c.pinned[s.Key] == 0 && !c.exceedsFairShare(victim.key, s.Key) && !c.admits(s, victim, now) {
 			return noSlot, false
 		}
 		c.replace(i, s.Key)

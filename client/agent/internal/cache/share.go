@@ -52,9 +52,9 @@ func (p Pin) addKeys(to map[Key]bool) {
 	}
 }
 
-// crowdsOut reports whether the victim's tenant holds more slots than the missed key's tenant would hold
+// exceedsFairShare reports whether the victim's tenant holds more slots than the missed key's tenant would hold
 // with one more. A miss then always evicts, so that the first tenant to fill the cache cannot monopolize
 // it.
-func (t *table) crowdsOut(victim, missed Key) bool {
+func (t *table) exceedsFairShare(victim, missed Key) bool {
 	return t.held[victim.Cell] > t.held[missed.Cell]+1
 }
