@@ -46,7 +46,8 @@ func (j *restorer) hasScratch(ctx context.Context) bool {
 	return err == nil
 }
 
-// cloneBase reports whether it has made a scratch volume with the tier and the geometry of the target.
+// cloneBase clones the nearest base. It reports whether that produced a scratch volume with the tier and
+// the geometry of the target.
 func (j *restorer) cloneBase(ctx context.Context) bool {
 	head, err := j.cell.Volume(ctx, headOf(j.to))
 	if err != nil || head.Lost != "" || head.Health == "lost" { // The restore is probably meant to replace what is lost.

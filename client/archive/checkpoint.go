@@ -90,7 +90,7 @@ func latestStep(ctx context.Context, cell *client.Cell, run string) int64 {
 	if err != nil {
 		return -1
 	}
-	_ = latest.Close() // It was only read.
+	_ = latest.Close() // It was read-only, so nothing can be lost.
 	return latest.Step
 }
 
@@ -125,8 +125,8 @@ type Checkpoint struct {
 	Ranks     []*Reader // by rank; each may be longer than its RankBytes
 }
 
-// OpenCheckpoint opens RUN@step-N for reading without a cell. Errors: ErrInvalidArgument (it is no checkpoint),
-// and those of Verify.
+// OpenCheckpoint opens RUN@step-N for reading without a cell. Errors: ErrInvalidArgument (the archive is
+// not a checkpoint), and those of Verify.
 func (s *Store) OpenCheckpoint(ctx context.Context, name string) (*Checkpoint, error) {
 	record, err := s.lookUp(ctx, name)
 	if err == nil && record.Manifest.Checkpoint == nil {

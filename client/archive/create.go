@@ -29,7 +29,7 @@ type CreateOptions struct {
 	// Class is the QoS class of the reads; "" is background.
 	Class    string
 	Progress Progress
-	// SharedPrefix allows a cell's first archive in a store that has those of another cell.
+	// SharedPrefix allows a cell's first archive in a store that already has another cell's archives.
 	SharedPrefix bool
 	// Uncompressed stores the blocks as they are. Releases before 0.3.0 can read such an archive, unless
 	// it is encrypted or shares compressed data; Full prevents that.
@@ -51,9 +51,9 @@ type source struct {
 	twin      *repo.Record    // an archive with the same data, or nil
 }
 
-// Create archives a snapshot, also of a file system, or a tag. It uploads only the blocks that differ from the volume's
-// newest archive. If the store has the same data under this name, it does nothing, unless objects
-// of that archive are missing or known to be damaged: then it uploads them again.
+// Create archives a tag or a snapshot, which may be a file system's snapshot. It uploads only the blocks
+// that differ from the volume's newest archive. If the store has the same data under this name, it does
+// nothing, unless objects of that archive are missing or known to be damaged: then it uploads them again.
 //
 // Errors: ErrExists (an archive of that name has different data), ErrNotFound, ErrConflict (the archive was
 // removed meanwhile, or the store belongs to another cell), ErrUnauthenticated (the store needs a key), and
@@ -102,7 +102,7 @@ func snapshotSource(ctx context.Context, cell *client.Cell, name string) (*sourc
 	return src, err
 }
 
-// madeBy records the policy that asks for the archive, unless that is nil.
+// madeBy records p as the policy that requested the archive, unless p is nil.
 func (src *source) madeBy(p *client.Policy) {
 	if p != nil {
 		src.policy, src.manifest.Policy = p, policyName(cmp.Or(p.From, p.Volume))

@@ -82,7 +82,7 @@ func (d *directory) meant(name string) versions.Version {
 	return d.versions[i]
 }
 
-// list describes all archives, or those that a name stands for.
+// list describes all archives, or those that a name resolves to.
 func (d *directory) list(name string) (list []Info) {
 	wanted, position := d.stored, map[string]int{}
 	if name != "" {

@@ -35,7 +35,8 @@ func (s *Store) Evict(ctx context.Context, cell *client.Cell, name string, o Cre
 	return e, errs.Wrap(err, "evict %s", name)
 }
 
-// evict calls confirm after the long steps, for a last chance to keep the tag. by is the policy that evicts it, or nil.
+// evict implements Evict. It calls confirm after the slow steps, as a last chance to cancel the eviction.
+// by is the policy that evicts it, or nil.
 func (s *Store) evict(ctx context.Context, cell *client.Cell, name string, o CreateOptions, by *client.Policy, confirm func() error) (e Eviction, _ error) {
 	tag, err := awaitEvictable(ctx, cell, name)
 	if err != nil {

@@ -31,7 +31,7 @@ const (
 	maxIdleReaders = 64
 )
 
-// fileSystemImages is source.images for a file system with an ID.
+// fileSystemImages implements source.images for a file system, which it opens by ID.
 func (src *source) fileSystemImages(ctx context.Context, b transfer.Builder, meter *meter, base []format.Image, class string) ([]format.Image, error) {
 	name, err := parseName(src.snapshots[0])
 	if err != nil {
@@ -79,7 +79,8 @@ func (src *source) fileSystemImages(ctx context.Context, b transfer.Builder, met
 }
 
 // restoreFileSystem creates a file system with the archive's files and its snapshot. Until that is complete, an
-// annotation keeps other nodes out, and lets the same call continue. It returns the files that a salvage has left out.
+// annotation keeps other nodes out, and lets a repeated call resume the restore. It returns the files that
+// a salvage has left out.
 func (j *restorer) restoreFileSystem(ctx context.Context, salvage bool, result *Result) (lost []string, err error) {
 	head, digest := headOf(j.to), j.manifest.Images[0].Digest.String()
 	view, err := transfer.ReadIndex(ctx, j.repo, j.manifest)
@@ -160,7 +161,7 @@ func (j *restorer) nameInUse() error {
 		WithHint("restore under another name with --as")
 }
 
-// claim marks a file system that is empty.
+// claim marks the file system as being restored. It fails unless the file system is empty.
 func (j *restorer) claim(ctx context.Context, fs *node.FS, digest string) error {
 	usage, err := fs.Usage(ctx)
 	if err != nil {
@@ -195,7 +196,8 @@ func (j *restorer) restoreFiles(ctx context.Context, view *names.View, fs *node.
 	return r.Run(ctx, func() error { return cmp.Or(fs.Remove(ctx, files.RootInode, lock, false), h.Close(ctx)) })
 }
 
-// dataReaders reads the images of data volumes concurrently. It reuses Readers, which remember where they last were.
+// dataReaders reads the images of data volumes concurrently. It reuses Readers, which cache the page that
+// they last read.
 type dataReaders struct {
 	repo   repo.Repo
 	images []format.Image

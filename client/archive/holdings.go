@@ -19,12 +19,13 @@ import (
 // all work from holdings, so that they agree on which archives belong to a name, and on what is missing.
 type holding struct {
 	name layout.VolumeName
-	// archives are complete, and oldest first. They are those of the volumes whose last name this is, whatever their
-	// names were at the time, and the checkpoints of the run.
+	// archives are complete, and oldest first. They include the archives of all volumes whose most recent
+	// name is name, even if they were archived under another one, and the checkpoints of the run with that
+	// name.
 	archives   []Info
 	faults     []fault
 	mostRecent versions.Version // of the checkpoints; set by resolve
-	placed     map[int64]uint64 // by step, the checkpoint.Caller.Call of each checkpoint that RestoreAll has restored or found
+	placed     map[int64]uint64 // maps the step of each checkpoint that RestoreAll has restored or found to its checkpoint.Caller.Call
 }
 
 // fault is a part of the store that a restore needs and cannot get.
@@ -172,7 +173,7 @@ func (s *Store) resolve(ctx context.Context, h *holding) error {
 	return err
 }
 
-// ofVolume returns the archives of the volume that holds the name.
+// ofVolume returns the archives of the last volume that had the name, without checkpoints.
 func (h *holding) ofVolume() []Info {
 	return slices.DeleteFunc(slices.Clone(h.archives), func(a Info) bool { return a.superseded || a.Kind == format.KindCheckpoint })
 }

@@ -24,7 +24,7 @@ func (s *Store) UseKeyFile(path string) (id string, err error) {
 	return s.keys.Current().ID(), err
 }
 
-// openWithKey is Open with a key file, unless its name is empty.
+// openWithKey is like Open, but also loads keyFile unless it is "".
 func openWithKey(url string, cfg s3.Config, keyFile string) (*Store, error) {
 	s, err := Open(url, cfg)
 	if err != nil || keyFile == "" {

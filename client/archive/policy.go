@@ -55,8 +55,8 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 	return archived, err
 }
 
-// applyToVolume is ApplyPolicy for one volume, given the snapshots that policies have taken of it, and its
-// archives.
+// applyToVolume implements ApplyPolicy for one volume, given the snapshots that policies have taken of it,
+// and its archives.
 func (s *Store) applyToVolume(ctx context.Context, cell *client.Cell, p client.Policy, volume client.VolumeInfo,
 	snapshots []client.SnapshotInfo, stored []Info) (archived time.Time, _ error) {
 	expired := expiredSnapshots(p, snapshots, 0)

@@ -14,13 +14,13 @@ import (
 	"strake/internal/retention"
 )
 
-// PolicyEffect is what a new policy would delete, and the current one would keep.
+// PolicyEffect describes what a new policy would delete that the current policy would keep.
 type PolicyEffect struct {
 	Snapshots int
 	Archives  int // -1 if the store could not be listed and may hold affected archives
 	// StoreError is why the cell could not list the store.
 	StoreError error
-	// Loss names the archives. It is nil if there are none, or if the cell is of a release before 0.4.0.
+	// Loss names the archives. It is nil if there are none, or if the cell runs a release before 0.4.0.
 	Loss *client.PolicyLoss
 }
 
@@ -83,7 +83,7 @@ func snapshotsDue(p client.Policy, snapshots []client.SnapshotInfo, now time.Tim
 	return 1
 }
 
-// effectOf compares a schedule p with the current policy, which is zero if there is none.
+// effectOf compares p, a policy with a schedule, with the current policy old, which is zero if there is none.
 func effectOf(old, p client.Policy, snapshots []client.SnapshotInfo, store client.PolicyStore, now time.Time) PolicyEffect {
 	e := PolicyEffect{StoreError: store.Err}
 	was, rule, due := ruleOf(old), ruleOf(p), snapshotsDue(p, snapshots, now)

@@ -55,7 +55,8 @@ func (s *Store) Remove(ctx context.Context, name string, o RemoveOptions) (Remov
 	return removal, err
 }
 
-// remove calls unlisted as soon as the archive is gone, which may be long before its space is freed.
+// remove implements Remove. It calls unlisted as soon as the archive is gone, which may be long before its
+// space is freed.
 func (s *Store) remove(ctx context.Context, n layout.VolumeName, o RemoveOptions, unlisted func() error) (Removal, error) {
 	err := s.unlist(ctx, n, o)
 	if err == nil {

@@ -29,7 +29,8 @@ const (
 type RestoreOptions struct {
 	// As is the new name, [tenant/]volume[@snapshot] or a checkpoint's run. Default: the archive's.
 	As string
-	// K and M are the geometry. Default: that of the existing volume, the archived one, or the cell's.
+	// K and M are the geometry. They default to the existing volume's geometry, or else the archived
+	// volume's, or else the cell's default.
 	K, M int
 	// Tier is the tier of a new volume, as in client.VolumeOptions. An existing volume's own tier is used.
 	Tier string
@@ -200,7 +201,7 @@ func readDigest(ctx context.Context, cell *client.Cell, name string, o CreateOpt
 	return images[0].Digest.String(), nil
 }
 
-// errRetry says that another process is at work on the scratch volume.
+// errRetry indicates that another process is using the scratch volume.
 var errRetry = errors.New("the scratch volume is in use")
 
 // orRetry turns the errors that another process with the same job can cause into errRetry.
@@ -311,7 +312,7 @@ func (j *restorer) fill(ctx context.Context) (complete client.SnapshotInfo, err 
 		return complete, err
 	}
 	if isNew {
-		j.restoreLimit(ctx) // after the download, which it would slow
+		j.restoreLimit(ctx) // only now, because the limit would slow the download
 	}
 	freeze := j.cell.CreateSnapshots
 	if j.staging || j.manifest.Kind == format.KindTag {

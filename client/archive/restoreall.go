@@ -17,9 +17,10 @@ import (
 
 // RestoreAll restores the newest archive of each volume, and then every tag and checkpoint. What the source had evicted or
 // removed comes last, and a tag whose name was used again becomes NAME.ID.
-// If a volume's newest archive is corrupt, it takes the one before. A volume that was
-// renamed gets its last name. One that was removed comes back too, unless another has its name or the options skip it.
-// pattern is as for List; a caller who is confined to a tenant gets only that tenant's.
+// If a volume's newest archive is corrupt, it falls back to the previous archive. A renamed volume is
+// restored under its most recent name. A removed volume is restored too, unless another volume has its name
+// or the options skip it. pattern is as for List; a caller who is confined to a tenant gets only that
+// tenant's archives.
 //
 // It continues after a failure, and calls report for each archive that it has restored or could
 // not restore. Repeating the call skips what has already been restored. It adds the classes that the
@@ -68,8 +69,8 @@ type recovery struct {
 	report func(Result, error)
 
 	total, failed int
-	skipped       bool      // it has left out a removed volume
-	kind          errs.Kind // of the first failure
+	skipped       bool      // a removed volume was skipped
+	kind          errs.Kind // the kind of the first failure
 }
 
 // run restores what matters most first, in case the cell fills up.
@@ -189,7 +190,7 @@ func (r *recovery) restoreVolume(ctx context.Context, h *holding) (rest []Info) 
 		restoreClasses(ctx, r.cell, h.archives[len(h.archives)-1])
 	}
 	volume, absent := r.cell.Volume(ctx, h.name.String())
-	var damaged Info // the newest
+	var damaged Info // the newest damaged archive
 	for _, a := range slices.Backward(h.ofVolume()) {
 		var warning string
 		if damaged.Name != "" && damaged.origin != a.origin {

@@ -112,10 +112,10 @@ func (r *RestoredSettings) describeNames(h *holding) {
 	}
 }
 
-// recorded is the archive whose settings count for a volume or a run.
+// recorded is the archive whose settings are restored for a volume or a run.
 type recorded struct {
 	Info
-	policy   client.Policy // zero if it had none; only the name if the archive does not say more
+	policy   client.Policy // zero if there was no policy; only Volume is set if the archive records no details
 	archived bool          // that policy has made archives in this store
 }
 
@@ -166,7 +166,8 @@ func restoreTenant(ctx context.Context, cell *client.Cell, name string, t *setti
 	return err == nil, err
 }
 
-// restorePolicy sets a recorded policy with a URL. moves is set if the caller chose that URL explicitly.
+// restorePolicy sets a recorded policy, and makes it archive to url. moves is set if the caller chose that
+// URL explicitly.
 func (s *Store) restorePolicy(ctx context.Context, cell *client.Cell, from recorded, url string, moves bool) (done bool, _ error) {
 	p := from.policy
 	unrecorded := p.Every == 0 && p.URL == ""

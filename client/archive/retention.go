@@ -38,8 +38,8 @@ func keptUpTo(p client.Policy) uint64 {
 	return p.History.KeptUpTo
 }
 
-// policySnapshots lists the snapshots of a volume that policies have taken, oldest first. Without a history, which a
-// leader of an earlier release does not keep, it has to go by their names.
+// policySnapshots lists the snapshots of a volume that policies have taken, oldest first. A leader of an
+// earlier release keeps no history, and then the snapshots are identified by their names.
 func policySnapshots(ctx context.Context, cell *client.Cell, p client.Policy, volume client.VolumeInfo) ([]client.SnapshotInfo, error) {
 	if p.Every == 0 {
 		return nil, nil
@@ -64,7 +64,7 @@ func isScheduled(name, kind string) bool {
 	return err == nil && kind == format.KindSnapshot && layout.IsScheduledSnapshot(n.Snapshot)
 }
 
-// isRestored reports whether a snapshot came from an archive: it is not of the volume's current
+// isRestored reports whether a snapshot came from an archive: it does not belong to the volume's current
 // branch, and appeared after the period that it is named for.
 func isRestored(s client.SnapshotInfo, volume client.VolumeInfo, every time.Duration) bool {
 	_, name, _ := strings.Cut(s.Name, "@")
@@ -87,8 +87,9 @@ func policyArchives(p client.Policy, list []Info, cell string, volume client.Vol
 	return slices.DeleteFunc(archivesOf(list, cell, volume), func(a Info) bool { return !a.isFromSchedule(p) || a.origin.Snapshot <= keptUpTo(p) })
 }
 
-// isFromSchedule reports whether a policy has made the archive of a snapshot that a policy took. The manifests of releases
-// before 0.4.0 do not say so, and count if the snapshot is on the schedule of the policy that they record, or else of p.
+// isFromSchedule reports whether a policy has made the archive of a snapshot that a policy took. Manifests
+// from releases before 0.4.0 do not record this. Such an archive qualifies if its snapshot is on the
+// schedule of the policy in its manifest, or on p's schedule if the manifest has no policy.
 func (a Info) isFromSchedule(p client.Policy) bool {
 	if a.Kind != format.KindSnapshot || a.manual || a.policy != "" {
 		return a.Kind == format.KindSnapshot && !a.manual
@@ -98,8 +99,9 @@ func (a Info) isFromSchedule(p client.Policy) bool {
 	return ok
 }
 
-// archivesOf leaves out the archives of other volumes that had the name, in this cell or another.
-// A rollback changes a volume's ID, so it follows the IDs back from the newest archive.
+// archivesOf returns the archives in list that belong to volume. It leaves out those of other volumes that
+// had the name, in this cell or another. A rollback changes a volume's ID, so it follows the IDs back from
+// the newest archive.
 func archivesOf(list []Info, cell string, volume client.VolumeInfo) (own []Info) {
 	ids := map[uint64]bool{}
 	for _, id := range prefix.IDsOf(volume) {
@@ -127,7 +129,8 @@ func expiredOf(list []Info, p client.Policy) []Info {
 
 var errPolicyChanged = errors.New("the policy has changed")
 
-// checkInForce fails with errPolicyChanged unless the cell still has the retention that a job began with, which may be hours ago.
+// checkInForce fails with errPolicyChanged if the policy's retention has changed since the job began, which
+// may be hours ago.
 func checkInForce(ctx context.Context, cell *client.Cell, p client.Policy) error {
 	if p.History == nil {
 		return nil

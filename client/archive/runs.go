@@ -68,8 +68,9 @@ func isOutranked(p client.Policy, others []client.Policy, run string) bool {
 	})
 }
 
-// archiveRun starts with the newest checkpoint, because a job may save faster than they can be archived. A
-// policy that is outranked archives none, and only applies its retention to those that it archived before.
+// archiveRun starts with the newest checkpoint, because a job may save checkpoints faster than they can be
+// archived. A policy that is outranked archives none, and only applies its retention to those that it
+// archived before.
 func (s *Store) archiveRun(ctx context.Context, cell *client.Cell, p client.Policy, n layout.VolumeName, saves []checkpoint.Info, outranked bool) (archived time.Time, _ error) {
 	stored, err := s.listVolume(ctx, n)
 	if err != nil {
@@ -156,7 +157,7 @@ func policyCheckpoints(list []Info, cell *client.Cell) []Info {
 func ownCheckpoints(p client.Policy, list []Info, cell *client.Cell) []Info {
 	return slices.DeleteFunc(policyCheckpoints(list, cell), func(a Info) bool {
 		maker := a.policy
-		if recorded := settings.Decode([]byte(a.settings)).Policies; maker == "" && len(recorded) > 0 { // release 0.3.0 has made it
+		if recorded := settings.Decode([]byte(a.settings)).Policies; maker == "" && len(recorded) > 0 { // made by release 0.3.0
 			maker = recorded[0].Volume
 		}
 		return maker != policyName(p.Volume) || a.origin.Snapshot <= keptUpTo(p)

@@ -25,7 +25,7 @@ type Salvaged struct {
 }
 
 // Salvage is Restore for a damaged archive of a snapshot or a tag. It reads the archive twice.
-// Unreadable ranges become zeros and are no error. If there are any, ".salvaged" is appended to
+// Unreadable ranges become zeros and do not cause an error. If there are any, ".salvaged" is appended to
 // the snapshot's name, unless o.As names a snapshot.
 //
 // Errors: ErrCorrupt (the manifest or all data is lost), and those of Restore.

@@ -11,7 +11,7 @@ import (
 	"strake/internal/errs"
 )
 
-// createAsArchived calls create with the archived settings, unless the options name others.
+// createAsArchived calls create with the archived settings, unless the restore options override them.
 func (j *restorer) createAsArchived(create func(client.VolumeOptions) error) error {
 	dropped, err := settings.Decode(j.manifest.Settings).Volume.Create(client.VolumeOptions{K: j.o.K, M: j.o.M, Tier: j.o.Tier}, create)
 	if err == nil {
@@ -41,7 +41,7 @@ func (j *restorer) restoreReservation(ctx context.Context) {
 // restoreQuotas gives a new file system its quotas. It skips them if the cell must be finalized first.
 func (j *restorer) restoreQuotas(ctx context.Context) error {
 	archived := settings.Decode(j.manifest.Settings)
-	if len(archived.Quotas) == 0 { // An empty file system that was prepared for the restore keeps its own.
+	if len(archived.Quotas) == 0 { // An empty file system that was prepared for the restore keeps its own quotas.
 		return nil
 	}
 	err := archived.RestoreQuotas(ctx, j.cell, j.to)

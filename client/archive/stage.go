@@ -12,7 +12,7 @@ import (
 	"strake/internal/task"
 )
 
-// StageOptions configure Stage. The zero value asks the cell, and returns at once.
+// StageOptions configure Stage. With the zero value, Stage asks the cell to stage the tag, and returns at once.
 type StageOptions struct {
 	// Wait returns only when the tag is on flash.
 	Wait bool
@@ -27,7 +27,7 @@ type StageOptions struct {
 type Staging struct {
 	Name  string `json:"name"`
 	Ready bool   `json:"ready"` // the tag is on flash
-	// Problem is why the cell's last attempt failed. It tries again.
+	// Problem is why the cell's last attempt failed. The cell keeps retrying.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -93,7 +93,7 @@ func checkReadable(ctx context.Context, cell *client.Cell, name string) error {
 	return err
 }
 
-// Stage copies an evicted tag from this store, or waits for the process that does. Errors are
+// Stage copies an evicted tag from this store, or waits for another process that is copying it. Errors are
 // those of Restore.
 func (s *Store) Stage(ctx context.Context, cell *client.Cell, name string, progress Progress) error {
 	err := s.stage(ctx, cell, name, progress)

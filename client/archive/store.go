@@ -61,7 +61,7 @@ func (s *Store) repo(n layout.VolumeName) repo.Repo { return s.root().Repo(n) }
 // States of an archive.
 const (
 	StateComplete   = "complete"
-	StateUnfinished = "unfinished" // it is being created, or that was interrupted
+	StateUnfinished = "unfinished" // it is being created, or its creation was interrupted
 	StateUnreadable = "unreadable" // its manifest is corrupt, cold, or of a newer version
 )
 
@@ -74,7 +74,7 @@ type Info struct {
 	TakenAt   time.Time `json:"taken_at,omitzero"`
 	CreatedAt time.Time `json:"created_at,omitzero"`
 	Size      int64     `json:"size_bytes"`
-	Content   int64     `json:"content_bytes"`    // in blocks that are not zero
+	Content   int64     `json:"content_bytes"`    // the bytes in non-zero blocks
 	Digest    string    `json:"digest,omitempty"` // the version 2 content digest; checkpoints have none
 	Cell      string    `json:"cell,omitempty"`   // the ID of the cell that it came from
 	// FileSystem reports that the archive is a snapshot of a file system. It has no digest.
@@ -99,9 +99,9 @@ type Info struct {
 	// version has taken that name.
 	stored  layout.VolumeName
 	summary versions.Archive
-	version versions.Version // among the archives of its directory, or of its holding
+	version versions.Version // resolved among the archives of its directory, or of its holding
 
-	superseded bool // another volume with archives has its volume's last name
+	superseded bool // its volume's most recent name now belongs to another volume with archives
 	origin     format.Origin
 	byPolicy   bool
 	policy     string // policy and manual are copied from the manifest
@@ -217,7 +217,7 @@ func (a Info) name() layout.VolumeName {
 	return n
 }
 
-// listVolume describes the archives in a directory, or those that a name with a snapshot stands for.
+// listVolume describes the archives in a directory, or those that n resolves to if it names a snapshot.
 func (s *Store) listVolume(ctx context.Context, n layout.VolumeName) (list []Info, _ error) {
 	d, err := s.readDirectory(ctx, n)
 	if err != nil {
@@ -259,7 +259,7 @@ func parseName(name string) (layout.VolumeName, error) {
 	return n, errs.As(err, errs.InvalidArgument, "")
 }
 
-// errNoArchive is the cause of the NotFound error for a name, as opposed to that for a bucket.
+// errNoArchive is the cause of a NotFound error for a missing archive, as opposed to a missing bucket.
 var errNoArchive = errors.New("there is no such archive")
 
 // errUnfinished is the cause of the NotFound error for a name that has only drafts.

@@ -21,7 +21,7 @@ import (
 
 // VerifyOptions configure VerifyAll. The zero value reads everything.
 type VerifyOptions struct {
-	// Percent is the share of the data objects that are read, chosen at random; 0 is 100. At least one
+	// Percent is the share of the data objects that are read, chosen at random. Zero means 100. At least one
 	// object is read from each archive that has objects of its own. All objects are checked for presence
 	// and size.
 	Percent  float64

@@ -87,7 +87,7 @@ func tagSetback(ctx context.Context, cell *client.Cell, v client.VolumeInfo, tag
 	if tag.Kind != format.KindTag || tag.EvictionEpoch > 0 || isAncestor(tag) {
 		return 0
 	}
-	list, _ := prefix.Snapshots(ctx, cell, v.Name, false) // The data matters more than its order.
+	list, _ := prefix.Snapshots(ctx, cell, v.Name, false) // A failure only affects ordering, so it must not fail the archive.
 	for _, s := range slices.Backward(list) {
 		if s.ID < tag.ID && isAncestor(s) {
 			return tag.ID - s.ID + 1
@@ -99,7 +99,7 @@ func tagSetback(ctx context.Context, cell *client.Cell, v client.VolumeInfo, tag
 // checkpointSetback places a checkpoint before the more recent ones of its run. id is the ID of the
 // snapshot that holds its metadata.
 func checkpointSetback(ctx context.Context, cell *client.Cell, c *checkpoint.Checkpoint, id uint64) (setback uint64) {
-	saves, _ := checkpoint.List(ctx, cell, c.Run) // The data matters more than its order.
+	saves, _ := checkpoint.List(ctx, cell, c.Run) // A failure only affects ordering, so it must not fail the archive.
 	own := slices.IndexFunc(saves, func(s checkpoint.Info) bool { return s.ID == c.ID })
 	metadata, _ := c.MetadataLocation()
 	for i := own + 1; own >= 0 && i < len(saves); i++ {

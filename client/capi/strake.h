@@ -11,7 +11,7 @@
  * also allocate buffers of its own.
  *
  * A timeout bounds a whole call, whichever process is stuck, and ends it with STRAKE_DEADLINE.
- * Without one, a call waits out an outage, and says why on stderr after 10 s. An agent that was
+ * Without one, a call blocks during an outage, and says why on stderr after 10 s. An agent that was
  * stuck may still carry out a call that has timed out, and so use its buffer. It has finished
  * by the time that a later call on the connection succeeds.
  *
@@ -81,7 +81,7 @@ int strake_connect(const strake_options *options, strake **out, strake_error *er
  * which is retried until then. Without a timeout, it fails if the agent or the cell is not there.
  */
 int strake_connect_timeout(const strake_options *options, uint32_t timeout_ms, strake **out, strake_error *error);
-/* Sets the timeout of each later call on the connection, its files and its buffers. 0 is none. */
+/* Sets the timeout of later calls on the connection, its files and its buffers. 0 disables it. */
 void strake_set_timeout(strake *s, uint32_t timeout_ms);
 /* Close the connection's files and free its buffers first. */
 void strake_disconnect(strake *s);
@@ -122,7 +122,7 @@ enum {
 /* Settings of one request. A NULL pointer means all zeros. */
 typedef struct {
 	uint32_t qos;        /* STRAKE_CLASS_*; writes always use the file's class */
-	uint32_t timeout_ms; /* 0 is the connection's timeout */
+	uint32_t timeout_ms; /* 0 selects the connection's timeout */
 	int stall;           /* training waits for this request: count it as stall time */
 } strake_io;
 

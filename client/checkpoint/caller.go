@@ -12,7 +12,7 @@ import (
 	"strake/client"
 )
 
-// Caller says on whose behalf a save or a removal runs. The zero value stands for this
+// Caller says on whose behalf a save or a removal runs. The zero value means this
 // process, in the job of the Cell.
 type Caller struct {
 	// Job names the job. If it is empty, the process is a job of its own.
@@ -20,7 +20,7 @@ type Caller struct {
 	// Process is a string that no other process uses.
 	Process string `json:"process"`
 	// Call orders the saves of the process, which may begin in a different order from that of their calls.
-	// If it is 0, the save was called when it began.
+	// If it is 0, the save is ordered by when it began.
 	Call uint64 `json:"call"`
 }
 
@@ -56,5 +56,5 @@ func parseOrigin(suffix string) (o origin, ok bool) {
 	return origin{job: m[1], process: m[2], call: call}, err == nil
 }
 
-// sameJob reports whether two origins are known to be of one job.
+// sameJob reports whether two origins are known to belong to the same job.
 func (o origin) sameJob(other origin) bool { return o.job != "" && o.job == other.job }

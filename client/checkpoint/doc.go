@@ -37,9 +37,9 @@ package checkpoint
 //   - A load opens @manifest and then checks that @published exists. A removal removes
 //     @published and then checks that no load has @manifest open. At least one of them
 //     sees the other, so a load that has started never loses its data.
-//   - A hold is placed and then checks that no later save of the step is published. A save is
-//     published and then checks that the step is not held. At least one of them backs out.
-//   - Another job's checkpoint keeps @published, and is unlisted by removing its manifest volume
-//     until its purge. Its rank volumes are not purged while that volume can be undeleted. A load
-//     that starts between the check for loads and that removal fails with ErrNotFound.
-//   - A removal that is interrupted leaves a dead save, which the next one removes.
+//   - [Hold] places its hold and then checks that no later save of the step is published. A save
+//     publishes itself and then checks that the step is not held. At least one of them backs out.
+//   - Removing another job's checkpoint is a soft delete: @published stays, and the manifest volume
+//     is removed but not yet purged. The rank volumes are not purged while the manifest volume can be
+//     undeleted. A load that starts between the check for loads and that removal fails with ErrNotFound.
+//   - A removal that is interrupted leaves a dead save, which the next removal frees.

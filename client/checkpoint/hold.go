@@ -9,7 +9,7 @@ import (
 	"strake/client"
 )
 
-// holder is the name in which Hold holds a checkpoint's tag.
+// holder is the holder name under which Hold holds a checkpoint's tag.
 const holder = "checkpoint"
 
 // errHeld is the cause of a refusal to remove or replace a held checkpoint.
@@ -48,7 +48,7 @@ func (s *storedSave) hold(ctx context.Context, cell *client.Cell, name string) e
 	if _, err := cell.HoldTag(ctx, s.holdTag, holder); err != nil {
 		return err
 	}
-	// This check must follow; see the invariants in the package comment.
+	// This check must come after the hold is placed; see the invariants in the package comment.
 	saves, err := scanRun(ctx, cell, "list the run's saves", name)
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func (s *storedSave) hold(ctx context.Context, cell *client.Cell, name string) e
 }
 
 // Release ends the hold on a step of a run, so that the next prune counts it. It may be repeated.
-// Errors: ErrInvalidArgument, ErrNotFound, ErrBusy if somebody holds one of its tags directly.
+// Errors: ErrInvalidArgument, ErrNotFound, ErrBusy if a user holds one of its tags directly.
 func Release(ctx context.Context, cell *client.Cell, name string, step int64) error {
 	op := "release checkpoint " + name
 	if err := checkStep(op, step); err != nil {

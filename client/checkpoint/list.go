@@ -15,7 +15,7 @@ import (
 const missingShards = "more of its shards are missing than parity covers"
 
 // List returns the checkpoints of a run, oldest first. If name is empty, it returns those
-// of all runs. One that is unreadable has a Problem, and does not fail the call.
+// of all runs. An unreadable checkpoint has its Problem set, and does not fail the call.
 func List(ctx context.Context, cell *client.Cell, name string) ([]Info, error) {
 	const op = "list checkpoints"
 	var tenant, prefix string

@@ -50,7 +50,7 @@ type Info struct {
 	ID        string    `json:"id"`
 	CreatedAt time.Time `json:"created_at"`
 	Ranks     int       `json:"ranks"`
-	Bytes     int64     `json:"bytes"`          // of all ranks, without parity
+	Bytes     int64     `json:"bytes"`          // the total over all ranks, without parity
 	Job       string    `json:"job,omitempty"`  // the job that saved it
 	Held      bool      `json:"held,omitempty"` // set only by List
 	// Problem says why the checkpoint cannot be read now. Only List sets it. If even the manifest is unreadable,

@@ -9,14 +9,15 @@ import (
 	"strake/client"
 )
 
-// PruneOptions say what PruneWith frees.
+// PruneOptions select what PruneWith frees.
 type PruneOptions struct {
 	// Keep is how many checkpoints remain, not counting those that PruneWith exempts; 0 keeps all.
 	Keep int
 	// After is the ID of the save that has just been published. The default is the most recent
 	// checkpoint of By's job, or else of the run.
 	After string
-	// By is the caller, unless After names one of the run's checkpoints.
+	// By identifies the caller. If After names one of the run's checkpoints, the caller that saved it is
+	// used instead.
 	By Caller
 	// Now frees the checkpoints of other jobs at once, too.
 	Now bool
@@ -59,7 +60,7 @@ func PruneWith(ctx context.Context, cell *client.Cell, name string, o PruneOptio
 }
 
 // Warnings returns what Removal.Warnings would say if the save were published now and the run
-// pruned to keep checkpoints. Call it before CommitBuffered, since another node does that later.
+// pruned to keep checkpoints. Call it before CommitBuffered, because another node publishes and prunes later.
 func (s *Save) Warnings(ctx context.Context, keep int) ([]string, error) {
 	saves, err := scanRun(ctx, s.cell, "save checkpoint "+s.manifest.Run, s.name)
 	own := find(saves, func(other *storedSave) bool { return other.id == s.ID() })
@@ -83,7 +84,7 @@ func (r *remover) prune(ctx context.Context, saves []*storedSave, saved *storedS
 	return removal, errors.Join(slices.DeleteFunc(failures, func(err error) bool { return errors.Is(err, errInUse) || errors.Is(err, errHeld) })...)
 }
 
-// surplus returns the saves that may be removed now that saved is published. Without saved, every
+// surplus returns the saves that may be removed now that saved is published. If saved is nil, every
 // checkpoint stays. Unpublished saves are among the result, and may still be in progress.
 func surplus(saves []*storedSave, saved *storedSave, keep int) (list []*storedSave) {
 	counting, counted := false, 0
@@ -104,7 +105,7 @@ func surplus(saves []*storedSave, saved *storedSave, keep int) (list []*storedSa
 }
 
 // displaced returns the checkpoint that was the most recent one before saved, if it has a
-// higher step and is of another job.
+// higher step and belongs to another job.
 func displaced(saves []*storedSave, saved *storedSave) *storedSave {
 	if saved == nil || findListed(saves, Latest) != saved {
 		return nil

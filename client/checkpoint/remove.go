@@ -78,7 +78,7 @@ func (r *remover) mayFree(s *storedSave) bool {
 	return r.now || s.sameJob(r.by) && (s.replacedBy == nil || s.sameJob(s.replacedBy.origin))
 }
 
-// removeAll removes saves, oldest first, and goes on after a failure.
+// removeAll removes saves, oldest first, and continues after a failure.
 func (r *remover) removeAll(ctx context.Context, saves []*storedSave) (removal Removal, failures []error) {
 	removal.Steps = []int64{}
 	blocked := map[int64]bool{} // steps whose replaced save would be listed again if the newer one were removed
@@ -132,8 +132,8 @@ func (r *remover) remove(ctx context.Context, s *storedSave) error {
 	return s.free(ctx, r.cell)
 }
 
-// setAside removes a checkpoint's volumes so that they can be undeleted. The manifest volume
-// goes first and keeps @published, so that restoring the volumes restores the checkpoint.
+// setAside removes a checkpoint's volumes without purging them, so they can be undeleted. The manifest
+// volume is removed first and keeps @published, so that restoring the volumes restores the checkpoint.
 func (r *remover) setAside(ctx context.Context, s *storedSave) error {
 	switch err := r.cell.RemoveVolume(ctx, s.id, false); {
 	case errors.Is(err, client.ErrBusy):
@@ -150,7 +150,7 @@ func (s *storedSave) setRanksAside(ctx context.Context, cell *client.Cell) error
 	return inParallel(s.ranks, func(name string) error { return ignoreNotFound(cell.RemoveVolume(ctx, name, false)) })
 }
 
-// withdraw unpublishes a checkpoint for good, unless it has been held since the scan.
+// withdraw unpublishes a checkpoint permanently, unless it has been held since the scan.
 func (r *remover) withdraw(ctx context.Context, s *storedSave) error {
 	if err := Abandon(ctx, r.cell, s.id); err != nil { // or a late rank would publish it again
 		return err
@@ -170,7 +170,7 @@ func (r *remover) withdraw(ctx context.Context, s *storedSave) error {
 
 // removeUnpublished frees a save that was not published at the scan, if it is dead.
 func (r *remover) removeUnpublished(ctx context.Context, s *storedSave) error {
-	if s.began == 0 { // ranks without a manifest volume may belong to one that can be undeleted
+	if s.began == 0 { // the ranks' manifest volume is gone, but it may still be possible to undelete it
 		removed, err := r.cell.RemovedVolumes(ctx, s.id)
 		if err != nil {
 			return err
@@ -197,7 +197,7 @@ func (s *storedSave) free(ctx context.Context, cell *client.Cell) error {
 	if err := s.checkNotLoading(ctx, cell); err != nil {
 		return err
 	}
-	// Since the scan, the save may have been published and then set aside by another job.
+	// Since the scan, the save may have been published and then soft-deleted by another job.
 	if _, err := cell.Volume(ctx, s.id); s.began != 0 && err != nil {
 		return ignoreNotFound(err)
 	}

@@ -25,7 +25,7 @@ const (
 // Commit, the save is dead: it is never listed, and the run's next save frees its space.
 type Save struct {
 	cell     *client.Cell
-	name     string // of the run, as the caller wrote it
+	name     string // the run's name, as the caller wrote it
 	origin   origin
 	manifest Manifest
 	volume   *client.Volume // the manifest volume; its lease marks the save as in progress
@@ -204,8 +204,8 @@ func (s *Save) store(ctx context.Context, m *Manifest, metadata []byte, buffered
 	if err != nil {
 		return err
 	}
-	// Closing proves that the lease lasted. Otherwise a Prune may have found the save dead
-	// just before it was published, and may be removing it.
+	// A successful close proves that the lease was never lost. If it was lost, a Prune may have found the
+	// save dead just before it was published, and may be removing it.
 	err = s.volume.CloseContext(ctx)
 	if errors.Is(err, client.ErrLeaseLost) || errors.Is(err, client.ErrStaleEpoch) {
 		return errors.Join(err, Abandon(ctx, s.cell, m.ID), unpublish(ctx, s.cell, m.ID))
@@ -231,7 +231,7 @@ func publish(ctx context.Context, cell *client.Cell, m *Manifest) error {
 	if _, err := cell.CreateTags(ctx, m.ID+publishedSuffix); err != nil {
 		return err
 	}
-	// This check must follow; see the invariants in the package comment.
+	// This check must come after the tag is created; see the invariants in the package comment.
 	saves, err := scanRun(ctx, cell, "list the run's saves", m.Run)
 	if err != nil {
 		return err

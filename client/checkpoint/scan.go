@@ -19,12 +19,12 @@ type storedSave struct {
 	ranks     []string // the names of the rank volumes
 	published bool
 	holdTag   string   // the tag of the manifest volume that Hold uses, if there is one yet
-	holders   []string // of any of that volume's tags
+	holders   []string // the holders of any of that volume's tags
 
 	manifestUnreadable, rankUnreadable bool // the cell knows that too many shards are missing
 
 	// arrange sets these.
-	listed     bool        // it is the checkpoint of its step
+	listed     bool        // it is the save that is listed for its step
 	replacedBy *storedSave // the more recent save that is listed in its place
 }
 

@@ -25,7 +25,7 @@ type Removed struct {
 // removedSave is a save that has removed volumes.
 type removedSave struct {
 	Removed
-	manifest uint64 // the ID of its manifest volume, if that is among them
+	manifest uint64 // the ID of its manifest volume, if that volume is removed
 	ranks    []client.VolumeInfo
 }
 
@@ -116,7 +116,7 @@ func Undelete(ctx context.Context, cell *client.Cell, name, id string, replace b
 	return client.WrapError(s.restore(ctx, cell), "%s", op)
 }
 
-// restore undeletes the manifest volume last, because that lists the checkpoint.
+// restore undeletes the manifest volume last, because that makes the checkpoint visible.
 func (s *removedSave) restore(ctx context.Context, cell *client.Cell) error {
 	err := inParallel(s.ranks, func(v client.VolumeInfo) error {
 		_, err := cell.UndeleteVolume(ctx, v.Name, 0)

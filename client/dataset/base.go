@@ -70,7 +70,8 @@ func (b *base) shares(start, end int64) bool {
 	return b.inVolume && (i == len(b.changed) || b.changed[i].Offset >= end)
 }
 
-// addBaseDirectories comes before the inputs, so that their modes and times prevail.
+// addBaseDirectories adds the base's directories. It runs before the inputs are added, so that the inputs'
+// modes and times override the base's.
 func (im *importer) addBaseDirectories(ctx context.Context) error {
 	nodes := im.base.trailer.Nodes
 	for r, err := range im.base.index.Scan(ctx, nodes, 1, nodes.Records) { // 0 is the root

@@ -13,12 +13,12 @@ type changes struct {
 	earlier *base // may be nil
 	added   int64
 	common  int64 // files whose names the earlier version has
-	// replaced counts those of them whose bytes differ. The copier's workers add to it.
+	// replaced counts the common files whose bytes differ. The copier's workers add to it.
 	replaced atomic.Int64
 }
 
-// openLatest opens a volume's newest version, for an import without a base to compare with. It
-// returns nil if there is none that can be read, since the import does not depend on it.
+// openLatest opens a volume's newest version, which an import without a base is compared with. It returns
+// nil if there is no such version or it is unreadable, because the import does not depend on it.
 func openLatest(ctx context.Context, t *target, class string) *base {
 	tags := t.tags(ctx)
 	if len(tags) == 0 {

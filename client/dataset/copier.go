@@ -13,7 +13,7 @@ const batchSize = 4 << 20
 
 // copier gathers adjacent bytes into batches, and runs several batches at once. Each reads
 // its files and updates its range of the volume. One goroutine calls the methods; a started
-// batch belongs to its own goroutine until that sends on done.
+// batch belongs to its own goroutine until that goroutine sends on done.
 type copier struct {
 	target  *target
 	workers int
@@ -57,7 +57,7 @@ type batch struct {
 	offset       int64
 	buf, scratch []byte
 	reads        []func(context.Context) error // fill parts of buf
-	remote       bool                          // some of them wait for a network
+	remote       bool                          // some of the reads go over the network
 	// filesEnd, if not 0, is the end of the last appended member whose header ends in this batch.
 	filesEnd int64
 	done     chan error

@@ -20,13 +20,13 @@ const formatVersion = index.Version
 // Limits of a dataset.
 const (
 	MaxEntries        = 1 << 30 // files, directories and symbolic links
-	MaxNameBytes      = 4095    // of a path, and of a symbolic link's target
-	MaxComponentBytes = 255     // of each part of a path
+	MaxNameBytes      = 4095    // length of a path, and of a symbolic link's target
+	MaxComponentBytes = 255     // length of each path component
 )
 
 const defaultCacheBytes = 256 << 20
 
-// Source is the content of a tag. A [client.Volume] is one.
+// Source is the content of a tag. [client.Volume] implements it.
 type Source interface {
 	Size() int64
 	// ReadBatch fills every range, or fails.
@@ -75,12 +75,12 @@ type Entry struct {
 	Name    string // the full path, without a leading slash; "" is the root
 	Mode    fs.FileMode
 	ModTime time.Time
-	Size    int64 // of a file's data
-	Offset  int64 // of a file's data in the Source
+	Size    int64 // length of a file's data
+	Offset  int64 // where a file's data starts in the Source
 	// Number is a file's number. The files at any depth below a directory have the
 	// numbers from Number up to but excluding Number+Files.
 	Number, Files int64
-	Target        string // of a symbolic link
+	Target        string // a symbolic link's target
 	// ID identifies the entry within this version of the dataset. The root has RootID.
 	ID uint64
 

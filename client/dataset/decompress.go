@@ -15,7 +15,7 @@ const (
 	// parallelUnpacks is how many files are decompressed at once. It is a constant because it affects
 	// where the files go, and so the version's digest.
 	parallelUnpacks = 8
-	// spoolBytes is the most temporary space for each of them.
+	// spoolBytes limits the temporary space for each of those files.
 	spoolBytes = 512 << 20
 )
 
@@ -26,7 +26,7 @@ type unpacking struct {
 }
 
 // storedName returns the name that an item gets in the dataset. Decompression renames the links to
-// compressed files too, because they would otherwise lead nowhere.
+// compressed files too, because they would otherwise dangle.
 func (im *importer) storedName(it item) string {
 	if !im.o.Decompress || it.Type() == index.TypeDir {
 		return it.name

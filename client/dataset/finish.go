@@ -27,7 +27,7 @@ func (im *importer) finish(ctx context.Context) error {
 		}
 	}
 
-	// Removed files after the last one that stays are cut off, not padded.
+	// Removed files that follow the last remaining file are truncated away, not padded.
 	t.trailer.FilesEnd, x.trailer.Tag = x.trailer.FilesEnd, t.trailer.Tag
 	if err := t.save(ctx); err != nil {
 		return err
@@ -110,7 +110,7 @@ func (im *importer) writeNodes(ctx context.Context, x *localIndex) (at int64, _ 
 	return at, nil
 }
 
-// pad makes padding of every gap between the regular files of x.
+// pad writes padding into every gap between the regular files of x.
 func (im *importer) pad(ctx context.Context, x *localIndex) error {
 	if x.used == x.trailer.FilesEnd {
 		return nil

@@ -27,7 +27,7 @@ type fsPath struct {
 	name string
 }
 
-// each is Input.each.
+// each implements Input.each.
 func (p fsPath) each(ctx context.Context, o *ImportOptions, skip func(name string, isDir bool) bool, add func(item) error) error {
 	info, err := fs.Stat(p.fsys, p.name)
 	if err != nil {
@@ -149,7 +149,8 @@ func (w fsWalker) visit(p fsPath, name string, e fs.DirEntry, links int) error {
 	return w.walk(p, name+"/", links)
 }
 
-// liesIn reports whether a directory is above the path. It can tell only if there are inode numbers.
+// liesIn reports whether dir is an ancestor of the path. It can detect that only if the file system has
+// inode numbers.
 func (p fsPath) liesIn(dir fs.FileInfo) bool {
 	want, ok := dir.Sys().(*syscall.Stat_t)
 	for name := p.name; ok && name != "."; {

@@ -33,7 +33,7 @@ const (
 // ImportOptions configure Import. The zero value works.
 type ImportOptions struct {
 	K, M       int    // geometry of a new volume, as in client.VolumeOptions
-	Tier       string // of a new volume, as in client.VolumeOptions
+	Tier       string // tier of a new volume, as in client.VolumeOptions
 	Class      string // QoS class of the import's I/O; "" is the volume's
 	Overcommit bool   // let the volume's size exceed the cell's capacity
 	Force      bool   // take the volume's lease from another writer
@@ -46,8 +46,8 @@ type ImportOptions struct {
 	// stores those files again.
 	Base string
 	// Exclude leaves out the entries of the inputs and of Base whose paths in the dataset match a
-	// pattern, and all below them. Patterns are those of path.Match, with ** for any number of
-	// directories. One without a slash matches at any depth, and one that ends in a slash matches
+	// pattern, and everything below them. Patterns are those of path.Match, with ** for any number of
+	// directories. A pattern without a slash matches at any depth, and one that ends in a slash matches
 	// only directories.
 	Exclude []string
 	// Unmatched, if not nil, is called at the end of a successful import for each pattern of Exclude
@@ -69,7 +69,7 @@ type ImportOptions struct {
 	// decompressed and without that suffix. It needs up to 4 GiB in TempDir, and room for the
 	// largest such file that is a member of an archive.
 	Decompress bool
-	// Workers is the number of parallel file reads and volume writes; 0 is 16.
+	// Workers is the number of parallel file reads and volume writes; 0 means 16.
 	Workers int
 	// TempDir holds sorted names and indexes during the import; "" is os.TempDir.
 	TempDir string
@@ -93,7 +93,7 @@ const (
 type Progress struct {
 	Phase Phase
 	Files int64 // regular files found in the inputs
-	Bytes int64 // of the volume that this phase has covered
+	Bytes int64 // how much of the volume this phase has covered
 }
 
 // ImportResult describes a completed import.
@@ -142,7 +142,7 @@ type importer struct {
 
 	end          int64 // where the next new member goes
 	checkpointed int64 // the FilesEnd that is durable
-	count        int64 // of entries
+	count        int64 // the number of entries
 	hardLinks    int64
 	header       []byte
 	progress     Progress

@@ -75,7 +75,7 @@ func (x *indexer) add(ctx context.Context, it item) (observer, error) {
 	return x.scan(it.name, it.Size, kind), nil
 }
 
-// inBase returns what the base's index says about the file with a name, if anything.
+// inBase returns what the base's index says about the named file, if anything.
 func (x *indexer) inBase(ctx context.Context, name string) (samples.File, error) {
 	if x.base == nil {
 		return samples.File{}, nil

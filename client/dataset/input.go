@@ -28,9 +28,9 @@ type Input struct {
 	inFS   *fsPath
 }
 
-// Path returns the input for a directory, whose contents are imported, for an archive, which is
-// read as by Tar, or for any other file, which is stored under its base name. A FIFO, a tar and
-// a file with the suffix of a tar or a zip file are archives, but see [ImportOptions.Index].
+// Path returns the input for a local path. A directory's contents are imported, an archive is read as by
+// Tar, and any other file is stored under its base name. A FIFO, a tar, and any file with a tar or zip
+// suffix count as archives, but see [ImportOptions.Index].
 func Path(name string) Input { return Input{label: name} }
 
 // Tar returns the input for one or more concatenated tar archives, plain or compressed
@@ -60,7 +60,7 @@ type item struct {
 
 	fromBase bool                 // it is an entry of the base
 	inVolume bool                 // the volume held this member at Offset when the import began
-	remote   bool                 // readAt has the latency of a network
+	remote   bool                 // readAt goes over the network
 	matches  func(io.Reader) bool // see RemoteFile.Matches
 }
 

@@ -92,7 +92,7 @@ func (b boundDataset) pages(dir Entry) iofs.NextPage {
 	}
 }
 
-// fileInfo describes an entry under the name that led to it, which may be that of a link.
+// fileInfo describes an entry under the name by which it was reached, which may be a link's name.
 func fileInfo(name string, e Entry) fs.FileInfo {
 	size := e.Size
 	if e.Mode.Type() == fs.ModeSymlink {

@@ -14,8 +14,8 @@ import (
 // maxSymlinks is how many symbolic links Resolve follows, as in Linux.
 const maxSymlinks = 40
 
-// ErrNoEntry is the cause of the ErrNotFound for a path that is not in the dataset. It
-// distinguishes that from a Source whose tag is gone.
+// ErrNoEntry is the cause of the ErrNotFound for a path that is not in the dataset. It distinguishes a
+// missing path from a Source whose tag is gone.
 var ErrNoEntry = errors.New("no such file or directory")
 
 // File returns the regular file with the given number. Errors: ErrOutOfRange.
@@ -81,7 +81,7 @@ func (d *Dataset) Resolve(ctx context.Context, name string) (Entry, error) {
 	return d.resolve(ctx, name, false)
 }
 
-// resolve is Resolve. If strict, it returns ErrNoEntry for a link that uses a file as a directory.
+// resolve implements Resolve. If strict, it returns ErrNoEntry for a link that uses a file as a directory.
 func (d *Dataset) resolve(ctx context.Context, name string, strict bool) (Entry, error) {
 	e, err := d.Lookup(ctx, name)
 	if err == nil && e.Target == "" || err != nil && !errors.Is(err, ErrNoEntry) {

@@ -15,7 +15,7 @@ const scanWindow = 1 << 20
 // member is a member of a stored tar.
 type member struct {
 	*tar.Header
-	offset int64 // of its data
+	offset int64 // where its data starts
 }
 
 // members yields the members in the first end bytes of src. An error ends the sequence.
@@ -47,7 +47,7 @@ type window struct {
 	end    int64
 	offset int64
 	buf    []byte
-	err    error // of the last read
+	err    error // the error of the last read
 }
 
 func (w *window) ReadAt(p []byte, offset int64) (int, error) {

@@ -13,8 +13,8 @@ import (
 const (
 	// maxFileBytes keeps offsets far from overflow. No volume is this large.
 	maxFileBytes = 1 << 56
-	// hardLinkMark starts the value of a hard link among the sorted entries, and no index
-	// value. The key is the link's target, so that the two are adjacent.
+	// hardLinkMark is the first byte of a hard link's value among the sorted entries. No index value starts
+	// with this byte. The key is the link's target, so that the link sorts next to its target.
 	hardLinkMark = 0
 )
 

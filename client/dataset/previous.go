@@ -31,8 +31,8 @@ func (im *importer) loadPrevious(ctx context.Context) (*localIndex, error) {
 	})
 }
 
-// indexMembers rebuilds that index from the tar headers of an unfinished import. Of two
-// members with the same name, it keeps the later.
+// indexMembers rebuilds the index of regular files from the tar headers of an unfinished import. If two
+// members have the same name, it keeps the later one.
 func (im *importer) indexMembers(ctx context.Context) (*localIndex, error) {
 	sorted := im.o.newSorter()
 	defer sorted.Close()

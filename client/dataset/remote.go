@@ -36,7 +36,7 @@ type RemoteFile struct {
 	ModTime time.Time
 	// ReadAt fills p, or fails.
 	ReadAt func(ctx context.Context, p []byte, offset int64) error
-	// Matches, if not nil, reports whether the file's checksum is that of the given data. A
+	// Matches, if not nil, reports whether the given data matches the file's checksum. A
 	// resumed import then does not read the file again.
 	Matches func(data io.Reader) bool
 }

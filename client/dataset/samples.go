@@ -88,7 +88,7 @@ func (s *Samples) decode(l SampleLocation, data []byte) (Sample, error) {
 type SampleLocation struct {
 	File   int64 // the number of the file that holds it
 	Offset int64 // where it starts in that file
-	Size   int64 // of the buffer that it needs, which for a tar sample includes the headers
+	Size   int64 // the buffer size that it needs, which for a tar sample includes the headers
 
 	fileOffset int64
 	sample     scan.Sample

@@ -77,7 +77,7 @@ type selector struct {
 	indexed bool   // some match is of a kind that can have samples
 }
 
-// match is a regular file, under the name that led to it.
+// match is a regular file, with the name by which it was reached.
 type match struct {
 	name   string
 	number int64

@@ -24,7 +24,7 @@ type target struct {
 	cell       *client.Cell
 	vol        *client.Volume
 	overcommit bool
-	created    bool // by this import, and nothing else has written to it
+	created    bool // this import created the volume, and nothing else has written to it
 
 	trailer   index.Trailer
 	trailerAt int64
@@ -135,7 +135,7 @@ func (t *target) reserve(ctx context.Context, end int64) error {
 	need := roundToBlock(end) + index.TrailerSize
 	resize := client.ResizeOptions{Size: need + roundToBlock(min(max(need/8, minGrowth), maxGrowth)), Overcommit: t.overcommit}
 	if _, err := t.cell.ResizeVolumeWith(ctx, t.vol.Name(), resize); err != nil {
-		resize.Size = need // the cell may still have room for that
+		resize.Size = need // the cell may still have room for the minimum
 		if _, err := t.cell.ResizeVolumeWith(ctx, t.vol.Name(), resize); err != nil {
 			return err
 		}

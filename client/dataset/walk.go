@@ -145,7 +145,7 @@ func checkUnchanged(f *os.File, before fs.FileInfo) error {
 	return nil
 }
 
-// changeTime also reveals a writer that restores the modification time.
+// changeTime returns the ctime, which reveals even a writer that restores the modification time.
 func changeTime(info fs.FileInfo) syscall.Timespec { return info.Sys().(*syscall.Stat_t).Ctim }
 
 func errChanged(path string) error {

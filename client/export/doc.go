@@ -12,9 +12,9 @@
 //	    The export never takes the volume back.
 //	E3  An export continues after an interruption only if no other writer has opened
 //	    the volume and every acknowledged write is still there.
-//	E4  With Options.WaitForSpace, changes wait for space as they wait for servers.
-//	E5  A writable export starts a read only within 15 s of a proof that it holds the
-//	    lease. Without one, reads wait as they wait for servers.
+//	E4  With Options.WaitForSpace, changes also wait while there is no space, as in E1.
+//	E5  A writable export starts a read only within 15 s of confirming that it holds
+//	    the lease. Until it can confirm that, reads wait as in E1.
 //
 // Requests may have any alignment and may run concurrently.
 package export

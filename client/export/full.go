@@ -10,22 +10,22 @@ import (
 // spaceWait holds the requests that wait for space (E4). They retry one at a time, so that
 // they neither flood the metadata service nor keep discards waiting behind them in the writer.
 type spaceWait struct {
-	turn chan struct{} // holds a token while a request pauses before its next attempt
+	turn chan struct{} // a semaphore, held by the one request that is backing off before its retry
 
 	mu      sync.Mutex
 	waiters int           // guarded by mu
-	cause   error         // guarded by mu: the last refusal; nil without waiters
+	cause   error         // guarded by mu: the last ErrNoSpace; nil without waiters
 	freed   chan struct{} // guarded by mu: closed and replaced when a waiter has left
 }
 
-// WaitsForSpace returns the refusal for which requests are waiting, or nil if none is.
+// WaitsForSpace returns the out-of-space error that is blocking requests, or nil if no request is blocked.
 func (v *Volume) WaitsForSpace() error {
 	v.full.mu.Lock()
 	defer v.full.mu.Unlock()
 	return v.full.cause
 }
 
-// change runs a request that needs space, and repeats it while there is none.
+// change runs a request that needs space, and retries it while there is none.
 func (v *Volume) change(ctx context.Context, takesTurns bool, request func(context.Context, *client.Volume) error) error {
 	if !v.opts.WaitForSpace {
 		return v.do(ctx, request)
@@ -53,7 +53,7 @@ func (v *Volume) change(ctx context.Context, takesTurns bool, request func(conte
 	return err
 }
 
-// refused records a refusal, and returns a channel that is closed when the next waiter leaves.
+// refused records an out-of-space error, and returns a channel that is closed when the next waiter leaves.
 func (v *Volume) refused(err error, first bool) <-chan struct{} {
 	w := &v.full
 	w.mu.Lock()
@@ -84,7 +84,7 @@ func (w *spaceWait) await(ctx context.Context, takesTurns bool, freed <-chan str
 	return pause(ctx, context.Canceled) == nil
 }
 
-// leave ends a request's wait, with its result. The others then all try again.
+// leave removes a waiter whose request has finished with err, and wakes all other waiters to retry.
 func (v *Volume) leave(err error) {
 	w := &v.full
 	w.mu.Lock()

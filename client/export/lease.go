@@ -10,22 +10,22 @@ import (
 )
 
 const (
-	// leaseWindow is how long a proof of the lease lets a writable export serve reads (E5).
+	// leaseWindow is how long a writable export may serve reads after it last confirmed its lease (E5).
 	leaseWindow = 15 * time.Second
-	// renewAfter is the age of a proof at which a read starts to get the next one, so that
-	// reads do not wait for it, even during an election.
+	// renewAfter is how long after the last confirmation a read starts a new one in the background, so that
+	// reads do not block on it, even during an election.
 	renewAfter = 3 * time.Second
-	// confirmTimeout bounds one attempt to get a proof.
+	// confirmTimeout bounds one attempt to confirm the lease.
 	confirmTimeout = 5 * time.Second
 )
 
 // leaseProof records when the export last knew that it held the lease. Chunk servers fence
-// writes, but not reads of sealed segments, so only a completed write or a reply of the
-// metadata service is a proof.
+// writes, but not reads of sealed segments, so only a completed write or a reply from the metadata service
+// confirms the lease.
 type leaseProof struct {
 	origin time.Time
 	at     atomic.Int64  // a time.Duration since origin
-	asking chan struct{} // holds a token while a read asks the metadata service
+	asking chan struct{} // a semaphore, held while a read queries the metadata service
 }
 
 func (p *leaseProof) age() time.Duration {
@@ -51,7 +51,7 @@ func (v *Volume) admitRead(ctx context.Context, h *client.Volume) error {
 	case age < leaseWindow:
 		select {
 		case v.proof.asking <- struct{}{}:
-			go v.renewProof(context.WithoutCancel(ctx), h) // if it fails, the proof expires
+			go v.renewProof(context.WithoutCancel(ctx), h) // if it fails, leaseWindow runs out
 		default:
 		}
 		return nil
@@ -64,7 +64,7 @@ func (v *Volume) admitRead(ctx context.Context, h *client.Volume) error {
 	}
 }
 
-// renewProof gets a proof, unless there is a recent one, and releases the token in asking.
+// renewProof confirms the lease, unless it was confirmed recently, and releases v.proof.asking.
 func (v *Volume) renewProof(ctx context.Context, h *client.Volume) error {
 	defer func() { <-v.proof.asking }()
 	if v.proof.age() < renewAfter {
@@ -76,8 +76,8 @@ func (v *Volume) renewProof(ctx context.Context, h *client.Volume) error {
 	return client.WrapError(err, "confirm the lease of %s", v.name)
 }
 
-// confirm looks a handle's volume up, and records a proof. It returns client.ErrLeaseLost if the
-// volume is gone or, for a writer, has a later epoch.
+// confirm looks up a handle's volume, and records that the lease is still held. It returns
+// client.ErrLeaseLost if the volume is gone or, for a writer, has a later epoch.
 func (v *Volume) confirm(ctx context.Context, h *client.Volume) (client.VolumeInfo, error) {
 	start, at := task.Real.LeaseNow(), h.Position()
 	info, err := v.cell.VolumeByID(ctx, at.Volume)

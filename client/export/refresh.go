@@ -51,7 +51,7 @@ func (v *Volume) checkSnapshot(ctx context.Context) error {
 	return err
 }
 
-// snapshotCheck says whether the snapshot with an ID has the export's content.
+// snapshotCheck records whether the snapshot with this ID has the export's content.
 type snapshotCheck struct {
 	id  uint64
 	err error

@@ -77,7 +77,7 @@ func lostLease(err error) bool {
 	return kind == client.ErrLeaseLost || kind == client.ErrStaleEpoch
 }
 
-// temporary reports whether err can end when servers come back.
+// temporary reports whether err is transient, and may clear once servers are reachable again.
 func temporary(err error) bool {
 	switch client.KindOf(err) {
 	case client.ErrUnavailable, client.ErrDeadline, client.ErrFrozen, client.ErrOverloaded, client.ErrNotLeader, client.ErrUndecided:
@@ -118,7 +118,7 @@ func (v *Volume) reopen(ctx context.Context, old *client.Volume, cause error) er
 		v.opts.Logger.Info("volume reopened after its session expired", "volume", v.name)
 		ctx, cancel := context.WithTimeout(ctx, closeOldTimeout)
 		defer cancel()
-		_ = old.CloseContext(ctx) // it can only repeat that the lease is lost
+		_ = old.CloseContext(ctx) // the only possible error is the lost lease
 		return nil
 	case ctx.Err() != nil || temporary(err) || lostLease(err): // the new session may not exist yet
 		return pause(ctx, err)
@@ -129,7 +129,7 @@ func (v *Volume) reopen(ctx context.Context, old *client.Volume, cause error) er
 }
 
 // snapshotIsGone reports whether a request failed because the export's snapshot was removed while the
-// session was expired. Only the session kept its data.
+// session was expired. Only the session was pinning the snapshot's data.
 func (v *Volume) snapshotIsGone(ctx context.Context, err error) bool {
 	if !strings.Contains(v.name, "@") || client.KindOf(err) != client.ErrNotFound {
 		return false
@@ -138,7 +138,7 @@ func (v *Volume) snapshotIsGone(ctx context.Context, err error) bool {
 	return kind == client.ErrNotFound || kind == client.ErrConflict
 }
 
-// fenceOnce is fence for a caller without the reopening token.
+// fenceOnce is like fence, for a caller that does not hold the reopening token.
 func (v *Volume) fenceOnce(cause error) error {
 	v.reopening <- struct{}{} // an export of a snapshot is never reopened, so this does not wait long
 	defer func() { <-v.reopening }()

@@ -11,12 +11,12 @@ import (
 // troubles holds what Warning reports.
 type troubles struct {
 	mu       sync.Mutex
-	waiting  int    // guarded by mu: requests that are being repeated
-	waitsFor error  // guarded by mu: why the last of them is being repeated
+	waiting  int    // guarded by mu: requests that are being retried
+	waitsFor error  // guarded by mu: the error that caused the latest retry
 	failure  string // guarded by mu: describes the last request that failed
 }
 
-// Warning says why requests are being repeated, or else why the last failed request failed. It
+// Warning says why requests are being retried, or else why the last failed request failed. It
 // is empty if there is nothing to report.
 func (v *Volume) Warning() string {
 	t := &v.troubles
@@ -28,7 +28,7 @@ func (v *Volume) Warning() string {
 	return t.failure
 }
 
-// wait records a request that will be repeated. Each call with first set needs a matching call of leave.
+// wait records a request that will be retried. Each call with first set needs a matching call of leave.
 func (t *troubles) wait(err error, first bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -36,7 +36,7 @@ import (
 
 // Options configure Open.
 type Options struct {
-	// Class is the QoS class of its I/O. Default: that of the Cell, or else the file system's.
+	// Class is the QoS class of its I/O. It defaults to the Cell's class, or else the file system's.
 	Class string
 	// Logger reports outages, and changes that were lost. Default: none.
 	Logger *slog.Logger
@@ -50,7 +50,7 @@ type Options struct {
 	command
 }
 
-// command carries the options of strake's own command.
+// command carries private options that only the strake command sets.
 type command = privatefield.Value[mount.CommandOptions]
 
 // NodeCache says which agent's cache to use.
@@ -77,8 +77,9 @@ type FS struct {
 	inheritance *mount.Inheritance
 }
 
-// Open opens a file system, or for reading its snapshot NAME@SNAPSHOT. The Cell must stay open until Close.
-// Errors: client.ErrNotFound, client.ErrInvalidArgument, and client.ErrCorrupt if its index is damaged.
+// Open opens a file system. If name is NAME@SNAPSHOT, it opens that snapshot for reading. The Cell must
+// stay open until Close. Errors: client.ErrNotFound, client.ErrInvalidArgument, and client.ErrCorrupt if
+// its index is damaged.
 func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, error) {
 	n, err := layout.ParseVolumeNameIn(cell.Tenant(), name)
 	if err != nil {
@@ -90,7 +91,7 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 	host, _ := os.Hostname()
 	f := &FS{cell: cell, name: name, log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))}
 	f.walker.User = paths.User{UID: uint32(os.Geteuid()), GID: uint32(os.Getegid())}
-	groups, _ := os.Getgroups() // without them, it has fewer rights
+	groups, _ := os.Getgroups() // on failure, the user merely has fewer rights
 	for _, group := range groups {
 		f.walker.User.Groups = append(f.walker.User.Groups, uint32(group))
 	}
@@ -206,9 +207,9 @@ func (f *FS) Rename(ctx context.Context, name, to string) error {
 	return iofs.PathError("rename", name, f.walker.Rename(ctx, name, to))
 }
 
-// OpenFile opens a regular file as os.OpenFile does. Nodes that have it open for writing take turns. In a
-// cache file system, and with servers or nodes of release 0.3.0, the open or a write instead fails with
-// EBUSY while another node writes the file.
+// OpenFile opens a regular file as os.OpenFile does. If several nodes have it open for writing, they pass
+// its write lease between them. In a cache file system, and with servers or nodes of release 0.3.0, the
+// open or a write instead fails with EBUSY while another node writes the file.
 func (f *FS) OpenFile(ctx context.Context, name string, flag int, perm fs.FileMode) (*File, error) {
 	h, err := f.walker.Open(ctx, name, flag, modeBits(perm))
 	if err != nil {

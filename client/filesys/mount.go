@@ -62,5 +62,6 @@ func (m *Mount) Dir() string { return m.m.Dir() }
 // Done is closed when the file system is unmounted, by anyone, and its last file is closed.
 func (m *Mount) Done() <-chan struct{} { return m.m.Done() }
 
-// Unmount removes the mount from the directory tree. Files that are open stay usable; Done is closed after them.
+// Unmount removes the mount from the directory tree. Files that are open stay usable; Done is closed once
+// the last of them is closed.
 func (m *Mount) Unmount() error { return m.m.Unmount() }

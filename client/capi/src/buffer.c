@@ -6,7 +6,7 @@
 
 #include "internal.h"
 
-/* Registers the buffer on the current connection, unless that was done. */
+/* Registers the buffer on the current connection, unless it is already registered. */
 int strake__register(strake_buffer *b, strake_error *error)
 {
 	if (b->pid != getpid())

@@ -117,7 +117,7 @@ static int find_agent(strake *s, strake_error *error)
 {
 	if (*s->agent)
 		return strake__connect_to(s, s->agent, error);
-	/* A private agent stands in for a node agent that does not answer. */
+	/* Fall back to a private agent if the node agent does not answer. */
 	int64_t deadline = s->wait.deadline, limit = strake__now() + NODE_AGENT_MS;
 	s->wait.deadline = limit < deadline ? limit : deadline;
 	int kind = strake__connect_to(s, NODE_SOCKET, NULL);
@@ -151,7 +151,7 @@ int strake__reconnect(strake *s, strake_error *error)
 	}
 }
 
-/* Reports whether a request failed with its connection, and may be sent on a new one. */
+/* Reports whether a request failed because its connection broke, and may be retried. */
 bool strake__should_retry(const strake *s, int kind, int *attempt)
 {
 	return kind == STRAKE_UNAVAILABLE && s->socket < 0 && ++*attempt < MAX_ATTEMPTS;

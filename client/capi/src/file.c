@@ -20,7 +20,7 @@ static int lost_writer(const strake_file *f, strake_error *error)
 			    "%s was opened for writing on an earlier connection to the agent", f->name);
 }
 
-/* Opens the file on the current connection, unless that was done. */
+/* Opens the file on the current connection, unless it is already open. */
 static int open_handle(strake_file *f, strake_error *error)
 {
 	strake *s = f->s;

@@ -48,22 +48,22 @@ enum abandoned { ABANDONED_NONE, ABANDONED_REQUEST, ABANDONED_OPEN, ABANDONED_RE
 struct strake {
 	char *cell, *agent, *job, *qos; /* empty if not set */
 	int socket;                     /* -1 while not connected */
-	pid_t pid;                      /* of the process that connected */
-	pid_t owner;                    /* of the process that created it, whose children share its private agent */
-	char path[MAX_PATH];            /* of the socket */
+	pid_t pid;                      /* the process that connected */
+	pid_t owner;                    /* the creator process; its children share its private agent */
+	char path[MAX_PATH];            /* the socket's path */
 	uint32_t timeout_ms;
 	struct wait wait;
 	enum abandoned abandoned;
 	/* Counts connections. A handle or buffer number is valid on one connection only. */
 	uint64_t generation;
-	struct reply reply; /* the last one */
-	char *body;         /* of the last reply, terminated by a zero byte */
+	struct reply reply; /* the last reply */
+	char *body;         /* the body of the last reply, terminated by a zero byte */
 };
 
 struct strake_buffer {
 	strake *s;
 	int memfd;
-	pid_t pid; /* of the process that allocated it */
+	pid_t pid; /* the process that allocated the buffer */
 	void *data;
 	size_t size;
 	uint32_t number;
@@ -87,12 +87,18 @@ int strake__exchange(strake *s, struct request request, const void *body, size_t
 int strake__invoke(strake *s, const char *method, char *params /* freed */, strake_error *error);
 void strake__hang_up(strake *s);
 
-/* wait.c. Each public function that may wait calls strake__begin first; a timeout of 0 is the connection's. */
+/*
+ * wait.c. Each public function that may wait calls strake__begin first. A timeout of 0 selects
+ * the connection's timeout.
+ */
 void strake__begin(strake *s, uint32_t timeout_ms, const char *verb, const char *name);
 int64_t strake__now(void);
 /* The milliseconds that the call has left, or 0 if it has no deadline. */
 uint32_t strake__remaining(const strake *s);
-/* Fails past the deadline, and prints a notice if one is due. A NULL reason stands for the agent. */
+/*
+ * Fails past the deadline, and prints a notice if one is due. A NULL reason means that the call
+ * is waiting for the agent.
+ */
 int strake__tick(strake *s, const char *reason, int grace_ms, strake_error *error);
 /* Waits until a descriptor is ready for a poll event, and calls strake__tick meanwhile. */
 int strake__await(strake *s, int fd, short event, const char *reason, int grace_ms, strake_error *error);

@@ -87,7 +87,7 @@ static int receive_body(strake *s, strake_error *error)
 	return receive_all(s, body, s->reply.length, &got, error);
 }
 
-/* If it fails, the connection stays open only if the deadline passed before the reply began. */
+/* After a failure, the connection stays open only if the deadline passed before the reply began. */
 static int receive_reply(strake *s, strake_error *error)
 {
 	size_t got;
@@ -114,7 +114,7 @@ static int settle(strake *s, strake_error *error)
 	return s->socket < 0 || s->abandoned ? kind : 0;
 }
 
-/* It does not call shutdown, which after fork would end the parent's connection too. */
+/* Closes the socket. It avoids shutdown, which after fork would end the parent's connection too. */
 void strake__hang_up(strake *s)
 {
 	if (s->socket >= 0)

@@ -13,9 +13,9 @@ import (
 // maxModelEntries bounds the search for model files. A larger tree counts as training data.
 const maxModelEntries = 10_000
 
-// mostlyModels reports whether model files have most of the view's bytes. Programs map those and
-// touch all of their pages. A file's size says nothing, because token files are read at random.
-// The answer only tunes the mount, so it is false after an error.
+// mostlyModels reports whether model files make up most of the view's bytes. Programs mmap such files and
+// touch all of their pages. File size alone is not a useful signal, because token files are large too but
+// are read at random. The answer only tunes the mount, so it is false after an error.
 func (v view) mostlyModels(timeout time.Duration) bool {
 	if v.top.Files > maxModelEntries {
 		return false

@@ -23,7 +23,7 @@ type Options struct {
 	Timeout time.Duration
 	// ReadAhead is how many bytes the kernel reads ahead, and around each page fault in a mapped file: a
 	// multiple of 4 KiB, up to 1 MiB. 0 is 256 KiB, or 1 MiB if model files such as safetensors and
-	// GGUF have most of the bytes. Without root, it is at most 128 KiB.
+	// GGUF make up most of the bytes. Without root, it is at most 128 KiB.
 	ReadAhead int64
 	// AllowOther lets other users read the files whose modes permit it.
 	AllowOther bool
@@ -38,7 +38,7 @@ type Options struct {
 	connection
 }
 
-// connection lets strake's own command have other processes take the mount over.
+// connection is a private option with which the strake command lets other processes take over the mount.
 type connection = privatefield.Value[*fusemount.Connection]
 
 // Mount is a mounted dataset.
@@ -70,6 +70,6 @@ func (m *Mount) Dir() string { return m.m.Dir() }
 // Done is closed when the file system is unmounted, by anyone, and its last file is closed.
 func (m *Mount) Done() <-chan struct{} { return m.m.Done() }
 
-// Unmount removes the mount from the directory tree. Files that are open stay readable; Done
-// is closed after them.
+// Unmount removes the mount from the directory tree. Files that are open stay readable; Done is closed once
+// the last of them is closed.
 func (m *Mount) Unmount() error { return m.m.Unmount() }

@@ -11,11 +11,11 @@ import (
 	"strake/internal/fusemount"
 )
 
-// view is the tree below one directory of a dataset. A node's ID is that of its entry, except
-// that the kernel calls the top dataset.RootID.
+// view is the tree below one directory of a dataset. A node's ID is that of its entry, except that the
+// kernel refers to the top directory as dataset.RootID.
 //
-// The kernel would resolve a link that leaves the directory among the host's files. If its
-// target is in the dataset, the view shows that target in its place.
+// If a link leads out of the directory, the kernel would resolve it against the host's file system. So if
+// the link's target is in the dataset, the view shows that target in its place.
 type view struct {
 	data *dataset.Dataset
 	top  dataset.Entry

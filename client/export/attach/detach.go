@@ -28,8 +28,8 @@ type (
 	}
 )
 
-// Detach removes the device with a volume name, device or link, and returns its attachment. Unless forced,
-// it refuses a device in use (client.ErrBusy), and waits until every write is durable.
+// Detach removes the device with the given volume name, device path or link, and returns its attachment.
+// Unless forced, it refuses a device in use (client.ErrBusy), and waits until every write is durable.
 func (h Host) Detach(ctx context.Context, name string, force bool) (Attachment, error) {
 	a, err := h.Find(name)
 	if err == nil {

@@ -39,7 +39,7 @@ type Attachment struct {
 	Job       string        `json:"job,omitempty"`
 	IOTimeout time.Duration `json:"io_timeout_ns,omitempty"`
 	Cell      string        `json:"cell"`          // the cell's id
-	PID       int           `json:"pid,omitempty"` // of the daemon
+	PID       int           `json:"pid,omitempty"` // the daemon's process ID
 	Since     time.Time     `json:"since"`
 	Removed   bool          `json:"device_removed,omitempty"` // Device is gone, and its name may have been reused
 
@@ -70,7 +70,7 @@ func Local(log *slog.Logger) Host {
 		Drivers: []export.Driver{ublk.Driver{}, nbd.Driver{}, loop.Driver{}}}
 }
 
-// Driver returns the driver with a name, or the best available one for "".
+// Driver returns the driver with the given name, or the best available one for "".
 // The error says what to do to get one.
 func (h Host) Driver(name string) (export.Driver, error) {
 	if err := needRoot(); err != nil {
@@ -134,7 +134,7 @@ func (h Host) List() ([]Attachment, error) {
 	return list, nil
 }
 
-// Find returns the attachment with a volume name, device or link. Error: client.ErrNotFound.
+// Find returns the attachment with the given volume name, device or link. Error: client.ErrNotFound.
 func (h Host) Find(name string) (Attachment, error) {
 	list, err := h.List()
 	if err != nil {

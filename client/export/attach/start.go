@@ -35,7 +35,7 @@ const (
 )
 
 // Start attaches a volume, or resumes its paused device, and returns when the device
-// works. The caller must then call Run, and keep cell open until that returns.
+// works. The caller must then call Run, and keep cell open until Run returns.
 func (h Host) Start(ctx context.Context, cell *client.Cell, o Options) (*Daemon, error) {
 	if o.OnFull != "" && o.OnFull != onFullWait && o.OnFull != onFullFail {
 		return nil, client.NewError(client.ErrInvalidArgument, "attach "+o.Name, "OnFull is %q", o.OnFull).WithHint("use wait or fail")
@@ -254,7 +254,7 @@ func (d *Daemon) open(ctx context.Context, o Options, resume *client.Position) (
 	return err
 }
 
-// publish makes the working device known.
+// publish creates the link and saves the record of a working device.
 func (d *Daemon) publish() error {
 	d.info.State, d.info.Problem, d.info.PID = Attached, "", os.Getpid()
 	d.info.FullName, d.info.DeviceID = fullName(d.cell, d.info.Name), deviceID(d.info.Device)

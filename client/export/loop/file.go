@@ -19,7 +19,7 @@ const (
 type fileSystem struct {
 	fuse.RawFileSystem
 	disk export.Disk
-	life context.Context // ends when the device is closed, and with it requests that wait
+	life context.Context // canceled when the device is closed, which ends waiting requests
 }
 
 func (f *fileSystem) attributes(node uint64) fuse.Attr {

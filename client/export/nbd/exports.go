@@ -7,7 +7,7 @@ import (
 	"strake/client/export"
 )
 
-// exports is a set of disks. It does not change.
+// exports is an immutable set of disks.
 type exports struct {
 	disks  []export.Disk
 	byName map[string]export.Disk

@@ -26,7 +26,7 @@ type handshake struct {
 	server   *Server
 	exports  exports
 	conn     net.Conn
-	flags    uint32      // the client's
+	flags    uint32      // the client's handshake flags
 	selected export.Disk // the disk for which base:allocation was selected
 	option   uint32      // the option being answered
 	out      []byte      // replies that are not sent yet
@@ -130,8 +130,8 @@ func (h *handshake) answer(ctx context.Context, data []byte) error {
 	return nil
 }
 
-// lookUp returns the disk with an export name, or nil. A disk that the client may not use
-// does not exist for it.
+// lookUp returns the disk with the given export name. It returns nil if there is none, or if the client may
+// not use it.
 func (h *handshake) lookUp(name string) export.Disk {
 	if d := h.exports.find(name); d != nil && h.server.Guard.Allows(h.conn, d.Name()) {
 		return d
@@ -172,7 +172,7 @@ func fenced(d export.Disk) error {
 	return nil
 }
 
-// exportName answers the oldest way to choose an export.
+// exportName answers NBD_OPT_EXPORT_NAME, the oldest way to choose an export.
 func (h *handshake) exportName(ctx context.Context, name string) error {
 	h.disk = h.lookUp(name)
 	if h.disk == nil {

@@ -18,8 +18,8 @@ import (
 const (
 	// backendPrefix marks the kernel's nbd devices that are strake's.
 	backendPrefix = "strake:"
-	// resendAfter, in milliseconds, is how often the kernel looks at a request that has no
-	// reply. It is then that it resends the requests of a connection that was replaced.
+	// resendAfter, in milliseconds, is how often the kernel checks a request that has no reply. That check
+	// is also when it resends the requests of a connection that was replaced.
 	resendAfter = "3000"
 	// largestRequest, in KiB, replaces the kernel's default of 128.
 	largestRequest = "1024"
@@ -143,7 +143,7 @@ func start(d export.Disk, configure func(socket int) (uint32, error)) (export.De
 		return nil, err
 	}
 	for name, value := range map[string]string{"io_timeout": resendAfter, "max_sectors_kb": largestRequest} {
-		// The device works with the defaults too, so a read-only /sys is no error.
+		// The device works with the defaults too, so a read-only /sys is not an error.
 		_ = os.WriteFile(fmt.Sprintf("/sys/block/nbd%d/queue/%s", dev.index, name), []byte(value), 0)
 	}
 	return dev, nil

@@ -142,8 +142,7 @@ type refusal struct {
 
 func (r refusal) Error() string { return r.why }
 
-// errorNumber returns the protocol's number for an error. Those that are used here
-// equal Linux's.
+// errorNumber returns the protocol's number for an error. The numbers used here equal Linux's errno values.
 func errorNumber(err error) uint32 {
 	if r, ok := err.(refusal); ok {
 		return uint32(r.errno)

@@ -19,11 +19,11 @@ type request struct {
 	cookie, offset uint64
 	length         uint32
 
-	held     int64   // bytes of the connection's window
-	borrowed bool    // those are from the process's budget
-	buffer   *[]byte // that payload lies in, if it is from the pool
-	payload  []byte  // of a write, or of the reply
-	head     []byte  // the reply without its payload; lies in space
+	held     int64   // the bytes that it holds of the connection's window
+	borrowed bool    // held was borrowed from the process's memory budget
+	buffer   *[]byte // the pooled buffer behind payload, or nil
+	payload  []byte  // the data of a write, or of the reply
+	head     []byte  // the reply without its payload; backed by space
 	space    [28]byte
 }
 

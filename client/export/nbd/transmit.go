@@ -18,7 +18,7 @@ type transmission struct {
 	server  *Server
 	conn    net.Conn
 	window  *window       // taken before a payload is allocated, returned after the reply
-	work    chan *request // to a worker that is idle
+	work    chan *request // hands a request to an idle worker
 	workers sync.WaitGroup
 
 	mu      sync.Mutex

@@ -18,7 +18,8 @@ const (
 )
 
 // window bounds the payloads of one connection. It has maxInFlightBytes of its own. When those are
-// taken, large requests borrow from the process's budget. One goroutine admits, and any may release.
+// taken, large requests borrow from the process's budget. Only one goroutine calls admit, and any goroutine
+// may call release.
 type window struct {
 	own      *semaphore.Weighted
 	borrowed atomic.Int64

@@ -19,7 +19,7 @@ import (
 const (
 	// DefaultPort is the port that IANA assigns to NVMe over Fabrics.
 	DefaultPort = 4420
-	// MaxVolumes is the most that one gateway exports. Each volume needs an ANA group.
+	// MaxVolumes is the most volumes that one gateway exports. Each volume needs an ANA group.
 	MaxVolumes = 128
 	// MaxMultipathID is the highest number of a gateway.
 	MaxMultipathID = 15
@@ -42,7 +42,7 @@ type Config struct {
 	Driver string
 	// Force takes the volumes from their writers when the gateway starts.
 	Force bool
-	// Class and IOTimeout are those of export.Options.
+	// Class and IOTimeout are as in export.Options.
 	Class     string
 	IOTimeout time.Duration
 	// OnFull is what writes do without space: "wait" or "fail". "" is wait.

@@ -12,11 +12,11 @@
 //	N1  Every acknowledged write is durable. An initiator reconnects without learning
 //	    that a cache was lost, so there must be none.
 //	N2  A standby serves no I/O, and a deposed gateway never serves I/O again.
-//	N3  No request fails towards an initiator because of a failover. The target turns a
+//	N3  An initiator never sees a request fail because of a failover. The target turns a
 //	    block error into a status that forbids a retry, so a gateway drops its
 //	    connections before it fails such requests. The initiator then reissues them.
 //	N4  No gateway returns stale data. Chunk servers fence only writes, so an active
-//	    multipath gateway serves I/O only within leaseWindow of the last proof that it
+//	    multipath gateway serves I/O only within leaseWindow of last confirming that it
 //	    holds the lease, and its successor waits that long before it starts.
 //	N5  A path does not outlive its gateway. The kernel would keep it up with all I/O
 //	    hanging, so a guard process takes it down when the gateway dies or stalls.

@@ -12,7 +12,7 @@ import (
 	"strake/internal/task"
 )
 
-// leaseWindow is how long a proof of the lease lets a multipath gateway serve I/O (N4).
+// leaseWindow is how long a multipath gateway may serve I/O after it last confirmed its lease (N4).
 // It is frozen: gateways of different releases rely on each other's value.
 const leaseWindow = 4 * time.Second
 
@@ -30,7 +30,7 @@ type gate struct {
 	// blank makes reads return zeros while the device is being set up and no initiator
 	// can reach it. That keeps the gateway's kernel from finding partitions.
 	blank atomic.Bool
-	// timed limits I/O to leaseWindow after each proof of the lease.
+	// timed limits I/O to leaseWindow after each confirmation of the lease.
 	timed bool
 	// fenced is called before a request fails because the volume is fenced (N3).
 	fenced func(error)
@@ -38,7 +38,7 @@ type gate struct {
 	mu      sync.Mutex
 	volume  volume        // nil while the gate is shut
 	proven  time.Time     // when the lease was last known to be held
-	changed chan struct{} // closed when a waiting request should look again; nil if none waits
+	changed chan struct{} // closed to wake the waiting requests; nil if none waits
 	period  context.Context
 	end     context.CancelFunc // cancels period, which fails the requests that began in it
 }
@@ -86,7 +86,7 @@ func (g *gate) prove(start time.Time) {
 	}
 }
 
-// unproven returns the time since the last proof of the lease, or 0 if none is needed.
+// unproven returns the time since the lease was last confirmed, or 0 if the gate needs no confirmation.
 func (g *gate) unproven() time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -96,7 +96,7 @@ func (g *gate) unproven() time.Duration {
 	return task.Real.LeaseNow().Sub(g.proven)
 }
 
-// admit returns the volume, if there is one, or a channel to wait on for a proof.
+// admit returns the volume, if there is one, or a channel that is closed when the lease is next confirmed.
 func (g *gate) admit() (v volume, period context.Context, wait <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -147,8 +147,8 @@ func (g *gate) Read(ctx context.Context, p []byte, off int64) error {
 	return g.do(ctx, func(ctx context.Context, v volume) error { return v.Read(ctx, p, off) })
 }
 
-// Write also proves the lease, because a successor fences the chunk servers before it
-// waits. So a gateway that is being written to works through a metadata outage.
+// Write also confirms the lease if it succeeds, because a successor fences the chunk servers before it
+// waits out leaseWindow. So a gateway that receives writes keeps working during a metadata outage.
 func (g *gate) Write(ctx context.Context, p []byte, off int64, fua bool) error {
 	start := task.Real.LeaseNow()
 	err := g.do(ctx, func(ctx context.Context, v volume) error { return v.Write(ctx, p, off, fua) })

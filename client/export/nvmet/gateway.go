@@ -32,12 +32,12 @@ type Gateway struct {
 type Export struct {
 	Volume   string `json:"volume"`
 	NQN      string `json:"nqn"`
-	UUID     string `json:"uuid"` // of the namespace
+	UUID     string `json:"uuid"` // the namespace's UUID
 	Size     int64  `json:"size_bytes"`
 	ReadOnly bool   `json:"read_only"`
 	State    State  `json:"state"`
 	Driver   string `json:"driver"`
-	Device   string `json:"device"` // behind the namespace, on the gateway
+	Device   string `json:"device"` // the gateway's block device that backs the namespace
 }
 
 // Start exports volumes and returns when initiators can connect. It first removes what
@@ -92,7 +92,8 @@ func (g *Gateway) findVolumes(ctx context.Context, cell *client.Cell) error {
 	return g.leaveOut(failures)
 }
 
-// spelled returns a name as the cell spells it for a caller of a tenant: with its tenant, unless that is the default one.
+// spelled returns the canonical form of a name that a caller of the given tenant uses: it includes the
+// tenant, unless that is the default one.
 func spelled(tenant, name string) string {
 	if tenant != "" && !strings.Contains(name, "/") {
 		name = tenant + "/" + name

@@ -39,7 +39,7 @@ func isSnapshot(name string) bool { return strings.Contains(name, "@") }
 
 // source is the volume or snapshot behind an export.
 type source struct {
-	name string // as the cell spells it
+	name string // in canonical form
 	id   uint64
 	size int64
 }

@@ -88,8 +88,8 @@ func (p *path) poll(ctx context.Context, polls int) {
 	info, err := p.confirm(ctx)
 	switch {
 	case err != nil: // the next poll tries again, and sync handles a long outage
-	// A chunk server's background job yields the lease to any writer, so a standby
-	// sometimes tries although there is a holder.
+	// A chunk server's background job yields the lease to any writer, so a standby periodically tries to
+	// take over even if the lease has a holder.
 	case p.current() == Standby && (info.Holder == "" || polls%5 == 0):
 		p.takeOver(ctx)
 	case info.Size > p.gate.Size() && p.volume != nil:
@@ -103,7 +103,7 @@ func (p *path) poll(ctx context.Context, polls int) {
 	}
 }
 
-// confirm looks the volume up, and either proves the lease or deposes the path.
+// confirm looks the volume up, and either confirms the lease or deposes the path.
 func (p *path) confirm(ctx context.Context) (client.VolumeInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaseWindow)
 	defer cancel()

@@ -23,7 +23,7 @@ const (
 	Deposed State = "deposed" // has lost the volume, until the gateway is restarted
 )
 
-// withdrawAfter is how long requests wait for a proof of the lease. By then a standby may
+// withdrawAfter is how long requests wait for the lease to be confirmed. By then a standby may
 // have taken over, so the initiators are made to reissue them.
 const withdrawAfter = 3 * leaseWindow
 
@@ -51,7 +51,7 @@ type path struct {
 	state      State
 	published  bool // initiators may connect
 	accessible bool // the ANA state in the kernel
-	withdrawn  bool // connections were dropped since the last proof of the lease
+	withdrawn  bool // connections were dropped since the lease was last confirmed
 }
 
 func newPath(cfg Config, cell *client.Cell, cellID string, s source, group int) *path {
@@ -138,7 +138,7 @@ func (p *path) activate() {
 	p.gate.open(p.volume)
 }
 
-// depose ends the path for good (N2). When it returns, requests may fail (N3).
+// depose disables the path permanently (N2). When it returns, requests may fail (N3).
 func (p *path) depose(cause error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

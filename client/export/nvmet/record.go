@@ -16,7 +16,7 @@ import (
 // survive a reboot.
 const recordDir = "/run/strake-nvme"
 
-// record lists the nodes that a gateway has created, one path a line. The gateway holds a
+// record lists the nodes that a gateway has created, one path per line. The gateway holds a
 // lock on the file, so an unlocked record belongs to a gateway that has died.
 type record struct{ file *os.File }
 

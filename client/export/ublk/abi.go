@@ -75,13 +75,13 @@ const (
 type controlCommand struct {
 	device uint32
 	queue  uint16
-	length uint16 // of the buffer at addr
+	length uint16 // size of the buffer at addr
 	addr   uint64
 	data   uint64
 	_      uint64
 }
 
-// deviceInfo is what the kernel keeps about a device, also after its server has died.
+// deviceInfo is what the kernel keeps about a device, even after its server has died.
 type deviceInfo struct {
 	queues     uint16
 	depth      uint16

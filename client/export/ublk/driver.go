@@ -107,7 +107,7 @@ func (Driver) Attach(ctx context.Context, disk export.Disk) (export.Device, erro
 		err = d.start(ctx, cmdStart)
 	}
 	if err != nil {
-		_ = d.Close() // it can only repeat err
+		_ = d.Close() // its error would only duplicate err
 		return nil, failure(op, err)
 	}
 	return d, nil

@@ -21,7 +21,7 @@ type submission struct {
 	fd       int32
 	command  uint32
 	_        [4]uint32
-	events   uint32 // of a poll
+	events   uint32 // the event mask of a poll
 	userData uint64
 	_        uint64
 	argument [10]uint64

@@ -14,7 +14,7 @@ import (
 // Agent says which agent to call.
 type Agent struct {
 	Socket string
-	// Cell has the addresses of the cell that the agent must serve. If it is empty, any will do.
+	// Cell has the addresses of the cell that the agent must serve. If it is empty, any cell is accepted.
 	Cell string
 }
 

@@ -28,7 +28,7 @@ type Pool struct {
 // Buffer is reference-counted memory. It returns to its pool with the last Release.
 type Buffer struct {
 	Bytes []byte
-	home  *Pool // nil means too large to be kept
+	home  *Pool // nil if the buffer is too large to be pooled
 	class int
 	refs  atomic.Int32
 }

@@ -18,10 +18,10 @@ import (
 // Config is what a Compactor works on. All fields are required.
 type Config struct {
 	Writer *writer.Writer
-	Map    *volmap.Map // the writer's
+	Map    *volmap.Map // the writer's map
 	Log    *volmap.Log
 	Caller fill.Caller
-	// MapCap bounds the memory of a snapshot's map, in bytes. One is loaded at a time.
+	// MapCap bounds the memory of a snapshot's map, in bytes. Only one such map is loaded at a time.
 	MapCap   int64
 	ReadPage func(ctx context.Context, dst []byte, where extent.Extent) error
 }
@@ -89,7 +89,7 @@ func (c *Compactor) list(ctx context.Context) error {
 	}
 }
 
-// newerSnapshots returns the snapshots that were taken after the one with an ID.
+// newerSnapshots returns the snapshots that were taken after the one with the given ID.
 func (c *Compactor) newerSnapshots(ctx context.Context, id uint64) (newer []*pb.HoldingSnapshot, err error) {
 	r, err := c.lease.ListHeld(ctx, math.MaxUint64)
 	for _, s := range r.GetSnapshots() {
@@ -111,8 +111,8 @@ func (c *Compactor) withView(ctx context.Context, view int, use func(*volmap.Map
 	return c.withSnapshot(ctx, c.snapshots[view], func(m *volmap.Map, _ bool) error { return use(m) })
 }
 
-// withSnapshot loads a private copy of a snapshot's map for use. covered means that loading it
-// replays no stripe.
+// withSnapshot loads a private copy of a snapshot's map, and calls use with it. covered is true if the
+// map's root covers the whole snapshot, so that loading it replayed no stripe.
 func (c *Compactor) withSnapshot(ctx context.Context, s *pb.HoldingSnapshot, use func(m *volmap.Map, covered bool) error) error {
 	open, err := c.lease.SnapshotMap(ctx, s.Id)
 	if err != nil {

@@ -8,11 +8,11 @@
 //
 // # Invariants
 //
-//   - A sealed segment only loses references. Of the views that are newer than its last stripe,
-//     the oldest therefore refers to all that the others do.
-//   - A copy's stripe has a seq above that of the snapshot before the oldest view that refers to
-//     it, and at most that view's. That keeps the invariant above for copies, and keeps them from
-//     tenants with whom only an older tag is shared.
+//   - A sealed segment only loses references. So among the views that are newer than its last stripe,
+//     the oldest refers to every block of the segment that any of the others refers to.
+//   - Let V be the oldest view that refers to a copied block. The copy's stripe gets a seq that is at
+//     most V's, and above that of the snapshot before V. This preserves the previous invariant for
+//     copies, and hides them from tenants with whom only an older tag is shared.
 //   - If a round frees no space, the segments that it wrote are not compacted again until they lose
 //     a block, or can be widened or merged.
 //   - Nothing changes until the command is applied, so a Compactor may stop at any point. The

@@ -37,8 +37,8 @@ type output struct {
 
 func (o *output) current() int { return len(o.segments) - 1 }
 
-// room returns how many blocks the next stripe can hold, which is at least least. It allocates
-// a segment if the last has too few rows or seqs left.
+// room returns how many blocks the next stripe can hold, which is never less than the argument least. It
+// allocates a new segment if the current one has too few rows or seqs left.
 func (o *output) room(least layout.BlockCount, seqs seqRange) (layout.BlockCount, error) {
 	if seqs.after >= seqs.last {
 		return 0, errs.New(errs.Internal, "", "no seq between %d and %d for blocks that were written then", seqs.after, seqs.last)
@@ -74,7 +74,8 @@ func (o *output) place(blocks layout.BlockCount, seqs seqRange) *stripe.Header {
 	return h
 }
 
-// write appends a placed stripe to the i-th segment. Stripes come in the order of their places.
+// write appends a placed stripe to the i-th segment. Stripes must be written in the order in which they
+// were placed.
 func (o *output) write(i int, h *stripe.Header, payload [][]byte) error {
 	err := o.segments[i].Append(o.ctx, h, payload)
 	if err == nil {

@@ -54,7 +54,8 @@ func (c *Compactor) CatchUp(ctx context.Context, version uint64, class layout.Cl
 	return err == nil, errs.Wrap(err, "catch up with the origin")
 }
 
-// moveHead needs no undo if the rebase fails, because the origin holds the old and the new places.
+// moveHead remaps the volume's own map. It needs no undo if the rebase fails, because the origin keeps both
+// the old and the new locations alive.
 func (r *rebase) moveHead(ctx context.Context) error {
 	used, err := r.cfg.Map.Segments(ctx)
 	if err != nil {
@@ -74,7 +75,7 @@ func (r *rebase) moveHead(ctx context.Context) error {
 	return r.cfg.Map.CheckReleased(ctx, leave)
 }
 
-// change computes the segments to leave and the moves for one of the clone's maps.
+// change computes, for one of the clone's maps, the segments that it must vacate and the moves out of them.
 func (r *rebase) change(ctx context.Context, used []layout.SegmentID) (leave []layout.SegmentID, moves []volmap.Move, err error) {
 	unknown := slices.DeleteFunc(slices.Clone(used), func(id layout.SegmentID) bool {
 		_, known := r.stays[id]

@@ -22,7 +22,7 @@ const lateRounds = 3
 // Round says how to empty some segments of the last Survey.
 type Round struct {
 	Victims     []layout.SegmentID
-	Class       layout.Class      // of its writes
+	Class       layout.Class      // the QoS class of its writes
 	BatchBlocks layout.BlockCount // the most that one stripe holds
 	FullWidth   bool              // the round fails with Frozen rather than write narrow copies
 	Read        Reader
@@ -53,8 +53,8 @@ func (c *Compactor) Compact(ctx context.Context, plan Round) (moved int64, err e
 	return moved, nil
 }
 
-// notePacked remembers the blocks in each segment that the round wrote, if it freed nothing. What
-// looks like garbage in them is padding, which another round would only write again.
+// notePacked records the block count of each segment that the round wrote, if the round freed no space.
+// What looks like garbage in those segments is padding, which another round would only write again.
 func (r *round) notePacked() {
 	var freed int64
 	for _, s := range r.segments {
@@ -202,8 +202,8 @@ func (r *round) copyGroup(ctx context.Context, list []clean.Live, seqs seqRange)
 	return nil
 }
 
-// change returns, for a map that refers to some segments, which segments it must leave, and where
-// their blocks are now.
+// change takes the segments that a map uses. It returns the segments that the map must vacate, and the
+// moves that give the new locations of their blocks.
 type change func(ctx context.Context, used []layout.SegmentID) (leave []layout.SegmentID, moves []volmap.Move, err error)
 
 // rewriteAll writes new maps for some snapshots, and then for those taken after the one with

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// traceStep is how many segments are traced at once, which bounds the memory for that.
+	// traceStep is how many segments are traced at once, which bounds the memory used for tracing.
 	traceStep = 16
 	// maxHolders is how many snapshots one command can give new maps.
 	maxHolders = 1024
@@ -25,7 +25,7 @@ type Request struct {
 	// Version changes whenever the snapshots do, or a segment that they hold is sealed.
 	Version     uint64
 	Data, Pages []extent.SegmentLive // the live counts of the head
-	Least       int64                // bytes of garbage that are not worth measuring
+	Least       int64                // garbage of up to this many bytes is not worth measuring
 	Geometry    layout.Geometry      // the widest geometry that copies can get now
 	Busy        bool                 // the application is writing: do not remeasure segments merely because the head changed
 	Reshaping   bool                 // measure even if there is little garbage
@@ -50,7 +50,7 @@ type Survey struct {
 	Stamp     uint64
 }
 
-// measure is what the views refer to in a data segment.
+// measure counts the blocks of a data segment that the views refer to.
 type measure struct {
 	witnesses []uint64 // the IDs of the views that the measure depends on; 0 is the head
 	headLive  uint64   // the head's live count, if the head is a witness
@@ -118,7 +118,7 @@ func countsOf(list []extent.SegmentLive) map[layout.SegmentID]uint64 {
 	return counts
 }
 
-// forgetGone drops what was measured of segments and snapshots that are no longer listed.
+// forgetGone drops the cached measurements of segments and snapshots that are no longer listed.
 func (c *Compactor) forgetGone() {
 	segments, snapshots := map[uint64]bool{}, map[uint64]bool{}
 	for _, s := range c.segments {
@@ -235,7 +235,7 @@ func liveCounts(ctx context.Context, m *volmap.Map) (map[layout.SegmentID]uint64
 	return countsOf(list), err
 }
 
-// measurePages finds the map pages of the snapshots for which that is not known.
+// measurePages counts each snapshot's blocks in the map segments, unless the counts are already cached.
 func (c *Compactor) measurePages(ctx context.Context) error {
 	for _, s := range c.snapshots {
 		if c.pages[s.Id] != nil {
@@ -306,7 +306,8 @@ func (c *Compactor) largestCopy(s *pb.HeldSegment, live layout.BlockCount) int64
 	return collect.Needs(live, c.cfg.Writer.Geometry()) + min(int64(s.Holders), int64(live))*row
 }
 
-// exclusive adds up what each snapshot alone refers to. Removing one that is in use frees nothing.
+// exclusive adds up what each snapshot alone refers to. It skips snapshots that are in use or have
+// dependents, because removing them frees nothing.
 func (c *Compactor) exclusive(g layout.Geometry) (list []*pb.SnapshotSpace) {
 	sums := map[uint64]layout.BlockCount{}
 	for _, m := range c.measured {

@@ -72,7 +72,7 @@ func (d *DigestV2) AddLeaf(leaf [sha256.Size]byte, blocks uint64) { d.tree.addLe
 type tree struct {
 	leaves []byte             // hashes of the finished leaves
 	leaf   hash.Hash          // the current leaf; nil before the first block
-	first  layout.BlockNumber // of the current leaf
+	first  layout.BlockNumber // the first block of the current leaf
 	blocks uint64
 	before uint64  // blocks before the current leaf
 	number [8]byte // scratch space

@@ -58,7 +58,8 @@ func (c *leafCache) store(ctx context.Context, leaves []*leafpb.Leaf) {
 
 func leafNumber(blocks layout.Range) uint64 { return uint64(blocks.Start / content.LeafBlocks) }
 
-// keyOf identifies a leaf by where its blocks are stored. It returns nil for one with little data.
+// keyOf identifies a leaf by where its blocks are stored. It returns nil for a leaf with too little data to
+// be worth caching.
 func keyOf(leaf layout.Range, extents []extent.Extent) *leafpb.LeafKey {
 	var encoded []byte
 	var stored layout.BlockCount
@@ -75,7 +76,7 @@ func keyOf(leaf layout.Range, extents []extent.Extent) *leafpb.LeafKey {
 	return &leafpb.LeafKey{Number: leafNumber(leaf), Locations: locations[:]}
 }
 
-// joined drops holes, and joins the extents that only the pages of a map have split.
+// joined drops holes, and joins contiguous extents that were split only at the boundaries of map pages.
 func joined(extents []extent.Extent) (out []extent.Extent) {
 	for _, e := range extents {
 		last := len(out) - 1

@@ -46,7 +46,7 @@ type differ struct {
 type side struct {
 	v    Volume
 	s    *summer
-	sums []uint32 // of the window; valid only where the sides' locations differ
+	sums []uint32 // the window's block checksums; valid only where the sides' locations differ
 }
 
 // window compares the window that begins at first, and returns where the next begins.
@@ -79,7 +79,7 @@ func (d *differ) window(ctx context.Context, first layout.BlockNumber) (next lay
 func (d *differ) sameSum(i layout.BlockNumber) bool { return d.sides[0].sums[i] == d.sides[1].sums[i] }
 
 // locate returns the ranges of a window that the sides store at different locations, and
-// queues those for their checksums.
+// queues requests for their checksums.
 func (d *differ) locate(ctx context.Context, first layout.BlockNumber) (moved []layout.Range, next layout.BlockNumber, err error) {
 	a, b := &d.sides[0], &d.sides[1]
 	for next = first; ctx.Err() == nil; {

@@ -38,8 +38,8 @@ func hashLeaves(ctx context.Context, v Volume, cache *leafCache) (*digests, erro
 	return all, nil
 }
 
-// hashBatch returns the hashes of some leaves. It reads those that the cache lacks on all cores, as
-// far as the process's memory budget allows.
+// hashBatch returns the hashes of some leaves. It reads and hashes the uncached leaves in parallel, on as
+// many cores as the process's memory budget allows.
 func hashBatch(ctx context.Context, v Volume, batch []layout.Range, cache *leafCache) ([]*leafpb.Leaf, error) {
 	keys := make([]*leafpb.LeafKey, len(batch))
 	for i, blocks := range batch {

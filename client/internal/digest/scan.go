@@ -33,7 +33,7 @@ func (d *digests) add(p []byte, off int64) {
 }
 
 // scan reads the allocated data in a range of a snapshot, and passes it to take, in order and in whole
-// blocks. What it skips is zero, so it takes time in proportion to the data.
+// blocks. It skips holes, which read as zeros, so its time is proportional to the amount of data.
 func scan(ctx context.Context, v Volume, within layout.Range, take func(p []byte, off int64) error) error {
 	var reads sync.WaitGroup
 	defer reads.Wait()

@@ -39,20 +39,20 @@ type Headers interface {
 	Stripes(ctx context.Context, s *pb.Segment) (map[layout.ShardOffset]*stripe.Header, error)
 }
 
-// summer collects the checksums of a window of blocks from stripe headers, without reading
-// data: add and fill, window by window. It reads the headers of each segment in the window
-// once, and keeps only checksums. So it reads the headers of a volume that was written in
-// order once, and those of a fragmented one once for each window.
+// summer collects the checksums of a window of blocks from stripe headers, without reading data. The caller
+// calls add and then fill for each window. A summer reads the headers of each segment in the window once, and
+// keeps only checksums. So it reads the headers of a volume that was written in order once, and those of a
+// fragmented one once for each window.
 type summer struct {
 	from   Headers
 	room   *semaphore.Weighted // limits the memory of headers, in bytes
-	pieces []piece             // of the window, so far
+	pieces []piece             // the pieces added to the current window
 }
 
 // piece is a run of a window's blocks that lie one after another in a stripe.
 type piece struct {
 	place        extent.Place
-	start, count uint32 // in the window
+	start, count uint32 // in blocks, relative to the window's start
 }
 
 func newSummer(from Headers) *summer {
@@ -120,7 +120,7 @@ func (s *summer) read(ctx context.Context, segments []*pb.Segment, of map[layout
 	for _, p := range segments {
 		weight := headersWeight(p)
 		if s.room.Acquire(groupCtx, weight) != nil {
-			break // one of them failed, or ctx ended
+			break // a read failed, or ctx ended
 		}
 		group.Go(func() error {
 			defer s.room.Release(weight)

@@ -114,7 +114,7 @@ func (t Tags) ByDigest(ctx context.Context, op string, n layout.VolumeName) (*pb
 // errDiffers ends a comparison at the first difference.
 var errDiffers = errors.New("the data differs")
 
-// proveEqual checks that the other tags with a tag's version 1 digest hold its data.
+// proveEqual checks that others, which have the same version 1 digest as tag, also hold the same data.
 func (t Tags) proveEqual(ctx context.Context, tag *pb.Snapshot, others []*pb.Snapshot) error {
 	a, err := t.Open(ctx, tag.Id, 0)
 	if err != nil {

@@ -12,7 +12,7 @@ type Map struct {
 
 	// The base: the newest committed root.
 	covers        layout.Seq
-	root          PageRef // of the root page; zero Blocks: no root yet
+	root          PageRef // the root page; its Blocks is 0 if there is no root yet
 	loaded        bool    // the root page was read
 	extents, live tree
 	segments      sorted[change] // live page blocks of each map segment, excluding the root page
@@ -22,7 +22,7 @@ type Map struct {
 	vacate     sorted[change] // map segments to move all pages out of
 	limits     [2]int         // size limits of a leaf and an inner page, in bytes; tests lower them
 	pieces     []run          // scratch space for put
-	nothing    node           // scratch space for empty
+	nothing    node           // scratch space for the method empty
 }
 
 // New returns the map of a volume that was never written.

@@ -29,7 +29,7 @@ const (
 // three levels hold a hundred million extents.
 const maxLevel = 12
 
-// node is one page's rows: of a leaf, or of an inner page.
+// node holds the rows of one page, which is a leaf or an inner page.
 type node struct {
 	table
 	kind  Kind

@@ -116,7 +116,7 @@ func (s *sorted[T]) splice(from, to spot, values ...T) {
 	s.settleChunk(from.c)
 }
 
-// grow is slices.Replace with room for a whole chunk, so that it allocates once.
+// grow is like slices.Replace, but reserves room for a whole chunk, so that it allocates once.
 func (s *sorted[T]) grow(chunk []T, i, j int, values []T) []T {
 	if len(chunk)+len(values) > cap(chunk) && cap(chunk) < chunkLen && len(chunk) > 0 {
 		chunk = slices.Grow(chunk, chunkLen-len(chunk))

@@ -9,8 +9,8 @@ type tree struct {
 	top node
 }
 
-// part is a page's share of the key space, [lo, hi). node is nil while the page is not loaded. ref is zero for a top
-// node and for a range that has no page.
+// part is the key range that a page covers, [lo, hi). node is nil while the page is not loaded. ref is zero
+// for a top node and for a range that has no page.
 type part struct {
 	node       *node
 	ref        PageRef

@@ -8,7 +8,7 @@ import (
 const (
 	// RunBytes is how much stored data a prefetch reads from one place, before it moves to another.
 	RunBytes = 8 << 20
-	// RunsInFlight is how many places it reads at once.
+	// RunsInFlight is how many runs a prefetch reads at once.
 	RunsInFlight = 8
 )
 

@@ -113,7 +113,8 @@ func (s *Volume) PrefetchShuffled(ctx context.Context, class string, position, l
 	return done, err
 }
 
-// Fill stores some windows in the cache. Its result counts the bytes that were there, and those that it has fetched.
+// Fill stores some windows in the cache. Its result counts the bytes that were already cached, and those
+// that it has fetched.
 func (s *Volume) Fill(ctx context.Context, class string, windows []Window) (done wire.Prefetched, err error) {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(RunsInFlight)
@@ -142,7 +143,7 @@ func (s *Volume) awaitFills(ctx context.Context, off, end int64) (missing []piec
 	}
 }
 
-// beginFills returns the pieces of a window that are not cached, and the bytes that are.
+// beginFills returns the pieces of a window that are not cached, and the number of bytes that are cached.
 func (s *Volume) beginFills(ctx context.Context, off, end int64) (missing []piece, cached int64, err error) {
 	var refused error
 	err = s.spans(ctx, off, end, func(off int64, span cache.Span) {

@@ -31,14 +31,15 @@ type Volume struct {
 	plan atomic.Pointer[prefetchPlan] // nil until Reserve has found room for the snapshot
 }
 
-// Snapshot returns a snapshot behind a partition of the cache. Its extent map translates offsets to the addresses in segments, so
-// versions of a dataset share cached data. reader is a number that all handles of the snapshot have in common.
+// Snapshot wraps a snapshot so that it is read through a partition of the cache. Its extent map translates
+// offsets to the addresses in segments, so versions of a dataset share cached data. reader is a number that
+// all handles of the snapshot have in common.
 func Snapshot(v *client.Volume, class string, store *cache.Cache, partition, reader uint64) *Volume {
 	return &Volume{Volume: v, store: store, partition: partition, reader: reader, class: class}
 }
 
-// Data returns a data volume of a file system behind a partition of the cache. Each of its blocks is written once, so the offset
-// identifies it, wherever garbage collection moves it.
+// Data wraps a data volume of a file system so that it is read through a partition of the cache. Each of
+// its blocks is written once, so the offset identifies it, wherever garbage collection moves it.
 func Data(v *client.Volume, store *cache.Cache, partition uint64) *Volume {
 	return &Volume{Volume: v, store: store, partition: partition, reader: v.Position().Volume, isData: true}
 }
@@ -158,7 +159,7 @@ func (s *Volume) readHits(ctx context.Context, class string, hits []piece) (wait
 }
 
 // fetch reads pieces from the cell, and commits or aborts their fills. A piece with a fill
-// goes through the fill's buffer, because the application could change its own.
+// goes through the fill's buffer, because the application could modify its own buffer meanwhile.
 func (s *Volume) fetch(ctx context.Context, class string, pieces []piece) error {
 	if len(pieces) == 0 {
 		return nil

@@ -62,7 +62,8 @@ func (d *Data) Read(ctx context.Context, at node.Stored, p []byte) bool {
 	return d.ReadAt(ctx, at, p) == nil
 }
 
-// ReadAt fills p with the bytes at a place. Errors: OutOfRange or NotFound if they have been discarded, and those of a read.
+// ReadAt fills p with the bytes at a stored location. Errors: OutOfRange or NotFound if they have been
+// discarded, and those of a read.
 func (d *Data) ReadAt(ctx context.Context, at node.Stored, p []byte) error {
 	return d.with(ctx, at.Volume, func(v *cached.Volume) error {
 		batch := []client.Range{{Offset: at.Offset, Buf: p}}
@@ -177,7 +178,7 @@ func (d *dataVolumes) closeIdle(idle time.Duration) {
 	defer cancel()
 	for _, v := range due {
 		if v.Volume != nil {
-			_ = v.CloseContext(ctx) // It was only read.
+			_ = v.CloseContext(ctx) // The volume was read-only, so nothing can be lost.
 		}
 	}
 }

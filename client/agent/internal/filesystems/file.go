@@ -57,7 +57,7 @@ func (p *Pool) Open(ctx context.Context, c Caller, r Open) (f *File, err error) 
 		a, _ := h.Attr()
 		id := fmt.Sprintf("%s-%d-%d", c.Cell.ID(), s.fs.ID(), a.Inode)
 		if r.ExpectID != "" && r.ExpectID != id {
-			_ = h.Close(ctx) // it is only read
+			_ = h.Close(ctx) // the handle is read-only, so nothing can be lost
 			return errs.New(errs.Conflict, "", "the path now refers to another file").WithHint("open it anew")
 		}
 		p.mu.Lock()

@@ -12,7 +12,7 @@ import (
 	"strake/internal/files/paths"
 )
 
-// Path names a path in a file system. Paths are bytes, which JSON has in base64.
+// Path names a path in a file system. Paths are bytes, which JSON encodes in base64.
 type Path struct {
 	Name  string `json:"name"`
 	Path  []byte `json:"path"`

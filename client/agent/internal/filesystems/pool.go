@@ -63,7 +63,7 @@ type Pool struct {
 
 	mu      sync.Mutex
 	current map[key]*shared    // guarded by mu
-	all     map[*shared]string // guarded by mu: each with its tenant, including those of removed file systems
+	all     map[*shared]string // guarded by mu; maps each node to its tenant, even if its file system was removed
 }
 
 // NewPool returns an empty Pool, which the caller must close. wrap is nil if the agent has no cache.

@@ -27,7 +27,7 @@ type Key struct {
 	recipient age.Recipient
 }
 
-// Keys are those of a file. The first encrypts new archives.
+// Keys holds the keys from one key file. The first encrypts new archives.
 type Keys []*Key
 
 // Generate returns the content of a new key file.

@@ -17,7 +17,7 @@ import (
 type change struct {
 	piece
 	isZero  bool // It has become a hole.
-	compare bool // The file may have it already.
+	compare bool // The file may already have this data, so compare before writing.
 }
 
 // isUnchanged reports whether a local file is known to have its source's data.

@@ -23,7 +23,7 @@ const (
 )
 
 // Restorer creates the files of an index in a file system. A file that already has the right size and modification time
-// is complete, so a second run continues the first.
+// is complete, so a second run resumes where the first stopped.
 type Restorer struct {
 	From *names.View
 	To   *node.FS
@@ -85,7 +85,8 @@ func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string,
 	})
 }
 
-// create creates an item, or starts the jobs that do. For a directory, it sets it.dir to the directory's own inode.
+// create creates an item, or starts the jobs that create it. For a directory, it sets it.dir to the
+// directory's own inode.
 func (r *Restorer) create(ctx context.Context, p *pipeline.Pipeline, it *item, links *hardLinks) (err error) {
 	switch special := *it; {
 	case links.isExtraLink(*it): // addNames creates it.
@@ -240,7 +241,7 @@ func (w *writer) finish(ctx context.Context, failure error) error {
 		return nil
 	}
 	a, _ := w.h.Attr()
-	switch err := cmp.Or(w.h.Truncate(ctx, w.attr.Size), w.h.Close(ctx)); { // it may end in a hole
+	switch err := cmp.Or(w.h.Truncate(ctx, w.attr.Size), w.h.Close(ctx)); { // the file may end in a hole
 	case err != nil || failure != nil:
 		return w.wrap(err)
 	case !w.corrupt:

@@ -32,7 +32,7 @@ type Source struct {
 	ends   map[uint64]files.Position
 }
 
-// Open opens a snapshot of the file system with an ID.
+// Open opens a snapshot of the file system with the given ID.
 func Open(ctx context.Context, cell *client.Cell, id uint64, snapshot layout.VolumeName) (*Source, error) {
 	s := &Source{cell: cell, tenant: snapshot.Tenant, id: id, used: map[uint64][]client.Extent{}, ends: map[uint64]files.Position{}}
 	var err error
@@ -67,7 +67,7 @@ func ReadIndex(ctx context.Context, cell *client.Cell, name layout.VolumeName) (
 	if err != nil {
 		return nil, err
 	}
-	defer index.CloseContext(ctx) // It is only read.
+	defer index.CloseContext(ctx) // It is read-only, so nothing can be lost.
 	tree, err := journal.Read(ctx, indexReader{index})
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func merge(list []client.Extent) (merged []client.Extent) {
 }
 
 // Close releases the snapshot.
-func (s *Source) Close(ctx context.Context) { _ = s.index.CloseContext(ctx) } // it was only read
+func (s *Source) Close(ctx context.Context) { _ = s.index.CloseContext(ctx) } // it is read-only, so nothing can be lost
 
 // Index returns the index volume.
 func (s *Source) Index() *client.Volume { return s.index }
@@ -127,7 +127,7 @@ func (s *Source) Data(ctx context.Context, number uint64) (*Data, error) {
 	end := v.Position() // for the ID of the volume
 	end.Epoch, end.Seq = s.ends[number].Epoch, s.ends[number].Seq
 	if err := v.CatchUp(ctx, end); err != nil {
-		_ = v.CloseContext(ctx) // it was only read
+		_ = v.CloseContext(ctx) // it is read-only, so nothing can be lost
 		return nil, err
 	}
 	return &Data{v, s.used[number]}, nil

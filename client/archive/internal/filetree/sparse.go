@@ -20,13 +20,14 @@ const (
 // for PAX: the content is a map of the regions that have data, followed by those regions.
 type tarWriter struct {
 	*tar.Writer
-	raw io.Writer // below Writer
+	raw io.Writer // the stream underneath Writer
 }
 
 // region is a range of a file that is stored.
 type region struct{ off, n uint64 }
 
-// regionsOf merges the pieces of a file. If they would be too many, it also stores the shortest holes.
+// regionsOf merges the pieces of a file. If there would be too many regions, it also merges across the
+// shortest holes.
 func regionsOf(pieces []piece) (regions []region) {
 	for gap := uint64(0); ; gap = 2*gap + tarBlock {
 		regions = regions[:0]

@@ -30,7 +30,7 @@ type Updater struct {
 	local    *names.View       // before the update
 	localOf  map[uint64]uint64 // maps each inode of From to the local inode that is paired with it
 	sourceOf map[uint64]uint64 // the inverse
-	// A paired inode that loses all its names waits in a directory of its own until it gets a new one.
+	// A paired inode that loses all its names is parked in a temporary directory until it gets a new name.
 	parking     files.Inode
 	parkingName string
 	isParked    map[uint64]bool // by local inode
@@ -38,7 +38,7 @@ type Updater struct {
 	group group // is used only on the goroutine of Run
 }
 
-// Run makes the update. After a failure, the file system is in no defined state.
+// Run performs the update. After a failure, the state of the file system is undefined.
 func (u *Updater) Run(ctx context.Context) (err error) {
 	u.local, err = u.Load(ctx)
 	if err != nil {

@@ -31,7 +31,7 @@ const (
 	HeldByUser // a user of the standby's cell
 )
 
-// RunPlan brings a run up to date.
+// RunPlan lists the checkpoints that bring a run up to date.
 type RunPlan struct {
 	Source Source
 	// Latest is the checkpoint that must become the most recent, followed by its fallbacks. It is empty if
@@ -82,7 +82,7 @@ func PlanRun(r Run, list []versions.Version, keep int) RunPlan {
 		return p
 	}
 	switch last := r.Checkpoints[len(r.Checkpoints)-1]; {
-	case latest.Latest && !r.isCopyOf(last, latest): // The source has removed its later ones.
+	case latest.Latest && !r.isCopyOf(last, latest): // The source has removed its later checkpoints.
 		p.Latest = []versions.Version{latest}
 	case last.Source != 0 || len(p.Older) == 0:
 	case r.isCopyOf(last, latest) && last.Hold != HeldByUser:

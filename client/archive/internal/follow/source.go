@@ -12,7 +12,7 @@ import (
 // Store is what a job has read: the archives under a name, and under the former names of the volume that has it.
 type Store struct {
 	directories []string
-	volumes     map[string][]versions.Version // by the last name of their volume, oldest first
+	volumes     map[string][]versions.Version // by their volume's most recent name, oldest first
 	// Checkpoints are the checkpoints of the run with that name, oldest first.
 	Checkpoints []versions.Version
 }
@@ -47,7 +47,8 @@ func NewStore(directories []string, archives []versions.Archive, lists map[strin
 // FormerNames returns the earlier names of the volume that the job follows.
 func (s Store) FormerNames() []string { return s.directories[1:] }
 
-// Newest returns the newest archive of the volume that has a name now. There must be one.
+// Newest returns the newest archive of the volume that now has the given name. That volume must have an
+// archive.
 func (s Store) Newest(name string) versions.Version {
 	list := s.volumes[name]
 	return list[len(list)-1]
@@ -68,7 +69,7 @@ func (s Store) RenamedTo(r Replica) string {
 	return ""
 }
 
-// Source says what has become of the volume or run that a name stands for.
+// Source says what has become of the volume or run that a name refers to.
 type Source int
 
 // The states of a source.

@@ -19,8 +19,9 @@ type Eviction struct {
 	To  versions.Version
 }
 
-// Evictions returns the tags that the source has evicted, and those that it has removed if a copy lacks room (F4). The newest step
-// stays for the promotion. So does a tag whose archive is under a former name, where staging would not find it.
+// Evictions returns the tags that the source has evicted. If lacksRoom is set, because a copy does not fit,
+// it also returns those that the source has removed (F4). The newest step is never evicted, because a
+// promotion needs it. Nor is a tag whose archive is under a former name, where staging would not find it.
 func Evictions(r Replica, list []versions.Version, lacksRoom bool) (evictions []Eviction) {
 	copyOf := r.identify(list)
 	for _, s := range r.Snapshots {

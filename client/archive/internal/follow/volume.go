@@ -9,9 +9,10 @@ import (
 	"strake/internal/layout"
 )
 
-// Plan brings a volume or a file system up to date. Its actions are in the order of the fields.
+// Plan lists the actions that bring a volume or a file system up to date. They run in the order of the fields.
 type Plan struct {
-	// Drops are evicted tags that the source has on flash again. They have no data, and make way for their copies.
+	// Drops are evicted tags that the source has on flash again. They hold no data, and are removed so that
+	// they can be copied again.
 	Drops   []Snapshot
 	Renames []Rename
 	Copies  []Copy // newest first

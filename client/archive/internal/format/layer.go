@@ -95,7 +95,7 @@ var zeroBlock [BlockBytes]byte
 // IsZero reports whether a block is all zeros.
 func IsZero(p []byte) bool { return bytes.Equal(p, zeroBlock[:]) }
 
-// HashBlock returns the hash of a block as an Entry has it.
+// HashBlock returns the hash that an Entry stores for a block.
 func HashBlock(p []byte) Hash {
 	if IsZero(p) {
 		return Hash{}

@@ -74,7 +74,7 @@ type Manifest struct {
 	ID         string      `json:"id"`
 	Name       string      `json:"name,omitempty"` // [tenant/]volume@snapshot
 	Kind       string      `json:"kind,omitempty"`
-	TakenAt    time.Time   `json:"taken_at,omitzero"` // of the snapshot
+	TakenAt    time.Time   `json:"taken_at,omitzero"` // when the snapshot was taken
 	CreatedAt  time.Time   `json:"created_at,omitzero"`
 	Origin     Origin      `json:"origin,omitzero"`
 	Images     []Image     `json:"images,omitempty"`
@@ -94,7 +94,7 @@ type Manifest struct {
 	// Setback is subtracted from the snapshot's ID to order the archives. It is set for an old version that has reached its cell
 	// after a newer one, as in a restore.
 	Setback uint64 `json:"setback,omitempty"`
-	// Settings are those of the volume, its tenant and its policy.
+	// Settings holds the settings of the volume, its tenant and its policy.
 	Settings json.RawMessage `json:"settings,omitempty"`
 	// Encrypted holds the settings and the images' digests, if the images have a key.
 	Encrypted []byte `json:"encrypted,omitempty"`
@@ -115,14 +115,14 @@ type Origin struct {
 	Snapshot uint64 `json:"snapshot"`
 	// Oldest is the lowest ID that the volume still had. It links the IDs before and after a rollback.
 	Oldest uint64 `json:"oldest_volume,omitempty"`
-	// Family is the volume's first ID, which nothing changes. Releases before 0.4.0 did not record it.
+	// Family is the volume's first ID, which never changes. Releases before 0.4.0 did not record it.
 	Family uint64 `json:"family,omitempty"`
 }
 
 // Image is the content of one snapshot.
 type Image struct {
 	Size    int64     `json:"size_bytes"`
-	Content int64     `json:"content_bytes"` // in blocks that are not zero
+	Content int64     `json:"content_bytes"` // the bytes in non-zero blocks
 	Digest  Hash      `json:"digest"`        // the version 2 content digest
 	Pages   []PageRef `json:"pages,omitempty"`
 	// DataVolume is the number of a file system's data volume. The first image is the file system's index,

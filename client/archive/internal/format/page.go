@@ -32,8 +32,8 @@ type Chunk struct {
 type Layer struct {
 	Ref
 	Entries int     `json:"entries"`
-	Bytes   int64   `json:"bytes,omitempty"`  // of the object; 0 means not recorded
-	Frames  []int32 `json:"frames,omitempty"` // their stored lengths; nil means the layer is stored as it is
+	Bytes   int64   `json:"bytes,omitempty"`  // the object's size; 0 means not recorded
+	Frames  []int32 `json:"frames,omitempty"` // the stored length of each frame; nil means the layer is stored as it is
 	Key     string  `json:"-"`                // the key ID of its image
 }
 

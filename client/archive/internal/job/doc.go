@@ -1,2 +1,3 @@
-// Package job carries out the metadata leader's requests for work with a store, in a chunk server's process.
+// Package job runs the archive jobs that the metadata leader assigns to a chunk server, in that server's
+// process.
 package job

@@ -17,9 +17,9 @@ type Archive struct {
 
 // Fate is what has become of an archive's volume.
 type Fate struct {
-	Name    string // the volume's last name
+	Name    string // the volume's most recent name
 	Removed bool
-	// Superseded says that another volume with archives has the better claim to that name.
+	// Superseded reports that Name now belongs to another volume with archives, as chosen by holder.
 	Superseded bool
 }
 
@@ -28,12 +28,12 @@ type volume struct {
 	Fate
 	cell      string
 	ids       []uint64
-	createdAt time.Time // of its last archive
-	takenAt   time.Time // of its newest snapshot
+	createdAt time.Time // when its last archive was created
+	takenAt   time.Time // when its newest snapshot was taken
 	listed    bool      // its name is from a List
 }
 
-// Follow returns the fate of the volume of each of a tenant's archives. lists are by cell.
+// Follow returns the fate of the volume of each of a tenant's archives. lists is keyed by cell ID.
 func Follow(archives []Archive, lists map[string]List) []Fate {
 	entries := map[string]map[uint64]Entry{}
 	for cell, l := range lists {
@@ -64,8 +64,9 @@ func (v *volume) lookUp(entries map[uint64]Entry) {
 	}
 }
 
-// holder chooses among the volumes whose last name is the same. If several cells have used the name, the one with the newest
-// snapshot counts. Within a cell, it is the volume that is known to have the name, or else the one that was archived last.
+// holder decides which of several volumes with the same most recent name owns that name. If several cells
+// have used the name, the cell with the newest snapshot wins. Within that cell, the owner is the volume
+// that is known to have the name, or else the volume that was archived last.
 func holder(claims []*volume) *volume {
 	cell := slices.MaxFunc(claims, func(a, b *volume) int { return a.takenAt.Compare(b.takenAt) }).cell
 	rank := func(v *volume) int {

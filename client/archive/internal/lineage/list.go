@@ -10,7 +10,7 @@ import (
 	"strake/internal/layout"
 )
 
-// List has the volumes of one tenant that a cell had at a time.
+// List records the volumes that one tenant had in a cell at a point in time.
 type List struct {
 	At      time.Time `json:"at"`
 	Volumes []Entry   `json:"volumes"`
@@ -73,12 +73,12 @@ func (l List) byID() map[uint64]Entry {
 	return entries
 }
 
-// Has reports whether the list has a volume under a name.
+// Has reports whether the list has the volume with the given ID under the given name.
 func (l List) Has(id uint64, name string) bool {
 	return slices.ContainsFunc(l.Volumes, func(e Entry) bool { return e.Name == name && slices.Contains(e.IDs, id) })
 }
 
-// FormerNames returns the earlier names of the volume that has a name now.
+// FormerNames returns the earlier names of the volume that now has the given name.
 func (l List) FormerNames(name string) []string {
 	if i := slices.IndexFunc(l.Volumes, func(e Entry) bool { return e.Name == name }); i >= 0 {
 		return l.Volumes[i].Former
@@ -116,7 +116,7 @@ func (l List) Next(live []Entry, archived map[string]bool) (next []Entry, change
 	return next, !same || l.At.IsZero()
 }
 
-// Directories returns a name, and then the former names of the volume that has it. lists are by cell.
+// Directories returns a name, and then the former names of the volume that has it. lists is keyed by cell ID.
 func Directories(name string, lists map[string]List) []string {
 	directories := []string{name}
 	for _, cell := range slices.Sorted(maps.Keys(lists)) {

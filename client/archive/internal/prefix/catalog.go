@@ -95,7 +95,7 @@ func (p Prefix) matchTag(ctx context.Context, n layout.VolumeName, roots []repo.
 	return entry, err
 }
 
-// RecordSaves is RecordTags for a run, which has these checkpoints, oldest first.
+// RecordSaves is like RecordTags, but for a run. saves lists the run's checkpoints, oldest first.
 func (p Prefix) RecordSaves(ctx context.Context, cell *client.Cell, n layout.VolumeName, saves []checkpoint.Info, seen uint64) error {
 	return p.updateCatalog(ctx, cell, n, func(c *versions.Catalog, roots []repo.Root) error {
 		recorded := c.Run.Saves

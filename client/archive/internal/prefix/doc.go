@@ -2,7 +2,7 @@
 // they are encrypted, what happened to their volumes, and when the archives of removed volumes expire.
 //
 //	_encrypted              the prefix has had encrypted archives
-//	TENANT/_volumes/CELL    the tenant's volumes that the cell had at a time
+//	TENANT/_volumes/CELL    the tenant's volumes that the cell had at a point in time
 //	TENANT/_expiry/VOLUME   the dates on which archives under that name are removed
 //	TENANT/_versions/NAME   the tags and checkpoints that the cell had under that name
 //	TENANT/VOLUME/          see package repo

@@ -13,7 +13,7 @@ import (
 	"strake/internal/layout"
 )
 
-// maxListWrites bounds how often one call writes a list again, because the cell's volumes have changed meanwhile.
+// maxListWrites bounds how often one call rewrites a list when the cell's volumes keep changing.
 const maxListWrites = 3
 
 func (p Prefix) listDir(tenant string) string { return p.Dir + tenant + "/_volumes/" }
@@ -91,7 +91,8 @@ func (p Prefix) UpdateList(ctx context.Context, cell *client.Cell, tenant string
 	return nil
 }
 
-// liveVolumes leaves out the volumes that strake creates for itself, unless they have archives.
+// liveVolumes lists a tenant's volumes. It leaves out the volumes that strake creates for itself, unless
+// they have archives.
 func liveVolumes(ctx context.Context, cell *client.Cell, tenant string, archived map[string]bool) (live []lineage.Entry, _ error) {
 	volumes, err := cell.Volumes(ctx, tenant, false)
 	for _, v := range volumes {

@@ -28,7 +28,8 @@ type Offer struct {
 	Newest      string // the archive that was written last, or ""
 }
 
-// Offers describes the names that a pattern covers. It takes one listing and one catalog for each, and reads no manifest.
+// Offers describes the names that a pattern covers. For each name it lists one directory and reads one
+// catalog. It reads no manifest.
 func (p Prefix) Offers(ctx context.Context, pattern layout.Pattern) (offers []Offer, err error) {
 	tenants := []string{pattern.Tenant}
 	if strings.ContainsAny(pattern.Tenant, "*?") {

@@ -34,7 +34,7 @@ func (p Prefix) Repo(n layout.VolumeName) repo.Repo {
 // Tenants returns the tenants that have archives.
 func (p Prefix) Tenants(ctx context.Context) ([]string, error) { return p.directories(ctx, p.Dir) }
 
-// Volumes returns the names in the store that a pattern selects: a volume, TENANT/, or the empty text for all.
+// Volumes returns the names in the store that a pattern selects: a volume, TENANT/, or "" for all.
 func (p Prefix) Volumes(ctx context.Context, name string) (volumes []layout.VolumeName, err error) {
 	tenant, isTenant := strings.CutSuffix(name, "/")
 	tenants := []string{tenant}

@@ -16,9 +16,9 @@
 //   - I2. A draft is written before the objects of its ID, and deleted after its manifest is written.
 //   - I3. A draft reuses only what another root reaches, and only if that root still exists after
 //     the draft was written. So whatever is needed has a root at every moment.
-//   - I4. A root's key sorts after the key of every root that it takes over from. A listing in
+//   - I4. A root's key sorts after the key of every root whose objects it inherits. A listing in
 //     order of keys that misses a deleted root therefore finds its successor.
-//   - I5. A manifest's key is written only if it does not exist. Of a commit and an abort, exactly
+//   - I5. A manifest's key is written only if it does not exist. If a commit and an abort race, exactly
 //     one succeeds.
 //   - I6. A sweep that cannot read a root or a page deletes nothing.
 package repo

@@ -228,7 +228,8 @@ func (d *Draft) Discard(ctx context.Context) error {
 	return d.repo.Objects.Delete(ctx, d.repo.rootKey(d.root))
 }
 
-// decide writes a manifest or an abort mark, and fails with ErrAborted if the other came first (I5).
+// decide commits or aborts a draft, by writing a manifest or an abort mark. It fails with ErrAborted if the
+// opposite outcome was written first (I5).
 func (r Repo) decide(ctx context.Context, root Root, m *format.Manifest) error {
 	encoded, err := r.encode(*m)
 	if err != nil {
@@ -246,7 +247,8 @@ func (r Repo) decide(ctx context.Context, root Root, m *format.Manifest) error {
 
 // Abort ends another process's draft, unless that process has committed it.
 func (r Repo) Abort(ctx context.Context, draft Root) error {
-	// Look first, because some stores ignore the condition and would overwrite a manifest.
+	// Check for a manifest first, because some stores ignore the condition of a conditional write and would
+	// overwrite it.
 	root := Root{ID: draft.ID, Snapshot: draft.Snapshot}
 	m, err := r.readManifest(ctx, root)
 	if err == nil && !m.Aborted {

@@ -146,7 +146,8 @@ func (f *frameReader) content(stored []byte) []byte {
 	return p
 }
 
-// storedRange returns the part of a layer's object that holds n decoded bytes at off. With n 0, that is all of it.
+// storedRange returns the part of a layer's object that holds n decoded bytes at off. If n is 0, the range
+// covers the whole object.
 func storedRange(l format.Layer, off, n int64) (int64, int64) {
 	if l.Frames == nil || n == 0 {
 		return off, n

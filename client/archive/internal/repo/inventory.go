@@ -54,7 +54,7 @@ func (r Repo) IsWhole(ctx context.Context, m *format.Manifest) (bool, error) {
 	return true, nil
 }
 
-// HasUpload reports whether the store has objects that the draft with an ID has uploaded.
+// HasUpload reports whether the store has objects that were uploaded by the draft with the given ID.
 func (r Repo) HasUpload(ctx context.Context, id string) (bool, error) {
 	for _, err := range r.Objects.List(ctx, r.Dir+dataDir+id+"/", true) {
 		return err == nil, err

@@ -111,7 +111,7 @@ func (r Repo) Roots(ctx context.Context) (roots []Root, _ error) {
 type Record struct {
 	Root
 	Manifest *format.Manifest // nil if Err is set
-	Err      error            // of kind Version, or see IsUnreadable
+	Err      error            // has the kind Version, or satisfies IsUnreadable
 }
 
 // Stored returns the name of the record's archive. A hold's object key has the tag's name instead of the

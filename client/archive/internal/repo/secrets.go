@@ -37,7 +37,7 @@ func (r Repo) encode(m format.Manifest) ([]byte, error) {
 	return m.Encode()
 }
 
-// reveal decrypts a manifest's secrets if the key is there. Otherwise Encrypted stays set.
+// reveal decrypts a manifest's secrets if the key is available. Otherwise Encrypted stays set.
 func reveal(m *format.Manifest, keys crypt.Keys) error {
 	key, _ := keys.Find(m.Key())
 	if key == nil {

@@ -30,7 +30,8 @@ func fingerprint(ref format.Ref) uint64 {
 
 // Sweep deletes the objects that no root reaches, and returns their size.
 func (r Repo) Sweep(ctx context.Context) (freed int64, _ error) {
-	// The uploads are listed first: each of them then had its draft before the roots are listed (I2).
+	// List the uploads before the roots. Each listed upload's draft was then written before the roots are
+	// listed (I2).
 	var uploads []string
 	for o, err := range r.Objects.List(ctx, r.Dir+dataDir, false) {
 		if err != nil {

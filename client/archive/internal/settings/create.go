@@ -8,9 +8,9 @@ import (
 	"strake/internal/errs"
 )
 
-// Create calls create with the archived geometry, tier and class, unless the given options name others. If the
-// cell refuses them, it drops as few of these settings as possible, and returns descriptions of the dropped
-// ones.
+// Create calls create with the archived geometry, tier and class, unless the given options override them.
+// If the cell refuses them, it drops as few of these settings as possible, and returns descriptions of the
+// dropped ones.
 func (was Volume) Create(given client.VolumeOptions, create func(client.VolumeOptions) error) (_ []string, err error) {
 	const geometry, tier, class = 1, 2, 4
 	var tried []client.VolumeOptions

@@ -54,7 +54,7 @@ func OfTenant(t client.TenantInfo) *Tenant {
 }
 
 // Record returns the settings for the archive of a volume or, if isRun is set, of a run under a policy. It leaves out
-// what it cannot read, because the data matters more.
+// what it cannot read, because a missing setting must not fail the archive.
 func Record(ctx context.Context, cell *client.Cell, n layout.VolumeName, isRun bool, policy string) json.RawMessage {
 	var s Settings
 	var used []string

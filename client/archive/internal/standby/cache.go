@@ -14,7 +14,8 @@ import (
 const maxExpandedBytes = 128 << 20
 
 // A manifest never changes, so a job needs to read only those that no earlier job has read. The leader keeps their summaries in
-// memory, as JSON under gzip, and passes them from job to job. A summary without a kind stands for the mark of an aborted draft.
+// memory, as gzipped JSON, and passes them from job to job. A summary without a kind represents the mark of
+// an aborted draft.
 
 // encodeCache leaves out the oldest summaries if the cache would exceed the size that the leader accepts.
 func encodeCache(list []versions.Archive) []byte {

@@ -38,7 +38,7 @@ func Run(ctx context.Context, cell *client.Cell, token uint64, open func(client.
 	store.Objects = repo.ReadOnly{Objects: store.Objects}
 	j := &job{target: target{cell: cell.ForJob("", backgroundClass), token: token}, order: order, leader: leader, store: store,
 		keep: int(from.Keep), report: &standbypb.BacklogReport{}}
-	j.pattern, _ = layout.ParsePattern(from.Pattern) // The leader has checked it, and the name.
+	j.pattern, _ = layout.ParsePattern(from.Pattern) // The leader has validated the pattern and the name.
 	if order.Name == "" {
 		return j.list(ctx)
 	}
@@ -96,7 +96,7 @@ func (j *job) follow(ctx context.Context) error {
 	return errors.Join(failures...)
 }
 
-// sendReport ignores a failure, which must not keep data from arriving. The next report replaces this one.
+// sendReport ignores a failure, which must not stop the replication. The next report replaces this one.
 func (j *job) sendReport(ctx context.Context) {
 	if !j.order.TracksBacklog {
 		return

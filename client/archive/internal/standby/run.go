@@ -89,7 +89,8 @@ func (j *job) readRun(ctx context.Context, r *run) error {
 // copyLatest makes the first candidate that is intact the run's most recent checkpoint. It returns the first failure.
 func (j *job) copyLatest(ctx context.Context, r *run, candidates []versions.Version) (failure error) {
 	for _, v := range candidates {
-		// The rank of the newest step never falls, so that a checkpoint to which the source has gone back comes after all others.
+		// The rank of the newest step never decreases, so if the source has reverted to an earlier
+		// checkpoint, that checkpoint still sorts last.
 		request := &standbypb.StepRequest{Run: true, Step: j.stepOut(v.Archive, format.StepName(v.Step))}
 		rank := max(v.Rank(), r.Newest.Rank)
 		request.Step.SourceSnapshot = uint64(rank)

@@ -14,7 +14,7 @@ import (
 	"strake/internal/pb/standbypb"
 )
 
-// freeSpace prunes the old steps of the job's volume, and evicts the tags that need no flash.
+// freeSpace prunes the old steps of the job's volume, and evicts the tags that need not stay on flash.
 func (j *job) freeSpace(ctx context.Context, list []versions.Version, lacksRoom bool) error {
 	r, err := j.replica(ctx)
 	if err != nil {
@@ -73,7 +73,7 @@ func (j *job) rewind(ctx context.Context, next archived) {
 		return
 	}
 	earlier, _ := j.loadSteps(ctx, r.Base, r.Newest)
-	if len(earlier) == 0 || earlier[1].Kind != format.KindTag { // A snapshot is pruned soon, with the blocks that are stored twice.
+	if len(earlier) == 0 || earlier[1].Kind != format.KindTag { // A snapshot is pruned soon, which frees the duplicate blocks.
 		return
 	}
 	if follow.ShouldRewind(earlier[0].layers(ctx), earlier[1].layers(ctx), next.layers(ctx)) {

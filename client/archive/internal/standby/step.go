@@ -78,7 +78,7 @@ func (j *job) createReplica(ctx context.Context, a archived) error {
 	return err
 }
 
-// begin records a step, and returns the replica as it was before.
+// begin records a step, and returns the replica's previous state.
 func (j *job) begin(ctx context.Context, request *standbypb.StepRequest) (*standbypb.Replica, error) {
 	waiting, cancel := context.WithTimeout(ctx, resetTimeout)
 	defer cancel()

@@ -152,7 +152,7 @@ func (j *job) catchUp(ctx context.Context, list []versions.Version) error {
 	return errors.Join(err, misnamed, j.freeSpace(ctx, list, errors.Is(err, errs.NoSpace)))
 }
 
-// copyAll takes the steps of a plan, and keeps the leader informed of those that remain.
+// copyAll performs the copies of a plan, and keeps the leader informed of those that remain.
 func (j *job) copyAll(ctx context.Context, newest follow.Step, copies []follow.Copy) error {
 	var missing []versions.Version
 	for _, c := range copies {

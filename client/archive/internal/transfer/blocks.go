@@ -113,13 +113,13 @@ func (b *Blocks) download(ctx context.Context, at place, p []byte) error {
 // cache loads each value once, and evicts the oldest. It keeps errors too, because the first one ends the
 // transfer.
 type cache[V any] struct {
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	entries map[place]*cached[V]
 	order   []place
 }
 
 type cached[V any] struct {
-	loaded chan struct{} // closed when the rest is set
+	loaded chan struct{} // closed once value and err are set
 	value  V
 	err    error
 }

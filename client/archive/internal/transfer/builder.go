@@ -27,7 +27,7 @@ type Builder struct {
 	Base     format.Image
 	Progress func(bytes int64)
 
-	basePage   *format.Page // at basePageAt; nil before the first
+	basePage   *format.Page // the base's page at basePageAt; nil until one is read
 	basePageAt int64
 
 	digest content.DigestV2
@@ -95,7 +95,7 @@ func (b *Builder) startLeaf(ctx context.Context, group *leafGroup, offset int64)
 	return group.add(job)
 }
 
-// upload returns the job that stores the chunk with a span, and lists it in its leaf.
+// upload returns the job that stores the chunk that contains span, and lists that chunk in its leaf.
 func (b *Builder) upload(span client.Extent, old format.Leaf, leaf *format.Leaf) chunkJob {
 	chunk := format.Chunk{Offset: span.Offset - span.Offset%format.ChunkBytes}
 	from, to := span.Offset-chunk.Offset, span.End()-chunk.Offset

@@ -17,7 +17,7 @@ type leafJob struct {
 	finish func(*content.DigestV2) error
 
 	digest content.DigestV2
-	hashed chan struct{} // closed when digest has the chunk that was started last; nil before the first
+	hashed chan struct{} // closed once the most recently started chunk is hashed; nil until a chunk is started
 }
 
 // chunkJob is the work on one chunk.
@@ -86,7 +86,7 @@ func (g *leafGroup) startChunk(leaf *leafJob, chunk chunkJob) error {
 	return g.pipeline.Go(func(ctx context.Context, buf []byte) (err error) {
 		data, err = chunk.load(ctx, buf)
 		if err != nil {
-			return err // This ends the context of the later chunks.
+			return err // This cancels the context of the later chunks.
 		}
 		if previous != nil {
 			select {

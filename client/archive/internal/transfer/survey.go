@@ -74,7 +74,8 @@ func (s *Survey) Fetch(ctx context.Context, chunk format.Chunk, buf []byte) erro
 	return err
 }
 
-// lose adds the part of a range that is within the image, and merges it with the previous one.
+// lose adds a range to Lost, clipped to the image. It merges the range with the previous one if they are
+// adjacent.
 func (s *Survey) lose(offset, n int64) {
 	n = min(n, s.Intact.Size-offset)
 	switch last := len(s.Lost) - 1; {

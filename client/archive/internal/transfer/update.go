@@ -28,7 +28,7 @@ type Stored struct {
 type Update struct {
 	To     Stored
 	Was    []Stored
-	Volume *client.Volume // of the image's size
+	Volume *client.Volume // must have the image's size
 	// Progress gets the bytes of the image that are done, on the caller's goroutine.
 	Progress func(bytes int64)
 

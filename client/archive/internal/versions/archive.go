@@ -23,9 +23,9 @@ type Archive struct {
 	Origin             format.Origin
 	Setback            uint64
 	TakenAt, CreatedAt time.Time
-	Digest             string        // of a tag, unless its key is missing
-	Size               int64         // of a tag
-	Step               int64         // of a checkpoint
+	Digest             string        // set only for a tag, unless its key is missing
+	Size               int64         // set only for a tag
+	Step               int64         // set only for a checkpoint
 	Every              time.Duration // the period of the policy that archives its volume, or 0
 }
 
@@ -62,7 +62,7 @@ func (a Archive) WithoutID() string {
 // Rank orders the versions of one cell (V3).
 func (a Archive) Rank() int64 { return int64(a.Origin.Snapshot - a.Setback) }
 
-// HasDataOf reports whether two archives are known to be of tags with the same data.
+// HasDataOf reports whether two archives are known to hold tags with the same data.
 func (a Archive) HasDataOf(b Archive) bool {
 	return a.Digest != "" && a.Digest == b.Digest && a.Size == b.Size
 }

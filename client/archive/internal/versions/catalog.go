@@ -75,7 +75,7 @@ func DecodeCatalog(p []byte) (Catalog, error) {
 	return c, nil
 }
 
-// describes reports whether an archive is of the catalog's volume.
+// describes reports whether an archive belongs to the catalog's volume.
 func (c Catalog) describes(a Archive) bool {
 	o := a.Origin
 	return o.Cell == c.Cell && slices.ContainsFunc(c.Volume.IDs, func(id uint64) bool { return id == o.Volume || id == o.Oldest || id == o.Family })

@@ -43,7 +43,7 @@ type claim int
 
 const (
 	lostIt         claim = iota // another version has the name
-	hadItElsewhere              // it had the name in another volume
+	hadItElsewhere              // it used to have the name, in another volume
 	hadIt
 	standsIn // it has the data of the tag that has the name
 	hasIt

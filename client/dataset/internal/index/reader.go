@@ -196,7 +196,7 @@ func (r *Reader) Scan(ctx context.Context, t Tree, from, to int64) iter.Seq2[Rec
 	return scan(ctx, r, t, from, to, (*cursor).read)
 }
 
-// scan yields what read makes of each record in a range.
+// scan yields the result of read for each record in a range.
 func scan[T any](ctx context.Context, r *Reader, t Tree, from, to int64, read func(*cursor, int64) (T, error)) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		var none T

@@ -42,7 +42,7 @@ type Trailer struct {
 	FirstBlock uint32 // Checksum of the volume's first 4096 bytes
 	FilesEnd   int64  // where the last regular file's member ends
 	MembersEnd int64  // where the last member of any type ends
-	Offset     int64  // of page 0; the tar ends before it
+	Offset     int64  // where page 0 starts; the tar ends before it
 	Pages      int64
 	Files      Tree
 	Nodes      Tree
@@ -55,11 +55,11 @@ type Trailer struct {
 }
 
 // Samples describes the index of samples, whose pages follow those of the index of files.
-// Package samples validates it, so that its version and its damage do not affect the files.
+// Package samples validates it, so that an unknown version or damage in this index does not affect the files.
 type Samples struct {
 	Version int64 // 0 if there is no such index
 	Pages   int64
-	Count   int64 // of samples
+	Count   int64 // the number of samples
 	Runs    Tree
 	Files   Tree
 }

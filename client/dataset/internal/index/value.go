@@ -13,14 +13,14 @@ const (
 // Value is the value of a leaf record. Only the fields of its type are stored.
 type Value struct {
 	Mode int64 // Unix type and permission bits
-	Time int64 // of the last modification, in Unix seconds
+	Time int64 // modification time, in Unix seconds
 
-	Offset, Size int64 // of a file's data
+	Offset, Size int64 // where a file's data is, and its length
 
 	First, Files int64 // the range of file numbers at any depth below a directory
 	Direct       int64 // how many of those files are in the directory itself
 
-	Target string // of a symbolic link
+	Target string // a symbolic link's target
 }
 
 // Type returns TypeFile, TypeDir or TypeSymlink.

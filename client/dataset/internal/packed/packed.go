@@ -124,7 +124,7 @@ func PlainName(name string) (plain string, compressed bool) {
 	return name, false
 }
 
-// IsCompressed reports whether the first bytes of a file are those of a format that Decompress reads.
+// IsCompressed reports whether the first bytes of a file match a format that Decompress reads.
 func IsCompressed(head []byte) bool {
 	starts := func(magic string) bool { return bytes.HasPrefix(head, []byte(magic)) }
 	isBzip2 := starts(bzip2Magic) && len(head) > 4 && bytes.HasPrefix(head[4:], []byte("1AY&SY")) // Text may start with BZh.

@@ -27,7 +27,7 @@ const (
 	ConcatenatedZip         // its list of members leaves out the archive that it starts with
 )
 
-// IsZip reports whether the first block of a file is that of a zip archive.
+// IsZip reports whether a file's first block is the start of a zip archive.
 func IsZip(head []byte) bool {
 	switch string(head[:min(len(head), 4)]) {
 	case "PK\x03\x04", zipEnd, "PK\x07\x08", "PK00": // `zip -s` writes the last two

@@ -10,6 +10,6 @@
 //
 //   - I1: the samples of a run lie in one file, and are encoded relative to that file. A later
 //     version therefore copies the runs of an unchanged file without decoding them.
-//   - I2: a file has all of its samples in the index, or none and the reason why.
+//   - I2: a file has all of its samples in the index, or has none there and a recorded reason.
 //   - I3: a sample that the Reader returns lies within the dataset's files.
 package samples

@@ -16,8 +16,8 @@ type Reader struct {
 	filesEnd int64
 }
 
-// NewReader returns a reader for the index that a trailer at the offset end describes. It does no
-// I/O. Errors: Version, Corrupt.
+// NewReader returns a reader for the index that the trailer t describes. end is the trailer's offset. It
+// does no I/O. Errors: Version, Corrupt.
 func NewReader(t index.Trailer, end int64, fetch index.Fetch, cacheBytes int64) (*Reader, error) {
 	h := t.Samples
 	if h.Version != Version {
@@ -56,7 +56,7 @@ func (r *Reader) Files(ctx context.Context, numbers ...int64) ([]File, error) {
 type Location struct {
 	scan.Sample
 	File       int64 // the file's number
-	FileOffset int64 // of the file's data in the dataset
+	FileOffset int64 // where the file's data starts in the dataset
 }
 
 // Locate finds the samples with the given numbers, which must exist.

@@ -67,7 +67,7 @@ func decodeFile(p []byte) (File, error) {
 type runEncoder struct {
 	data     []byte
 	count    int64
-	end, gap int64 // of the last sample
+	end, gap int64 // the end of the last sample, and the gap before it
 }
 
 func (e *runEncoder) add(s scan.Sample) {
@@ -99,7 +99,7 @@ type run struct {
 	decoder
 	first, count     int64
 	file, fileOffset int64
-	end, gap         int64 // of the last sample that was decoded
+	end, gap         int64 // the end of the last decoded sample, and the gap before it
 }
 
 func decodeRun(record index.Raw) (run, error) {

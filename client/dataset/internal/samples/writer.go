@@ -60,7 +60,8 @@ func (w *Writer) Copy(ctx context.Context, name string, from *Reader, f File) er
 	return cmp.Or(err, b.err, w.Describe(name, f))
 }
 
-// block gathers the runs of a file for the sorter. Each is its count, its length and its samples.
+// block gathers the runs of a file for the sorter. Each run is encoded as its sample count, its length and
+// its samples.
 type block struct {
 	sorter *extsort.Sorter
 	key    string
@@ -167,14 +168,14 @@ type build struct {
 	files    *extsort.Sorter
 	nextFile func() (index.Record, error, bool)
 
-	file    index.Record // the current one
-	summary File         // of the current file
-	count   int64        // of the samples that were written
+	file    index.Record // the current file
+	summary File         // the current file's summary
+	count   int64        // the number of samples written so far
 	value   []byte
 }
 
 // skipTo makes the named file the current one, and records that those before it have no samples.
-// The empty name stands for the end.
+// An empty name skips to the end.
 func (b *build) skipTo(name string) error {
 	for {
 		file, err, more := b.nextFile()

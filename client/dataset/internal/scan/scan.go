@@ -32,7 +32,7 @@ const (
 	JSON Kind = 4
 )
 
-// KindOf returns the kind of file that a name stands for. It ignores a suffix of compression.
+// KindOf returns the kind of file that a name indicates. It ignores a compression suffix.
 func KindOf(name string) Kind {
 	name, _ = packed.PlainName(name)
 	if strings.HasPrefix(path.Base(name), "._") { // macOS keeps a file's attributes under such a name.
@@ -110,7 +110,7 @@ func (s *Scanner) Close() error {
 	return s.err
 }
 
-// explain replaces the result if the file's first bytes show that it is not what its name says.
+// explain replaces the result if the file's first bytes show that its content does not match its name.
 func (s *Scanner) explain(kind Kind) {
 	for len(s.head) < headBytes && s.fill() {
 		s.take(len(s.unread))
@@ -132,7 +132,7 @@ func (s *Scanner) explain(kind Kind) {
 // input is the file as the coroutine sees it.
 type input struct {
 	unread []byte              // the rest of what Feed was given
-	offset int64               // of unread in the file
+	offset int64               // the file offset at which unread starts
 	wait   func(struct{}) bool // waits for the next Feed, and returns false after Close
 	ended  bool
 }

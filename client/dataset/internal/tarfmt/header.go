@@ -30,7 +30,7 @@ const (
 // Header describes a member. Its owner and group are 0.
 type Header struct {
 	Type   byte
-	Name   string // a directory's ends with a slash
+	Name   string // a directory's name ends with a slash
 	Target string
 	Size   int64
 	Mode   int64 // permission bits

@@ -6,7 +6,7 @@ import (
 	"strake/client"
 )
 
-// CheckVolume returns nil if name is the volume of a position. Errors: client.ErrNotFound,
+// CheckVolume returns nil if name still refers to the volume that at belongs to. Errors: client.ErrNotFound,
 // client.ErrConflict.
 func CheckVolume(ctx context.Context, cell *client.Cell, name string, at client.Position) error {
 	info, err := cell.Volume(ctx, name)
@@ -16,7 +16,7 @@ func CheckVolume(ctx context.Context, cell *client.Cell, name string, at client.
 	return err
 }
 
-// CheckSnapshot returns nil if name has the content of the snapshot with a position and a size.
+// CheckSnapshot returns nil if name has the content of the snapshot with the given position and size.
 // Errors: client.ErrNotFound, client.ErrConflict.
 func CheckSnapshot(ctx context.Context, cell *client.Cell, name string, at client.Position, size int64) error {
 	info, err := cell.Snapshot(ctx, name)

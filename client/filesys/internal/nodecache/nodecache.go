@@ -39,7 +39,7 @@ type Cache struct {
 	reads chan struct{} // has one element for each read in progress
 
 	mu      sync.Mutex // guards all below
-	id      uint64     // of the file system; 0 until Start
+	id      uint64     // the file system's ID; 0 until Start
 	idle    []*lane
 	retryAt time.Time
 	working bool // the last request has reached the agent's cache
@@ -62,7 +62,7 @@ func (c *Cache) Start(ctx context.Context, fileSystem uint64) {
 	c.mu.Lock()
 	c.id = fileSystem
 	c.mu.Unlock()
-	_ = c.withLane(ctx, func(context.Context, *lane) error { return nil }) // Working has the result.
+	_ = c.withLane(ctx, func(context.Context, *lane) error { return nil }) // Working reports the result.
 }
 
 // Working reports whether the last attempt to reach the agent's cache has succeeded.
