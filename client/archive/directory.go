@@ -64,17 +64,17 @@ func (d *directory) record(stored string) (best repo.Record) {
 	return best
 }
 
-// filed resolves a name as listings and removals use it, and returns the archive's stored name.
-func (d *directory) filed(name string) string {
+// resolveListed resolves a name as listings and removals use it, and returns the archive's stored name.
+func (d *directory) resolveListed(name string) string {
 	if i := versions.Filed(d.versions, name); i >= 0 && d.records[name] == nil {
 		return d.versions[i].Stored
 	}
 	return name
 }
 
-// meant resolves a name as reads use it, and returns the version. If no complete archive has the name, only
-// Stored is set.
-func (d *directory) meant(name string) versions.Version {
+// resolveForRead resolves a name as reads use it, and returns the version. If no complete archive has the
+// name, only Stored is set.
+func (d *directory) resolveForRead(name string) versions.Version {
 	i := versions.Meant(d.versions, name)
 	if i < 0 || d.records[name] != nil && d.versions[i].Stored != name && d.versions[i].Source != name {
 		return versions.Version{Archive: versions.Archive{Stored: name}}
@@ -86,7 +86,7 @@ func (d *directory) meant(name string) versions.Version {
 func (d *directory) list(name string) (list []Info) {
 	wanted, position := d.stored, map[string]int{}
 	if name != "" {
-		wanted = slices.DeleteFunc(slices.Compact([]string{d.filed(name), d.meant(name).Stored}), func(stored string) bool { return d.records[stored] == nil })
+		wanted = slices.DeleteFunc(slices.Compact([]string{d.resolveListed(name), d.resolveForRead(name).Stored}), func(stored string) bool { return d.records[stored] == nil })
 	}
 	for i, v := range d.versions {
 		position[v.Stored] = i
@@ -135,7 +135,7 @@ func (s *Store) lookUp(ctx context.Context, name string) (match, error) {
 	if err != nil {
 		return match{}, err
 	}
-	v := d.meant(n.Snapshot)
+	v := d.resolveForRead(n.Snapshot)
 	m := match{name: n, isReplaced: v.IsReplacedAs(n.Snapshot)}
 	if m.isReplaced {
 		m.name.Snapshot, m.warning = v.Name, replacedWarning(n, v)

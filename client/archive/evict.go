@@ -86,9 +86,9 @@ func (s *Store) evict(ctx context.Context, cell *client.Cell, name string, o Cre
 	return e, e.measureHead(ctx, cell, src.name)
 }
 
-// digestCloses is how many polls to wait for a tag to be closed by the server that has just computed its
+// maxOpenPolls is how many polls to wait for a tag to be closed by the server that has just computed its
 // digest.
-const digestCloses = 5
+const maxOpenPolls = 5
 
 // awaitEvictable waits for a tag's digest, and fails early if the cell would refuse the eviction anyway.
 func awaitEvictable(ctx context.Context, cell *client.Cell, name string) (client.SnapshotInfo, error) {
@@ -110,7 +110,7 @@ func awaitEvictable(ctx context.Context, cell *client.Cell, name string) (client
 			return tag, nil
 		case tag.Ready:
 			open++
-			if open > digestCloses {
+			if open > maxOpenPolls {
 				return tag, errs.New(errs.Busy, "", "it is open").WithHint("stop its readers and unmount it")
 			}
 		}

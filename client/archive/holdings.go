@@ -15,9 +15,9 @@ import (
 	"strake/internal/layout"
 )
 
-// holding is the set of archives that a store has for one name. RestoreAll, RestoreSettings and VerifyAll
-// all work from holdings, so that they agree on which archives belong to a name, and on what is missing.
-type holding struct {
+// archiveSet is the set of archives that a store has for one name. RestoreAll, RestoreSettings and VerifyAll
+// all work from these sets, so that they agree on which archives belong to a name, and on what is missing.
+type archiveSet struct {
 	name layout.VolumeName
 	// archives are complete, and oldest first. They include the archives of all volumes whose most recent
 	// name is name, even if they were archived under another one, and the checkpoints of the run with that
@@ -34,17 +34,17 @@ type fault struct {
 	err error
 }
 
-// holdings returns the holdings that match a List pattern, in order.
-func (s *Store) holdings(ctx context.Context, pattern string) (all []*holding, _ error) {
+// archiveSets returns the archive sets that match a List pattern, in order.
+func (s *Store) archiveSets(ctx context.Context, pattern string) (all []*archiveSet, _ error) {
 	directories, err := s.root().Volumes(ctx, pattern)
 	if err != nil {
 		return nil, err
 	}
 	if pattern != "" && !strings.HasSuffix(pattern, "/") {
-		return []*holding{s.holdingOf(ctx, directories[0])}, nil
+		return []*archiveSet{s.archiveSetOf(ctx, directories[0])}, nil
 	}
 	for _, tenant := range byTenant(directories) {
-		found := s.holdingsIn(ctx, tenant)
+		found := s.archiveSetsIn(ctx, tenant)
 		for _, name := range slices.Sorted(maps.Keys(found)) {
 			all = append(all, found[name])
 		}
@@ -52,25 +52,25 @@ func (s *Store) holdings(ctx context.Context, pattern string) (all []*holding, _
 	return all, nil
 }
 
-// holdingOf returns the holding of a name that the caller has chosen. If no volume has that name any more,
-// or the name denotes a single archive, the holding has the archives that were made under that name.
-func (s *Store) holdingOf(ctx context.Context, n layout.VolumeName) *holding {
-	found := s.holdingsIn(ctx, s.directoriesOf(ctx, n))
-	h := found[headOf(n)]
-	vacated := len(h.archives) == 0
+// archiveSetOf returns the archive set of a name that the caller has chosen. If no volume has that name any
+// more, or the name denotes a single archive, the set has the archives that were made under that name.
+func (s *Store) archiveSetOf(ctx context.Context, n layout.VolumeName) *archiveSet {
+	found := s.archiveSetsIn(ctx, s.directoriesOf(ctx, n))
+	set := found[headOf(n)]
+	vacated := len(set.archives) == 0
 	for _, name := range slices.Sorted(maps.Keys(found)) {
-		if other := found[name]; other != h {
-			h.faults = append(h.faults, other.faults...)
+		if other := found[name]; other != set {
+			set.faults = append(set.faults, other.faults...)
 			for _, a := range other.archives {
 				if vacated && headOf(a.name()) == headOf(n) {
 					a.superseded = false
-					h.archives = append(h.archives, a)
+					set.archives = append(set.archives, a)
 				}
 			}
 		}
 	}
-	oldestFirst(h.archives)
-	return h
+	oldestFirst(set.archives)
+	return set
 }
 
 // directoriesOf returns n, followed by the former names of the volume that is now called n. If n denotes a
@@ -87,13 +87,13 @@ func (s *Store) directoriesOf(ctx context.Context, n layout.VolumeName) []layout
 	return directories
 }
 
-// holdingsIn reads some directories of one tenant, and returns their holdings by name.
-func (s *Store) holdingsIn(ctx context.Context, directories []layout.VolumeName) map[string]*holding {
-	found := map[string]*holding{}
+// archiveSetsIn reads some directories of one tenant, and returns their archive sets by name.
+func (s *Store) archiveSetsIn(ctx context.Context, directories []layout.VolumeName) map[string]*archiveSet {
+	found := map[string]*archiveSet{}
 	var complete []Info
 	for _, n := range directories {
 		archives, faults := s.completeArchives(ctx, n)
-		complete, found[headOf(n)] = append(complete, archives...), &holding{name: layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}, faults: faults}
+		complete, found[headOf(n)] = append(complete, archives...), &archiveSet{name: layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}, faults: faults}
 	}
 	tenant := directories[0].Tenant
 	if err := s.follow(ctx, tenant, complete); err != nil {
@@ -107,7 +107,7 @@ func (s *Store) holdingsIn(ctx context.Context, directories []layout.VolumeName)
 		name := a.lastName()
 		if found[name] == nil {
 			n, _ := layout.ParseVolumeName(name) // the list has only valid names
-			found[name] = &holding{name: n}
+			found[name] = &archiveSet{name: n}
 		}
 		found[name].archives = append(found[name].archives, a)
 	}
@@ -136,13 +136,14 @@ func (s *Store) completeArchives(ctx context.Context, n layout.VolumeName) (comp
 		}
 	}
 	if n.Snapshot == "" {
-		faults = append(faults, s.lostLast(ctx, n, false)...)
+		faults = append(faults, s.lostManifestFaults(ctx, n, false)...)
 	}
 	return complete, faults
 }
 
-// lostLast returns the fault of a directory that has lost its newest manifest. strict is as for prefix.Prefix.Lost.
-func (s *Store) lostLast(ctx context.Context, n layout.VolumeName, strict bool) []fault {
+// lostManifestFaults returns the fault of a directory that has lost its newest manifest. strict is as for
+// prefix.Prefix.Lost.
+func (s *Store) lostManifestFaults(ctx context.Context, n layout.VolumeName, strict bool) []fault {
 	lost, err := s.root().Lost(ctx, n, strict)
 	if lost != "" {
 		err = prefix.LostError(lost)
@@ -153,27 +154,27 @@ func (s *Store) lostLast(ctx context.Context, n layout.VolumeName, strict bool) 
 	return []fault{{Info{Name: cmp.Or(lost, n.String()), State: StateUnreadable}, err}}
 }
 
-// resolve gives the archives of a holding their names, states and order.
-func (s *Store) resolve(ctx context.Context, h *holding) error {
-	catalog, err := s.root().Catalog(ctx, h.name)
-	list := make([]versions.Version, len(h.archives))
-	for i, a := range h.archives {
+// resolve gives the archives of a set their names, states and order.
+func (s *Store) resolve(ctx context.Context, set *archiveSet) error {
+	catalog, err := s.root().Catalog(ctx, set.name)
+	list := make([]versions.Version, len(set.archives))
+	for i, a := range set.archives {
 		list[i] = versions.Version{Archive: a.summary, Fate: lineage.Fate{Removed: a.Removed, Superseded: a.superseded}}
 	}
 	versions.Resolve(list, catalog)
 	for i, v := range list {
-		h.archives[i].version = v
+		set.archives[i].version = v
 	}
-	versions.Sort(h.archives, func(a Info) versions.Archive { return a.version.Archive })
+	versions.Sort(set.archives, func(a Info) versions.Archive { return a.version.Archive })
 	list = slices.DeleteFunc(list, func(v versions.Version) bool { return v.Kind != format.KindCheckpoint })
 	if len(list) > 0 {
 		versions.Sort(list, func(v versions.Version) versions.Archive { return v.Archive })
-		h.mostRecent = versions.MostRecent(list)
+		set.mostRecent = versions.MostRecent(list)
 	}
 	return err
 }
 
 // ofVolume returns the archives of the last volume that had the name, without checkpoints.
-func (h *holding) ofVolume() []Info {
-	return slices.DeleteFunc(slices.Clone(h.archives), func(a Info) bool { return a.superseded || a.Kind == format.KindCheckpoint })
+func (set *archiveSet) ofVolume() []Info {
+	return slices.DeleteFunc(slices.Clone(set.archives), func(a Info) bool { return a.superseded || a.Kind == format.KindCheckpoint })
 }

@@ -45,7 +45,7 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 	if onlyStages := p.Every == 0 && !p.Tags && p.EvictAfter == 0 && len(p.IdleTags) == 0; err != nil || onlyStages {
 		return archived, errs.Wrap(err, "list archives")
 	}
-	err = store.watchLast(ctx, cell, nameOf(volume), func() (err error) {
+	err = store.reportLostManifest(ctx, cell, nameOf(volume), func() (err error) {
 		archived, err = store.applyToVolume(ctx, cell, p, volume, snapshots, stored)
 		if errs.KindOf(err).Retryable() {
 			return err
@@ -62,9 +62,9 @@ func (s *Store) applyToVolume(ctx context.Context, cell *client.Cell, p client.P
 	expired := expiredSnapshots(p, snapshots, 0)
 	var failures []error
 	for _, snapshot := range snapshots {
-		goes := hasSnapshot(expired, snapshot.ID)
-		err := s.archiveScheduled(ctx, cell, p, snapshot, stored, goes)
-		if err == nil && goes {
+		isExpired := hasSnapshot(expired, snapshot.ID)
+		err := s.archiveScheduled(ctx, cell, p, snapshot, stored, isExpired)
+		if err == nil && isExpired {
 			err = removeSnapshots(ctx, cell, p, snapshot)
 		}
 		switch errs.KindOf(err) {

@@ -49,7 +49,7 @@ func (s *Store) Remove(ctx context.Context, name string, o RemoveOptions) (Remov
 		return Removal{Name: n.String()}, errs.Wrap(err, "remove archive %s", name)
 	}
 	stored := n
-	stored.Snapshot = d.filed(n.Snapshot)
+	stored.Snapshot = d.resolveListed(n.Snapshot)
 	removal, err := s.remove(ctx, stored, o, func() error { return nil })
 	removal.Name = n.String()
 	return removal, err

@@ -140,7 +140,7 @@ type restorer struct {
 	o        RestoreOptions
 	warning  string            // about the archive's name
 	caller   checkpoint.Caller // gives a checkpoint its place in the run; zero means the most recent
-	placed   map[int64]uint64  // as in holding
+	placed   map[int64]uint64  // as in archiveSet
 
 	staging bool     // the target is an evicted tag
 	shares  bool     // the scratch volume is a clone of a base
@@ -314,11 +314,11 @@ func (j *restorer) fill(ctx context.Context) (complete client.SnapshotInfo, err 
 	if isNew {
 		j.restoreLimit(ctx) // only now, because the limit would slow the download
 	}
-	freeze := j.cell.CreateSnapshots
+	takeSnapshot := j.cell.CreateSnapshots
 	if j.staging || j.manifest.Kind == format.KindTag {
-		freeze = j.cell.CreateTags
+		takeSnapshot = j.cell.CreateTags
 	}
-	created, err := freeze(ctx, j.scratch()+completeSuffix)
+	created, err := takeSnapshot(ctx, j.scratch()+completeSuffix)
 	if err != nil {
 		return complete, err
 	}

@@ -33,7 +33,7 @@ func (s *Store) RestoreAll(ctx context.Context, cell *client.Cell, pattern strin
 		return errs.New(errs.InvalidArgument, op, "several archives cannot have one new name")
 	}
 	pattern = scopeFor(cell, pattern)
-	volumes, err := s.holdings(ctx, pattern)
+	volumes, err := s.archiveSets(ctx, pattern)
 	if err != nil {
 		return errs.Wrap(err, "%s", op)
 	}
@@ -74,19 +74,19 @@ type recovery struct {
 }
 
 // run restores what matters most first, in case the cell fills up.
-func (r *recovery) run(ctx context.Context, all []*holding) {
-	var live, dead []*holding
-	for _, h := range all {
-		h.placed = map[int64]uint64{}
-		if err := r.store.resolve(ctx, h); err != nil {
-			r.finish(Result{Info: Info{Name: h.name.String(), State: StateUnreadable}}, errs.Wrap(err, "restore %s", h.name))
-		} else if len(h.archives) == 0 || slices.ContainsFunc(h.archives, h.isLive) {
-			live = append(live, h)
+func (r *recovery) run(ctx context.Context, all []*archiveSet) {
+	var live, dead []*archiveSet
+	for _, set := range all {
+		set.placed = map[int64]uint64{}
+		if err := r.store.resolve(ctx, set); err != nil {
+			r.finish(Result{Info: Info{Name: set.name.String(), State: StateUnreadable}}, errs.Wrap(err, "restore %s", set.name))
+		} else if len(set.archives) == 0 || slices.ContainsFunc(set.archives, set.isLive) {
+			live = append(live, set)
 		} else {
-			dead = append(dead, h)
+			dead = append(dead, set)
 		}
 	}
-	for _, group := range [][]*holding{live, dead} {
+	for _, group := range [][]*archiveSet{live, dead} {
 		rest := make([][]Info, len(group))
 		for i := 0; i < len(group) && ctx.Err() == nil; i++ {
 			rest[i] = r.restoreVolume(ctx, group[i])
@@ -101,8 +101,8 @@ func (r *recovery) run(ctx context.Context, all []*holding) {
 }
 
 // isLive reports whether the source had an archive's version on flash, or jobs will resume from it.
-func (h *holding) isLive(a Info) bool {
-	return a.version.State.IsLive() && !a.Removed && !a.superseded || a.version == h.mostRecent
+func (set *archiveSet) isLive(a Info) bool {
+	return a.version.State.IsLive() && !a.Removed && !a.superseded || a.version == set.mostRecent
 }
 
 func (r *recovery) finish(result Result, err error) {
@@ -116,12 +116,12 @@ func (r *recovery) finish(result Result, err error) {
 	r.report(result, err)
 }
 
-// restore restores one archive of a holding. If head is not zero, it is an existing volume that should have
+// restore restores one archive of a set. If head is not zero, it is an existing volume that should have
 // the archive's content.
-func (r *recovery) restore(ctx context.Context, a Info, h *holding, head client.VolumeInfo, warning string) error {
-	to, v := h.name, a.version
+func (r *recovery) restore(ctx context.Context, a Info, set *archiveSet, head client.VolumeInfo, warning string) error {
+	to, v := set.name, a.version
 	to.Snapshot = v.Name
-	result, err := r.copy(ctx, a, h, to)
+	result, err := r.copy(ctx, a, set, to)
 	err = errs.Wrap(err, "restore %s", a.name().In(r.cell.Tenant()))
 	if err == nil && head.ID != 0 {
 		err = r.checkHead(ctx, head, to.String())
@@ -140,7 +140,7 @@ func (r *recovery) restore(ctx context.Context, a Info, h *holding, head client.
 	return err
 }
 
-func (r *recovery) copy(ctx context.Context, a Info, h *holding, to layout.VolumeName) (Result, error) {
+func (r *recovery) copy(ctx context.Context, a Info, set *archiveSet, to layout.VolumeName) (Result, error) {
 	record, err := r.store.find(ctx, a.stored)
 	if err := cmp.Or(checkOwnTenant(r.cell, to), err); err != nil {
 		return Result{}, err
@@ -149,12 +149,12 @@ func (r *recovery) copy(ctx context.Context, a Info, h *holding, to layout.Volum
 	if a.Kind != format.KindCheckpoint {
 		return job.restore(ctx)
 	}
-	last := h.mostRecent
-	job.o.K, job.o.M, job.o.Tier, job.placed = 0, 0, "", h.placed
+	last := set.mostRecent
+	job.o.K, job.o.M, job.o.Tier, job.placed = 0, 0, "", set.placed
 	job.caller = checkpoint.Caller{Job: r.cell.Job(), Process: "restore from " + last.Origin.Cell, Call: a.version.Call(last.Origin.Cell, last.Rank())}
 	result, err := job.restore(ctx)
 	if err == nil {
-		h.placed[a.version.Step] = job.caller.Call
+		set.placed[a.version.Step] = job.caller.Call
 	}
 	return result, err
 }
@@ -178,28 +178,28 @@ func (r *recovery) skip(list []Info, failed Info) {
 
 // restoreVolume restores the archive that gives a volume its content. It returns the tags and
 // checkpoints that remain.
-func (r *recovery) restoreVolume(ctx context.Context, h *holding) (rest []Info) {
-	for _, f := range h.faults {
+func (r *recovery) restoreVolume(ctx context.Context, set *archiveSet) (rest []Info) {
+	for _, f := range set.faults {
 		r.finish(Result{Info: f.Info}, errs.Wrap(f.err, "restore %s", f.Name))
 	}
-	if r.o.SkipRemoved && slices.ContainsFunc(h.archives, isRemoved) {
-		h.archives, r.skipped = slices.DeleteFunc(h.archives, isRemoved), true
+	if r.o.SkipRemoved && slices.ContainsFunc(set.archives, isRemoved) {
+		set.archives, r.skipped = slices.DeleteFunc(set.archives, isRemoved), true
 	}
-	rest = tagsAndCheckpoints(h.archives)
-	if len(h.archives) > 0 {
-		restoreClasses(ctx, r.cell, h.archives[len(h.archives)-1])
+	rest = tagsAndCheckpoints(set.archives)
+	if len(set.archives) > 0 {
+		restoreClasses(ctx, r.cell, set.archives[len(set.archives)-1])
 	}
-	volume, absent := r.cell.Volume(ctx, h.name.String())
+	volume, absent := r.cell.Volume(ctx, set.name.String())
 	var damaged Info // the newest damaged archive
-	for _, a := range slices.Backward(h.ofVolume()) {
+	for _, a := range slices.Backward(set.ofVolume()) {
 		var warning string
 		if damaged.Name != "" && damaged.origin != a.origin {
-			warning = fmt.Sprintf("the volume %s has older content, because %s is damaged", h.name, damaged.Name)
-		} else if absent != nil && slices.ContainsFunc(h.archives, func(b Info) bool { return b.Cell != a.Cell }) {
-			warning = fmt.Sprintf("several cells have archived %s; it now has the content from cell %s", h.name, a.Cell)
+			warning = fmt.Sprintf("the volume %s has older content, because %s is damaged", set.name, damaged.Name)
+		} else if absent != nil && slices.ContainsFunc(set.archives, func(b Info) bool { return b.Cell != a.Cell }) {
+			warning = fmt.Sprintf("several cells have archived %s; it now has the content from cell %s", set.name, a.Cell)
 		}
 		rest = slices.DeleteFunc(rest, func(b Info) bool { return b.Kind == a.Kind && b.version.Name == a.version.Name })
-		switch err := r.restore(ctx, a, h, volume, warning); {
+		switch err := r.restore(ctx, a, set, volume, warning); {
 		case errors.Is(err, errs.Corrupt):
 			damaged = cmp.Or(damaged, a)
 		case err != nil && absent != nil: // an older tag would create the volume, and the next run could not correct that
@@ -238,7 +238,7 @@ func tagsAndCheckpoints(archives []Info) (list []Info) {
 }
 
 // restoreRest restores the archives of a list that are due, and returns the others.
-func (r *recovery) restoreRest(ctx context.Context, h *holding, list []Info, isDue func(Info) bool) (later []Info) {
+func (r *recovery) restoreRest(ctx context.Context, set *archiveSet, list []Info, isDue func(Info) bool) (later []Info) {
 	for i, a := range list {
 		if !isDue(a) {
 			later = append(later, a)
@@ -246,7 +246,7 @@ func (r *recovery) restoreRest(ctx context.Context, h *holding, list []Info, isD
 		}
 		// A checkpoint's restore cannot be resumed. After a failure, the other checkpoints would only
 		// download their data and then fail the same way.
-		err := r.restore(ctx, a, h, client.VolumeInfo{}, "")
+		err := r.restore(ctx, a, set, client.VolumeInfo{}, "")
 		if err != nil && a.Kind == format.KindCheckpoint && !errors.Is(err, errs.Corrupt) && !errors.Is(err, errs.AlreadyExists) {
 			r.skip(append(later, list[i+1:]...), a)
 			return nil

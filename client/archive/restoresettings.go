@@ -39,16 +39,16 @@ func (s *Store) RestoreSettings(ctx context.Context, cell *client.Cell, pattern,
 	if err != nil {
 		return r, err
 	}
-	holdings, err := s.holdings(ctx, scopeFor(cell, pattern))
+	sets, err := s.archiveSets(ctx, scopeFor(cell, pattern))
 	var newest []recorded
-	for _, h := range holdings {
-		for _, f := range h.faults {
+	for _, set := range sets {
+		for _, f := range set.faults {
 			if !repo.ConcernsOne(f.err) && !errors.Is(f.err, errs.NotFound) { // RestoreAll has reported the permanent faults
 				err = cmp.Or(err, errs.Wrap(f.err, "restore the settings of %s", f.Name))
 			}
 		}
-		r.describeNames(h)
-		newest = append(newest, recordsOf(h)...)
+		r.describeNames(set)
+		newest = append(newest, recordsOf(set)...)
 	}
 	slices.SortStableFunc(newest, func(a, b recorded) int { return a.CreatedAt.Compare(b.CreatedAt) })
 	tenants, policies := map[string]*settings.Tenant{}, map[string]recorded{}
@@ -94,17 +94,17 @@ func mostSpecificFirst(a, b string) int {
 	return 1
 }
 
-// describeNames reports which of a holding's volumes were renamed, removed or superseded.
-func (r *RestoredSettings) describeNames(h *holding) {
-	for _, a := range slices.Backward(h.archives) {
+// describeNames reports which of an archive set's volumes were renamed, removed or superseded.
+func (r *RestoredSettings) describeNames(set *archiveSet) {
+	for _, a := range slices.Backward(set.archives) {
 		var warning string
 		switch former := headOf(a.name()); {
 		case a.superseded:
-			warning = "an earlier volume named " + h.name.String() + " is not restored, except for its tags; `strake archive restore --as` restores its archives"
-		case a.Removed && !slices.Contains(r.RemovedVolumes, h.name.String()):
-			r.RemovedVolumes = append(r.RemovedVolumes, h.name.String())
-		case former != h.name.String():
-			warning = former + " is a former name of " + h.name.String() + ", which has that volume's newest data; its older archives keep the former name"
+			warning = "an earlier volume named " + set.name.String() + " is not restored, except for its tags; `strake archive restore --as` restores its archives"
+		case a.Removed && !slices.Contains(r.RemovedVolumes, set.name.String()):
+			r.RemovedVolumes = append(r.RemovedVolumes, set.name.String())
+		case former != set.name.String():
+			warning = former + " is a former name of " + set.name.String() + ", which has that volume's newest data; its older archives keep the former name"
 		}
 		if warning != "" && !slices.Contains(r.Warnings, warning) {
 			r.Warnings = append(r.Warnings, warning)
@@ -119,10 +119,10 @@ type recorded struct {
 	archived bool          // that policy has made archives in this store
 }
 
-// recordsOf returns the last archive of the holding's volume, and the last archive of its run.
-func recordsOf(h *holding) (list []recorded) {
-	checkpoints := slices.DeleteFunc(slices.Clone(h.archives), func(a Info) bool { return a.Kind != format.KindCheckpoint })
-	for _, archives := range [][]Info{h.ofVolume(), checkpoints} {
+// recordsOf returns the last archive of the set's volume, and the last archive of its run.
+func recordsOf(set *archiveSet) (list []recorded) {
+	checkpoints := slices.DeleteFunc(slices.Clone(set.archives), func(a Info) bool { return a.Kind != format.KindCheckpoint })
+	for _, archives := range [][]Info{set.ofVolume(), checkpoints} {
 		var last recorded
 		var stores []string // the URLs of the policies that made these archives
 		slices.SortStableFunc(archives, func(a, b Info) int { return a.CreatedAt.Compare(b.CreatedAt) })
@@ -133,7 +133,7 @@ func recordsOf(h *holding) (list []recorded) {
 			case len(was.Policies) > 0:
 				last.policy = was.Policies[0]
 			case byPolicy: // its key is missing, or its release recorded no settings
-				last.policy = client.Policy{Volume: cmp.Or(a.policy, h.name.String())}
+				last.policy = client.Policy{Volume: cmp.Or(a.policy, set.name.String())}
 			case a.settings != "" && !was.ByTenant && a.Kind != format.KindCheckpoint:
 				last.policy = client.Policy{}
 			}
@@ -143,7 +143,7 @@ func recordsOf(h *holding) (list []recorded) {
 			last.Info = a
 		}
 		if last.policy.Volume != "" && !last.policy.Checkpoints && !layout.IsPattern(last.policy.Volume) {
-			last.policy.Volume = h.name.String()
+			last.policy.Volume = set.name.String()
 		}
 		if last.Name != "" {
 			last.archived = slices.Contains(stores, last.policy.URL)

@@ -31,7 +31,7 @@ func (s *Store) archiveCheckpoints(ctx context.Context, cell *client.Cell, p cli
 	for _, run := range slices.Sorted(maps.Keys(runs)) {
 		n, _ := layout.ParseVolumeName(run) // savesOf has parsed it
 		var saved time.Time
-		err := s.watchLast(ctx, cell, n, func() (err error) {
+		err := s.reportLostManifest(ctx, cell, n, func() (err error) {
 			saved, err = s.archiveRun(ctx, cell, p, n, runs[run], isOutranked(p, others, run))
 			return err
 		})

@@ -99,7 +99,7 @@ type Info struct {
 	// version has taken that name.
 	stored  layout.VolumeName
 	summary versions.Archive
-	version versions.Version // resolved among the archives of its directory, or of its holding
+	version versions.Version // resolved among the archives of its directory, or of its archiveSet
 
 	superseded bool // its volume's most recent name now belongs to another volume with archives
 	origin     format.Origin

@@ -40,7 +40,7 @@ func (s *Store) VerifyAll(ctx context.Context, pattern string, o VerifyOptions, 
 	if !(o.Percent >= 0 && o.Percent <= 100) {
 		return errs.New(errs.InvalidArgument, op, "the sample must be at most 100%%")
 	}
-	volumes, err := s.holdings(ctx, pattern)
+	volumes, err := s.archiveSets(ctx, pattern)
 	if err != nil {
 		return errs.Wrap(err, "%s", op)
 	}
@@ -61,19 +61,19 @@ func (s *Store) VerifyPolicy(ctx context.Context, p client.Policy) error {
 	if err != nil {
 		return err
 	}
-	var volumes []*holding
+	var volumes []*archiveSet
 	for _, n := range names {
-		h := s.holdingOf(ctx, n)
-		if !p.Checkpoints && !p.ArchivedAt.IsZero() && len(h.archives)+len(h.faults) == 0 {
+		set := s.archiveSetOf(ctx, n)
+		if !p.Checkpoints && !p.ArchivedAt.IsZero() && len(set.archives)+len(set.faults) == 0 {
 			return errs.New(errs.Corrupt, "", "%s has none of the archives of %s any more", s.URL(), n).
 				WithHint("check the bucket's rules and who may delete from it")
 		}
-		h.faults = slices.DeleteFunc(h.faults, func(f fault) bool { return f.State == StateUnfinished }) // a job may be creating it
-		if len(h.faults) == 0 {
-			h.faults = s.lostLast(ctx, n, true)
+		set.faults = slices.DeleteFunc(set.faults, func(f fault) bool { return f.State == StateUnfinished }) // a job may be creating it
+		if len(set.faults) == 0 {
+			set.faults = s.lostManifestFaults(ctx, n, true)
 		}
-		h.archives = slices.DeleteFunc(h.archives, func(a Info) bool { return p.Checkpoints && a.Kind != format.KindCheckpoint })
-		volumes = append(volumes, h)
+		set.archives = slices.DeleteFunc(set.archives, func(a Info) bool { return p.Checkpoints && a.Kind != format.KindCheckpoint })
+		volumes = append(volumes, set)
 	}
 	v := &verification{store: s, percent: p.VerifyPercent, report: func(Result, error) {}}
 	return v.run(ctx, volumes)
@@ -95,9 +95,9 @@ type verification struct {
 	checked map[format.Ref]error // pages and layers, with their damage
 }
 
-func (v *verification) run(ctx context.Context, volumes []*holding) error {
-	for _, h := range volumes {
-		for _, f := range h.faults {
+func (v *verification) run(ctx context.Context, volumes []*archiveSet) error {
+	for _, set := range volumes {
+		for _, f := range set.faults {
 			if !repo.ConcernsOne(f.err) && !errors.Is(f.err, errs.NotFound) {
 				return f.err
 			} else if !errors.Is(f.err, errNoArchive) { // else it was removed meanwhile
@@ -105,7 +105,7 @@ func (v *verification) run(ctx context.Context, volumes []*holding) error {
 			}
 		}
 		byName := map[string][]Info{}
-		for _, a := range h.archives {
+		for _, a := range set.archives {
 			byName[headOf(a.name())] = append(byName[headOf(a.name())], a)
 		}
 		for _, name := range slices.Sorted(maps.Keys(byName)) {

@@ -44,7 +44,7 @@ func (s *Store) createVersion(ctx context.Context, src *source, o CreateOptions)
 	for _, stored := range d.stored {
 		taken[stored] = !d.record(stored).Draft
 	}
-	suffixed, current := versions.Free(name, fmt.Sprint(origin.Snapshot), taken), d.meant(name)
+	suffixed, current := versions.Free(name, fmt.Sprint(origin.Snapshot), taken), d.resolveForRead(name)
 	switch {
 	case !taken[name]:
 		return createAs(name, nil)
@@ -143,9 +143,9 @@ func highestID(list []Info, cell *client.Cell) (id uint64) {
 	return id
 }
 
-// watchLast runs a policy's work on a directory. If the store had lost the last manifest, the cell gets an
-// event once that work has written a new manifest. Until then, the loss is an error.
-func (s *Store) watchLast(ctx context.Context, cell *client.Cell, n layout.VolumeName, work func() error) error {
+// reportLostManifest runs a policy's work on a directory. If the store had lost the last manifest, the cell
+// gets an event once that work has written a new manifest. Until then, the loss is an error.
+func (s *Store) reportLostManifest(ctx context.Context, cell *client.Cell, n layout.VolumeName, work func() error) error {
 	missing, err := s.root().Lost(ctx, n, true)
 	if err != nil {
 		return errs.Wrap(err, "list archives")

@@ -124,7 +124,7 @@ func (r *remover) remove(ctx context.Context, s *storedSave) error {
 		return err
 	}
 	if !r.mayFree(s) {
-		return r.setAside(ctx, s)
+		return r.softDelete(ctx, s)
 	}
 	if err := r.withdraw(ctx, s); err != nil {
 		return err
@@ -132,9 +132,9 @@ func (r *remover) remove(ctx context.Context, s *storedSave) error {
 	return s.free(ctx, r.cell)
 }
 
-// setAside removes a checkpoint's volumes without purging them, so they can be undeleted. The manifest
+// softDelete removes a checkpoint's volumes without purging them, so they can be undeleted. The manifest
 // volume is removed first and keeps @published, so that restoring the volumes restores the checkpoint.
-func (r *remover) setAside(ctx context.Context, s *storedSave) error {
+func (r *remover) softDelete(ctx context.Context, s *storedSave) error {
 	switch err := r.cell.RemoveVolume(ctx, s.id, false); {
 	case errors.Is(err, client.ErrBusy):
 		return s.heldError(r.run)
@@ -143,10 +143,10 @@ func (r *remover) setAside(ctx context.Context, s *storedSave) error {
 	case ignoreNotFound(err) != nil:
 		return err
 	}
-	return s.setRanksAside(ctx, r.cell)
+	return s.softDeleteRanks(ctx, r.cell)
 }
 
-func (s *storedSave) setRanksAside(ctx context.Context, cell *client.Cell) error {
+func (s *storedSave) softDeleteRanks(ctx context.Context, cell *client.Cell) error {
 	return inParallel(s.ranks, func(name string) error { return ignoreNotFound(cell.RemoveVolume(ctx, name, false)) })
 }
 
@@ -176,7 +176,7 @@ func (r *remover) removeUnpublished(ctx context.Context, s *storedSave) error {
 			return err
 		}
 		if len(removed) > 0 {
-			return s.setRanksAside(ctx, r.cell)
+			return s.softDeleteRanks(ctx, r.cell)
 		}
 	}
 	abandon := abandonIfOld

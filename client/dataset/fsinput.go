@@ -129,7 +129,7 @@ func (w fsWalker) visit(p fsPath, name string, e fs.DirEntry, links int) error {
 	if w.dereference && e.Type() == fs.ModeSymlink {
 		links++
 		info, err = fs.Stat(p.fsys, p.name)
-		if err == nil && info.IsDir() && (links > maxSymlinks || p.liesIn(info)) {
+		if err == nil && info.IsDir() && (links > maxSymlinks || p.hasAncestor(info)) {
 			return errLoop(p.name)
 		}
 	}
@@ -149,9 +149,9 @@ func (w fsWalker) visit(p fsPath, name string, e fs.DirEntry, links int) error {
 	return w.walk(p, name+"/", links)
 }
 
-// liesIn reports whether dir is an ancestor of the path. It can detect that only if the file system has
+// hasAncestor reports whether dir is an ancestor of the path. It can detect that only if the file system has
 // inode numbers.
-func (p fsPath) liesIn(dir fs.FileInfo) bool {
+func (p fsPath) hasAncestor(dir fs.FileInfo) bool {
 	want, ok := dir.Sys().(*syscall.Stat_t)
 	for name := p.name; ok && name != "."; {
 		name = path.Dir(name)

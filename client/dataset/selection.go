@@ -185,10 +185,10 @@ func (s *selector) walk(ctx context.Context, dir Entry, shown string, via []stri
 // follow adds what the last link of via leads to, under the given name.
 func (s *selector) follow(ctx context.Context, name string, via []string, wanted func(string) bool) error {
 	target, err := s.Resolve(ctx, via[len(via)-1])
-	leadsNowhere := errors.Is(err, errs.NotFound) || errors.Is(err, errs.InvalidArgument)
+	isDangling := errors.Is(err, errs.NotFound) || errors.Is(err, errs.InvalidArgument)
 	containsLink := func(link string) bool { return strings.HasPrefix(link, dirPrefix(target.Name)) }
 	switch {
-	case leadsNowhere && (!wanted(name) || scan.KindOf(name) == scan.None):
+	case isDangling && (!wanted(name) || scan.KindOf(name) == scan.None):
 		return nil
 	case err != nil:
 		return errs.Wrap(err, "follow %s", quote(name))

@@ -10,7 +10,7 @@ import (
 // spaceWait holds the requests that wait for space (E4). They retry one at a time, so that
 // they neither flood the metadata service nor keep discards waiting behind them in the writer.
 type spaceWait struct {
-	turn chan struct{} // a semaphore, held by the one request that is backing off before its retry
+	retrySlot chan struct{} // a semaphore, held by the one request that is backing off before its retry
 
 	mu      sync.Mutex
 	waiters int           // guarded by mu
@@ -26,7 +26,7 @@ func (v *Volume) WaitsForSpace() error {
 }
 
 // change runs a request that needs space, and retries it while there is none.
-func (v *Volume) change(ctx context.Context, takesTurns bool, request func(context.Context, *client.Volume) error) error {
+func (v *Volume) change(ctx context.Context, oneAtATime bool, request func(context.Context, *client.Volume) error) error {
 	if !v.opts.WaitForSpace {
 		return v.do(ctx, request)
 	}
@@ -42,7 +42,7 @@ func (v *Volume) change(ctx context.Context, takesTurns bool, request func(conte
 			}
 			freed := v.refused(err, refusal == nil)
 			refusal = err
-			if !v.full.await(ctx, takesTurns, freed) {
+			if !v.full.await(ctx, oneAtATime, freed) {
 				return refusal
 			}
 		}
@@ -70,11 +70,11 @@ func (v *Volume) refused(err error, first bool) <-chan struct{} {
 }
 
 // await returns true when a request should try again, and false if ctx ends first.
-func (w *spaceWait) await(ctx context.Context, takesTurns bool, freed <-chan struct{}) bool {
-	if takesTurns {
+func (w *spaceWait) await(ctx context.Context, oneAtATime bool, freed <-chan struct{}) bool {
+	if oneAtATime {
 		select {
-		case w.turn <- struct{}{}:
-			defer func() { <-w.turn }()
+		case w.retrySlot <- struct{}{}:
+			defer func() { <-w.retrySlot }()
 		case <-freed:
 			return true
 		case <-ctx.Done():

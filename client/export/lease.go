@@ -19,21 +19,21 @@ const (
 	confirmTimeout = 5 * time.Second
 )
 
-// leaseProof records when the export last knew that it held the lease. Chunk servers fence
+// leaseConfirmation records when the export last knew that it held the lease. Chunk servers fence
 // writes, but not reads of sealed segments, so only a completed write or a reply from the metadata service
 // confirms the lease.
-type leaseProof struct {
-	origin time.Time
-	at     atomic.Int64  // a time.Duration since origin
-	asking chan struct{} // a semaphore, held while a read queries the metadata service
+type leaseConfirmation struct {
+	origin   time.Time
+	at       atomic.Int64  // a time.Duration since origin
+	renewing chan struct{} // a semaphore, held while a read queries the metadata service
 }
 
-func (p *leaseProof) age() time.Duration {
+func (p *leaseConfirmation) age() time.Duration {
 	return task.Real.LeaseNow().Sub(p.origin) - time.Duration(p.at.Load())
 }
 
 // record notes that the lease was held at some moment from start on.
-func (p *leaseProof) record(start time.Time) {
+func (p *leaseConfirmation) record(start time.Time) {
 	at := int64(start.Sub(p.origin))
 	for old := p.at.Load(); old < at && !p.at.CompareAndSwap(old, at); {
 		old = p.at.Load()
@@ -45,29 +45,29 @@ func (v *Volume) admitRead(ctx context.Context, h *client.Volume) error {
 	if v.opts.ReadOnly {
 		return nil
 	}
-	switch age := v.proof.age(); {
+	switch age := v.confirmation.age(); {
 	case age < renewAfter:
 		return nil
 	case age < leaseWindow:
 		select {
-		case v.proof.asking <- struct{}{}:
-			go v.renewProof(context.WithoutCancel(ctx), h) // if it fails, leaseWindow runs out
+		case v.confirmation.renewing <- struct{}{}:
+			go v.renewConfirmation(context.WithoutCancel(ctx), h) // if it fails, leaseWindow runs out
 		default:
 		}
 		return nil
 	}
 	select {
-	case v.proof.asking <- struct{}{}:
-		return v.renewProof(ctx, h)
+	case v.confirmation.renewing <- struct{}{}:
+		return v.renewConfirmation(ctx, h)
 	case <-ctx.Done():
 		return client.WrapError(ctx.Err(), "confirm the lease of %s", v.name)
 	}
 }
 
-// renewProof confirms the lease, unless it was confirmed recently, and releases v.proof.asking.
-func (v *Volume) renewProof(ctx context.Context, h *client.Volume) error {
-	defer func() { <-v.proof.asking }()
-	if v.proof.age() < renewAfter {
+// renewConfirmation confirms the lease, unless it was confirmed recently, and releases v.confirmation.renewing.
+func (v *Volume) renewConfirmation(ctx context.Context, h *client.Volume) error {
+	defer func() { <-v.confirmation.renewing }()
+	if v.confirmation.age() < renewAfter {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
@@ -89,6 +89,6 @@ func (v *Volume) confirm(ctx context.Context, h *client.Volume) (client.VolumeIn
 	case !v.opts.ReadOnly && info.Epoch > at.Epoch:
 		return info, client.NewError(client.ErrLeaseLost, "", "the lease has expired or another writer has taken it")
 	}
-	v.proof.record(start)
+	v.confirmation.record(start)
 	return info, nil
 }

@@ -26,7 +26,7 @@ func (v *Volume) do(ctx context.Context, request func(context.Context, *client.V
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	v.troubles.fail(err)
+	v.warningState.fail(err)
 	if now, last := time.Now().UnixNano(), v.logged.Load(); now-last > int64(logEvery) && v.logged.CompareAndSwap(last, now) {
 		v.opts.Logger.Error("request failed", "volume", v.name, "err", err)
 	}
@@ -44,7 +44,7 @@ func (v *Volume) retry(ctx context.Context, request func(context.Context, *clien
 	waited := false
 	defer func() {
 		if waited {
-			v.troubles.leave()
+			v.warningState.leave()
 		}
 	}()
 	for {
@@ -56,7 +56,7 @@ func (v *Volume) retry(ctx context.Context, request func(context.Context, *clien
 		if err == nil {
 			return nil
 		}
-		v.troubles.wait(err, !waited)
+		v.warningState.wait(err, !waited)
 		waited = true
 		switch {
 		case lostLease(err) || h != v.handle.Load():

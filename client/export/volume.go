@@ -52,9 +52,9 @@ type Volume struct {
 	full   spaceWait
 	stalls *stall.Meter // nil without a job; writes without FUA are usually write-back, and do not count
 
-	proof    leaseProof
-	troubles troubles
-	checked  atomic.Pointer[snapshotCheck] // the last result of checkSnapshot
+	confirmation leaseConfirmation
+	warningState warningState
+	checked      atomic.Pointer[snapshotCheck] // the last result of checkSnapshot
 
 	reopening chan struct{} // holds a token while a request reopens the volume
 	fenced    chan struct{} // closed when the export has failed permanently
@@ -76,8 +76,8 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*Volu
 		return nil, err
 	}
 	v := &Volume{cell: cell, name: name, opts: o, reopening: make(chan struct{}, 1), fenced: make(chan struct{})}
-	v.full.turn = make(chan struct{}, 1)
-	v.proof.origin, v.proof.asking = start, make(chan struct{}, 1)
+	v.full.retrySlot = make(chan struct{}, 1)
+	v.confirmation.origin, v.confirmation.renewing = start, make(chan struct{}, 1)
 	if cell.Job() != "" {
 		v.stalls = stall.New(cell.ReportStall)
 	}
@@ -140,7 +140,7 @@ func (v *Volume) Write(ctx context.Context, p []byte, off int64, fua bool) (err 
 			_, err = h.WriteAtContext(ctx, p, off)
 		}
 		if err == nil && len(p) > 0 {
-			v.proof.record(start)
+			v.confirmation.record(start)
 		}
 		v.report(h)
 		return err

@@ -57,18 +57,18 @@ func (d *Daemon) Attachment() Attachment {
 // device is detached. One that is in use is left to the next daemon (ErrPaused) or, if
 // its driver can't do that, served until it is unused.
 func (d *Daemon) Run(ctx context.Context) error {
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	runCtx, end := context.WithCancel(context.WithoutCancel(ctx))
 	var tasks sync.WaitGroup
-	tasks.Go(func() { d.serveControl(life) })
-	tasks.Go(func() { d.watch(life) })
-	tasks.Go(func() { d.report(life) })
+	tasks.Go(func() { d.serveControl(runCtx) })
+	tasks.Go(func() { d.watch(runCtx) })
+	tasks.Go(func() { d.report(runCtx) })
 	var err error
 	select {
 	case <-d.detached:
 	case <-d.device.Done():
-		d.remove(life)
+		d.remove(runCtx)
 	case <-ctx.Done():
-		err = d.stop(life)
+		err = d.stop(runCtx)
 	}
 	end()
 	if err != nil {

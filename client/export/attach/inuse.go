@@ -16,28 +16,28 @@ import (
 
 const (
 	// udev opens a device briefly after each change, so a device counts as in use only if it stays open.
-	useLooks = 10
-	usePause = 100 * time.Millisecond
+	inUseChecks   = 10
+	inUseInterval = 100 * time.Millisecond
 )
 
 // checkUnused returns client.ErrBusy if something uses a device.
 func checkUnused(device string) error {
-	for look := 1; ; look++ {
-		use, lasting := findUse(device)
+	for attempt := 1; ; attempt++ {
+		use, persistent := findUse(device)
 		if use == "" {
 			return nil
 		}
-		if lasting || look == useLooks {
+		if persistent || attempt == inUseChecks {
 			return client.NewError(client.ErrBusy, "", "%s is in use: %s", device, use).
 				WithHint("unmount or close it first; `strake detach --force` removes it anyway and fails its I/O")
 		}
-		time.Sleep(usePause)
+		time.Sleep(inUseInterval)
 	}
 }
 
 // findUse describes one use of a device, or returns "". It opens the device last,
 // because that can block on a paused device that has users.
-func findUse(device string) (use string, lasting bool) {
+func findUse(device string) (use string, persistent bool) {
 	numbers := deviceNumbers(device)
 	if len(numbers) == 0 {
 		return "", false

@@ -18,8 +18,8 @@ const (
 // fileSystem shows a disk as the only file of a directory, under any name.
 type fileSystem struct {
 	fuse.RawFileSystem
-	disk export.Disk
-	life context.Context // canceled when the device is closed, which ends waiting requests
+	disk      export.Disk
+	deviceCtx context.Context // canceled when the device is closed, which ends waiting requests
 }
 
 func (f *fileSystem) attributes(node uint64) fuse.Attr {
@@ -52,7 +52,7 @@ func (f *fileSystem) Open(_ <-chan struct{}, _ *fuse.OpenIn, out *fuse.OpenOut) 
 
 func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	buf = buf[:in.Size]
-	if err := f.disk.Read(f.life, buf, int64(in.Offset)); err != nil {
+	if err := f.disk.Read(f.deviceCtx, buf, int64(in.Offset)); err != nil {
 		return nil, f.status(err)
 	}
 	return fuse.ReadResultData(buf), fuse.OK
@@ -60,14 +60,14 @@ func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.
 
 // Write needs no FUA: the kernel follows such a write to a loop device with a flush.
 func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
-	if err := f.disk.Write(f.life, data, int64(in.Offset), false); err != nil {
+	if err := f.disk.Write(f.deviceCtx, data, int64(in.Offset), false); err != nil {
 		return 0, f.status(err)
 	}
 	return uint32(len(data)), fuse.OK
 }
 
 func (f *fileSystem) Fsync(<-chan struct{}, *fuse.FsyncIn) fuse.Status {
-	return f.status(f.disk.Flush(f.life))
+	return f.status(f.disk.Flush(f.deviceCtx))
 }
 
 // Fallocate serves discard and write-zeroes. A punched hole must read as zeros
@@ -76,7 +76,7 @@ func (f *fileSystem) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Sta
 	if in.Mode&(unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_ZERO_RANGE) == 0 {
 		return fuse.Status(syscall.EOPNOTSUPP)
 	}
-	return f.status(f.disk.Zero(f.life, int64(in.Offset), int64(in.Length)))
+	return f.status(f.disk.Zero(f.deviceCtx, int64(in.Offset), int64(in.Length)))
 }
 
 func (f *fileSystem) status(err error) fuse.Status { return fuse.Status(export.Errno(err)) }

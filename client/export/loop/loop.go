@@ -63,8 +63,8 @@ func (Driver) Attach(ctx context.Context, d export.Disk) (export.Device, error) 
 		return nil, failure("create a mount point", err)
 	}
 	defer os.Remove(dir)
-	life, stop := context.WithCancel(context.Background())
-	server, err := fuse.NewServer(&fileSystem{fuse.NewDefaultRawFileSystem(), d, life}, dir, &fuse.MountOptions{
+	deviceCtx, stop := context.WithCancel(context.Background())
+	server, err := fuse.NewServer(&fileSystem{fuse.NewDefaultRawFileSystem(), d, deviceCtx}, dir, &fuse.MountOptions{
 		Name: "strake", FsName: "strake", DirectMountStrict: true, AllowOther: true, Options: []string{"default_permissions"},
 		MaxWrite: maxRequest, MaxBackground: queueDepth, DisableXAttrs: true, DisableSplice: true,
 		ExtraCapabilities: fuse.CAP_ASYNC_DIO, DisabledCapabilities: fuse.CAP_PASSTHROUGH,

@@ -35,12 +35,12 @@ type gate struct {
 	// fenced is called before a request fails because the volume is fenced (N3).
 	fenced func(error)
 
-	mu      sync.Mutex
-	volume  volume        // nil while the gate is shut
-	proven  time.Time     // when the lease was last known to be held
-	changed chan struct{} // closed to wake the waiting requests; nil if none waits
-	period  context.Context
-	end     context.CancelFunc // cancels period, which fails the requests that began in it
+	mu          sync.Mutex
+	volume      volume        // nil while the gate is shut
+	confirmedAt time.Time     // when the lease was last known to be held
+	changed     chan struct{} // closed to wake the waiting requests; nil if none waits
+	period      context.Context
+	end         context.CancelFunc // cancels period, which fails the requests that began in it
 }
 
 var _ export.Disk = (*gate)(nil)
@@ -73,12 +73,12 @@ func (g *gate) abort() {
 	g.period, g.end = context.WithCancel(context.Background())
 }
 
-// prove records that the lease was held at some moment from start on.
-func (g *gate) prove(start time.Time) {
+// confirmLease records that the lease was held at some moment from start on.
+func (g *gate) confirmLease(start time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if start.After(g.proven) {
-		g.proven = start
+	if start.After(g.confirmedAt) {
+		g.confirmedAt = start
 	}
 	if g.changed != nil {
 		close(g.changed)
@@ -86,21 +86,21 @@ func (g *gate) prove(start time.Time) {
 	}
 }
 
-// unproven returns the time since the lease was last confirmed, or 0 if the gate needs no confirmation.
-func (g *gate) unproven() time.Duration {
+// sinceConfirmed returns the time since the lease was last confirmed, or 0 if the gate needs no confirmation.
+func (g *gate) sinceConfirmed() time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.timed {
 		return 0
 	}
-	return task.Real.LeaseNow().Sub(g.proven)
+	return task.Real.LeaseNow().Sub(g.confirmedAt)
 }
 
 // admit returns the volume, if there is one, or a channel that is closed when the lease is next confirmed.
 func (g *gate) admit() (v volume, period context.Context, wait <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.volume == nil || !g.timed || task.Real.LeaseNow().Sub(g.proven) < leaseWindow {
+	if g.volume == nil || !g.timed || task.Real.LeaseNow().Sub(g.confirmedAt) < leaseWindow {
 		return g.volume, g.period, nil
 	}
 	if g.changed == nil {
@@ -153,7 +153,7 @@ func (g *gate) Write(ctx context.Context, p []byte, off int64, fua bool) error {
 	start := task.Real.LeaseNow()
 	err := g.do(ctx, func(ctx context.Context, v volume) error { return v.Write(ctx, p, off, fua) })
 	if err == nil && len(p) > 0 {
-		g.prove(start)
+		g.confirmLease(start)
 	}
 	return err
 }

@@ -71,11 +71,11 @@ func (g *Gateway) findVolumes(ctx context.Context, cell *client.Cell) error {
 	var failures []error
 	for _, name := range g.cfg.Volumes {
 		s, err := lookUp(ctx, cell, name)
-		if err != nil && !ofOneVolume(err) {
+		if err != nil && !affectsOneVolume(err) {
 			return err
 		}
 		if err != nil { // The volume still takes its ANA group, to match gateways that started earlier.
-			s = source{name: spelled(cell.Tenant(), name)}
+			s = source{name: canonicalName(cell.Tenant(), name)}
 			failures = append(failures, err)
 		}
 		if !slices.Contains(sources, s) {
@@ -92,17 +92,17 @@ func (g *Gateway) findVolumes(ctx context.Context, cell *client.Cell) error {
 	return g.leaveOut(failures)
 }
 
-// spelled returns the canonical form of a name that a caller of the given tenant uses: it includes the
+// canonicalName returns the canonical form of a name that a caller of the given tenant uses: it includes the
 // tenant, unless that is the default one.
-func spelled(tenant, name string) string {
+func canonicalName(tenant, name string) string {
 	if tenant != "" && !strings.Contains(name, "/") {
 		name = tenant + "/" + name
 	}
 	return strings.TrimPrefix(name, "default/")
 }
 
-// ofOneVolume reports whether an error affects only one volume, so that the others can still be exported.
-func ofOneVolume(err error) bool {
+// affectsOneVolume reports whether an error affects only one volume, so that the others can still be exported.
+func affectsOneVolume(err error) bool {
 	switch client.KindOf(err) {
 	case client.ErrNotFound, client.ErrPermissionDenied, client.ErrLeaseHeld, client.ErrConflict, client.ErrUndecided, client.ErrCorrupt, client.ErrInvalidArgument:
 		return true
@@ -167,7 +167,7 @@ func (g *Gateway) startGuard() error {
 	}
 	var ctx context.Context
 	ctx, g.stopGuard = context.WithCancel(context.Background())
-	g.guarding.Go(func() { guard.keep(ctx, command, g.cfg.Logger) })
+	g.guarding.Go(func() { guard.supervise(ctx, command, g.cfg.Logger) })
 	return nil
 }
 
@@ -199,7 +199,7 @@ func (g *Gateway) open(ctx context.Context) error {
 	for i, p := range g.paths {
 		group.Go(func() error {
 			results[i] = p.start(ctx)
-			if ofOneVolume(results[i]) {
+			if affectsOneVolume(results[i]) {
 				return nil
 			}
 			return results[i]

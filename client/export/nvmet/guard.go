@@ -82,8 +82,8 @@ func startGuard(process *exec.Cmd) (g guard, err error) {
 	return g, process.Start()
 }
 
-// keep sends heartbeats until ctx ends, and replaces a guard that has died.
-func (g guard) keep(ctx context.Context, command func() *exec.Cmd, log *slog.Logger) {
+// supervise sends heartbeats until ctx ends, and replaces a guard that has died.
+func (g guard) supervise(ctx context.Context, command func() *exec.Cmd, log *slog.Logger) {
 	for task.Real.Sleep(ctx, heartbeatEvery) == nil {
 		if _, err := g.heartbeats.Write([]byte{0}); err == nil {
 			continue

@@ -117,7 +117,7 @@ func (p *path) confirm(ctx context.Context) (client.VolumeInfo, error) {
 	case info.Epoch != p.epoch || info.Holder == "":
 		err = client.NewError(client.ErrLeaseLost, "", "the lease has expired or another writer has taken it")
 	default:
-		p.gate.prove(start)
+		p.gate.confirmLease(start)
 		return info, nil
 	}
 	p.depose(err)

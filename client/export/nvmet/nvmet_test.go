@@ -120,11 +120,11 @@ func TestGateServesReadsOnlyWithARecentProofOfTheLease(t *testing.T) {
 		}
 		g.open(fixedVolume{})
 		waiting := read()
-		g.prove(task.Real.LeaseNow().Add(-leaseWindow))
+		g.confirmLease(task.Real.LeaseNow().Add(-leaseWindow))
 		if synctest.Wait(); len(waiting) != 0 {
 			t.Fatal("a read was served after a proof that was too old")
 		}
-		g.prove(task.Real.LeaseNow())
+		g.confirmLease(task.Real.LeaseNow())
 		time.Sleep(leaseWindow - time.Second)
 		if err := errors.Join(<-waiting, g.Write(t.Context(), make([]byte, 1), 0, false)); err != nil {
 			t.Fatal(err)

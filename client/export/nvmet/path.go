@@ -101,9 +101,9 @@ func (p *path) syncLocked() (err error) {
 	if !p.published {
 		return nil
 	}
-	unproven := p.gate.unproven()
+	sinceConfirmed := p.gate.sinceConfirmed()
 	// A volume's only path stays accessible, so that its I/O fails and does not hang.
-	accessible := !p.shared() || p.state == Active && unproven < leaseWindow
+	accessible := !p.shared() || p.state == Active && sinceConfirmed < leaseWindow
 	if accessible != p.accessible {
 		if err := p.port.setAccessible(p.group, accessible); err != nil {
 			return err
@@ -113,7 +113,7 @@ func (p *path) syncLocked() (err error) {
 			p.log.Warn("cannot confirm the lease; I/O waits for the metadata service")
 		}
 	}
-	overdue := p.state == Active && unproven > withdrawAfter
+	overdue := p.state == Active && sinceConfirmed > withdrawAfter
 	if overdue && !p.withdrawn {
 		if err := p.port.withdraw(p.subsystem); err != nil {
 			return err

@@ -191,7 +191,7 @@ func checkParams(id uint32, disk export.Disk) error {
 }
 
 func startRecovery(ctx context.Context, id uint32) error {
-	return whileServed(ctx, func() error {
+	return retryWhileBusy(ctx, func() error {
 		err := control(cmdStartRecovery, id, 0)
 		var info deviceInfo
 		if err == unix.EINVAL && exchange(cmdGetInfo, id, &info) == nil && info.state == stateQuiesced {
@@ -203,7 +203,7 @@ func startRecovery(ctx context.Context, id uint32) error {
 
 // Remove implements export.Driver. It leaves the devices of other programs alone.
 func (Driver) Remove(path string) error {
-	return failure("remove "+path, whileServed(context.Background(), func() error {
+	return failure("remove "+path, retryWhileBusy(context.Background(), func() error {
 		info, err := lookUp(path)
 		switch {
 		case gone(err) || err == nil && info.label>>32 != labelMagic:
@@ -217,9 +217,9 @@ func (Driver) Remove(path string) error {
 	}))
 }
 
-// whileServed repeats step while it returns EBUSY. The kernel releases the device of a
+// retryWhileBusy repeats step while it returns EBUSY. The kernel releases the device of a
 // dead process in the background.
-func whileServed(ctx context.Context, step func() error) error {
+func retryWhileBusy(ctx context.Context, step func() error) error {
 	timeout := time.After(releaseTimeout)
 	for {
 		if err := step(); err != unix.EBUSY {

@@ -23,7 +23,7 @@ const (
 func Diff(ctx context.Context, headers Headers, a, b Volume, progress func(n int64), changed func(off, n int64) error) (err error) {
 	d := differ{changed: changed, progress: progress, end: layout.BlockNumber(layout.Blocks(max(a.Size(), b.Size())))}
 	for i, v := range []Volume{a, b} {
-		d.sides[i] = side{v, newSummer(headers), make([]uint32, min(d.end, sumWindow))}
+		d.sides[i] = side{v, newSumCollector(headers), make([]uint32, min(d.end, sumWindow))}
 	}
 	for at := layout.BlockNumber(0); at < d.end; {
 		if at, err = d.window(ctx, at); err != nil {
@@ -45,7 +45,7 @@ type differ struct {
 // side is one of two volumes that are compared.
 type side struct {
 	v    Volume
-	s    *summer
+	s    *sumCollector
 	sums []uint32 // the window's block checksums; valid only where the sides' locations differ
 }
 
@@ -96,7 +96,7 @@ func (d *differ) locate(ctx context.Context, first layout.BlockNumber) (moved []
 		if err != nil {
 			return nil, next, err
 		}
-		x, y = apart(x, y)
+		x, y = differingExtents(x, y)
 		a.s.add(x, first, a.sums)
 		b.s.add(y, first, b.sums)
 		for _, e := range x {
@@ -176,9 +176,9 @@ func (d *differ) flush() error {
 	return d.changed(layout.BlockCount(r.Start).Bytes(), r.Count.Bytes())
 }
 
-// apart takes two lists of extents of one range, drops what is stored at the same place in
+// differingExtents takes two lists of extents of one range, drops what is stored at the same place in
 // both, and splits the rest at the same boundaries.
-func apart(a, b []extent.Extent) (x, y []extent.Extent) {
+func differingExtents(a, b []extent.Extent) (x, y []extent.Extent) {
 	for len(a) > 0 && len(b) > 0 {
 		n := min(a[0].Count, b[0].Count)
 		p, q := a[0].Part(0, n), b[0].Part(0, n)

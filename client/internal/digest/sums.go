@@ -39,11 +39,11 @@ type Headers interface {
 	Stripes(ctx context.Context, s *pb.Segment) (map[layout.ShardOffset]*stripe.Header, error)
 }
 
-// summer collects the checksums of a window of blocks from stripe headers, without reading data. The caller
-// calls add and then fill for each window. A summer reads the headers of each segment in the window once, and
-// keeps only checksums. So it reads the headers of a volume that was written in order once, and those of a
-// fragmented one once for each window.
-type summer struct {
+// sumCollector collects the checksums of a window of blocks from stripe headers, without reading data. The
+// caller calls add and then fill for each window. A sumCollector reads the headers of each segment in the
+// window once, and keeps only checksums. So it reads the headers of a volume that was written in order
+// once, and those of a fragmented one once for each window.
+type sumCollector struct {
 	from   Headers
 	room   *semaphore.Weighted // limits the memory of headers, in bytes
 	pieces []piece             // the pieces added to the current window
@@ -55,13 +55,13 @@ type piece struct {
 	start, count uint32 // in blocks, relative to the window's start
 }
 
-func newSummer(from Headers) *summer {
-	return &summer{from: from, room: semaphore.NewWeighted(headerMemory)}
+func newSumCollector(from Headers) *sumCollector {
+	return &sumCollector{from: from, room: semaphore.NewWeighted(headerMemory)}
 }
 
 // step returns the next range to look up and add, in the window that begins at first. It is
 // empty when the window is full or end is reached.
-func (s *summer) step(first, at, end layout.BlockNumber) layout.Range {
+func (s *sumCollector) step(first, at, end layout.BlockNumber) layout.Range {
 	n := min(sumStep, end-at, first+sumWindow-at)
 	if len(s.pieces) >= maxPieces {
 		n = 0
@@ -71,7 +71,7 @@ func (s *summer) step(first, at, end layout.BlockNumber) layout.Range {
 
 // add takes extents into the window that begins at block first. Checksums of zeros are
 // put into sums at once.
-func (s *summer) add(list []extent.Extent, first layout.BlockNumber, sums []uint32) {
+func (s *sumCollector) add(list []extent.Extent, first layout.BlockNumber, sums []uint32) {
 	for _, e := range list {
 		if !e.Zero {
 			s.pieces = append(s.pieces, piece{e.Place, uint32(e.Start - first), uint32(e.Count)})
@@ -85,7 +85,7 @@ func (s *summer) add(list []extent.Extent, first layout.BlockNumber, sums []uint
 }
 
 // fill puts the checksums of the window's blocks into sums, and begins another window.
-func (s *summer) fill(ctx context.Context, sums []uint32) error {
+func (s *sumCollector) fill(ctx context.Context, sums []uint32) error {
 	slices.SortFunc(s.pieces, func(a, b piece) int { return cmp.Compare(a.place.Segment, b.place.Segment) })
 	defer func() { s.pieces = s.pieces[:0] }()
 	of := map[layout.SegmentID][]piece{}
@@ -114,7 +114,7 @@ func (s *summer) fill(ctx context.Context, sums []uint32) error {
 
 // read reads the headers of segments, as many at once as memory allows, and copies the
 // window's checksums from them.
-func (s *summer) read(ctx context.Context, segments []*pb.Segment, of map[layout.SegmentID][]piece, sums []uint32) error {
+func (s *sumCollector) read(ctx context.Context, segments []*pb.Segment, of map[layout.SegmentID][]piece, sums []uint32) error {
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(volmap.SegmentParallel)
 	for _, p := range segments {

@@ -80,7 +80,7 @@ func TestChecksumsOfAFragmentedVolumeTakeLittleMemory(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&m)
 	before := m.HeapAlloc
-	s := newSummer(r)
+	s := newSumCollector(r)
 	sums := make([]uint32, len(list)+zeros)
 	s.add(list, 0, sums)
 	s.add([]extent.Extent{{Range: layout.Range{Start: layout.BlockNumber(len(list)), Count: zeros}, Zero: true}}, 0, sums)
@@ -101,7 +101,7 @@ func TestChecksumsOfAFragmentedVolumeTakeLittleMemory(t *testing.T) {
 }
 
 func TestAWindowOfChecksumsEndsInTime(t *testing.T) {
-	s := newSummer(&fragmented{})
+	s := newSumCollector(&fragmented{})
 	if got := s.step(0, 0, 10); got.Count != 10 {
 		t.Errorf("of ten blocks: %v", got)
 	}
@@ -124,7 +124,7 @@ func TestAStripeWithoutAHeaderIsCorrupt(t *testing.T) {
 	} {
 		bad := slices.Clone(list)
 		spoil(&bad[2])
-		s := newSummer(r)
+		s := newSumCollector(r)
 		s.add(bad, 0, make([]uint32, 4))
 		if err := s.fill(t.Context(), make([]uint32, 4)); errs.KindOf(err) != errs.Corrupt {
 			t.Errorf("another %s: %v", name, err)

@@ -23,7 +23,7 @@ func ragged(w *world, size, n uint64, per int) (written int64) {
 			h.Ranges = append(h.Ranges, stripe.Range{Start: layout.BlockNumber(w.rnd.Int63n(int64(size))), Count: 1, Kind: stripe.Write})
 		}
 		h.Blocks, h.Seq = uint32(per), w.m.Applied()+1
-		w.spot(h)
+		w.position(h)
 		if err := w.m.Apply(h); err != nil {
 			w.t.Fatal(err)
 		}
@@ -135,7 +135,7 @@ func BenchmarkOpenTebibyte(b *testing.B) {
 	for at := uint64(0); at < w.size; at += 1024 {
 		h.Seq = w.m.Applied() + 1
 		h.Ranges = append(h.Ranges[:0], stripe.Range{Start: layout.BlockNumber(at), Count: 1024, Kind: stripe.Write})
-		w.spot(h)
+		w.position(h)
 		if err := w.m.Apply(h); err != nil {
 			b.Fatal(err)
 		}
@@ -155,7 +155,7 @@ func BenchmarkOpenRagged(b *testing.B) {
 	for i := range headers {
 		h := &stripe.Header{Cell: 1, Volume: 1, Epoch: 1, Geometry: layout.Geometry{K: w.k, M: 2}, Blocks: 1, Seq: seq + layout.Seq(i) + 1,
 			Ranges: []stripe.Range{{Start: layout.BlockNumber(w.rnd.Int63n(int64(w.size))), Count: 1, Kind: stripe.Write}}}
-		w.spot(h)
+		w.position(h)
 		h.CRCs = nil
 		headers[i] = h
 	}

@@ -5,19 +5,19 @@ import "strake/internal/layout"
 // cache holds the loaded pages in an LRU list. Pages are immutable and never dirty, so any of them can be evicted at
 // any time.
 type cache struct {
-	pages map[spotKey]*page
+	pages map[pageKey]*page
 	ring  page // ring.next is the most recently used page, ring.prev the least
 	bytes int64
 }
 
-// spotKey is the location of a page. No two pages ever have the same location.
-type spotKey struct {
+// pageKey is the location of a page. No two pages ever have the same location.
+type pageKey struct {
 	segment layout.SegmentID
 	offset  layout.ShardOffset
 	index   uint32
 }
 
-func (r PageRef) key() spotKey { return spotKey{r.Segment, r.Offset, r.Index} }
+func (r PageRef) key() pageKey { return pageKey{r.Segment, r.Offset, r.Index} }
 
 type page struct {
 	ref        PageRef
@@ -32,7 +32,7 @@ const pageOverhead = 448
 func (p *page) bytes() int64 { return int64(cap(p.node.bits)) + pageOverhead }
 
 func newCache() *cache {
-	c := &cache{pages: map[spotKey]*page{}}
+	c := &cache{pages: map[pageKey]*page{}}
 	c.ring.prev, c.ring.next = &c.ring, &c.ring
 	return c
 }

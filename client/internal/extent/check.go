@@ -41,7 +41,7 @@ func broken(invariant, format string, args ...any) error {
 func (l *layer) check() error {
 	var end, unsettled uint64
 	n := 0
-	for p := (spot{}); l.runs.at(p) != nil; p = l.runs.next(p) {
+	for p := (position{}); l.runs.at(p) != nil; p = l.runs.next(p) {
 		r := l.runs.at(p)
 		if r.count == 0 || r.start < end && n > 0 {
 			return broken("I1", "run %+v after block %d", *r, end)
@@ -67,7 +67,7 @@ func (m *Map) checkPages() error {
 			return err
 		}
 	}
-	for p := (spot{}); m.segments.at(p) != nil; p = m.segments.next(p) {
+	for p := (position{}); m.segments.at(p) != nil; p = m.segments.next(p) {
 		s := m.segments.at(p)
 		if n := counts[s.segment]; whole && n != s.n {
 			return broken("I5", "map segment %d has %d live blocks, accounted %d", s.segment, n, s.n)

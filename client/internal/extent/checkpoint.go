@@ -160,14 +160,14 @@ func (c *Checkpoint) place(pages *[]PageWrite, place Placer) {
 			c.err = errs.As(err, errs.Internal, "place map page")
 			return
 		}
-		c.took(w)
+		c.recordPlaced(w)
 	}
 	*pages = append(*pages, c.batch...)
 	c.batch = c.batch[:0]
 }
 
-// took accounts for a placed page and records it for the pass of the level above.
-func (c *Checkpoint) took(w *PageWrite) {
+// recordPlaced accounts for a placed page and records it for the pass of the level above.
+func (c *Checkpoint) recordPlaced(w *PageWrite) {
 	if w.Ref.Kind == KindRoot {
 		return
 	}

@@ -8,7 +8,7 @@ import (
 // makeRoot builds the root page, which is a batch of its own, and the root record.
 func (c *Checkpoint) makeRoot(pages *[]PageWrite, place Placer) error {
 	page := rootPage{extents: *c.extents, live: *c.live}
-	for p := (spot{}); c.segments.at(p) != nil; p = c.segments.next(p) {
+	for p := (position{}); c.segments.at(p) != nil; p = c.segments.next(p) {
 		s := c.segments.at(p)
 		if d := c.m.frozen().delta.find(s.segment); s.n == 0 && d != nil && d.forget {
 			continue
@@ -68,7 +68,7 @@ func (m *Map) Aborted(c *Checkpoint) {
 		m.cache.drop(ref)
 		add(&m.segments, uint64(ref.Segment), 0)
 	}
-	for p := (spot{}); c.vacate.at(p) != nil; p = c.vacate.next(p) {
+	for p := (position{}); c.vacate.at(p) != nil; p = c.vacate.next(p) {
 		add(&m.vacate, c.vacate.at(p).segment, 0)
 	}
 	top, below := m.layers[0], m.layers[1]
@@ -82,7 +82,7 @@ func (m *Map) Aborted(c *Checkpoint) {
 // unsettled as before.
 func (l *layer) absorb(newer *layer) {
 	var pieces []run
-	for p := (spot{}); newer.runs.at(p) != nil; p = newer.runs.next(p) {
+	for p := (position{}); newer.runs.at(p) != nil; p = newer.runs.next(p) {
 		r := *newer.runs.at(p)
 		pieces = append(pieces[:0], before())
 		at := l.touch(r.start)
@@ -97,7 +97,7 @@ func (l *layer) absorb(newer *layer) {
 		})
 		l.replace(at, r.start, r.end(), pieces)
 	}
-	for p := (spot{}); newer.delta.at(p) != nil; p = newer.delta.next(p) {
+	for p := (position{}); newer.delta.at(p) != nil; p = newer.delta.next(p) {
 		d := *newer.delta.at(p)
 		if e := add(&l.delta, d.segment, d.n); d.forget {
 			e.forget = true

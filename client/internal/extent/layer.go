@@ -38,7 +38,7 @@ func add(s *sorted[change], segment uint64, n int64) *change {
 }
 
 // touch returns the position of the first run that ends after key.
-func (l *layer) touch(key uint64) spot {
+func (l *layer) touch(key uint64) position {
 	p := l.runs.seek(key)
 	if q, ok := l.runs.prev(p); ok && l.runs.at(q).end() > key {
 		return q
@@ -52,7 +52,7 @@ func (l *layer) walk(from, to uint64, visit func(r *run, lo, hi uint64)) {
 }
 
 // walkAt is like walk, for a caller that already has p = touch(from).
-func (l *layer) walkAt(p spot, from, to uint64, visit func(r *run, lo, hi uint64)) {
+func (l *layer) walkAt(p position, from, to uint64, visit func(r *run, lo, hi uint64)) {
 	for ; from < to; p = l.runs.next(p) {
 		r := l.runs.at(p)
 		if r == nil || r.start >= to {
@@ -75,7 +75,7 @@ func before() run { return run{start: keyEnd} }
 
 // replace replaces the runs in [from, to) with pieces[1:], which must fill that range. first must be touch(from), and
 // pieces[0] must be before().
-func (l *layer) replace(first spot, from, to uint64, pieces []run) {
+func (l *layer) replace(first position, from, to uint64, pieces []run) {
 	last := first
 	var head, tail run
 	for r := l.runs.at(last); r != nil && r.start < to; r = l.runs.at(last) {

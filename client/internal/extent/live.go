@@ -86,7 +86,7 @@ func (m *Map) MapSegments() (list []SegmentLive, need []PageRef) {
 	if !m.loaded {
 		return nil, []PageRef{m.root}
 	}
-	for p := (spot{}); m.segments.at(p) != nil; p = m.segments.next(p) {
+	for p := (position{}); m.segments.at(p) != nil; p = m.segments.next(p) {
 		c := m.segments.at(p)
 		s := SegmentLive{layout.SegmentID(c.segment), uint64(c.n)}
 		if s.Segment == m.root.Segment {

@@ -22,7 +22,7 @@ type Map struct {
 	vacate     sorted[change] // map segments to move all pages out of
 	limits     [2]int         // size limits of a leaf and an inner page, in bytes; tests lower them
 	pieces     []run          // scratch space for put
-	nothing    node           // scratch space for the method empty
+	emptyNode  node           // scratch space for the method empty
 }
 
 // New returns the map of a volume that was never written.

@@ -30,13 +30,13 @@ func (k *packer) add(r row) {
 	grown.add(&r)
 	switch {
 	case !k.fits(&grown): // one outlier widened the columns of all rows
-		k.ship()
+		k.emitHead()
 		k.tail = span{}
 		k.tail.add(&r)
 	case k.size(&grown) > k.limit/2:
 		k.tail = grown
 		k.rows = append(k.rows, r)
-		k.ship()
+		k.emitHead()
 		return
 	default:
 		k.tail = grown
@@ -44,8 +44,8 @@ func (k *packer) add(r row) {
 	k.rows = append(k.rows, r)
 }
 
-// ship emits the head, and the tail becomes the new head.
-func (k *packer) ship() {
+// emitHead emits the head, and the tail becomes the new head.
+func (k *packer) emitHead() {
 	k.emit(k.first, k.rows[:k.head.n])
 	k.rows = append(k.rows[:0], k.rows[k.head.n:]...)
 	k.head, k.tail = k.tail, span{}

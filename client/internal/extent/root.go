@@ -66,9 +66,9 @@ func decodeRoot(b Root) (p PageRef, err error) {
 // check verifies that the ref's location is valid.
 func (r PageRef) check() error {
 	inner := node{kind: KindExtent, level: 1}
-	spot := r
-	spot.First = 0 // any key is valid
-	if _, ok := inner.rowEnd(spot.row()); !ok || r.Shape.Unit%layout.BlockSize != 0 || r.Offset < 0 || r.Offset%layout.BlockSize != 0 {
+	location := r
+	location.First = 0 // any key is valid
+	if _, ok := inner.rowEnd(location.row()); !ok || r.Shape.Unit%layout.BlockSize != 0 || r.Offset < 0 || r.Offset%layout.BlockSize != 0 {
 		return badRoot("invalid page reference %+v", r)
 	}
 	return nil

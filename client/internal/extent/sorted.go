@@ -16,11 +16,11 @@ type sorted[T keyed] struct {
 
 const chunkLen = 256
 
-// spot is a position in a sorted. Any modification invalidates it.
-type spot struct{ c, i int }
+// position identifies an element of a sorted. Any modification invalidates it.
+type position struct{ c, i int }
 
 // seek returns the first position with a key of at least k.
-func (s *sorted[T]) seek(k uint64) spot {
+func (s *sorted[T]) seek(k uint64) position {
 	lo, hi := 0, len(s.firsts)
 	for lo < hi {
 		if mid := int(uint(lo+hi) >> 1); s.firsts[mid] <= k {
@@ -30,7 +30,7 @@ func (s *sorted[T]) seek(k uint64) spot {
 		}
 	}
 	if lo == 0 {
-		return spot{}
+		return position{}
 	}
 	c := lo - 1
 	chunk := s.chunks[c]
@@ -42,34 +42,34 @@ func (s *sorted[T]) seek(k uint64) spot {
 			hi = mid
 		}
 	}
-	return s.norm(spot{c, lo})
+	return s.norm(position{c, lo})
 }
 
 // norm turns a position past its chunk's end into the next chunk's first.
-func (s *sorted[T]) norm(p spot) spot {
+func (s *sorted[T]) norm(p position) position {
 	if p.c < len(s.chunks) && p.i >= len(s.chunks[p.c]) {
-		return spot{p.c + 1, 0}
+		return position{p.c + 1, 0}
 	}
 	return p
 }
 
 // at returns the value at p, or nil if p is past the end.
-func (s *sorted[T]) at(p spot) *T {
+func (s *sorted[T]) at(p position) *T {
 	if p.c >= len(s.chunks) {
 		return nil
 	}
 	return &s.chunks[p.c][p.i]
 }
 
-func (s *sorted[T]) next(p spot) spot { return s.norm(spot{p.c, p.i + 1}) }
+func (s *sorted[T]) next(p position) position { return s.norm(position{p.c, p.i + 1}) }
 
 // prev returns the position before p, or false if p is the first.
-func (s *sorted[T]) prev(p spot) (spot, bool) {
+func (s *sorted[T]) prev(p position) (position, bool) {
 	switch {
 	case p.i > 0:
-		return spot{p.c, p.i - 1}, true
+		return position{p.c, p.i - 1}, true
 	case p.c > 0:
-		return spot{p.c - 1, len(s.chunks[p.c-1]) - 1}, true
+		return position{p.c - 1, len(s.chunks[p.c-1]) - 1}, true
 	}
 	return p, false
 }
@@ -83,16 +83,16 @@ func (s *sorted[T]) find(k uint64) *T {
 }
 
 // splice replaces the values in [from, to). The caller must preserve the key order.
-func (s *sorted[T]) splice(from, to spot, values ...T) {
+func (s *sorted[T]) splice(from, to position, values ...T) {
 	switch {
 	case len(s.chunks) == 0:
 		s.chunks, s.firsts = append(s.chunks, nil), append(s.firsts, 0)
 	case from.c == len(s.chunks): // append to the last chunk
-		from = spot{from.c - 1, len(s.chunks[from.c-1])}
+		from = position{from.c - 1, len(s.chunks[from.c-1])}
 		to = from
 	}
 	if to.c > from.c && to.i == 0 { // use the equivalent position at the end of the previous chunk
-		to = spot{to.c - 1, len(s.chunks[to.c-1])}
+		to = position{to.c - 1, len(s.chunks[to.c-1])}
 	}
 	if to.c > from.c {
 		s.n -= len(s.chunks[from.c]) - from.i

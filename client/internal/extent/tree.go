@@ -53,6 +53,6 @@ func (m *Map) find(t *tree, key uint64, level uint8) part {
 
 // empty is a page without rows, for a part of the key space without a page.
 func (m *Map) empty(kind Kind, level uint8) *node {
-	m.nothing = node{kind: kind, level: level}
-	return &m.nothing
+	m.emptyNode = node{kind: kind, level: level}
+	return &m.emptyNode
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // world is a map, a slow and obvious model of it, and what would be on disk:
-// pages by spot, the headers since the root, the root.
+// pages by location, the headers since the root, the root.
 type world struct {
 	t    testing.TB
 	rnd  *rand.Rand
@@ -24,7 +24,7 @@ type world struct {
 	headers []*stripe.Header // all of them, newest copy; headers[seq-1]
 	root    Root
 	rooted  layout.Seq // covers of root
-	pages   map[spotKey][]byte
+	pages   map[pageKey][]byte
 	loads   int
 
 	nextSegment, dataSegment, mapSegment layout.SegmentID
@@ -34,7 +34,7 @@ type world struct {
 
 func newWorld(t testing.TB, seed int64, size uint64) *world {
 	w := &world{t: t, rnd: rand.New(rand.NewSource(seed)), m: New(), size: size, k: 4,
-		model: map[uint64]Place{}, pages: map[spotKey][]byte{}, nextSegment: 10, shard: 1 << 20}
+		model: map[uint64]Place{}, pages: map[pageKey][]byte{}, nextSegment: 10, shard: 1 << 20}
 	w.dataSegment, w.mapSegment = w.segment(), w.segment()
 	return w
 }
@@ -52,11 +52,11 @@ func (w *world) header(seq layout.Seq, ranges []stripe.Range) *stripe.Header {
 			h.Blocks += r.Count
 		}
 	}
-	w.spot(h)
+	w.position(h)
 	return h
 }
 
-func (w *world) spot(h *stripe.Header) {
+func (w *world) position(h *stripe.Header) {
 	h.Shape = h.Geometry.ShapeFor(layout.BlockCount(h.Blocks), h.Seq)
 	if w.dataEnd+layout.ShardOffset(h.Shape.Unit) > w.shard {
 		w.dataSegment, w.dataEnd = w.segment(), 0
@@ -103,7 +103,7 @@ func (w *world) move(seq layout.Seq) {
 	if uint64(h.Blocks) > uint64(h.Geometry.K)*uint64(w.shard)/layout.BlockSize {
 		h.Geometry.K = old.Geometry.K
 	}
-	w.spot(&h)
+	w.position(&h)
 	if err := w.m.Moved(old, &h); err != nil {
 		w.t.Fatal(err)
 	}

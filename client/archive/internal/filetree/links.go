@@ -19,13 +19,13 @@ func (l *hardLinks) isExtraLink(it item) bool {
 	if it.attr.ExtraLinks == 0 {
 		return false
 	}
-	_, met := l.first[it.attr.Inode]
-	if met {
+	_, seen := l.first[it.attr.Inode]
+	if seen {
 		l.extra = append(l.extra, it)
 	} else {
 		l.first[it.attr.Inode] = it
 	}
-	return met
+	return seen
 }
 
 // addNames creates the extra hard links, once the files are complete under their first names.

@@ -70,10 +70,10 @@ func (w *tarWriter) beginFile(h *tar.Header, pieces []piece) (*tarContent, error
 // drops the records of that format, so they are passed under a placeholder prefix of the same length, which is then
 // replaced.
 func sparseHeader(file *tar.Header, size int64) ([]byte, error) {
-	const standIn, prefix = "GNU.Sparse.", "GNU.sparse."
+	const placeholder, prefix = "GNU.Sparse.", "GNU.sparse."
 	h := *file
 	h.Name, h.Size = fmt.Sprintf("GNUSparseFile.0/%.60s", path.Base(file.Name)), size // for programs that do not know the format
-	h.PAXRecords = map[string]string{standIn + "major": "1", standIn + "minor": "0", standIn + "name": file.Name, standIn + "realsize": strconv.FormatInt(file.Size, 10)}
+	h.PAXRecords = map[string]string{placeholder + "major": "1", placeholder + "minor": "0", placeholder + "name": file.Name, placeholder + "realsize": strconv.FormatInt(file.Size, 10)}
 	maps.Copy(h.PAXRecords, file.PAXRecords)
 	var out bytes.Buffer
 	if err := tar.NewWriter(&out).WriteHeader(&h); err != nil {
@@ -86,7 +86,7 @@ func sparseHeader(file *tar.Header, size int64) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if bytes.HasPrefix(record, []byte(standIn)) {
+		if bytes.HasPrefix(record, []byte(placeholder)) {
 			copy(record, prefix)
 		}
 		records = records[length:]

@@ -96,15 +96,15 @@ func (r Replica) missing(list []versions.Version, present map[string]bool) (copi
 
 // planRenames gives snapshots the names of their versions, and moves the others out of the way. It keeps taken up to date.
 func planRenames(misplaced []Snapshot, copyOf map[uint64]versions.Version, claims map[string]versions.Version, taken map[string]bool) (list []Rename) {
-	canGoHome := func(s Snapshot) bool { return copyOf[s.ID].Name != "" && !taken[copyOf[s.ID].Name] }
-	isInTheWay := func(s Snapshot) bool { return claims[s.Name].Name != "" }
+	canTakeOwnName := func(s Snapshot) bool { return copyOf[s.ID].Name != "" && !taken[copyOf[s.ID].Name] }
+	hasClaimedName := func(s Snapshot) bool { return claims[s.Name].Name != "" }
 	for {
 		var to string
-		i := slices.IndexFunc(misplaced, canGoHome)
+		i := slices.IndexFunc(misplaced, canTakeOwnName)
 		if i >= 0 {
 			to = copyOf[misplaced[i].ID].Name
 		} else {
-			i = slices.IndexFunc(misplaced, isInTheWay)
+			i = slices.IndexFunc(misplaced, hasClaimedName)
 			if i < 0 {
 				return list
 			}

@@ -48,7 +48,7 @@ func (p Prefix) IsEncrypted(ctx context.Context, n layout.VolumeName) (bool, err
 	if marked, err := p.IsMarked(ctx); marked || err != nil {
 		return marked, err
 	}
-	return p.widening(ctx, n, func(volumes []layout.VolumeName) (bool, error) {
+	return p.searchVolumes(ctx, n, func(volumes []layout.VolumeName) (bool, error) {
 		var found atomic.Bool
 		group, ctx := errgroup.WithContext(ctx)
 		group.SetLimit(searchWorkers)

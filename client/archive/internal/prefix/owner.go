@@ -14,7 +14,7 @@ import (
 // because its newest manifest usually decides. It skips the objects that the S3 credentials may not read.
 func (p Prefix) CheckOwner(ctx context.Context, cell string, n layout.VolumeName) error {
 	var other string
-	own, err := p.widening(ctx, n, func(volumes []layout.VolumeName) (bool, error) {
+	own, err := p.searchVolumes(ctx, n, func(volumes []layout.VolumeName) (bool, error) {
 		for _, n := range volumes {
 			writer, err := p.writerOf(ctx, n, cell)
 			if writer == cell || err != nil {

@@ -70,10 +70,10 @@ func (p Prefix) directories(ctx context.Context, prefix string) (names []string,
 	return names, nil
 }
 
-// widening calls visit with ever wider sets of volumes until visit returns true: first n, if it is set,
+// searchVolumes calls visit with ever wider sets of volumes until visit returns true: first n, if it is set,
 // then the other volumes of its tenant, and then all the rest. It skips what the S3 credentials may not
 // read.
-func (p Prefix) widening(ctx context.Context, n layout.VolumeName, visit func([]layout.VolumeName) (bool, error)) (bool, error) {
+func (p Prefix) searchVolumes(ctx context.Context, n layout.VolumeName, visit func([]layout.VolumeName) (bool, error)) (bool, error) {
 	scopes, seen := []string{""}, map[layout.VolumeName]bool{}
 	if n.Volume != "" {
 		scopes = []string{n.Tenant + "/" + n.Volume, n.Tenant + "/", ""}

@@ -45,11 +45,11 @@ func (j *job) takeStep(ctx context.Context, c follow.Copy, isAhead bool) error {
 	if err := j.update(ctx, a, earlier); err != nil {
 		return err
 	}
-	freeze := j.cell.CreateSnapshots
+	takeSnapshot := j.cell.CreateSnapshots
 	if a.Kind == format.KindTag {
-		freeze = j.cell.CreateTags
+		takeSnapshot = j.cell.CreateTags
 	}
-	_, err = freeze(ctx, j.name.String()+"@"+step.Snapshot)
+	_, err = takeSnapshot(ctx, j.name.String()+"@"+step.Snapshot)
 	return err
 }
 

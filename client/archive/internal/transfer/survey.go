@@ -32,7 +32,7 @@ func SurveyImage(ctx context.Context, r repo.Repo, image format.Image, progress 
 			s.Intact.Pages = append(s.Intact.Pages, ref)
 		case errors.Is(err, errs.Corrupt):
 			s.Damage = cmp.Or(s.Damage, r.RecordDamage(ctx, ref.Ref, err))
-			s.lose(ref.Offset, format.PageBytes)
+			s.addLost(ref.Offset, format.PageBytes)
 		default:
 			return s, err
 		}
@@ -51,7 +51,7 @@ func SurveyImage(ctx context.Context, r repo.Repo, image format.Image, progress 
 	spans := slices.SortedFunc(slices.Values(s.Lost), func(a, b client.Span) int { return cmp.Compare(a.Offset, b.Offset) })
 	s.Lost = nil
 	for _, span := range spans {
-		s.lose(span.Offset, span.Bytes)
+		s.addLost(span.Offset, span.Bytes)
 	}
 	return s, nil
 }
@@ -68,15 +68,15 @@ func (s *Survey) Fetch(ctx context.Context, chunk format.Chunk, buf []byte) erro
 	lost, err := s.Repo.SalvageChunk(ctx, chunk.Layers, buf)
 	for i := range lost {
 		if lost[i] {
-			s.lose(chunk.Offset+int64(i)*format.BlockBytes, format.BlockBytes)
+			s.addLost(chunk.Offset+int64(i)*format.BlockBytes, format.BlockBytes)
 		}
 	}
 	return err
 }
 
-// lose adds a range to Lost, clipped to the image. It merges the range with the previous one if they are
+// addLost adds a range to Lost, clipped to the image. It merges the range with the previous one if they are
 // adjacent.
-func (s *Survey) lose(offset, n int64) {
+func (s *Survey) addLost(offset, n int64) {
 	n = min(n, s.Intact.Size-offset)
 	switch last := len(s.Lost) - 1; {
 	case n <= 0:

@@ -42,12 +42,12 @@ type Version struct {
 type claim int
 
 const (
-	lostIt         claim = iota // another version has the name
-	hadItElsewhere              // it used to have the name, in another volume
-	hadIt
-	standsIn // it has the data of the tag that has the name
-	hasIt
-	tookItSince // it is newer than the catalog
+	claimLost        claim = iota // another version has the name
+	claimOtherVolume              // it used to have the name, in another volume
+	claimFormer
+	claimSameData // it has the data of the tag that has the name
+	claimCurrent
+	claimNewer // it is newer than the catalog
 )
 
 // ResolveDirectory is Resolve for the archives of one directory. Archives of snapshots keep their stored
@@ -121,23 +121,23 @@ func (r *resolver) claimOf(v *Version) claim {
 	tag, exists := r.tags[v.ID()]
 	switch {
 	case exists && v.ID() == ID{r.catalog.Cell, tag.ID}:
-		return hasIt
+		return claimCurrent
 	case exists:
-		return standsIn
+		return claimSameData
 	case r.catalog.predates(v.Archive) && !v.Fate.Superseded:
-		return tookItSince
+		return claimNewer
 	case r.inUse[v.Source]:
-		return lostIt
+		return claimLost
 	case r.catalog.describes(v.Archive):
-		return hadIt
+		return claimFormer
 	}
-	return hadItElsewhere
+	return claimOtherVolume
 }
 
 // compete makes a version the holder of its name, unless another has a better claim (V1).
 func (r *resolver) compete(v *Version) {
 	incumbent, strength := r.holders[v.Source], r.claimOf(v)
-	if strength == lostIt {
+	if strength == claimLost {
 		return
 	}
 	if incumbent == nil || cmp.Or(cmp.Compare(strength, r.claimOf(incumbent)), compareCreation(v, incumbent)) > 0 {

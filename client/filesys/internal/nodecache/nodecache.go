@@ -25,8 +25,8 @@ const (
 	maxLanes = 16
 	// bufferBytes is the most that the kernel asks of a mount at once.
 	bufferBytes = 1 << 20
-	// answerWithin is how long the agent may take for a read. The agent's timeout for its own drive is 2 s.
-	answerWithin = 5 * time.Second
+	// readTimeout is how long the agent may take for a read. The agent's timeout for its own drive is 2 s.
+	readTimeout = 5 * time.Second
 	// retryAfter is how long to wait before retrying an agent that is missing, has no cache, or has failed.
 	retryAfter = 10 * time.Second
 )
@@ -95,7 +95,7 @@ func (l *lane) read(ctx context.Context, at node.Stored, p []byte) error {
 	return err
 }
 
-var errLeftAlone = errors.New("the agent is left alone for now")
+var errBackingOff = errors.New("the agent is left alone for now")
 
 // withLane runs a request on an idle lane, or on a new one.
 func (c *Cache) withLane(ctx context.Context, request func(context.Context, *lane) error) error {
@@ -109,7 +109,7 @@ func (c *Cache) withLane(ctx context.Context, request func(context.Context, *lan
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	if l == nil {
 		if l, err = c.connect(ctx, id); err != nil {
@@ -132,7 +132,7 @@ func (c *Cache) take() (l *lane, id uint64, _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Now().Before(c.retryAt) {
-		return nil, 0, errLeftAlone
+		return nil, 0, errBackingOff
 	}
 	if last := len(c.idle) - 1; last >= 0 {
 		l, c.idle = c.idle[last], c.idle[:last]
