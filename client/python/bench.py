@@ -1,6 +1,6 @@
 """Measures the Python package against the Go client and the local disk, in a throwaway cell.
 
-Run it with `make bench-python`. It prints JSON. The two sides of each comparison take turns, and
+Run it with `make bench-python`. It prints JSON. The two sides of each comparison alternate, and
 each figure is a median. The agent has no node cache.
 """
 

@@ -29,20 +29,20 @@ DATA_SHARDS = 4
 LARGE, SMALL = "large@v1", "small@v1"
 # The interfaces on which bytes arrive from each chunk server, and at the nodes.
 FROM_SERVERS, AT_NODES = r"port\d+", "switch"
-METRICS_PORT = 9420  # of the first agent
+METRICS_PORT = 9420  # the first agent's port
 CASES = "group", "load", "prefetch", "get_tensor"
 
 
 class Node(NamedTuple):
     number: int
-    directory: str  # which all nodes share
+    directory: str  # shared by all nodes
 
 
 class Run(NamedTuple):
     seconds: float  # until the last node was done
     taken: int  # the bytes that reached the nodes
-    sent: int  # by the chunk servers, which also probe each other
-    hedged: int  # reads
+    sent: int  # bytes that the chunk servers sent, including probes of each other
+    hedged: int  # the number of hedged reads
     results: list[int]
     agent_memory: int  # the highest peak, in bytes
 
@@ -131,7 +131,7 @@ def load_as_group(node: Node) -> int:
     return extra
 
 
-# The next three return the bytes that they have read. The device meta discards the data as it arrives.
+# The next three return the bytes that they have read. PyTorch's "meta" device discards the data as it arrives.
 
 def load(node: Node) -> int:
     return sum(tensor.nbytes for tensor in strake.safetensors.load(LARGE, device="meta").values())

@@ -1,7 +1,7 @@
 """Measures the index of samples, in a throwaway cell of six chunk server processes with TLS.
 
 Run it with `make bench-samples`. All reads come from the disk: the servers have no read cache, and each run
-opens its dataset anew, so the agent has none of its index. The cases take turns, and each figure is a median.
+opens its dataset anew, so the agent has none of its index. The cases alternate, and each figure is a median.
 Fetched bytes are all traffic on the loopback interface, so run nothing else. It prints JSON.
 """
 

@@ -1,7 +1,7 @@
 """Measures what a trainer sees on each path to its data, in a throwaway cell of six chunk server processes.
 
 Run it with `make bench-trainer`, as root. All reads come from the disk: the servers have no read cache, and
-each run starts with new mounts and with its files evicted from the page cache. The paths take turns, and each
+each run starts with new mounts and with its files evicted from the page cache. The paths alternate, and each
 figure is a median. CPU time is that of the whole machine, so run nothing else. It prints JSON.
 """
 

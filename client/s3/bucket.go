@@ -136,7 +136,7 @@ func (b *Bucket) get(ctx context.Context, o Object, off, n int64, read func(io.R
 
 // checkReply refuses a reply that does not hold the stored bytes of o from off on.
 func checkReply(o Object, off int64, info minio.ObjectInfo, header http.Header) error {
-	first, size := int64(0), info.Size // -1: unknown
+	first, size := int64(0), info.Size // a size of -1 means unknown
 	if text := header.Get("Content-Range"); text != "" {
 		size = -1
 		_, _ = fmt.Sscanf(text, "bytes %d-%d/%d", &first, new(int64), &size) // the size may be *

@@ -28,7 +28,7 @@ func objectOf(info minio.ObjectInfo) Object {
 	return Object{info.Key, info.Size, info.ETag, info.LastModified, info.StorageClass == "GLACIER" || info.StorageClass == "DEEP_ARCHIVE"}
 }
 
-// ErrDirectory is the cause of an error of Find for a key that only has objects below it.
+// ErrDirectory is the cause of Find's error for a key that only has objects below it.
 var ErrDirectory = errors.New("it is a directory of objects")
 
 // Find is Stat for a key that a user has typed. Its error distinguishes a missing object from a directory,

@@ -31,7 +31,7 @@ const (
 	verbDelete = "delete"
 )
 
-// ErrMissing is the cause of the ErrNotFound for an object, as opposed to that for a bucket.
+// ErrMissing is the cause of an ErrNotFound for a missing object, as opposed to a missing bucket.
 var ErrMissing = errors.New("there is no such object")
 
 // ErrCold is the cause of the ErrConflict for an object that the store must restore before it can be read.

@@ -25,7 +25,7 @@ type webIdentity struct {
 // statusRecorder remembers the status of the last response, which the token service's client does not return.
 type statusRecorder struct {
 	http.RoundTripper
-	last int // 0 means there was none
+	last int // 0 means there was no response
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -42,7 +42,7 @@ func (s *statusRecorder) mayPass() bool {
 	return s.last >= http.StatusInternalServerError || s.last == http.StatusTooManyRequests || s.last == http.StatusRequestTimeout
 }
 
-// newWebIdentity sends the token only to the configured service, or else to that of the store itself.
+// newWebIdentity sends the token only to the configured service, or else to the store's own token service.
 func newWebIdentity(s settings, store string) (*webIdentity, error) {
 	service := s[stsEndpoint]
 	if service == "" {

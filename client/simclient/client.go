@@ -41,7 +41,7 @@ type Goal = collect.Goal
 type Options struct {
 	Owner     string
 	Janitor   bool
-	MemoryCap int64 // of each volume
+	MemoryCap int64 // per volume
 	Wide      bool  // writers widen after a few blocks
 	Clean     Cleaning
 	Log       *slog.Logger // may be nil
@@ -60,7 +60,7 @@ type Client struct {
 	watch       Observer
 	opts        Options
 	volumes     *volume.Set // nil before Open
-	rounds      int         // of garbage collection
+	rounds      int         // garbage collection rounds so far
 	moveRefused map[layout.ServerID]bool
 }
 

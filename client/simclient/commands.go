@@ -7,7 +7,7 @@ import (
 	"strake/client/internal/digest"
 )
 
-// command runs a command of package admin. None of them reads a tag or shrinks a volume.
+// command runs a command of package admin. None of the simulated commands reads a tag or shrinks a volume.
 func (c *Client) command(run func(context.Context, *admin.Client) error) error {
 	a := admin.New(c.volumes.Session, c.volumes.Takeover, digest.Tags{Session: c.volumes.Session}, nil)
 	return c.timed(func(ctx context.Context) error { return run(ctx, a) })

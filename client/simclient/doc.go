@@ -4,7 +4,8 @@
 // It contains no protocol. Session, reader, writer, map replay, recovery and garbage
 // collection are those of client/internal, assembled by package volume as for package client.
 // This package replaces what they depend on: fibers replace goroutines and the clock, and messages that a [World]
-// carries replace gRPC and TCP connections. It also reports what the client claims to an [Observer].
+// carries replace gRPC and TCP connections. It also reports the client's acknowledgements, flushes and
+// recovery decisions to an [Observer].
 //
 // Blocking methods must be called from a fiber of their [Client]. When the Client is killed,
 // they do not return.

@@ -10,7 +10,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// Observer sees what a client claims, at the moment of the claim.
+// Observer is notified of a client's progress, such as acknowledgements and flushes, as it happens.
 type Observer interface {
 	// Cut reports that a stripe got its seq. Its blocks are the next ones that were submitted.
 	Cut(v layout.VolumeID, e layout.Epoch, h *stripe.Header)

@@ -20,7 +20,7 @@ type Volume struct {
 	unanswered []*submission // in the order of their submission
 
 	ID      layout.VolumeID
-	Epoch   layout.Epoch // of a writer; 0 for a reader
+	Epoch   layout.Epoch // a writer's epoch; 0 for a reader
 	c       *Client
 	h       *volume.Handle
 	session layout.SessionID // at the start of the open
@@ -133,7 +133,7 @@ type submission struct {
 	done       func(error)
 }
 
-// answer passes an outcome on, once.
+// answer passes an outcome to the submission's callback, at most once.
 func (v *Volume) answer(s *submission, err error) {
 	if i := slices.Index(v.unanswered, s); i >= 0 {
 		v.unanswered = slices.Delete(v.unanswered, i, i+1)

@@ -9,8 +9,8 @@ import (
 	"strake/proto/pb"
 )
 
-// World is the simulation as one process sees it. A callback never runs before the call that
-// took it has returned, or after the process has died. The network may lose or repeat a reply.
+// World is the simulation as one process sees it. A callback never runs before the call that registered it
+// has returned, or after the process has died. The network may lose or repeat a reply.
 type World interface {
 	fiber.Loop
 	// MetaServers returns the number of metadata servers.
@@ -23,8 +23,8 @@ type World interface {
 	Chunk(server layout.ServerID, request any, done func(reply *ChunkReply, err error))
 }
 
-// NotLeader is the answer of a metadata server that does not lead.
-type NotLeader struct{ Leader int } // -1: unknown
+// NotLeader is the answer of a metadata server that is not the leader.
+type NotLeader struct{ Leader int } // -1 means that the leader is unknown
 
 func (NotLeader) Error() string { return "this server does not lead" }
 
@@ -36,15 +36,15 @@ type (
 		Header  []byte
 		Payload []byte
 		Durable bool
-		Digest  uint32 // of the unit's block hashes
+		Digest  uint32 // the digest of the unit's block hashes
 	}
 	Read struct {
 		Ref      frame.ShardRef
 		Epoch    layout.Epoch
 		Ranges   []frame.ReadRange
 		Recovery bool
-		Headers  bool // in place of checksums
-		Bare     bool // neither
+		Headers  bool // return stripe headers instead of checksums
+		Bare     bool // return neither headers nor checksums
 		Sums     bool // see frame.Request
 	}
 	Sync struct {

@@ -109,7 +109,7 @@ func (s *Segment) send(ctx context.Context, shard layout.ShardIndex, call *trans
 	return nil
 }
 
-// blame records a server that failed, unless the caller has given up. The caller holds mu.
+// blame records a server that failed, unless ctx has ended. The caller holds mu.
 func (s *Segment) blame(ctx context.Context, server layout.ServerID) {
 	if !task.Expired(ctx, s.caller.RT) && !slices.Contains(s.failed, server) {
 		s.failed = append(s.failed, server)

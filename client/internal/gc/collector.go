@@ -127,7 +127,7 @@ type Report struct {
 	Segments   int   // segments that were emptied
 	Garbage    int64 // garbage that remains, with parity
 	Needed     int64 // space that the live data needs
-	Blocked    int64 // in segments that snapshots need
+	Blocked    int64 // size of the segments that snapshots need
 	Inherits   int64 // live data in segments of ancestors
 	Unreadable int   // victims with a live block that could not be read
 }
@@ -174,8 +174,8 @@ func Start(cfg Config) *Collector {
 	return c
 }
 
-// Stop cancels any collection, and waits for the background task as long as ctx allows. A
-// root that is being recorded continues; the writer waits for it.
+// Stop cancels any collection, and waits for the background task as long as ctx allows. The recording of a
+// root is not cancelled; the writer waits for it.
 func (c *Collector) Stop(ctx context.Context) {
 	c.cancel()
 	_ = c.cfg.RT.Wait(ctx, c.background) // the caller's next step sees that ctx has ended
@@ -196,7 +196,7 @@ type collection struct {
 	reordered  bool       // reordering has already run
 	sealed     bool       // wasteful open segments have been sealed
 	measured   layout.Seq // where the log ended when the last measurement began
-	surveyErr  error      // why that measurement is incomplete, if a caller must know
+	surveyErr  error      // why that measurement is incomplete, if the caller should get an error
 	report     Report
 }
 
@@ -301,7 +301,7 @@ func (c *Collector) runRound(ctx context.Context, r *round, report *Report) (mov
 	moved, err = c.relocate(ctx, r)
 	report.Moved += moved
 	report.Unreadable += r.failures
-	// A round that ran out of space still gets its root if that may free some.
+	// A round that ran out of space still records a root if the root may free some space.
 	rootFrees := moved > 0 || len(r.Dead)+len(r.MapSegments) > 0
 	if err != nil && (errs.KindOf(err) != errs.NoSpace || !rootFrees) {
 		return moved, err
@@ -314,7 +314,7 @@ func (c *Collector) runRound(ctx context.Context, r *round, report *Report) (mov
 // moveErr is why not all of its blocks were moved, or nil.
 func (c *Collector) finishRound(ctx context.Context, r *round, report *Report, moveErr error) error {
 	c.cfg.Writer.MovePages(r.MapSegments, r.Flat)
-	c.cfg.Writer.CloseCold() // so that the next round finds it sealed, and counts it
+	c.cfg.Writer.CloseCold() // so that the next round finds the cold segment sealed, and counts it
 	if err := cmp.Or(c.cfg.Writer.Checkpoint(ctx), moveErr); err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 type batch struct {
 	live   []clean.Live
 	blocks layout.BlockCount
-	// A read sets one of these.
+	// Reading the batch sets either data or err.
 	data *buffer.Buffer
 	err  error
 }

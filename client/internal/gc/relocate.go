@@ -105,7 +105,7 @@ func (c *Collector) read(ctx context.Context, r *round, batch []clean.Live) (*bu
 	return buf, nil
 }
 
-// dropUnreadable reads a batch that failed with cause again, segment by segment. It skips
+// dropUnreadable retries, segment by segment, a batch whose read failed with cause. It skips
 // the segments that fail again, and returns the batch and the rest without them.
 func (c *Collector) dropUnreadable(ctx context.Context, r *round, batch, rest []clean.Live, cause error) ([]clean.Live, error) {
 	seen, bad := map[layout.SegmentID]bool{}, map[layout.SegmentID]bool{}
@@ -132,7 +132,7 @@ func (c *Collector) dropUnreadable(ctx context.Context, r *round, batch, rest []
 }
 
 // skip leaves a victim that could not be read out of this round and the next ones. It
-// returns cause if that says nothing about the victim, or if too many victims have failed.
+// returns cause if the error was not due to the victim's data, or if too many victims have failed.
 func (c *Collector) skip(ctx context.Context, r *round, id layout.SegmentID, cause error) error {
 	if !unreadable(errs.KindOf(cause)) {
 		return cause

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// A step ends after stepBytes to move or stepExtents examined. Between steps the
+	// A step ends once it has found stepBytes to move, or has examined stepExtents extents. Between steps the
 	// Collector checks again that it may reorder.
 	stepBytes   = 16 << 20
 	stepExtents = 1 << 16
@@ -39,7 +39,7 @@ func (s *scan) outdated(writes, snapshotSeq uint64) bool {
 	return s.done && (writes-s.writes > s.extents/extentsPerWrite || snapshotSeq < s.snapshotSeq)
 }
 
-// mayReorder reports whether the volume has nothing more pressing to do, and the cell has
+// mayReorder reports whether the volume has no more urgent work pending, and the cell has
 // space for a second copy of the blocks until their old segments are freed.
 func mayReorder(info *pb.Volume) bool {
 	return !info.Pressed && !info.Flattening && !info.Reshaping && len(info.LostSegments) == 0
@@ -117,11 +117,11 @@ func (c *Collector) planStep(ctx context.Context, writes uint64, refresh bool) (
 			return nil, false, err
 		}
 	}
-	c.scan = next // even if the blocks turn out to be unreadable
+	c.scan = next // advance even if the blocks turn out to be unreadable
 	return list, true, nil
 }
 
-// seal ends open segments. Only a seal tells whether a snapshot holds a segment, and only a
+// seal ends open segments. Only a segment's seal shows whether a snapshot holds it, and only a
 // sealed segment can be freed.
 func (c *Collector) seal(ctx context.Context, ids []layout.SegmentID) error {
 	if err := c.cfg.Writer.Seal(ctx, ids); err != nil {

@@ -86,7 +86,7 @@ func (c *Collector) report(ctx context.Context, s *collection, r backpressure.Re
 	return nil
 }
 
-// unneeded returns the unsealed segments that keep space from others.
+// unneeded returns the unsealed segments that hold unused space that others need.
 func (c *Collector) unneeded() []layout.SegmentID {
 	return c.core.Unneeded(c.unsealed(), c.cfg.Writer.Starved())
 }
@@ -101,7 +101,7 @@ func (c *Collector) unsealed() (list []collect.Unsealed) {
 }
 
 // followGeometry adopts the volume's current geometry, and returns the unsealed segments that have a former
-// one.
+// geometry.
 func (c *Collector) followGeometry(info *pb.Volume) (former []layout.SegmentID) {
 	c.reshaping = info.Reshaping
 	if g := geometryOf(info.GetGeometry()); g != c.core.Geometry && g.Valid() {

@@ -24,7 +24,7 @@ type usage struct {
 	pressed     bool                 // the cell is filling up; the only signal from a leader that predates space reports
 }
 
-// describe completes a usage with what the metadata service says of the volume.
+// describe fills in the rest of u from the volume's record in the metadata service.
 func (c *Collector) describe(u *usage, info *pb.Volume) {
 	u.Compactable, u.Stamp, u.FailedSurveys = u.survey.Segments, info.SnapshotsStamp, c.failedSurveys
 	u.Lost, u.Evacuate = segmentIDs(info.LostSegments), segmentIDs(info.Evacuate)
@@ -130,12 +130,12 @@ func (u *usage) add(s extent.SegmentLive, info segmentInfo, held layout.Held) {
 	}
 }
 
-// segmentCache keeps what the metadata service said of the map's segments. The entry of a
+// segmentCache caches the metadata service's records of the map's segments. The entry of a
 // sealed segment never changes.
 type segmentCache map[layout.SegmentID]segmentInfo
 
 type segmentInfo struct {
-	own         bool // of this volume, not of an ancestor
+	own         bool // the segment belongs to this volume, not to an ancestor
 	sealed      bool
 	isMap       bool
 	first, last layout.Seq

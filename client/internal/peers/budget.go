@@ -15,7 +15,7 @@ const (
 	// It also gains one byte for every hedgeBytesEvery that are read, and holds at most maxExtraBytes.
 	hedgeBytesEvery = 32
 	maxExtraBytes   = 32 << 20
-	// trialAfter is the least wait before a hedge beyond the budget.
+	// trialAfter is the minimum wait before a hedge beyond the budget.
 	trialAfter      = 50 * time.Millisecond
 	longestTrialGap = 2 * time.Second
 )
@@ -47,7 +47,8 @@ func (b *hedgeBudget) reserve(bytes int) bool {
 }
 
 // trial allows a hedge beyond the budget now and then. A reader that waits for a dead server would otherwise
-// earn nothing, and hear from no peer that could be a witness. Trials get rarer until a hedge wins.
+// earn nothing, and would get no reply from another server to compare the dead one with. Trials get rarer
+// until a hedge wins.
 func (b *hedgeBudget) trial(waited time.Duration, now time.Time) bool {
 	if waited < trialAfter || now.Sub(b.trialAt) < b.trialGap {
 		return false

@@ -12,16 +12,16 @@ import (
 
 // One goroutine receives a connection's bytes, and decrypts them. One core can do that at about 2 GB/s,
 // so large reads use further connections to a server once the first has a backlog. Small reads stay on the
-// first connection, as do all reads while the server is crowded. For writes, see uploads.go.
+// first connection, as do all reads while the server reports Crowded. For writes, see uploads.go.
 
 const (
 	// extraConnections is how many additional connections a lane may have to each server.
 	extraConnections = 3
 	// busyBytes is the backlog from which a connection is busy.
 	busyBytes = 2 << 20
-	// coreRate is the least that a core receives, in bytes a second. A slower connection is limited by
-	// a link. A second connection would gain nothing, and many such readers would use up a server's
-	// connections.
+	// coreRate is the minimum rate at which one core can receive, in bytes a second. A slower connection is
+	// limited by a link. A second connection would gain nothing, and many such readers would use up a
+	// server's connections.
 	coreRate = 256 << 20
 	// openWait is how long a read waits for a further connection, before it takes a busy one.
 	openWait = 5 * time.Millisecond
@@ -37,7 +37,7 @@ func (s *Peers) ForRead(server layout.ServerID, lane transport.Lane, bytes int) 
 	return conn
 }
 
-// DeliverRead is Deliver for a read of some bytes.
+// DeliverRead is like Deliver, for a read of the given size.
 func (s *Peers) DeliverRead(ctx context.Context, t Target, lane transport.Lane, bytes int, submit func(transport.Conn) error) error {
 	first, err := s.connect(ctx, t, lane)
 	if err != nil {
@@ -53,7 +53,7 @@ func (s *Peers) DeliverRead(ctx context.Context, t Target, lane transport.Lane, 
 	return s.deliverOn(ctx, conn, t, submit)
 }
 
-// leastBusy chooses among a lane's first connection, which may be nil, and its further ones. If all
+// leastBusy chooses among a lane's first connection, which may be nil, and its extra connections. If all
 // are busy and another would help, it also returns the pool in which to open it.
 func (s *Peers) leastBusy(first transport.Conn, server layout.ServerID, lane transport.Lane, bytes int) (best transport.Conn, toOpen Pool) {
 	meter, measured := first.(backlog.Meter)
@@ -61,7 +61,7 @@ func (s *Peers) leastBusy(first transport.Conn, server layout.ServerID, lane tra
 		return first, nil
 	}
 	state := meter.Backlog()
-	if state.Crowded { // The further ones close once they are idle.
+	if state.Crowded { // The extra connections close once they are idle.
 		return first, nil
 	}
 	best, least := first, state.Expected

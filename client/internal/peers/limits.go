@@ -14,9 +14,9 @@ import (
 
 // A class's rate limit delays its requests even though the servers are healthy. Every reply
 // says whether its class has a limit, and whether the request waited for it. If the class
-// has a limit, or no reply has come lately, a slow request proves nothing. The client then
+// has a limit, or no reply has come lately, a slow request is no evidence of a slow device. The client then
 // pings the server, which answers without touching a device, to ask whether it is
-// throttling the class. Classes without a limit hedge as quickly as ever.
+// throttling the class. Classes without a limit hedge without this delay.
 
 const (
 	// limitKnown is how long a reply's information about a limit is valid. For that long, a reply with a limit
@@ -69,7 +69,7 @@ func (s *Peers) NoteReply(class layout.Class, r *frame.Reply, now time.Time) {
 }
 
 // Slowed reports whether a reply says that its class is throttled while it has a ceiling, which protects another class's latency.
-// A server of release 0.5.0 shows a ceiling only by its window.
+// A server of release 0.5.0 indicates a ceiling only through the reply's Window.
 func Slowed(r *frame.Reply) bool { return r.Throttled && (r.Slowed || r.Window != 0) }
 
 // SinceSlowed returns how long ago a reply in the class was last Slowed.

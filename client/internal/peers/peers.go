@@ -154,10 +154,10 @@ func (s *Peers) deliverOn(ctx context.Context, conn transport.Conn, t Target, su
 }
 
 // LaneOf gives each tenant, job and class its own connections. A read must not queue behind the
-// payload of its process's checkpoint, and a server stops reading from a connection whose
-// writes it cannot take. Connections open on first use.
+// payload of its process's checkpoint, and a server stops reading from a connection when it has no room for
+// that connection's writes. Connections open on first use.
 func LaneOf(r *frame.Request) transport.Lane {
-	if r.Job != 0 { // its ID depends on the tenant
+	if r.Job != 0 { // a job's ID already depends on its tenant
 		return transport.Lane(r.Job) | transport.Lane(r.Class)
 	}
 	tenant := cmp.Or(r.Tenant, layout.DefaultTenantID)
@@ -236,7 +236,8 @@ func (s *Peers) ConnectError(server layout.ServerID) error {
 	return err
 }
 
-// dial returns a lane's connection, or one that its whole class shares if there are too many.
+// dial returns a lane's connection. If the pool is full, it returns a connection that the lane's whole
+// class shares.
 func (s *Peers) dial(ctx context.Context, server layout.ServerID, lane transport.Lane) (transport.Conn, error) {
 	a, ok := s.Session.Places.Address(server)
 	if !ok {

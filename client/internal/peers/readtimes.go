@@ -15,7 +15,7 @@ import (
 // busyQueue is the mean queueing delay above which a server is busy.
 const busyQueue = 2 * time.Millisecond
 
-// readTimes predicts how long reads take. It blames no device.
+// readTimes predicts how long reads take. It is not used to mark devices as suspect.
 type readTimes struct {
 	atDrive [3]latency.Histogram              // by size class
 	queues  map[layout.ServerID]time.Duration // a moving average
@@ -46,8 +46,9 @@ func (h *Health) CheckDeadline(ctx context.Context, largest int, now time.Time) 
 	return nil
 }
 
-// LeastBusy returns the first of some shards whose server is not busy, or else the one with the shortest queue. Decoding would
-// otherwise put the whole load of a lost device on each of the few devices that share most of its segments.
+// LeastBusy returns the first shard in set whose server is not busy, or else the one with the shortest
+// queue. Decoding would otherwise put the whole load of a lost device on each of the few devices that share
+// most of its segments.
 func (h *Health) LeastBusy(s *session.Segment, set layout.Mask) (best layout.ShardIndex) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -11,7 +11,8 @@ import (
 // repeatTimeout is longer than a class with a low weight usually waits in a queue.
 const repeatTimeout = 30 * time.Second
 
-// Repeat reads a range again in the background, only so that the estimator learns where its time goes.
+// Repeat reads a range again in the background, only so that the estimator learns how much of the latency
+// is queueing and how much is spent at the drive.
 func (s *Peers) Repeat(r lateness.Request, request frame.Request, shard frame.ShardRef, at frame.ReadRange) {
 	s.Go(func() {
 		body := frame.ReadBody{Shard: shard, Ranges: []frame.ReadRange{at}}

@@ -12,7 +12,7 @@ import (
 	"strake/proto/transport"
 )
 
-// refusalBackoff spaces the attempts to present a token, each with a new one. A refusal is
+// refusalBackoff spaces the attempts to present a token, each with a new token. A refusal is
 // normal after the signer's certificate was revoked, and for one heartbeat after the
 // election of a leader whose clock differs.
 var refusalBackoff = task.Backoff{First: 20 * time.Millisecond, Max: time.Second, Tries: 9}
@@ -46,9 +46,9 @@ func (s *Peers) Send(conn transport.Conn, segment layout.SegmentID, call *transp
 	return conn.Submit(call)
 }
 
-// allowedClass returns the class in which a request is sent. A class that the application
-// has chosen was checked when it was named. Others are replaced if the token forbids them:
-// the client's own choice for headers and probes, and a class that was forbidden later.
+// allowedClass returns the class in which a request is sent. A class that the application chose was checked
+// when the application selected it. The token may still forbid the class that the client itself chose for
+// headers and probes, or a class that was allowed at first. A forbidden class is replaced.
 func allowedClass(tok *session.Token, r *frame.Request) layout.Class {
 	class := r.Class
 	if r.Tenant == layout.UrgentTenantID && tok.Tenant != 0 { // a tenant's recovery has no urgent flow
@@ -67,7 +67,7 @@ func (s *Peers) present(ctx context.Context, conn transport.Conn, segment layout
 	})
 }
 
-// withToken calls use with a token for a segment, and with a new one if that is refused.
+// withToken calls use with a token for a segment, and retries with a new token if the server refuses it.
 func (s *Peers) withToken(ctx context.Context, segment layout.SegmentID, write layout.Epoch, use func(*session.Token) error) error {
 	var tok *session.Token
 	return refusalBackoff.Retry(ctx, s.Session.RT, func() (retry bool, err error) {

@@ -14,7 +14,7 @@ import (
 )
 
 // Writes choose among a server's connections by device, because a writer's timeouts assume that each
-// device answers in order. A device uses the first connection until its own is open. As with reads,
+// device answers in order. A device uses the first connection until its own connection is open. As with reads,
 // further connections open only if the rate suggests that a CPU core is the bottleneck.
 
 // uploadSample is the number of bytes over which the write rate to a server is measured. It exceeds a connection's

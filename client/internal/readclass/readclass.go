@@ -1,5 +1,6 @@
-// Package readclass carries a read's class in its context, to the things that all classes share: the
-// pages of a handle's extent map, and a volume's rate limit. The read then waits for no other class there.
+// Package readclass carries a read's class in its context, down to the resources that all classes share: the
+// pages of a handle's extent map, and a volume's rate limit. The read then does not queue behind other
+// classes for those resources.
 package readclass
 
 import "context"

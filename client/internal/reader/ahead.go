@@ -44,8 +44,8 @@ type aheadChunk struct {
 	wide bool
 	buf  *buffer.Buffer
 	left layout.BlockCount // not read yet; guarded by readAhead.mu
-	done chan struct{}     // closed when the two below are set
-	from []Piece           // where the bytes come from, ascending; their At is in buf
+	done chan struct{}     // closed when from and err are set
+	from []Piece           // where the bytes come from, ascending; each At is an offset in buf
 	err  error
 }
 

@@ -70,7 +70,7 @@ func (rd *Reader) readRanges(ctx context.Context, class layout.Class, ranges []R
 	return err
 }
 
-// readRound reads the first of the sorted ranges with one request, and returns the others.
+// readRound reads a prefix of the sorted ranges with one request, and returns the rest.
 // It fetches bytes that several ranges share once, and copies them afterwards.
 func (rd *Reader) readRound(ctx context.Context, class layout.Class, ranges []Range) (rest []Range, err error) {
 	r := newRequest(class)

@@ -43,12 +43,12 @@ type shardCall struct {
 
 	// Owned by the reading goroutine.
 	segment  *session.Segment  // the placement by which it was sent
-	revision blocksum.Revision // in its reply
+	revision blocksum.Revision // the shard's revision, from the reply
 	sentAt   time.Time
 	lateAt   time.Time
 	retries  int                // after Overloaded
 	late     bool               // it has been hedged
-	answered bool               // it has been taken back
+	answered bool               // fetcher.take has returned it
 	stop     context.CancelFunc // ends a background wait for a connection
 
 	mu       sync.Mutex

@@ -36,7 +36,7 @@ type fetcher struct {
 	pieces   []read.Piece
 	segments []*session.Segment // of the pieces, as last looked up
 	sent     []*shardCall       // by request ID
-	inFlight int                // calls that have not been taken back
+	inFlight int                // calls that take has not returned yet
 	extra    int                // hedged and degraded requests sent
 	largest  int                // the size of the largest of its first requests
 	seen     read.Symptoms
@@ -53,7 +53,7 @@ type fetcher struct {
 	index  int             // in the watch's list
 	end    <-chan struct{} // the caller's ctx.Done()
 	lateAt atomic.Int64    // when the next call is late, on the watch's clock; 0 means never
-	late   atomic.Bool     // that time has come
+	late   atomic.Bool     // lateAt has passed
 
 	mu      sync.Mutex
 	ready   []*shardCall   // guarded by mu: finished calls
@@ -166,8 +166,8 @@ func (f *fetcher) wait(ctx context.Context) {
 	}
 }
 
-// readInline reads the reply to the only request on this goroutine, which saves waking it
-// from the connection's. The watch interrupts it if the request is late.
+// readInline reads the reply to the only request on this goroutine, which saves a wake-up by the
+// connection's goroutine. The watch interrupts it if the request is late.
 func (f *fetcher) readInline() {
 	conn := f.inline
 	if conn == nil {
@@ -210,7 +210,7 @@ func (f *fetcher) take() *shardCall {
 }
 
 // act carries out the Op's actions. They are valid only until the Op's next event, and
-// Decode and Refresh cause one, so these two are copied and done last.
+// Decode and Refresh each cause an event, so those two kinds are copied and run last.
 func (f *fetcher) act(ctx context.Context, actions []read.Action) {
 	var later []read.Action
 	sent := false

@@ -83,7 +83,7 @@ func (f *fetcher) LeastBusy(id layout.SegmentID, set layout.Mask) layout.ShardIn
 	return f.peers.Health.LeastBusy(f.segment(id), set)
 }
 
-// stillLate handles a call that no hedge has replaced. It aborts the attempt if another may do better.
+// stillLate handles a call that no hedge has replaced. It aborts the attempt if a new attempt may be faster.
 func (f *fetcher) stillLate(ctx context.Context, c *shardCall, waited time.Duration) {
 	switch {
 	case f.seen.Has(read.Moved) || f.session.Places.Outdated(f.segment(c.req.Segment)):

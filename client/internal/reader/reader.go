@@ -57,8 +57,8 @@ type Reader struct {
 	Map    Map
 	ID     layout.VolumeID
 	Name   string
-	Class  func() layout.Class // of read-ahead and ReadBlocks
-	Limit  *throttle.Volume    // of Read and ReadBatch; may be nil
+	Class  func() layout.Class // returns the class of read-ahead and ReadBlocks
+	Limit  *throttle.Volume    // the rate limit of Read and ReadBatch; may be nil
 	Tenant layout.TenantID
 	Job    qos.JobID
 	K      uint8 // the volume's data shards
@@ -171,8 +171,8 @@ func (rd *Reader) fill(ctx context.Context, r *request) error {
 	})
 }
 
-// fillCurrent makes one attempt. The current map names nothing in a segment that has been
-// freed, so a read that finds one gone refreshes the map and starts over.
+// fillCurrent makes one attempt. The current map never refers to a segment that has been freed, so a read
+// that finds a segment gone refreshes the map and starts over.
 func (rd *Reader) fillCurrent(ctx context.Context, r *request) error {
 	for try := 0; ; try++ {
 		err := rd.fillOnce(ctx, r, try == 0)

@@ -92,7 +92,7 @@ func (f *fetcher) missedDeadline(ctx context.Context, c *shardCall) (handled boo
 	case c.Reply.Status != errs.Deadline || c.Request.Deadline == 0:
 		c.Err = errs.As(c.Err, errs.Unavailable, "")
 	case c.req.Degraded() || c.late: // other shards have been asked already
-	case health.MayHedge(0, peers.Verdict{}, f.rt.Now()): // The read would otherwise fail, so its bytes are free.
+	case health.MayHedge(0, peers.Verdict{}, f.rt.Now()): // The read would otherwise fail, so its bytes are not charged.
 		before := f.extra
 		f.act(ctx, f.op.Replied(c.id, c.req.Check(read.Reply{}, c.Err)))
 		health.Spend(f.extra-before, 0)

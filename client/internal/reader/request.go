@@ -23,7 +23,7 @@ type request struct {
 	padded  int      // bytes of them that are used up
 
 	plan   Plan
-	pieces []Piece    // of all runs
+	pieces []Piece    // the pieces of all runs
 	kept   []keptPart // the parts of pieces that read-ahead may hold
 	rest   []Piece    // the other parts
 }

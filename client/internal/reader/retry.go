@@ -136,7 +136,7 @@ func (s staleMap) Unwrap() error { return s.error }
 
 // Freed reports whether a read failed because its segment was freed, or may have been.
 func Freed(err error) bool {
-	if err == nil { // before errors.As allocates
+	if err == nil { // avoids the allocation in errors.As
 		return false
 	}
 	return errs.KindOf(err) == errs.NotFound || errors.As(err, &staleMap{})

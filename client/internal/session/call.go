@@ -16,7 +16,7 @@ const waitingForLeader = "the metadata leader has not answered yet"
 type Method[Q, R any] = func(pb.MetaClient, context.Context, Q, ...grpc.CallOption) (R, error)
 
 // Call sends a request on behalf of a caller who waits for it. It prefixes an error with
-// op, and reports the call as blocked if it takes long.
+// op, and reports the call as blocked if it takes a long time.
 func Call[Q, R any](ctx context.Context, s *Session, op string, method Method[Q, R], request Q) (R, error) {
 	defer s.BeginWait(op, waitingForLeader)()
 	reply, err := Do(ctx, s.Meta, method, request)

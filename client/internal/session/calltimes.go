@@ -18,7 +18,7 @@ type callReport struct {
 	last   uint64                   // guarded by mu: the number of the newest count
 }
 
-// next returns the report for a renewal. New calls wait for the acknowledgement of earlier ones, so
+// next returns the report for a renewal. New counts are added only once the earlier ones are acknowledged, so
 // that the report does not grow throughout an outage.
 func (r *callReport) next(calls *calltime.Counts) []*objectivepb.CallCount {
 	r.mu.Lock()

@@ -2,10 +2,9 @@
 //
 // A [Session] renews itself in the background and passes the service's events to the
 // volumes that are open for writing (see [Writer]). Leases and snapshot pins belong to
-// it. It also caches where segments are stored ([Placements]) and what classes are
-// called, keeps block tokens fresh ([Tokens]), reports bad shards and slow devices, and
-// reports calls that block for long.
-// It never contacts a chunk server's data port: package peers does that.
+// it. It also caches where segments are stored ([Placements]) and the names of classes, keeps block tokens
+// fresh ([Tokens]), reports bad shards and slow devices, and reports calls that block for a long time. It never
+// contacts a chunk server's data port: package peers does that.
 //
 // # Invariants
 //

@@ -45,14 +45,14 @@ func (s *Session) RideOut(ctx context.Context, verb, name string, attempt func()
 		if !s.outage(ctx, next) && (next == nil || ctx.Err() == nil && errs.KindOf(next) != errs.Deadline) {
 			return next
 		}
-		if errs.KindOf(next) != errs.Deadline && errs.KindOf(next) != errs.Canceled { // else the earlier error says more
+		if errs.KindOf(next) != errs.Deadline && errs.KindOf(next) != errs.Canceled { // else keep the earlier error
 			err = next
 		}
 	}
 	return errs.As(fmt.Errorf("%w: %w", ctx.Err(), err), errs.KindOf(ctx.Err()), "")
 }
 
-// outage reports whether err can end when servers come back.
+// outage reports whether err is transient, so that a retry can succeed when servers come back.
 func (s *Session) outage(ctx context.Context, err error) bool {
 	if err == nil || s.ctx.Err() != nil {
 		return false

@@ -33,7 +33,7 @@ func (p *pins) hold(id uint64) {
 	p.handles[id]++
 }
 
-// releaseUnused releases the pins that have no handle, which a lost message or an outage can leave.
+// releaseUnused releases the pins that have no handle, which a lost message or an outage can leave behind.
 func (s *Session) releaseUnused(ids []uint64) {
 	p := &s.pins
 	p.mu.Lock()
@@ -49,7 +49,7 @@ func (s *Session) releaseUnused(ids []uint64) {
 // Pin opens a snapshot and keeps it until a matching call of Unpin.
 //
 // The CloseSnapshot call for another handle may be applied after this OpenSnapshot, even
-// if it started earlier. If one may have overlapped, Pin waits for it and pins again.
+// if it started earlier. If such a call may have overlapped, Pin waits for it and pins again.
 func (s *Session) Pin(ctx context.Context, request *pb.OpenSnapshotRequest) (*pb.OpenSnapshotReply, error) {
 	p := &s.pins
 	p.mu.Lock()

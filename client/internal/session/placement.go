@@ -222,8 +222,8 @@ func (p *Placements) Learn(segments []*pb.Segment, servers []*pb.ServerAddress) 
 	return list
 }
 
-// Preload looks up, with few requests, those of the segments that are not cached. It may
-// reorder list. A failure is left for Segment to find.
+// Preload looks up the listed segments that are not cached, in as few requests as possible. It may
+// reorder list. It ignores errors, because a later call of Segment repeats the lookup.
 func (p *Placements) Preload(ctx context.Context, list []layout.SegmentID) {
 	p.mu.Lock()
 	list = slices.DeleteFunc(list, func(id layout.SegmentID) bool { return p.segments[id] != nil })

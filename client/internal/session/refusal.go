@@ -10,11 +10,11 @@ import (
 // refusal tracks whether the metadata service refuses the client's certificate or tenant. Chunk
 // servers just close the connections of such a client, which looks like an outage.
 type refusal struct {
-	since time.Time             // of the first refusal in a row; only Session.run uses it
+	since time.Time             // when the current series of refusals began; only Session.run uses it
 	final atomic.Pointer[error] // nil while the client has access, or may still get it back
 }
 
-// noteAnswer takes the result of opening or renewing the session. A refusal stops the writers once the
+// noteAnswer handles the result of opening or renewing the session. A refusal stops the writers once the
 // session must have expired. A revocation stops them immediately.
 func (s *Session) noteAnswer(err error) {
 	switch errs.KindOf(err) {

@@ -49,7 +49,7 @@ type Writer interface {
 type Config struct {
 	Owner      string               // names the client in messages
 	Host       string               // names its machine in the list of releases
-	Tenant     string               // confines the session; Open replaces it by the tenant that the cell confines it to
+	Tenant     string               // restricts the session to a tenant; Open replaces it with the tenant that the cell assigns
 	Janitor    bool                 // other clients may take this session's leases without force
 	Log        *slog.Logger         // receives operational events
 	Waiting    func(Waiting)        // receives reports of blocked calls
@@ -57,7 +57,7 @@ type Config struct {
 	QoSChanged func(changes uint64) // receives the cell's count of changes to volumes' classes and limits
 
 	WaitForServers bool         // see RideOut
-	MismatchLog    *slog.Logger // receives wrong blocks in place of Log
+	MismatchLog    *slog.Logger // if set, block mismatches are logged here instead of to Log
 }
 
 // Session is a client's session with the metadata service. It is safe for concurrent use.

@@ -16,8 +16,8 @@ func (l Lease) space() (pb.SpaceClient, error) {
 	return pb.NewSpaceClient(l.Session.Leader), nil
 }
 
-// ReportSpace reports the volume's garbage, and returns how urgent it is. Error: Version if the
-// metadata leader is of an older release.
+// ReportSpace reports the volume's garbage, and returns how urgently it must be collected. Error: Version
+// if the metadata leader is of an older release.
 func (l Lease) ReportSpace(ctx context.Context, r *pb.ReportSpaceRequest) (*pb.ReportSpaceReply, error) {
 	client, err := l.space()
 	if err != nil {
@@ -39,7 +39,7 @@ func (l Lease) ListHeld(ctx context.Context, after uint64) (*pb.ListHeldSegments
 	return reply, errs.Wrap(err, "list the segments that snapshots hold")
 }
 
-// SnapshotMap returns what the map of one of the volume's snapshots is loaded from. The snapshot
+// SnapshotMap returns the information needed to load the map of one of the volume's snapshots. The snapshot
 // may be removed at any time.
 func (l Lease) SnapshotMap(ctx context.Context, id uint64) (*pb.OpenVolumeReply, error) {
 	client, err := l.space()

@@ -93,7 +93,7 @@ func (t *Tokens) Hides(volume layout.VolumeID, seq layout.Seq) bool {
 	return tok != nil && tok.Limit.Hides(seq)
 }
 
-// Peek returns a token for a segment, or nil if that takes a call of Get. write is the epoch
+// Peek returns a token for a segment, or nil if none is cached and the caller must use Get. write is the epoch
 // of an append, sync or fence, and 0 for a read.
 func (t *Tokens) Peek(segment layout.SegmentID, write layout.Epoch) *Token {
 	if s := t.session.Places.cached(segment); s != nil {
@@ -115,7 +115,7 @@ func (t *Tokens) cached(volume layout.VolumeID, write layout.Epoch) *Token {
 	return tok
 }
 
-// Get is Peek that waits for the metadata service if necessary. refused is a token that a
+// Get is like Peek, but waits for the metadata service if necessary. refused is a token that a
 // chunk server did not accept, or nil. Errors: PermissionDenied, LeaseLost, Unavailable.
 func (t *Tokens) Get(ctx context.Context, segment layout.SegmentID, write layout.Epoch, refused *Token) (*Token, error) {
 	s, err := t.session.Places.Segment(ctx, segment)
@@ -139,7 +139,7 @@ func (t *Tokens) Get(ctx context.Context, segment layout.SegmentID, write layout
 	return nil, errs.New(errs.PermissionDenied, "get a block token", "volume %d was deleted or is no longer shared with this tenant", s.Volume)
 }
 
-// fetch replaces the tokens of volumes, unless done reports that another caller has.
+// fetch replaces the tokens of volumes, unless done reports that another caller has already replaced them.
 func (t *Tokens) fetch(ctx context.Context, volumes []layout.VolumeID, done func() bool) error {
 	const op = "get a block token"
 	s := t.session

@@ -38,7 +38,7 @@ type waits struct {
 type wait struct {
 	op     string
 	since  time.Time
-	reason string // replaced while the metadata service does not answer
+	reason string // during a metadata outage, the outage is reported instead
 }
 
 // BeginWait records that op is waiting, until the caller calls end.

@@ -15,8 +15,8 @@ const (
 	// pollInterval is how often it checks or retries.
 	recoveryTimeout = 2 * time.Minute
 	pollInterval    = 250 * time.Millisecond
-	// evictTries limits how often a command takes its volume from a janitor: another one may
-	// have started on it in the meantime.
+	// evictTries limits how often a command takes its volume from a janitor: another janitor may have
+	// started on the volume in the meantime.
 	evictTries = 5
 	// recoverTries limits the attempts of a command that needs recovered volumes.
 	recoverTries = 20
@@ -116,8 +116,8 @@ func (m *Manager) Remove(ctx context.Context, n layout.VolumeName, run func() er
 	return m.WithoutWriter(ctx, n, run)
 }
 
-// Rollback runs the rollback of a volume. With force it evicts the volume's writer, but only
-// if nothing else stands in the way.
+// Rollback runs the rollback of a volume. With force it evicts the volume's writer, but only if the
+// writer's lease is all that prevents the rollback.
 func (m *Manager) Rollback(ctx context.Context, op string, n layout.VolumeName, force bool, run func() error) error {
 	attempt := func() error {
 		return m.WhenRecovered(ctx, []layout.VolumeName{n}, func() error { return m.WithoutWriter(ctx, n, run) })

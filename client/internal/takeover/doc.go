@@ -7,7 +7,7 @@
 //
 //   - Nothing is decided from a shard that was not fenced first, or from a partial list.
 //   - The tail's copy is durable before the epoch is closed, and sealed only afterwards. A
-//     copy that failed is sealed as empty, so that no later recovery takes it for the real one.
+//     copy that failed is sealed as empty, so that no later recovery mistakes it for the valid copy.
 //   - A takeover that fails releases the lease, so that it does not block other clients.
 //
 // # Locking

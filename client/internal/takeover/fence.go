@@ -27,8 +27,8 @@ type answer struct {
 }
 
 // fence shuts older writers out of the unsealed segments, and stores what each shard holds
-// in r.in.Segments. It asks all servers at once, and stops waiting for late ones when the
-// others' answers suffice. An error means that a newer recovery has fenced a shard.
+// in r.in.Segments. It asks all servers at once, and stops waiting for late servers once the answers that
+// it has are sufficient. An error means that a newer recovery has fenced a shard.
 func (r *recoverer) fence(ctx context.Context) (superseded error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -13,9 +13,9 @@ import (
 
 // Loss says what a manual recovery may discard.
 type Loss struct {
-	After  layout.Seq // unrecoverable writes after this seq
+	After  layout.Seq // unrecoverable writes after this seq may be discarded
 	Commit bool       // apply the loss; otherwise only report it
-	// Below reads what the log consists of up to the unsealed segments.
+	// Below reads which segments and seqs make up the log before its unsealed segments.
 	Below func(ctx context.Context, covers layout.Seq, view *pb.OpenVolumeReply) (recovery.Below, error)
 }
 
@@ -27,8 +27,8 @@ type Outcome struct {
 }
 
 // RecoverManually recovers a volume for an operator. If that is impossible without loss and
-// loss is not nil, it cuts the log after the last recoverable write. It keeps the lease
-// unless it is done, so the caller must end the session afterwards.
+// loss is not nil, it cuts the log after the last recoverable write. It keeps the lease unless Outcome.Done
+// is set, so the caller must end the session afterwards.
 func (m *Manager) RecoverManually(ctx context.Context, n layout.VolumeName, loss *Loss) (out Outcome, err error) {
 	l, granted, err := m.leaseAfterRecovery(ctx, &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume})
 	if err != nil {
@@ -58,8 +58,8 @@ func (m *Manager) RecoverManually(ctx context.Context, n layout.VolumeName, loss
 	return out, errs.Wrap(l.Release(ctx, plan.Cut), "release the lease")
 }
 
-// decideWithLoss decides again on the last answers, now with loss accepted. If a stripe may
-// exist that no shard showed, it first reads the earlier log, none of which may be lost.
+// decideWithLoss decides again from the latest fence replies, now with loss accepted. If a stripe may exist
+// that no shard listed, it first reads the earlier log, none of which may be lost.
 func (r *recoverer) decideWithLoss(ctx context.Context, loss *Loss, view *pb.OpenVolumeReply) (_ recovery.Plan, err error) {
 	r.in.Flushed = 0 // the loss may also include seqs that a metadata backup recorded
 	r.in.Accept = &loss.After

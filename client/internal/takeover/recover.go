@@ -148,7 +148,7 @@ func (r *recoverer) recordBlocked(ctx context.Context, why string) {
 	_ = r.closeEpoch(ctx, &pb.CloseEpochRequest{Undecided: why})
 }
 
-// closeEpoch records the decision, or why there is none.
+// closeEpoch records the decision, or why no decision was possible.
 func (r *recoverer) closeEpoch(ctx context.Context, request *pb.CloseEpochRequest) error {
 	request.Command, request.Volume, request.Epoch = r.Session.NewCommand(), uint64(r.lease.Volume), uint64(r.lease.Epoch)
 	_, err := session.Do(ctx, r.Session.Meta, pb.MetaClient.CloseEpoch, request)

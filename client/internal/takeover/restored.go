@@ -63,7 +63,7 @@ func exists(s recovery.Shard) bool { return s.State == recovery.Listed || len(s.
 // backedUpSeq returns a seq that an index volume's log had reached when the restored backup was taken, or nil if none is known.
 func (r *recoverer) backedUpSeq(ctx context.Context) (*uint64, error) {
 	info, err := filespb.NewFileSystemsClient(r.Session.Leader).GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: r.volume.Id})
-	if errs.KindOf(err) == errs.NotFound { // it is removed
+	if errs.KindOf(err) == errs.NotFound { // the file system was removed
 		return nil, nil
 	}
 	if err != nil {

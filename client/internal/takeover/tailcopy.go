@@ -24,7 +24,7 @@ const (
 // segment. It avoids the servers that did not answer the fence, if there are enough others.
 //
 // It returns that segment's seal, after an empty seal for each segment where the copy failed:
-// the next recovery must not take a partial copy for the real one. With an error it returns
+// the next recovery must not mistake a partial copy for the valid one. With an error it returns
 // only the empty seals.
 func (r *recoverer) copyTail(ctx context.Context, plan recovery.Plan) (seals []stripe.Seal, err error) {
 	if len(plan.Tail) == 0 {

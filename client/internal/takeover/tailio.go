@@ -59,7 +59,7 @@ func (r *recoverer) readStripe(ctx context.Context, s *session.Segment, t recove
 		shard, _ := m.Nth(0)
 		unit, err := r.readUnit(ctx, s, h, shard)
 		if err != nil {
-			continue // Reconstruct fails if the others are too few
+			continue // Reconstruct fails if too few other units can be read
 		}
 		units[shard], have = unit, have.With(shard)
 	}

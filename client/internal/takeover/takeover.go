@@ -37,17 +37,17 @@ type Manager struct {
 	Chunks  Chunks
 	Builder *build.Builder
 	Coders  *erasure.Set
-	// RecoverApart calls Recover under a session of its own, whose end frees the lease
-	// whatever happens.
+	// RecoverApart calls Recover under a separate session, so that closing the session frees the lease even
+	// after a failure.
 	RecoverApart func(ctx context.Context, id layout.VolumeID) error
 	// Reserve keeps this process from opening a volume for writing until release is called.
 	// It fails with LeaseHeld if the process has the volume open.
 	Reserve func(n layout.VolumeName) (release func(), err error)
-	// Decided, if not nil, observes each attempt of a recovery to decide.
+	// Decided, if not nil, is called with the result of each of a recovery's attempts to reach a decision.
 	Decided func(l session.Lease, in *recovery.Input, plan *recovery.Plan, err error)
 }
 
-// Grant is the lease of a volume that needs no recovery any more.
+// Grant is the lease of a volume that has been recovered, or needed no recovery.
 type Grant struct {
 	session.Lease
 	View *pb.OpenVolumeReply // after the recovery
@@ -87,7 +87,7 @@ func (m *Manager) viewAgain(ctx context.Context, l session.Lease, v *pb.Volume) 
 	return view, err
 }
 
-// Return gives back a lease under which nothing was written, as a best effort.
+// Return releases a lease under which nothing was written, as a best effort.
 func (g Grant) Return(ctx context.Context) {
 	ctx, cancel := g.Session.RT.WithTimeout(context.WithoutCancel(ctx), session.CleanupTimeout)
 	defer cancel()
@@ -155,7 +155,7 @@ func (m *Manager) recoverOrphan(ctx context.Context, view *pb.OpenVolumeReply) e
 	return nil // the volume has a writer again
 }
 
-// leaseAfterRecovery is lease that waits for another client's recovery to end. Janitors,
+// leaseAfterRecovery is like lease, but waits for another client's recovery to end. Janitors,
 // which name their volume by its ID, do not wait.
 func (m *Manager) leaseAfterRecovery(ctx context.Context, request *pb.AcquireLeaseRequest) (session.Lease, *pb.AcquireLeaseReply, error) {
 	n := layout.VolumeName{Tenant: request.Tenant, Volume: request.Name}
@@ -186,9 +186,9 @@ func (m *Manager) leaseOf(request *pb.AcquireLeaseRequest, granted *pb.AcquireLe
 		Volume: layout.VolumeID(granted.Open.Volume.Id), Epoch: layout.Epoch(granted.Epoch), Token: granted.Token}
 }
 
-// abandonUnanswered gives up a lease that a request without a reply may have taken. The
-// session would otherwise hold it as long as the process lives. Repeating the command
-// reveals its epoch.
+// abandonUnanswered abandons a lease that an unanswered request may have acquired. The
+// session would otherwise hold it as long as the process lives. It repeats the idempotent command to learn
+// the lease's epoch.
 func (m *Manager) abandonUnanswered(ctx context.Context, request *pb.AcquireLeaseRequest) {
 	ctx, cancel := m.Session.RT.WithTimeout(context.WithoutCancel(ctx), session.CleanupTimeout)
 	defer cancel()

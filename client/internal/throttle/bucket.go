@@ -13,7 +13,7 @@ import (
 // below the rate.
 const burst = 100 * time.Millisecond
 
-// sliceTime is how much of a rate one request takes before others get a turn.
+// sliceTime is how long one request may use the whole rate before other requests are served.
 const sliceTime = 2 * time.Millisecond
 
 // Bucket admits requests in order, at a rate that may change while they wait. The zero value has no limit.
@@ -56,7 +56,7 @@ func (b *Bucket) Delay(now time.Duration, position int64) time.Duration {
 	return b.credit.Delay(float64(position-b.queued), float64(b.rate))
 }
 
-// slice returns how many of n units to take in one turn.
+// slice returns how many of n units to take in one slice.
 func (b *Bucket) slice(n int64) int64 {
 	if b.rate == 0 {
 		return n

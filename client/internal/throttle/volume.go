@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// maxSleep is the longest sleep, after which a request sees a new share.
+	// maxSleep bounds each sleep, so that a waiting request notices a change to the session's share.
 	maxSleep = 100 * time.Millisecond
 	// usedUp is the fraction of its share at which a session asks for more.
 	usedUp = 0.8
 )
 
-// Volume is the class and the limit of an open volume. All of a session's handles of it share one. It is safe
-// for concurrent use.
+// Volume is the class and the limit of an open volume. All of a session's handles of that volume share one
+// Volume. It is safe for concurrent use.
 type Volume struct {
 	all     *Volumes
 	id      layout.VolumeID

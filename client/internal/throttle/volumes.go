@@ -20,7 +20,7 @@ type Volumes struct {
 	session *session.Session
 	began   time.Time
 
-	mu      sync.Mutex // guards all below; it is taken before a Volume's
+	mu      sync.Mutex // guards all below; it is taken before Volume.mu
 	open    map[layout.VolumeID]*Volume
 	changes uint64 // the cell's count of changes, as of the last renewal of the session
 	running bool
@@ -66,7 +66,7 @@ func (t *Volumes) Release(v *Volume) {
 	}
 }
 
-// Changed takes the cell's count of changes. It does not block.
+// Changed records the cell's current count of QoS changes. It does not block.
 func (t *Volumes) Changed(changes uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -82,7 +82,7 @@ func (t *Volumes) wake() {
 	t.start()
 }
 
-// start makes sure that run runs. The caller holds t.mu.
+// start starts the run task unless it is already running. The caller holds t.mu.
 func (t *Volumes) start() {
 	if !t.running && t.session.Leader != nil {
 		t.running = true
@@ -90,7 +90,7 @@ func (t *Volumes) start() {
 	}
 }
 
-// run asks the leader until there is nothing to ask.
+// run polls the leader until no volume has demand to report or settings to refresh.
 func (t *Volumes) run(ctx context.Context) {
 	for demands := t.demands(); len(demands) > 0; demands = t.demands() {
 		for part := range slices.Chunk(demands, qos.MaxShareVolumes) {

@@ -1,4 +1,4 @@
-// Package volmap knows where each block of an open volume is: in a write that is still in
+// Package volmap tracks where each block of an open volume is: in a write that is still in
 // memory, in a stripe on the chunk servers, or nowhere (it reads as zeros).
 //
 // A [Log] builds an extent tree from the newest map root and the stripe headers after it.
@@ -13,7 +13,7 @@
 //     in which its last block enters the tree.
 //   - A write's payload stays in memory until every stripe with a part of it is flushed.
 //     Until then, reads copy from memory and do not ask the chunk servers.
-//   - A writer's Map that has failed shows nothing, because some of what it holds may never
+//   - Once its writer has failed, a Map fails all lookups, because some of what it holds may never
 //     have become durable.
 //
 // # Locking

@@ -15,10 +15,10 @@ import (
 // rebuild of it. Without that limit, each read of a lost block would list the whole volume several times.
 const headersLast = 5 * time.Second
 
-// fallback is the state of a follower that may have to do without its volume's log or map.
+// fallback is the state with which a follower keeps reading when its volume's log or map is lost.
 //
-// Every stripe header names the blocks that its stripe holds. If each block is written with one content only, any
-// header that survives therefore leads to the right bytes, whatever else is lost.
+// Every stripe header names the blocks that its stripe holds. If no block is ever overwritten with
+// different content, any header that survives therefore leads to the right bytes, whatever else is lost.
 type fallback struct {
 	active   atomic.Bool // the tree was built from headers
 	pageLost atomic.Bool // a map page under the tree's initial root cannot be read
@@ -30,7 +30,7 @@ type fallback struct {
 	unlisted error      // if not nil, the tree may lack blocks of segments whose servers did not answer
 }
 
-// FromHeaders reports whether the Map has fallen back on the headers of all segments.
+// FromHeaders reports whether the Map has fallen back to the headers of all segments.
 func (m *Map) FromHeaders() bool { return m.follower.fallback.active.Load() }
 
 // lost reports whether a failure to read the log or the map is permanent, so that waiting would not help.

@@ -14,7 +14,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// follower is what a read-only Map remembers of the log, so that it can continue where it stopped.
+// follower is a read-only Map's position in the log, so that it can continue where it stopped.
 type follower struct {
 	updating *task.Semaphore // guards all below, and is held while the tree is updated
 
@@ -28,7 +28,7 @@ type follower struct {
 	fallback fallback
 }
 
-// remember takes note of the view that the tree was brought up to.
+// remember records the view that the tree was last updated from.
 func (f *follower) remember(view *pb.OpenVolumeReply, unflushed map[layout.SegmentID]layout.Seq) {
 	f.root, f.open, f.last = view.GetRoot().GetNumber(), nil, map[layout.SegmentID]layout.Seq{}
 	for _, s := range view.Segments {
@@ -102,8 +102,8 @@ func stillInLog(unflushed map[layout.SegmentID]layout.Seq, segments []*pb.Segmen
 	return found == len(unflushed)
 }
 
-// update fetches a view and brings the tree up to it. Unless whole is set, it reads only the new stripes if it can.
-// The caller holds m.follower.updating.
+// update fetches a view and updates the tree to match it. Unless whole is set, it reads only the new
+// stripes if it can. The caller holds m.follower.updating.
 func (m *Map) update(ctx context.Context, whole bool) error {
 	view, err := m.view(ctx)
 	if err != nil {
@@ -119,8 +119,9 @@ func (m *Map) update(ctx context.Context, whole bool) error {
 	return m.Follow(ctx, view)
 }
 
-// extend applies the stripes after the tree's last, by the rules of Follow. It reports false if the log must be
-// replayed instead: there is a new root, a stripe in the tree has left the log, or something failed.
+// extend applies the stripes after the tree's last stripe, by the rules of Follow. It reports false if the
+// log must be replayed instead: there is a new root, a stripe in the tree has left the log, or something
+// failed.
 func (m *Map) extend(ctx context.Context, view *pb.OpenVolumeReply) bool {
 	f, applied := &m.follower, m.Applied()
 	if view.GetRoot().GetNumber() != f.root || !stillInLog(f.last, view.Segments) {
@@ -217,7 +218,8 @@ func (l *Log) flushedHeaders(ctx context.Context, segments []*pb.Segment, after,
 	return slices.Concat(lists...), err
 }
 
-// withFollower runs an update of the tree. Updates run one at a time, so the tree never goes back.
+// withFollower runs an update of the tree. Updates run one at a time, so the tree never reverts to an older
+// state.
 func (m *Map) withFollower(ctx context.Context, verb string, update func(*follower) error) error {
 	op := verb + " " + m.name.String()
 	if m.closed.Load() {

@@ -33,15 +33,15 @@ const (
 type Shards interface {
 	// Do sends a call and waits for the reply. No buffer of the call is in use afterwards.
 	Do(ctx context.Context, to peers.Target, call *transport.Call) error
-	// InOrder sorts some shards of a segment by how soon they are likely to answer.
+	// InOrder sorts the given shards of a segment by how soon they are likely to answer.
 	InOrder(s *session.Segment, shards layout.Mask) []layout.ShardIndex
 }
 
 // headerList is what the shards of one segment list.
 type headerList struct {
 	durable []*stripe.Header // sealed, or listed by all their participants
-	partial []*stripe.Header // listed by some: durable only up to the flushed seq
-	flushed layout.Seq       // the highest flushed seq that the segment proves
+	partial []*stripe.Header // listed by only some participants; durable only up to the flushed seq
+	flushed layout.Seq       // the highest seq that the segment shows to be flushed
 }
 
 // headerLists reads the headers of each data segment that holds stripes after covers.
@@ -120,9 +120,9 @@ func (l *Log) verifiedHeaders(ctx context.Context, s *session.Segment, i layout.
 }
 
 // unsealedHeaders asks all shards of an unsealed segment. A shard lists only what it holds
-// durably. A stripe that all its participants list is as good as flushed: a recovery keeps
-// it if it keeps those before it. A stripe that a participant may lack counts only if a
-// later header says that it was flushed.
+// durably. A stripe that all its participants list can be treated as flushed: a recovery keeps it if it
+// keeps the earlier stripes. A stripe that a participant may lack counts only if a later header says that
+// it was flushed.
 func (l *Log) unsealedHeaders(ctx context.Context, s *session.Segment, after layout.Seq) (headerList, error) {
 	lists, failed := make([][]*stripe.Header, len(s.Shards)), make([]error, len(s.Shards))
 	_ = l.forEach(ctx, len(lists), len(lists), func(_ context.Context, i int) error {

@@ -60,7 +60,7 @@ func (m *Map) LoadPrefix(ctx context.Context, view *pb.OpenVolumeReply) error {
 	return err
 }
 
-// Below reads what a log consists of before its unsealed segments: the segments that the
+// Below reads the part of a log that precedes its unsealed segments: the segments that the
 // root's map refers to, and the seqs after covers in sealed segments. It loads only the root.
 func (m *Map) Below(ctx context.Context, covers layout.Seq, view *pb.OpenVolumeReply) (b recovery.Below, err error) {
 	tree, err := rootTree(view.GetRoot())
@@ -103,7 +103,7 @@ func (m *Map) refresh(ctx context.Context, whole bool) error {
 }
 
 // Reload replaces a map after a read that failed with cause, because its segment is gone. For a
-// snapshot that helps only if it was compacted while the session was expired. Otherwise Reload
+// snapshot that helps only if the snapshot was compacted while the session was expired. Otherwise Reload
 // returns cause. A writer's map stays as it is, and Reload fails if the volume has had another writer since.
 func (m *Map) Reload(ctx context.Context, cause error) error {
 	if m.role != immutable {

@@ -21,14 +21,14 @@ const (
 	LocateMost = 1024
 )
 
-// Log reads the logs of a cell's volumes: which segments they have, and the stripe headers
-// in these. It is safe for concurrent use.
+// Log reads the logs of a cell's volumes: which segments they have, and the stripe headers in those
+// segments. It is safe for concurrent use.
 type Log struct {
 	Session *session.Session
 	Shards  Shards
 }
 
-// View fetches what a replay starts from: the volume's map root, its cuts and the segments
+// View fetches the inputs of a replay: the volume's map root, its cuts and the segments
 // after the root.
 func (l *Log) View(ctx context.Context, n layout.VolumeName) (*pb.OpenVolumeReply, error) {
 	r, err := session.Call(ctx, l.Session, "open volume", pb.MetaClient.OpenVolume, &pb.OpenVolumeRequest{Session: uint64(l.Session.ID()), Tenant: n.Tenant, Name: n.Volume})
@@ -131,7 +131,7 @@ func (l *Log) headersAfter(ctx context.Context, covers, known layout.Seq, view *
 	if len(view.Ancestors) == 0 {
 		return all, flushed, nil
 	}
-	var segments []*pb.Segment // of all ancestors at once: in a long chain, each may have few
+	var segments []*pb.Segment // all ancestors in one batch, because each in a long chain may have few segments
 	for _, a := range view.Ancestors {
 		segments = append(segments, a.Segments...)
 	}
@@ -146,7 +146,7 @@ func (l *Log) headersAfter(ctx context.Context, covers, known layout.Seq, view *
 	return all, max(flushed, layout.Seq(view.Ancestors[0].Limit)), nil
 }
 
-// durableHeaders returns the headers that are durable, given that all up to flushed are.
+// durableHeaders returns the headers that are durable, given that all stripes up to seq flushed are durable.
 func durableHeaders(lists []headerList, flushed layout.Seq) (all []*stripe.Header) {
 	for _, l := range lists {
 		all = append(all, l.durable...)

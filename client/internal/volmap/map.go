@@ -16,7 +16,7 @@ import (
 // pageParallel bounds the map pages that one call loads at once.
 const pageParallel = 16
 
-// Config is what a Map needs from its neighbours.
+// Config holds a Map's dependencies and options.
 type Config struct {
 	Log    *Log
 	Budget *Budget
@@ -40,7 +40,7 @@ type Map struct {
 	name   layout.VolumeName
 	size   atomic.Int64 // bytes
 	role   role
-	epoch  layout.Epoch // of a writer's lease
+	epoch  layout.Epoch // the lease's epoch, for a writer's map
 	closed atomic.Bool
 
 	follower follower
@@ -49,12 +49,12 @@ type Map struct {
 	tree     *extent.Map
 	overlay  overlay
 	stripes  stripeQueue
-	payloads map[write.WriteID]*Payload // of writes that are not done or not flushed
+	payloads map[write.WriteID]*Payload // the writes that are not done or not flushed
 	free     []*Payload                 // for reuse
 	err      error                      // why the writer failed
-	root     []byte                     // of a snapshot, as it was first loaded
+	root     []byte                     // a snapshot's root page, as it was first loaded
 	charged  int64                      // bytes of tree that the Budget counts
-	scratch  []extent.Extent            // for Missing
+	scratch  []extent.Extent            // reused by Missing
 }
 
 // role says how a Map stays up to date.

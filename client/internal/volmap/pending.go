@@ -11,9 +11,9 @@ import (
 // Payload is a write that is not done or not flushed yet.
 type Payload struct {
 	ID     write.WriteID
-	Range  stripe.Range   // of a relocation, only Count and Kind are set
+	Range  stripe.Range   // for a relocation, only Count and Kind are set
 	Buf    *buffer.Buffer // starts with the blocks; nil for a discard or write-zeroes
-	Sums   []uint32       // of a relocation: the hashes that its blocks must keep
+	Sums   []uint32       // for a relocation: the hashes that its blocks must still match
 	Waiter any            // private to the writer
 
 	uncut     uint32            // blocks that are in no stripe yet
@@ -29,9 +29,9 @@ func (p *Payload) Blocks(first, n layout.BlockCount) []byte {
 // overlay holds the writes that the extent tree does not show yet, oldest first.
 type overlay struct{ writes fifo.Queue[*Payload] }
 
-// applied removes what a new stripe holds. Its ranges are those of the oldest writes,
-// merged where one continues another. A write that was cut in part and then refused for
-// lack of space is skipped.
+// applied removes a new stripe's blocks from the overlay. The stripe's ranges are those of the oldest
+// writes, with adjacent writes merged. A write that was partly put into stripes and then refused for lack
+// of space is skipped.
 func (o *overlay) applied(s *write.Stripe) {
 	pieces, used := s.Pieces, layout.BlockCount(0)
 	for _, r := range s.Header.Ranges {
@@ -53,8 +53,8 @@ func (o *overlay) applied(s *write.Stripe) {
 	}
 }
 
-// take counts up to n blocks of the oldest write as cut: the write that the first piece
-// names or, for a range without data, the first write of that kind.
+// take marks up to n blocks of the oldest write as placed in a stripe. That write is the one that the first
+// piece names or, for a range without data, the first write of that kind.
 func (o *overlay) take(kind stripe.RangeKind, pieces []write.Piece, n uint32) uint32 {
 	p := *o.writes.At(0)
 	for p.Range.Kind != kind || kind == stripe.Write && p.ID != pieces[0].Write {

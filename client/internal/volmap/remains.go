@@ -26,7 +26,7 @@ type Remains struct {
 	unlisted int
 }
 
-// WholeLog is the last seq of a volume, as opposed to that of a snapshot.
+// WholeLog, used as a last seq, selects a volume's whole log instead of ending at a snapshot.
 const WholeLog = layout.Seq(math.MaxUint64)
 
 // Remains reads the headers up to seq last from all segments of a volume and of those ancestors
@@ -81,7 +81,7 @@ func (r *Remains) add(h stripe.Header) error {
 }
 
 // survivingHeaders returns the headers up to seq last that any shard of a data segment lists. They are
-// complete if all servers have answered, or if they are as many as the seal records. Parity does not
+// complete if all servers have answered, or if their number matches the seal. Parity does not
 // make up for a server that is down, because a damaged shard omits stripes without an error.
 func (l *Log) survivingHeaders(ctx context.Context, segment *pb.Segment, last layout.Seq) (found []*stripe.Header, complete bool) {
 	s := session.SegmentFromPB(segment)
@@ -96,7 +96,7 @@ func (l *Log) survivingHeaders(ctx context.Context, segment *pb.Segment, last la
 		if down.Has(i) {
 			continue
 		}
-		list, err := l.list(ctx, s, i, 0, last) // after an error, the other shards may have them
+		list, err := l.list(ctx, s, i, 0, last) // after an error, the other shards may still list the headers
 		if kind := errs.KindOf(err); kind == errs.Unavailable || kind == errs.Deadline {
 			down = down.With(i)
 		}

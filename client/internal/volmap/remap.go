@@ -10,7 +10,7 @@ import (
 	"strake/internal/layout"
 )
 
-// rewriteStep is about how many bytes of pages Rewrite builds before it has them written.
+// rewriteStep is about how many bytes of pages Rewrite builds before it passes them to the store.
 const rewriteStep = 1 << 20
 
 // Move says that the blocks of an extent have a durable copy at another place.
@@ -56,8 +56,8 @@ func (m *Map) Current(ctx context.Context, n int, at func(i int) extent.Extent, 
 }
 
 // Remap points the map at the copies of those blocks that it still has at their old place, and
-// returns the segments of these copies, also after an error. Only the next root makes that
-// durable.
+// returns the segments of these copies, even after an error. The change becomes durable only with the next
+// root.
 func (m *Map) Remap(ctx context.Context, moves []Move) (into map[layout.SegmentID]bool, err error) {
 	into = map[layout.SegmentID]bool{}
 	return into, m.Current(ctx, len(moves), func(i int) extent.Extent { return moves[i].From }, func(i int, part extent.Extent) {

@@ -36,7 +36,7 @@ func (m *Map) Resolve(ctx context.Context, p *reader.Plan, whole layout.Range) e
 	}
 }
 
-// plan takes what the overlay holds, and the rest from the plan's extents.
+// plan assigns each block its source: the overlay if that holds the block, and otherwise the plan's extents.
 func (m *Map) plan(p *reader.Plan, whole layout.Range) {
 	m.planOverlay(p, whole)
 	for _, e := range p.Extents {
@@ -140,7 +140,7 @@ func (m *Map) Missing(r layout.Range) []extent.PageRef {
 const preloadRounds = 4
 
 // Preload loads the pages that ascending ranges need, each level of the tree concurrently.
-// Resolve reports a failure, or loads what is still missing.
+// It ignores errors: Resolve later loads what is still missing, or reports the failure.
 func (m *Map) Preload(ctx context.Context, ranges []layout.Range) {
 	var extents []extent.Extent
 	for range preloadRounds {

@@ -22,15 +22,15 @@ type Roots struct {
 	m       *Map
 	clone   bool                      // the volume has ancestors
 	foreign map[layout.SegmentID]bool // the ancestors' segments; nil until the first root
-	scanned bool                      // retiring has the empty segments of the map as it was loaded
+	scanned bool                      // the empty segments of the map as it was loaded have been added to retiring
 
 	// Guarded by m.mu.
-	number   uint64 // of the newest root
+	number   uint64 // the number of the newest root
 	flat     bool   // the map no longer refers to any ancestor
 	retiring *clean.Retiring
 }
 
-// NewRoots continues the roots of a Map that was loaded from view.
+// NewRoots returns the Roots for a Map that was loaded from view. It continues from the view's root number.
 func NewRoots(m *Map, view *pb.OpenVolumeReply) *Roots {
 	var sealed []layout.SegmentID // a segment whose stripes all have newer copies is not in the tree
 	for _, s := range view.Segments {
@@ -54,7 +54,7 @@ func (r *Roots) MovePages(segments []layout.SegmentID, flat bool) {
 // may be in progress.
 func (r *Roots) Rebased() { r.foreign = nil }
 
-// MayBeEmpty makes the next root retire those of some data segments that have no live block.
+// MayBeEmpty makes the next root retire any of the given data segments that have no live block.
 func (r *Roots) MayBeEmpty(segments []layout.SegmentID) {
 	r.m.mu.Lock()
 	defer r.m.mu.Unlock()
@@ -64,7 +64,7 @@ func (r *Roots) MayBeEmpty(segments []layout.SegmentID) {
 }
 
 // Freeze begins a checkpoint. In the same critical section it finds the empty segments that
-// can receive no more stripes, for which it calls appendable with the lock held.
+// can receive no more stripes. To check that, it calls appendable with the lock held.
 func (r *Roots) Freeze(ctx context.Context, appendable func(layout.SegmentID) bool) (c *extent.Checkpoint, err error) {
 	if !r.scanned {
 		list, err := r.m.DataSegments(ctx)

@@ -29,7 +29,7 @@ const (
 // blocks that it does not reach still count as live.
 func (m *Map) Settle(ctx context.Context) error { return m.settle(ctx, settleRounds) }
 
-// SettleAll makes the live counts of a map that does not change exact.
+// SettleAll is like Settle without the bound, for a map that does not change.
 func (m *Map) SettleAll(ctx context.Context) error { return m.settle(ctx, math.MaxInt) }
 
 func (m *Map) settle(ctx context.Context, most int) error {

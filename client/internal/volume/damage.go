@@ -14,7 +14,7 @@ type damageState struct {
 	unrecovered bool // the volume's recovery was blocked when the handle was opened
 
 	mu       sync.Mutex
-	segments map[layout.SegmentID]bool // guarded by mu; true for one that may be unreadable
+	segments map[layout.SegmentID]bool // guarded by mu; true for a segment that may be unreadable
 }
 
 // Stranded reports whether the volume of a read-only handle is too damaged for a writer to open it. Its garbage is then
@@ -56,7 +56,7 @@ func (h *Handle) examine(ctx context.Context, e extent.Extent) (doubtful bool, _
 	missing := h.set.Session.Places.Down(segment)
 	if found[0].Finalized {
 		missing |= (segment.Geometry.DataMask() | segment.Geometry.ParityMask()) &^ layout.Mask(found[0].Sound)
-	} else if h.Stranded() { // the cell marks the damaged shards only of sealed segments
+	} else if h.Stranded() { // the cell marks damaged shards only in sealed segments
 		return true, nil
 	}
 	if missing.Count() > int(segment.Geometry.M) {

@@ -31,7 +31,7 @@ type Handle struct {
 	ID       layout.VolumeID
 	Name     string
 	Snapshot *pb.Snapshot // nil for a volume
-	Index    bool         // of a file system
+	Index    bool         // the volume is the index of a file system
 
 	Stats  stats.Recorder
 	Map    *volmap.Map
@@ -52,8 +52,8 @@ type Handle struct {
 
 // Flow says how the chunk servers schedule a handle's I/O.
 type Flow struct {
-	Class     layout.Class // 0 is the volume's default
-	Job       string       // "" is none
+	Class     layout.Class // 0 means the volume's default class
+	Job       string       // "" means no job
 	Unlimited bool         // the volume's rate limit does not apply to its reads
 	Dense     bool         // see reader.Reader
 	Plain     bool         // opening the index volume of a file system fails
@@ -97,7 +97,7 @@ func (h *Handle) TimeCall(ctx context.Context, class layout.Class) calltime.Time
 }
 
 // load gets the handle's block tokens, checks the class that the caller asked for, and calls
-// loadMap. If all succeeds, the tokens are renewed until unload.
+// loadMap. If all of that succeeds, the tokens are renewed until unload.
 func (h *Handle) load(ctx context.Context, loadMap func() error) error {
 	tokens := h.set.Session.Tokens
 	if err := tokens.Hold(ctx, h.ID); err != nil {
@@ -134,7 +134,8 @@ func (h *Handle) ReadClass(ctx context.Context, name string) (layout.Class, erro
 	return class, err
 }
 
-// WithClass returns the context for a read in a class. The usual read needs no new one, and allocates nothing.
+// WithClass returns the context for a read in a class. A typical read needs no new context, and allocates
+// nothing.
 func (h *Handle) WithClass(ctx context.Context, class layout.Class) context.Context {
 	if class == h.Class() && !h.Reader.Limit.Limited() {
 		return ctx

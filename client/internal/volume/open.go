@@ -162,8 +162,8 @@ func (s *Set) Collect(ctx context.Context, id layout.VolumeID) (gc.Report, error
 	return r, errs.Wrap(err, "clean %s", h.Name)
 }
 
-// Below reads what a volume's log consists of up to its unsealed segments. It does not wait
-// for servers that are down, because the recovery that asks has done so.
+// Below reads the part of a volume's log that precedes its unsealed segments. It does not wait for servers
+// that are down, because the calling recovery has already waited for them.
 func (s *Set) Below(ctx context.Context, covers layout.Seq, view *pb.OpenVolumeReply) (recovery.Below, error) {
 	h := s.newHandle(view.Volume, nil, Flow{})
 	defer s.qos.Release(h.qos)

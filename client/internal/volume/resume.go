@@ -51,7 +51,7 @@ func (s *Set) resumeWriter(ctx context.Context, n layout.VolumeName, at Position
 	default:
 		return h, nil
 	}
-	_ = h.Close(ctx) // nothing was written, and err says more
+	_ = h.Close(ctx) // nothing was written, and err is more informative
 	return nil, err
 }
 

@@ -12,7 +12,8 @@ import (
 )
 
 // SalvageSource prepares a handle from OpenDamaged or OpenDamagedSnapshot for reading what is left. If its log or its
-// map is incomplete, it reads all surviving stripe headers. It returns the cut again, as 0 if pages of the map are lost.
+// map is incomplete, it reads all surviving stripe headers. It also returns the cut, which becomes 0 if
+// pages of the map are lost.
 func (h *Handle) SalvageSource(ctx context.Context, cut *uint64) (*salvage.Source, *uint64, error) {
 	h.Reader.Salvage = true
 	source := &salvage.Source{Map: h.Map, Places: h.set.Session.Places, Fetch: h.Fetch}

@@ -29,7 +29,7 @@ const closeTimeout = 30 * time.Second
 // Config configures a Set. See client.Config for the limits.
 type Config struct {
 	MemoryCap, MapCap        int64
-	WriteBudget              *membudget.Budget // from which writers borrow beyond MemoryCap; may be nil
+	WriteBudget              *membudget.Budget // writers borrow from it to exceed MemoryCap; may be nil
 	Widening                 write.Widening
 	MapHeaders, CloseHeaders int64
 	GC                       gc.Policy
@@ -63,7 +63,7 @@ type Set struct {
 
 	mu       sync.Mutex      // guards all below
 	writers  []*Handle       // the newest writing handle of each volume
-	replaced []*Handle       // older ones that have not been closed
+	replaced []*Handle       // older writing handles that have not been closed
 	reserved map[string]bool // names of volumes that are being opened for writing
 	closed   bool
 }
@@ -103,7 +103,7 @@ func (s *Set) Close() error {
 	})
 }
 
-// Abandon is Close as a crash would do it: it flushes nothing and releases nothing.
+// Abandon shuts the Set down as a crash would: it flushes nothing and releases nothing.
 func (s *Set) Abandon() {
 	_ = s.shutDown(func(writers, replaced []*Handle) error {
 		s.Session.Cancel()

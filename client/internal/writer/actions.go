@@ -48,7 +48,7 @@ func (w *Writer) unlockAndPerform() {
 
 // waitUntil calls try after each event until it returns true or an error, the writer ends or
 // ctx ends. The lock is held during try, which may itself give a core an event. An error from
-// failed, which is called after the resulting actions, comes before all other outcomes.
+// failed, which is called after the resulting actions, takes precedence over all other outcomes.
 func (w *Writer) waitUntil(ctx context.Context, what string, try func() (bool, error), failed func() error) error {
 	for {
 		w.m.Lock()
@@ -169,7 +169,7 @@ func (w *Writer) writeDone(id write.WriteID, err error) {
 	if c.unwaited {
 		w.unwaited--
 	}
-	if err != nil { // the arguments would be allocated for each write
+	if err != nil { // without this check, Wrap's arguments would be allocated for each write
 		err = errs.Wrap(err, "write %s", w.name)
 	}
 	c.finish(err)

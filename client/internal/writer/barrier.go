@@ -28,7 +28,7 @@ func (w *Writer) Barrier(id uint64, root bool) {
 	})
 }
 
-// checkpointForTag does not wait for a checkpoint that takes long.
+// checkpointForTag writes a map checkpoint if one is worthwhile, but waits for at most barrierRootTimeout.
 func (w *Writer) checkpointForTag(ctx context.Context) {
 	ctx, cancel := w.rt.WithTimeout(ctx, barrierRootTimeout)
 	defer cancel()

@@ -44,7 +44,7 @@ func (w *Writer) checkpointWhenDue() {
 		} else if w.ctx.Err() == nil {
 			w.session.Log.Warn("map checkpoint failed", "volume", w.cfg.Lease.Volume, "err", err)
 			failures++
-			_ = w.rt.Sleep(w.ctx, checkpointBackoff.Delay(failures)) // the loop's condition sees the end
+			_ = w.rt.Sleep(w.ctx, checkpointBackoff.Delay(failures)) // the loop's condition checks the context
 		}
 	}
 }
@@ -155,7 +155,7 @@ func (w *Writer) recordRoot(ctx context.Context, c *extent.Checkpoint, amend fun
 	for _, s := range w.pages.lists {
 		request.MapLists = append(request.MapLists, session.SealToPB(s))
 	}
-	sealing := func(id uint64) bool { return w.sealing(layout.SegmentID(id)) } // A later root retires those.
+	sealing := func(id uint64) bool { return w.sealing(layout.SegmentID(id)) } // A later root retires such segments.
 	request.Retired = slices.DeleteFunc(request.Retired, sealing)
 	request.RetiredMap = slices.DeleteFunc(request.RetiredMap, sealing)
 	w.m.Unlock()

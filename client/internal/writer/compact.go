@@ -27,7 +27,7 @@ type Compaction struct {
 
 // Compact points the volume's map at a compaction's copies, and records its root together with
 // the snapshots' new maps. If that fails, the map is as before and the new segments are dropped.
-// If ctx ends first, it continues, because the writer must learn the outcome.
+// If ctx ends first, the compaction continues, because the writer must learn the outcome.
 func (w *Writer) Compact(ctx context.Context, c *Compaction) error {
 	return w.detached(ctx, func() error {
 		if err := w.awaitSeals(w.ctx, slices.Concat(c.Released, c.ReleasedPages)); err != nil {
@@ -84,7 +84,7 @@ func (w *Writer) tryCompact(c *Compaction) error {
 	return err
 }
 
-// Drop gives up, in the background, segments that were allocated for a compaction.
+// Drop releases, in the background, segments that were allocated for a compaction.
 func (w *Writer) Drop(segments []stripe.Seal) { w.tasks.Go(func() { w.drop(segments) }) }
 
 // drop seals segments as empty. It retries until that is recorded or the writer ends.

@@ -10,9 +10,8 @@ import (
 	"strake/internal/task"
 )
 
-// Completion is the outcome of a write or a flush. One from WriteAsync closes its channel, so
-// that any number of callers can wait. The others are pooled, and send one token to their
-// single waiter.
+// Completion is the outcome of a write or a flush. A Completion from WriteAsync closes its channel, so that
+// any number of callers can wait. All others are pooled, and send one token to their single waiter.
 type Completion struct {
 	done     chan struct{}
 	pooled   bool
@@ -56,7 +55,7 @@ func (c *Completion) Wait(ctx context.Context) error {
 
 func errWait(err error) error { return errs.As(err, errs.KindOf(err), "wait for a write") }
 
-// finish sets the outcome, unless there is one. It does not touch c once the waiter can
+// finish sets the outcome, unless it is already set. It does not touch c once the waiter can
 // continue.
 func (c *Completion) finish(err error) {
 	if c.finished.Swap(true) {

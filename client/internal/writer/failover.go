@@ -12,17 +12,19 @@ import (
 // A failover sends all unflushed stripes again, and uses up segments. So the rules are:
 //
 //   - New stripes go to segments without a suspect server, as soon as there are any. No stripe is resent.
-//   - A late request to a suspect server fails over at once, if little is unflushed and a spare is ready.
+//   - A late request to a suspect server fails over at once, if little data is unflushed and a spare is ready.
 //   - Every other failover needs the cell's budget, unless the server does not even answer a ping.
 //   - A writer that lacks space or gets no segment uses the servers that are merely slow.
 
 const (
-	// A request fails over after minWait at the earliest. After maxWait it does so even if no device stands out.
+	// A request fails over after minWait at the earliest. After maxWait it does so even if no device is
+	// slower than its peers.
 	minWait = 20 * time.Millisecond
 	maxWait = 2 * time.Second
 	// littleUnflushed is the most payload that a failover may move without the budget.
 	littleUnflushed = 4 << 20
-	// askAgain is the time after which a refused failover is requested again, and a missing segment is overdue.
+	// askAgain is the delay before a refused failover is requested again. It is also how long a writer
+	// waits for a segment before it uses slow servers.
 	askAgain = 250 * time.Millisecond
 )
 
@@ -34,7 +36,8 @@ type failover struct {
 	useSlowUntil time.Duration
 }
 
-// watch checks a core's outstanding requests, and fails over from a server that delays one. The lock is held.
+// watch checks a core's outstanding requests, and fails over from a server whose request is late. The lock
+// is held.
 func (w *Writer) watch(c core, now time.Duration) {
 	// All requests are checked first, so that a failover does not lead from one bad server to another.
 	outstanding := c.Scan(now)
@@ -87,7 +90,8 @@ func (w *Writer) leave(c core, o write.Outstanding, now time.Duration) {
 	}
 }
 
-// requestMove asks for the budget in the background, and fails over if it may. The lock is held.
+// requestMove asks for the budget in the background, and fails over if the budget is granted or the server
+// is unresponsive. The lock is held.
 func (w *Writer) requestMove(c core, o write.Outstanding) {
 	f := &w.failover
 	if slices.Contains(f.asking, o.Server) {
@@ -97,7 +101,7 @@ func (w *Writer) requestMove(c core, o write.Outstanding) {
 	w.tasks.Go(func() {
 		granted := w.budgetedMove(o.Server) || w.cfg.Peers.Unresponsive(w.ctx, o.Server)
 		if !granted {
-			_ = w.rt.Sleep(w.ctx, askAgain) // It ends early only when the writer does.
+			_ = w.rt.Sleep(w.ctx, askAgain) // It ends early only when the writer stops.
 		}
 		w.input(func(now time.Duration) {
 			f.asking = slices.DeleteFunc(f.asking, func(id layout.ServerID) bool { return id == o.Server })

@@ -29,8 +29,8 @@ type flight struct {
 	s       *write.Stripe
 	shards  layout.Mask
 	parts   [][]byte         // the stripe's payload
-	buffers []*buffer.Buffer // that hold the parts
-	sums    []uint32         // of a relocation: the hashes that its blocks must have
+	buffers []*buffer.Buffer // the buffers that hold the parts
+	sums    []uint32         // for a relocation: the hashes that its blocks must have
 
 	units  *build.Units
 	header []byte        // encoded for the first participant

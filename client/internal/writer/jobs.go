@@ -90,7 +90,7 @@ func (q *jobQueue) next(rt task.Runtime) (j job, ok bool) {
 		stopped := q.stopped
 		q.mu.Unlock()
 		if stopped && !ok {
-			task.Notify(q.ready) // for the next worker
+			task.Notify(q.ready) // wake the next worker, so that it stops too
 		}
 		if ok || stopped {
 			return j, ok

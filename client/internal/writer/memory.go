@@ -6,7 +6,7 @@ package writer
 // MostMemory is the memory cap up to which a writer borrows.
 const MostMemory = 256 << 20
 
-// borrowFor raises the memory cap if a write of some bytes would reach it. The caller holds the lock,
+// borrowFor raises the memory cap if a write of the given size would reach it. The caller holds the lock,
 // and the core is not full.
 func (w *Writer) borrowFor(bytes int64) {
 	limit := w.cfg.MemoryCap + w.borrowed

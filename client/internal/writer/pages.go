@@ -17,7 +17,7 @@ const (
 	// twice as many up to lastStep. So a small checkpoint needs little space in a full cell.
 	firstStep = 32 << 10
 	lastStep  = 1 << 20
-	// changeBytes is about what a changed extent adds to the pages. All may fall into one step.
+	// changeBytes is about what a changed extent adds to the pages. All changes may fall into one step.
 	changeBytes = 12
 	// mapMemory bounds the pages that are not flushed. The map writer syncs at half of it,
 	// and beyond mapWindow no more pages are built.
@@ -29,18 +29,18 @@ const (
 type pageState struct {
 	pages     map[write.WriteID]extent.PageWrite // placed and not flushed
 	next      write.WriteID                      // the id of the next page
-	cut       []*write.Stripe                    // in this step, not sent yet
+	cut       []*write.Stripe                    // stripes cut in this step, not sent yet
 	sent      []*write.Stripe                    // not flushed, in seq order
 	unflushed int                                // bytes
-	jobs      []job                              // from other actions during this step
-	lists     []stripe.Seal                      // of the map segments, once all pages are durable
+	jobs      []job                              // jobs from other actions during this step
+	lists     []stripe.Seal                      // the map segments' stripe lists, once all pages are durable
 	durable   bool
 	aborted   error // why the map writer aborted the checkpoint
 
 	ended error // why the map writer has ended; it outlasts the checkpoint
 }
 
-// takeMapActions is take for the map writer. The caller holds the lock.
+// takeMapActions does for the map writer what take does for the data core. The caller holds the lock.
 func (w *Writer) takeMapActions() (jobs []job) {
 	p, actions := &w.pages, w.maps.Take(nil)
 	for i := range actions {

@@ -47,7 +47,7 @@ func (w *Writer) Relocate(ctx context.Context, list []clean.Live, buf *buffer.Bu
 	}
 }
 
-// admitRelocation gives the core what is still live of a batch, or returns the map pages to
+// admitRelocation gives the core the blocks of a batch that are still live, or returns the map pages to
 // load first. The caller holds the lock.
 func (w *Writer) admitRelocation(list []clean.Live, room layout.BlockCount, buf *buffer.Buffer, c *Completion) (moved layout.BlockCount, need []extent.PageRef) {
 	live := make([][]layout.Range, len(list))
@@ -61,7 +61,7 @@ func (w *Writer) admitRelocation(list []clean.Live, room layout.BlockCount, buf 
 	}
 	var ranges []stripe.Range
 	var sums []uint32
-	var start layout.BlockCount // of e in buf
+	var start layout.BlockCount // the offset of e in buf
 	for i, e := range list {
 		for _, r := range live[i] {
 			r.Count = min(r.Count, room-moved)
@@ -98,7 +98,7 @@ func (w *Writer) RelocationRoom(ctx context.Context) (g layout.Geometry, room la
 	return g, room, err
 }
 
-// RelocationDepth returns how many batches of some blocks to prepare at once. That is at least one.
+// RelocationDepth returns how many batches of the given size to prepare at once. The result is at least 1.
 func (w *Writer) RelocationDepth(blocks layout.BlockCount) int {
 	w.m.Lock()
 	defer w.m.Unlock()
@@ -106,7 +106,7 @@ func (w *Writer) RelocationDepth(blocks layout.BlockCount) int {
 }
 
 // ReserveRelocation waits for a segment for relocated blocks that has at least length bytes unused in each
-// shard. It may have less if the cell allows no shard that long.
+// shard. The segment may have less room if the cell allows no shard that long.
 func (w *Writer) ReserveRelocation(ctx context.Context, length layout.ShardOffset) (g layout.Geometry, unused layout.ShardOffset, err error) {
 	w.input(func(now time.Duration) { w.core.ReserveCold(now, length) })
 	g, _, err = w.RelocationRoom(ctx)

@@ -10,7 +10,7 @@ import (
 	"strake/internal/task"
 )
 
-// throttleStep is the longest sleep, after which a write sees a new limit.
+// throttleStep bounds each sleep, so that a waiting write notices a change of the limit.
 const throttleStep = 20 * time.Millisecond
 
 // SetWriteLimit throttles the application's writes to limit bytes a second. 0 removes the limit.
@@ -57,7 +57,7 @@ func (w *Writer) StopWaiting(seq layout.Seq) {
 	w.input(func(now time.Duration) { w.core.StopWaiting(now, seq) })
 }
 
-// Collect asks the volume's garbage collector to look at it now.
+// Collect asks the volume's garbage collector to check the volume now.
 func (w *Writer) Collect() { task.Notify(w.collect) }
 
 // CollectRequests returns the channel on which Collect wakes the garbage collector.

@@ -14,8 +14,7 @@ import (
 // Submit gives a range of whole blocks its place in the log, and returns a Completion for one
 // call of Await. A durable write completes when it is flushed, any other when it is
 // acknowledged. On success Submit takes over the reference to buf, which is nil for a range
-// without data. It blocks at the memory cap and under a write limit, and only there does
-// it look at ctx.
+// without data. It blocks at the memory cap and under a write limit, and checks ctx only while it blocks.
 func (w *Writer) Submit(ctx context.Context, r stripe.Range, buf *buffer.Buffer, durable bool) (*Completion, error) {
 	c := w.cfg.Shared.completion()
 	return c, w.submit(ctx, r, buf, durable, c)
@@ -116,7 +115,7 @@ func (w *Writer) stopWaiting(c *Completion) {
 }
 
 // Flush makes every acknowledged write durable. While writes are in flight that no caller
-// waits for, it is FlushAll. If ctx ends first, the flush continues.
+// waits for, it behaves like FlushAll. If ctx ends first, the flush continues.
 func (w *Writer) Flush(ctx context.Context) error { return w.flush(ctx, false) }
 
 // FlushAll makes every submitted write durable.

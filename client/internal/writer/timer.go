@@ -26,7 +26,7 @@ func startTimer(rt task.Runtime, fire func()) *timer {
 	return t
 }
 
-// wakeAt requests a run. Of several requests the earliest counts.
+// wakeAt requests a run. If there are several requests, the earliest wins.
 func (t *timer) wakeAt(at time.Time) {
 	t.mu.Lock()
 	sooner := t.at.IsZero() || at.Before(t.at)

@@ -37,7 +37,7 @@ type Peers interface {
 	// Judge says whether a request is late, and Ended records its outcome. Neither blocks.
 	Judge(r lateness.Request, tenant layout.TenantID, now time.Time) peers.Verdict
 	Ended(r lateness.Request, reply frame.Reply, err error, now time.Time)
-	// Abandoned and SuspectServers are those of the process's lateness.Estimator.
+	// Abandoned and SuspectServers call the same methods of the process's lateness.Estimator.
 	Abandoned(r lateness.Request, now time.Time)
 	SuspectServers(now time.Time) (unanswered, slow []layout.ServerID)
 }
@@ -64,8 +64,8 @@ type Config struct {
 	MemoryCap int64
 	Budget    *membudget.Budget
 	Widening  write.Widening
-	// MapHeaders is how many stripes make a map checkpoint due. CloseHeaders is how many
-	// make one worthwhile on Close and before a tag.
+	// MapHeaders is how many stripes make a map checkpoint due. CloseHeaders is how many make a checkpoint
+	// worthwhile on Close and before a tag.
 	MapHeaders, CloseHeaders int64
 
 	// Observe, if not nil, sees each action of the data core and the map writer, with the
@@ -93,7 +93,7 @@ type Writer struct {
 	lastID   uint64
 	unwaited int            // writes in flight that no caller waits for; a flush covers them
 	full     bool           // the core is at the memory cap
-	borrowed int64          // from cfg.Budget
+	borrowed int64          // bytes borrowed from cfg.Budget
 	room     signal         // the core accepts writes again, or the writer has ended
 	changed  signal         // a core got an event
 	err      error          // why the writer ended
@@ -115,7 +115,7 @@ type Writer struct {
 	throttled   atomic.Bool   // the throttle has a limit
 
 	acked, flushed atomic.Uint64 // seqs for request headers; written with the lock held
-	noMovesUntil   atomic.Int64  // by now(): the cell's budget for moves is empty until then
+	noMovesUntil   atomic.Int64  // on the clock of now(); the cell's failover budget is exhausted until then
 }
 
 // core is what the data core and the map writer have in common.
@@ -138,7 +138,7 @@ type core interface {
 	Check() error
 }
 
-// New starts a Writer. The caller ends it with Abort and Wait, after Close or in its place.
+// New starts a Writer. The caller ends it with Abort and Wait, after Close or instead of it.
 func New(cfg Config) *Writer {
 	s, v := cfg.Lease.Session, cfg.View.Volume
 	geometry := layout.Geometry{K: uint8(v.GetGeometry().GetK()), M: uint8(v.GetGeometry().GetM())}

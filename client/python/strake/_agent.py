@@ -54,7 +54,7 @@ def _dial(path: str, hello: dict[str, Any]) -> Connection:
 
 
 def _start(cell: str | None) -> str:
-    """Return the socket of the user's agent for a cell, or else of this program's, which it may start."""
+    """Return the socket of the user's agent for a cell, or else of a private agent, started if needed."""
     binary = os.environ.get("STRAKE_BIN") or (BUNDLED if os.path.exists(BUNDLED) else shutil.which("strake"))
     hint = "install the strake binary, or set STRAKE_BIN to it, or STRAKE_AGENT to an agent's socket"
     if not binary:
@@ -78,7 +78,7 @@ def _start(cell: str | None) -> str:
 
 @functools.cache  # a forked child inherits the result
 def _owner() -> int:
-    """Return the process that stands for this program, so that its workers share its agent."""
+    """Return the ID of this program's main process, so that its workers share its agent."""
     multiprocessing = sys.modules.get("multiprocessing")
     parent = multiprocessing.parent_process() if multiprocessing and os.getpid() == _IMPORTED_BY else None
     return int(parent.pid) if parent else _IMPORTED_BY

@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 
 class Call(NamedTuple):
-    """A place in the order of a process's calls."""
+    """A call's sequence number within its process."""
 
     process: str
     number: int

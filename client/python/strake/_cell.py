@@ -151,7 +151,7 @@ class Cell:
             cell._query("checkpoint.hold", {"name": run, "step": operator.index(step)})
 
     def release_checkpoint(self, run: str, step: int) -> None:
-        """End the hold on a checkpoint."""
+        """Release the hold on a checkpoint."""
         with self._aside() as cell:
             cell._query("checkpoint.release", {"name": run, "step": operator.index(step)})
 
@@ -175,7 +175,7 @@ class Cell:
         return Wait(self.timeout, f"{method} {params.get('name') or ''}".rstrip(), self)
 
     def _retry(self, run: Callable[[Connection], T], idempotent: bool = True) -> T:
-        """Call run, and again on a new connection if the agent goes away."""
+        """Call run, and retry it on a new connection if the agent disconnects."""
         if self in _signals.thread.using or self._current in _signals.thread.using:
             with self._aside() as cell:
                 return cell._retry(run, idempotent)

@@ -54,7 +54,7 @@ class Connection:
     """A connection that any number of threads share.
 
     There is no background thread. One of the threads that wait for a reply reads the socket
-    and hands the other threads theirs.
+    and hands the other threads their replies.
 
     Requests are bounded by the thread's Wait. If the agent does not answer by the deadline, the
     request is abandoned. The agent may still run it, so later requests wait for its reply first.
@@ -73,7 +73,7 @@ class Connection:
         self._reading = False  # guarded by _lock, like the next three
         self._waiters = 0
         self._replies: dict[int, Reply] = {}
-        self._abandoned: dict[int, Callable[[Reply], None] | None] = {}  # what to do with a late success
+        self._abandoned: dict[int, Callable[[Reply], None] | None] = {}  # undo callbacks for late successes
         self._received = b""  # belongs to the thread that is reading
         self._classes = {"inference": 1, "training": 2, "checkpoint": 3, "background": 4}
         self._scratch: list[Buffer] = []
@@ -224,7 +224,7 @@ class Connection:
             self._send_lock.release()
 
     def _await(self, number: int | None, wait: Wait) -> Reply | None:
-        """Wait for the reply to a request, or with None for those to all abandoned requests."""
+        """Wait for the reply to a request, or if number is None, for the replies to all abandoned requests."""
         while True:
             with self._lock:
                 if number in self._replies:
@@ -269,7 +269,7 @@ class Connection:
             self._changed.notify_all()
 
     def _receive(self, wait: Wait) -> tuple[int, Reply]:
-        """Read the next reply. If the deadline passes, keep what has arrived of it."""
+        """Read the next reply. If the deadline passes, keep the bytes received so far."""
         if len(self._received) < _REPLY.size:
             self._fill(_REPLY.size, wait)
         length, number, status, _, value = _REPLY.unpack_from(self._received)
@@ -317,7 +317,7 @@ class Connection:
             return self._silent
 
     def is_idle(self) -> bool:
-        """Report whether it works, and has no request in progress."""
+        """Report whether the connection is alive and has no request in progress."""
         return self.alive and not self._abandoned and not self._reading and self not in _signals.thread.using
 
     def class_number(self, name: str) -> int:

@@ -42,7 +42,7 @@ class Entry:
     sample: int | None = None  # a file's index
     target: str | None = None  # a link's target
     first_sample: int = 0  # the files below a directory have consecutive indexes from here
-    samples: int = 0  # how many they are
+    samples: int = 0  # the number of those files
 
 
 def _entry(record: Record) -> Entry:
@@ -71,7 +71,7 @@ class BatchReader(Generic[T]):
     """The base of the classes whose handles take READ_SAMPLES requests."""
 
     _handle: Handle
-    _mean = 0  # the bytes of a sample in the last batch
+    _mean = 0  # the mean size of a sample in the last batch, in bytes
 
     def _unpack(self, buffer: Buffer, at: int, reply: bytes) -> list[T]:
         """Copy the samples that a request has put into a buffer."""
@@ -115,7 +115,7 @@ class BatchReader(Generic[T]):
                 connection.pipeline(READ_SAMPLES, bodies, handle, connection.buffer_number(scratch), len(places), take)
             finally:
                 connection.return_scratch(scratch)
-            if flags & STALL:  # the flag would count the requests that overlap several times
+            if flags & STALL:  # the STALL flag would count overlapping requests' time more than once
                 connection.call("stall", {"seconds": time.monotonic() - began})
             return samples
 

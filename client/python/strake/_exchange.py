@@ -1,7 +1,7 @@
 """Loads the same tensors on all ranks of a process group, and reads each byte on only one of them.
 
-All ranks cut the tensors into the same batches, and deal them out. In each round, the readers of a few batches
-broadcast them. An all-gather needs room for a part from every rank, so in bounded memory its parts would shrink
+All ranks split the tensors into the same batches, and assign each to a rank. In each round, the readers of a few
+batches broadcast them. An all-gather needs room for a part from every rank, so in bounded memory its parts would shrink
 as the group grows, and so would the reads.
 """
 
@@ -46,7 +46,7 @@ def load(group: Group, reader: Reader, loads: Mapping[str, Load]) -> None:
     depth = min(1 + math.ceil(_BATCHES_AHEAD / group.size), _tensors.IN_FLIGHT)
     mine = reader.read((batch for rank, batch in dealt if rank == group.rank), depth)
     if len(dealt) > ROUND_BATCHES:
-        with group.step():  # all ranks begin to read now, even those whose first turn is many rounds away
+        with group.step():  # all ranks begin to read now, even those whose first broadcast is many rounds away
             mine = itertools.chain(list(itertools.islice(mine, 1)), mine)
     for first in range(0, len(dealt), ROUND_BATCHES):
         parts = [

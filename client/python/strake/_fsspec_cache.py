@@ -36,7 +36,7 @@ def install(target: type) -> None:
 
 
 def invalidate(local: str) -> None:
-    """Have a local file fetched again, if it is a wrapper's copy."""
+    """If a local file is a wrapper's cached copy, make the wrapper fetch it again."""
     with contextlib.suppress(OSError):
         _stamp_of(Path(local)).unlink()
 
@@ -65,7 +65,7 @@ def _evict_if_stale(cache: Any, path: str, key: str) -> None:
     _stamp_of(copy).parent.mkdir(exist_ok=True)
     with open(_stamp_of(copy), "a+") as stamp:
         with contextlib.suppress(OSError):  # some file systems have no locks
-            fcntl.flock(stamp, fcntl.LOCK_EX)  # or one worker could evict what another has just fetched
+            fcntl.flock(stamp, fcntl.LOCK_EX)  # otherwise one worker could evict what another has just fetched
         stamp.seek(0)
         if stamp.read() != key:
             if has_blocks and copy.exists():

@@ -21,7 +21,7 @@ _LINE_BYTES = 1 << 10
 
 
 class _Taken(File):
-    """A file that takes over an open one."""
+    """A File that takes ownership of another open File's handle."""
 
     def __init__(self, file: File) -> None:
         File.__init__(self, file._handle, file.name, file._base, file.size, file._owns_handle)

@@ -1,7 +1,7 @@
 """Lets the ranks of a process group agree, and fail together.
 
 The rule: whatever can fail on one rank alone happens in a step. A step takes a bounded time, and ends with a
-collective operation that tells every rank whether any has failed. So no rank waits for one that has given up.
+collective operation that tells every rank whether any has failed. So no rank waits for a rank that has aborted.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from ._wait import Wait
 
 Device = str | int | torch.device
 
-# The timeout in seconds that is assumed of a backend that does not state its own. It is NCCL's default.
+# The timeout in seconds to assume for a backend that does not report its own. It is NCCL's default.
 _ASSUMED_TIMEOUT = 600.0
 
 
 class Group:
-    """A process group at work on one call, which errors name as what. All ranks call its methods in the same order.
+    """A process group during one call. what names the call in errors. All ranks call its methods in the same order.
 
     target is the device that the caller loads tensors to. Ranks are numbered within the group.
     """
@@ -41,7 +41,7 @@ class Group:
         self._group, self._what = group, what
         self.rank, self.size = dist.get_rank(group), dist.get_world_size(group)
         self._control_device, self.data_device = _devices(dist.get_backend_config(group), target)
-        # A rank must give up early enough to tell the others why.
+        # A rank must time out early enough to report the reason to the others.
         self._step_timeout = _timeout(group, self._control_device) / 2
 
     @contextlib.contextmanager
@@ -133,9 +133,9 @@ def _devices(config: str, target: Device) -> tuple[torch.device, torch.device]:
     try:
         # This also gives "cuda" the index of the current device.
         device = torch.empty(0, device=target).device
-    except Exception:  # it happens again in a step, when the caller allocates its tensors
+    except Exception:  # the error recurs in a step, when the caller allocates its tensors
         return control, control
-    if backends.get(device.type, "gloo") == "gloo":  # which would copy through host memory anyway
+    if backends.get(device.type, "gloo") == "gloo":  # gloo copies through host memory anyway
         return control, control
     return device if device.type == control.type else control, device
 

@@ -128,7 +128,7 @@ class Handle:
 
     def read(self, offset: int, length: int, qos: str | None = None, timeout: float | None = None) -> bytes:
         if length > SCRATCH_BYTES:
-            whole = io.BytesIO(bytes(length))  # unlike a bytearray, it gives up its bytes without a copy
+            whole = io.BytesIO(bytes(length))  # unlike a bytearray, it returns its bytes without a copy
             with whole.getbuffer() as view:
                 self.read_into(view, [(offset, length, 0)], qos, timeout)
             return whole.getvalue()

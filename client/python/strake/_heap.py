@@ -22,7 +22,7 @@ _announced = 64 << 10  # glibc keeps twice this from the start
 
 
 def expect(size: int) -> None:
-    """Announce that batches of small objects with size bytes in all will come and go."""
+    """Prepare the allocator for batches of small objects that total size bytes and are freed together."""
     global _announced
     if _announced < min(size, _LARGEST):
         _announced = min(2 * size, _LARGEST)

@@ -39,7 +39,7 @@ class ModelFiles:
         self._qos, self.cell = qos, cell
         self._datasets: dict[str, Handle] = {}
         self._handles: list[Handle] = []
-        self._stamps: dict[str, _Stamp] = {}  # of the files of file systems, from before they were opened
+        self._stamps: dict[str, _Stamp] = {}  # for files in file systems, taken just before each was opened
 
     def __enter__(self) -> ModelFiles:
         return self

@@ -24,7 +24,7 @@ def select_files(
 ) -> list[File]:
     """Open files, directories or patterns in the order given, and the files of each in the order of their paths.
 
-    Of a directory, endings selects the files. If it is None, they must all have the same extension.
+    In a directory, endings selects the files. If it is None, they must all have the same extension.
     """
     datasets: dict[tuple[Cell, str], Dataset | None] = {}
     selected = []

@@ -134,7 +134,7 @@ class _File(io.BufferedRandom):
     def flush(self) -> None:
         """Make the file durable, and visible on all nodes."""
         super().flush()
-        if not self._closing:  # which commits it anyway
+        if not self._closing:  # close commits the file anyway
             self.raw.commit()
 
     def close(self) -> None:
@@ -168,7 +168,7 @@ _files: weakref.WeakSet[_File] = weakref.WeakSet()
 @atexit.register
 def _flush_at_exit() -> None:
     """Python may never finalize a file that is still referenced. It stays open for the exit handlers that follow."""
-    with contextlib.ExitStack() as flushes:  # which runs them all, even if one fails
+    with contextlib.ExitStack() as flushes:  # runs all flushes, even if one fails
         for file in list(_files):
             if not file.closed and file.raw._handle._pid == os.getpid():
                 flushes.callback(file.flush)

@@ -15,7 +15,7 @@ from ._file import File
 ENDINGS = (".tar", ".tar.gz", ".tgz", ".tar.bz2", ".tar.xz", ".tar.zst")
 
 READ_BYTES = 4 << 20
-_HEAD_FILES = 200  # enough for their mean size to stand for that of all
+_HEAD_FILES = 200  # enough to estimate the mean size of all files
 # The modules that decompress, by a pattern for the first bytes of a file. An interpreter may lack any of them.
 _MODULES = {b"\x1f\x8b\x08": "gzip", b"BZh[1-9]1AY": "bz2", b"\xfd7zXZ": "lzma", b".\xb5/\xfd": "compression.zstd"}
 

@@ -48,7 +48,7 @@ class Stored:
 
 @dataclass(frozen=True)
 class Load:
-    """Asks to fill target with the part of source that begins at starts. done is called afterwards."""
+    """A request to fill target with the part of source that begins at starts. done is called afterwards."""
 
     source: Stored
     starts: Shape
@@ -204,7 +204,7 @@ def in_flight(function: Callable[[T], R], items: Iterable[T], depth: int = IN_FL
 
 
 def _request_wait() -> _wait.Wait:
-    """Return a Wait with the current deadline, whose notices count from now: a long load is not a stalled one."""
+    """Return a Wait with the current deadline and a fresh notice timer, so that a long load does not look stalled."""
     call = _wait.current()
     request = _wait.Independent(call.timeout, call.what, call._owner)
     request.deadline = call.deadline

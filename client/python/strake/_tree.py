@@ -12,7 +12,7 @@ from ._diagnostics import is_unknown_method, warn
 
 
 class Tree:
-    """Walks the directories of a dataset. Unless follow is set, it passes over links."""
+    """Walks the directories of a dataset. Unless follow is set, it skips links."""
 
     def __init__(self, files: Dataset, follow: bool = True) -> None:
         self._files, self.follow = files, follow
@@ -67,7 +67,7 @@ class Tree:
     def walk(self, directory: Entry, shown: str, via: tuple[str, ...] = ()) -> Iterator[tuple[str, int, bool]]:
         """Yield the path and the index of each file below a directory, and whether the path has a link in it.
 
-        The paths begin with shown in place of the directory's own. via has the links that led here.
+        The paths begin with shown in place of the directory's own. via lists the links followed so far.
         """
         def rename(path: str) -> str:
             return join(shown, path[len(directory.path):].lstrip("/"))

@@ -1,4 +1,4 @@
-"""The deadline of a call, and the notices of a call that waits. docs/guides/agent.md states the rule."""
+"""Call deadlines, and the notices that a blocked call prints. docs/guides/agent.md states the rule."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ class Wait:
 
 
 class Independent(Wait):
-    """A Wait that no outer one bounds, such as that of a call that a signal has interrupted."""
+    """A Wait that ignores outer Waits, such as the Wait of a call that a signal has interrupted."""
 
     def __enter__(self) -> Wait:
         self._outer, _thread.wait = _thread.wait, self
@@ -114,7 +114,7 @@ def current() -> Wait:
 
 
 def at_most(seconds: float) -> Wait:
-    """Return a Wait for a step of the current call that is given up after some seconds."""
+    """Return a Wait for a step of the current call that times out after the given seconds."""
     outer = current()
     return Wait(max(min(seconds, outer.remaining()), 1e-3), outer.what, owner=object())
 

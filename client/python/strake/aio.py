@@ -36,7 +36,7 @@ async def _run(function: Callable[..., T], *args: Any, **options: Any) -> T:
 
 
 async def _fetch(function: Callable[..., T], *args: Any, **options: Any) -> T:
-    """Run a function without side effects, so that canceling need not wait out an outage."""
+    """Run a function without side effects, so that a cancellation returns at once, even in an outage."""
     return await asyncio.get_running_loop().run_in_executor(None, functools.partial(function, *args, **options))
 
 

@@ -138,7 +138,7 @@ class _NotADirectory(InvalidArgumentError, NotADirectoryError):
 
 
 def _refusal(number: int, message: str, hint: str = "", otherwise: type[Error] = Error) -> Error:
-    """Return the exception for what a file system refuses with an errno."""
+    """Return the exception for a file system error with the given errno."""
     special: dict[int, type[Error]] = {errno.EISDIR: _IsADirectory, errno.ENOTDIR: _NotADirectory}
     error = special.get(number, otherwise)(message, hint)
     error.errno = number

@@ -77,7 +77,7 @@ class StrakeFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         return cell.snapshot(name) if "@" in name else cell.volume(name)
 
     def _version(self, cell: Cell, name: str, while_written: str = "") -> str:
-        """Return a text that changes with the content. It includes while_written if a volume has a writer."""
+        """Return a string that changes with the content. It includes while_written if a volume has a writer."""
         record = self._record(cell, name)
         version = str([record.get(field) for field in ("id", "created_at", "epoch", "size_bytes")])
         return version if record.get("state", "idle") == "idle" else version + while_written

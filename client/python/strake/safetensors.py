@@ -115,7 +115,7 @@ def _find(files: ModelFiles, name: str, tensors: Selection) -> dict[str, tuple[S
     parts: dict[str, dict[str, Any]] = {}
     for key, index in wanted.items():
         parts.setdefault(f"{name.rpartition('/')[0]}/{shard_of[key]}", {})[key] = index
-    # An index that lists another may be part of a cycle, which only the recursion limit of this thread ends.
+    # An index that lists another index may form a cycle. Stay on this thread then, so that its recursion limit applies.
     each = in_flight if all(shard.endswith(".safetensors") for shard in parts) else map
     found = {}
     for part in each(lambda shard: _find(files, shard, parts[shard]), sorted(parts)):

@@ -27,7 +27,7 @@ __all__ = ["SharedFileSystem"]
 
 # fsspec treats every error, even an outage, as a path that does not exist.
 _ABSENT = errors.NotFoundError, NotADirectoryError
-# A link that leaves the file system, or that leads in a circle, is like one whose target does not exist.
+# A link that leaves the file system, or that forms a loop, is treated like a dangling link.
 _DEAD_ENDS = errno.EXDEV, errno.ELOOP
 _COPY_BYTES = 16 << 20
 
@@ -108,7 +108,7 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
             yield f"{path}/{name}", entry
 
     def ls(self, path: str, detail: bool = True, **options: Any) -> list[Any]:
-        """A link to a file is listed as that file. Any other has the type "other", so no walk follows it."""
+        """A link to a file is listed as that file. Other links have the type "other", so no walk follows it."""
         path = self._strip_protocol(path)
         if not path:
             cell = resolve("", self._cell)[0]

@@ -55,7 +55,7 @@ def cell(servers):
 
 @pytest.fixture
 def name(cell):
-    """A name that nothing has yet."""
+    """A name that is not in use yet."""
     return f"test{next(_numbers)}"
 
 
@@ -109,7 +109,7 @@ def mounted(name):
 
 @contextlib.contextmanager
 def reserved_port():
-    """A server can listen on the port, because the socket that holds it does not."""
+    """Reserve a port. A server can still listen on it, because the holding socket is bound but not listening."""
     with socket.socket() as holder:
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         holder.bind(("127.0.0.1", 0))

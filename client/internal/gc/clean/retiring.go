@@ -10,7 +10,7 @@ import (
 )
 
 // Retiring remembers data segments that hold no live block and that the metadata
-// service has not retired yet: most were not sealed when it was asked.
+// service has not retired yet: most were not sealed yet when their retirement was requested.
 type Retiring struct {
 	waiting map[layout.SegmentID]bool
 	asked   []layout.SegmentID // requested for the root in progress

@@ -9,13 +9,13 @@
 // # Rules
 //
 //	R1  A request's clock starts when it is sent, and again whenever its server completes an earlier
-//	    large request. A backlog always gathers at one server, which is not that server's fault. For the
-//	    same reason, a small write among large ones gets as long as they do.
+//	    large request. A backlog always builds up at one server, which is not that server's fault. For the
+//	    same reason, a small write among large writes gets the same time limit as they do.
 //	R2  A request is late when its clock exceeds several times the peers' recent worst latency,
 //	    and several times the worst recent wait in a server's queue.
 //	R3  A late request is charged to its device only if there is a witness: a fast peer that has answered
-//	    a request which is no older. If several servers are silent, the witness must have come well after
-//	    the silence began.
+//	    a request that was sent no earlier. If several servers are unresponsive, the witness's request must
+//	    have been sent well after they stopped answering.
 //	R4  Charges accumulate, and decay. A device is suspect when it has several times the charges of its peers.
 //	R5  A suspect device is avoided for a hold period, which doubles with each quick relapse. Its small requests
 //	    during the hold do not count toward the baseline for its peers. If a writer has failed over from it, its
@@ -25,9 +25,10 @@
 //	R7  A read is charged without a witness if its drive alone has taken several times as long as the peers' drives,
 //	    and longer than their whole requests. A stream that waits for its own link or CPU would hide that from R2.
 //
-// After the hold, ordinary requests try the device, and cost at most one more threshold.
+// After the hold, ordinary requests use the device again. If it is still slow, detecting that again delays
+// them by at most the charge threshold.
 //
 // The callers decide what follows. A reader hedges a late request within a budget, and reads around a suspect
-// device without one (package peers). A writer leaves a suspect device (package writer). Nothing here marks
-// a shard lost. Package e2e/faults has the test scenarios.
+// device without a budget (package peers). A writer fails over from a suspect device (package writer).
+// Nothing here marks a shard lost. Package e2e/faults has the test scenarios.
 package lateness

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// factor is by how many times a latency or a device's charges must exceed those of the peers.
+	// factor is the multiple by which a latency or a device's charges must exceed those of the peers.
 	factor = 4
 	// A request is never late before MinLate, and always after maxLate. If its server has no peers, it is
 	// late after defaultLate.
@@ -50,7 +50,8 @@ type Reply struct {
 	AtDrive time.Duration
 }
 
-// Estimator holds what a process knows of its devices. The times passed to it must not decrease.
+// Estimator holds a process's latency observations of the devices that it uses. The times passed to it must
+// not decrease.
 type Estimator struct {
 	groups   map[kind]*group
 	servers  map[layout.ServerID]*server
@@ -105,7 +106,7 @@ func (e *Estimator) Queued(r Request, start, now time.Time) time.Duration {
 	return min(factor*g.queue.valueAt(start, g.queueHalfLife()), maxLate)
 }
 
-// Waiting records that a late request has no reply yet. The caller repeats that about every MinLate.
+// Waiting records that a late request has no reply yet. The caller repeats the call about every MinLate.
 // It reports whether the wait is excused because no peer has answered yet.
 func (e *Estimator) Waiting(r Request, start, now time.Time) (excused bool) {
 	e.groupOf(r).peers[e.serverOf(r).slot].silentAt = now
@@ -153,7 +154,7 @@ func (e *Estimator) scoreReply(r Request, reply Reply, now time.Time) {
 	}
 }
 
-// slowAtDrive is R7.
+// slowAtDrive implements rule R7.
 func (e *Estimator) slowAtDrive(r Request, atDrive time.Duration, now time.Time) bool {
 	if r.Op != Read || atDrive < MinLate {
 		return false

@@ -15,7 +15,7 @@ const (
 	// busy client it is therefore a high percentile, and a single stall is soon forgotten.
 	worstHalfLife = 2 * time.Second
 	worstSamples  = 32
-	// remembered is how many of a server's large replies can restart a clock.
+	// remembered is how many of a server's latest large replies are kept to restart request clocks (R1).
 	remembered = 16
 )
 
@@ -26,19 +26,19 @@ type kind struct {
 	size  uint8
 }
 
-// group is how the servers answer requests of one kind.
+// group holds the servers' latency statistics for requests of one kind.
 type group struct {
 	peers [slots]peer
 	queue fading // the worst wait in any server's queue
 }
 
-// peer is how one server answers.
+// peer holds one server's latency statistics.
 type peer struct {
 	worst    fading    // its time is that of the latest reply
 	atDrive  fading    // the worst time at the drive alone
 	newest   time.Time // when the newest request that it has answered was sent
 	silentAt time.Time // when it last had a late request, if it has not answered since
-	charges  fading    // of the device that answered last, at that time
+	charges  fading    // the charges of the device that answered last, as of that reply
 }
 
 func (e *Estimator) groupOf(r Request) *group {
@@ -76,7 +76,7 @@ func (g *group) usual(own int, at time.Time, figure func(*peer) time.Duration) (
 	return figures[max(len(figures)-1-max(inUse/4, 1), 0)], true
 }
 
-// hasWitness is R3, for a request whose clock has run since start.
+// hasWitness implements rule R3, for a request whose clock has run since start.
 func (g *group) hasWitness(own int, sentAt, start, now time.Time) bool {
 	silent, waited := 0, now.Sub(start)
 	var newest time.Time
@@ -95,9 +95,9 @@ func (g *group) hasWitness(own int, sentAt, start, now time.Time) bool {
 	return !newest.Before(sentAt)
 }
 
-// server has a chunk server's latest large replies.
+// server records a chunk server's latest large replies.
 type server struct {
-	slot   int // in each group
+	slot   int // its index in each group's peers
 	latest [remembered]completion
 	next   int // index of the oldest entry in latest
 }
@@ -131,7 +131,7 @@ func (s *server) lastAppend(class layout.Class) (last completion) {
 	return last
 }
 
-// progressAhead is R1.
+// progressAhead returns when the clock of a request that was sent at sentAt starts (R1).
 func (s *server) progressAhead(class layout.Class, sentAt time.Time) time.Time {
 	start := sentAt
 	for _, c := range s.latest {

@@ -12,7 +12,7 @@ const (
 	threshold = 30 * time.Millisecond
 	// One observation charges at most maxCharge, so a pause of the client itself cannot reach the threshold.
 	maxCharge = threshold / 2
-	// Charges halve in this time, and so does the hold that a relapse doubles.
+	// Charges halve in this time. So does the remembered length of the last hold, which a relapse doubles.
 	chargesHalfLife = 10 * time.Second
 	firstHold       = time.Second
 	longestHold     = time.Minute
@@ -25,7 +25,7 @@ type device struct {
 	hold    fading // its time is the end of the hold
 	// unansweredUntil bounds the wait for a request that a writer has abandoned. It is zero after any reply.
 	unansweredUntil time.Time
-	abandonedAt     time.Time // when a writer last left it
+	abandonedAt     time.Time // when a writer last failed over from the device
 	expiredSince    time.Time // see Expired
 }
 
@@ -45,7 +45,7 @@ func (d *device) suspect(now time.Time) bool {
 	return now.Before(d.hold.at) || now.Before(d.unansweredUntil)
 }
 
-// chargeIfWitnessed is R3.
+// chargeIfWitnessed implements rule R3.
 func (e *Estimator) chargeIfWitnessed(r Request, start, now time.Time) {
 	if !e.groupOf(r).hasWitness(e.serverOf(r).slot, e.waitsSince(r), start, now) {
 		return
@@ -53,7 +53,7 @@ func (e *Estimator) chargeIfWitnessed(r Request, start, now time.Time) {
 	e.charge(r, start, now)
 }
 
-// charge is R4. Requests that wait at the same time count once.
+// charge implements rule R4. Requests that wait at the same time count once.
 func (e *Estimator) charge(r Request, start, now time.Time) {
 	g, slot, d := e.groupOf(r), e.serverOf(r).slot, e.deviceOf(r)
 	if d.suspect(now) {
@@ -67,7 +67,7 @@ func (e *Estimator) charge(r Request, start, now time.Time) {
 	}
 }
 
-// beginHold is R5.
+// beginHold implements rule R5.
 func (e *Estimator) beginHold(d *device, now time.Time) {
 	e.dropCleared(now)
 	hold := min(max(2*d.hold.valueAt(now, chargesHalfLife), firstHold), longestHold)
@@ -78,7 +78,7 @@ func (e *Estimator) dropCleared(now time.Time) {
 	e.suspects = slices.DeleteFunc(e.suspects, func(d *device) bool { return !d.suspect(now) })
 }
 
-// Abandoned records that a writer has left a device while a request is outstanding.
+// Abandoned records that a writer has failed over from a device while a request is outstanding.
 func (e *Estimator) Abandoned(r Request, now time.Time) {
 	d := e.deviceOf(r)
 	if !d.suspect(now) {

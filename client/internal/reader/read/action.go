@@ -20,8 +20,9 @@ const (
 	Cancel
 	// Decode asks the shell to decode a group and pass the result to Decoded. All earlier Cancels must have returned.
 	Decode
-	// Report a bad shard, so that it gets repaired. If Request is set, the evidence is a wrong block
-	// in its reply, which Err describes. The stored block may then be right.
+	// Report asks the shell to report a bad shard, so that it gets repaired. If Request is set, the
+	// evidence is a wrong block in its reply, which Err describes. The stored block may still be intact in
+	// that case.
 	Report
 	// Refresh asks the shell to look up a segment's placement again and then call Refreshed.
 	Refresh

@@ -18,7 +18,7 @@ type Reply struct {
 type Verdict struct {
 	Err      error             // the whole request failed
 	Bad      []int             // blocks, counted over all runs, that are not the wanted ones
-	Revision blocksum.Revision // of the shard, if the reply had sums
+	Revision blocksum.Revision // the shard's revision, if the reply had sums
 
 	// damaged counts the blocks of Bad that differ from the shard's own sums. The first is at damagedAt.
 	damaged   int

@@ -32,7 +32,7 @@
 // Invariants:
 //
 //	I1  Done is returned only when every block matched its CRC, and its hash and tag if
-//	    the server sent them. A decoded block has no hash, but its sources have.
+//	    the server sent them. A decoded block has no hash, but the blocks that it was decoded from do.
 //	I2  Exactly one of Done and Fail is returned, after a Cancel for every request
 //	    still in flight; no action follows.
 //	I3  A group never waits for more units than it needs, except to hedge late ones.

@@ -167,7 +167,7 @@ func (g *group) blocks() (parts []run) {
 	return parts
 }
 
-// headerLen is the most that a run's stripe header and sums are likely to take.
+// headerLen estimates the maximum encoded size of a run's stripe header and sums.
 func headerLen(p *run) int {
 	unit := int(p.shape.UnitBlocks())
 	participants, blocks := p.geometry.Participants(p.shape).Count(), p.shape.Data.Count()*unit
@@ -226,8 +226,9 @@ func (g *group) hasHeaderSource() bool {
 	return false
 }
 
-// handleTooFewUnits handles a group that has too few participants. If some of them are bad in only some blocks, each block may
-// still have enough, so the blocks are tried separately. If the group's owner is only late, it may still succeed.
+// handleTooFewUnits handles a group that has too few participants. If some of them are bad in only some
+// blocks, each block may still have enough valid units, so the blocks are tried separately. If the group's
+// owner is only late, the owner may still succeed.
 func (o *Op) handleTooFewUnits(g *group) {
 	if parts := g.blocks(); (g.mixed || len(g.versions) > 1) && len(parts) > 1 {
 		o.scatter(g, parts)
@@ -337,8 +338,8 @@ func (o *Op) unitArrived(g *group, r *Request, v *Verdict) {
 	o.tryComplete(g, at)
 }
 
-// tryComplete completes the group if enough participants agree on a version. Those that lend or sent no header count as
-// agreeing, because the decoded result is verified anyway.
+// tryComplete completes the group if enough participants agree on a version. Participants that lend their
+// rows or sent no header count as agreeing, because the decoded result is verified anyway.
 func (o *Op) tryComplete(g *group, at *version) {
 	good := at.good | g.deliveredLoans() | g.headerless
 	if good.Count() < g.need {

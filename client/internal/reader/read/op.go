@@ -37,13 +37,13 @@ type Op struct {
 	actions  []Action
 }
 
-// Load knows how busy the servers are.
+// Load chooses shards by how busy their servers are.
 type Load interface {
-	// LeastBusy returns one of some shards of a segment. The set is not empty.
+	// LeastBusy picks one shard from a non-empty set of a segment's shards.
 	LeastBusy(layout.SegmentID, layout.Mask) layout.ShardIndex
 }
 
-// segment is what the read learned of a segment.
+// segment is the read's state for one segment.
 type segment struct {
 	id      layout.SegmentID
 	bad     layout.Mask // shards that failed as a whole

@@ -18,7 +18,7 @@ type Piece struct {
 	Segment  layout.SegmentID
 	Volume   layout.VolumeID // the volume that wrote the segment; 0 means not checked
 	Geometry layout.Geometry
-	Offset   layout.ShardOffset // the stripe's
+	Offset   layout.ShardOffset // the stripe's offset in its shards
 	Shape    layout.Shape
 	Index    layout.BlockCount // first payload block in the stripe
 	Count    layout.BlockCount
@@ -149,7 +149,7 @@ type Request struct {
 	joined   []byte // see blockReader
 	cell     layout.CellID
 	state    state
-	resent   bool   // after a refresh
+	resent   bool   // it was sent again after a refresh
 	group    *group // set for a degraded request
 	groups   int    // for a direct request that was replaced or is late: groups not decoded yet
 	verified bool   // for a direct request: all its bytes are in the buffer and verified

@@ -55,7 +55,7 @@ type Retry struct {
 	NoWait bool
 
 	attempts int
-	lookedUp bool // once is enough: background rechecks continue
+	lookedUp bool // LookUp was returned; once is enough, because background rechecks continue
 }
 
 // Next returns the next step.
@@ -88,8 +88,9 @@ func MapMayBeStale(seen Symptoms, failure errs.Kind, follower bool) bool {
 	return failure == errs.Unavailable && seen.Has(NotHere|Contradicted) || failure == errs.Corrupt && follower
 }
 
-// Gone reports whether a read failed although every server that it could have asked has answered. If the extent map
-// still names the segment after it was looked up again, waiting does not help. A metadata restore leaves such maps.
+// Gone reports whether a read failed although every server that it could have asked has answered. If the
+// reloaded extent map still refers to the segment, waiting does not help. That can happen after a metadata
+// restore.
 func Gone(seen Symptoms, failure errs.Kind) bool {
 	return failure == errs.Unavailable && seen.Has(NotHere) && !seen.Has(Avoided|Disconnected|Unreachable|Unavailable|Moved)
 }

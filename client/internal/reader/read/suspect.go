@@ -8,8 +8,8 @@ import (
 	"strake/internal/layout"
 )
 
-// suspectRun is a part of the caller's buffer from which a decode failed. It matched its sums, but
-// it may be what was wrong.
+// suspectRun is a part of the caller's buffer from which a decode failed. The data matched its sums, but
+// may still have caused the failure.
 type suspectRun struct {
 	Span
 	from   *Request
@@ -17,7 +17,7 @@ type suspectRun struct {
 }
 
 // retryWithHeaders runs after a decode has failed. It asks again, now with headers, for every unit that came
-// without them. One of those units may be of another stripe, and the headers show which.
+// without them. One of those units may belong to another stripe, and the headers show which.
 func (o *Op) retryWithHeaders(g *group) {
 	for _, l := range g.loans {
 		for i, p := range g.runs {

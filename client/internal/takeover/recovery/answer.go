@@ -14,7 +14,7 @@ const (
 	// Silent means that the shard did not answer, so it is not fenced either.
 	Silent State = iota
 	// Listed means that the shard is fenced and its store is intact: it has the right UUID, and its incarnation never
-	// went back. The shard never had a stripe that is not in its list.
+	// went back. If a stripe is not in its list, the shard never had that stripe.
 	Listed
 	// CannotTell means that the shard is fenced, but a stripe's absence from its list proves nothing. The causes are an
 	// I/O error, a missing file, an unreadable index, a wiped or rolled back store, and a 'not here' reply.
@@ -52,8 +52,8 @@ type Sealed struct {
 	Count       uint32 // Last-First+1 if the segment holds every seq in the range
 }
 
-// Below describes what the decided part of the log consists of. The shards' answers do not show that if a segment is
-// blind.
+// Below lists the segments and seqs that make up the decided part of the log. The shards' answers do not
+// show them if a segment is blind (R6).
 type Below struct {
 	Named  []layout.SegmentID // segments in which the newest root's map has live blocks
 	Sealed []layout.Seq       // seqs above Covers that sealed segments hold, in any order
@@ -64,7 +64,7 @@ func (s Sealed) holds(seq layout.Seq) bool {
 	return s.First <= seq && seq <= s.Last && s.Last-s.First+1 == layout.Seq(s.Count)
 }
 
-// Input is all that a decision depends on.
+// Input is everything that a decision depends on.
 type Input struct {
 	LastCut  layout.Seq // the log stands up to here, according to a cut, the newest root, a live seal or a snapshot
 	Covers   layout.Seq // seqs up to here may be in segments that this Input does not list; at most LastCut

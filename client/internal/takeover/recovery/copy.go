@@ -9,7 +9,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// verdict is what is known of a copy.
+// verdict says whether a copy is kept (it stands), dropped (it falls), or undecided.
 type verdict uint8
 
 const (
@@ -24,7 +24,7 @@ type copyOf struct {
 	seq     layout.Seq
 	header  *stripe.Header // nil means unreadable
 	have    layout.Mask    // shards that are certain to have it
-	verdict verdict        // after R2 is applied, so a copy that stands also counts
+	verdict verdict        // includes R2: a copy stands only if all earlier copies in its segment do
 	blocked []Blocker      // set if the copy is undecided
 }
 

@@ -128,8 +128,9 @@ func (l *log) planWithLoss(cut layout.Seq) (Plan, error) {
 		Lost: l.lost(cut), InPlace: l.seals(cut, l.standing)}, nil
 }
 
-// unseen refuses a loss that would also drop stripes below the cut that appear in no answer. Those are the stripes that
-// the root's map references in a blind segment, and the stripes in the gaps of a seal's range.
+// unseen refuses to accept a loss that would also drop stripes below the cut that appear in no answer.
+// Those are the stripes that the root's map references in a blind segment, and the stripes in the gaps of a
+// seal's range.
 func (l *log) unseen(cut layout.Seq) (Plan, error) {
 	named := slices.DeleteFunc(slices.Clone(l.in.Segments), func(s Segment) bool { return !slices.Contains(l.in.Below.Named, s.ID) })
 	if blocked := blind(named); len(blocked) > 0 {

@@ -47,7 +47,7 @@
 //     on the few shards that have it, and losing those would make the volume unreadable. A
 //     shard that gave no list may also hold an unseen stripe before a known one; its list
 //     would never match the seal.
-//   - R9: a recoverer may die before it seals its tail copy, which is then the only place
-//     of acknowledged writes. Looking only above the last cut would drop them silently. A
+//   - R9: a recoverer may die before it seals its tail copy, which is then the only copy of some
+//     acknowledged writes. Looking only above the last cut would drop them silently. A
 //     cut cannot describe a gap, so a gap cannot be accepted as a loss either.
 package recovery

@@ -13,7 +13,7 @@ import (
 type log struct {
 	in       Input
 	decided  layout.Seq  // a cut, a root or a seal confirms the log up to here
-	flushed  layout.Seq  // it must stand up to here; at least decided
+	flushed  layout.Seq  // the log must stand up to here; never below decided
 	segments [][]*copyOf // by input segment, ascending by seq
 	bySeq    map[layout.Seq][]*copyOf
 }
@@ -93,8 +93,9 @@ func (l *log) behind(seq layout.Seq) (next layout.Seq) {
 	return next
 }
 
-// firstUncertain checks the seqs up to upTo, which are known to stand. It returns the first whose counting copy may be only on
-// shards that do not know whether they have it (R9), or 0 if there is none.
+// firstUncertain checks the seqs up to upTo, which are known to stand. It returns the first seq whose
+// authoritative copy may be only on shards that do not know whether they have it (R9), or 0 if there is
+// none.
 func (l *log) firstUncertain(upTo layout.Seq) (first layout.Seq, blocked []Blocker) {
 	for seq := range l.bySeq { // this finds a minimum, so the order does not matter
 		if plantedbug.Is(plantedbug.LastCutTrusted) && seq <= l.in.LastCut {
@@ -126,9 +127,10 @@ func (l *log) seqStands(seq layout.Seq) (ok bool, blocked []Blocker) {
 	return false, blocked
 }
 
-// whole reports whether a seal may include a standing copy. It may if every participant is certain to have the copy and
-// no unseen stripe can precede it, or if the writer reported it as flushed, at which point it was complete. A flush
-// applies only to the newest copy of a seq. Older copies were abandoned in whatever state they had.
+// whole reports whether a seal may include a standing copy. That is allowed if every participant is certain
+// to have the copy and no unseen stripe can precede it, or if the writer reported it as flushed, at which
+// point it was complete. A flush applies only to the newest copy of a seq. Older copies were abandoned in
+// whatever state they had.
 func (l *log) whole(c *copyOf) bool {
 	if c.seq <= l.flushed && c == l.newest(c.seq) && !l.in.holds(c.seq) && !l.abandoned(c) {
 		return true
@@ -136,7 +138,7 @@ func (l *log) whole(c *copyOf) bool {
 	return c.have == c.header.Participants() && c.seg.shards(func(sh *Shard) bool { return sh.State != Listed }) == 0
 }
 
-// abandoned reports whether a recovery that did not finish made the copy, which may then be
+// abandoned reports whether the copy was made by a recovery that did not finish. Such a copy may be
 // incomplete although its seq was flushed. A recovery that finishes seals all older segments.
 func (l *log) abandoned(c *copyOf) bool {
 	return c.seq > l.in.Covers && slices.ContainsFunc(l.in.Segments, func(s Segment) bool { return s.Epoch < c.seg.Epoch })

@@ -81,7 +81,7 @@ type Sync struct {
 	Device      layout.DeviceID
 	Incarnation layout.Incarnation
 	Shards      []frame.ShardRef // valid until Synced
-	SentAt      time.Duration    // of the first attempt
+	SentAt      time.Duration    // when the first attempt was sent
 
 	covers []mark // the appends that are durable if the sync succeeds
 }

@@ -70,8 +70,8 @@ func (c *Core) allocate(now time.Duration) {
 }
 
 // mayAllocate reports whether an allocation may be sent. Normally only one is in flight. But a needed segment
-// does not wait for requests sent before the last server failure. They do not avoid that server, and creating
-// a shard on an unresponsive server takes seconds.
+// does not wait for requests sent before the last server failure. Those requests do not avoid that server,
+// and creating a shard on an unresponsive server takes seconds.
 func (c *Core) mayAllocate() bool {
 	n := len(c.allocations)
 	return n == 0 || c.need && n < maxAllocations && c.allocations[n-1].failures < c.failures
@@ -153,7 +153,7 @@ func (c *Core) Granted(now time.Duration, id RequestID, segments []Segment, err 
 	}
 	c.retry = backoff{}
 	switch short := asked.Count - len(segments); {
-	case short > 0: // the cell has no room to spare
+	case short > 0: // the cell has too little space for all the spares
 		c.spareRetry.refused(now, retryMax)
 	case asked.Ahead > 0:
 		c.spareRetry = backoff{}

@@ -19,7 +19,7 @@ type cold struct {
 	refused    error       // why the last request was refused; nil when it was not
 	retry      backoff
 	length     layout.ShardOffset // the shortest shard that the next request may get
-	asked      layout.ShardOffset // the minimum length that segment was requested with
+	asked      layout.ShardOffset // the minimum length with which the open segment was requested
 }
 
 // RelocationRoom returns the geometry of the next relocation, how many blocks it may hold, and whether Relocate would
@@ -71,7 +71,7 @@ func (c *Core) ReserveCold(now time.Duration, length layout.ShardOffset) {
 	c.cold.length = length
 }
 
-// ColdUnused returns how much of each shard of the segment for relocations is left.
+// ColdUnused returns the unused length of each shard of the cold segment.
 func (c *Core) ColdUnused() layout.ShardOffset {
 	if s := c.cold.segment; s != nil {
 		return s.pub.Length - s.end
@@ -97,7 +97,7 @@ func (c *Core) Relocate(now time.Duration, id WriteID, ranges []stripe.Range) {
 	c.step(now)
 }
 
-// CloseCold ends the segment for relocations: it is sealed once all is flushed.
+// CloseCold ends the segment for relocations: it is sealed once all its stripes are flushed.
 func (c *Core) CloseCold(now time.Duration) {
 	if s := c.cold.segment; s != nil && c.err == nil {
 		c.close(s, full)

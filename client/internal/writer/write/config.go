@@ -55,7 +55,7 @@ type Config struct {
 	Volume   layout.VolumeID
 	Epoch    layout.Epoch
 	LastSeq  layout.Seq      // end of the existing log; the first stripe gets the next seq
-	Geometry layout.Geometry // for estimates; each segment has its own, and k rises to the widest
+	Geometry layout.Geometry // used for estimates only; k rises to that of the widest segment granted
 	// MemoryCap bounds the payload bytes that are pending or unflushed. At the cap, Submit fails. The core
 	// flushes automatically at half the cap or at SyncBytes, whichever is less.
 	MemoryCap int64

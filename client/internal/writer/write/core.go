@@ -49,8 +49,8 @@ type Core struct {
 	cold                 cold
 	wide                 wide
 	needLength           layout.ShardOffset
-	lastLength           layout.ShardOffset // of the last grant
-	lastK                uint8              // of the last grant
+	lastLength           layout.ShardOffset // shard length of the last grant
+	lastK                uint8              // data shards of the last grant
 	allocations          []*Allocation      // in flight, oldest first
 	retry                backoff            // delays all allocations except the cold one
 	spareRetry           backoff            // delays the allocation of spares
@@ -106,7 +106,8 @@ func (c *Core) Held() int64 { return c.held }
 // Full reports whether the memory cap is reached, so that Submit would fail.
 func (c *Core) Full() bool { return c.held >= c.cfg.MemoryCap }
 
-// SetMemoryCap changes Config.MemoryCap. Unless the core has ended, it must be full neither before nor after.
+// SetMemoryCap changes Config.MemoryCap. Unless the core has ended, it must not be Full under either the
+// old or the new cap.
 func (c *Core) SetMemoryCap(bytes int64) { c.cfg.MemoryCap = bytes }
 
 // Free returns a Stripe's memory for reuse. Calling it is optional. The shell must have handled the Flushed

@@ -59,7 +59,7 @@
 //	I6  An unflushed stripe is in an open or full segment, or is displaced and queued in seq order.
 //	    No new stripe is cut while any is displaced.
 //	I7  Open segments, spares, stripes in flight per segment and held payload are bounded. The payload
-//	    bound is the memory cap plus one write, and for relocations the cap plus one stripe more.
+//	    bound is the memory cap plus one write, and relocations may add another cap plus one stripe.
 //	I8  Every accepted write and flush completes exactly once.
 //
 // MapWriter uses the same machine for map checkpoints.
@@ -69,7 +69,7 @@
 //   - The shell normally flushes with FlushAcked, which does not cut pending writes. Writers that each flush
 //     can then share stripes and syncs. While asynchronous writes are in flight, it uses Flush.
 //   - Failed servers are avoided most recent first. If too few others remain, the list is
-//     halved repeatedly; dropping all of it would pick the server that just stopped.
+//     halved repeatedly; dropping the whole list could pick the server that just failed.
 //   - In a full cell, a discard or a displaced stripe gets a segment from the reserve. That segment is sized
 //     for the displaced stripes, or has one row for a discard, so that new data cannot use up the reserve.
 //   - Map segments have their own seqs and are never recovered by fencing: only a recorded

@@ -12,7 +12,7 @@ type fault uint8
 
 const (
 	none            fault = iota
-	retryable             // retry until the shell leaves the server
+	retryable             // retry until the shell fails over from the server
 	shardGone             // the shard accepts no more appends: abandon its segment
 	deviceRestarted       // the device lost unsynced data: abandon its segments
 	deviceFailed          // abandon the device's segments and avoid its server

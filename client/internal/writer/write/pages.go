@@ -8,7 +8,7 @@ import (
 )
 
 // gatherPages moves as many pending pages into st as fit, with no page spanning two units. Units are as small
-// as that allows, and a short stripe has fewer of them, so the shape may differ from ShapeFor's.
+// as that allows, and a short stripe has fewer units, so the shape may differ from ShapeFor's.
 func (c *Core) gatherPages(s *segment, st *Stripe) layout.Shape {
 	k := layout.BlockCount(s.pub.Geometry.K)
 	unit := c.pageUnit(k, s.rows())

@@ -63,8 +63,9 @@ func (c *Core) forMoved(now time.Duration, e *entry) *segment {
 	return nil
 }
 
-// forNew returns a wide writer's choice, or else the open segment with the fewest stripes in flight. It opens a
-// spare if none is open, and returns nil if a new stripe must wait.
+// forNew returns the segment for a new stripe: the one that forWide picks for a wide writer, or else the
+// open segment with the fewest stripes in flight. It opens a spare if none is open, and returns nil if a
+// new stripe must wait.
 func (c *Core) forNew(now time.Duration) *segment {
 	if c.forMap {
 		return c.forPage(now)

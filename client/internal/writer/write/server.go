@@ -8,7 +8,7 @@ import (
 	"strake/internal/layout"
 )
 
-// server is what the core knows of one chunk server.
+// server is the core's state for one chunk server.
 type server struct {
 	id         layout.ServerID
 	avoidUntil time.Duration // after an error
@@ -18,7 +18,7 @@ type server struct {
 
 func (s *server) avoided(now time.Duration) bool { return s.suspect || now < s.avoidUntil }
 
-// device is what the core knows of one device.
+// device is the core's state for one device.
 type device struct {
 	id       layout.DeviceID
 	server   *server

@@ -8,9 +8,9 @@ import (
 	"strake/internal/layout"
 )
 
-// spaceWait says what becomes of pending writes when their segment is refused for lack of space.
+// spaceWait says what happens to pending writes when their segment is refused for lack of space.
 type spaceWait struct {
-	enabled bool // they wait; otherwise they fail
+	enabled bool // if set, they wait; otherwise they fail
 	// StopWaiting sets after to the latest request; otherwise it is 0. If a later request is refused while
 	// the log still ends at lastSeq, the pending writes fail.
 	after   RequestID
@@ -47,8 +47,8 @@ func (c *Core) keepsWaiting(refused *Allocation) bool {
 }
 
 // movableShards is the unflushed payload, in shard lengths, at which a writer opens no further
-// segment while space is scarce. A shard is then an eighth of a device's room, so half of that room
-// holds all that a failover moves, even with k = 1.
+// segment while space is scarce. A shard is then an eighth of a device's free space, so half of that space
+// holds everything that a failover moves, even with k = 1.
 const movableShards = 4
 
 // movable returns how much unflushed payload a failover is sure to find room for (I4 of package
@@ -63,7 +63,7 @@ func (c *Core) movable() int64 {
 // Unflushed returns the payload of the stripes that a failover would move.
 func (c *Core) Unflushed() int64 { return c.held - c.pendBlocks.Bytes() }
 
-// SyncAll makes the core flush every stripe that has a seq, and returns the last. Unlike Flush
+// SyncAll makes the core flush every stripe that has a seq, and returns the last seq. Unlike Flush
 // it does not wait for pending writes, which may themselves wait for space.
 func (c *Core) SyncAll(now time.Duration) layout.Seq {
 	c.autoFlushSeq = c.lastSeq
@@ -103,5 +103,5 @@ type Consumed struct {
 	Wide    int64 // the part of Stored that was spread over several segments
 }
 
-// Consumed returns the totals since the core was made.
+// Consumed returns the totals since the core was created.
 func (c *Core) Consumed() Consumed { return c.consumed }

@@ -12,7 +12,7 @@ type Outstanding struct {
 	Server layout.ServerID
 	Device layout.DeviceID
 	Sync   bool
-	Bytes  int // of an append's unit
+	Bytes  int // the size of an append's unit
 	SentAt time.Duration
 }
 
@@ -86,7 +86,8 @@ func (c *Core) HasSpare(now time.Duration) bool {
 // Avoiding reports whether new segments avoid any server.
 func (c *Core) Avoiding(now time.Duration) bool { return len(c.peers.avoided(now)) > 0 }
 
-// replaceUnwanted closes an unwanted segment once a better spare can take its place, so no write waits for that.
+// replaceUnwanted closes an unwanted segment once a better spare can take its place, so that no write waits
+// for the replacement.
 func (c *Core) replaceUnwanted(now time.Duration) {
 	unwanted := slices.IndexFunc(c.open, func(s *segment) bool { return !c.usable(now, s) })
 	next := slices.IndexFunc(c.spares, func(s *segment) bool { return s.healthy(now) })
@@ -95,8 +96,9 @@ func (c *Core) replaceUnwanted(now time.Duration) {
 	}
 }
 
-// usable reports whether a segment is healthy, and was not narrowed to avoid a server that has since returned.
-// A narrow one is still usable for stripes of a few blocks, which take the same space at any width.
+// usable reports whether a segment is healthy, and was not narrowed to avoid a server that has since
+// recovered. A narrow segment is still usable for stripes of a few blocks, which take the same space at any
+// width.
 func (c *Core) usable(now time.Duration, s *segment) bool {
 	returned := func(id layout.ServerID) bool { return !c.peers.server(id).avoided(now) }
 	wideStripes := c.consumed.Payload >= c.consumed.Stripes*int64(c.cfg.Geometry.K)*layout.BlockSize

@@ -30,7 +30,7 @@ func (c *Core) NextTick() (at time.Duration, ok bool) {
 			at, ok = t, true
 		}
 	}
-	// The end of a suspicion may make a spare usable.
+	// A spare may become usable when a server is no longer suspect.
 	awaitsSuspect := c.need && slices.ContainsFunc(c.peers.order, func(s *server) bool { return s.suspect })
 	if len(c.flight) > 0 || len(c.round) > 0 || awaitsSuspect {
 		want(c.scanAt)

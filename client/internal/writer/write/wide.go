@@ -39,10 +39,10 @@ var defaultWidening = Widening{Large: layout.MaxUnit, Step: 32 << 20}
 // wide is the state of a burst of large writes.
 type wide struct {
 	allowed  int           // the width that the latest grant allows
-	bytes    int64         // of large writes in this burst
+	bytes    int64         // the total size of the large writes in this burst
 	latest   time.Duration // when the last of them was submitted
 	turn     *segment      // the current segment of the round-robin; may be nil
-	turnUsed int64         // the payload that it has taken in this turn
+	turnUsed int64         // payload bytes placed in turn since it became current
 }
 
 // Width returns how many segments large writes should be spread over now.
@@ -111,8 +111,9 @@ func (c *Core) awaitsReplacements() bool {
 	return len(c.allocations) > 0 && !slices.ContainsFunc(c.spares, placedSince)
 }
 
-// widen opens one of the oldest usable spares: the one that shares the least with the open segments. The metadata service
-// places segments so that consecutive ones complement each other, but a failover leaves gaps in that order.
+// widen opens one of the oldest usable spares: the one that shares the fewest devices with the open
+// segments. The metadata service places segments so that consecutive ones complement each other, but a
+// failover leaves gaps in that order.
 func (c *Core) widen(now time.Duration, choices int) {
 	c.resetLoads()
 	for _, s := range c.open {
@@ -132,8 +133,9 @@ func (c *Core) widen(now time.Duration, choices int) {
 }
 
 // nextInTurn returns the segment that has waited longest, among those whose busiest device has the least backlog and
-// whose servers are not avoided. Some devices are in more open segments than others. A finer measure would keep choosing
-// the same few segments, whose data shards are on too few devices for a fast reader.
+// whose servers are not avoided. Some devices are in more open segments than others. A finer measure of
+// load would keep choosing the same few segments, whose data shards are on too few devices for a fast
+// reader.
 func (c *Core) nextInTurn(now time.Duration) (next *segment) {
 	c.resetLoads()
 	for _, e := range c.flight {
@@ -187,7 +189,7 @@ func (s *segment) peakLoad() (peak int) {
 	return peak
 }
 
-// noteCut counts a stripe towards its segment's turn.
+// noteCut counts a stripe towards the current round-robin segment's share.
 func (c *Core) noteCut(s *segment, payload, stored int64) {
 	if s == c.wide.turn && c.Width() > 1 {
 		c.wide.turnUsed += payload

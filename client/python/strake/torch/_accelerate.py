@@ -36,7 +36,7 @@ class Division(NamedTuple):
     dispatched: bool  # rank 0 takes a batch for each of several ranks in every step
 
     def replaces(self, num_replicas: int, given: bool) -> bool:
-        """Return whether this does the job of a division into num_replicas shares. Warn if both will apply.
+        """Return whether this division replaces one into num_replicas shares. Warn if both will apply.
 
         given says that the program chose num_replicas, which otherwise is the size of the job.
         """
@@ -53,7 +53,7 @@ class Division(NamedTuple):
 
 def _is_one_replica(num_replicas: int, given: bool) -> bool:
     """Return whether all ranks need the same samples from a loader that Accelerate does not divide."""
-    if _shared_state("PartialState").get("num_processes", 1) == 1:  # it does not know of the other ranks
+    if _shared_state("PartialState").get("num_processes", 1) == 1:  # Accelerate is unaware of the other ranks
         return False
     settings = _shared_state("AcceleratorState")
     has_mesh = any(settings.get(name) is not None for name in ("device_mesh", "ds_device_mesh"))
@@ -111,7 +111,7 @@ class Prepared:
 
     @property
     def identity(self) -> object:
-        """Stands for the loader without keeping it, or its workers, alive."""
+        """A token that identifies the loader without keeping it, or its workers, alive."""
         return vars(self._loader).setdefault("_strake_identity", object())
 
     def count_from(self, epoch: int) -> None:

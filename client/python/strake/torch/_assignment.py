@@ -1,9 +1,9 @@
 """Tells each rank which save it writes to.
 
 The coordinator puts that into the rank's plan. But a planner that caches plans discards the new
-plan, and hands the writer that of an earlier save. PyTorch has no other channel to the ranks, and
+plan, and hands the writer an earlier save's plan. PyTorch has no other channel to the ranks, and
 a search of the cell by each rank would grow with the square of their number. So an Assignment
-also notes its arrival in the thread that unpickles it, which is the thread that goes on to write.
+also records itself in a thread-local of the thread that unpickles it. That thread then does the write.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class Assignment:
         return Assignment, (self.run, self.step, self.save, self.rank, self.buffered)
 
     def __deepcopy__(self, memo: object) -> Assignment:
-        return self  # copying a cached plan must not count as an arrival
+        return self  # copying a cached plan must not update _thread.latest
 
 
 class _Thread(threading.local):

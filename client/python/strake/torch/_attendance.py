@@ -1,7 +1,7 @@
-"""Notices that only one rank of a job reads data which is divided among all of them.
+"""Detects when only one rank of a job reads data that is divided among all ranks.
 
-A collective call would hang in just that case, so the ranks leave marks in the process group's
-store instead. Each opens its own connection, because a worker must not use that of its parent.
+A collective call would hang in just that case, so the ranks set keys in the process group's
+store instead. Each opens its own connection, because a worker must not use its parent's.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ class _NotForwarded:
 
 
 class BatchedDataset(torch.utils.data.Dataset[Any]):
-    """Subclasses in this package provide __len__ and _read. Those of users may override either way to get items."""
+    """Subclasses in this package provide __len__ and _read. Users may override __getitem__ or __getitems__."""
 
     def __len__(self) -> int:
         raise NotImplementedError

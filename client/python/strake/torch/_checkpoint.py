@@ -60,12 +60,12 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
 
     _synchronize_after_execute = False
     _takes_next_step = False
-    _claim: Claim | None = None  # of the last save, if it takes the next step
+    _claim: Claim | None = None  # the last save's claim, if it takes the next step
     _save: str | None = None  # the ID of the last save
-    # The next save's place in the order, if it does not begin in the thread that called it.
+    # The next save's sequence number, for a save that begins in a different thread from its caller.
     _call: _caller.Call | None = None
     _calling_thread: threading.Thread | None = None
-    _this_call: _caller.Call | None = None  # that of the save in progress
+    _this_call: _caller.Call | None = None  # the sequence number of the save in progress
     # The path of a file in which pickled copies record the ID of their save. The original writer
     # keeps the file open in _receipt.
     _receipt_path: str | None = None
@@ -338,7 +338,7 @@ class CheckpointReader(Storage, StorageReader):
         return self._handle
 
     def _loads(self, items: Sequence[ReadItem], planner: LoadPlanner) -> Iterator[Load]:
-        """Yield what to read in stored order, from any start. A rank's file closes after its last use."""
+        """Yield the loads in stored order, from a random start. A rank's file closes after its last use."""
         rank = None
         stored = sorted(items, key=lambda item: self._locations[item.storage_index][:2])
         for item in from_random_start(stored, [self._size(item) for item in stored]):

@@ -67,7 +67,7 @@ class Dataset(BatchedDataset):
         # Large tables are arrays, whose pages forked workers share instead of copying them.
         self._numbers: Sequence[int] = array("q")  # the index of each selected file
         self._class_ends: list[int] = []  # where each class ends in _numbers
-        self._class_labels: list[int] = []  # and its index
+        self._class_labels: list[int] = []  # each class's index
         self._linked: dict[int, str] = {}  # the paths with a link in them, by position in _numbers
         self._groups = Groups() if group else None
         with whole_call(f"open {tag}", cell, timeout):
@@ -190,7 +190,7 @@ class Dataset(BatchedDataset):
         return items
 
     def _locate(self, index: int) -> tuple[int, int]:
-        """Return the place of a sample in the original selection, and its label."""
+        """Return the position of a sample in the original selection, and its label."""
         if "samples" not in vars(self):
             at = check_index(index, self._count())
             return at, self._label(at)

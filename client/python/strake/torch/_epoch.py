@@ -33,11 +33,11 @@ MAX_COUNTED_BYTES = 4 << 30  # Ranks count each other's shards if their number t
 class Epoch(Generic[T]):
     """One pass of a whole job. Shards are known by their index in sizes."""
 
-    name: str  # of the shards, for messages
+    name: str  # names the shards in messages
     sizes: Sequence[int]  # in bytes
     read: Callable[[int], Iterator[T]]
     count: Callable[[int], int]  # may have to read the shard
-    estimate: Callable[[int], int]  # of the count; reads only the start, and is the same in all workers
+    estimate: Callable[[int], int]  # estimates the count from the shard's start; the same in all workers
     warn: Callable[[str], None]
     ranks: int = 1
     workers: int = 1
@@ -122,7 +122,7 @@ class Epoch(Generic[T]):
         return [share[at]._replace(start=first), *share[at + 1:], *share[:at], share[at]._replace(stop=first)]
 
     def _counts(self, shares: list[Share], reader: int) -> list[int]:
-        """Count each share. Workers remember counts for each other, so each begins at a different place."""
+        """Count each share. Workers share a cache of counts, so each begins with a different share."""
         counts = [0] * len(shares)
         for peer in *range(reader, len(shares)), *range(reader):
             counts[peer] = sum(map(self._length, shares[peer]))

@@ -16,7 +16,7 @@ def split_key(path: str) -> tuple[str, str]:
 
 
 def endings_of(extensions: Iterable[str] | None) -> tuple[str, ...]:
-    """Return how the lower-case names of files end that have one of the extensions. None and "*" stand for any."""
+    """Return the lower-case file name suffixes for the extensions. None and "*" match any name."""
     given = ["*"] if extensions is None else [extensions] if isinstance(extensions, str) else extensions
     return tuple("" if ending == "*" else "." + ending.lower().lstrip("*.") for ending in given)
 
@@ -59,6 +59,6 @@ class Groups:
         return slice(self._bounds[index], self._bounds[index + 1])
 
     def sample(self, index: int, data: Iterator[bytes | memoryview]) -> dict[str, Any]:
-        """Make a sample of the next contents in data."""
+        """Build a sample from the next file contents in data."""
         key = self._keys[self._key_bounds[index]:self._key_bounds[index + 1]].decode()
         return {"__key__": key, **{self._fields[field]: next(data) for field in self._field_of[self.files(index)]}}

@@ -1,4 +1,4 @@
-"""Asks about the DataLoader that is calling, which may be PyTorch's or torchdata's stateful one.
+"""Inspects the calling DataLoader, which may be PyTorch's or torchdata's stateful one.
 
 Neither has an interface for this. If an attribute is missing, the functions behave as if there were
 no loader.

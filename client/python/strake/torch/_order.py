@@ -65,7 +65,7 @@ class Indices:
             generator = torch.Generator().manual_seed(seed + epoch)
             self._stored = torch.randperm(size, generator=generator, device="cpu")[self._wrapped(positions)]
         self._chunk_start = 0
-        self._chunk: list[int] = []  # the one that is being iterated over
+        self._chunk: list[int] = []  # the chunk that is being iterated over
 
     def __len__(self) -> int:
         return len(self._positions)

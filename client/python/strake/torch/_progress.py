@@ -1,4 +1,4 @@
-"""Tells how many of a sampler's indices a DataLoader has delivered, and not just fetched ahead.
+"""Tracks how many of a sampler's indices a DataLoader has delivered, and not just fetched ahead.
 
 PyTorch has no interface for this. So this module reads the counters of the loader's iterator, and
 wraps its _next_index to see the batches that subclasses, wrappers and batch samplers make of the indices.
@@ -20,7 +20,7 @@ from ._order import Indices
 
 _FOLLOWERS = "_strake_progress"  # the attribute of an iterator that holds the passes that feed it
 # Passes that ended outside a loader, as in list(sampler), each with its dataset's length. The
-# next loader of such a dataset, or of a Subset with the indices, is taken to deliver them.
+# next loader of such a dataset, or of a Subset with the indices, is assumed to deliver them.
 _listed: weakref.WeakKeyDictionary[Progress, int] = weakref.WeakKeyDictionary()
 
 
@@ -46,7 +46,7 @@ class Progress:
         self._in_order = True  # the batches so far hold the first indices, on every rank
         self._batched = 0  # the indices in the batches that were in order
         self._ended = False  # the loader has found no further batch
-        self._drained = False  # and has delivered all that it found
+        self._drained = False  # the loader has ended, and has delivered every batch that it fetched
         self._skipped = replayed_batches(iterator)  # the batches that are discarded before the first
         self._smallest_batch = smallest_batch(iterator)
         # The numbers of the batches in flight, each with the value of _batched before it.
@@ -166,7 +166,7 @@ class PreparedProgress(Progress):
             self._batched = min(end, self.drawn)
 
     def delivered(self) -> int:
-        # The ranks' last batches may differ in size, so this rank's does not tell where the pass ended.
+        # The ranks' last batches may differ in size, so this rank's last batch does not show where the pass ended.
         return self.drawn if self.finished else super().delivered()
 
 

@@ -33,7 +33,7 @@ class RecordDataset(BatchedDataset):
     length little-endian elements. A record begins every stride elements, which is length by default:
     length=1025, stride=1024 gives inputs and targets for a context of 1,024 tokens.
 
-    header is the number of bytes to skip in each file; that of a .npy file is found and checked. No
+    header is the number of bytes to skip in each file; a .npy file's header is detected and checked. No
     record spans two files, and what is left at the end of a file is not used.
     """
 

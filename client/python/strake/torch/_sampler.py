@@ -44,7 +44,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     # Only this iterator resumes at the end, and so yields nothing. Any other starts at position 0.
     _finished_for: weakref.ref[Any] | None = None
     _bypassed = False  # Accelerate takes this rank's batches from the sampler of rank 0
-    _pass: Progress | None = None  # the one that the state describes
+    _pass: Progress | None = None  # the pass that the state describes
     _order: tuple[int, int] | None = None  # the seed and the epoch of that pass, or of the loaded state
     # If a loader has fetched past the end of a pass: that pass, its number of batches, and its state at the time.
     _earlier: tuple[Progress, int, dict[str, int]] | None = None
@@ -275,7 +275,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     def load_state_dict(self, state: Mapping[str, Any]) -> None:
         """Make the next pass continue where the state was taken.
 
-        A state from between two epochs fits any dataset. One from within an epoch needs the same version.
+        A state saved between epochs works with any dataset. One saved within an epoch needs the same dataset version.
         """
         seed, fingerprint = _fingerprint.read(state)
         epoch, position = state["epoch"], state["position"]
@@ -289,7 +289,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         finished_in_loader = is_stateful(loader) and position == self._size
         if finished_in_loader and self._epoch_counter.chosen and self.epoch != epoch:
             epoch, position = self.epoch, 0
-        elif finished_in_loader and called_by_lightning():  # which calls set_epoch only afterwards
+        elif finished_in_loader and called_by_lightning():  # Lightning calls set_epoch only afterwards
             epoch, position = epoch + 1, 0
         self._reset(position, resuming=True)
         self._finished_for = weakref.ref(loader) if finished_in_loader else None

@@ -11,12 +11,12 @@ from torch.utils.data import get_worker_info
 from .._diagnostics import warn
 from ._loader import batch_being_filled, batches_taken_from
 
-# A worker may fetch a few batches ahead for a loop that has left the pass. More mean that the pass is in use.
+# A worker may fetch a few batches ahead for a loop that has left the pass. Beyond this, the pass is in use.
 _MAX_PREFETCHED_BATCHES = 16
 
 
 class Start(NamedTuple):
-    """What becomes known about a pass only when its first sample is needed."""
+    """The parameters of a pass that are known only when its first sample is requested."""
 
     seed: int
     epoch: int
@@ -27,7 +27,7 @@ class Start(NamedTuple):
 class ShardPass(Generator[Any, None, None]):
     """Yields the samples of read, passed through transform. A resume reads the earlier ones again, and drops them.
 
-    layout identifies all that the order depends on, apart from Start. dispatched says that Accelerate
+    layout identifies everything that the order depends on, apart from Start. dispatched says that Accelerate
     takes a batch for each of several ranks in every step.
     """
 
@@ -38,7 +38,7 @@ class ShardPass(Generator[Any, None, None]):
         self._read, self._transform = read, transform
         self._seed, self._epoch, self._layout, self._dispatched = seed, epoch(), layout, dispatched
         self._dataset_epoch = epoch
-        self._late_batches = 0  # those begun after the dataset had gone on to a later epoch
+        self._late_batches = 0  # batches begun after the dataset had gone on to a later epoch
         self._samples: Iterator[Any] | None = None
         self._batch = 0  # unknown until the first sample
         self._yielded = 0
@@ -59,7 +59,7 @@ class ShardPass(Generator[Any, None, None]):
         self._yielded += 1
         try:
             return self._transform(sample)
-        except StopIteration as error:  # which would end the epoch silently
+        except StopIteration as error:  # it would otherwise end the epoch silently
             raise RuntimeError("the transform raised StopIteration") from error
 
     def throw(self, kind: Any, value: Any = None, traceback: Any = None) -> Any:

@@ -37,7 +37,7 @@ _UNKNOWN = -1  # the count of a shard that no worker has read to its end
 
 
 class _Reader(NamedTuple):
-    """The place of one worker in the job."""
+    """The position of one worker in the job."""
 
     ranks: int
     rank: int
@@ -59,8 +59,8 @@ class ShardDataset(IterableDataset[Any]):
     the dataset yields the samples of all ranks, and Accelerate divides them.
     """
 
-    _inherited_division: Division | None = None  # that of the prepared loader which pickled it for a worker
-    _inherited_store: Address | None = None  # that of the process which spawned this worker
+    _inherited_division: Division | None = None  # from the prepared loader that pickled it for a worker
+    _inherited_store: Address | None = None  # from the process that spawned this worker
     _epoch_counter = EpochCounter()
 
     def __init__(
@@ -121,7 +121,7 @@ class ShardDataset(IterableDataset[Any]):
     def set_epoch(self, epoch: int) -> None:
         """Select the order of the next pass. All ranks must set the same epoch, and not during a pass."""
         self._epoch_counter = self._epoch_counter.after_set_epoch(operator.index(epoch))
-        with torch.inference_mode():  # which allows the writes whichever mode the dataset was made in
+        with torch.inference_mode():  # allows the writes whichever mode the dataset was created in
             self._epoch.fill_(self._epoch_counter.epoch)
             self._last_pass.zero_()
 
@@ -251,7 +251,7 @@ class ShardDataset(IterableDataset[Any]):
         count = 0
         for count, sample in enumerate(self._read(self._shards[shard]), 1):
             yield sample
-        with torch.inference_mode():  # which allows the write whichever mode the dataset was made in
+        with torch.inference_mode():  # allows the write whichever mode the dataset was created in
             self._counts[shard] = count
 
     def _read(self, shard: File) -> Iterator[Sample]:

@@ -57,7 +57,7 @@ Share = list[Part]
 
 
 def deal(parts: Share, readers: int, reader: int) -> Share:
-    """Return a reader's share of whole parts. With more readers than parts, several take turns at one's samples."""
+    """Return a reader's share of whole parts. With more readers than parts, several share a part round-robin."""
     if len(parts) >= readers:
         return parts[reader::readers]
     turn, n = divmod(reader, len(parts))
@@ -68,7 +68,7 @@ def cut(parts: Share, weights: Sequence[int], readers: int) -> list[Share]:
     """Return shares of equal weight. Each has at most two parts in common with others.
 
     The parts lie end to end on a line of slots, and each reader gets an equal stretch of that line.
-    Parts of equal weight that divide evenly among the readers are dealt out whole, as by deal.
+    Parts of equal weight that divide evenly among the readers are assigned whole, as by deal.
     """
     parts = [part for reader in range(readers) for part in parts[reader::readers]]
     periods = [part.weight(weights) * readers for part in parts]
@@ -90,7 +90,7 @@ def weights_of(sizes: Sequence[int]) -> list[int]:
 
 
 def split_quota(samples: int, workers: int, batch: int) -> list[int]:
-    """Return how many samples each worker yields, if they take turns and only the last batch may be partial."""
+    """Return how many samples each worker yields, if batches go round-robin and only the last batch may be partial."""
     batches, rest = divmod(samples, batch)
     quotas = [batch * len(range(worker, batches, workers)) for worker in range(workers)]
     quotas[batches % workers] += rest

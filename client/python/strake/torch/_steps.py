@@ -1,4 +1,4 @@
-"""Chooses the steps of saves that name none. It takes no lock, because a signal handler may save."""
+"""Chooses step numbers for saves that specify none. It takes no lock, because a signal handler may save."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _by_step: weakref.WeakValueDictionary[tuple[Hashable, int], Claim] = weakref.Wea
 
 
 class Claim:
-    """A save's claim to a step of a run. Overlapping saves get theirs in the order of their calls."""
+    """A save's claim to a step of a run. Overlapping saves get their steps in the order of their calls."""
 
     def __init__(self, run: Hashable, call: int) -> None:
         self._run, self._call, self._step = run, call, -1

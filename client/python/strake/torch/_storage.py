@@ -72,7 +72,7 @@ class Storage:
     step: Any
     timeout: float | None = None
     _handle: TimedHandle | None = None
-    _deadline = Deadline(None, "checkpoint")  # of the save or load in progress
+    _deadline = Deadline(None, "checkpoint")  # the deadline of the save or load in progress
 
     def __init__(self, name: StrPath, cell: Cell | str | None, timeout: float | None) -> None:
         self.cell, self.name = _resolve_run(name, cell)
@@ -97,7 +97,7 @@ class Storage:
         )
 
     def close(self) -> None:
-        """Give up a save or load that did not finish. Garbage collection does the same."""
+        """Abort a save or load that did not finish. Garbage collection does the same."""
         handle, self._handle = self._handle, None
         if handle is not None:
             with contextlib.suppress(errors.Error):  # it holds no data that could be lost

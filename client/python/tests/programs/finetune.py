@@ -29,7 +29,7 @@ def train(callback):
 
 
 def run_rank(rank, directory, rendezvous, place, report):
-    """Train in a directory, with a pause at a place or at none. Send "finished", "paused" or an error to report."""
+    """Train in a directory, and pause at place if one is given. Send "finished", "paused" or an error to report."""
     os.chdir(directory)
     os.environ.update(RANK=str(rank), WORLD_SIZE=str(RANKS), LOCAL_RANK="0", LOCAL_WORLD_SIZE="1")
     try:
@@ -45,7 +45,7 @@ def run_rank(rank, directory, rendezvous, place, report):
 class Pause(TrainerCallback):
     def __init__(self, place, report):
         self.place, self.report = place, report
-        self.removals = None  # counts the files of the oldest checkpoint, once Trainer has begun to remove that
+        self.removals = None  # counts the files of the oldest checkpoint, once Trainer has begun to remove it
 
     def on_step_end(self, args, state, control, **_):
         match self.place, state.global_step:

@@ -1,4 +1,4 @@
-"""What one of two ranks does in the tests of epochs. A sample is its own number, and a job returns those it got."""
+"""What one of two ranks does in the tests of epochs. A sample is its own number, and a job returns its samples."""
 
 import itertools
 import os
@@ -37,7 +37,7 @@ def serve(rank, directory, pipe):
     os.dup2(os.open(log, os.O_CREAT | os.O_WRONLY | os.O_APPEND), 2)
     for job, arguments, options in iter(pipe.recv, None):
         os.truncate(log, 0)
-        with warnings.catch_warnings():  # which forgets the warnings that were already shown
+        with warnings.catch_warnings():  # forgets the warnings that were already shown
             warnings.filterwarnings("ignore", "This DataLoader will create")
             try:
                 pipe.send((job(*arguments, **options), log.read_text()))
@@ -116,7 +116,7 @@ SOURCES = {  # Each returns a dataset and its sampler.
 
 
 def loader_of(source, batch_size=BATCH, **options):
-    """Return a loader, and what has its set_epoch."""
+    """Return a loader, and the sampler or dataset on which to call set_epoch."""
     dataset, sampler = SOURCES[source]()
     return DataLoader(dataset, batch_size, sampler=sampler, **options), sampler or dataset
 

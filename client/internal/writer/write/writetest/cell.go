@@ -16,7 +16,7 @@ type Cell struct {
 	Servers  []*Server // one device each
 	Segments map[layout.SegmentID]*Segment
 	Order    []layout.SegmentID // in order of creation
-	Epoch    layout.Epoch       // of the volume, in the metadata service
+	Epoch    layout.Epoch       // the volume's epoch in the metadata service
 	Away     bool               // the metadata service can't be reached
 	Full     bool               // allocations fail with NoSpace, unless urgent or cold
 	Rows     int                // blocks per shard of new segments: 1 to Rows

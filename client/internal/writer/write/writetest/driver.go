@@ -34,7 +34,7 @@ type Driver struct {
 	sealed   map[layout.SegmentID]bool
 	held     int64
 	waiting  bool
-	granted  bool // budget for moves
+	granted  bool // failovers on timeout are granted
 	overload int  // percent of appends refused
 }
 
