@@ -37,8 +37,8 @@ func (s *statusRecorder) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// mayPass reports whether the status says that the service has a fault or is busy. Not every service says so in its error.
-func (s *statusRecorder) mayPass() bool {
+// isTransient reports whether the status says that the service has a fault or is busy. Not every service says so in its error.
+func (s *statusRecorder) isTransient() bool {
 	return s.last >= http.StatusInternalServerError || s.last == http.StatusTooManyRequests || s.last == http.StatusRequestTimeout
 }
 
@@ -91,7 +91,7 @@ func (w *webIdentity) get(ctx context.Context, refused string) (credentials.Valu
 		return keys, nil
 	case errs.KindOf(err) == errs.Unauthenticated:
 		return keys, err
-	case w.status.mayPass():
+	case w.status.isTransient():
 	case errors.As(err, &refusal) && refusal.STSError.Type != "Receiver" && refusal.STSError.Code != "Throttling" && refusal.STSError.Code != "IDPCommunicationError":
 		return keys, errs.New(errs.Unauthenticated, "", "%s rejected the web identity token (%s)", w.service.STSEndpoint, refusal.STSError.Code).
 			WithHint("check the role, its trust policy, and the audience of %s", w.tokenFile)

@@ -49,7 +49,7 @@ func (m *mover) moveGroup(ctx context.Context) error {
 	for i, b := range group {
 		if b.err != nil {
 			m.putBack(group[i+1:])
-			return m.goOnWithout(ctx, b)
+			return m.skipUnreadable(ctx, b)
 		}
 		if err := cmp.Or(m.submit(ctx, b), m.awaitAllBut(ctx, len(group))); err != nil {
 			m.putBack(group[i+1:])
@@ -123,9 +123,9 @@ func (m *mover) putBack(batches []*batch) {
 	}
 }
 
-// goOnWithout skips the segments that made a batch's read fail. During reordering it returns the read's
+// skipUnreadable skips the segments that made a batch's read fail. During reordering it returns the read's
 // error instead.
-func (m *mover) goOnWithout(ctx context.Context, failed *batch) (err error) {
+func (m *mover) skipUnreadable(ctx context.Context, failed *batch) (err error) {
 	if m.round.done.Reordered {
 		return failed.err
 	}

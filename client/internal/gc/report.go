@@ -44,7 +44,7 @@ func (c *Collector) assess(ctx context.Context, s *collection) (u usage, err err
 		}
 		c.describe(&u, info)
 		surveyed := c.core.Shape()
-		u.Stripes, u.Busy, u.pressed = stripes, s.busy, info.Pressed
+		u.Stripes, u.Busy, u.lowOnSpace = stripes, s.busy, info.Pressed
 		if err := c.report(ctx, s, c.core.Report(&u.Usage, c.cfg.Writer.Starved()), &u); err != nil {
 			return u, err
 		}
@@ -69,7 +69,7 @@ func (c *Collector) report(ctx context.Context, s *collection, r backpressure.Re
 		Reclaimable: uint64(r.Reclaimable), WriteLimit: uint64(r.WriteLimit), Waiting: r.Waiting, Unmeasured: r.Unmeasured, Shortage: r.Shortage,
 		VolumeStamp: r.Stamp, DataShards: uint32(r.DataShards), Exclusive: u.survey.Exclusive, SnapshotsStamp: u.survey.Stamp})
 	if errs.KindOf(err) == errs.Version { // The leader predates reports.
-		reply, err = &pb.ReportSpaceReply{Collect: u.pressed || r.Waiting}, nil
+		reply, err = &pb.ReportSpaceReply{Collect: u.lowOnSpace || r.Waiting}, nil
 	}
 	if err != nil {
 		return err

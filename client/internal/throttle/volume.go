@@ -35,7 +35,7 @@ type Volume struct {
 
 	mu         sync.Mutex // guards all below
 	limit      qos.Rate
-	lines      map[string]*task.Semaphore // queues by read class; "" is the queue of writes
+	queues     map[string]*task.Semaphore // queues by read class; "" is the queue of writes
 	bytes, ops Bucket
 	active     bool // it has been used since it last reported no demand
 	reported   time.Duration
@@ -55,11 +55,11 @@ func (v *Volume) Limited() bool { return v != nil && v.limited.Load() }
 func (v *Volume) Wait(ctx context.Context, work qos.Rate) error {
 	const op = "wait for the volume's rate limit"
 	defer iotimeout.Pause(ctx)(false)
-	line := v.lineOf(readclass.Of(ctx))
-	if err := line.Acquire(ctx); err != nil {
+	queue := v.queueOf(readclass.Of(ctx))
+	if err := queue.Acquire(ctx); err != nil {
 		return errs.Wrap(err, op)
 	}
-	defer line.Release()
+	defer queue.Release()
 	for !work.IsZero() && v.all.session.Context().Err() == nil {
 		slice, position, first := v.take(work)
 		if first {
@@ -75,13 +75,13 @@ func (v *Volume) Wait(ctx context.Context, work qos.Rate) error {
 	return nil
 }
 
-func (v *Volume) lineOf(class string) *task.Semaphore {
+func (v *Volume) queueOf(class string) *task.Semaphore {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.lines[class] == nil {
-		v.lines[class] = task.NewSemaphore(v.all.session.RT, 1)
+	if v.queues[class] == nil {
+		v.queues[class] = task.NewSemaphore(v.all.session.RT, 1)
 	}
-	return v.lines[class]
+	return v.queues[class]
 }
 
 // take queues the next slice of some work. first says that the volume was not in use.

@@ -40,7 +40,7 @@ func (t *Volumes) Hold(info *pb.Volume) *Volume {
 	id := layout.VolumeID(info.Id)
 	v, known := t.open[id]
 	if !known {
-		v = &Volume{all: t, id: id, lines: map[string]*task.Semaphore{}}
+		v = &Volume{all: t, id: id, queues: map[string]*task.Semaphore{}}
 		t.open[id] = v
 	}
 	v.handles++

@@ -11,9 +11,9 @@ import (
 	"strake/proto/pb"
 )
 
-// headersLast is how long a tree that was built from all headers is used before a failed read may trigger a
+// minRebuildInterval is how long a tree that was built from all headers is used before a failed read may trigger a
 // rebuild of it. Without that limit, each read of a lost block would list the whole volume several times.
-const headersLast = 5 * time.Second
+const minRebuildInterval = 5 * time.Second
 
 // fallback is the state with which a follower keeps reading when its volume's log or map is lost.
 //
@@ -49,7 +49,7 @@ func (m *Map) followOrFallBack(ctx context.Context, view *pb.OpenVolumeReply) er
 	f, state, rt := &m.follower, &m.follower.fallback, m.cfg.Log.Session.RT
 	root := view.GetRoot().GetNumber()
 	unchanged := state.builtFor == f.flushed && state.builtOn == root
-	if m.FromHeaders() && state.unlisted == nil && unchanged && rt.Now().Sub(state.builtAt) < headersLast {
+	if m.FromHeaders() && state.unlisted == nil && unchanged && rt.Now().Sub(state.builtAt) < minRebuildInterval {
 		return nil
 	}
 	if root != f.root { // the page that failed may just have been replaced

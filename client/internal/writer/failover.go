@@ -23,9 +23,9 @@ const (
 	maxWait = 2 * time.Second
 	// littleUnflushed is the most payload that a failover may move without the budget.
 	littleUnflushed = 4 << 20
-	// askAgain is the delay before a refused failover is requested again. It is also how long a writer
+	// moveRetryDelay is the delay before a refused failover is requested again. It is also how long a writer
 	// waits for a segment before it uses slow servers.
-	askAgain = 250 * time.Millisecond
+	moveRetryDelay = 250 * time.Millisecond
 )
 
 // failover is guarded by the writer's lock.
@@ -59,7 +59,7 @@ func (w *Writer) watch(c core, now time.Duration) {
 			w.requestMove(c, o)
 		}
 	}
-	if server, waited, _ := w.core.Waits(now); server == 0 && waited >= askAgain {
+	if server, waited, _ := w.core.Waits(now); server == 0 && waited >= moveRetryDelay {
 		w.failover.useSlowUntil = now + write.AvoidFor
 	}
 	w.shareSuspects(c, now)
@@ -101,7 +101,7 @@ func (w *Writer) requestMove(c core, o write.Outstanding) {
 	w.tasks.Go(func() {
 		granted := w.budgetedMove(o.Server) || w.cfg.Peers.Unresponsive(w.ctx, o.Server)
 		if !granted {
-			_ = w.rt.Sleep(w.ctx, askAgain) // It ends early only when the writer stops.
+			_ = w.rt.Sleep(w.ctx, moveRetryDelay) // It ends early only when the writer stops.
 		}
 		w.input(func(now time.Duration) {
 			f.asking = slices.DeleteFunc(f.asking, func(id layout.ServerID) bool { return id == o.Server })

@@ -39,7 +39,7 @@ func (j *job) small() bool { return j.flight == nil || j.flight.bytes() <= small
 func (w *Writer) perform(j *job) {
 	switch j.kind {
 	case write.Cut, write.Move, write.Retry:
-		w.cfg.Shared.limit(line{class: w.cfg.Class()}, j.flight.bytes(), j.flight.send)
+		w.cfg.Shared.limit(queueKey{class: w.cfg.Class()}, j.flight.bytes(), j.flight.send)
 	case write.SendSync:
 		w.sendSync(j.core, j.sync)
 	case write.Allocate:

@@ -24,17 +24,17 @@ type Shared struct {
 	workers int
 	slots   chan struct{}
 
-	mu    sync.Mutex
-	lines map[line]chan struct{} // guarded by mu
+	mu         sync.Mutex
+	semaphores map[queueKey]chan struct{} // guarded by mu
 
 	completions, flights, syncCalls sync.Pool
 }
 
-// line identifies a queue in which large work waits before it competes for a slot, so that one queue's backlog cannot
+// queueKey identifies a queue in which large work waits before it competes for a slot, so that one queue's backlog cannot
 // get far ahead of another queue's work. Each class has its own queue. Memory copies are queued separately,
 // because a stripe's timeout starts when it is cut. Its servers would appear slow if its encoding waited
 // behind copies.
-type line struct {
+type queueKey struct {
 	class  layout.Class
 	copies bool
 }
@@ -42,35 +42,35 @@ type line struct {
 // NewShared returns the shared state for a process with the given number of processors. The Yielder may be nil.
 func NewShared(builder *build.Builder, y *cpuyield.Yielder, processors int) *Shared {
 	n := max(1, processors-1)
-	return &Shared{builder: builder, yield: y, workers: min(maxWorkers, processors), slots: make(chan struct{}, n), lines: map[line]chan struct{}{}}
+	return &Shared{builder: builder, yield: y, workers: min(maxWorkers, processors), slots: make(chan struct{}, n), semaphores: map[queueKey]chan struct{}{}}
 }
 
 // limit runs work, which processes n bytes. It takes a slot unless n is small.
-func (s *Shared) limit(l line, n int, work func()) {
+func (s *Shared) limit(key queueKey, n int, work func()) {
 	if n > smallJob {
-		front := s.frontOf(l)
-		front <- struct{}{}
-		defer func() { <-front }()
+		semaphore := s.semaphoreOf(key)
+		semaphore <- struct{}{}
+		defer func() { <-semaphore }()
 		s.slots <- struct{}{}
 		defer func() { <-s.slots }()
 	}
 	work()
 }
 
-// frontOf returns the semaphore that limits how much of a queue's work holds or competes for a slot.
-func (s *Shared) frontOf(l line) chan struct{} {
+// semaphoreOf returns the semaphore that limits how much of a queue's work holds or competes for a slot.
+func (s *Shared) semaphoreOf(key queueKey) chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lines[l] == nil {
-		s.lines[l] = make(chan struct{}, cap(s.slots))
+	if s.semaphores[key] == nil {
+		s.semaphores[key] = make(chan struct{}, cap(s.slots))
 	}
-	return s.lines[l]
+	return s.semaphores[key]
 }
 
 // copy copies in steps, because the garbage collector cannot stop a goroutine in the middle of a copy, and
 // all other goroutines stay paused while it waits.
 func (s *Shared) copy(class layout.Class, dst, src []byte) {
-	s.limit(line{class: class, copies: true}, len(src), func() {
+	s.limit(queueKey{class: class, copies: true}, len(src), func() {
 		for step := range slices.Chunk(src, smallJob) {
 			dst = copyStep(dst, step)
 			s.yield.After(len(step))

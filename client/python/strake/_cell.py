@@ -47,7 +47,7 @@ class Cell:
         self.job = job or os.environ.get("STRAKE_JOB") or os.environ.get("SLURM_JOB_ID") or _program()
         self._current: Connection | None = None
         self._was_connected = False
-        self._idle: list[Cell] = []  # see _aside
+        self._idle: list[Cell] = []  # see _on_idle_connection
         self._lock = threading.Lock()
         _cells.add(self)
 
@@ -134,12 +134,12 @@ class Cell:
 
     def checkpoints(self, run: str | None = None) -> list[Record]:
         """List the checkpoints of a run, or of all runs, oldest first. One that is unreadable has a "problem"."""
-        with self._aside() as cell:
+        with self._on_idle_connection() as cell:
             return list(cell._query("checkpoint.list", {"name": run})["checkpoints"])
 
     def remove_checkpoint(self, run: str, step: int, *, now: bool = False) -> None:
         """Remove a checkpoint. Unless now is set, one that another job saved can be undeleted for a time."""
-        with self._aside() as cell:
+        with self._on_idle_connection() as cell:
             _caller.warn(_caller.with_extras(
                 lambda params: cell._change("checkpoint.remove", params),
                 {"name": run, "step": operator.index(step)}, caller=self._identity(), now=now,
@@ -147,12 +147,12 @@ class Cell:
 
     def hold_checkpoint(self, run: str, step: int) -> None:
         """Keep a checkpoint from being freed, replaced or removed until it is released."""
-        with self._aside() as cell:
+        with self._on_idle_connection() as cell:
             cell._query("checkpoint.hold", {"name": run, "step": operator.index(step)})
 
     def release_checkpoint(self, run: str, step: int) -> None:
         """Release the hold on a checkpoint."""
-        with self._aside() as cell:
+        with self._on_idle_connection() as cell:
             cell._query("checkpoint.release", {"name": run, "step": operator.index(step)})
 
     def report_stall(self, seconds: float) -> None:
@@ -177,7 +177,7 @@ class Cell:
     def _retry(self, run: Callable[[Connection], T], idempotent: bool = True) -> T:
         """Call run, and retry it on a new connection if the agent disconnects."""
         if self in _signals.thread.using or self._current in _signals.thread.using:
-            with self._aside() as cell:
+            with self._on_idle_connection() as cell:
                 return cell._retry(run, idempotent)
         for _ in range(_ATTEMPTS - 1):
             connection = self._connection()
@@ -232,7 +232,7 @@ class Cell:
         return cell
 
     @contextlib.contextmanager
-    def _aside(self) -> Iterator[Cell]:
+    def _on_idle_connection(self) -> Iterator[Cell]:
         """Yield a copy of this cell that has an idle connection.
 
         Nothing else uses that connection, not even code that a signal has interrupted.

@@ -63,7 +63,7 @@ class Connection:
     def __init__(self, path: str, hello: dict[str, Any]) -> None:
         self.alive = True
         self._path, self._hello = path, hello
-        self._silent = f"the agent at {path} does not answer"
+        self._unresponsive_reason = f"the agent at {path} does not answer"
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         _connections.add(self)
         self._ids = itertools.count()
@@ -208,14 +208,14 @@ class Connection:
         rights = [(socket.SOL_SOCKET, socket.SCM_RIGHTS, array.array("i", [fd]))] if fd >= 0 else ()
         flags, rest = socket.MSG_NOSIGNAL | socket.MSG_DONTWAIT, message
         if not self._send_lock.acquire(False):
-            wait.acquire(self._send_lock, self._silent)
+            wait.acquire(self._send_lock, self._unresponsive_reason)
         try:
             while rest:
                 try:
                     n = self._socket.sendmsg([rest], rights, flags) if rights else self._socket.send(rest, flags)
                     rest, rights = rest[n:], ()
                 except BlockingIOError:
-                    self._poll(select.POLLOUT, wait.tick(self._silent, self._ask))
+                    self._poll(select.POLLOUT, wait.tick(self._unresponsive_reason, self._ask_wait_reason))
         except BaseException:
             if rest is not message:  # part of the message was sent
                 self.close()
@@ -303,9 +303,9 @@ class Connection:
         return bool(poller.poll(seconds * 1000))
 
     def _tick(self, wait: Wait) -> float:
-        return wait.tick(self._silent, self._ask, _wait.GRACE)
+        return wait.tick(self._unresponsive_reason, self._ask_wait_reason, _wait.GRACE)
 
-    def _ask(self) -> str:
+    def _ask_wait_reason(self) -> str:
         """Ask the agent what it is waiting for. This connection may be blocked, so use another."""
         what = _wait.current().what
         try:
@@ -314,7 +314,7 @@ class Connection:
         except errors.InvalidArgumentError:  # an older agent
             return "the agent has not finished the request; its log may say why"
         except OSError:
-            return self._silent
+            return self._unresponsive_reason
 
     def is_idle(self) -> bool:
         """Report whether the connection is alive and has no request in progress."""

@@ -39,7 +39,7 @@ def load(group: Group, reader: Reader, loads: Mapping[str, Load]) -> None:
         limit = _tensors.align(min(even, _tensors.REQUEST_BYTES))
         batches = [batch for batch in _tensors.batches(loads.values(), limit) if batch.nbytes]
         random.Random(seed).shuffle(batches)
-        dealt = _deal(batches, group.size)
+        dealt = _assign_ranks(batches, group.size)
         slots = torch.empty(min(len(dealt), ROUND_BATCHES), limit, dtype=torch.uint8, device=group.data_device)
     _agree(group, loads, dealt)
 
@@ -63,7 +63,7 @@ def load(group: Group, reader: Reader, loads: Mapping[str, Load]) -> None:
     next(mine, None)  # lets the reader keep its buffer
 
 
-def _deal(batches: Sequence[Batch], ranks: int) -> list[tuple[int, Batch]]:
+def _assign_ranks(batches: Sequence[Batch], ranks: int) -> list[tuple[int, Batch]]:
     """Give each batch to the rank that has the fewest bytes so far. Shares then differ by at most one batch."""
     shares, dealt = [(0, rank) for rank in range(ranks)], []
     for batch in batches:

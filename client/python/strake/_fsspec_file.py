@@ -20,14 +20,14 @@ _BLOCK_BYTES = 256 << 10
 _LINE_BYTES = 1 << 10
 
 
-class _Taken(File):
+class _AdoptedFile(File):
     """A File that takes ownership of another open File's handle."""
 
     def __init__(self, file: File) -> None:
         File.__init__(self, file._handle, file.name, file._base, file.size, file._owns_handle)
 
 
-class BufferedFile(_Taken, AbstractBufferedFile):  # type: ignore[misc]
+class BufferedFile(_AdoptedFile, AbstractBufferedFile):  # type: ignore[misc]
     """A read-only File that reads through one of fsspec's caches. The caching wrappers replace the cache."""
 
     __hash__, __eq__ = object.__hash__, object.__eq__
@@ -126,7 +126,7 @@ class BufferedFile(_Taken, AbstractBufferedFile):  # type: ignore[misc]
         super().close()
 
 
-class _WholeVolume(_Taken):
+class _WholeVolume(_AdoptedFile):
     """An empty volume that was opened with "wb" by a caller that may expect a file to end where it stops writing."""
 
     _end = 0

@@ -44,7 +44,7 @@ class Handle:
     ) -> None:
         self._open: tuple[Connection, int] | None = None
         self.name: str = params["name"]
-        self.cell = self._take_cell(cell) if exclusive else cell
+        self.cell = self._acquire_cell(cell) if exclusive else cell
         self.exclusive = exclusive
         self.closed = False
         self._method, self._params, self._pid = method, params, os.getpid()
@@ -54,14 +54,14 @@ class Handle:
                 self.info = self.cell._retry(self._attach, idempotent=not exclusive)
         except BaseException:
             if exclusive:  # the agent may yet grant the lease
-                self._give_up_cell()
+                self._release_cell()
             raise
         self._params = {**params, "expect_id": self.info["id"]}
 
-    def _take_cell(self, cell: Cell) -> Cell:
+    def _acquire_cell(self, cell: Cell) -> Cell:
         return cell._separate()
 
-    def _give_up_cell(self) -> None:
+    def _release_cell(self) -> None:
         self.cell.close()
 
     def bounded(self, verb: str, timeout: float | None = None) -> Wait:
@@ -236,7 +236,7 @@ class Handle:
                 raise self._lost() from None
         finally:
             if self.exclusive:
-                self._give_up_cell()
+                self._release_cell()
 
     def __del__(self) -> None:
         # An exclusive handle's connection is collected with it. The agent then flushes and closes

@@ -26,14 +26,14 @@ class FileHandle(Handle):
     A new connection is expensive, because finding an agent may require starting a process.
     """
 
-    def _take_cell(self, cell: Cell) -> Cell:
+    def _acquire_cell(self, cell: Cell) -> Cell:
         self._lender = cell
         try:
             return cell._idle.pop()
         except IndexError:
             return cell._separate()
 
-    def _give_up_cell(self) -> None:
+    def _release_cell(self) -> None:
         connection, idle = self.cell._current, self._lender._idle
         if connection is None or not connection.is_idle() or len(idle) >= _MAX_IDLE_CONNECTIONS:
             self.cell.close()

@@ -28,7 +28,7 @@ __all__ = ["SharedFileSystem"]
 # fsspec treats every error, even an outage, as a path that does not exist.
 _ABSENT = errors.NotFoundError, NotADirectoryError
 # A link that leaves the file system, or that forms a loop, is treated like a dangling link.
-_DEAD_ENDS = errno.EXDEV, errno.ELOOP
+_BROKEN_LINK_ERRNOS = errno.EXDEV, errno.ELOOP
 _COPY_BYTES = 16 << 20
 
 
@@ -83,7 +83,7 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         except _ABSENT:
             return None
         except errors.Error as error:
-            if error.errno in _DEAD_ENDS:
+            if error.errno in _BROKEN_LINK_ERRNOS:
                 return None
             raise
 

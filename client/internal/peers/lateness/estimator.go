@@ -109,7 +109,7 @@ func (e *Estimator) Queued(r Request, start, now time.Time) time.Duration {
 // Waiting records that a late request has no reply yet. The caller repeats the call about every MinLate.
 // It reports whether the wait is excused because no peer has answered yet.
 func (e *Estimator) Waiting(r Request, start, now time.Time) (excused bool) {
-	e.groupOf(r).peers[e.serverOf(r).slot].silentAt = now
+	e.groupOf(r).peers[e.serverOf(r).slot].unresponsiveAt = now
 	e.chargeIfWitnessed(r, start, now)
 	_, known := e.Usual(r, start)
 	return !known && now.Sub(start) < firstReplyWithin
@@ -134,7 +134,7 @@ func (e *Estimator) Answered(r Request, reply Reply, now time.Time) {
 	if isSample && !d.suspect(now) { // A slow device causes its own queue.
 		g.queue.raise(reply.Queued, now, g.queueHalfLife())
 	}
-	p.newest, p.silentAt, p.charges = later(p.newest, r.SentAt), time.Time{}, d.charges
+	p.newest, p.unresponsiveAt, p.charges = later(p.newest, r.SentAt), time.Time{}, d.charges
 	if r.Bytes >= Large {
 		s.completed(r, now)
 	}

@@ -34,11 +34,11 @@ type group struct {
 
 // peer holds one server's latency statistics.
 type peer struct {
-	worst    fading    // its time is that of the latest reply
-	atDrive  fading    // the worst time at the drive alone
-	newest   time.Time // when the newest request that it has answered was sent
-	silentAt time.Time // when it last had a late request, if it has not answered since
-	charges  fading    // the charges of the device that answered last, as of that reply
+	worst          fading    // its time is that of the latest reply
+	atDrive        fading    // the worst time at the drive alone
+	newest         time.Time // when the newest request that it has answered was sent
+	unresponsiveAt time.Time // when it last had a late request, if it has not answered since
+	charges        fading    // the charges of the device that answered last, as of that reply
 }
 
 func (e *Estimator) groupOf(r Request) *group {
@@ -55,41 +55,41 @@ func (e *Estimator) groupOf(r Request) *group {
 // the estimate.
 func (g *group) queueHalfLife() time.Duration { return max(worstHalfLife, factor*g.queue.value) }
 
-// usual returns the highest value of figure among a server's peers. It ignores the worst quarter of the
+// usual returns the highest value of metric among a server's peers. It ignores the worst quarter of the
 // peers in use, and always at least the worst one. Two faulty servers therefore never make each other look
 // normal. The busy servers of one segment do set the baseline for each other, however idle the rest of the
 // cell is.
-func (g *group) usual(own int, at time.Time, figure func(*peer) time.Duration) (_ time.Duration, known bool) {
-	figures, inUse := make([]time.Duration, 0, slots), 0
+func (g *group) usual(own int, at time.Time, metric func(*peer) time.Duration) (_ time.Duration, known bool) {
+	metrics, inUse := make([]time.Duration, 0, slots), 0
 	for i := range g.peers {
 		if p := &g.peers[i]; i != own && !p.worst.at.IsZero() {
-			figures = append(figures, figure(p))
+			metrics = append(metrics, metric(p))
 			if at.Sub(p.worst.at) < worstHalfLife {
 				inUse++
 			}
 		}
 	}
-	if len(figures) == 0 {
+	if len(metrics) == 0 {
 		return 0, false
 	}
-	slices.Sort(figures)
-	return figures[max(len(figures)-1-max(inUse/4, 1), 0)], true
+	slices.Sort(metrics)
+	return metrics[max(len(metrics)-1-max(inUse/4, 1), 0)], true
 }
 
 // hasWitness implements rule R3, for a request whose clock has run since start.
 func (g *group) hasWitness(own int, sentAt, start, now time.Time) bool {
-	silent, waited := 0, now.Sub(start)
+	unresponsive, waited := 0, now.Sub(start)
 	var newest time.Time
 	for i := range g.peers {
 		switch p := &g.peers[i]; {
 		case i == own:
-		case p.silentAt.After(start):
-			silent++
+		case p.unresponsiveAt.After(start):
+			unresponsive++
 		case factor*p.worst.valueAt(start, worstHalfLife) <= waited:
 			newest = later(newest, p.newest)
 		}
 	}
-	if silent > 1 {
+	if unresponsive > 1 {
 		return newest.After(start.Add(waited / 2))
 	}
 	return !newest.Before(sentAt)

@@ -72,13 +72,13 @@ func (b Blocker) String() string {
 // earlier cut, a root or a seal covers cannot be discarded, because nothing would show where the log has a gap. Decide
 // returns InvalidArgument if the log ends below the accepted seq.
 func Decide(in Input) (Plan, error) {
-	away := append(unanswered(in.Segments), blind(in.Segments)...)
+	unreachable := append(unanswered(in.Segments), blind(in.Segments)...)
 	if in.Accept == nil {
 		if blocked := unanswered(in.Segments); len(blocked) > 0 {
 			return refuse(errs.Unavailable, blocked, "too few shards answered")
 		}
-		if len(away) > 0 {
-			return refuse(errs.Undecided, away, "unreachable shards may hold another stripe")
+		if len(unreachable) > 0 {
+			return refuse(errs.Undecided, unreachable, "unreachable shards may hold another stripe")
 		}
 	}
 	l := newLog(in)
@@ -98,8 +98,8 @@ func Decide(in Input) (Plan, error) {
 	}
 	cut, blocked := l.end()
 	switch {
-	case cut < l.decided && len(away) > 0:
-		return refuse(errs.Undecided, away, "the log is committed up to seq %d, but seq %d is unreachable", l.decided, cut+1)
+	case cut < l.decided && len(unreachable) > 0:
+		return refuse(errs.Undecided, unreachable, "the log is committed up to seq %d, but seq %d is unreachable", l.decided, cut+1)
 	case cut < l.decided:
 		return Plan{}, errs.New(errs.Corrupt, "recover volume", "the log is committed up to seq %d, but seq %d is missing: more is lost than the parity covers", l.decided, cut+1)
 	case in.Accept != nil:
@@ -119,7 +119,7 @@ func (l *log) planWithLoss(cut layout.Seq) (Plan, error) {
 			WithHint("bring servers back, or accept the loss after seq %d", cut)
 	}
 	if l.in.Blind() {
-		if p, err := l.unseen(cut); err != nil {
+		if p, err := l.checkUnseenStripes(cut); err != nil {
 			return p, err
 		}
 	}
@@ -128,10 +128,10 @@ func (l *log) planWithLoss(cut layout.Seq) (Plan, error) {
 		Lost: l.lost(cut), InPlace: l.seals(cut, l.standing)}, nil
 }
 
-// unseen refuses to accept a loss that would also drop stripes below the cut that appear in no answer.
+// checkUnseenStripes refuses to accept a loss that would also drop stripes below the cut that appear in no answer.
 // Those are the stripes that the root's map references in a blind segment, and the stripes in the gaps of a
 // seal's range.
-func (l *log) unseen(cut layout.Seq) (Plan, error) {
+func (l *log) checkUnseenStripes(cut layout.Seq) (Plan, error) {
 	named := slices.DeleteFunc(slices.Clone(l.in.Segments), func(s Segment) bool { return !slices.Contains(l.in.Below.Named, s.ID) })
 	if blocked := blind(named); len(blocked) > 0 {
 		return refuse(errs.Undecided, blocked, "the log is committed up to seq %d, but part of it may be on unreachable shards", l.in.Covers)

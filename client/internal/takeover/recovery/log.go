@@ -72,8 +72,8 @@ func (l *log) end() (cut layout.Seq, blocked []Blocker) {
 		}
 		var ok bool
 		ok, blocked = l.seqStands(seq)
-		if !ok && plantedbug.Is(plantedbug.SeqGapNotCut) && l.behind(seq) > seq {
-			cut = l.behind(seq)
+		if !ok && plantedbug.Is(plantedbug.SeqGapNotCut) && l.nextStanding(seq) > seq {
+			cut = l.nextStanding(seq)
 			continue
 		}
 		if !ok {
@@ -83,8 +83,8 @@ func (l *log) end() (cut layout.Seq, blocked []Blocker) {
 	}
 }
 
-// behind returns the first standing seq after seq. Only a planted bug uses it, to continue past a gap.
-func (l *log) behind(seq layout.Seq) (next layout.Seq) {
+// nextStanding returns the first standing seq after seq. Only a planted bug uses it, to continue past a gap.
+func (l *log) nextStanding(seq layout.Seq) (next layout.Seq) {
 	for q := range l.bySeq {
 		if ok, _ := l.seqStands(q); ok && q > seq && (next == 0 || q < next) {
 			next = q

@@ -112,7 +112,7 @@ class Storage:
         return f"checkpoint {self.name}" + ("" if self.step is None else f" step {self.step}")
 
     def _request(self, deadline: Deadline, method: str, params: Record, idempotent: bool = True) -> Record:
-        with self.cell._aside() as cell, deadline.wait():
+        with self.cell._on_idle_connection() as cell, deadline.wait():
             return cell._retry(lambda connection: connection.call(method, params), idempotent)
 
 
