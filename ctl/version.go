@@ -79,7 +79,7 @@ type build struct {
 	Version string         `json:"version"`
 	Go      string         `json:"go"`
 	Commit  string         `json:"commit"`
-	Formats map[string]int `json:"formats"` // what it writes, and in which version
+	Formats map[string]int `json:"formats"` // the version of each format that the binary writes
 	RDMA    bool           `json:"rdma,omitempty"`
 }
 

@@ -84,7 +84,7 @@ func (a *loader) begin(ctx context.Context) (err error) {
 	}
 	orders := []worker.Request{{Do: worker.DoOpen, Job: &j}}
 	if a.load.Clean {
-		j.Size -= j.Size / 4 / worker.BodyBytes * worker.BodyBytes // the first round outlasts a default window
+		j.Size -= j.Size / 4 / worker.BodyBytes * worker.BodyBytes // shortens the first cleaning round, which outlasts a default window
 		orders = []worker.Request{{Do: worker.DoFill, Job: &j}, {Do: worker.DoOpen, Job: &j}}
 	}
 	for _, o := range orders {

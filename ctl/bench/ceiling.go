@@ -16,7 +16,7 @@ const (
 	shortestCeiling = 0.5
 )
 
-// ceiling runs a case's ceiling once.
+// ceiling runs a case's ceiling once. The ceiling is the baseline: the same traffic over raw TCP.
 func (b *bench) ceiling(ctx context.Context, c cases.Case) (*sample, error) {
 	clients := b.clientsOf(c)
 	shape := worker.CeilingOf(c, clients)
@@ -78,7 +78,7 @@ func (b *bench) ceilingSeries(o report.Outcome) *series {
 	return s
 }
 
-// compute runs the ceilings that need no peer.
+// compute runs the ceilings that need no network peer, such as memory copy and checksum speed.
 func (b *bench) compute(ctx context.Context) error {
 	for _, name := range b.plan.Compute {
 		for range b.Repeat {
@@ -90,7 +90,7 @@ func (b *bench) compute(ctx context.Context) error {
 	return nil
 }
 
-// disk runs the ceiling that the disk sets, if the disk is known and not emulated.
+// disk measures the raw disk's throughput as a ceiling for case c, if the disk is known and not emulated.
 func (b *bench) disk(ctx context.Context, c cases.Case) (*sample, error) {
 	switch {
 	case b.target.own == nil || b.Emulate != "":
@@ -122,7 +122,7 @@ func (b *bench) diskReads(ctx context.Context, c cases.Case) (*sample, error) {
 	return s, nil
 }
 
-// computed runs a ceiling that needs no peer once.
+// computed performs one run of a ceiling that needs no network peer.
 func (b *bench) computed(ctx context.Context, name string, seconds float64) (*sample, error) {
 	k, m := b.geometry()
 	dir := b.Dir

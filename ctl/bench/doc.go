@@ -1,6 +1,7 @@
 // Package bench measures a cell: throughput, latency, processor time and memory of the read and write paths,
-// each compared with what raw TCP achieves on the same machine at that moment. It uses the client library as
-// any program does, and knows the servers only by their processes and their control API.
+// each compared with its ceiling, which is what raw TCP achieves on the same machine at that moment. It
+// uses the client library as any program does, and knows the servers only by their processes and their
+// control API.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
@@ -10,7 +11,7 @@
 // A case opens and warms up on every worker, reads the meters, starts all workers at once,
 // reads the meters again, and checks what was written.
 //
-// B1. Processor time is that of all workers, chunk servers and metadata servers, from the
+// B1. Processor time covers all workers, chunk servers and metadata servers, from the
 // kernel's clock of each process. Servers on other machines are not counted, and the result
 // says so.
 //

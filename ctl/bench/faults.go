@@ -83,7 +83,7 @@ type outage struct {
 }
 
 // outage kills a server after the first part of the run and restarts it after the second. The returned
-// channel receives one value, when that is done or ctx has ended.
+// channel receives one value, after the restart or when ctx has ended.
 func (b *bench) outage(ctx context.Context, p *cluster.Process) <-chan outage {
 	told, begun := make(chan outage, 1), time.Now()
 	part := time.Duration(b.Seconds * float64(time.Second))

@@ -14,11 +14,11 @@ func percents() []float64 {
 	return []float64{1, 5, 10, 25, 50, 75, 90, 95, 99, 99.5, 99.9, 99.95, 99.99, 100}
 }
 
-// sample is one run of a case as it was measured.
+// sample holds the measurements of one run of a case.
 type sample struct {
 	report.Figures
 	quantiles [][2]float64
-	timeline  []int64 // bytes by TimelineStep
+	timeline  []int64 // bytes in each TimelineStep
 }
 
 // newSample aggregates the measurements of the workers of one run.

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// faultLasts is how many seconds the loads run beyond --seconds. It lasts until a chunk server is
-	// declared down or another metadata server becomes leader.
+	// faultLasts is how many seconds the loads run beyond --seconds. It is long enough for a chunk server
+	// to be declared down, or for another metadata server to become leader.
 	faultLasts = 3.0
 	// gapPoll is the polling interval after a fault.
 	gapPoll = 20 * time.Millisecond
@@ -31,7 +31,7 @@ const (
 type gapWorkers struct {
 	*bench
 	group  worker.Group // the writer, then the reader
-	volume string       // the writer's
+	volume string       // the writer's volume
 }
 
 // gapWorkers starts both workers and makes them open their volumes. The caller must stop the group.

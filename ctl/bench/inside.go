@@ -12,7 +12,7 @@ import (
 // inside is a writer that runs in the victim's process and uses its client. close removes its volume.
 type inside struct {
 	i       *interference
-	process *worker.Process // the victim's
+	process *worker.Process // the victim's process
 	volume  string
 	begun   bool
 }

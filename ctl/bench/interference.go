@@ -116,7 +116,7 @@ func (i *interference) startVictims(ctx context.Context, volume string) (err err
 		i.victims[v.Name] = h
 	}
 	if i.off {
-		return nil // the control is measured once
+		return nil // the control is measured only in the cell with quality of service
 	}
 	if i.far, err = i.launcher.Start(); err != nil {
 		return err
@@ -160,7 +160,7 @@ func (i *interference) beside(ctx context.Context, name, volume string, run int)
 		}
 		i.notifyRun(i.modeName()+v.Name+" beside "+name, run, nil)
 		names, hands := []string{v.Name}, worker.Group{i.victims[v.Name]}
-		if n == 0 && !i.off && name != cases.Sharing { // the echo's process has no cell to write to
+		if n == 0 && !i.off && name != cases.Sharing { // the echo process has no cell client for the Sharing aggressor to use
 			names, hands = append(names, cases.Control().Name), append(hands, i.control)
 		}
 		pairs, err := i.window(ctx, hands, a)
@@ -179,8 +179,8 @@ func (i *interference) beside(ctx context.Context, name, volume string, run int)
 	return nil
 }
 
-// enforce turns the cell's default objective on or off. It is off for a victim of another class, which would
-// otherwise begin under the ceilings of the previous window.
+// enforce turns enforcement of protectedClass's default latency objective on or off. It is off for a victim
+// of another class, which would otherwise start out throttled by the limits from the previous window.
 func (i *interference) enforce(ctx context.Context, on bool) error {
 	class, err := i.target.cell.Class(ctx, protectedClass)
 	on = on && !i.off && class.SLO > 0

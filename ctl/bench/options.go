@@ -21,14 +21,14 @@ type Options struct {
 	Binary  string // the strake command
 	Cases   string // names and patterns, comma-separated, or all
 	Seconds float64
-	Least   int // minimum operations in a run, over all clients and however long they take; 0 means one
+	Least   int // minimum operations in a run, summed over all clients, even if Seconds has passed; 0 means one
 	Repeat  int
 	Clients int
 	Size    int64 // bytes of the working set; multiple of 4 MiB
 	Seed    uint64
 	Cache   string        // Warm or Cold; empty means Warm
-	Depth   int           // queue depth of the cases that have none in their name; 0 means their own
-	Idle    time.Duration // how long the aged volume rests before the aged-idle cases
+	Depth   int           // queue depth of the cases that have none in their name; 0 means each case's default
+	Idle    time.Duration // how long the aged volume is left idle before the aged-idle cases
 
 	K, M        int    // 0 means the cell's default
 	Chunkds     int    // chunk servers of a throwaway cell

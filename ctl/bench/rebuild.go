@@ -29,8 +29,8 @@ const (
 )
 
 // Rebuild permanently removes one chunk server from a temporary cell, and measures the
-// rebuild alone or beside a reader that has priority. Each run uses a new cell. Errors are
-// those of Run.
+// rebuild alone or concurrently with a high-priority reader. Each run uses a new cell. It returns the same
+// errors as Run.
 func Rebuild(ctx context.Context, o Options, alone bool) (*report.Rebuilt, error) {
 	if o.Cell != "" {
 		return nil, errs.New(errs.InvalidArgument, "bench rebuild", "it destroys a server: a cell that is in use can't be measured").WithHint("leave --cell out")

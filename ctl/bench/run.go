@@ -14,13 +14,13 @@ import (
 	"strake/internal/errs"
 )
 
-// bench is one run of the bench.
+// bench holds the state of one benchmark run.
 type bench struct {
 	Options
 	plan      cases.Plan
 	target    *target // nil if only ceilings are measured
 	launcher  *worker.Launcher
-	near, far *worker.Process // the two processes of ceilings
+	near, far *worker.Process // the client and server processes that measure ceilings
 	gen       uint64
 	filled    map[string]bool // volumes whose working set is written
 	created   []string        // volumes to remove from an existing cell
@@ -348,7 +348,7 @@ func (b *bench) notifyRun(name string, run int, f *report.Figures) {
 	b.Progress(Event{Case: name, Run: run + 1, Of: b.Repeat, Figures: f})
 }
 
-// result puts everything together.
+// result assembles the measurements of all cases into a report.
 func (b *bench) result(before host.Reading, m host.Meter) (*report.Result, error) {
 	r := &report.Result{Faults: b.faults, Gaps: b.gaps, Machine: thisMachine(), Run: b.runInfo()}
 	r.Cell.K, r.Cell.M = b.geometry()

@@ -25,13 +25,13 @@ const statusTimeout = 5 * time.Second
 // The caller must close it.
 type target struct {
 	address string
-	dir     string           // of a throwaway cell
+	dir     string           // data directory of a throwaway cell
 	own     *cluster.Cluster // nil for an existing cell
 	cell    *client.Cell
 	control *rpc.Pool
 	servers []client.ServerInfo
 	meter   host.Meter // servers only
-	counted int        // servers in meter
+	counted int        // number of servers that meter covers
 	stopped *cluster.Process
 
 	credentials string // the directory of this process's credentials, if it must use TLS
@@ -193,7 +193,7 @@ func (t *target) complete(ctx context.Context) error {
 	return t.refresh(ctx)
 }
 
-// served is what all chunk servers have counted so far.
+// served holds the sums of all chunk servers' counters.
 type served struct{ written, read, allocations, calls, copied uint64 }
 
 // served sums the chunk servers' counters: device bytes, copied bytes, allocations and system calls. A server

@@ -91,7 +91,7 @@ func (b *bench) readTag(ctx context.Context) (string, error) {
 	return tag, nil
 }
 
-// fill creates a volume and writes its working set, unless that was done.
+// fill creates a volume and writes its working set, unless it is already filled.
 func (b *bench) fill(ctx context.Context, name string, size int64) error {
 	if b.filled[name] {
 		return nil

@@ -37,7 +37,7 @@ func (d *disk) Write(p []byte) (int, error) {
 		return n, err
 	}
 	d.dirty = 0
-	// This reports a writeback error in place of the next fsync, so it must be returned.
+	// A writeback error that this call reports is not reported again by the next fsync, so it must be returned.
 	return n, supported(control(d.f, func(fd int) error {
 		return unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE)
 	}))
@@ -97,7 +97,7 @@ func (s *sparseFile) finish() error {
 	return supported(s.Sync())
 }
 
-// blockDevice has old content, so holes are zeroed.
+// blockDevice writes to a block device. The device may hold old data, so holes must be zeroed.
 type blockDevice struct{ disk }
 
 // openBlockDevice opens a device exclusively, which fails if it or a partition is mounted.
@@ -127,7 +127,8 @@ func beginBlockDevice(f *os.File, name string, size int64) (output, error) {
 	return &blockDevice{disk{f: f, at: at}}, err
 }
 
-// hole lets the device zero the aligned part of a large hole, which keeps a thin device thin.
+// hole lets the device zero the aligned part of a large hole, so that a thin-provisioned device allocates
+// no space for it.
 func (b *blockDevice) hole(ctx context.Context, n int64) error {
 	head := min(n, -b.at&(blockSize-1))
 	if err := WriteZeros(ctx, b, head); err != nil {

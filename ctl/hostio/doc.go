@@ -7,10 +7,11 @@
 // I1. Opening checks everything that can be known in advance and changes no existing data.
 //
 // I2. Every call that takes a context returns when the context ends, even while the
-// kernel blocks in open, read, write or fsync. Only Close and Abort may follow.
+// kernel blocks in open, read, write or fsync. After that, only Close and Abort may be called.
 //
 // I3. After Target.Commit returns nil, the data is durable wherever the target supports
-// that. A regular file appears under its name only then, unless it cannot be replaced.
+// that. A regular file appears under its name only at Commit, unless it cannot be replaced by a rename and
+// is overwritten in place.
 //
 // A Source or Target is used by one goroutine at a time.
 package hostio

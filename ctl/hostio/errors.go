@@ -10,7 +10,7 @@ import (
 	"strake/internal/errs"
 )
 
-// readError gives an error of a source its kind and a hint. It returns nil for nil.
+// readError adds an error kind and a hint to an error from a source. It returns nil if err is nil.
 func readError(err error, path string) error {
 	kind, hint := errs.Unavailable, ""
 	switch {
@@ -24,7 +24,7 @@ func readError(err error, path string) error {
 	return typed(err, "read "+path, kind, hint)
 }
 
-// writeError gives an error of a target its kind and a hint. It returns nil for nil.
+// writeError adds an error kind and a hint to an error from a target. It returns nil if err is nil.
 func writeError(err error, verb, path string) error {
 	kind, hint := errs.Unavailable, ""
 	switch {

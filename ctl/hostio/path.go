@@ -30,8 +30,8 @@ func parent(path string) string {
 	return "/"
 }
 
-// resolve follows the symbolic links in the last element of path, also to a file that
-// does not exist. It stops at links in /proc, which refer to open files, not to names.
+// resolve follows the symbolic links in the last element of path, even if they lead to a file that does not
+// exist. It stops at links in /proc, which refer to open files, not to names.
 func resolve(path string) string {
 	for range maxLinks {
 		to, err := os.Readlink(path)
@@ -144,7 +144,7 @@ func isBlockDevice(info fs.FileInfo) bool { return info.Mode().Type() == fs.Mode
 func sysStat(info fs.FileInfo) *syscall.Stat_t { return info.Sys().(*syscall.Stat_t) }
 
 // SameStream reports whether what is written to w ends up in the file or pipe at path.
-// Terminals and /dev/null keep nothing, so they do not count.
+// Terminals and /dev/null store no data, so they do not count.
 func SameStream(path string, w io.Writer) bool {
 	info, err := os.Stat(path)
 	return err == nil && writesTo(w, info)

@@ -69,13 +69,13 @@ func (t *Target) createTemp(path string, mode fs.FileMode, overwrite bool) (err 
 	return nil
 }
 
-// overwrite begins the replacement of a regular file. Where its name cannot be given to
-// another file, it is overwritten in place.
+// overwrite begins the replacement of a regular file. If a rename cannot replace the file, it is
+// overwritten in place.
 func (t *Target) overwrite(path string) (err error) {
 	if replaceable(path, t.info) {
 		err = t.createTemp(path, 0o600, true)
 		if err == nil && t.private {
-			_ = t.file.Chown(int(sysStat(t.info).Uid), int(sysStat(t.info).Gid)) // otherwise it is the caller's
+			_ = t.file.Chown(int(sysStat(t.info).Uid), int(sysStat(t.info).Gid)) // if this fails, the calling user owns the file
 			return nil
 		} else if err == nil {
 			return copyAccess(t.file, path, t.info)
@@ -131,7 +131,7 @@ func copyAccess(f *os.File, path string, old fs.FileInfo) error {
 // commit gives the file its name, durably. Without overwrite it does not replace a file
 // that has appeared in the meantime.
 func (r *replacement) commit() error {
-	var err error = syscall.EINVAL // also the answer of file systems without RENAME_NOREPLACE
+	var err error = syscall.EINVAL // file systems without RENAME_NOREPLACE also return this
 	if !r.overwrite {
 		err = unix.Renameat2(unix.AT_FDCWD, r.temp, unix.AT_FDCWD, r.path, unix.RENAME_NOREPLACE)
 	}

@@ -67,7 +67,7 @@ func (s *sizedFile) seek(at int64, whence int) int64 {
 	switch {
 	case errors.Is(err, syscall.ENXIO) && whence == unix.SEEK_DATA && s.opened.Mode().IsRegular():
 		// The last hole ends with the file, which may have shrunk.
-		size, _ := s.f.Seek(0, io.SeekEnd) // after a failure, Read decides
+		size, _ := s.f.Seek(0, io.SeekEnd) // if this fails, the next Read reports any error
 		return min(max(size, at), s.end)
 	case whence == unix.SEEK_DATA && (err != nil || next < at):
 		return at
@@ -95,7 +95,7 @@ func (s *sizedFile) skipHole(limit int64) int64 {
 	return n
 }
 
-// untilHole returns how much to read next, at most limit. At the end that is limit, so
+// untilHole returns how much to read next, at most limit. At the end of the file it returns limit, so
 // that the read reports io.EOF.
 func (s *sizedFile) untilHole(limit int64) int64 {
 	if s.at == s.end {

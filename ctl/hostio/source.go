@@ -21,14 +21,14 @@ const UnknownSize = -1
 type Source struct {
 	Size    int64 // in bytes, or UnknownSize
 	Holes   int64 // bytes of Size that are holes
-	Archive bool  // a directory as a tar stream, which differs if the directory changes
+	Archive bool  // the source is a tar stream of a directory, so it changes if the directory does
 
 	name   string
 	reader io.Reader
 	sized  *sizedFile // the reader, if it is a regular file or a block device
 	closer io.Closer  // nil for standard input
 
-	omitted int64 // bytes at the current position that the reader does not have
+	omitted int64 // length of the hole at the current position, which reader does not supply
 }
 
 // SourceOptions configure OpenSource.
@@ -93,7 +93,7 @@ func openForReading(path string) (*os.File, error) {
 	return duplicate(fd, path)
 }
 
-// generated reports whether a regular file's size says nothing of its content, as in
+// generated reports whether a regular file's size is unrelated to the length of its content, as in
 // /proc (0 bytes) and /sys (4096 bytes).
 func generated(f *os.File, info fs.FileInfo) bool {
 	var s unix.Statfs_t

@@ -20,7 +20,7 @@ import (
 type Target struct {
 	name string
 	note func(string)
-	info fs.FileInfo // of what the name refers to; nil for a new file
+	info fs.FileInfo // describes the existing file that name refers to; nil for a new file
 	out  output
 
 	private bool
@@ -104,7 +104,8 @@ func exists(path string) error {
 }
 
 // checkDescriptor checks a file that the caller opened. Data goes to its offset, as with
-// a shell redirection. If it is given by name, old content there must be overwritten.
+// a shell redirection. If the descriptor was given by name (/dev/fd/N) and has old content after its
+// offset, overwrite must be set.
 func (t *Target) checkDescriptor(named, overwrite bool) (err error) {
 	if t.info, err = t.file.Stat(); err != nil {
 		return err
@@ -134,7 +135,7 @@ func openFlags(f *os.File) (flags int) {
 // Shares reports whether what is written to w would end up among the target's data.
 func (t *Target) Shares(w io.Writer) bool { return writesTo(w, t.info) }
 
-// IsPipe reports whether the target is a pipe or a socket, whose reader may leave early.
+// IsPipe reports whether the target is a pipe or a socket, whose reader may close it early.
 func (t *Target) IsPipe() bool {
 	return t.info != nil && t.info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0
 }
@@ -244,7 +245,7 @@ func Sync(w io.Writer) error {
 	return supported(syncer.Sync())
 }
 
-// supported drops the error with which a file refuses an operation that it does not have.
+// supported returns err, or nil if err only means that the file does not support the operation.
 func supported(err error) error {
 	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
 		return nil

@@ -1,4 +1,4 @@
-// Command plain reads a block of a volume. A test looks at what it links.
+// Command plain reads a block of a volume. A test checks which packages it links.
 package main
 
 import (

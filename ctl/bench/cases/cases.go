@@ -22,7 +22,7 @@ const (
 	Hotstart       = "hotstart"
 	hotClients     = 16
 
-	AgedPrefix     = "aged-"      // right after random 4 KiB writes, as many bytes as the volume has
+	AgedPrefix     = "aged-"      // right after random 4 KiB writes that add up to the volume's size
 	AgedIdlePrefix = "aged-idle-" // the same volume after it has been idle
 	LargePrefix    = "large-"     // a working set LargeFactor times as large
 	LargeFactor    = 10
@@ -190,9 +190,9 @@ func Names() (names []string) {
 	return append(names, gapNames()...)
 }
 
-// DiskWrite is the ceiling that the disk sets for sequential writes. It writes k+m files in one directory,
-// each from its own goroutine, one unit at a time and bypassing the page cache, as chunk servers do. Only the
-// data share of the bytes is counted, so its rate is comparable with that of a case.
+// DiskWrite is the ceiling that measures the raw disk's sequential write throughput. It writes k+m files in
+// one directory, each from its own goroutine, one unit at a time and bypassing the page cache, as chunk
+// servers do. Only the data share of the bytes is counted, so its rate is comparable with that of a case.
 const DiskWrite = "disk-write"
 
 // The faults for which I/O gaps are measured.

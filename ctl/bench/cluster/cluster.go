@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// readyTimeout bounds the start of a cell and every wait for a state of it.
+	// readyTimeout bounds the start of a cell and every wait for the cell to reach a given state.
 	readyTimeout = 60 * time.Second
 	pollEvery    = 50 * time.Millisecond
 	// askTimeout bounds one round of health checks of all chunk servers.
@@ -70,7 +70,7 @@ type reservations []func()
 // Cleanup implements porttest.T.
 func (r *reservations) Cleanup(release func()) { *r = append(*r, release) }
 
-// Start starts a cell and waits until it is healthy. Close it.
+// Start starts a cell and waits until it is healthy. The caller must Close it.
 func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	if opts.Meta == 0 {
 		opts.Meta = 1
@@ -218,12 +218,12 @@ func (c *Cluster) Dial(ctx context.Context) (*client.Cell, error) {
 	return client.Dial(ctx, client.Config{Addresses: c.Cell, CredentialsDir: c.opts.Credentials, Logger: c.opts.Logger})
 }
 
-// WaitHealthy waits until all servers serve and the cell says that it is healthy.
+// WaitHealthy waits until all servers are serving and the cell reports that it is healthy.
 func (c *Cluster) WaitHealthy(ctx context.Context) error {
 	return c.WaitStatus(ctx, "healthy", func(s client.CellStatus) bool { return s.Health == "healthy" && c.complete(ctx, s) })
 }
 
-// WaitComplete waits until all servers serve.
+// WaitComplete waits until all servers are serving.
 func (c *Cluster) WaitComplete(ctx context.Context) error {
 	return c.WaitStatus(ctx, "complete", func(s client.CellStatus) bool { return c.complete(ctx, s) })
 }
@@ -234,7 +234,7 @@ func (c *Cluster) complete(ctx context.Context, s client.CellStatus) bool {
 	return int(s.ServersUp) == len(c.Chunkds) && c.serving(ctx)
 }
 
-// serving reports whether every chunk server answers that it is registered and serves.
+// serving reports whether every chunk server answers that it is registered and serving.
 func (c *Cluster) serving(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

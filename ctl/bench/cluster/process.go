@@ -21,7 +21,7 @@ const stopTimeout = 20 * time.Second
 // Process is one process of a cluster: a server that can be started again, or a
 // command that runs once. Its methods are safe for concurrent use.
 type Process struct {
-	Name    string // meta-1, chunkd-3, or what a test called it
+	Name    string // meta-1, chunkd-3, or the name that a test gave it
 	Addr    string // the address of a metadata server, or a chunk server's data address
 	Control string // a chunk server's control address
 

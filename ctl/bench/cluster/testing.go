@@ -2,7 +2,7 @@ package cluster
 
 import "context"
 
-// T is what New needs of a *testing.T.
+// T is the subset of *testing.T that New uses.
 type T interface {
 	Helper()
 	Context() context.Context

@@ -19,19 +19,21 @@ type Fault struct {
 // blocks and makes each durable, and another process reads. In gap-writer there is no reader, and the writer
 // is the process that is killed. In gap-stop-idle, the slowest write counts as the gap.
 type Gap struct {
-	Name         string    `json:"name"`
-	Faults       int       `json:"faults"`
-	LongestWrite float64   `json:"longest_gap_without_write_ms"` // between two durable writes
-	MedianWrite  float64   `json:"median_gap_without_write_ms"`
-	LongestRead  float64   `json:"longest_read_ms"`
-	MedianRead   float64   `json:"median_longest_read_ms"`          // median of each fault's longest read
-	LongestBack  float64   `json:"longest_until_back_ms,omitempty"` // until a new client had opened a volume (gap-leader), or had written to the dead writer's (gap-writer)
-	MedianBack   float64   `json:"median_until_back_ms,omitempty"`
-	Writes       []float64 `json:"gaps_without_write_ms"` // by fault
-	Reads        []float64 `json:"longest_reads_ms"`
-	WriteStalls  []float64 `json:"machine_stalls_in_gaps_ms"` // for how much of each gap the machine itself, or its disk, was stalled
-	ReadStalls   []float64 `json:"machine_stalls_in_reads_ms"`
-	Backs        []float64 `json:"until_back_ms,omitempty"`
+	Name         string  `json:"name"`
+	Faults       int     `json:"faults"`
+	LongestWrite float64 `json:"longest_gap_without_write_ms"` // between two durable writes
+	MedianWrite  float64 `json:"median_gap_without_write_ms"`
+	LongestRead  float64 `json:"longest_read_ms"`
+	MedianRead   float64 `json:"median_longest_read_ms"` // median of each fault's longest read
+	// LongestBack is the longest time until a new client had opened a volume (gap-leader), or had written to
+	// the dead writer's volume (gap-writer).
+	LongestBack float64   `json:"longest_until_back_ms,omitempty"`
+	MedianBack  float64   `json:"median_until_back_ms,omitempty"`
+	Writes      []float64 `json:"gaps_without_write_ms"` // by fault
+	Reads       []float64 `json:"longest_reads_ms"`
+	WriteStalls []float64 `json:"machine_stalls_in_gaps_ms"` // for how much of each gap the machine itself, or its disk, was stalled
+	ReadStalls  []float64 `json:"machine_stalls_in_reads_ms"`
+	Backs       []float64 `json:"until_back_ms,omitempty"`
 }
 
 // gapTarget is the maximum that a fault may cost, in milliseconds. Zero means no target.

@@ -16,7 +16,7 @@ type Interference struct {
 	Run     RunInfo  `json:"run"`
 	Pairs   []*Pair  `json:"pairs"`
 	Off     []*Pair  `json:"pairs_qos_off"`
-	Control []*Pair  `json:"control"` // with quality of service
+	Control []*Pair  `json:"control"` // the raw TCP echo, measured with quality of service on
 }
 
 // Pair is the result of one victim running with one aggressor. Its metrics are the medians of the runs.
@@ -26,7 +26,7 @@ type Pair struct {
 	PairFigures
 	Min *PairFigures `json:"min,omitempty"`
 	Max *PairFigures `json:"max,omitempty"`
-	// Quantiles are [percent, microseconds], of the run with the median p99.
+	// Quantiles are [percent, microseconds] pairs from the run with the median p99.
 	Quantiles [][2]float64 `json:"quantiles_us"`
 
 	runs      []PairFigures
@@ -44,7 +44,7 @@ type PairFigures struct {
 	Throughput    float64 `json:"aggressor_throughput_ratio"` // relative to the same pair without quality of service; 1 when there is no aggressor
 	P50Ratio      float64 `json:"victim_p50_ratio"`
 	Unserved      float64 `json:"victim_unserved"` // scheduled operations that did not start within the window
-	Cores         float64 `json:"cores"`           // kept busy by the cell and its clients
+	Cores         float64 `json:"cores"`           // cores kept busy by the cell and its clients
 	// CPURatio is the CPU time per byte of the aggressor, relative to the same pair without
 	// quality of service; 0 when there is no aggressor.
 	CPURatio float64 `json:"cpu_per_byte_ratio"`

@@ -74,12 +74,12 @@ type Outcome struct {
 	CPUToBase  float64 `json:"cpu_to_base,omitempty"`
 	// WorkingSet is how many bytes a read case ranges over.
 	WorkingSet int64 `json:"working_set_bytes,omitempty"`
-	// HarmedShare is the stopped or slow server's share of the data of the volume read.
+	// HarmedShare is the stopped or slow server's share of the data in the volume that is read.
 	HarmedShare float64 `json:"harmed_data_share,omitempty"`
 
 	Min *Figures `json:"min,omitempty"`
 	Max *Figures `json:"max,omitempty"`
-	// Quantiles are [percent, microseconds], of the run with the median p50.
+	// Quantiles are [percent, microseconds] pairs from the run with the median p50.
 	Quantiles [][2]float64 `json:"quantiles_us"`
 }
 
@@ -96,30 +96,32 @@ type Figures struct {
 	P999           float64 `json:"p999_us"`
 	Worst          float64 `json:"max_us"`
 	RatioToCeiling float64 `json:"ratio_to_ceiling"`
-	RatioToDisk    float64 `json:"ratio_to_disk"` // to direct I/O on the cell's disk, for a cold read or a sequential write (with its parity); 0 means not measured
-	CPUPerGiB      float64 `json:"cpu_s_per_gib"`
-	CPUPerOp       float64 `json:"cpu_us_per_op"`
-	Copied         float64 `json:"copied_bytes_per_byte"`    // by the client, between socket and caller
-	Device         float64 `json:"device_bytes_per_byte"`    // written per byte written, or read per byte read
-	FromDisk       float64 `json:"disk_read_bytes_per_byte"` // for reads: what the kernel read from block devices for the chunk servers
-	PeakMemory     float64 `json:"peak_rss_mib"`             // all processes
-	DegradedReads  float64 `json:"degraded_reads"`
-	HedgedReads    float64 `json:"hedged_reads"`
-	ExtraRequests  float64 `json:"extra_requests_per_request"` // requests that replaced those to other shards, relative to all other requests
-	ExtraBytes     float64 `json:"extra_bytes_per_byte"`       // bytes that the extra requests asked for
-	RatioToOne     float64 `json:"ratio_to_one_client"`        // the clients' combined rate relative to one client's; 0 if there is only one
+	// RatioToDisk is the rate relative to direct I/O on the cell's disk, for a cold read or a sequential write
+	// (with its parity). It is 0 if it was not measured.
+	RatioToDisk   float64 `json:"ratio_to_disk"`
+	CPUPerGiB     float64 `json:"cpu_s_per_gib"`
+	CPUPerOp      float64 `json:"cpu_us_per_op"`
+	Copied        float64 `json:"copied_bytes_per_byte"`    // bytes that the client copies between socket and caller
+	Device        float64 `json:"device_bytes_per_byte"`    // device bytes written per client byte written, or read per client byte read
+	FromDisk      float64 `json:"disk_read_bytes_per_byte"` // for reads: what the kernel read from block devices for the chunk servers
+	PeakMemory    float64 `json:"peak_rss_mib"`             // all processes
+	DegradedReads float64 `json:"degraded_reads"`
+	HedgedReads   float64 `json:"hedged_reads"`
+	ExtraRequests float64 `json:"extra_requests_per_request"` // requests sent in place of requests to other shards, relative to all other requests
+	ExtraBytes    float64 `json:"extra_bytes_per_byte"`       // bytes that the extra requests asked for
+	RatioToOne    float64 `json:"ratio_to_one_client"`        // the clients' combined rate relative to one client's; 0 if there is only one
 
 	ClientCPU      float64 `json:"client_cpu_us_per_op"`
 	ChunkdCPU      float64 `json:"chunkd_cpu_us_per_op"` // all chunk servers
 	MetaCPU        float64 `json:"meta_cpu_us_per_op"`
-	ClientMemory   float64 `json:"client_rss_mib"` // the largest
-	ChunkdMemory   float64 `json:"chunkd_rss_mib"` // the largest
+	ClientMemory   float64 `json:"client_rss_mib"` // peak of the largest client
+	ChunkdMemory   float64 `json:"chunkd_rss_mib"` // peak of the largest chunk server
 	Allocations    float64 `json:"client_allocs_per_op"`
-	SystemCalls    float64 `json:"client_syscalls_per_op"` // of its data connections
-	ChunkdAllocs   float64 `json:"chunkd_allocs_per_op"`   // of all chunk servers, as are the next two
+	SystemCalls    float64 `json:"client_syscalls_per_op"` // on the client's data connections
+	ChunkdAllocs   float64 `json:"chunkd_allocs_per_op"`   // this field and the next two cover all chunk servers
 	ChunkdCalls    float64 `json:"chunkd_syscalls_per_op"` // on data connections
 	ChunkdCopied   float64 `json:"chunkd_copied_bytes_per_byte"`
-	SlowestToMean  float64 `json:"slowest_to_mean"` // of the clients' rates; 1 for one client
+	SlowestToMean  float64 `json:"slowest_to_mean"` // the slowest client's rate relative to the mean; 1 for one client
 	OtherCoresBusy float64 `json:"other_cores_busy"`
 	Verified       float64 `json:"verified_blocks"`
 }

@@ -25,7 +25,7 @@ const (
 	tensorsInFlight = 4
 )
 
-// state is what the ranks save: each has the same number of copies of one tensor.
+// state is the data that the ranks save. Each rank saves the same number of copies of one tensor.
 type state struct {
 	ranks, tensors int
 	tensor         []byte
@@ -40,7 +40,7 @@ func newState(ranks int, size int64) *state {
 func (s *state) rankBytes() int64 { return int64(s.tensors) * tensorBytes }
 func (s *state) size() int64      { return int64(s.ranks) * s.rankBytes() }
 
-// parallel calls f for 0 to n-1 at once.
+// parallel calls f concurrently for 0 to n-1.
 func parallel(n int, f func(i int) error) error {
 	var group errgroup.Group
 	for i := range n {
@@ -49,7 +49,7 @@ func parallel(n int, f func(i int) error) error {
 	return group.Wait()
 }
 
-// save writes and publishes a step, and removes the one before.
+// save writes and publishes a step, and removes the previous step.
 func (s *state) save(ctx context.Context, conn *client.Cell, step int64) error {
 	save, err := checkpoint.Begin(ctx, conn, runName, step)
 	if err != nil {
@@ -113,11 +113,11 @@ func (s *state) load(ctx context.Context, conn *client.Cell) error {
 type CheckpointResult struct {
 	Ranks       int     `json:"ranks"`
 	Bytes       int64   `json:"bytes"`
-	SaveS       float64 `json:"save_s"` // until it is durable and published
+	SaveS       float64 `json:"save_s"` // time until the checkpoint is durable and published
 	LoadS       float64 `json:"load_s"`
 	Save        float64 `json:"save_mib_per_s"`
 	Load        float64 `json:"load_mib_per_s"`
-	DeviceBytes float64 `json:"device_bytes_per_byte"` // of the loads
+	DeviceBytes float64 `json:"device_bytes_per_byte"` // device bytes read per byte loaded
 }
 
 // Text writes the result in human-readable form.

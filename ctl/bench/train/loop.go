@@ -10,15 +10,15 @@ import (
 // loop is the training loop of some accelerators.
 type loop struct {
 	accelerators, workers, batch int
-	compute                      time.Duration // of one step
+	compute                      time.Duration // compute time of one step
 	// read reads one file. worker numbers the callers, from 0 to accelerators*workers-1.
 	read func(ctx context.Context, worker, file int) error
 }
 
-// timing is the time of one epoch or more.
+// timing holds the durations of one or more epochs.
 type timing struct {
 	compute, stall time.Duration // without each epoch's first step
-	elapsed        time.Duration // with it
+	elapsed        time.Duration // including the first steps
 }
 
 func (t *timing) add(other timing) {
@@ -27,7 +27,7 @@ func (t *timing) add(other timing) {
 
 func (t timing) utilization() float64 { return t.compute.Seconds() / (t.compute + t.stall).Seconds() }
 
-// epoch reads the files in the given order. All accelerators compute equally long and meet
+// epoch reads the files in the given order. All accelerators compute for the same time and meet
 // at a barrier, so one goroutine can step them all: a step waits for the slowest loader.
 func (l loop) epoch(ctx context.Context, order []int) (t timing, err error) {
 	steps := len(order) / (l.accelerators * l.batch)
@@ -61,7 +61,7 @@ func (l loop) epoch(ctx context.Context, order []int) (t timing, err error) {
 	return t, err
 }
 
-// load reads a worker's batches. It starts the next when the accelerator has taken one.
+// load reads a worker's batches. It starts the next batch when the accelerator has taken the previous one.
 func (l loop) load(ctx context.Context, worker int, order []int, ready chan<- struct{}) error {
 	accelerator, perStep := worker/l.workers, l.accelerators*l.batch
 	for step := worker % l.workers; step < len(order)/perStep; step += l.workers {

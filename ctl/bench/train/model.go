@@ -11,16 +11,16 @@ import (
 	"strake/internal/errs"
 )
 
-// minSteps is the least number of steps in an epoch. Files shrink to provide them.
+// minSteps is the minimum number of steps in an epoch. Files are made smaller if necessary to reach it.
 const minSteps = 32
 
 // model is the I/O shape of a training job.
 type model struct {
 	name      string
-	fileBytes int64   // the mean
-	spread    float64 // of each of a sample's two dimensions, relative to their mean
+	fileBytes int64   // mean file size
+	spread    float64 // standard deviation of each of a sample's two dimensions, relative to the mean
 	batch     int     // files in a step
-	workers   int     // of each accelerator's loader
+	workers   int     // workers in each accelerator's loader
 }
 
 // findModel returns a model with the parameters of MLPerf Storage v3.0.

@@ -9,13 +9,13 @@ import (
 	"strake/client"
 )
 
-// The load beside training in the mixed phase. Each kind has a client of its own.
+// Parameters of the loads that run alongside training in the mixed phase. Each kind of load has its own client.
 const (
 	burstRanks     = 4
 	burstPause     = 5 * time.Second // as in MLPerf Storage
 	inferenceBytes = 4096
 	inferencePause = 2 * time.Millisecond
-	longestAlone   = 10 * time.Second // for which inference is measured by itself
+	longestAlone   = 10 * time.Second // maximum duration of the inference-only measurement
 )
 
 // repeat calls f, and again after each pause, until done is closed.
@@ -50,7 +50,7 @@ func saveRepeatedly(ctx context.Context, cell Cell, size int64, done <-chan stru
 	return float64(steps*state.size()) / mib / took.Seconds(), err
 }
 
-// serveInference reads random blocks of the dataset's first stored bytes, one at a time, and
+// serveInference reads random blocks, one at a time, from the first `stored` bytes of the dataset, and
 // returns their p99 latency in microseconds.
 func serveInference(ctx context.Context, cell Cell, stored int64, done <-chan struct{}) (float64, error) {
 	conn, err := client.Dial(ctx, client.Config{Addresses: cell.Address})

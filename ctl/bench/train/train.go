@@ -22,7 +22,7 @@ const (
 	mib      = 1 << 20
 )
 
-// Cell is a running cell that may be filled.
+// Cell is a running cell that the benchmark may fill with data.
 type Cell struct {
 	Address string
 	// Evict drops the cell's files from the page cache.
@@ -39,8 +39,8 @@ type Cell struct {
 type Options struct {
 	Model    string
 	Ranks    int     // accelerators, or writers of a checkpoint
-	Size     int64   // of the dataset or the checkpoint, in bytes
-	Seconds  float64 // a phase repeats whole epochs until this much has passed
+	Size     int64   // size of the dataset or the checkpoint, in bytes
+	Seconds  float64 // a phase repeats whole epochs until this many seconds have passed
 	Progress func(phase string)
 }
 
@@ -58,9 +58,9 @@ type Result struct {
 	Model        string  `json:"model"`
 	Accelerators int     `json:"accelerators"`
 	Files        int     `json:"files"`
-	FileBytes    int64   `json:"file_bytes"` // the mean
+	FileBytes    int64   `json:"file_bytes"` // mean file size
 	BatchFiles   int     `json:"batch_files"`
-	ComputeS     float64 `json:"compute_s"` // of one step
+	ComputeS     float64 `json:"compute_s"` // compute time of one step
 	Uncached     float64 `json:"uncached_mib_per_s"`
 	Demand       float64 `json:"demand_mib_per_s"`
 	// DeviceBytes is what the devices read for each byte of training data. It is about 1 if
@@ -69,11 +69,11 @@ type Result struct {
 
 	AUAlone     float64 `json:"au_alone"`
 	AUMixed     float64 `json:"au_mixed"`
-	StallS      float64 `json:"stall_s"` // of both phases
+	StallS      float64 `json:"stall_s"` // total of the alone and mixed phases
 	StallAloneS float64 `json:"stall_alone_s"`
 	StallMixedS float64 `json:"stall_mixed_s"`
 
-	Checkpoint     float64 `json:"checkpoint_mib_per_s"` // while a save ran
+	Checkpoint     float64 `json:"checkpoint_mib_per_s"` // throughput while a save was running
 	InferenceP99US float64 `json:"inference_p99_us"`
 	// InferenceAloneP99US is measured with nothing else running, just before the mixed phase.
 	InferenceAloneP99US float64 `json:"inference_alone_p99_us"`
@@ -95,7 +95,7 @@ type job struct {
 	cell   Cell
 	loop   loop
 	files  int
-	epochs uint64 // so far
+	epochs uint64 // epochs run so far
 }
 
 // Run imports a dataset and trains on it: without computing, to find the uncached read rate,

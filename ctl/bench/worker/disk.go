@@ -48,7 +48,7 @@ func writeDisk(ctx context.Context, dir string, k, m int, seconds float64) (t *M
 	return &one, err
 }
 
-// diskWriter counts what the goroutines write.
+// diskWriter counts the units that the goroutines of writeDisk write.
 type diskWriter struct {
 	recorder *recorder
 	end      time.Time

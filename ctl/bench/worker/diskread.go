@@ -11,7 +11,7 @@ import (
 	"strake/internal/vfs"
 )
 
-// readDisk measures the ceiling that the disk sets for a read case: direct reads of the same
+// readDisk measures the raw disk's throughput as a ceiling for a read case: direct reads of the same
 // size, depth and order from one file as large as the working set. The file stays in dir for
 // the next run.
 func readDisk(ctx context.Context, dir string, j Job) (*Measurement, error) {

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	NotedBlocks          = 4096 // size in blocks of a volume whose writer is killed, less one spare block
+	NotedBlocks          = 4096 // size in blocks of a volume whose writer is killed, not counting one spare block
 	maxLoggedWriteBlocks = 16   // maximum number of blocks in one write
 	NotedLeast           = 20   // flushed operations before the writer may be killed
 )

@@ -105,7 +105,7 @@ type Measurement struct {
 	DegradedReads uint64
 	HedgedReads   uint64
 	Requests      uint64 // shard requests issued by reads
-	ExtraRequests uint64 // those of Requests that replaced requests to other shards
+	ExtraRequests uint64 // the subset of Requests sent in place of requests to other shards
 	ExtraBytes    uint64 // bytes that ExtraRequests asked for
 }
 

@@ -7,7 +7,7 @@ import "math/bits"
 func shuffled(i, n int64, seed uint64) int64 {
 	width := bits.Len64(uint64(n - 1))
 	mask := uint64(1)<<width - 1
-	// Each step permutes the numbers of that width. Those beyond n are permuted again.
+	// Each step permutes the numbers of that width. A result of n or more is permuted again.
 	for x := uint64(i % n); ; {
 		for range 3 {
 			x = (x*0x9e3779b97f4a7c15 + seed) & mask

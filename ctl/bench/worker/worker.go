@@ -211,7 +211,7 @@ func (w *worker) close() error {
 	return l.close(ctx)
 }
 
-// end releases what is still held.
+// end closes the loads and the peer that are still open.
 func (w *worker) end() {
 	_, _ = w.endSecond()
 	_ = w.close()

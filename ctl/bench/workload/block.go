@@ -18,7 +18,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Stamp identifies the content of a block. The zero Stamp stands for a block of zeros.
 type Stamp struct {
-	Block uint64 // its number
+	Block uint64 // the block's number
 	Op    uint64 // the operation that wrote it, from 1
 	Index uint64 // its position in that operation
 }
@@ -26,7 +26,7 @@ type Stamp struct {
 // Fill writes a block that carries a stamp:
 //
 //	0 magic (8)  8 volume (8)  16 block (8)  24 op (8)  32 index (8)
-//	40 noise that follows from the stamp   4092 CRC32C of all before
+//	40 noise derived from the stamp    4092 CRC32C of all earlier bytes
 func Fill(p []byte, volume string, s Stamp) {
 	fillOrdinary(p, volume, s)
 	binary.LittleEndian.PutUint32(p[BlockSize-4:], crc32.Checksum(p[:BlockSize-4], castagnoli))

@@ -19,7 +19,7 @@ const (
 	MaxFighters = 16
 
 	turnMost    = 4                      // maximum operations in one turn
-	turnTimeout = 20 * time.Second       // of a turn
+	turnTimeout = 20 * time.Second       // timeout of one turn
 	restMost    = 800 * time.Millisecond // maximum pause between turns
 )
 
@@ -35,7 +35,7 @@ const (
 // deposed writer may serve stale data (docs/guarantees.md, P4).
 type Fighter struct {
 	Cell   *client.Cell
-	Volume string    // of at least FightBlocks + MaxFighters blocks
+	Volume string    // must have at least FightBlocks + MaxFighters blocks
 	Number int       // from 0, below MaxFighters
 	Out    io.Writer // receives each line in one call
 
@@ -52,7 +52,7 @@ func (f *Fighter) Fight(ctx context.Context, seed uint64) error {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(time.Duration(f.r.Int64N(int64(restMost)))): // so that turns can outlast others' pauses
+		case <-time.After(time.Duration(f.r.Int64N(int64(restMost)))): // random, so that some turns outlast the other fighters' pauses
 		}
 	}
 	return nil

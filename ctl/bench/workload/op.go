@@ -8,9 +8,9 @@ import (
 // Op is one operation of a workload.
 type Op struct {
 	Number  uint64 // from 1, without gaps
-	Block   uint64 // the first
-	Count   uint64 // of blocks, at least 1
-	Discard bool   // else a write
+	Block   uint64 // the first block
+	Count   uint64 // number of blocks, at least 1
+	Discard bool   // false means a write
 }
 
 // Plan determines the operations that a writer performs. The same plan always produces the same operations.
@@ -18,7 +18,7 @@ type Plan struct {
 	Volume string
 	Seed   uint64
 	First  uint64 // number of its first operation
-	Blocks uint64 // of the volume
+	Blocks uint64 // size of the volume in blocks
 	Most   uint64 // maximum blocks in one operation, at least 1
 
 	Every time.Duration // minimum time between two operations; 0 means no delay

@@ -7,9 +7,10 @@ import (
 	"strake/internal/layout"
 )
 
-// Caveats says what the figures of a cell's objectives leave out. The list must not be empty.
+// Caveats returns notes about the data that is missing from the metrics of a cell's objectives. The list
+// must not be empty.
 func Caveats(list []Attainment) (notes []string) {
-	a := list[0] // the fields that are used here are the same in all
+	a := list[0] // the fields that are used here are the same in all entries
 	if !a.ServerRestartedAt.IsZero() {
 		notes = append(notes, fmt.Sprintf("a chunk server restarted %v ago; the servers' figures cover each server only since its start",
 			max(0, time.Since(a.ServerRestartedAt)).Round(time.Second)))

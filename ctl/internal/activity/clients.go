@@ -12,7 +12,7 @@ import (
 	"strake/internal/pb/objectivepb"
 )
 
-// maxNamedTenants bounds the tenants that a note names.
+// maxNamedTenants is the maximum number of tenants listed in a note.
 const maxNamedTenants = 5
 
 // ClientAttainment is how well the applications' calls met an objective, as measured by their clients.
@@ -61,7 +61,8 @@ func clientAttainment(class uint32, reported *objectivepb.GetClientLatencyReply)
 	return a
 }
 
-// clientNotes says where the clients' figure disagrees with the servers', or is missing.
+// clientNotes returns notes if the clients' measurements are missing or disagree with the servers'
+// measurements.
 func (a Attainment) clientNotes() (notes []string) {
 	const onlyServers = "only the servers meet the objective of %s: %s of the applications' calls were late in the last %s; " +
 		"check the clients' CPUs, their network and their volumes' limits"

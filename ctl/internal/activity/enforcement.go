@@ -20,7 +20,8 @@ func Enforced(list []Attainment, enforcements []client.Enforcement) []Attainment
 	return list
 }
 
-// Notes says where the clients disagree with the servers, what enforcing the objective costs now, and whether that fails.
+// Notes returns remarks on where the clients disagree with the servers, which classes are throttled to
+// enforce the objective, and whether enforcement is failing.
 func (a Attainment) Notes() []string { return append(a.clientNotes(), a.EnforcementNotes()...) }
 
 // EnforcementNotes returns the Notes that concern enforcement.
@@ -53,8 +54,8 @@ func (a Attainment) advice() string {
 	return "check the servers' devices, the clients and their network"
 }
 
-// SlowdownText says how far a class is slowed for another. A class that was slowed from its start has no
-// clearly higher rate to compare with.
+// SlowdownText describes how much a class is throttled to protect another class. A class that has been
+// throttled since it started has no clearly higher earlier rate to compare with.
 func SlowdownText(s client.Slowdown, protected string) string {
 	current := qos.BytesText(s.Rate) + " on " + layout.CountText(s.Servers, "server", "servers")
 	if s.Before <= s.Rate+s.Rate/10 {

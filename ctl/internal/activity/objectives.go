@@ -27,7 +27,7 @@ type Attainment struct {
 	Class string `json:"class"`
 	P99Ns int64  `json:"p99_ns"`
 	Bytes int64  `json:"bytes"`
-	// Enforced is set for a tenant too, which does not see Enforcement.
+	// Enforced is set even if the caller is a tenant, which cannot see Enforcement.
 	Enforced bool `json:"enforced"`
 
 	Compliance          // at the chunk servers
@@ -37,7 +37,7 @@ type Attainment struct {
 
 	// Clients is nil if the leader's release does not collect the clients' metrics.
 	Clients *ClientAttainment `json:"clients,omitempty"`
-	// Verdict combines the servers' and the clients' last hour.
+	// Verdict combines the servers' and the clients' results for the last hour.
 	Verdict string `json:"verdict"`
 	// Tenant is the tenant that the caller is confined to, if any. Clients then has only that tenant's
 	// calls, and no server was asked.
@@ -49,8 +49,8 @@ type Attainment struct {
 // Compliance is the share of requests that met an objective, as one side measured them.
 type Compliance struct {
 	Judged5m uint64  `json:"judged_5m"`
-	Kept5m   float64 `json:"kept_5m"` // fraction of the requests; 1 when there were none
-	Burn5m   float64 `json:"burn_5m"` // 1: exactly as many late ones as the objective allows
+	Kept5m   float64 `json:"kept_5m"` // fraction of the requests that were on time; 1 when there were none
+	Burn5m   float64 `json:"burn_5m"` // error budget burn rate: at 1, exactly as many requests were late as allowed
 	Judged1h uint64  `json:"judged_1h"`
 	Kept1h   float64 `json:"kept_1h"`
 	Burn1h   float64 `json:"burn_1h"`
@@ -86,7 +86,8 @@ func Objectives(ctx context.Context, cell *client.Cell) ([]Attainment, error) {
 	return list, new(Restarts).Mark(ctx, cell, list)
 }
 
-// Objectives returns what `strake slo` would have shown at the time of the sample, apart from Restarts.
+// Objectives returns what `strake slo` would have shown at the time of the sample, except for server
+// restarts (see Restarts).
 func (l *Sample) Objectives() []Attainment {
 	var classes []client.Class
 	for _, number := range slices.Sorted(maps.Keys(l.Classes)) {

@@ -35,8 +35,8 @@ type ClassRate struct {
 	DeviceTime  float64 `json:"device_time"`  // fraction of all devices' time
 	Waiting     int     `json:"waiting"`
 	Refused     float64 `json:"refused_per_s"`
-	Reserved    int64   `json:"reserved_bytes_per_s"` // in the cell, by the class and its jobs
-	Limit       int64   `json:"limit_bytes_per_s"`    // in the cell, for each tenant
+	Reserved    int64   `json:"reserved_bytes_per_s"` // reserved cell-wide by the class and its jobs
+	Limit       int64   `json:"limit_bytes_per_s"`    // cell-wide limit for each tenant
 
 	queue, service []uint64
 	gateTime       float64 // us per second
@@ -49,10 +49,10 @@ type ServerRate struct {
 	ReadMiB   float64 `json:"read_bytes_per_s"`
 	WriteMiB  float64 `json:"write_bytes_per_s"`
 	Ops       float64 `json:"ops_per_s"`
-	Network   float64 `json:"network_bytes_per_s"` // of the machine, the busier direction
+	Network   float64 `json:"network_bytes_per_s"` // the whole machine's traffic in the busier direction
 	Link      uint64  `json:"link_bytes_per_s"`    // 0 means unknown
 	GC        float64 `json:"gc_pauses"`           // fraction of the time
-	RoundTrip float64 `json:"round_trip_us"`       // of a request to its control plane
+	RoundTrip float64 `json:"round_trip_us"`       // latency of a request to the server's control plane
 	Running   int     `json:"running"`
 	Waiting   int     `json:"waiting"`
 	Width     int     `json:"width"`
@@ -66,7 +66,7 @@ type VolumeRate struct {
 	ReadBytes  float64 `json:"read_bytes_per_s"`
 	WroteBytes float64 `json:"write_bytes_per_s"`
 	Ops        float64 `json:"ops_per_s"`
-	P50        float64 `json:"p50_us"` // of its requests to chunk servers, from receipt to reply
+	P50        float64 `json:"p50_us"` // latency of the volume's requests at the chunk servers, from receipt to reply
 	P99        float64 `json:"p99_us"`
 	P999       float64 `json:"p999_us"`
 
@@ -95,10 +95,10 @@ type Sample struct {
 	countedAs map[uint64]uint64 // maps a former ID to the volume's ID, and a data volume's ID to its file system's
 
 	Enforcements []client.Enforcement
-	reported     *objectivepb.GetClientLatencyReply // nil from a leader of an earlier release
+	reported     *objectivepb.GetClientLatencyReply // nil if the leader runs an earlier release
 }
 
-// addDataVolumes makes the requests to a file system's data volumes count as its own.
+// addDataVolumes makes the requests to a file system's data volumes count toward the file system.
 func (l *Sample) addDataVolumes(ctx context.Context, cell *client.Cell) error {
 	reply, err := files.CellOf(cell).Meta().ListFileSystems(ctx, &filespb.ListFileSystemsRequest{})
 	for _, fs := range reply.GetFileSystems() {
@@ -193,8 +193,7 @@ func (l *Sample) Since(before *Sample) *Rates {
 	return r
 }
 
-// onDevices is what each class did on each of a server's devices, all tenants
-// together.
+// onDevices returns the activity of each class on each of a server's devices, summed over all tenants.
 func (l *Sample) onDevices(now, was *client.ServerFigures, seconds float64) (list []ClassRate) {
 	for _, c := range now.Classes {
 		one := l.classSince(c, was, seconds)
@@ -250,7 +249,7 @@ func (r *Rates) finish(classes map[uint32]*ClassRate, volumes map[uint64]*Volume
 	})
 }
 
-// classSince is one tenant's work in a class on one device.
+// classSince returns one tenant's activity in a class on one device.
 func (l *Sample) classSince(c client.ClassFigures, before *client.ServerFigures, seconds float64) ClassRate {
 	was := client.ClassFigures{}
 	for _, o := range before.Classes {
@@ -357,8 +356,8 @@ func quantile(counts []uint64, ends []time.Duration, q float64) float64 {
 	return 0
 }
 
-// BookedClass is a class with what jobs of all tenants reserved in it, which comes on
-// top of its own reservation.
+// BookedClass is a class together with the total rate that the jobs of all tenants have reserved in it.
+// That rate is in addition to the class's own reservation.
 type BookedClass struct {
 	client.Class
 	Jobs   int         `json:"jobs"`

@@ -5,13 +5,13 @@ import (
 	"math"
 )
 
-// KeptText writes the share of requests that were in time. It rounds down, so 100% means that none was late.
+// KeptText formats the share of requests that were on time. It rounds down, so 100% means that none was late.
 func KeptText(kept float64) string { return fmt.Sprintf("%.3f%%", 100*(1-roundUp(1-kept, 5))) }
 
-// BurnText writes a burn rate. It rounds up, so a missed objective never shows a rate of 1.
+// BurnText formats a burn rate. It rounds up, so a missed objective never shows a rate of 1.
 func BurnText(burn float64) string { return fmt.Sprintf("%.2f", roundUp(burn, 2)) }
 
-// lateText writes the share of requests that were late, rounded up.
+// lateText formats the share of requests that were late, rounded up.
 func lateText(late float64) string { return fmt.Sprintf("%.1f%%", 100*roundUp(late, 3)) }
 
 // roundUp rounds x, which is not negative, up to a number of decimals.

@@ -5,6 +5,6 @@
 // Each node reads and writes volumes of its own, except in a hot start, where all read one tag.
 // No node prepares or checks data while another is being measured.
 //
-// A total never overstates: its time runs from before the first node began until the last has
-// ended. Latency percentiles come from the sum of all clients' histograms.
+// A total rate is never overstated, because it is timed from before the first node began until the last
+// node has ended. Latency percentiles come from the sum of all clients' histograms.
 package clusterbench

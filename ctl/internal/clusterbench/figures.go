@@ -79,7 +79,7 @@ func figuresOf(nodes []Node, tallies []tally) (f Figures, err error) {
 	return f, err
 }
 
-// sum adds up simultaneous measurements, as far as Rates needs them.
+// sum adds up simultaneous measurements. It fills only the fields that Rates needs.
 func sum(parts []worker.Measurement) (total worker.Measurement, _ error) {
 	latencies := worker.NewHistogram()
 	for _, m := range parts {

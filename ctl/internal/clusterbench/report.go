@@ -8,7 +8,8 @@ import (
 	"strake/ctl/bench/cases"
 )
 
-// Report is the result of a benchmark. Its JSON has the names of `strake bench` where the meaning is the same.
+// Report is the result of a benchmark. Its JSON uses the same field names as `strake bench` where the
+// meaning is the same.
 type Report struct {
 	Cell  Cell      `json:"cell"`
 	Hosts int       `json:"hosts"`
@@ -25,14 +26,15 @@ type RunInfo struct {
 	Settings
 }
 
-// Outcome is the result of a case. Its figures all come from the run with the median total, so that they add up.
+// Outcome is the result of a case. Its metrics all come from the run with the median total throughput, so
+// that they add up.
 type Outcome struct {
 	Name       string `json:"name"`
 	BlockBytes int64  `json:"block_bytes"`
-	QueueDepth int    `json:"queue_depth"` // of each client
-	Clients    int    `json:"clients"`     // of all nodes
+	QueueDepth int    `json:"queue_depth"` // per client
+	Clients    int    `json:"clients"`     // total over all nodes
 	Figures
-	// Runs has the total of each run, in order.
+	// Runs has the total throughput of each run, in order.
 	Runs []float64 `json:"runs_mib_per_s"`
 }
 

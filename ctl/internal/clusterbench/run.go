@@ -16,10 +16,10 @@ import (
 type Options struct {
 	Settings
 	Member rendezvous.Config
-	// Binary is the strake command. Its workers connect as client.LoadConfig says.
+	// Binary is the strake command. Its workers connect with the configuration from client.LoadConfig.
 	Binary  string
-	Address string // of the cell, for the report
-	Command string // likewise
+	Address string // the cell's address, for the report
+	Command string // the command line, for the report
 }
 
 // runner is one node of a running benchmark.

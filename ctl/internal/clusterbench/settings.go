@@ -19,15 +19,15 @@ const (
 	minSize    = 16 * cases.MiB
 )
 
-// Settings say what to measure. All nodes must have the same.
+// Settings say what to measure. All nodes must have the same settings.
 type Settings struct {
 	Version string  `json:"version"`
 	Cases   string  `json:"case"` // names and patterns, separated by commas, or all
 	Seconds float64 `json:"seconds"`
 	Repeat  int     `json:"repeat"`
 	Clients int     `json:"clients_per_node"`
-	Depth   int     `json:"depth,omitempty"`   // 0 means each case's own
-	Size    int64   `json:"working_set_bytes"` // of each node
+	Depth   int     `json:"depth,omitempty"`   // 0 means each case's default
+	Size    int64   `json:"working_set_bytes"` // per node
 	Seed    uint64  `json:"seed"`
 	K       int     `json:"k,omitempty"` // 0 means the cell's default
 	M       int     `json:"m,omitempty"`

@@ -15,7 +15,7 @@ type Node struct {
 	Rank  int    `json:"rank"`
 	Host  string `json:"host"`
 	Cores int    `json:"cores"` // how many cores the node may use
-	// MachineCores is 0 if it is unknown. Both count each hardware thread as a core.
+	// MachineCores is 0 if it is unknown. Both it and Cores count each hardware thread as a core.
 	MachineCores int `json:"machine_cores,omitempty"`
 }
 
@@ -68,7 +68,7 @@ func (c *Cell) recordProblems(ctx context.Context, cell *client.Cell) error {
 	return nil
 }
 
-// machineCores counts the machine's online processors, whichever of them this process may use.
+// machineCores counts the machine's online processors, including those that this process may not use.
 func machineCores() (cores int) {
 	stat, _ := os.ReadFile("/proc/stat") // Without it, the count is unknown.
 	for line := range strings.Lines(string(stat)) {

@@ -10,7 +10,7 @@ import (
 	"strake/ctl/bench/worker"
 )
 
-// Blocks carry a generation, so that a check tells a measured write from what was there before.
+// Blocks carry a generation, so that verification can distinguish a measured write from the earlier content.
 const filledGen, writtenGen = 1, 2
 
 const digestPoll = 200 * time.Millisecond
@@ -69,7 +69,8 @@ func (r *runner) sharedTag(ctx context.Context, w *worker.Process) (string, erro
 	return tag, r.awaitDigest(ctx, tag)
 }
 
-// awaitDigest waits until the cell has read a new tag for its digest, which would compete with the measurement.
+// awaitDigest waits until the cell has computed a new tag's digest. The reads for the digest would
+// otherwise compete with the measurement.
 func (r *runner) awaitDigest(ctx context.Context, tag string) error {
 	r.progress("  waiting for the tag's digest")
 	for {

@@ -15,7 +15,7 @@ import (
 	"strake/internal/retention"
 )
 
-// quota is the use of something that may have a limit.
+// quota is the usage of a resource, and its limit if it has one.
 type quota struct{ Used, Limit uint64 }
 
 // Fill returns the fraction of the limit that is used.
@@ -54,8 +54,8 @@ const overduePeriods = 3
 type backup struct {
 	client.Policy
 	Label, Tone string
-	Keeps       string        // which archives; empty if it has no retention for any
-	Age         time.Duration // of the newest archive; 0 means there is none
+	Keeps       string        // which archives the policy keeps; empty if it has no retention rule for archives
+	Age         time.Duration // age of the newest archive; 0 means there is none
 }
 
 func backupOf(policy client.Policy, now time.Time) backup {
@@ -117,7 +117,7 @@ func backupsView(p *page) any {
 		covered[fs.Name] = covered[fs.Name] || fs.Cache // A cache can have no policy.
 	}
 	for _, r := range p.Standbys.Value.Replicas {
-		covered[r.Name] = covered[r.Name] || r.Kind != "" && r.State != standbypb.ReplicaPromoted // Nor can a replica.
+		covered[r.Name] = covered[r.Name] || r.Kind != "" && r.State != standbypb.ReplicaPromoted // Neither can a replica.
 	}
 	slices.SortStableFunc(rows, func(a, b backup) int {
 		return cmp.Or(trueFirst(a.Tone == "bad", b.Tone == "bad"), trueFirst(a.Tone == "warn", b.Tone == "warn"))

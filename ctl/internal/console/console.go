@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// DefaultAddress is where a console listens unless it is told otherwise.
+	// DefaultAddress is where a console listens by default.
 	DefaultAddress = "127.0.0.1:7480"
 
 	headerTimeout = 10 * time.Second

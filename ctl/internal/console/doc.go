@@ -1,7 +1,7 @@
 // Package console serves a cell's read-only web console.
 //
 // Pages are rendered on the server from the state that package watch keeps, with html/template
-// and inline SVG. They work without script; a small one refreshes them in place. Each page has
+// and inline SVG. They work without JavaScript; a small script refreshes them in place. Each page has
 // a function that prepares its view, and a template of the same name.
 //
 // Invariants:

@@ -62,7 +62,7 @@ func sizeText(bytes float64) string {
 	return chart.Scaled(bytes, 1024, "B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB")
 }
 
-// countText writes a number that is not negative with commas: 12,000.
+// countText formats a non-negative number with commas: 12,000.
 func countText(v float64) string {
 	text := strconv.FormatFloat(v, 'f', 0, 64)
 	for i := len(text) - 3; i > 0; i -= 3 {
@@ -85,7 +85,7 @@ func percentText(fraction float64) string {
 	return fmt.Sprintf("%.0f%%", 100*fraction)
 }
 
-// durationText writes the two largest units of a duration.
+// durationText formats the two largest units of a duration.
 func durationText(d time.Duration) string {
 	switch s := int64(math.Round(d.Seconds())); {
 	case d > 0 && d < time.Second:

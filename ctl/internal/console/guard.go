@@ -42,7 +42,7 @@ func guard(next http.Handler, password string, log *slog.Logger) http.Handler {
 	})
 }
 
-// loopbackHost reports whether a host is loopback whatever a DNS server says.
+// loopbackHost reports whether a host is localhost or a loopback address, without relying on DNS.
 func loopbackHost(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return err == nil && ip.IsLoopback() || strings.EqualFold(strings.TrimSuffix(host, "."), "localhost")

@@ -7,14 +7,15 @@ import (
 	"strake/client"
 )
 
-// job is a reservation, and what it gets.
+// job is a reservation, and the rate that is delivered to it.
 type job struct {
 	client.Reservation
 	// Gets is the job's own rate if its I/O names the job, or else that of its tenant in its class.
 	Gets client.Rate
 }
 
-// Share returns the fraction of the reservation that the job gets, in the unit where it is larger.
+// Share returns the fraction of the reservation that the job gets, by bytes or by operations, whichever
+// fraction is larger.
 func (j job) Share() float64 {
 	return max(ratio(float64(j.Gets.Bytes), float64(j.Rate.Bytes)), ratio(float64(j.Gets.Ops), float64(j.Rate.Ops)))
 }

@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// An address gets maxFailures wrong passwords in each failureWindow.
+	// An address may send up to maxFailures wrong passwords in each failureWindow.
 	maxFailures   = 10
 	failureWindow = time.Minute
 	// A browser sends its password with every request, so a login is logged once in loginWindow.
 	loginWindow = time.Hour
-	// Beyond maxAddresses, new ones share one allowance.
+	// Beyond maxAddresses, all new addresses share one rate limit.
 	maxAddresses = 4096
 )
 
@@ -49,7 +49,7 @@ func (l *logins) check(r *http.Request) (ok bool, wait time.Duration) {
 	if !tried { // a browser's first request has no password
 		return false, 0
 	}
-	from, _ := netip.ParseAddrPort(r.RemoteAddr) // addresses that do not parse share one allowance
+	from, _ := netip.ParseAddrPort(r.RemoteAddr) // addresses that do not parse share one rate limit
 	now, got := time.Now(), sha256.Sum256([]byte(given))
 	l.mu.Lock()
 	defer l.mu.Unlock()

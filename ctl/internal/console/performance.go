@@ -84,7 +84,7 @@ func (p *page) charts(span time.Duration) (list []titledChart) {
 		}
 		list = append(list, titledChart{m.title, m.about, chart.New(m.unit, from, to, times, series)})
 		if p.Tenant != "" {
-			break // it has no latencies
+			break // a tenant sees only the throughput chart
 		}
 	}
 	return list

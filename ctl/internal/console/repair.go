@@ -48,7 +48,7 @@ func etaText(seconds uint64) string {
 type scrubSummary struct {
 	progress
 	Devices, Running, Late, Silent int
-	Bytes, TotalBytes              uint64 // of the running cycles
+	Bytes, TotalBytes              uint64 // progress of the running cycles
 	Found                          uint64
 	Unresolved                     []client.ScrubFinding
 }

@@ -63,7 +63,7 @@ var cellSections = []string{"Performance", "Topology", "Backups", "Repair", "Acc
 type page struct {
 	watch.State
 	Title, Section string
-	Address        string // of the cell
+	Address        string // the cell's address
 	Version        string
 	Interval       time.Duration
 	Now            time.Time
@@ -113,7 +113,7 @@ func newSite(from source, cfg Config) http.Handler {
 	return mux
 }
 
-// send writes a page. A write fails only if the browser has gone.
+// send writes a page. A write fails only if the browser has disconnected.
 func send(w http.ResponseWriter, r *http.Request, status int, html []byte) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	if !strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {

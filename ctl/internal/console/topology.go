@@ -17,7 +17,7 @@ const (
 	rackTiles = 48
 )
 
-// space is the bytes of some devices.
+// space is the capacity and usage of a set of devices, in bytes.
 type space struct{ Total, Used, Reserved, Other uint64 }
 
 func (s *space) add(o space) {
@@ -48,7 +48,8 @@ func (s space) Fill() float64 {
 // Level returns the fill in fifths, from 0 to 4.
 func (s space) Level() int { return min(4, int(5*s.Fill())) }
 
-// Tight reports whether it is so full that `strake status` would say so of a device without garbage.
+// Tight reports whether the space is nearly full, by the threshold at which `strake status` warns of a
+// device without garbage.
 func (s space) Tight() bool {
 	return s.Total > 0 && layout.Warn(s.Total-min(s.Total, s.Other), s.Used+s.Reserved)
 }
@@ -148,7 +149,7 @@ func racksOf(servers []server) (list []rack) {
 	return list
 }
 
-// compareNames orders names that end in numbers by those: rack2 comes before rack10.
+// compareNames orders names by their numeric suffix: rack2 comes before rack10.
 func compareNames(a, b string) int {
 	const digits = "0123456789"
 	return cmp.Or(cmp.Compare(strings.TrimRight(a, digits), strings.TrimRight(b, digits)), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))

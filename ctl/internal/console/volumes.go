@@ -41,9 +41,9 @@ type volumeDetail struct {
 	volumeRow
 	Files       *client.FileSystemInfo // nil for a plain volume
 	Findings    []finding
-	Tags        []client.SnapshotInfo // and the other snapshots
-	First, Next string                // URLs of other pages of them, or empty
-	Err         error                 // why there is nothing but volumeRow
+	Tags        []client.SnapshotInfo // one page of tags and snapshots
+	First, Next string                // URLs of the first and the next page of Tags, or empty
+	Err         error                 // the lookup's error; if it is set, only volumeRow is filled in
 }
 
 func volumeView(p *page) any {

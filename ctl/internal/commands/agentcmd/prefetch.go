@@ -20,20 +20,23 @@ import (
 )
 
 const (
-	// prefetchStep is the stored data that one request prefetches, between progress reports.
+	// prefetchStep is how many bytes of stored data one request prefetches. Progress is reported after each
+	// request.
 	prefetchStep = 128 << 20
-	// scanReportEvery is how often a prefetch that is still looking for files says so.
+	// scanReportEvery is how often a prefetch that is still scanning for files reports its progress.
 	scanReportEvery = 5 * time.Second
 )
 
 // target is what the cache can hold: a snapshot or a tag, or a path in a file system or in its snapshot.
 type target struct {
 	name, path string
-	// ofFiles says that it can only be in a file system. NAME@SNAPSHOT alone may be either.
+	// ofFiles is set if the target can only be in a file system. NAME@SNAPSHOT without a path may be a
+	// snapshot of either a volume or a file system.
 	ofFiles bool
 }
 
-// parseTarget also accepts a name as Python programs write it. TENANT/NAME@TAG stays the name of a tag.
+// parseTarget also accepts the strake:// and strakefs:// URLs that Python programs use. TENANT/NAME@TAG is
+// parsed as a tag, not as a path.
 func parseTarget(arg string) target {
 	rest, isURL := strings.CutPrefix(arg, "strakefs://")
 	rest = strings.TrimSuffix(strings.TrimPrefix(rest, "strake://"), "/")
@@ -52,7 +55,7 @@ type prefetchResult struct {
 	CachedBytes  int64  `json:"cached_bytes"`
 	FetchedBytes int64  `json:"fetched_bytes"`
 	Pinned       bool   `json:"pinned"`
-	Files        int64  `json:"files,omitempty"` // of a file system
+	Files        int64  `json:"files,omitempty"` // set only for a file system
 }
 
 func (a *app) prefetchCommand() *cobra.Command {

@@ -40,7 +40,7 @@ func (c *CacheFlags) Add(f *pflag.FlagSet) {
 	f.Var(&c.size, "cache-size", "size of the cache; required with --cache-dir")
 }
 
-// Apply copies the flags to cfg. Its error is one of wrong usage.
+// Apply copies the flags to cfg. It returns a usage error for invalid flags.
 func (c *CacheFlags) Apply(cfg *agent.Config) (err error) {
 	switch {
 	case c.dir == "" && c.size == 0:

@@ -50,7 +50,8 @@ func (a *app) catchUp(ctx context.Context, cell *client.Cell, p layout.Pattern) 
 	}
 }
 
-// hasCaughtUp reports whether the standbys that were asked have listed their stores since, and each replica's job has then succeeded.
+// hasCaughtUp reports whether the standbys in asked have listed their stores since the request, and each
+// replica's job has succeeded after that listing.
 func hasCaughtUp(asked []standbys.Standby, list standbys.List) (done bool, _ error) {
 	done = true
 	for _, s := range list.Standbys {

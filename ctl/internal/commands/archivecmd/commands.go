@@ -78,11 +78,11 @@ func (a *app) withStore(c *cobra.Command, run func(c *cobra.Command, store *arch
 	return c
 }
 
-// argsUnlessAll wants a name and a store. With --all, the name is optional.
+// argsUnlessAll requires a name and a store as arguments. With --all, the name is optional.
 func argsUnlessAll(all *bool) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if *all && len(args) < 2 {
-			return nil // withStore asks for the store
+			return nil // withStore reports a missing store
 		}
 		return cli.ExactArgs(2)(c, args)
 	}
@@ -99,7 +99,7 @@ func (a *app) scope(args []string) string {
 // failure is an archive for which --all has failed.
 type failure struct {
 	Name    string `json:"name"`
-	Kind    string `json:"kind"` // of the error
+	Kind    string `json:"kind"` // the error's kind
 	Message string `json:"message"`
 	Hint    string `json:"hint"`
 }
@@ -143,7 +143,7 @@ func (p *phases) finish() {
 	p.bar, p.phase = nil, ""
 }
 
-// withProgress runs a transfer under progress bars, and within memoryLimit.
+// withProgress runs a transfer with progress bars, and with Go's memory limit set from memoryLimit.
 func withProgress[R any](a *app, transfer func(archive.Progress) (R, error)) (R, error) {
 	p := &phases{app: a}
 	defer p.finish()

@@ -64,7 +64,7 @@ type expiring struct {
 	scope      string
 	on         time.Time
 	yes, force bool
-	cell       *client.Cell // nil if it does not answer
+	cell       *client.Cell // nil if the cell did not answer
 	absent     error        // why the cell did not answer
 }
 
@@ -72,11 +72,11 @@ type expiring struct {
 type expiryPlan struct {
 	due      bool
 	archives []archive.Info
-	waiting  []archive.Info // they are due, but their volumes can be undeleted
+	waiting  []archive.Info // archives that have expired, but whose volumes can be undeleted
 	warning  string         // names the archives whose volumes the cell has not confirmed as removed
 }
 
-// canAsk reports whether the cell can say what has become of an archive's volume.
+// canAsk reports whether the cell can confirm that an archive's volume is removed.
 func (o expiring) canAsk(a archive.Info) bool {
 	return o.cell != nil && a.Cell == o.cell.ID() && (o.cell.Tenant() == "" || strings.HasPrefix(qualified(a.Name), o.cell.Tenant()+"/"))
 }
@@ -161,7 +161,7 @@ func (a *app) runExpiry(ctx context.Context, o expiring) error {
 	return a.printExpiry(expiry{namesOf(p.archives), o.on.UTC(), p.due && len(p.archives) > 0, namesOf(p.waiting)})
 }
 
-// deleteDue stops at the first failure, and then says what it has deleted.
+// deleteDue stops at the first failure, and its error then lists the archives that were already deleted.
 func (a *app) deleteDue(ctx context.Context, o expiring, list []archive.Info) error {
 	options := archive.RemoveOptions{}
 	if o.cell != nil {

@@ -31,7 +31,8 @@ func checkKeyFlag(c *cobra.Command, path string) error {
 	return nil
 }
 
-// checkKeyMode warns of a key file that other users can read. As with a TLS key, the group may read one that root owns.
+// checkKeyMode warns of a key file that other users can read. As with a TLS key, a file that root owns may
+// be group-readable.
 func (a *app) checkKeyMode(path string) {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {

@@ -187,7 +187,7 @@ func keepsEarlier(ctx context.Context, cell *client.Cell, p client.Policy) bool 
 }
 
 func isTenant(ctx context.Context, cell *client.Cell, name string) bool {
-	tenants, _ := cell.Tenants(ctx) // it only improves a hint
+	tenants, _ := cell.Tenants(ctx) // the result only improves a hint, so an error is ignored
 	return slices.ContainsFunc(tenants, func(t client.TenantInfo) bool { return t.Name == name })
 }
 

@@ -18,7 +18,8 @@ import (
 	"strake/internal/pb/standbypb"
 )
 
-// promotionTimeout is how long the command waits. The cell goes on by itself after that.
+// promotionTimeout is how long the command waits. After the timeout, the cell continues the promotion in
+// the background.
 const promotionTimeout = 2 * time.Minute
 
 const promoteHelp = `Make the replicas that match a pattern writable, each with the content of its newest step, and end the
@@ -64,7 +65,7 @@ func isPromoting(r standbys.Replica) bool { return r.State == standbypb.ReplicaP
 
 func (a *app) promote(ctx context.Context, cell *client.Cell, p layout.Pattern) error {
 	op := "promote " + p.String()
-	before, _ := standbys.Read(ctx, cell) // It only adds to the report, so it must not prevent the promotion.
+	before, _ := standbys.Read(ctx, cell) // This is only for the report, so an error must not prevent the promotion.
 	reply, err := standbys.Client(cell).PromoteStandby(ctx, patternRequest(p))
 	if err != nil {
 		return a.adminHint(errs.Wrap(err, "%s", op))

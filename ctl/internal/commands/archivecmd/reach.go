@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// optionalCellTimeout is how long a command that can do without a cell waits for one.
+	// optionalCellTimeout is how long a command waits for the cell if it can also run without one.
 	optionalCellTimeout = 5 * time.Second
 	// reportTimeout bounds the report of a removal, which is made even if the command has been interrupted.
 	reportTimeout = 30 * time.Second

@@ -90,7 +90,7 @@ func printArchives(w io.Writer, store *archive.Store, list []archive.Info) {
 	cli.PrintWarnings(w, problems)
 }
 
-// volumeStatus says what has become of an archive's volume, or returns "" if it still has its name.
+// volumeStatus says whether an archive's volume was removed or renamed. It returns "" if it was neither.
 func volumeStatus(info archive.Info) string {
 	switch {
 	case !info.ExpiresAt.IsZero():
@@ -118,7 +118,7 @@ func (a *app) cat() *cobra.Command {
 			return err
 		}
 		err = datasetcmd.Cat(c.Context(), a.App, d, args[1])
-		if errors.Is(err, dataset.ErrNoEntry) || errors.Is(err, errs.NotAFile) { // Their own hints assume that the tag is in the cell.
+		if errors.Is(err, dataset.ErrNoEntry) || errors.Is(err, errs.NotAFile) { // These errors' hints assume that the tag is in the cell.
 			return &errs.Error{Kind: errs.KindOf(err), Cause: err, Hint: "check the path; to list the files, stage or restore the tag, then run `strake dataset ls`"}
 		}
 		return err

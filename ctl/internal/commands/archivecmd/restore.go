@@ -117,7 +117,8 @@ func printRestored(w io.Writer, r archive.Result) {
 	printWarning(w, r)
 }
 
-// salvage fails after it has printed a result with gaps.
+// salvage restores the intact parts of an archive. If the copy has gaps, it prints the result and then
+// returns an error.
 func (a *app) salvage(ctx context.Context, cell *client.Cell, store *archive.Store, name string, o archive.RestoreOptions) error {
 	r, err := withProgress(a, func(p archive.Progress) (archive.Salvaged, error) {
 		o.Progress = p

@@ -23,7 +23,7 @@ import (
 
 const (
 	standbyPoll = 100 * time.Millisecond
-	// firstListingTimeout is how long `standby create` waits to hear whether the cell can reach the store.
+	// firstListingTimeout is how long `standby create` waits to learn whether the cell can reach the store.
 	firstListingTimeout = 15 * time.Second
 )
 

@@ -15,7 +15,7 @@ import (
 	"strake/internal/errs"
 )
 
-// restoreToFile needs no cell.
+// restoreToFile restores an archive to a local path. It needs no cell.
 func (a *app) restoreToFile(ctx context.Context, store *archive.Store, name, path string, force, salvage bool) error {
 	report := func(r archive.Result, form string) func(io.Writer) {
 		return func(w io.Writer) {

@@ -22,7 +22,7 @@ Damaged objects are recorded in the store, so that new archives do not share the
 failure, and then exits with 1. It fails for everything that "restore --all" would miss, such as a volume
 whose newest manifest is lost. Neither notices the loss of an older manifest.`
 
-// percent is a flag value above 0 and up to 100, with or without its sign.
+// percent is a flag value above 0 and up to 100, with or without a percent sign.
 type percent float64
 
 // String implements pflag.Value.

@@ -95,10 +95,11 @@ func (a *app) runCluster(cmd *cobra.Command, o clusterbench.Options) (err error)
 	})
 }
 
-// placeOf returns this process's place in the job, as the launcher sets it. Flags override the launcher.
+// placeOf returns this process's rank and the job's size and ID, as the launcher sets them. Flags override
+// the launcher.
 func placeOf(flags *pflag.FlagSet, given rendezvous.Place) (rendezvous.Place, error) {
 	if flags.Changed("rank") && flags.Changed("nodes") {
-		return given, nil // Such nodes may belong to different jobs of a launcher.
+		return given, nil // Nodes that are given both flags may belong to different launcher jobs.
 	}
 	p, err := rendezvous.FindPlace(os.Getenv)
 	switch {

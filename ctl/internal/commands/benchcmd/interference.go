@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// matrixDevices is slow enough that two cores can saturate six of them.
+	// matrixDevices describes emulated devices that are slow enough for two cores to saturate six of them.
 	matrixDevices = "read=60MiB,write=60MiB,iops=4000,latency=100us"
 	matrixSize    = cli.Size(256 << 20)
 	matrixServers = 6

@@ -16,12 +16,12 @@ import (
 	"strake/internal/errs"
 )
 
-// errEnough ends the reading of a trace at --requests.
+// errEnough stops reading a trace when the --requests limit is reached.
 var errEnough = errors.New("enough requests")
 
 type replayFlags struct {
 	replay.Options
-	cell     bench.Options // of a temporary cell
+	cell     bench.Options // options of the temporary cell
 	size     cli.Size
 	requests int64
 	only     string
@@ -76,7 +76,7 @@ func (a *app) checkReplay(cmd *cobra.Command, o *replayFlags) error {
 	case o.K+o.M > o.cell.Chunkds:
 		return cli.Usagef("%d+%d needs --chunkds %d or more", o.K, o.M, o.K+o.M)
 	}
-	o.cell.Size = int64(benchSize) // unused, but checked
+	o.cell.Size = int64(benchSize) // unused by a replay, but must pass validation
 	return a.benchOptions(cmd, &o.cell)
 }
 
@@ -117,7 +117,7 @@ func (a *app) replay(cmd *cobra.Command, path string, o replayFlags) error {
 // readPlan reads a trace into plan, and returns the profile of what it has read.
 func (a *app) readPlan(cmd *cobra.Command, path string, o replayFlags, plan *replay.Plan) (*profile.Profile, error) {
 	var analyzer profile.Analyzer
-	var refused error // not the fault of the line that is being read
+	var refused error // an error from plan, which is not caused by the line that is being read
 	info, err := a.ReadIOTrace(cmd, path, o.only, func(r iotrace.Record) error {
 		if o.requests > 0 && plan.Requests() == o.requests {
 			return errEnough

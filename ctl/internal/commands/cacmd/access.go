@@ -87,7 +87,7 @@ func issuedThrough(list []client.Access, isCreator func(name string) bool) []cli
 	})
 }
 
-// printStillValid warns of the certificates that a revoked administrator has given out.
+// printStillValid warns of the valid certificates that were issued with a revoked administrator's tokens.
 func printStillValid(w io.Writer, list []client.Access) {
 	var names []string
 	for _, one := range list {
@@ -99,12 +99,13 @@ func printStillValid(w io.Writer, list []client.Access) {
 	}
 }
 
-// givenOutBy returns the certificates from the tokens of a ROLE/NAME or a key ID that is being revoked.
+// givenOutBy returns the certificates that were issued with tokens created by subject. subject is the
+// ROLE/NAME or the key ID that is being revoked.
 func (a *app) givenOutBy(ctx context.Context, subject string) (list []client.Access) {
 	if role, _, isName := strings.Cut(subject, "/"); isName && role != identity.Admin.String() {
 		return nil // only administrators make tokens
 	}
-	_ = a.WithCell(ctx, func(ctx context.Context, cell *client.Cell) error { // a cell that cannot list them must still revoke
+	_ = a.WithCell(ctx, func(ctx context.Context, cell *client.Cell) error { // a failed listing must not fail the revocation
 		all, err := cell.Access(ctx)
 		if i := slices.IndexFunc(all, func(one client.Access) bool { return one.ID == subject }); i >= 0 {
 			subject = all[i].Name
@@ -115,7 +116,8 @@ func (a *app) givenOutBy(ctx context.Context, subject string) (list []client.Acc
 	return list
 }
 
-// revokeByID cancels the token with an ID, or returns the key ID that begins with it.
+// revokeByID returns the ID of the key that begins with id. If there is no such key, it cancels the token
+// with that ID.
 func (a *app) revokeByID(ctx context.Context, id string) (keyID string, err error) {
 	err = a.WithCell(ctx, func(ctx context.Context, cell *client.Cell) error {
 		list, err := cell.Access(ctx)

@@ -67,7 +67,7 @@ func (a *app) checkNames(ctx context.Context, meta *rpc.Meta, roles identity.Rol
 	defer cancel()
 	reply, err := pb.NewTenantsClient(meta.Leader()).ListTenants(ctx, &pb.ListTenantsRequest{})
 	if err != nil {
-		return nil // the cell may not have formed
+		return nil // the cell may not have formed yet
 	}
 	id.Role = identity.Client
 	if roles&id.Role != 0 && id.Name != "" {
@@ -120,8 +120,9 @@ func (a *app) rotate(ctx context.Context, finish, force bool) error {
 		if err != nil {
 			return err
 		}
-		// Even if the leader has finished, the call is needed for servers that an earlier call missed.
-		cas, _ := identity.ParseCertificates(before.GetCas()) // none with an outside CA
+		// Even if the leader has finished the rotation, RotateCA must be called for any servers that an
+		// earlier call missed.
+		cas, _ := identity.ParseCertificates(before.GetCas()) // empty if the cell uses an external CA
 		wasRotating = len(cas) > 1 && slices.ContainsFunc(cas[1:], identity.BuiltIn)
 		_, err = pb.NewTrustClient(meta.LeaderWithin(callTimeout)).RotateCA(ctx, &pb.RotateCARequest{Finish: finish, Force: force})
 		return err
@@ -130,7 +131,7 @@ func (a *app) rotate(ctx context.Context, finish, force bool) error {
 		if own := meta.Pool().Policy().Credentials; own != nil {
 			(&trust.Keeper{Credentials: own, Leader: meta.Leader(), Log: slog.New(slog.DiscardHandler)}).Refresh(ctx)
 		}
-		return nil // the cell refuses to finish for a caller that has not renewed
+		return nil // if the renewal failed, the cell refuses to finish the rotation
 	}
 	for _, step := range []func(context.Context, *rpc.Meta) error{renewOwn, rotate, renewOwn} {
 		if err := a.withCell(ctx, step); err != nil {

@@ -56,7 +56,7 @@ func (a *app) withCell(ctx context.Context, f func(context.Context, *rpc.Meta) e
 	return f(ctx, meta)
 }
 
-// hostName returns this machine's name as a certificate can hold it.
+// hostName returns this machine's name in a form that a certificate accepts.
 func hostName() string {
 	name, _ := os.Hostname() // an empty name is refused later
 	name = strings.ToLower(name)
@@ -157,7 +157,7 @@ func hasCA(dir string) bool {
 	return err == nil
 }
 
-// PrintRetired prints that a server was removed, and what became of its certificates.
+// PrintRetired prints that a server was removed, and which of its keys were revoked.
 func PrintRetired(a *cli.App, server any, text string, r admin.Retired) error {
 	return a.Print(map[string]any{"removed": server, "revoked": cli.OrEmpty(r.Revoked), "warnings": cli.OrEmpty(r.Warnings)}, func(w io.Writer) {
 		fmt.Fprintln(w, text)

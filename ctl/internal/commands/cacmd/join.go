@@ -55,7 +55,7 @@ func (a *app) loginCommand() *cobra.Command {
 	return c
 }
 
-// JoinCommand returns the verb join of the noun server.
+// JoinCommand returns the command `strake server join`.
 func JoinCommand(shared *cli.App) *cobra.Command {
 	return (&app{shared}).joining(&cobra.Command{
 		Use: "join", Short: "get this machine's credentials with a token",
@@ -64,11 +64,11 @@ func JoinCommand(shared *cli.App) *cobra.Command {
 	})
 }
 
-// joining completes a verb that uses up a token.
+// joining adds the flags and the implementation to a command that redeems a join token.
 func (a *app) joining(c *cobra.Command) *cobra.Command {
 	var text, file, name string
 	var replace bool
-	c.Args = cobra.ArbitraryArgs // the usual message would repeat a token
+	c.Args = cobra.ArbitraryArgs // the default error for extra arguments would echo a token
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			return cli.Usagef("%s takes no arguments: give the token on standard input or with --token-file", cmd.CommandPath())
@@ -92,8 +92,8 @@ func (a *app) joining(c *cobra.Command) *cobra.Command {
 	return c
 }
 
-// joinError wraps the error of a join, and removes keepBoth from its hint if the command lacks that
-// flag. The hint may come from the cell, which does not know the command.
+// joinError wraps the error of a join, and removes keepBoth from its hint if the command has no --as flag.
+// The hint may come from the cell, which does not know the command.
 func joinError(cmd *cobra.Command, err error) error {
 	if err == nil {
 		return nil
@@ -127,7 +127,8 @@ func (a *app) readToken(stdin io.Reader, text, file string) (ca.Token, error) {
 	return ca.ParseToken(text)
 }
 
-// join checks all that it can before it uses the token up.
+// join redeems a token and stores the new credentials. The token works only once, so join first checks
+// everything that it can.
 func (a *app) join(ctx context.Context, token ca.Token, name string, replace bool) error {
 	var dirs, replaced []string
 	sameCA := map[string]bool{}
@@ -153,7 +154,7 @@ func (a *app) join(ctx context.Context, token ca.Token, name string, replace boo
 		if token.Roles&(identity.Servers|identity.Node) == 0 {
 			return errReplace("the cell is too old to tell whether the token is for the holder of the credentials in %s", a.root())
 		}
-		joined, err = trust.Join(ctx, a.Program.Network, token, strings.ToLower(name)) // a machine rotates its key
+		joined, err = trust.Join(ctx, a.Program.Network, token, strings.ToLower(name)) // for a machine, joining again only rotates its key
 	}
 	if err != nil {
 		return err
@@ -193,7 +194,8 @@ func errReplace(format string, args ...any) error {
 	return errs.New(errs.AlreadyExists, "", format, args...).WithHint(keepBoth + "name another directory with --credentials, or repeat with --yes")
 }
 
-// adviseAfterJoin says what would keep the next command from using the new credentials and their cell.
+// adviseAfterJoin prints a hint if anything would prevent the next command from using the new credentials
+// and their cell.
 func (a *app) adviseAfterJoin(token ca.Token, dirs []string) {
 	used, _ := identity.Locate(a.Config.Credentials, identity.ClientRoles()...)
 	inToken := func(address string) bool {

@@ -149,7 +149,8 @@ any metadata server signs; the cell needs no quorum.`,
 	return c
 }
 
-// warnIfRevoked asks the cell about certificates that were renewed without it. It says nothing if no cell answers at once.
+// warnIfRevoked asks the cell whether certificates that were renewed offline are revoked. It prints nothing
+// if no cell answers promptly.
 func (a *app) warnIfRevoked(ctx context.Context, dirs []string) {
 	ctx, cancel := context.WithTimeout(ctx, revocationCheckTimeout)
 	defer cancel()
@@ -172,7 +173,7 @@ func (a *app) warnIfRevoked(ctx context.Context, dirs []string) {
 
 // renew renews the certificate in dir. authority signs it, or the cell does if authority is nil. beside
 // means that the credentials are stored next to the authority. They are then renewed even if they missed
-// its last rotation.
+// the CA's last rotation.
 func (a *app) renew(ctx context.Context, authority *ca.Authority, dir string, beside bool) error {
 	own, err := identity.Load(dir)
 	if err != nil {

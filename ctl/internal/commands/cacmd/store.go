@@ -28,7 +28,7 @@ func (a *app) prepare(role identity.Role) (string, error) {
 		return "", errs.New(errs.InvalidArgument, "", "credentials are turned off").WithHint("name a directory with --credentials")
 	}
 	dir := filepath.Join(root, role.String())
-	if identity.Present(root) { // Find would not look further
+	if identity.Present(root) { // identity.Find would then ignore the subdirectories
 		return "", errs.New(errs.AlreadyExists, "", "%s holds a single certificate, not one directory per role", root).WithHint("name another directory with --credentials")
 	}
 	var err error
@@ -111,7 +111,7 @@ func issue(authority *ca.Authority, r ca.Request, dir string) error {
 	return files.Write(dir)
 }
 
-// checkUnused refuses a directory that has one of some files with other contents.
+// checkUnused returns an error if one of the given files already exists in dir with different contents.
 func checkUnused(dir string, files map[string][]byte) error {
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		path := filepath.Join(dir, name)

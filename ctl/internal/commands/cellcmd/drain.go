@@ -188,5 +188,5 @@ func orDrain(ctx context.Context, cell *client.Cell, d *client.DeviceInfo) strin
 }
 
 // objects reports whether err is a refusal, as opposed to the reply of a leader that is too old to support
-// the advance check.
+// the preflight check.
 func objects(err error) bool { return err != nil && errs.KindOf(err) != errs.Version }

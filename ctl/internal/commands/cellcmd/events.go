@@ -64,7 +64,7 @@ current leader served that call; strake audit keeps the lasting record.`,
 type eventReader struct {
 	cell   *client.Cell
 	filter logfilter.Filter
-	last   uint64 // the ID of the last event that it has seen
+	last   uint64 // the ID of the last event that was read
 }
 
 // next returns the events that are new since the last call.

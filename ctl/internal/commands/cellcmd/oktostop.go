@@ -70,7 +70,7 @@ a faulty link as down. It fails if it cannot be sure. It reserves nothing, so ru
 	return c
 }
 
-// mayPass reports whether the reason for a failed check may end by itself.
+// mayPass reports whether a check failed for a transient reason.
 func mayPass(err error) bool {
 	return slices.Contains([]errs.Kind{errs.Conflict, errs.Unavailable, errs.Deadline}, errs.KindOf(err))
 }

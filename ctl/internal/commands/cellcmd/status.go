@@ -46,7 +46,7 @@ Exit codes:
 				a.Exit = healthExit[s.Health]
 				shown := shownStatus{CellStatus: s}
 				if s.Tenant == "" {
-					list, _ := standbys.Read(ctx, cell) // The status has its warnings either way.
+					list, _ := standbys.Read(ctx, cell) // If this fails, the status still has the standby warnings.
 					shown.Standby = list.Summary()
 				}
 				return a.Print(shown, func(w io.Writer) { statusText(w, shown) })

@@ -32,7 +32,8 @@ func (a *app) listRemoved(ctx context.Context, cell *client.Cell, run string) er
 	})
 }
 
-// selectRemoved returns a run's removed checkpoints of a step, or of checkpoint.All, and of an ID if one is given.
+// selectRemoved returns a run's removed checkpoints that match step and id. checkpoint.All matches every
+// step, and an empty id matches every ID.
 func selectRemoved(ctx context.Context, cell *client.Cell, op, run string, step int64, id string) ([]checkpoint.Removed, error) {
 	if run == "" {
 		return nil, cli.Usagef("the name of the run is empty")
@@ -81,7 +82,7 @@ unless you hold them.`,
 	})
 }
 
-// purge frees removed checkpoints, or says which it would.
+// purge frees removed checkpoints. Unless yes is set, it only returns an error that lists them.
 func (a *app) purge(ctx context.Context, cell *client.Cell, r removal, yes bool) error {
 	op := "purge checkpoint " + cli.NameIn(cell, r.run)
 	list, err := selectRemoved(ctx, cell, op, r.run, r.step, "")
@@ -101,7 +102,7 @@ func (a *app) purge(ctx context.Context, cell *client.Cell, r removal, yes bool)
 	return a.printSteps(cell, r.run, "removed", steps, err)
 }
 
-// printSteps reports what a command has done to some steps before it ended with err.
+// printSteps prints the steps that a command has processed, even if the command then failed with err.
 func (a *app) printSteps(cell *client.Cell, run, done string, steps []int64, err error) error {
 	if err != nil && len(steps) == 0 {
 		return err

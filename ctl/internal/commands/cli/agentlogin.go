@@ -17,8 +17,9 @@ type agentLogin struct {
 	err  error // nil if no agent was asked
 }
 
-// FromAgent returns the credentials that the node's agent gets for a user who has none, or nil.
-// They live in memory. An agent that STRAKE_AGENT names also supplies the cell, unless one is chosen.
+// FromAgent returns the credentials that the node's agent obtains for a user who has none, or nil. They are
+// kept only in memory. An agent that STRAKE_AGENT names also supplies the cell's address, unless a cell is
+// configured.
 func (a *App) FromAgent() *identity.Credentials {
 	a.login.once.Do(func() {
 		socket, named := agentlogin.Socket(a.Config.Credentials)

@@ -48,13 +48,13 @@ type App struct {
 	bars     bars                // progress bars on the terminal
 
 	login  agentLogin
-	hidden error // why the daemon may not read its credentials
+	hidden error // set if the daemon has no permission to read its credentials
 
 	WaitForServers bool // set by a command whose reads wait until an outage ends
 
 	checks map[*cobra.Command]func(*slog.Logger) error // validate the daemons' settings
 
-	notices atomic.Pointer[rpcnotice.List] // from the cell that was dialled last
+	notices atomic.Pointer[rpcnotice.List] // notices from the most recently dialled cell
 
 	stopTimeout atomic.Int64 // how long work may continue after a signal, in ns; 0 means no limit
 }

@@ -19,9 +19,9 @@ import (
 	"strake/internal/errs"
 )
 
-// A background daemon is this command again, with daemonVariable set. Its parent relays
-// its output, so progress and errors look as they do in the foreground. Once it
-// works, the daemon writes a byte to readyDescriptor and sends further output to its log.
+// A background daemon is a child process that runs the same command line, with daemonVariable set. Its
+// parent relays its output, so progress and errors look as they do in the foreground. Once it is ready, the
+// daemon writes a byte to readyDescriptor and sends further output to its log.
 const (
 	daemonVariable  = "_STRAKE_BACKGROUND_DAEMON"
 	readyDescriptor = 3
@@ -81,8 +81,9 @@ func (a *App) startDaemon(ctx context.Context, attributes *syscall.SysProcAttr) 
 	return nil
 }
 
-// withholdDescriptors keeps the caller's descriptors from the daemon, which would hold its locks,
-// pipes and mounts. One that an argument names, as in --trace /dev/fd/63, is passed on.
+// withholdDescriptors keeps the daemon from inheriting the caller's descriptors, with which it would keep
+// the caller's locks, pipes and mounts open. A descriptor that an argument names, as in --trace /dev/fd/63,
+// is passed on.
 func withholdDescriptors() {
 	entries, _ := os.ReadDir("/proc/self/fd") // os.Executable has shown that /proc is there
 	for _, e := range entries {
@@ -93,7 +94,7 @@ func withholdDescriptors() {
 	}
 }
 
-// AnnounceReady reports a working device or mount to the parent or to systemd.
+// AnnounceReady notifies the parent process or systemd that the daemon's device or mount is ready.
 func AnnounceReady(logPath string) error {
 	if !InBackground() {
 		_, err := daemon.SdNotify(false, daemon.SdNotifyReady)

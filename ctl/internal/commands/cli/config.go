@@ -39,7 +39,7 @@ var daemonSections = []string{"meta", "chunkd", "agent", "dev"}
 // config holds the settings from flags, variables and the configuration file, in that order of precedence.
 type config struct {
 	Cell          string
-	FileCell      string // Cell without flags and variables
+	FileCell      string // what Cell would be without flags and variables
 	Class         string
 	Job           string // the job whose reservation the I/O counts against
 	Tenant        string // the tenant that clients act for; empty means the certificate decides
@@ -88,8 +88,8 @@ func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) 
 	return c, nil
 }
 
-// ProcessClass is Class unless that comes from the configuration file, whose class is only for
-// new volumes and prefetches.
+// ProcessClass returns Class, or "" if Class comes from the configuration file. The file's class applies
+// only to new volumes and prefetches.
 func (c *config) ProcessClass() string {
 	if c.from["class"] == c.file {
 		return ""
@@ -97,8 +97,7 @@ func (c *config) ProcessClass() string {
 	return c.Class
 }
 
-// read reads the configuration file. One that was asked for must exist; the
-// default one may be missing.
+// read reads the configuration file. A file that the user named must exist; the default file may be missing.
 func (c *config) read(ctx context.Context, flags *pflag.FlagSet, getenv func(string) string) (configfile.Values, error) {
 	path, asked := defaultConfig, false
 	if v := getenv("STRAKE_CONFIG"); v != "" {
@@ -160,7 +159,7 @@ func (c *config) choose(flags *pflag.FlagSet, getenv func(string) string, key, i
 	return value
 }
 
-// chooseSecurity settles the settings for TLS.
+// chooseSecurity resolves the settings for TLS.
 func (c *config) chooseSecurity(flags *pflag.FlagSet, getenv func(string) string, file configfile.Values) (err error) {
 	c.Credentials, err = configfile.CredentialsDir(c.choose(flags, getenv, "credentials", file.Credentials, ""), getenv("HOME"))
 	if err != nil {
@@ -172,8 +171,8 @@ func (c *config) chooseSecurity(flags *pflag.FlagSet, getenv func(string) string
 	return errs.As(err, errs.InvalidArgument, "read trusted-fabric from %s", c.from["trusted-fabric"])
 }
 
-// chooseRDMA settles the settings for RDMA. It also sets their variables, for the agents, benchmark workers and
-// other clients that this process starts.
+// chooseRDMA resolves the settings for RDMA. It also sets their variables, for the agents, benchmark
+// workers and other clients that this process starts.
 func (c *config) chooseRDMA(flags *pflag.FlagSet, getenv func(string) string, file configfile.Values) (err error) {
 	choose := func(key string, inFile any, otherwise string) string {
 		return c.choose(flags, getenv, key, strings.Join(configfile.Texts(inFile), ","), otherwise)
@@ -194,7 +193,8 @@ func (c *config) chooseRDMA(flags *pflag.FlagSet, getenv func(string) string, fi
 	return errs.Wrap(err, "read the RDMA settings from %s", strings.Join(slices.Compact(sources), ", "))
 }
 
-// RDMAHost returns the host for this command's own data connections, which logs its fallbacks. log may be nil.
+// RDMAHost returns the rdma.Host for this command's own data connections. Fallbacks to TCP are logged to
+// log, which may be nil.
 func (a *App) RDMAHost(log *slog.Logger) (*rdma.Host, error) {
 	if log == nil {
 		return network.NewRDMA(a.Program.Network, a.Config.RDMA, nil)

@@ -53,7 +53,8 @@ func (a *App) checkConfig(root *cobra.Command) error {
 			continue
 		}
 		if err := a.checkDaemon(daemon, section); err != nil {
-			// Not wrapped: what is wrong usage on a command line is a failure in a file.
+			// err is not wrapped, because it may be a usage error. A bad value in a file is an ordinary
+			// failure.
 			return errs.New(errs.InvalidArgument, "["+section+"] in "+strings.Join(sources, ", "), "%v", err).WithHint("%s", errs.HintOf(err))
 		}
 	}

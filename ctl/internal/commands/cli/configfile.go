@@ -17,7 +17,7 @@ const (
 	maxInherited = 64 << 10
 )
 
-// configText returns the content that this process has inherited, or else that of the file.
+// configText returns the configuration text that this process has inherited, or else the file's content.
 func configText(path string, getenv func(string) string) (string, error) {
 	if text, isInherited := strings.CutPrefix(getenv(inheritedVariable), inheritedMark); isInherited {
 		return text, nil

@@ -21,7 +21,7 @@ import (
 )
 
 // ServerPolicy returns the policy of a daemon, with the credentials of its role if there are
-// any. A node may also use a user's. From then on, ClientConfig has the same credentials.
+// any. A node may also use a user's credentials. From then on, ClientConfig has the same credentials.
 func (a *App) ServerPolicy(role identity.Role, insecure bool) (network.Policy, error) {
 	roles := []identity.Role{role}
 	if role == identity.Node {
@@ -95,8 +95,8 @@ func (a *App) ClientPolicy() (network.Policy, error) {
 	return network.Policy{Network: a.Program.Network, Credentials: cmp.Or(own, a.FromAgent()), PlainLoopback: a.Config.Credentials == ""}, err
 }
 
-// ReadText reads at most limit bytes, however an editor saved them. From a terminal it
-// prompts and reads one line.
+// ReadText reads at most limit bytes of text, and normalizes its encoding with configfile.PlainText. From a
+// terminal it prompts and reads one line.
 func (a *App) ReadText(from io.Reader, prompt string, limit int64) (string, error) {
 	limited := io.LimitReader(from, limit)
 	if f, ok := from.(*os.File); ok {

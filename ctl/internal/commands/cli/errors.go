@@ -12,7 +12,7 @@ import (
 	"strake/internal/errs"
 )
 
-// usageError is wrong usage: exit code 2.
+// usageError marks an error as wrong usage, which exits with code 2.
 type usageError struct{ error }
 
 // Unwrap returns the cause.
@@ -61,8 +61,8 @@ func TakeOverHint(err error, command string) error {
 		WithHint("%s\nor take it over: strake %s --force", cmp.Or(errs.HintOf(err), "wait"), command)
 }
 
-// Waiting prints on stderr what the command is waiting for, as text or as one line of JSON. It
-// runs on another goroutine than the command.
+// Waiting prints on stderr what the command is waiting for, as text or as one line of JSON. It does not run
+// on the command's goroutine.
 func (a *App) Waiting(w client.Waiting) {
 	if a.JSON() {
 		_ = json.NewEncoder(a.Err).Encode(map[string]any{"waiting": map[string]any{"for": w.Op, "seconds": int64(w.For.Seconds()), "reason": w.Reason}})

@@ -8,11 +8,11 @@ import (
 	"strake/internal/telemetry"
 )
 
-// LoopbackMetrics is the help of --metrics where nothing allows more than loopback.
+// LoopbackMetrics is the help text of --metrics for commands that can serve metrics only on loopback.
 const LoopbackMetrics = "serve Prometheus metrics at HOST:PORT/metrics while the command runs; loopback only (default: off)"
 
-// WithMetrics gives a verb that reads or writes a volume for long the flag --metrics, and
-// serves the client's metrics there while the verb runs.
+// WithMetrics adds the flag --metrics to a long-running command that reads or writes a volume. It serves
+// the client's metrics at that address while the command runs.
 func (a *App) WithMetrics(c *cobra.Command) *cobra.Command {
 	address := c.Flags().String("metrics", "", LoopbackMetrics)
 	run := c.RunE

@@ -32,7 +32,8 @@ var (
 	fewMinutes   = regexp.MustCompile(`^[0-9]{1,2}m$`)
 )
 
-// Doubt points out a duration in minutes that was probably meant in months. It returns "" for any other value.
+// Doubt returns a warning for a duration in minutes that was probably meant in months. It returns "" for
+// any other value.
 func (m *Moment) Doubt() string {
 	if m.minutes == "" {
 		return ""
@@ -56,7 +57,7 @@ func (m *Moment) Set(text string) error {
 	text = strings.TrimSpace(text)
 	m.minutes = fewMinutes.FindString(text)
 	if span := calendarSpan.FindStringSubmatch(strings.TrimSuffix(text, " ago")); span != nil && strings.Trim(span[1], "0") != "" {
-		months, _ := strconv.Atoi(span[1]) // it has matched the digits
+		months, _ := strconv.Atoi(span[1]) // cannot fail, because the pattern matched only digits
 		if strings.ToLower(span[2])[0] == 'y' {
 			months *= 12
 		}
@@ -101,7 +102,8 @@ func (f *LogFilter) Add(c *cobra.Command) {
 	c.Flags().StringVar(&f.volume, "volume", "", "show only what concerns this volume, file system or dataset")
 }
 
-// In returns the filter for a cell. A volume without a tenant belongs to the given one, or else to the caller's.
+// In returns the filter for a cell. A volume without a tenant belongs to the given tenant, or else to the
+// caller's tenant.
 func (f *LogFilter) In(cell *client.Cell, tenant string) (logfilter.Filter, error) {
 	out := logfilter.Filter{Since: f.since.Time, Until: f.until.Time, User: strings.ToLower(strings.TrimSpace(f.user))}
 	if !out.Until.IsZero() && out.Until.Before(out.Since) {
@@ -117,13 +119,14 @@ func (f *LogFilter) In(cell *client.Cell, tenant string) (logfilter.Filter, erro
 	return out, nil
 }
 
-// HintAtTenant says in which tenant a volume was looked for, if an administrator has named none. Call it if nothing was found.
+// HintAtTenant prints which tenant was searched for the volume, if an administrator did not name a tenant.
+// Call it if nothing was found.
 func (f *LogFilter) HintAtTenant(ctx context.Context, a *App, cell *client.Cell, filter logfilter.Filter) {
 	name, inDefault := strings.CutPrefix(filter.Volume, layout.DefaultTenant+"/")
 	if !inDefault || strings.Contains(f.volume, "/") || cell.Tenant() != "" {
 		return
 	}
-	volumes, _ := cell.Volumes(ctx, "", false) // they only improve the hint
+	volumes, _ := cell.Volumes(ctx, "", false) // the list only improves the hint, so an error is ignored
 	var others []string
 	for _, v := range volumes {
 		if strings.HasSuffix(v.Name, "/"+name) {
@@ -133,7 +136,7 @@ func (f *LogFilter) HintAtTenant(ctx context.Context, a *App, cell *client.Cell,
 	a.Infof("--volume %s means %s; for another tenant's, write %s", f.volume, filter.Volume, cmp.Or(strings.Join(others, " or "), "TENANT/"+name))
 }
 
-// TimeText returns a time for a table, or a word for the zero time.
+// TimeText formats a time for a table. For the zero time it returns the argument none.
 func TimeText(t time.Time, none string) string {
 	if t.IsZero() {
 		return none

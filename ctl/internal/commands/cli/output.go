@@ -19,7 +19,7 @@ import (
 // JSON reports whether the output format is JSON.
 func (a *App) JSON() bool { return a.Format == "json" }
 
-// Print writes v as JSON, or runs text for people. Error: the output can't be written.
+// Print writes v as JSON, or calls text for human-readable output. It fails if the output can't be written.
 func (a *App) Print(v any, text func(w io.Writer)) error {
 	if !a.JSON() {
 		text(a.Out)
@@ -45,7 +45,7 @@ func withWarnings(result any, texts []string) any {
 	if err != nil || fields == nil {
 		return result
 	}
-	fields["warnings"], _ = json.Marshal(append(own.Warnings, texts...)) // Strings can be encoded.
+	fields["warnings"], _ = json.Marshal(append(own.Warnings, texts...)) // Encoding strings cannot fail.
 	return fields
 }
 
@@ -78,7 +78,8 @@ func Pairs(w io.Writer, lines [][2]string) {
 	t.Flush()
 }
 
-// Hanging writes a text after a lead, and its further lines under its first.
+// Hanging writes lead followed by text, with a hanging indent: later lines are aligned with the text's
+// first line.
 func Hanging(w io.Writer, lead, text string) {
 	fmt.Fprintln(w, lead+strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", len(lead))))
 }
@@ -117,7 +118,7 @@ func PrintWarnings(w io.Writer, warnings []string) {
 	}
 }
 
-// followPause is how often Follow asks for more.
+// followPause is the interval at which Follow polls for new items.
 const followPause = time.Second
 
 // Follow prints a list, and then polls next for new items. It returns nil when ctx is canceled. With JSON,
@@ -141,7 +142,7 @@ func Follow[T any](ctx context.Context, a *App, list []T, text func(T), next fun
 }
 
 // forConcurrentUse returns a writer that a command's progress line and its client's log can share.
-// A file is one already, and must stay a file so that a terminal is recognized.
+// An *os.File is already safe for concurrent use, and must not be wrapped, so that a terminal can be detected.
 func forConcurrentUse(w io.Writer) io.Writer {
 	if _, isFile := w.(*os.File); isFile {
 		return w

@@ -35,7 +35,8 @@ func CheckName(what, text string) error {
 	return nil
 }
 
-// ServerID returns the server with an ID, an address or a host name. It does not check an ID.
+// ServerID returns the ID of the server that text names by ID, address or host name. It does not check that
+// a given ID exists.
 func ServerID(ctx context.Context, cell *client.Cell, text string) (uint64, error) {
 	return findOne(ctx, cell, "server", text, func(s *client.ServerInfo, name string) (ids []uint64) {
 		if answersTo(s, name) {
@@ -45,7 +46,8 @@ func ServerID(ctx context.Context, cell *client.Cell, text string) (uint64, erro
 	})
 }
 
-// ServersIn returns the server with an ID, or all those on a host or in a failure domain. It does not check an ID.
+// ServersIn returns the server that text names by ID, or all servers on the named host or in the named
+// failure domain. It does not check that a given ID exists.
 func ServersIn(ctx context.Context, cell *client.Cell, text string) (ids []uint64, isID bool, err error) {
 	text = strings.TrimSpace(text)
 	if id, err := ParseID("server", text); err == nil {
@@ -68,7 +70,8 @@ func ServersIn(ctx context.Context, cell *client.Cell, text string) (ids []uint6
 	return ids, false, nil
 }
 
-// DeviceID returns the device with an ID, or SERVER:PATH. It does not check an ID.
+// DeviceID returns the ID of the device that text names by ID or as SERVER:PATH. It does not check that a
+// given ID exists.
 func DeviceID(ctx context.Context, cell *client.Cell, text string) (uint64, error) {
 	return findOne(ctx, cell, "device", text, func(s *client.ServerInfo, name string) (ids []uint64) {
 		for _, d := range s.Devices {
@@ -124,7 +127,7 @@ func MemberTable(w io.Writer, members []client.MemberStatus) {
 	Table(w, []string{"METADATA SERVER", "ROLE", "STATE", "LAG"}, rows)
 }
 
-// Printable quotes a text that a user chose, if it has characters that a terminal would not just show.
+// Printable quotes user-supplied text if it has control characters or others that need escaping.
 func Printable(text string) string {
 	if quoted := strconv.Quote(text); quoted[1:len(quoted)-1] != text {
 		return quoted

@@ -10,7 +10,7 @@ import (
 
 // sink is the command's standard output. It remembers the first failed write, usually to a
 // full disk, so that commands need not check each line and still do not exit 0 with incomplete
-// output. Safe for concurrent use if to is.
+// output. It is safe for concurrent use if the underlying writer is.
 type sink struct {
 	to io.Writer
 

@@ -41,7 +41,7 @@ func parseSize(text string) (int64, error) {
 	return n, badValue(err, "use 10G or 10GiB (binary), 10GB (decimal) or plain bytes, less than 8EiB")
 }
 
-// badValue gives a parser's error its kind and a hint. It returns nil for nil.
+// badValue adds the kind InvalidArgument and a hint to a parser's error. It returns nil if err is nil.
 func badValue(err error, hint string) error {
 	if err == nil {
 		return nil
@@ -65,7 +65,7 @@ func (s Size) NoteRounding(w io.Writer) {
 	}
 }
 
-// Percent is a flag for a whole percentage, with or without its sign.
+// Percent is a flag for a whole percentage, with or without a percent sign.
 type Percent uint32
 
 // Set implements pflag.Value.

@@ -19,7 +19,7 @@ import (
 
 // A command stops within a second of a signal, in three steps. It has DefaultStopTimeout
 // to finish work in flight, then one StopStep to release what it holds in the cell, and
-// another to print its result. After that Main returns without it.
+// another to print its result. After that, Main returns without waiting for the command.
 const (
 	DefaultStopTimeout = 700 * time.Millisecond
 	StopStep           = 100 * time.Millisecond
@@ -37,8 +37,8 @@ func (s stopped) Error() string { return "stopped by " + unix.SignalName(s.signa
 // Unwrap gives the error its kind.
 func (stopped) Unwrap() error { return errs.Canceled }
 
-// shutsDownSlowly reports whether a command gets all the time it needs after a signal:
-// it has clients to drain, or devices, volumes or processes to remove.
+// shutsDownSlowly reports whether a command has no stop timeout after a signal. Such a command has clients
+// to drain, or devices, volumes or processes to remove.
 func shutsDownSlowly(cmd *cobra.Command) bool {
 	return slices.ContainsFunc(strings.Fields(cmd.CommandPath()), func(word string) bool {
 		return slices.Contains([]string{"serve", "dev", "attach", "detach", "bench"}, word)
@@ -55,7 +55,7 @@ func (a *App) interruptible(cmd *cobra.Command, run func(context.Context) int, a
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !shutsDownSlowly(cmd) {
 		a.SetStopTimeout(DefaultStopTimeout)
-		if !signal.Ignored(syscall.SIGHUP) { // as under nohup
+		if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP
 			signals = append(signals, syscall.SIGHUP)
 		}
 	}
@@ -67,7 +67,7 @@ func (a *App) interruptible(cmd *cobra.Command, run func(context.Context) int, a
 	if err == nil {
 		return code
 	}
-	limit, cancel = context.WithTimeout(context.Background(), StopStep/2) // stderr may be the full pipe
+	limit, cancel = context.WithTimeout(context.Background(), StopStep/2) // stderr may be the pipe that is blocking the command
 	defer cancel()
 	_ = hostio.Do(limit, func() error { abandoned(err); return nil })
 	return ExitFailed

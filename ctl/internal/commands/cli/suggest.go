@@ -72,7 +72,7 @@ func (a *App) CheckTenants(names, existing []string, consequence string) error {
 	return nil
 }
 
-// mistyped reports whether name looks like a typo of meant. It is false for short names, and for those of a
+// mistyped reports whether name looks like a typo of meant. It is false for short names, and for names in a
 // series such as team-a and team-b.
 func mistyped(name, meant string) bool {
 	n := len(name)

@@ -38,8 +38,8 @@ func (n *Notes) All() []string {
 	return slices.Clone(n.list)
 }
 
-// WithTarget opens the target of a copy and runs f. Meanwhile messages stay out of the
-// data: if the target is standard error they go to standard output, or nowhere if it is both.
+// WithTarget opens the target of a copy and runs f. While f runs, messages are kept out of the data. If the
+// target is standard error, they go to standard output. If the target is both streams, they are discarded.
 func (a *App) WithTarget(ctx context.Context, path string, overwrite bool, n *Notes, f func(*hostio.Target) error) error {
 	return a.WithTargetOptions(ctx, path, hostio.TargetOptions{Note: n.Add, Overwrite: overwrite}, f)
 }

@@ -10,11 +10,11 @@ import (
 	"strake/internal/layout"
 )
 
-// Tenant returns the tenant of a name that has none. It needs no cell.
+// Tenant returns the tenant that applies to a name without a TENANT/ prefix. It needs no cell.
 func (a *App) Tenant() string { return cmp.Or(a.ConfinedTo(), layout.DefaultTenant) }
 
-// ConfinedTo returns the tenant that the cell will confine this command to: that of --tenant,
-// STRAKE_TENANT, the configuration file or the certificate. It is empty if none names one.
+// ConfinedTo returns the tenant that the cell will confine this command to: the tenant from --tenant,
+// STRAKE_TENANT, the configuration file or the certificate. It is empty if none of these names a tenant.
 func (a *App) ConfinedTo() string {
 	if a.Config.Tenant != "" {
 		return a.Config.Tenant
@@ -56,15 +56,15 @@ func (a *App) NameForAgent(name string) string {
 	return a.FullName(name)
 }
 
-// AsAdministrator is FullName for a call that the cell refuses to confined callers. From then on,
-// only its certificate confines the command.
+// AsAdministrator is FullName for a call that the cell refuses to confined callers. It clears the
+// configured tenant, so from then on only the certificate confines the command.
 func (a *App) AsAdministrator(name string) string {
 	name, a.Config.Tenant = a.FullName(name), ""
 	return name
 }
 
 // checkTenantFlag refuses an invalid --tenant. An empty one, as from an unset shell variable,
-// would select the tenant default.
+// would select the tenant "default".
 func (a *App) checkTenantFlag() error {
 	if err := layout.CheckName("tenant", a.Config.Tenant); err != nil && a.TenantFlagGiven() {
 		return usageError{errs.New(errs.InvalidArgument, "--tenant", "%v", err).WithHint("`strake tenant ls` lists the tenants")}

@@ -26,7 +26,7 @@ const OnlyUsage = "use only the requests to this file, device or volume, named a
 // Tracing reports whether --trace is given.
 func (a *App) Tracing() bool { return a.trace != "" }
 
-// RefuseTrace refuses a trace of what other processes do.
+// RefuseTrace rejects --trace for a command whose I/O runs in other processes.
 func (a *App) RefuseTrace() error {
 	if a.trace == "" {
 		return nil
@@ -55,7 +55,8 @@ func (a *App) WithTrace(f func(*client.Trace) error) error {
 	return cmp.Or(err, t.Close(), errs.As(cmp.Or(hostio.Sync(file), file.Close()), errs.Unavailable, "write the trace %s", a.trace))
 }
 
-// createTrace empties a file, unless another command is recording in it or it is not a trace.
+// createTrace creates or truncates a trace file. It fails if another command is recording in the file, or
+// if the file exists and is not a trace.
 func createTrace(path string) (*os.File, error) {
 	const op = "create the trace file"
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
@@ -97,7 +98,7 @@ func (a *App) keepFlushed(t *client.Trace, done <-chan struct{}) {
 	}
 }
 
-// InputName is what messages call an input file.
+// InputName returns the name of an input file for use in messages.
 func InputName(path string) string {
 	if path == "-" {
 		return "standard input"

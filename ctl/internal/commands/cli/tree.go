@@ -37,7 +37,8 @@ var helpGroups = []struct {
 	{"Tools", []string{"bench", "profile", "plan", "config", "version", "completion", "help"}},
 }
 
-// aliases are the other names of a verb, under every noun that has the verb.
+// aliases lists the alternative names of each subcommand (verb). They apply in every command group (noun)
+// that has the subcommand.
 var aliases = map[string][]string{
 	"ls":     {"list"},
 	"rm":     {"delete", "remove", "del"},
@@ -67,9 +68,9 @@ func groupCommands(root *cobra.Command) {
 // commonFlags are the global flags that the help of every command shows.
 var commonFlags = []string{"cell", "output"}
 
-// shortenGlobalFlags leaves the other global flags to the root's help, because they would take more
-// room than most commands' own. They are hidden only while the help is printed, so completion,
-// suggestions and manual pages still have them.
+// shortenGlobalFlags shows the global flags other than commonFlags only in the root command's help, because
+// they would take more room than most commands' own flags. They are hidden only while the help is printed,
+// so completion, suggestions and manual pages still have them.
 func shortenGlobalFlags(root *cobra.Command) {
 	printUsage := root.UsageFunc()
 	hide := func(hidden bool) {
@@ -97,7 +98,7 @@ func EachCommand(c *cobra.Command, visit func(*cobra.Command)) {
 	}
 }
 
-// addAliases gives a verb its aliases, except those that a sibling answers to.
+// addAliases gives a verb its aliases, except those that a sibling command already uses.
 func addAliases(c *cobra.Command) {
 	if !c.HasParent() || !c.Parent().HasParent() {
 		return
@@ -127,10 +128,10 @@ func Child(c *cobra.Command, name string) *cobra.Command {
 	return nil
 }
 
-// NounAnnotation annotates the commands that only have verbs below them.
+// NounAnnotation marks the commands that only group subcommands.
 const NounAnnotation = "noun"
 
-// Group makes a noun.
+// Group returns a command (a noun, such as volume) that only groups subcommands (verbs, such as create).
 func Group(use, short string, verbs ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, Annotations: map[string]string{NounAnnotation: use}, RunE: runNoun}
 	c.AddCommand(verbs...)

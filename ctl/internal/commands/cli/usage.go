@@ -15,7 +15,7 @@ import (
 )
 
 // checkCommand returns a usage error if the command line names a command that does not
-// exist. It runs before cobra does, which would report an unknown flag first, or print
+// exist. It runs before cobra, because cobra would report an unknown flag first, or print
 // help and succeed.
 func checkCommand(root *cobra.Command, args []string) error {
 	root.InitDefaultHelpCmd()
@@ -47,7 +47,7 @@ func positional(cmd *cobra.Command, args []string) []string {
 	return flags.Args()
 }
 
-// unknownCommand is the error for words that name nothing below parent.
+// unknownCommand returns the error for arguments that name no subcommand of parent.
 func unknownCommand(parent *cobra.Command, words []string) error {
 	err := errs.New(errs.InvalidArgument, "", "unknown command %q for %q", words[0], parent.CommandPath())
 	list := parent.CommandPath() + " --help lists the commands"
@@ -109,7 +109,8 @@ func commandsNamed(parent *cobra.Command, name string) (paths []string) {
 	return paths
 }
 
-// missingVerb is the error for a noun without a verb. People also get the noun's help.
+// missingVerb is the error for a noun without a verb. Unless the output is JSON, it also prints the noun's
+// help.
 func missingVerb(cmd *cobra.Command) error {
 	if f := cmd.Flag("output"); f == nil || f.Value.String() != "json" {
 		cmd.PrintErrln(cmd.UsageString())
@@ -166,7 +167,7 @@ func isUnit(arg string) bool {
 	return arg != "" && (notRate == nil || notDuration == nil)
 }
 
-// ParseID reads the id that a verb names.
+// ParseID parses an ID from a command's argument.
 func ParseID(what, text string) (uint64, error) {
 	id, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || id == 0 {

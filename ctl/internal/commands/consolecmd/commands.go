@@ -20,7 +20,7 @@ const (
 	stopTimeout = 5 * time.Second
 )
 
-// Commands returns the command console.
+// Commands returns the command `strake console`.
 func Commands(a *cli.App) []*cobra.Command {
 	cfg := console.Config{Version: a.Program.Version}
 	var files secretFiles

@@ -163,13 +163,13 @@ then starts new daemons from it, and restarts its mounts with it under the runni
 	return c
 }
 
-// socketPath accepts an endpoint as Kubernetes programs write it.
+// socketPath returns the path of an endpoint, which may have the unix: prefix that Kubernetes programs use.
 func socketPath(endpoint string) string {
 	return filepath.Clean(strings.TrimPrefix(strings.TrimPrefix(endpoint, "unix://"), "unix:"))
 }
 
-// listen opens a socket for this user alone, and says so. It replaces one that a killed
-// process has left.
+// listen opens a Unix socket that only this user can connect to, and prints its path. It replaces a stale
+// socket left by a killed process.
 func (a *app) listen(what, endpoint string) (net.Listener, error) {
 	path := socketPath(endpoint)
 	if strings.Contains(path, ":/") {
@@ -180,7 +180,7 @@ func (a *app) listen(what, endpoint string) (net.Listener, error) {
 		return nil, errs.New(errs.Busy, "listen on "+path, "another process listens there")
 	}
 	if info, err := os.Lstat(path); err == nil && info.Mode().Type() == fs.ModeSocket {
-		_ = os.Remove(path) // Listen reports it if it is still there
+		_ = os.Remove(path) // if this fails, Listen reports an error
 	}
 	_ = os.MkdirAll(filepath.Dir(path), 0o755) // likewise
 	l, err := net.Listen("unix", path)

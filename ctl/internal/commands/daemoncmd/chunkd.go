@@ -55,7 +55,7 @@ func (a *app) chunkdServe() *cobra.Command {
 				cfg.AcceptStale = append(cfg.AcceptStale, uint64(id))
 			}
 			asClient := a.ClientConfig()
-			asClient.Logger, asClient.Owner = cfg.Logger, "" // Each job names itself.
+			asClient.Logger, asClient.Owner = cfg.Logger, "" // Each job sets its own owner name.
 			recoverer := client.NewJanitor(asClient)
 			defer recoverer.Close()
 			cfg.Recoverer = jobs.Server{Janitor: recoverer}

@@ -23,8 +23,8 @@ import (
 	"strake/meta"
 )
 
-// memberTimeout bounds the addition or removal of a metadata server: a new one
-// copies the state first.
+// memberTimeout bounds the addition or removal of a metadata server. It allows for a new server to copy the
+// state first.
 const memberTimeout = time.Minute
 
 // minRebuildAfter is the minimum value of --rebuild-after.

@@ -149,7 +149,7 @@ func (a *app) restoring(do func(context.Context, meta.Config, meta.Restoration) 
 			return err
 		}
 		var err error
-		if cfg.Policy, err = a.ServerPolicy(identity.Meta, true); err != nil { // it only dials, to ask whether the cell still runs
+		if cfg.Policy, err = a.ServerPolicy(identity.Meta, true); err != nil { // used only to check whether the cell still runs
 			return err
 		}
 		cfg.Logger = a.devLogger(false)

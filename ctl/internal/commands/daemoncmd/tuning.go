@@ -28,7 +28,8 @@ func addTuningFlags(f *pflag.FlagSet, cfg *chunkd.Config) {
 	f.Var((*engineName)(&t.Engine), "io-engine", "kernel interface for device reads: aio, io_uring, threads, or auto for the first of these that works")
 }
 
-// linkSpeed is Tuning.LinkSpeed as a flag. Unlike other rates it may be in bits, so its unit must say which it counts.
+// linkSpeed is Tuning.LinkSpeed as a flag. Unlike other rates it may be in bits, so its unit must say
+// whether it counts bits or bytes.
 type linkSpeed int64
 
 var bitRate = regexp.MustCompile(`^(.*[MGTmgt])(?:(?i:bits?)(?:/s)?|b(?:ps|/s)?|bE)$`)
@@ -53,7 +54,7 @@ func (s *linkSpeed) Set(text string) error {
 		inBytes, divisor = m[1]+"B", 8
 	}
 	rate, err := layout.ParseRate(inBytes)
-	// 100GB is more likely a slip for 100Gb than a speed in bytes.
+	// 100GB is more likely a typo for 100Gb than a speed in bytes.
 	unitIsClear := divisor > 1 || strings.HasSuffix(text, "B/s") || strings.HasSuffix(text, "Bps")
 	if err != nil || rate < divisor || !unitIsClear {
 		return errs.New(errs.InvalidArgument, "", "it is not a speed in bits or bytes").WithHint("use one like 100Gbit or 12.5GB/s, or auto")

@@ -64,9 +64,9 @@ The exit code is 0 whether or not the versions differ.`,
 	}
 }
 
-// diff prints changes as they are found, because there may be too many to hold.
+// diff prints changes as they are found, because there may be too many to hold in memory.
 func (a *app) diff(ctx context.Context, cell *client.Cell, from, to string) error {
-	const opening = `{"changes": [` // It waits for the first change, so that an early error prints nothing.
+	const opening = `{"changes": [` // Written only with the first change, so that an early error prints nothing.
 	w := bufio.NewWriterSize(a.Out, 64<<10)
 	defer w.Flush() // Main reports a failed write
 	counts, separator := map[string]int64{}, opening

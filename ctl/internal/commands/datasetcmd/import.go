@@ -44,7 +44,7 @@ WebDataset samples in *.tar, and the lines in *.jsonl, *.ndjson, *.txt, and *.js
 each line. A tar file that is a source is then stored whole, as a shard. A version whose base has
 that index has it too.`
 
-// maxUnindexedNotes is how many files that cannot be indexed are named.
+// maxUnindexedNotes is the maximum number of notes about individual files that cannot be indexed.
 const maxUnindexedNotes = 10
 
 func (a *app) importCommand() *cobra.Command {

@@ -63,7 +63,7 @@ func (s sharedSources) close(ctx context.Context) {
 	defer cancel()
 	for _, source := range s {
 		if source.opened != nil {
-			_ = source.opened.Close(ctx) // It was only read.
+			_ = source.opened.Close(ctx) // It was only read, so an error loses nothing.
 		}
 	}
 }

@@ -68,7 +68,7 @@ numbers. --dir lists one directory instead, including its subdirectories and sym
 	return c
 }
 
-// list prints entries as they are read, because there may be too many to hold.
+// list prints entries as they are read, because there may be too many to hold in memory.
 func (a *app) list(ctx context.Context, d *dataset.Dataset, path string, long, shallow bool) error {
 	at, err := d.Resolve(ctx, path)
 	if err != nil {

@@ -60,11 +60,12 @@ type mounted struct {
 	Path  string `json:"path,omitempty"` // the subdirectory that is mounted
 	Dir   string `json:"dir"`
 	Files int64  `json:"files"`
-	Agent bool   `json:"agent"` // it uses an agent
+	Agent bool   `json:"agent"` // the mount uses an agent
 	// Direct says that the data comes straight from the cell. If Agent is also set, the agent gets only the
 	// stall reports.
 	Direct bool `json:"direct"`
-	// FileSystem says that it is a file system or its snapshot, not a dataset. Files then counts all names.
+	// FileSystem says that the mount is of a file system or its snapshot, not a dataset. Files then counts
+	// all names.
 	FileSystem bool   `json:"file_system,omitempty"`
 	PID        int    `json:"pid"`
 	Log        string `json:"log,omitempty"`
@@ -180,10 +181,10 @@ type source interface{ ReportStall(time.Duration) }
 // serveFunc serves a dataset. content is the same for two datasets only if they have the same bytes.
 type serveFunc func(_ *dataset.Dataset, content string, _ source, direct bool) error
 
-// openForMount opens the dataset through an agent if there is one, and runs f. ctx bounds the
-// opening through an agent, and session a direct connection.
+// openForMount opens the dataset through an agent if there is one, and runs f. ctx bounds an open through
+// an agent, and session bounds a direct connection.
 func (a *app) openForMount(ctx, session context.Context, o mountOptions, f serveFunc) error {
-	if !o.direct && !a.Tracing() { // only its own client can be traced
+	if !o.direct && !a.Tracing() { // --trace can record only this process's own client
 		volume, _, _ := strings.Cut(o.name, "@")
 		if err := a.FindCell(ctx, volume); err != nil {
 			return err
@@ -235,7 +236,7 @@ func (a *app) aroundAgent(ctx context.Context, shared *agent.Shared, name string
 	}
 	d, err := dataset.Open(ctx, vol, dataset.Options{Name: name, CacheBytes: indexCacheBytes})
 	if err != nil {
-		_ = cell.Close() // it has written nothing
+		_ = cell.Close() // nothing was written, so an error loses nothing
 		return nil, nil
 	}
 	return d, cell

@@ -54,8 +54,9 @@ func lacksSlash(arg string) bool {
 	return found && invalid == nil && !strings.HasPrefix(path, "/")
 }
 
-// mountFileSystem serves a file system or its snapshot, or returns notDataset if the name is neither. session
-// bounds the opening, until opened reports whether that was in time.
+// mountFileSystem serves a file system or its snapshot, or returns notDataset if the name is neither.
+// session bounds the open. Calling opened stops the open's timeout, and reports whether the open finished
+// in time.
 func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notDataset error, opened func() bool) error {
 	volume, snapshot, _ := strings.Cut(o.name, "@")
 	a.WaitForServers = !o.salvage // a salvage treats servers that are down as lost
@@ -80,7 +81,7 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		}
 		options := filesys.Options{Class: o.class, Salvage: o.salvage, Logger: a.Logger().With("file_system", o.name)}
 		*privatefield.In(&options) = mount.CommandOptions{Connection: o.connection(), Subdir: o.root}
-		if !o.direct && !a.Tracing() { // only its own client can be traced
+		if !o.direct && !a.Tracing() { // --trace can record only this process's own client
 			options.NodeCache = &filesys.NodeCache{Addresses: a.Config.Cell}
 		}
 		fs, err := filesys.Open(session, cell, name, options)
@@ -144,7 +145,8 @@ func resolveFileSystem(ctx context.Context, cell *client.Cell, info client.FileS
 // stepMark comes before the name of a step in the ID of what is mounted.
 const stepMark = " step "
 
-// stepToMount returns the step that the name of a standby's replica stood for when it was mounted, or "" for any other name.
+// stepToMount returns the step (snapshot) that a standby's replica was at when it was first mounted. It
+// returns "" if the name is not that of a replica.
 func stepToMount(ctx context.Context, cell *client.Cell, info client.FileSystemInfo, o mountOptions) (string, error) {
 	if !o.process.First() {
 		_, step, _ := strings.Cut(o.process.Content(), stepMark)

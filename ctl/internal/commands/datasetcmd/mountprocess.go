@@ -29,7 +29,8 @@ func (a *app) startMountProcess(ctx context.Context, o mountOptions) error {
 	return a.StartBackground(ctx)
 }
 
-// runMount is the process of a mount, or one that the mount has started to take it over.
+// runMount is the main function of a mount's process, and of any process that the mount starts to take over
+// from it.
 func (a *app) runMount(ctx context.Context, o mountOptions) (err error) {
 	// With --salvage, another process might recover different files. With --trace, it would overwrite the trace.
 	if !o.salvage && !a.Tracing() {
@@ -62,7 +63,8 @@ func explainAppArmor(err error, m doctor.Machine) error {
 	return &errs.Error{Kind: errs.KindOf(err), Cause: err, Hint: "AppArmor confines fusermount3: " + doctor.FusermountRemedy}
 }
 
-// mountWhenReachable is mount, but a process that takes over waits for a cell that is down. A first connection would time out.
+// mountWhenReachable calls mount. A process that takes over an existing mount retries while the cell is
+// down, because a new connection to the cell would otherwise time out.
 func (a *app) mountWhenReachable(ctx context.Context, o mountOptions) error {
 	if !o.takesOver() {
 		return a.mount(ctx, o)
@@ -90,7 +92,8 @@ func (a *app) mountWhenReachable(ctx context.Context, o mountOptions) error {
 	}
 }
 
-// serveInterim answers the kernel until the process has opened what is mounted. It calls abort if the mount ends before then.
+// serveInterim handles the kernel's FUSE requests until the process has opened what is mounted. It calls
+// abort if the mount ends before then.
 func (a *app) serveInterim(ctx context.Context, o mountOptions, abort func()) error {
 	options, err := record.InterimOptions(o.connection().Ledger)
 	if err != nil {
@@ -105,7 +108,7 @@ func (a *app) serveInterim(ctx context.Context, o mountOptions, abort func()) er
 	return nil
 }
 
-// connection returns what lets other processes take the mount over, or nil.
+// connection returns the FUSE connection through which another process can take over the mount, or nil.
 func (o *mountOptions) connection() *fusemount.Connection {
 	if o.process == nil {
 		return nil
@@ -113,7 +116,7 @@ func (o *mountOptions) connection() *fusemount.Connection {
 	return o.process.Connection
 }
 
-// verify is takeover.Process.Verify for a mount that may have no such process.
+// verify calls remount.Process.Verify. It does nothing if o.process is nil.
 func (o *mountOptions) verify(content string) error {
 	if o.process == nil {
 		return nil
@@ -121,10 +124,11 @@ func (o *mountOptions) verify(content string) error {
 	return o.process.Verify(content)
 }
 
-// takesOver reports whether the mount exists already. Its programs would lose it for good if this process exited.
+// takesOver reports whether this process takes over an existing mount. If the process exited, the programs
+// that use the mount would lose it permanently.
 func (o *mountOptions) takesOver() bool { return o.process != nil && o.process.TakesOver() }
 
-// mountPoint is a mount that works.
+// mountPoint is an active mount.
 type mountPoint interface {
 	Dir() string
 	Done() <-chan struct{}
@@ -176,7 +180,7 @@ func logFile() string {
 	return filepath.Join(cache, "strake", "mount.log")
 }
 
-// logPath prepares and returns logFile, or the null device if a mount cannot use that. c may be nil.
+// logPath prepares and returns logFile, or the null device if the mount cannot use that file. c may be nil.
 func logPath(c *fusemount.Connection) string {
 	path := logFile()
 	if c.Serves(path) {

@@ -81,7 +81,7 @@ func (a *app) catCommand() *cobra.Command {
 	}
 }
 
-// Cat writes a file of a dataset to standard output, as the command of that name does.
+// Cat writes a file of a dataset to standard output, as `strake dataset cat` does.
 func Cat(ctx context.Context, shared *cli.App, d *dataset.Dataset, path string) error {
 	a := &app{shared}
 	return a.WithTarget(ctx, "-", false, a.NewNotes(), func(to *hostio.Target) error { return a.cat(ctx, d, path, to) })

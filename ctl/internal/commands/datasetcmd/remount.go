@@ -90,7 +90,7 @@ func mountPointOf(dir string) string {
 	return dir
 }
 
-// restartMounts restarts one mount after the other, also after one has failed.
+// restartMounts restarts the mounts one at a time, and continues after a failure.
 func (a *app) restartMounts(ctx context.Context, mounts []remount.Mount, outdated bool) error {
 	program, err := os.Executable()
 	if err != nil {

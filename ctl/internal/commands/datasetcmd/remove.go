@@ -44,7 +44,7 @@ working, but cannot open it again.`,
 }
 
 func (a *app) removeVersion(ctx context.Context, cell *client.Cell, name string, yes bool) error {
-	tag, err := cell.Snapshot(ctx, name) // before infoOf, which makes it look open
+	tag, err := cell.Snapshot(ctx, name) // before infoOf, which opens the tag and makes it look in use
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (a *app) removeVersion(ctx context.Context, cell *client.Cell, name string,
 	return volumecmd.RemoveSnapshot(ctx, a.App, cell, "dataset", tag, yes)
 }
 
-// removeAll refuses a volume that has no version of a dataset, since it may be anything.
+// removeAll refuses a volume that has no version of a dataset, since the volume may hold any other data.
 func (a *app) removeAll(ctx context.Context, cell *client.Cell, name string, now, yes bool) error {
 	tags, err := tagsOf(ctx, cell, name)
 	if err != nil {

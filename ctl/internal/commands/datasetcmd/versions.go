@@ -20,7 +20,7 @@ import (
 // parallelTags is how many tags are examined at once.
 const parallelTags = 8
 
-// version is a tag that holds a dataset, or that may.
+// version is a tag that holds a dataset, or an unreadable tag that may hold one.
 type version struct {
 	Name string `json:"name"`
 	*dataset.Info
@@ -29,7 +29,7 @@ type version struct {
 	Problem   string    `json:"problem,omitempty"` // why it cannot be read; Info is then nil
 }
 
-// listVersions prints the versions of one dataset, or with "" those of all.
+// listVersions prints the versions of one dataset, or of all datasets if name is empty.
 func (a *app) listVersions(ctx context.Context, name string) error {
 	list := func(ctx context.Context, cell *client.Cell) error {
 		tags, err := tagsOf(ctx, cell, name)
@@ -48,7 +48,7 @@ func (a *app) listVersions(ctx context.Context, name string) error {
 	return a.WithVolume(ctx, "list dataset", name, list)
 }
 
-// tagsOf returns the tags of one volume, or with "" those of all.
+// tagsOf returns the tags of one volume, or of all volumes if volume is empty.
 func tagsOf(ctx context.Context, cell *client.Cell, volume string) (tags []client.SnapshotInfo, err error) {
 	volumes := []client.VolumeInfo{{Name: volume, Snapshots: 1}}
 	if volume == "" {
@@ -93,7 +93,7 @@ func examine(ctx context.Context, cell *client.Cell, tags []client.SnapshotInfo)
 	return slices.DeleteFunc(versions, func(v version) bool { return v.Name == "" }), err
 }
 
-// infoOf returns a dataset's totals. Error: InvalidArgument if the tag holds no dataset.
+// infoOf returns a dataset's totals. It returns InvalidArgument if the tag holds no dataset.
 func infoOf(ctx context.Context, cell *client.Cell, tag client.SnapshotInfo) (dataset.Info, error) {
 	if tag.Evicted != nil {
 		return dataset.Info{}, errs.New(errs.Unavailable, "", "evicted to %s", tag.Evicted.URL)

@@ -107,7 +107,7 @@ func (a *app) bundle(cmd *cobra.Command, o bundleOptions, name, path string) err
 	})
 }
 
-// checkTarget refuses a place for the archive before any work is done.
+// checkTarget rejects an unusable path for the archive before any work is done.
 func (a *app) checkTarget(path string) error {
 	switch {
 	case path == "-" && a.OnTerminal():
@@ -160,7 +160,7 @@ func (a *app) reportItems(cmd *cobra.Command, e *doctor.Exam, r report) []suppor
 	skip := func(reason string) []support.Item {
 		return append(items, support.Item{Name: "cell/", Collect: func(context.Context) ([]byte, error) { return nil, errors.New(reason) }})
 	}
-	if !e.Cell.Answers() { // each command would wait for it
+	if !e.Cell.Answers() { // each command would wait for the cell until it timed out
 		return skip("the cell was not asked or does not answer; see doctor.txt")
 	}
 	items = append(items, a.commandItem(cmd, "cell/", "status"))
@@ -202,7 +202,7 @@ func (a *app) machineItems(e *doctor.Exam, since time.Duration) (items []support
 		items = append(items, support.Item{Name: "host/" + strings.ReplaceAll(path[1:], "/", "-") + ".txt",
 			Collect: func(context.Context) ([]byte, error) { return os.ReadFile(e.Root + path) }})
 	}
-	policy, _ := a.policy() // the findings have the error
+	policy, _ := a.policy() // the doctor's findings already report the error
 	for i, s := range e.Services {
 		if s.Metrics != "" {
 			items = append(items, support.Metrics(fmt.Sprintf("metrics/%d-%s.txt", i+1, s.Role), s.Metrics, policy, s.Insecure))

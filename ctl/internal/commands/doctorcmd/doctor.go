@@ -111,7 +111,8 @@ func (a *app) examine(cmd *cobra.Command, o options) (*doctor.Exam, report, erro
 	return e, r, context.Cause(cmd.Context())
 }
 
-// policy is that of a client. A server that has only its own credentials uses those.
+// policy returns a client's network policy. On a server that has no client credentials, it uses the
+// server's own.
 func (a *app) policy() (network.Policy, error) {
 	own, err := identity.Find(a.Config.Credentials, append(identity.ClientRoles(), identity.Chunk, identity.Meta)...)
 	return network.Policy{Network: a.Program.Network, Credentials: own, PlainLoopback: a.Config.Credentials == ""}, err
@@ -164,7 +165,8 @@ func (r report) text(w io.Writer) {
 		layout.CountText(r.Problems, "problem", "problems"), layout.CountText(r.Warnings, "warning", "warnings"), r.Unchecked)
 }
 
-// printable keeps control characters in paths and in servers' replies from the terminal.
+// printable replaces the control characters in paths and in servers' replies, so that they do not reach the
+// terminal.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if r != '\n' && unicode.IsControl(r) {

@@ -25,7 +25,7 @@ const controlOffset = 1000
 
 var (
 	allRoles = []doctor.Role{doctor.Meta, doctor.Chunk, doctor.Node, doctor.Gateway}
-	// daemons are the nouns whose verb serve runs each role.
+	// daemons maps each role to the command whose subcommand serve runs it, as in `strake meta serve`.
 	daemons = map[doctor.Role]string{doctor.Meta: "meta", doctor.Chunk: "chunkd", doctor.Node: "agent", doctor.Gateway: "nvme"}
 	// dirFlags name each role's directories.
 	dirFlags = map[doctor.Role][]string{doctor.Meta: {"dir"}, doctor.Chunk: {"device"}, doctor.Node: {"cache-dir", "buffer-dir"}}
@@ -36,7 +36,7 @@ type options struct {
 	roles, devices []string
 	offline        bool
 	badConfig      error
-	members        []doctor.Member // of the cell, if it was asked
+	members        []doctor.Member // the cell's metadata servers, if the cell was asked
 }
 
 func (o *options) add(c *cobra.Command) {
@@ -100,7 +100,7 @@ func (a *app) services(cmd *cobra.Command, m doctor.Machine, o options) (list []
 	return list, notes, nil
 }
 
-// detectRoles prefers what runs to what is configured, because the packaged configuration
+// detectRoles prefers the roles of running daemons to configured roles, because the packaged configuration
 // has both servers on every machine.
 func detectRoles(cmd *cobra.Command, m doctor.Machine, running map[doctor.Role][]doctor.Service) []doctor.Role {
 	roles := slices.DeleteFunc(slices.Clone(allRoles), func(r doctor.Role) bool {
@@ -118,7 +118,8 @@ func detectRoles(cmd *cobra.Command, m doctor.Machine, running map[doctor.Role][
 }
 
 // running returns the daemons on this machine that read the same configuration as this command.
-// It ignores those of other cells than the chosen one, and of other roles than the named ones.
+// It ignores daemons that belong to a cell other than the chosen one, or whose role is not among the named
+// roles.
 func (a *app) running(cmd *cobra.Command, m doctor.Machine, named []doctor.Role, o options) (byRole map[doctor.Role][]doctor.Service, notes []doctor.Finding) {
 	byRole = map[doctor.Role][]doctor.Service{}
 	skipped := map[string][]string{} // by remedy
@@ -165,7 +166,7 @@ func serveFlags(root *cobra.Command, role doctor.Role) *pflag.FlagSet {
 // settings are flag sets in order of precedence. The last one also supplies the defaults.
 type settings []*pflag.FlagSet
 
-// values returns the values of some flags that are not empty.
+// values returns the non-empty values of the named flags.
 func (s settings) values(names ...string) (list []string) {
 	for _, name := range names {
 		for i, set := range s {
@@ -186,7 +187,7 @@ func (s settings) values(names ...string) (list []string) {
 
 func (s settings) value(name string) string { return strings.Join(s.values(name), ",") }
 
-// describe makes a service of a daemon's settings. Relative paths start at dir.
+// describe builds a doctor.Service from a daemon's settings. Relative paths are resolved against dir.
 func describe(role doctor.Role, s settings, dir string) doctor.Service {
 	out := doctor.Service{Role: role, Dirs: absolute(dir, s.values(dirFlags[role]...)), Metrics: s.value("metrics"),
 		Engine: s.value("io-engine"), Insecure: s.value(network.InsecureFlag) == "true"}

@@ -94,7 +94,7 @@ func (a *app) attachInBackground(ctx context.Context, o attach.Options) error {
 	})
 }
 
-// serveDevice is the daemon.
+// serveDevice is the main function of the attach daemon.
 func (a *app) serveDevice(ctx context.Context, o attach.Options, trace *client.Trace) error {
 	if err := a.FindCell(ctx, o.Name); err != nil {
 		return err
@@ -144,7 +144,7 @@ func (a *app) attachListCommand() *cobra.Command {
 			return a.Print(cli.OrEmpty(list), func(w io.Writer) { printAttachments(w, list) })
 		},
 	}
-	a.DeferConfigError(c) // it needs no setting
+	a.DeferConfigError(c) // this command needs no configuration
 	return c
 }
 

@@ -14,7 +14,7 @@ import (
 
 const maxExportsText = 1 << 20
 
-// exportList names the exports of an NBD server: those of the command line, and those in a file.
+// exportList supplies the names of an NBD server's exports, from the command line and from a file.
 type exportList struct {
 	app   *app
 	cell  *client.Cell

@@ -43,7 +43,8 @@ func shortNames(cell *client.Cell, names []string) (short []string) {
 	return short
 }
 
-// findAttachment prefers the chosen tenant's volume to another's that was attached under the same name.
+// findAttachment looks up an attachment. It prefers the chosen tenant's volume to another tenant's volume
+// that was attached under the same name.
 func (a *app) findAttachment(name string) (attach.Attachment, error) {
 	if a.Config.Tenant != "" && !strings.Contains(name, "/") {
 		if own, err := attach.Local(nil).Find(a.Config.Tenant + "/" + name); err == nil {
@@ -70,7 +71,7 @@ func (a *app) detachTarget(name string) (string, error) {
 	return name, nil
 }
 
-// listedName has the tenant, unless that is the default one.
+// listedName returns an attachment's name with its tenant, unless the tenant is "default".
 func listedName(at attach.Attachment) string {
 	return strings.TrimPrefix(cmp.Or(at.FullName, at.Name), layout.DefaultTenant+"/")
 }

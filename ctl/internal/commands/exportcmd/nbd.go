@@ -101,7 +101,7 @@ func (a *app) nbdServeCommand() *cobra.Command {
 	return c
 }
 
-// diskFlags adds the flags that all commands have that present a volume as a disk.
+// diskFlags adds the flags shared by the commands that present a volume as a disk.
 func diskFlags(c *cobra.Command, o *export.Options) {
 	f := c.Flags()
 	f.BoolVar(&o.ReadOnly, "read-only", false, "refuse writes, and leave the volume to another writer")
@@ -184,7 +184,7 @@ func (a *app) serveNBD(ctx context.Context, cell *client.Cell, policy network.Po
 	return nil
 }
 
-// withTakeoverHint names the flags that help when another writer has the volume.
+// withTakeoverHint adds a hint about --read-only and --force if another writer holds the volume's lease.
 func withTakeoverHint(err error) error {
 	if errs.KindOf(err) != errs.LeaseHeld {
 		return err

@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	// exportsPoll is how often the file of exports is read. A change counts once two reads agree, because an
-	// editor may be halfway through.
+	// exportsPoll is how often the file of exports is read. A change counts once two reads agree, because
+	// an editor may be in the middle of writing the file.
 	exportsPoll = 500 * time.Millisecond
-	// openTimeout bounds an attempt to open an export, and openRetry is the time between two.
+	// openTimeout bounds an attempt to open an export, and openRetry is the time between attempts.
 	openTimeout, openRetry = time.Minute, 5 * time.Second
 	// startGrace is how long startup waits for the next export to open, once at least one is open.
 	startGrace = 10 * time.Second
@@ -37,12 +37,12 @@ type exports struct {
 	log     *slog.Logger
 	open    map[string]*export.Volume // includes dropped exports until their clients have disconnected
 
-	opening  map[string]bool   // the attempts whose result has not been taken
-	failures map[string]string // what was last logged of each export that is not served
+	opening  map[string]bool   // exports with an open attempt whose result has not been received yet
+	failures map[string]string // the last error logged for each export that is not served
 	results  chan opened
-	slots    chan struct{} // holds a token for each attempt that runs
+	slots    chan struct{} // semaphore that limits the concurrent attempts
 	attempts sync.WaitGroup
-	ctx      context.Context // of the attempts
+	ctx      context.Context // context of the attempts
 	cancel   context.CancelFunc
 }
 
@@ -60,8 +60,8 @@ func newExports(ctx context.Context, cell *client.Cell, o export.Options) *expor
 	return e
 }
 
-// start opens the first exports. It fails only if none can be opened, even once the leases of a
-// predecessor have expired.
+// start opens the first exports. It fails only if none can be opened, even after waiting for a previous
+// server's leases to expire.
 func (e *exports) start(names []string) error {
 	return leasewait.Outlast(e.ctx, e.log, func() error { return e.openFirst(names) })
 }
@@ -96,7 +96,8 @@ func (e *exports) openFirst(names []string) error {
 	return nil
 }
 
-// begin starts to open those of some volumes that are neither open nor being opened. A timeout of 0 is none.
+// begin starts to open each named volume that is neither open nor being opened. A timeout of 0 means no
+// timeout.
 func (e *exports) begin(names []string, timeout time.Duration) {
 	for _, name := range names {
 		if e.open[name] == nil && !e.opening[name] {
@@ -127,7 +128,7 @@ func (e *exports) take(r opened) {
 	}
 }
 
-// report logs why an export is not served, unless that was the last thing logged of it.
+// report logs why an export is not served, unless the same error was the last one logged for it.
 func (e *exports) report(name string, err error) {
 	if e.failures[name] != err.Error() {
 		e.failures[name] = err.Error()
@@ -135,7 +136,7 @@ func (e *exports) report(name string, err error) {
 	}
 }
 
-// disks returns those of some volumes that are open.
+// disks returns the named volumes that are open.
 func (e *exports) disks(names []string) (list []export.Disk) {
 	for _, name := range names {
 		if v := e.open[name]; v != nil {
@@ -180,7 +181,7 @@ func (e *exports) follow(ctx context.Context, server *nbd.Server, served []strin
 		if changed {
 			served = names
 			maps.DeleteFunc(e.failures, func(name string, _ string) bool { return !slices.Contains(served, name) })
-			e.offer(server, served) // a drop does not wait for an open
+			e.offer(server, served) // drop exports now, without waiting for new ones to open
 		}
 		if changed || time.Now().After(retryAt) {
 			e.begin(served, openTimeout)

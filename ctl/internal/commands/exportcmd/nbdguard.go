@@ -42,7 +42,8 @@ func (g nbdGuard) ReadOnly(c net.Conn) bool {
 	return refusal != nil || peer.ReadOnly
 }
 
-// Opened puts a client into the cell's audit log and its list of who has access. The cell sees only the gateway.
+// Opened reports an NBD client to the cell, for the audit log and the access list. Otherwise the cell would
+// see only the gateway.
 func (g nbdGuard) Opened(ctx context.Context, c net.Conn, name string, write bool) {
 	if g.policy.Credentials == nil {
 		return

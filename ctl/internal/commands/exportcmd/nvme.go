@@ -89,7 +89,7 @@ connect to both. One is active. The other takes over when the active one dies.`,
 	return a.WithPprof(c)
 }
 
-// complete fills in the configuration, and refuses what can't work before the cell is dialed.
+// complete fills in the configuration, and rejects invalid settings before the cell is dialed.
 func (o *nvmeOptions) complete(ctx context.Context) (err error) {
 	if o.Listen, err = nvmet.ResolveAddress(ctx, o.listen); err != nil {
 		return cli.Usage(err)
@@ -233,7 +233,7 @@ gateway also cleans up when it starts.`,
 		Example: "  strake nvme cleanup",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if record != "" {
-				signal.Ignore(os.Interrupt, syscall.SIGTERM) // a service manager signals both; the guard must end last
+				signal.Ignore(os.Interrupt, syscall.SIGTERM) // a service manager signals both processes; the guard must exit last
 				return nvmet.Guard(record, cmd.InOrStdin(), a.Logger())
 			}
 			nqns, err := nvmet.Cleanup()

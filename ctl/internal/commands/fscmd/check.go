@@ -52,7 +52,7 @@ func (a *app) openNode(ctx context.Context, cell *client.Cell, name string, cfg 
 	return node.Open(ctx, cfg)
 }
 
-// report checks a file system. If its index is damaged, it checks what is left.
+// report checks a file system. If its index is damaged, it checks what can be salvaged.
 func (a *app) report(ctx context.Context, cell *client.Cell, name string, data bool) (report fsck.Report, err error) {
 	info := describe(ctx, cell, name)
 	lost := info.GetHealth() == "lost"
@@ -86,8 +86,8 @@ func (a *app) report(ctx context.Context, cell *client.Cell, name string, data b
 	return report, err
 }
 
-// describe returns what the leader knows of a file system, or of the one that a snapshot belongs to. After an error it
-// returns nil, and opening the file system then gives the error.
+// describe returns the leader's record of a file system. For a snapshot, it returns the record of the
+// snapshot's file system. After an error it returns nil, and opening the file system then gives the error.
 func describe(ctx context.Context, cell *client.Cell, name string) *filespb.FileSystem {
 	n, err := layout.ParseVolumeNameIn(cell.Tenant(), name)
 	if err != nil {
@@ -97,8 +97,9 @@ func describe(ctx context.Context, cell *client.Cell, name string) *filespb.File
 	return info
 }
 
-// noteUnreadableIndex adds, as the report's first problem, why only a part of the index was checked. If the
-// cause is servers that may return, no file is known to be lost, and a script must not remove any.
+// noteUnreadableIndex explains, as the report's first problem, why only part of the index was checked. If
+// the cause is servers that are down but may return, it reports the lost files as unavailable instead. They
+// are not known to be lost, and a script must not remove them.
 func noteUnreadableIndex(report *fsck.Report, name, waitsFor string) {
 	advice := fmt.Sprintf("its index is damaged; read the files that are left: strake mount %s DIR --salvage", name)
 	if waitsFor != "" {

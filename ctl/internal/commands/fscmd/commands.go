@@ -92,7 +92,8 @@ func formatText(fs client.FileSystemInfo) string {
 	return fmt.Sprintf("%d, without hard links, pipes, sockets or extended attributes; see strake fs upgrade --help", fs.Format)
 }
 
-// reported returns a figure of the name server, or a dash if there is none.
+// reported formats a statistic that comes from the name server. It returns "-" if the name server has not
+// reported it.
 func reported(fs client.FileSystemInfo, figure any) string {
 	if fs.State == "starting" || fs.State == "failing" && fs.Names == 0 {
 		return "-"

@@ -21,7 +21,7 @@ type lockList struct {
 	Files []lockedFile `json:"files"`
 	// Truncated says that there are more locks than one list holds.
 	Truncated bool `json:"truncated"`
-	// UnsharedNodes are those whose locks are not listed, because only their own kernels know them.
+	// UnsharedNodes are the nodes whose locks are not listed, because only each node's own kernel tracks them.
 	UnsharedNodes []string `json:"unshared_nodes"`
 }
 
@@ -29,7 +29,7 @@ type lockedFile struct {
 	Path    string      `json:"path"` // empty if the file has been removed
 	Inode   uint64      `json:"inode"`
 	Holders []shownLock `json:"holders"`
-	Waiters []shownLock `json:"waiters"` // in the order in which they came
+	Waiters []shownLock `json:"waiters"` // in order of arrival
 }
 
 type shownLock struct {

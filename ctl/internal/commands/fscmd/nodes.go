@@ -21,16 +21,16 @@ const nameServerTimeout = 10 * time.Second
 type shown struct {
 	client.FileSystemInfo
 	openSpace
-	// NodeList is null if the name server does not answer, or is of a release that cannot list its nodes.
+	// NodeList is null if the name server does not answer, or runs a release that cannot list its nodes.
 	NodeList []shownNode `json:"node_list"`
 }
 
 type shownNode struct {
 	Owner        string   `json:"owner"`
 	Unresponsive bool     `json:"unresponsive"`
-	SharesLocks  bool     `json:"shares_locks"`  // otherwise its programs' locks hold only there
-	Writing      []string `json:"writing"`       // the first paths whose write locks it has
-	WritingCount uint64   `json:"writing_count"` // how many there are in all
+	SharesLocks  bool     `json:"shares_locks"`  // if false, its programs' locks apply only on that node
+	Writing      []string `json:"writing"`       // the first few paths that the node holds write locks on
+	WritingCount uint64   `json:"writing_count"` // total number of such paths
 }
 
 // askNameServer makes a request that needs no session.

@@ -86,7 +86,8 @@ func (a *app) quotaRemoveCommand() *cobra.Command {
 	return c
 }
 
-// changeQuota sets the limits of a quota, or removes it if it has none. It prints those that apply afterwards.
+// changeQuota sets the limits of a quota, or removes the quota if q has no limits. It prints the limits
+// that apply afterwards.
 func (a *app) changeQuota(ctx context.Context, cell *client.Cell, name string, q *filespb.Quota) error {
 	fs, err := cell.FileSystem(ctx, name)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"strake/internal/layout"
 )
 
-// accountFlags name whose quota a command changes.
+// accountFlags select the user or group whose quota a command changes.
 type accountFlags struct {
 	users, groups accountNames
 	isDefault     bool
@@ -41,7 +41,8 @@ func (f accountFlags) account(ctx context.Context) (a quota.Account, err error) 
 	return a, err
 }
 
-// accountNames keeps every value of a flag, so that a repeated one can be refused. The last would otherwise silently win.
+// accountNames keeps every value of a flag, so that a repeated flag can be refused. The last value would
+// otherwise silently win.
 type accountNames []string
 
 // Set implements pflag.Value.
@@ -56,7 +57,7 @@ func (n *accountNames) String() string { return strings.Join(*n, ",") }
 // Type implements pflag.Value.
 func (n *accountNames) Type() string { return "name" }
 
-// byteLimit is a size that never becomes 0, which means no limit, by rounding.
+// byteLimit is a size flag that rejects a nonzero value that would round to 0, because 0 means no limit.
 type byteLimit struct{ cli.Size }
 
 // Set implements pflag.Value.

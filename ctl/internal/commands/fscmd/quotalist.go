@@ -29,7 +29,7 @@ quotas. That needs no credentials.`
 // listedQuota is a row of strake fs quota ls.
 type listedQuota struct {
 	quota.Shown
-	Name string `json:"name"` // empty unless this machine's files have it
+	Name string `json:"name"` // empty unless this machine's /etc/passwd or /etc/group has it
 }
 
 func (a *app) quotaListCommand() *cobra.Command {
@@ -65,7 +65,8 @@ func ownQuotas(dir string) (list []quota.Shown, _ error) {
 	return list, errs.Wrap(err, "%s", op)
 }
 
-// askBalances returns nil if the name server does not answer, or is of a release that keeps none.
+// askBalances asks the name server for the usage of each user and group. It returns nil if the name server
+// does not answer, or runs a release that does not track usage.
 func askBalances(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo) *filespb.Reply {
 	reply, err := askNameServer(ctx, cell, fs, &filespb.Request{Op: &filespb.Request_GetBalances{GetBalances: &filespb.GetBalances{}}})
 	if err != nil {
@@ -74,7 +75,8 @@ func askBalances(ctx context.Context, cell *client.Cell, fs client.FileSystemInf
 	return reply
 }
 
-// listQuotas takes the limits from the leader, which also has those that wait for a standby's promotion.
+// listQuotas takes the limits from the leader, because the leader also has the limits that take effect only
+// when a standby's replica is promoted.
 func (a *app) listQuotas(ctx context.Context, cell *client.Cell, name string) error {
 	fs, err := cell.FileSystem(ctx, name)
 	if err != nil {

@@ -41,12 +41,13 @@ is unavailable, or could not be moved.`,
 // repaired is the result of strake fs repair.
 type repaired struct {
 	Moved    int      `json:"moved_files"`
-	Evicted  int      `json:"evicted_files"` // the lost files of a cache
+	Evicted  int      `json:"evicted_files"` // lost files that were removed from a cache
 	Lost     []string `json:"lost_files"`
 	Problems []string `json:"problems"`
 }
 
-// evictLost removes the lost files of a cache, whose users write them again. Those that it cannot remove stay lost.
+// evictLost removes the lost files of a cache, because the cache's users can write them again. Files that
+// it cannot remove stay in r.Lost.
 func (r *repaired) evictLost(ctx context.Context, fs *node.FS) {
 	asRoot := paths.Walker{FS: fs}
 	left := []string{}

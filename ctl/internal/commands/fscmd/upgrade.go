@@ -13,7 +13,7 @@ import (
 	"strake/internal/files"
 )
 
-// oldClientsLose says what an upgrade costs.
+// oldClientsLose describes what stops working for older clients after an upgrade.
 const oldClientsLose = "once it holds a hard link, a pipe, a socket or an extended attribute, clients of release 0.3.0 can no longer " +
 	"read its new snapshots, check it, archive it or restore its new archives, and chunk servers of that release cannot serve it"
 

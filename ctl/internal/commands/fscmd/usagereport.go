@@ -95,7 +95,7 @@ func newUsageReport(name, top string, tree names.TreeUsage) *usageReport {
 	return r
 }
 
-// addBalances takes the name server's reply, which may be nil.
+// addBalances adds the quotas and the space of removed files from the name server's reply, which may be nil.
 func (r *usageReport) addBalances(reply *filespb.Reply) {
 	r.openSpace = openSpaceIn(reply)
 	for _, b := range reply.GetBalances() {

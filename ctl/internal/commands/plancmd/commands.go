@@ -131,7 +131,7 @@ func (o *options) cell() capacity.Cell {
 	}
 }
 
-// percent is a flag's value above 0 and up to 100, with or without the sign.
+// percent is a flag's value above 0 and up to 100, with or without a percent sign.
 type percent float64
 
 // Set implements pflag.Value.

@@ -8,7 +8,8 @@ import (
 	"strake/internal/topology"
 )
 
-// addRacks adds what the cell can lose if its servers are spread evenly over some racks.
+// addRacks adds the failures that the cell tolerates if its servers are spread evenly over the given number
+// of racks.
 func (r *report) addRacks(racks int) {
 	g, places := r.cell.Geometry, make([]topology.Place, r.cell.Servers)
 	for i := range places {

@@ -22,7 +22,7 @@ const (
 type report struct {
 	cell        capacity.Cell
 	nodes       capacity.Nodes
-	showStreams bool // in the text; the JSON always has them
+	showStreams bool // whether the text output shows Streams; the JSON always does
 
 	RawBytes         float64             `json:"raw_bytes"`
 	UsableBytes      float64             `json:"usable_bytes"`
@@ -160,7 +160,7 @@ func rebuildText(r capacity.Rebuild) string {
 	return fmt.Sprintf("%s (limit: %s)", timeText(r.Seconds), r.LimitedBy)
 }
 
-// timeText rounds a time to what an estimate can claim.
+// timeText formats a duration with the low precision that suits an estimate.
 func timeText(seconds float64) string {
 	for _, unit := range []struct {
 		length time.Duration

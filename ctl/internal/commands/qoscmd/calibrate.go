@@ -79,7 +79,7 @@ func calibrationTable(w io.Writer, list []client.Calibration) {
 	cli.Table(w, []string{"SERVER", "DEVICE", "READS", "WRITES", "4 KIB READS", "4 KIB WRITES", "TOOK"}, rows)
 }
 
-// CapacityText is what a device was measured to do, how, and how long ago.
+// CapacityText formats a device's measured capacity, with the method and the age of the measurement.
 func CapacityText(c *client.DeviceCapacity) string {
 	if c == nil {
 		return "not measured"

@@ -219,9 +219,10 @@ func (a *app) classSet() *cobra.Command {
 	return c
 }
 
-// warnIfLowest warns if there is no class to slow for the objective of c.
+// warnIfLowest warns if there is no class of lower weight that could be throttled to enforce the objective
+// of c.
 func (a *app) warnIfLowest(ctx context.Context, cell *client.Cell, c client.Class) {
-	list, err := cell.Classes(ctx) // the change has succeeded, so an error only costs the warning
+	list, err := cell.Classes(ctx) // the change has succeeded, so an error only skips the warning
 	if err == nil && !slices.ContainsFunc(list, func(other client.Class) bool { return other.Weight < c.Weight }) {
 		a.Warnf("no class has a lower weight than %s, so --enforce slows nothing; raise its --weight", c.Name)
 	}

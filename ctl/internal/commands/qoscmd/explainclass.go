@@ -151,7 +151,7 @@ func (e *Explanation) enforcements(list []activity.Attainment) {
 // maxLeased bounds the number of volumes that are asked what their writer is waiting for.
 const maxLeased = 64
 
-// leased explains the volumes of a class that have a writer or a limit, or cannot be opened.
+// leased returns explanations for the volumes of a class that have a writer or a limit, or cannot be opened.
 func leased(ctx context.Context, cell *client.Cell, class string) (list []client.Explanation, err error) {
 	volumes, err := cell.Volumes(ctx, "", false)
 	for _, v := range volumes {
@@ -170,7 +170,8 @@ func leased(ctx context.Context, cell *client.Cell, class string) (list []client
 	return list, err
 }
 
-// leases adds the volumes of the class whose lease is changing hands, and those whose writer is blocked.
+// leases adds the volumes of the class whose lease is moving to a new writer, and those whose writer is
+// blocked.
 func (e *Explanation) leases(volumes []client.Explanation) {
 	add := func(rank float64, what, volume, format string, args ...any) {
 		e.Reasons = append(e.Reasons, reason{what, "volume " + volume, fmt.Sprintf(format, args...), rank})

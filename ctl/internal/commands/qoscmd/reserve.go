@@ -242,7 +242,7 @@ func findReservation(ctx context.Context, cell *client.Cell, job string) (client
 	if len(list) > 0 {
 		return list[0], nil
 	}
-	if missing == nil { // it is another tenant's
+	if missing == nil { // the job belongs to another tenant
 		missing = errs.New(errs.NotFound, "", "job %s has no reservation", job).WithHint("`strake reserve ls` lists the jobs")
 	}
 	if errs.KindOf(missing) != errs.NotFound {

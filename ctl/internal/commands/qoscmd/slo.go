@@ -68,10 +68,10 @@ the servers' figures, and clients has the same for the clients. Other fields are
 	}
 }
 
-// warnOfEmptyTenant warns of a tenant that may be misspelled. To a caller that acts for it, the cell
-// describes an unknown tenant as an empty one.
+// warnOfEmptyTenant warns of a tenant that may be misspelled. If the caller acts for an unknown tenant, the
+// cell describes that tenant as empty.
 func (a *app) warnOfEmptyTenant(ctx context.Context, cell *client.Cell) {
-	tenant, err := cell.LookUpTenant(ctx, cell.Tenant()) // an error only costs the warning
+	tenant, err := cell.LookUpTenant(ctx, cell.Tenant()) // an error only skips the warning
 	if err == nil && tenant.Volumes == 0 {
 		a.Warnf("tenant %s does not exist or has no volumes; `strake tenant ls` lists the tenants", tenant.Name)
 	}

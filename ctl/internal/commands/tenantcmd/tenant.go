@@ -119,9 +119,10 @@ func (a *app) create() *cobra.Command {
 	return c
 }
 
-// warnOfShares names the tags that were shared with a name before it was a tenant's, perhaps by mistake.
+// warnOfShares warns of tags that were shared with a new tenant's name before the tenant existed, perhaps
+// by mistake.
 func (a *app) warnOfShares(ctx context.Context, cell *client.Cell, name string) {
-	shares, _ := cell.SharedTags(ctx) // the tenant exists either way
+	shares, _ := cell.SharedTags(ctx) // the tenant has been created, so an error only skips the warning
 	for _, s := range shares {
 		if slices.Contains(s.With, name) {
 			a.Warnf("%s is already shared with this name; if that was a mistake: strake tag unshare %[1]s %s", s.Tag.Name, name)

@@ -17,7 +17,7 @@ type CopyResult struct {
 	Seconds  float64  `json:"seconds"`
 	Flushed  int64    `json:"flushed_bytes,omitempty"`
 	Degraded uint64   `json:"degraded_reads"`
-	Complete bool     `json:"complete"`                     // false means a signal stopped it before the source ended, or it has gaps
+	Complete bool     `json:"complete"`                     // false means a signal stopped it before the source ended, or the copy has gaps
 	Created  int64    `json:"created_size_bytes,omitempty"` // the volume's size after import --create
 	Notes    []string `json:"notes,omitempty"`
 	gaps

@@ -120,7 +120,7 @@ func (a *app) exportRange(ctx context.Context, vol exportable, to *hostio.Target
 	job.Progress = func(n int64) { written += n; bar.Add(n) }
 	r.SHA256, err = job.Run(ctx)
 	if errors.Is(err, syscall.EPIPE) && at < job.Boundary && at+written >= job.Boundary {
-		n = written // tar has all that it needs, and does not read the index
+		n = written // tar closed the pipe after the last member, and does not need the index
 	} else if err != nil {
 		return r, err
 	}

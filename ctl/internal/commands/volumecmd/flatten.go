@@ -86,7 +86,7 @@ func lookAgain(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (cli
 	return now, err
 }
 
-// sameVolume describes a volume again. It fails if the name now belongs to another one.
+// sameVolume fetches a volume's current description. It fails if the name now belongs to a different volume.
 func sameVolume(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (client.VolumeInfo, error) {
 	now, err := cell.Volume(ctx, v.Name)
 	if err == nil && now.ID != v.ID && !slices.Contains(now.FormerIDs, v.ID) {

@@ -20,7 +20,7 @@ import (
 	"strake/internal/layout"
 )
 
-// importOptions say where the bytes go.
+// importOptions holds the flags of volume import.
 type importOptions struct {
 	offset, flushEvery, skip cli.Size
 	force, noSHA256          bool
@@ -85,7 +85,7 @@ type importJob struct {
 	source    *hostio.Source
 	cell      *client.Cell
 	created   *client.VolumeInfo // set if this run created the volume
-	firstSize int64              // of the volume, before it grew
+	firstSize int64              // the volume's size before this import grew it
 }
 
 func (j *importJob) run(ctx context.Context, stdin io.Reader) (err error) {
@@ -108,7 +108,7 @@ func (j *importJob) run(ctx context.Context, stdin io.Reader) (err error) {
 	}
 	return j.app.WithVolume(ctx, op, j.name, func(ctx context.Context, cell *client.Cell) error {
 		j.cell = cell
-		if err := cell.CheckImport(ctx, j.name); errors.Is(err, errs.NoSpace) { // Open explains the other errors
+		if err := cell.CheckImport(ctx, j.name); errors.Is(err, errs.NoSpace) { // Open reports the other errors
 			return err
 		}
 		if err := j.prepareVolume(ctx); err != nil {
@@ -136,7 +136,7 @@ func (j *importJob) prepareVolume(ctx context.Context) error {
 	}
 	v, err := j.cell.Volume(ctx, j.name)
 	switch {
-	case errors.Is(err, errs.InvalidArgument): // a snapshot, which Open explains better
+	case errors.Is(err, errs.InvalidArgument): // the name is a snapshot; Open returns a clearer error
 		return nil
 	case errors.Is(err, errs.NotFound) && j.skip == 0:
 		return errs.As(err, errs.NotFound, "").(*errs.Error).WithHint("add --create to create it, or list the volumes: strake volume ls")
@@ -146,8 +146,8 @@ func (j *importJob) prepareVolume(ctx context.Context) error {
 	return err
 }
 
-// importInto copies the source into the volume, closes it, and reports the outcome:
-// complete, stopped by a signal, or failed; in each case how much is durable.
+// importInto copies the source into the volume, closes it, and reports the outcome: complete, stopped by a
+// signal, or failed. In each case it reports how many bytes are durable.
 func (j *importJob) importInto(ctx context.Context, vol *client.Volume) error {
 	work, cancel := j.app.AfterSignal(ctx, 0)
 	defer cancel()
@@ -242,7 +242,7 @@ func (j *importJob) resumeCommand(r CopyResult) string {
 	return command + j.object.resumeFlags(skip > 0)
 }
 
-// flushed reports to a program how many bytes are durable.
+// flushed prints a JSON line with the number of durable bytes. It does nothing with text output.
 func (a *app) flushed(n int64) error {
 	if !a.JSON() {
 		return nil

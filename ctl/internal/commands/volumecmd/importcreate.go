@@ -15,7 +15,7 @@ import (
 	"strake/internal/layout"
 )
 
-// minGrowth is the least by which import --create tries to grow a volume at a time.
+// minGrowth is the minimum headroom that import --create first tries to add when it grows a volume.
 const minGrowth = 64 << 20
 
 // creation holds the flags of import --create.
@@ -54,7 +54,7 @@ func (o *creation) check(cmd *cobra.Command, name string) error {
 	return checkVolume("create volume "+name, bytes, o.volume.K, o.volume.M, given("k"))
 }
 
-// flags returns the options as they are typed.
+// flags returns the options as command-line flags.
 func (o *creation) flags() string {
 	text := " --create"
 	if o.size > 0 {

@@ -9,7 +9,7 @@ import (
 // listedVolume is a row of volume ls.
 type listedVolume struct {
 	client.VolumeInfo
-	// Standby says that it is a standby's replica, which cannot be written until it is promoted.
+	// Standby says that the volume is a standby's replica, which cannot be written until it is promoted.
 	Standby bool `json:"standby,omitempty"`
 }
 
@@ -17,7 +17,7 @@ type listedVolume struct {
 func markReplicas(list []client.VolumeInfo, replicas []standbys.Replica) []listedVolume {
 	isReplica := map[string]bool{}
 	for _, r := range replicas {
-		// A name without a kind has no replica yet, so a volume of that name is the cell's own.
+		// An entry without a Kind has no replica yet, so a volume of that name is an ordinary local volume.
 		hasVolume := r.Kind == standbypb.ReplicaOfVolume || r.Kind == standbypb.ReplicaOfFileSystem
 		if hasVolume && r.State != standbypb.ReplicaPromoted {
 			isReplica[r.Name] = true

@@ -112,14 +112,15 @@ func (s *settings) check(given func(flag string) bool) error {
 	return checkVolume("set volume", layout.MinVolumeBytes, s.geometry.K, s.geometry.M, given("k"))
 }
 
-// stalledPolls is how many polls in a row a change must make no progress before the user is told what it
-// waits for. Clones and readers come and go, so a reason may pass by itself.
+// stalledPolls is the number of consecutive polls without progress after which the command prints what a
+// change is waiting for. It does not print at once because the cause, such as a clone or a reader, may be
+// transient.
 const stalledPolls = 6
 
 // stall tells the user why a change of geometry or tier makes no progress, once for each reason.
 type stall struct {
-	polls int    // without progress
-	told  string // the last reason
+	polls int    // consecutive polls without progress
+	told  string // the last reason that was printed
 }
 
 func (s *stall) observe(a *app, v client.VolumeInfo, progress bool) {
@@ -164,7 +165,7 @@ func reshapeText(v client.VolumeInfo) string {
 
 // change is one call to the cell, which changes all of its settings or none.
 type change struct {
-	// flags are the given flags that it carries out.
+	// flags are the command-line flags that this call applies.
 	flags []string
 	apply func() (client.VolumeInfo, error)
 }
@@ -206,7 +207,7 @@ func (s *settings) changes(ctx context.Context, cell *client.Cell, name string, 
 }
 
 // applyChanges makes the changes, and stops at the first that fails. It undoes nothing, because that could
-// fail too. If several flags were given, the error says what became of each.
+// fail too. If several flags were given, the error states the outcome of each.
 func applyChanges(changes []change) (v client.VolumeInfo, err error) {
 	severalFlags := len(changes) > 1 || len(changes[0].flags) > 1
 	var warnings []string

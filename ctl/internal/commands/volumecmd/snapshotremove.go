@@ -13,10 +13,10 @@ import (
 	"strake/internal/errs"
 )
 
-// readersText is what removing a snapshot means for those who have it open.
+// readersText describes how removing a snapshot affects the clients that have it open.
 const readersText = "open readers keep working, but new ones fail, such as a data loader's workers in the next epoch"
 
-// removeCommand returns `snapshot rm`, which also takes a tag, or `tag rm`, which takes nothing else.
+// removeCommand returns `snapshot rm`, which also takes a tag, or `tag rm`, which takes only a tag.
 func (a *app) removeCommand(noun, what, example string) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
@@ -41,7 +41,7 @@ keep working, and the space they need is freed when they are gone. The command s
 	return c
 }
 
-// RemoveSnapshot is the command `NOUN rm` for the snapshot or tag that client.Cell.Snapshot has described.
+// RemoveSnapshot implements the command `NOUN rm` for s, a snapshot or tag as returned by client.Cell.Snapshot.
 func RemoveSnapshot(ctx context.Context, a *cli.App, cell *client.Cell, noun string, s client.SnapshotInfo, yes bool) error {
 	if !yes {
 		lost := fmt.Sprintf("the content as of %s would be lost; removal frees %s", s.CreatedAt.Format("2006-01-02 15:04:05 UTC"), freesText(&s))
@@ -66,7 +66,8 @@ func RemoveVolume(ctx context.Context, a *cli.App, cell *client.Cell, name strin
 	return (&app{a}).remove(ctx, cell, name, 0, now, yes)
 }
 
-// tagsBeingRead returns the tags of a volume that have a reader. A failure only costs the warning.
+// tagsBeingRead returns the tags of a volume that have a reader. It ignores errors, because the result is
+// only used for a warning.
 func tagsBeingRead(ctx context.Context, cell *client.Cell, v *client.VolumeInfo) (open []string) {
 	for after, more := uint64(0), v.Snapshots > 0 && v.RemovedAt.IsZero(); more; more = after != 0 {
 		var tags []client.SnapshotInfo

@@ -68,7 +68,7 @@ func (a *app) tagHold(verb string, release bool) *cobra.Command {
 				f := cell.HoldTag
 				if release {
 					f = cell.ReleaseTag
-					if s, _ := cell.Snapshot(ctx, args[0]); len(s.Holds) > 0 && !slices.Contains(s.Holds, by) { // no error: it may be a retry
+					if s, _ := cell.Snapshot(ctx, args[0]); len(s.Holds) > 0 && !slices.Contains(s.Holds, by) { // only warn: it may be a retry
 						a.Warnf("%q does not hold it; its holders are %q", by, s.Holds)
 					}
 				}

@@ -262,7 +262,7 @@ func lostLines(w io.Writer, lost, hint string) {
 // liveText describes the amount of live data as of the latest map checkpoint.
 func liveText(v client.VolumeInfo) string {
 	if v.MapRoot == 0 {
-		return "" // never counted
+		return "" // live data is not counted until the first map checkpoint
 	}
 	return layout.SizeText(v.LiveBytes) + " of data as of the latest map checkpoint"
 }
@@ -287,7 +287,7 @@ func originText(v client.VolumeInfo) string {
 	case v.Origin == "":
 		return ""
 	case v.MapRoot == 0:
-		return v.Origin // what it shares was never counted
+		return v.Origin // shared data is not counted until the first map checkpoint
 	case v.Flattening:
 		return fmt.Sprintf("%s, being flattened: %s to copy", v.Origin, layout.SizeText(v.Inherited))
 	}

@@ -9,8 +9,8 @@ import (
 	"strake/internal/logfilter"
 )
 
-// A checkpoint has a volume for each rank, and one more. The console has a page for checkpoints, so its other lists
-// leave those volumes out.
+// isOfCheckpoint reports whether a volume belongs to a checkpoint. A checkpoint has a volume for each rank,
+// and one more. The console has a page for checkpoints, so its other lists leave those volumes out.
 
 func isOfCheckpoint(volume string) bool {
 	_, ok := layout.ParseCheckpointVolume(volume)

@@ -16,7 +16,8 @@ const (
 	// recheckAfter is how long a volume's tags are assumed to be unchanged as long as their count stays the same.
 	recheckAfter = time.Minute
 	checksAtOnce = 8
-	// scanWait is how long a page waits for a scan. The checks in progress then still end.
+	// scanWait is how long a page waits for a scan. After that no new check starts, but those in progress
+	// finish.
 	scanWait = 500 * time.Millisecond
 )
 
@@ -29,8 +30,8 @@ type Dataset struct {
 	Err      error        // the tag could not be read, so it may not be a dataset
 }
 
-// catalog remembers which volumes are datasets. The metadata service does not know: only a tag's last block
-// shows it. Tags are therefore read when a page asks, and each only once.
+// catalog remembers which volumes are datasets. The metadata service does not record this; only a tag's
+// last block shows it. Tags are therefore read on demand, and each only once.
 type catalog struct {
 	scanning chan struct{} // holds a token during a scan
 
@@ -159,7 +160,7 @@ func newestTag(ctx context.Context, cell *client.Cell, volume string) (newest cl
 	}
 }
 
-// readInfo reads a dataset's totals. Error: InvalidArgument if the tag is not a dataset.
+// readInfo reads a dataset's totals. It returns InvalidArgument if the tag is not a dataset.
 func readInfo(ctx context.Context, cell *client.Cell, tag string) (dataset.Info, error) {
 	v, err := cell.Open(ctx, tag, client.OpenOptions{Class: "background"})
 	if err != nil {

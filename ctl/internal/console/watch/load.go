@@ -111,8 +111,8 @@ func (s *sampler) nextOfTenant(ctx context.Context) (Load, error) {
 	return Load{History: s.add(Point{At: time.Now(), Classes: []ClassLoad{own}}), Objectives: objectives}, nil
 }
 
-// countSilent counts the servers that did not answer. It is an error if all did not, or if
-// one refused the credentials.
+// countSilent counts the servers that did not answer. It returns an error if no server answered, or if one
+// refused the credentials.
 func countSilent(servers []client.ServerFigures) (n int, _ error) {
 	for i := range servers {
 		if err := servers[i].Err; err != nil {
@@ -137,7 +137,7 @@ func classLoads(r *activity.Rates) (list []ClassLoad) {
 func traffic(r *activity.Rates) (servers, volumes map[uint64]Traffic) {
 	servers, volumes = map[uint64]Traffic{}, map[uint64]Traffic{}
 	for _, s := range r.Servers {
-		servers[s.Server] = Traffic{s.ReadMiB, s.WriteMiB, s.Ops} // both are in bytes
+		servers[s.Server] = Traffic{s.ReadMiB, s.WriteMiB, s.Ops} // despite their names, ReadMiB and WriteMiB hold bytes per second
 	}
 	for _, v := range r.Volumes {
 		volumes[v.Volume] = Traffic{v.ReadBytes, v.WroteBytes, v.Ops}

@@ -17,7 +17,8 @@ const (
 	listWait = 2 * time.Second
 )
 
-// demand carries the requests for one list. Each is closed when the list has been read.
+// demand carries the refresh requests for one list. Each request is a channel, which is closed when the
+// list has been read.
 type demand chan chan struct{}
 
 // ask requests a refresh and waits briefly for it. It does nothing during another refresh, or without a connection.
@@ -38,7 +39,7 @@ func (d demand) serve(ctx context.Context, read reader) {
 	for {
 		select {
 		case done := <-d:
-			_ = read(ctx) // the reading has its error
+			_ = read(ctx) // read stores any error in the list's Reading
 			close(done)
 		case <-ctx.Done():
 			return

@@ -40,7 +40,7 @@ type Jobs struct {
 type Reading[T any] struct {
 	Value T
 	At    time.Time // when Value was read; zero means never
-	Err   error     // of the latest attempt, which left Value as it was
+	Err   error     // error of the latest attempt; a failed attempt leaves Value unchanged
 }
 
 // Known reports whether Value was ever read.

@@ -8,7 +8,7 @@ import (
 	"strake/internal/errs"
 )
 
-// askTimeout bounds what a page asks the cell directly.
+// askTimeout bounds the requests that a page sends directly to the cell.
 const askTimeout = 3 * time.Second
 
 // Volume is a volume's health, and one page of its snapshots.

@@ -18,11 +18,12 @@ const (
 	statusTimeout = 7 * time.Second
 	// readTimeout bounds the other requests, some of which go to every chunk server.
 	readTimeout = time.Minute
-	// A poll rests for restFactor times as long as it took, up to maxRest, so that a large or
-	// struggling cell is asked less often.
+	// The delay after a poll is restFactor times as long as the poll took, up to maxRest, so that a large
+	// or overloaded cell is polled less often.
 	restFactor = 4
 	maxRest    = time.Minute
-	// deniedRest is the rest after a refusal. The cell writes refusals to its audit log.
+	// deniedRest is the delay after a poll is denied. It is long because the cell writes each denial to its
+	// audit log.
 	deniedRest = time.Hour
 	// MaxEvents is the number of recent events in a State.
 	MaxEvents = 1000

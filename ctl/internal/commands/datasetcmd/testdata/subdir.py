@@ -1,6 +1,6 @@
-"""Scenes with the mount of a subdirectory on "a". The first argument names one.
+"""Test scenarios that mount a subdirectory on "a". The first argument selects the scenario.
 
-The cell is that of takeover.py, and all of "runs" is mounted on "b".
+The cell is set up as for takeover.py, and all of "runs" is mounted on "b".
 """
 
 import errno

@@ -1,4 +1,4 @@
-"""Scenes in which a mount's process is replaced under a program. The first argument names one.
+"""Test scenarios that replace a mount's process while in use. The first argument selects one.
 
 The cell has the file system "runs" and the dataset "ds@v1", which was imported from the directory "src".
 """
@@ -65,7 +65,7 @@ def kill(pid):
 
 
 def crash(pid):
-    """Kills a mount's process, and returns that of its standby."""
+    """Kills a mount's process, and returns the PID of its standby."""
     standby = standby_of(pid)
     kill(pid)
     return standby
@@ -210,7 +210,7 @@ def upgrade():
 
 
 def restart_with_true(directory):
-    """Asks a mount to run the program true, and returns its reply."""
+    """Asks a mount to restart with the program `true`, and returns its reply."""
     with socket.socket(socket.AF_UNIX) as request:
         device = os.stat(directory).st_dev
         request.connect(f"\0strake/mount/{os.major(device)}:{os.minor(device)}")
@@ -219,7 +219,7 @@ def restart_with_true(directory):
 
 
 def rollback_without_space():
-    """Like release 0.4.0, the program true prints nothing in its trial."""
+    """Like release 0.4.0, the program `true` prints nothing in its trial run."""
     pid = mount("runs", "a")  # It has no open segment.
     mount("runs", "b")
     write("b/filler", os.urandom(24 << 20))
@@ -252,7 +252,7 @@ def scripts_log_at_a_full_quota():
 
 
 def failed_upgrade():
-    """The program true passes its trial, and then exits instead of serving the mount."""
+    """The program `true` passes its trial run, and then exits instead of serving the mount."""
     pid = mount("runs", "a")
     mount("runs", "b")
     standby = standby_of(pid)
@@ -385,7 +385,7 @@ def crash_of_a_file_system():
 
 
 def crash_during_requests():
-    """The second mount stops while it has a file's turn, so that a write through the first has to wait."""
+    """The second mount is paused with a file's write lease, so a write through the first waits."""
     pid, other = mount("runs", "a"), mount("runs", "b")
     write("a/log", b"")
     writer = subprocess.Popen(["bash", "-c", "exec 3>>a/log; echo open; read; echo line >&3"],
@@ -429,7 +429,7 @@ print(lines)
 
 
 def jobs_outlive_crashes():
-    """Some jobs print without a pause, so that a crash finds their writes in progress."""
+    """Some jobs print without a pause, so that their writes are in flight during a crash."""
     pid = mount("runs", "a")
     mount("runs", "b")
     append = os.O_WRONLY | os.O_APPEND
@@ -480,7 +480,7 @@ def write_in_a_thread(descriptor, data):
 
 
 def crash_and_lose(pid, standby, lock):
-    """Kills a mount's process, and holds its standby up until another node has had a lock."""
+    """Kills a mount's process, and pauses its standby until another node has taken a lock."""
     os.kill(standby, signal.SIGSTOP)
     kill(pid)
     with open(lock) as file:
@@ -531,7 +531,7 @@ def exited_threads_belong_to_their_process():
     write_in_a_thread(os.open("a/guarded", os.O_WRONLY | os.O_CREAT), b"lost")
     os.kill(second_standby, signal.SIGSTOP)
     kill(standby)
-    committed = read("b/guarded")  # That is nothing, except on a slow machine.
+    committed = read("b/guarded")  # It is empty, except on a slow machine.
     fcntl.flock(os.open("b/own lock", os.O_RDONLY), fcntl.LOCK_EX)
     os.kill(second_standby, signal.SIGCONT)
     assert read("a/guarded") == committed
@@ -561,7 +561,7 @@ def crashes_with_a_broken_configuration():
 
 
 class Link:
-    """A way to the cell that takes new connections only while it is up. Otherwise it closes them, or if it is silent ignores them."""
+    """A TCP proxy to the cell. While down, it closes new connections, or ignores them if silent."""
 
     def __init__(self, silent=False):
         host, port = os.environ["STRAKE_CELL"].split(",")[0].rsplit(":", 1)
@@ -619,7 +619,7 @@ for line in sys.stdin:
         return self.error()
 
     def block(self, line):
-        """Returns when the line waits for a mount."""
+        """Starts a line, and returns once it is blocked on a FUSE request."""
         self.begin(line)
         until(lambda: read(f"/proc/{self.process.pid}/wchan").startswith((b"request_wait_answer", b"fuse_", b"__fuse_", b"folio_wait", b"wait_on_page")))
         return self
@@ -739,7 +739,7 @@ def read_only_mounts_during_an_outage():
 
 
 def restart_into_an_outage(link, directory):
-    """Begins a restart whose program passes its trial without the cell. Returns the socket that gets the result."""
+    """Begins a restart whose trial run passes without the cell. Returns a socket for the result."""
     write("newer", b'#!/bin/sh\ncase $_STRAKE_MOUNT_ROLE in *trial*) exit;; esac\ntouch started\nexec strake "$@"\n')
     os.chmod("newer", 0o755)
     link.up.clear()
@@ -763,7 +763,7 @@ def outage_during_a_restart():
         assert json.loads(request.recv(1000))["pid"] == pid
     assert survivor.error() == 0
     survivor.end()
-    remount("a")  # It waits for the releases.
+    remount("a")  # It waits for the FUSE release requests.
     assert os.listdir("a") == ["whole"] and read("a/whole") == b"half and half"
     unmount(pid, "a")
 
