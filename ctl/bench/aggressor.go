@@ -32,7 +32,7 @@ func (i *interference) newAggressor(name, volume string, victim *worker.Process)
 	case cases.Alone:
 		return idle{}, nil
 	case cases.Sharing:
-		return &inside{i: i, process: victim}, nil
+		return &inProcessWriter{i: i, process: victim}, nil
 	case i.matrix.Crowd.Name:
 		return &crowd{i: i, load: i.matrix.Crowd, volume: volume}, nil
 	case cases.Rebuilding, cases.Scrubbing:
@@ -82,12 +82,12 @@ func (a *loader) begin(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	orders := []worker.Request{{Do: worker.DoOpen, Job: &j}}
+	requests := []worker.Request{{Do: worker.DoOpen, Job: &j}}
 	if a.load.Clean {
 		j.Size -= j.Size / 4 / worker.BodyBytes * worker.BodyBytes // shortens the first cleaning round, which outlasts a default window
-		orders = []worker.Request{{Do: worker.DoFill, Job: &j}, {Do: worker.DoOpen, Job: &j}}
+		requests = []worker.Request{{Do: worker.DoFill, Job: &j}, {Do: worker.DoOpen, Job: &j}}
 	}
-	for _, o := range orders {
+	for _, o := range requests {
 		if _, err := a.process.Do(ctx, o); err != nil {
 			return err
 		}
@@ -156,7 +156,7 @@ func (i *interference) newMaintenance(name string) (*maintenance, error) {
 func (a *maintenance) begin(ctx context.Context) error {
 	work, err := a.scrub, error(nil)
 	if a.name == cases.Rebuilding {
-		work, err = a.drain, a.settled(ctx)
+		work, err = a.drain, a.waitSettled(ctx)
 	}
 	if err != nil {
 		return err
@@ -200,7 +200,7 @@ func (a *maintenance) close() error {
 			}
 		}
 		if err == nil {
-			err = a.settled(ctx)
+			err = a.waitSettled(ctx)
 		}
 	}
 	a.meta.Close()
@@ -217,7 +217,7 @@ func (a *maintenance) drain(ctx context.Context) error {
 		if err := a.change(ctx, id, pb.ChangeDevicesRequest_DRAIN); err != nil {
 			return err
 		}
-		if err := a.settled(ctx); err != nil {
+		if err := a.waitSettled(ctx); err != nil {
 			return err
 		}
 		if err := a.change(ctx, id, pb.ChangeDevicesRequest_UNDRAIN); err != nil {
@@ -233,8 +233,8 @@ func (a *maintenance) change(ctx context.Context, server uint64, change pb.Chang
 	})
 }
 
-// settled waits until no shard is moving or lost.
-func (a *maintenance) settled(ctx context.Context) error {
+// waitSettled waits until no shard is moving or lost.
+func (a *maintenance) waitSettled(ctx context.Context) error {
 	for idlePolls := 0; idlePolls < 2; {
 		var s *pb.RebuildStatusReply
 		err := a.meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) (err error) {
@@ -284,8 +284,9 @@ func (t *target) scrub(ctx context.Context, start bool) (running bool, err error
 	return running, nil
 }
 
-// scrubbed waits for the requested cycles to finish. They would otherwise be measured with the next aggressor.
-func (t *target) scrubbed(ctx context.Context) error {
+// waitScrubbed waits for the requested cycles to finish. They would otherwise be measured with the next
+// aggressor.
+func (t *target) waitScrubbed(ctx context.Context) error {
 	for {
 		if running, err := t.scrub(ctx, false); !running {
 			return err

@@ -20,11 +20,11 @@ const (
 func (b *bench) ceiling(ctx context.Context, c cases.Case) (*sample, error) {
 	clients := b.clientsOf(c)
 	shape := worker.CeilingOf(c, clients)
-	served, err := b.far.Do(ctx, worker.Request{Do: worker.DoServe, Ceiling: &shape})
+	served, err := b.ceilingServer.Do(ctx, worker.Request{Do: worker.DoServe, Ceiling: &shape})
 	if err != nil {
 		return nil, err
 	}
-	s, err := b.alone(ctx, b.near, map[string][]int{host.RoleClient: {b.near.PID()}, host.RoleChunkd: {b.far.PID()}},
+	s, err := b.measureWorker(ctx, b.ceilingClient, map[string][]int{host.RoleClient: {b.ceilingClient.PID()}, host.RoleChunkd: {b.ceilingServer.PID()}},
 		worker.Request{Do: worker.DoExchange, Ceiling: &shape, Address: served.Address, Seconds: b.ceilingSeconds()})
 	if err != nil {
 		return nil, err
@@ -39,8 +39,8 @@ func (b *bench) ceilingSeconds() float64 {
 	return max(min(b.Seconds, shortestCeiling), b.Seconds*ceilingShare)
 }
 
-// alone sends a request to one worker and reads the meters before and after it.
-func (b *bench) alone(ctx context.Context, h *worker.Process, pids map[string][]int, o worker.Request) (*sample, error) {
+// measureWorker sends a request to one worker and reads the meters before and after it.
+func (b *bench) measureWorker(ctx context.Context, h *worker.Process, pids map[string][]int, o worker.Request) (*sample, error) {
 	meter := host.Meter{PIDs: pids}
 	meter.ResetPeaks()
 	before, err := meter.Read()
@@ -82,7 +82,7 @@ func (b *bench) ceilingSeries(o report.Outcome) *series {
 func (b *bench) compute(ctx context.Context) error {
 	for _, name := range b.plan.Compute {
 		for range b.Repeat {
-			if _, err := b.computed(ctx, name, min(b.Seconds, shortestCeiling)); err != nil {
+			if _, err := b.computeCeiling(ctx, name, min(b.Seconds, shortestCeiling)); err != nil {
 				return err
 			}
 		}
@@ -98,7 +98,7 @@ func (b *bench) disk(ctx context.Context, c cases.Case) (*sample, error) {
 	case b.cold(c):
 		return b.diskReads(ctx, c)
 	case c.Write && !c.Random:
-		return b.computed(ctx, cases.DiskWrite, b.ceilingSeconds())
+		return b.computeCeiling(ctx, cases.DiskWrite, b.ceilingSeconds())
 	}
 	return nil, nil
 }
@@ -109,11 +109,11 @@ func (b *bench) diskReads(ctx context.Context, c cases.Case) (*sample, error) {
 	c.Depth *= outcome.Clients
 	j := worker.Job{Case: c, Size: b.Size, Seed: b.Seed, Uncached: true}
 	request := worker.Request{Do: worker.DoReadDisk, Dir: b.target.dir, Job: &j}
-	if _, err := b.near.Do(ctx, request); err != nil { // writes the file, outside the measurement
+	if _, err := b.ceilingClient.Do(ctx, request); err != nil { // writes the file, outside the measurement
 		return nil, err
 	}
 	j.Seconds = b.ceilingSeconds()
-	s, err := b.alone(ctx, b.near, map[string][]int{host.RoleClient: {b.near.PID()}}, request)
+	s, err := b.measureWorker(ctx, b.ceilingClient, map[string][]int{host.RoleClient: {b.ceilingClient.PID()}}, request)
 	if err != nil {
 		return nil, err
 	}
@@ -122,14 +122,14 @@ func (b *bench) diskReads(ctx context.Context, c cases.Case) (*sample, error) {
 	return s, nil
 }
 
-// computed performs one run of a ceiling that needs no network peer.
-func (b *bench) computed(ctx context.Context, name string, seconds float64) (*sample, error) {
+// computeCeiling performs one run of a ceiling that needs no network peer.
+func (b *bench) computeCeiling(ctx context.Context, name string, seconds float64) (*sample, error) {
 	k, m := b.geometry()
 	dir := b.Dir
 	if b.target != nil && b.target.own != nil {
 		dir = b.target.dir
 	}
-	s, err := b.alone(ctx, b.near, map[string][]int{host.RoleClient: {b.near.PID()}},
+	s, err := b.measureWorker(ctx, b.ceilingClient, map[string][]int{host.RoleClient: {b.ceilingClient.PID()}},
 		worker.Request{Do: worker.DoCompute, Name: name, Dir: dir, K: k, M: m, Seconds: seconds})
 	if err != nil {
 		return nil, err

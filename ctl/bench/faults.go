@@ -56,14 +56,14 @@ func (b *bench) fault(ctx context.Context, c cases.Case) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	away := b.outage(ctx, server)
+	outageDone := b.outage(ctx, server)
 	reports, err := t.All(ctx, worker.Same(worker.Request{Do: worker.DoRun, Seconds: faultParts * b.Seconds}))
 	if err != nil {
 		cancel()
-		<-away
+		<-outageDone
 		return err
 	}
-	o := <-away
+	o := <-outageDone
 	if o.err != nil {
 		return o.err
 	}
@@ -73,7 +73,7 @@ func (b *bench) fault(ctx context.Context, c cases.Case) error {
 	}
 	b.faults = append(b.faults, report.Fault{Name: c.Name, StepMs: worker.TimelineStep.Milliseconds(), MiBPerS: s.rates(faultParts * b.Seconds),
 		KilledAt: report.Rounded(o.killed.Seconds()), RestartedAt: report.Rounded(o.restarted.Seconds())})
-	return b.target.complete(ctx)
+	return b.target.waitAllUp(ctx)
 }
 
 // outage records when a server was killed and restarted, relative to the start of the run.
@@ -85,11 +85,11 @@ type outage struct {
 // outage kills a server after the first part of the run and restarts it after the second. The returned
 // channel receives one value, after the restart or when ctx has ended.
 func (b *bench) outage(ctx context.Context, p *cluster.Process) <-chan outage {
-	told, begun := make(chan outage, 1), time.Now()
+	result, begun := make(chan outage, 1), time.Now()
 	part := time.Duration(b.Seconds * float64(time.Second))
 	go func() {
 		var o outage
-		defer func() { told <- o }()
+		defer func() { result <- o }()
 		o.err = wait(ctx, part)
 		if o.err != nil {
 			return
@@ -106,7 +106,7 @@ func (b *bench) outage(ctx context.Context, p *cluster.Process) <-chan outage {
 		o.restarted = time.Since(begun)
 		o.err = errs.As(p.Restart(), errs.Unavailable, "start the chunk server again")
 	}()
-	return told
+	return result
 }
 
 // wait sleeps for d, or returns the context's error if ctx ends first.

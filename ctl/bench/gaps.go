@@ -33,7 +33,7 @@ func (b *bench) gap(ctx context.Context, name string) (err error) {
 		return nil
 	}
 	g := report.Gap{Name: name, Writes: []float64{}, Reads: []float64{}, WriteStalls: []float64{}, ReadStalls: []float64{}}
-	once := b.oneWriter
+	once := b.killWriter
 	if name != cases.GapWriter {
 		loads, err := b.gapWorkers(ctx, name)
 		if err != nil {

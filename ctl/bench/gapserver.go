@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// faultLasts is how many seconds the loads run beyond --seconds. It is long enough for a chunk server
+	// faultSeconds is how many seconds the loads run beyond --seconds. It is long enough for a chunk server
 	// to be declared down, or for another metadata server to become leader.
-	faultLasts = 3.0
+	faultSeconds = 3.0
 	// gapPoll is the polling interval after a fault.
 	gapPoll = 20 * time.Millisecond
 	// gapSegments is the maximum number of a volume's segments to list.
@@ -63,12 +63,12 @@ func (t *gapWorkers) once(ctx context.Context, g *report.Gap, i int) error {
 	if err != nil {
 		return err
 	}
-	lives := t.incarnations(ctx, server)
+	incarnations := t.incarnations(ctx, server)
 	machine, err := worker.WatchStalls(t.target.dir)
 	if err != nil {
 		return err
 	}
-	reports, back, err := t.through(ctx, g.Name, server)
+	reports, back, err := t.runWithFault(ctx, g.Name, server)
 	if bad := machine.Stop(); err == nil {
 		err = bad
 	}
@@ -83,16 +83,16 @@ func (t *gapWorkers) once(ctx context.Context, g *report.Gap, i int) error {
 	if g.Name == cases.GapLeader {
 		g.Backs = append(g.Backs, millisOf(back))
 	}
-	if err := t.bringBack(ctx, g.Name, server, lives); err != nil {
+	if err := t.undoFault(ctx, g.Name, server, incarnations); err != nil {
 		return err
 	}
 	_, err = t.group.All(ctx, worker.Same(worker.Request{Do: worker.DoCheck}))
 	return err
 }
 
-// through runs the loads and injects the fault after a third of the time. If the fault
+// runWithFault runs the loads and injects the fault after a third of the time. If the fault
 // kills the leader, back is the time until a volume can be opened again.
-func (t *gapWorkers) through(ctx context.Context, name string, server *cluster.Process) (reports []worker.Reply, back time.Duration, err error) {
+func (t *gapWorkers) runWithFault(ctx context.Context, name string, server *cluster.Process) (reports []worker.Reply, back time.Duration, err error) {
 	fault := server.Kill
 	if pauses(name) {
 		fault = server.Pause
@@ -113,7 +113,7 @@ func (t *gapWorkers) through(ctx context.Context, name string, server *cluster.P
 		back = time.Since(begun)
 		return err
 	})
-	reports, err = t.group.All(ctx, worker.Same(worker.Request{Do: worker.DoRun, Seconds: t.Seconds + faultLasts}))
+	reports, err = t.group.All(ctx, worker.Same(worker.Request{Do: worker.DoRun, Seconds: t.Seconds + faultSeconds}))
 	if faultErr := group.Wait(); err == nil {
 		err = faultErr
 	}
@@ -175,7 +175,7 @@ func (b *bench) holders(ctx context.Context, volume string) (map[string]bool, er
 		clear(holders)
 		for _, s := range r.Segments {
 			if s.Seal == nil && !s.Map {
-				hold(holders, s, r.Servers)
+				addHolders(holders, s, r.Servers)
 				return nil
 			}
 		}
@@ -183,7 +183,7 @@ func (b *bench) holders(ctx context.Context, volume string) (map[string]bool, er
 	})
 }
 
-func hold(holders map[string]bool, s *pb.Segment, servers []*pb.ServerAddress) {
+func addHolders(holders map[string]bool, s *pb.Segment, servers []*pb.ServerAddress) {
 	for _, p := range s.Placements {
 		for _, a := range servers {
 			if a.Server == p.Server {
@@ -207,8 +207,8 @@ func (b *bench) incarnations(ctx context.Context, p *cluster.Process) (sum layou
 	return sum
 }
 
-// bringBack undoes the fault and waits until the server has rejoined the cell.
-func (b *bench) bringBack(ctx context.Context, name string, p *cluster.Process, before layout.Incarnation) error {
+// undoFault undoes the fault and waits until the server has rejoined the cell.
+func (b *bench) undoFault(ctx context.Context, name string, p *cluster.Process, before layout.Incarnation) error {
 	again := func() error { return p.Restart() }
 	if pauses(name) {
 		again = p.Resume

@@ -15,9 +15,9 @@ import (
 	"strake/internal/layout"
 )
 
-// oneWriter starts a process that writes to a new volume, and kills it. It then opens the volume as soon as
+// killWriter starts a process that writes to a new volume, and kills it. It then opens the volume as soon as
 // it can, writes one block durably, and compares the volume with what the dead writer had logged as flushed.
-func (b *bench) oneWriter(ctx context.Context, g *report.Gap, i int) error {
+func (b *bench) killWriter(ctx context.Context, g *report.Gap, i int) error {
 	j := worker.Job{Cell: b.target.address, Volume: fmt.Sprintf("%s-killed-%d", b.volumeName(), i), Size: (worker.NotedBlocks + 1) * layout.BlockSize, Seed: b.Seed + uint64(i)}
 	if err := b.create(ctx, j.Volume, j.Size); err != nil {
 		return err

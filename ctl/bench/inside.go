@@ -9,15 +9,15 @@ import (
 	"strake/ctl/bench/worker"
 )
 
-// inside is a writer that runs in the victim's process and uses its client. close removes its volume.
-type inside struct {
+// inProcessWriter is a writer that runs in the victim's process and uses its client. close removes its volume.
+type inProcessWriter struct {
 	i       *interference
 	process *worker.Process // the victim's process
 	volume  string
 	begun   bool
 }
 
-func (a *inside) begin(ctx context.Context) error {
+func (a *inProcessWriter) begin(ctx context.Context) error {
 	i, load := a.i, cases.AggressorLoads()[1]
 	i.gen++
 	j := worker.Job{Cell: i.target.address, Volume: "aggressor", Case: load, Size: i.Size, Seed: i.Seed + 1, Clients: 1, Gen: i.gen + readGen}
@@ -33,7 +33,7 @@ func (a *inside) begin(ctx context.Context) error {
 	return err
 }
 
-func (a *inside) end(ctx context.Context, _ int64) (float64, error) {
+func (a *inProcessWriter) end(ctx context.Context, _ int64) (float64, error) {
 	a.begun = false
 	r, err := a.process.Do(ctx, worker.Request{Do: worker.DoEnd})
 	if err != nil {
@@ -42,7 +42,7 @@ func (a *inside) end(ctx context.Context, _ int64) (float64, error) {
 	return report.Ratio(float64(r.Tally.Bytes)/cases.MiB, r.Tally.Seconds), nil
 }
 
-func (a *inside) close() error {
+func (a *inProcessWriter) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), maintenanceTimeout)
 	defer cancel()
 	var err error
@@ -55,4 +55,4 @@ func (a *inside) close() error {
 	return errors.Join(err, a.i.target.cell.RemoveVolume(ctx, a.volume, true))
 }
 
-func (a *inside) pids() []int { return nil } // the victim's process is already counted
+func (a *inProcessWriter) pids() []int { return nil } // the victim's process is already counted

@@ -25,14 +25,14 @@ const (
 // interference is one run of the matrix.
 type interference struct {
 	bench
-	matrix  cases.Matrix
-	control *worker.Process            // client side of the echo
-	far     *worker.Process            // server side of the echo
-	echo    worker.Request             // the request for the client side
-	victims map[string]*worker.Process // by victim
-	result  *report.Interference
-	off     bool // the cell has no quality of service
-	others  []float64
+	matrix     cases.Matrix
+	control    *worker.Process            // client side of the echo
+	echoServer *worker.Process            // server side of the echo
+	echo       worker.Request             // the request for the client side
+	victims    map[string]*worker.Process // by victim
+	result     *report.Interference
+	off        bool // the cell has no quality of service
+	others     []float64
 }
 
 // Interfere measures every victim with every aggressor, with and without quality of service, in two temporary
@@ -76,8 +76,8 @@ func (i *interference) inCell(ctx context.Context) (err error) {
 		if i.control != nil {
 			i.control.Stop()
 		}
-		if i.far != nil {
-			i.far.Stop()
+		if i.echoServer != nil {
+			i.echoServer.Stop()
 		}
 		if endErr := i.end(); err == nil && ctx.Err() == nil {
 			err = endErr
@@ -97,7 +97,7 @@ func (i *interference) inCell(ctx context.Context) (err error) {
 	i.describe()
 	for run := range i.Repeat {
 		for _, a := range i.matrix.Aggressors {
-			if err := i.beside(ctx, a, volume, run); err != nil {
+			if err := i.measureWith(ctx, a, volume, run); err != nil {
 				return errs.Wrap(err, "beside %s", a)
 			}
 		}
@@ -118,7 +118,7 @@ func (i *interference) startVictims(ctx context.Context, volume string) (err err
 	if i.off {
 		return nil // the control is measured only in the cell with quality of service
 	}
-	if i.far, err = i.launcher.Start(); err != nil {
+	if i.echoServer, err = i.launcher.Start(); err != nil {
 		return err
 	}
 	if i.control, err = i.launcher.Start(); err != nil {
@@ -126,7 +126,7 @@ func (i *interference) startVictims(ctx context.Context, volume string) (err err
 	}
 	c := cases.Control()
 	shape := worker.Ceiling{Message: int(c.Block), Windows: []int{1}}
-	served, err := i.far.Do(ctx, worker.Request{Do: worker.DoServe, Ceiling: &shape})
+	served, err := i.echoServer.Do(ctx, worker.Request{Do: worker.DoServe, Ceiling: &shape})
 	i.echo = worker.Request{Do: worker.DoEcho, Ceiling: &shape, Address: served.Address, Rate: c.Rate, Seconds: i.Seconds}
 	return err
 }
@@ -147,9 +147,9 @@ func (b *bench) startVictim(ctx context.Context, v cases.Case, volume string) (*
 	return h, nil
 }
 
-// beside measures all victims of an aggressor, each in its own window. The control shares the first victim's
-// window, so that both see the same conditions on the machine.
-func (i *interference) beside(ctx context.Context, name, volume string, run int) error {
+// measureWith measures all victims of an aggressor, each in its own window. The control shares the first
+// victim's window, so that both see the same conditions on the machine.
+func (i *interference) measureWith(ctx context.Context, name, volume string, run int) error {
 	for n, v := range i.matrix.Victims[name] {
 		if err := i.enforce(ctx, v.Class == protectedClass); err != nil {
 			return err
@@ -159,22 +159,22 @@ func (i *interference) beside(ctx context.Context, name, volume string, run int)
 			return err
 		}
 		i.notifyRun(i.modeName()+v.Name+" beside "+name, run, nil)
-		names, hands := []string{v.Name}, worker.Group{i.victims[v.Name]}
+		names, workers := []string{v.Name}, worker.Group{i.victims[v.Name]}
 		if n == 0 && !i.off && name != cases.Sharing { // the echo process has no cell client for the Sharing aggressor to use
-			names, hands = append(names, cases.Control().Name), append(hands, i.control)
+			names, workers = append(names, cases.Control().Name), append(workers, i.control)
 		}
-		pairs, err := i.window(ctx, hands, a)
+		pairs, err := i.window(ctx, workers, a)
 		if err != nil {
 			return errs.Wrap(err, "victim %s", v.Name)
 		}
 		for at, p := range pairs {
 			p.Victim, p.Aggressor = names[at], name
-			i.result.Add(p, i.off, hands[at] == i.control, run)
+			i.result.Add(p, i.off, workers[at] == i.control, run)
 			i.notifyRun(i.modeName()+p.Victim+" beside "+name, run, &report.Figures{IOPS: p.IOPS, P50: p.P50, P99: p.P99, MiBPerS: p.AggressorRate})
 		}
 	}
 	if name == cases.Scrubbing {
-		return i.target.scrubbed(ctx)
+		return i.target.waitScrubbed(ctx)
 	}
 	return nil
 }
@@ -198,9 +198,9 @@ func (i *interference) modeName() string {
 	return "qos on: "
 }
 
-// window measures a victim while one aggressor runs. If hands has a second worker, that is the control, and
+// window measures a victim while one aggressor runs. If workers has a second worker, that is the control, and
 // it is measured too.
-func (i *interference) window(ctx context.Context, hands worker.Group, a aggressor) (pairs []*report.Pair, err error) {
+func (i *interference) window(ctx context.Context, workers worker.Group, a aggressor) (pairs []*report.Pair, err error) {
 	if err := a.begin(ctx); err != nil {
 		return nil, errors.Join(err, a.close())
 	}
@@ -212,13 +212,13 @@ func (i *interference) window(ctx context.Context, hands worker.Group, a aggress
 	if a != (idle{}) {
 		time.Sleep(leadIn)
 	}
-	orders := []worker.Request{{Do: worker.DoRun, Seconds: i.Seconds}, i.echo}
-	meter := i.target.with(append(a.pids(), hands[0].PID())) // not the control, which runs in only one of the cells
+	requests := []worker.Request{{Do: worker.DoRun, Seconds: i.Seconds}, i.echo}
+	meter := i.target.with(append(a.pids(), workers[0].PID())) // not the control, which runs in only one of the cells
 	before, err := meter.Read()
 	if err != nil {
 		return nil, err
 	}
-	reports, err := hands.All(ctx, func(n int) worker.Request { return orders[n] })
+	reports, err := workers.All(ctx, func(n int) worker.Request { return requests[n] })
 	if err != nil {
 		return nil, err
 	}

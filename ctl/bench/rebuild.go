@@ -52,7 +52,7 @@ func Rebuild(ctx context.Context, o Options, alone bool) (*report.Rebuilt, error
 	defer worker.Prefault(o.Dir, o.Size*int64(o.K+o.M+2)/int64(o.K))()
 	var runs []report.RebuildFigures
 	for run := range o.Repeat {
-		l := &loss{bench: bench{Options: o, filled: map[string]bool{}, launcher: worker.NewLauncher(o.Binary)}}
+		l := &rebuildRun{bench: bench{Options: o, filled: map[string]bool{}, launcher: worker.NewLauncher(o.Binary)}}
 		l.notifyRun(cases.Rebuilding, run, nil)
 		err := errors.Join(l.run(ctx, alone), l.end())
 		l.launcher.Close()
@@ -66,14 +66,14 @@ func Rebuild(ctx context.Context, o Options, alone bool) (*report.Rebuilt, error
 	return r, nil
 }
 
-// loss is one run of Rebuild.
-type loss struct {
+// rebuildRun is one run of Rebuild.
+type rebuildRun struct {
 	bench
 	reader  *worker.Process // nil means the rebuild runs without a reader
 	figures report.RebuildFigures
 }
 
-func (l *loss) run(ctx context.Context, alone bool) (err error) {
+func (l *rebuildRun) run(ctx context.Context, alone bool) (err error) {
 	if l.target, err = newTarget(ctx, l.Options); err != nil {
 		return err
 	}
@@ -84,14 +84,14 @@ func (l *loss) run(ctx context.Context, alone bool) (err error) {
 	if !alone {
 		return l.besideReader(ctx, volume)
 	}
-	server, err := l.lose(ctx)
+	server, err := l.killTypicalServer(ctx)
 	if err != nil {
 		return err
 	}
 	return l.rebuild(ctx, server)
 }
 
-func (l *loss) besideReader(ctx context.Context, volume string) (err error) {
+func (l *rebuildRun) besideReader(ctx context.Context, volume string) (err error) {
 	if l.reader, err = l.startVictim(ctx, cases.Victims()[0], volume); err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (l *loss) besideReader(ctx context.Context, volume string) (err error) {
 	if l.figures.Healthy, err = l.read(ctx, l.Seconds, once); err != nil {
 		return err
 	}
-	server, err := l.lose(ctx)
+	server, err := l.killTypicalServer(ctx)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (l *loss) besideReader(ctx context.Context, volume string) (err error) {
 
 // read runs the reader for one window, and for further windows while more returns true. It returns the p99
 // latency over all of them.
-func (l *loss) read(ctx context.Context, seconds float64, more func() bool) (float64, error) {
+func (l *rebuildRun) read(ctx context.Context, seconds float64, more func() bool) (float64, error) {
 	var tallies []*worker.Measurement
 	for len(tallies) == 0 || more() {
 		r, err := l.reader.Do(ctx, worker.Request{Do: worker.DoRun, Seconds: seconds})
@@ -136,8 +136,8 @@ func (l *loss) read(ctx context.Context, seconds float64, more func() bool) (flo
 	return s.P99, nil
 }
 
-// lose kills a server that holds a typical share of the data, and returns its id.
-func (l *loss) lose(ctx context.Context) (uint64, error) {
+// killTypicalServer kills a server that holds a typical share of the data, and returns its id.
+func (l *rebuildRun) killTypicalServer(ctx context.Context) (uint64, error) {
 	p, _, err := l.typical(ctx)
 	if err != nil {
 		return 0, err
@@ -151,7 +151,7 @@ func (l *loss) lose(ctx context.Context) (uint64, error) {
 }
 
 // rebuild removes the server's devices, and reads the meters before and after the resulting rebuild.
-func (l *loss) rebuild(ctx context.Context, server uint64, clients ...int) error {
+func (l *rebuildRun) rebuild(ctx context.Context, server uint64, clients ...int) error {
 	meter := l.target.with(clients)
 	before, err := meter.Read()
 	if err != nil {
@@ -160,7 +160,7 @@ func (l *loss) rebuild(ctx context.Context, server uint64, clients ...int) error
 	if _, err := l.target.cell.ChangeServer(ctx, server, client.RemoveDevices); err != nil {
 		return err
 	}
-	bytes, err := l.whole(ctx)
+	bytes, err := l.waitRebuilt(ctx)
 	if err != nil {
 		return err
 	}
@@ -177,8 +177,8 @@ func (l *loss) rebuild(ctx context.Context, server uint64, clients ...int) error
 	return nil
 }
 
-// whole waits until every lost shard is rebuilt, and returns the number of rebuilt bytes.
-func (l *loss) whole(ctx context.Context) (uint64, error) {
+// waitRebuilt waits until every lost shard is rebuilt, and returns the number of rebuilt bytes.
+func (l *rebuildRun) waitRebuilt(ctx context.Context) (uint64, error) {
 	for shards, moved := uint64(0), time.Now(); ; time.Sleep(rebuildPoll) {
 		switch s, err := l.target.cell.Rebuild(ctx); {
 		case err != nil, s.RebuiltShards > 0 && s.LostShards+s.Running == 0:

@@ -17,22 +17,22 @@ import (
 // bench holds the state of one benchmark run.
 type bench struct {
 	Options
-	plan      cases.Plan
-	target    *target // nil if only ceilings are measured
-	launcher  *worker.Launcher
-	near, far *worker.Process // the client and server processes that measure ceilings
-	gen       uint64
-	filled    map[string]bool // volumes whose working set is written
-	created   []string        // volumes to remove from an existing cell
-	variant   *readSet        // nil means read cases use the first volume
-	harmed    float64         // share of the read volume's data on the server that is stopped or slow now
-	tag       string          // tag of the shared read volume; empty if none was created
-	info      client.VolumeInfo
-	series    []*series
-	ceilings  []*series
-	faults    []report.Fault
-	gaps      []report.Gap
-	notes     []string
+	plan                         cases.Plan
+	target                       *target // nil if only ceilings are measured
+	launcher                     *worker.Launcher
+	ceilingClient, ceilingServer *worker.Process // the client and server processes that measure ceilings
+	gen                          uint64
+	filled                       map[string]bool // volumes whose working set is written
+	created                      []string        // volumes to remove from an existing cell
+	variant                      *readSet        // nil means read cases use the first volume
+	impairedShare                float64         // share of the read volume's data on the server that is stopped or slow now
+	tag                          string          // tag of the shared read volume; empty if none was created
+	info                         client.VolumeInfo
+	series                       []*series
+	ceilings                     []*series
+	faults                       []report.Fault
+	gaps                         []report.Gap
+	notes                        []string
 }
 
 // Run runs the benchmark. Its errors are InvalidArgument, Unavailable, and Corrupt if a read returned wrong bytes.
@@ -63,7 +63,7 @@ func Run(ctx context.Context, o Options) (r *report.Result, err error) {
 
 // end stops all processes and removes what the benchmark created.
 func (b *bench) end() error {
-	for _, h := range []*worker.Process{b.near, b.far} {
+	for _, h := range []*worker.Process{b.ceilingClient, b.ceilingServer} {
 		if h != nil {
 			h.Stop()
 		}
@@ -93,10 +93,10 @@ func (b *bench) all(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if b.near, err = b.launcher.Start(); err != nil {
+	if b.ceilingClient, err = b.launcher.Start(); err != nil {
 		return err
 	}
-	if b.far, err = b.launcher.Start(); err != nil {
+	if b.ceilingServer, err = b.launcher.Start(); err != nil {
 		return err
 	}
 	if err := b.measureAll(ctx, b.plan.Healthy, ""); err != nil {
@@ -153,12 +153,12 @@ func (b *bench) limping(ctx context.Context) error {
 	if err := b.target.slow(ctx, server, cases.SlowLatency); err != nil {
 		return err
 	}
-	b.harmed = share
-	defer func() { b.harmed = 0 }()
+	b.impairedShare = share
+	defer func() { b.impairedShare = 0 }()
 	if err := b.measureAll(ctx, b.plan.Limping, cases.LimpingPrefix); err != nil {
 		return err
 	}
-	return b.target.healthy(ctx)
+	return b.target.undoSlow(ctx)
 }
 
 // degraded runs the cases with one server stopped.
@@ -182,7 +182,7 @@ func (b *bench) degraded(ctx context.Context) error {
 	if err := b.target.stopOne(ctx, server); err != nil {
 		return err
 	}
-	b.harmed = share
+	b.impairedShare = share
 	return b.measureAll(ctx, b.plan.Degraded, cases.DegradedPrefix)
 }
 
@@ -200,7 +200,7 @@ func (b *bench) measureAll(ctx context.Context, list []cases.Case, prefix string
 func (b *bench) measure(ctx context.Context, c cases.Case, prefix string) error {
 	s := &series{outcome: report.Outcome{Name: prefix + c.Name, BlockBytes: c.Block, QueueDepth: c.Depth, Clients: b.clientsOf(c), CeilingCase: cases.CeilingPrefix + c.Name}}
 	if !c.Write {
-		s.outcome.HarmedShare, s.outcome.WorkingSet = b.harmed, b.readSet().size
+		s.outcome.HarmedShare, s.outcome.WorkingSet = b.impairedShare, b.readSet().size
 	}
 	b.series = append(b.series, s)
 	for i := range b.Repeat {
@@ -213,7 +213,7 @@ func (b *bench) measure(ctx context.Context, c cases.Case, prefix string) error 
 		if err != nil {
 			return err
 		}
-		lone, err := b.lone(ctx, c, s.outcome.Name)
+		singleClientRate, err := b.singleClientRate(ctx, c, s.outcome.Name)
 		if err != nil {
 			return errs.Wrap(err, "case %s with one client", s.outcome.Name)
 		}
@@ -221,7 +221,7 @@ func (b *bench) measure(ctx context.Context, c cases.Case, prefix string) error 
 		if err != nil {
 			return errs.Wrap(err, "case %s", s.outcome.Name)
 		}
-		one.RatioToOne = report.Ratio(one.MiBPerS, lone)
+		one.RatioToOne = report.Ratio(one.MiBPerS, singleClientRate)
 		one.RatioToCeiling = report.Ratio(one.MiBPerS, ceiling.MiBPerS)
 		if disk != nil {
 			one.RatioToDisk = report.Ratio(one.MiBPerS, disk.MiBPerS)
@@ -232,8 +232,8 @@ func (b *bench) measure(ctx context.Context, c cases.Case, prefix string) error 
 	return nil
 }
 
-// lone returns the rate of a single client if the options ask for several, and otherwise 0.
-func (b *bench) lone(ctx context.Context, c cases.Case, name string) (float64, error) {
+// singleClientRate returns the rate of a single client if the options ask for several, and otherwise 0.
+func (b *bench) singleClientRate(ctx context.Context, c cases.Case, name string) (float64, error) {
 	if c.Clients > 0 || b.Clients == 1 {
 		return 0, nil
 	}

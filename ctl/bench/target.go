@@ -161,7 +161,7 @@ func (t *target) restart(ctx context.Context) error {
 	if err := t.stopped.Restart(); err != nil {
 		return errs.As(err, errs.Unavailable, "start the chunk server again")
 	}
-	return t.complete(ctx)
+	return t.waitAllUp(ctx)
 }
 
 // slow restarts a chunk server with a device that adds latency to each request.
@@ -173,19 +173,19 @@ func (t *target) slow(ctx context.Context, p *cluster.Process, latency time.Dura
 	if err := t.stopped.Restart("--emulate-device", "latency="+latency.String()); err != nil {
 		return errs.As(err, errs.Unavailable, "start the chunk server with a slow device")
 	}
-	return t.complete(ctx)
+	return t.waitAllUp(ctx)
 }
 
-// healthy undoes slow.
-func (t *target) healthy(ctx context.Context) error {
+// undoSlow undoes slow.
+func (t *target) undoSlow(ctx context.Context) error {
 	if err := t.stopped.Kill(); err != nil { // a graceful stop would wait for the slow device
 		return errs.As(err, errs.Unavailable, "stop the slow chunk server")
 	}
 	return t.restart(ctx)
 }
 
-// complete waits until the cell says that all its servers are up.
-func (t *target) complete(ctx context.Context) error {
+// waitAllUp waits until the cell says that all its servers are up.
+func (t *target) waitAllUp(ctx context.Context) error {
 	err := t.own.WaitStatus(ctx, "complete", func(s client.CellStatus) bool { return s.ServersDown == 0 })
 	if err != nil {
 		return err

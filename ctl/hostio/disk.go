@@ -38,7 +38,7 @@ func (d *disk) Write(p []byte) (int, error) {
 	}
 	d.dirty = 0
 	// A writeback error that this call reports is not reported again by the next fsync, so it must be returned.
-	return n, supported(control(d.f, func(fd int) error {
+	return n, ignoreUnsupported(control(d.f, func(fd int) error {
 		return unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE)
 	}))
 }
@@ -94,7 +94,7 @@ func (s *sparseFile) finish() error {
 	if err := s.f.Truncate(s.at); err != nil {
 		return err
 	}
-	return supported(s.Sync())
+	return ignoreUnsupported(s.Sync())
 }
 
 // blockDevice writes to a block device. The device may hold old data, so holes must be zeroed.

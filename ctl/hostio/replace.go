@@ -123,7 +123,7 @@ func copyAccess(f *os.File, path string, old fs.FileInfo) error {
 		mode &^= 0o070 &^ (mode << 3)
 	}
 	if err := f.Chmod(mode); !errors.Is(err, fs.ErrPermission) { // FAT and the like have no modes
-		return supported(err)
+		return ignoreUnsupported(err)
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func (r *replacement) commit() error {
 		return err
 	}
 	defer dir.Close()
-	return supported(dir.Sync())
+	return ignoreUnsupported(dir.Sync())
 }
 
 // RemoveTemporary removes the temporary file, if there is one, so that Commit fails.

@@ -242,11 +242,11 @@ func Sync(w io.Writer) error {
 	if !ok {
 		return nil
 	}
-	return supported(syncer.Sync())
+	return ignoreUnsupported(syncer.Sync())
 }
 
-// supported returns err, or nil if err only means that the file does not support the operation.
-func supported(err error) error {
+// ignoreUnsupported returns err, or nil if err only means that the file does not support the operation.
+func ignoreUnsupported(err error) error {
 	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
 		return nil
 	}

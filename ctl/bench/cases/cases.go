@@ -75,8 +75,8 @@ func (c Case) WithDepth(depth int) Case {
 	return c
 }
 
-// variable reports whether the case also runs on an aged and on a large volume.
-func (c Case) variable() bool {
+// hasVariants reports whether the case also runs on an aged and on a large volume.
+func (c Case) hasVariants() bool {
 	return slices.Contains([]string{"seqread-4m", "randread-128k", "randread-4k-qd32"}, c.Name)
 }
 
@@ -96,8 +96,8 @@ type Plan struct {
 // ComputeCeilings returns the names of the ceilings that measure one core on data in memory.
 func ComputeCeilings() []string { return []string{"memory-copy", "crc32c", "encode"} }
 
-// loneCeilings returns the names of the ceilings that need no peer: the compute ceilings and DiskWrite.
-func loneCeilings() []string { return append(ComputeCeilings(), DiskWrite) }
+// localCeilings returns the names of the ceilings that need no peer: the compute ceilings and DiskWrite.
+func localCeilings() []string { return append(ComputeCeilings(), DiskWrite) }
 
 // NewPlan selects cases by name. names is `all` or a comma-separated list of names and glob patterns. If one
 // of them matches nothing, NewPlan returns an InvalidArgument error that names it.
@@ -134,7 +134,7 @@ func (p *Plan) add(pattern string) (found bool) {
 			p.Loose = with(p.Loose, c)
 		}
 		for prefix, list := range map[string]*[]Case{AgedPrefix: &p.Aged, AgedIdlePrefix: &p.AgedIdle, LargePrefix: &p.Large} {
-			if pattern != "all" && c.variable() && matches(prefix+c.Name) {
+			if pattern != "all" && c.hasVariants() && matches(prefix+c.Name) {
 				*list, p.Healthy = with(*list, c), with(p.Healthy, c)
 			}
 		}
@@ -144,7 +144,7 @@ func (p *Plan) add(pattern string) (found bool) {
 			p.Gaps = with(p.Gaps, name)
 		}
 	}
-	for _, name := range loneCeilings() {
+	for _, name := range localCeilings() {
 		if matches(CeilingPrefix + name) {
 			p.Compute = with(p.Compute, name)
 		}
@@ -179,12 +179,12 @@ func Names() (names []string) {
 	}
 	for _, prefix := range VariantPrefixes() {
 		for _, c := range Healthy() {
-			if c.variable() {
+			if c.hasVariants() {
 				names = append(names, prefix+c.Name)
 			}
 		}
 	}
-	for _, name := range loneCeilings() {
+	for _, name := range localCeilings() {
 		names = append(names, CeilingPrefix+name)
 	}
 	return append(names, gapNames()...)

@@ -24,8 +24,8 @@ const (
 	// readyTimeout bounds the start of a cell and every wait for the cell to reach a given state.
 	readyTimeout = 60 * time.Second
 	pollEvery    = 50 * time.Millisecond
-	// askTimeout bounds one round of health checks of all chunk servers.
-	askTimeout = 5 * time.Second
+	// healthCheckTimeout bounds one round of health checks of all chunk servers.
+	healthCheckTimeout = 5 * time.Second
 )
 
 // Options describe a cluster.
@@ -236,7 +236,7 @@ func (c *Cluster) complete(ctx context.Context, s client.CellStatus) bool {
 
 // serving reports whether every chunk server answers that it is registered and serving.
 func (c *Cluster) serving(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, healthCheckTimeout)
 	defer cancel()
 	for _, p := range c.Chunkds {
 		if rpc.CheckHealth(ctx, c.policy, p.Control, rpc.Ready) != nil {
@@ -259,7 +259,7 @@ func (c *Cluster) WaitStatus(ctx context.Context, what string, ok func(client.Ce
 				return nil
 			}
 		}
-		if bad := c.complaints(); bad != nil {
+		if bad := c.failures(); bad != nil {
 			return bad
 		}
 		select {
@@ -295,8 +295,8 @@ func (c *Cluster) Leader(ctx context.Context) (*Process, error) {
 	return nil, fmt.Errorf("no metadata server leads: %+v", s.Members)
 }
 
-// complaints returns an error for every process that has failed.
-func (c *Cluster) complaints() error {
+// failures returns an error for every process that has failed.
+func (c *Cluster) failures() error {
 	var all []error
 	for _, p := range c.all() {
 		if bad := p.failure(); bad != "" {
@@ -318,7 +318,7 @@ func (c *Cluster) Close() error {
 	c.mu.Lock()
 	extra := c.extra
 	c.mu.Unlock()
-	bad := c.complaints()
+	bad := c.failures()
 	for _, group := range [][]*Process{extra, c.Chunkds, c.Metas} {
 		for _, p := range group {
 			p.end(syscall.SIGTERM)

@@ -33,7 +33,7 @@ func (r *Interference) sections() (list []section) {
 			title string
 			pairs []*Pair
 		}{{"with quality of service", r.Pairs}, {"without", r.Off}, {"bare TCP, with quality of service", r.Control}} {
-			if curves := besides(from.pairs, v.Name); len(curves) > 0 {
+			if curves := curvesByAggressor(from.pairs, v.Name); len(curves) > 0 {
 				s.Plots = append(s.Plots, plots(plot.Latencies(v.Name+", "+from.title, "alone", curves))...)
 			}
 		}
@@ -44,8 +44,8 @@ func (r *Interference) sections() (list []section) {
 	return list
 }
 
-// besides returns a victim's latencies by aggressor.
-func besides(list []*Pair, victim string) (curves []plot.Curve) {
+// curvesByAggressor returns a victim's latencies by aggressor.
+func curvesByAggressor(list []*Pair, victim string) (curves []plot.Curve) {
 	for _, p := range list {
 		if p.Victim == victim {
 			curves = append(curves, plot.Curve{Name: p.Aggressor, Quantiles: p.Quantiles, Dashed: p.Aggressor == cases.Alone})

@@ -161,21 +161,21 @@ func Summarize[F any, P figuresOf[F]](runs []F) (median, least, greatest F) {
 
 // Compare relates each degraded, limping, aged and large case to its plain case.
 func (r *Result) Compare() {
-	well := map[string]*Outcome{}
+	byName := map[string]*Outcome{}
 	for i := range r.Cases {
-		well[r.Cases[i].Name] = &r.Cases[i]
+		byName[r.Cases[i].Name] = &r.Cases[i]
 	}
 	for i := range r.Cases {
 		c := &r.Cases[i]
 		for _, prefix := range []string{cases.DegradedPrefix, cases.LimpingPrefix} {
 			name, ok := strings.CutPrefix(c.Name, prefix)
-			if h := well[name]; ok && h != nil {
+			if h := byName[name]; ok && h != nil {
 				c.RateToHealthy, c.P50ToHealthy, c.P99ToHealthy = Rounded(Ratio(c.MiBPerS, h.MiBPerS)), Rounded(Ratio(c.P50, h.P50)), Rounded(Ratio(c.P99, h.P99))
 			}
 		}
 		for _, prefix := range cases.VariantPrefixes() {
 			name, ok := strings.CutPrefix(c.Name, prefix)
-			if base := well[name]; ok && base != nil {
+			if base := byName[name]; ok && base != nil {
 				c.RateToBase, c.CPUToBase = Rounded(Ratio(c.MiBPerS, base.MiBPerS)), Rounded(Ratio(c.CPUPerOp, base.CPUPerOp))
 			}
 		}

@@ -58,10 +58,10 @@ func (r *Result) gapsText(w io.Writer) {
 	}
 	var rows [][]string
 	for _, g := range r.Gaps {
-		bar := targetOf(g.Name)
+		target := targetOf(g.Name)
 		row := []string{g.Name, strconv.Itoa(g.Faults)}
-		for _, f := range [][]float64{{g.LongestWrite, stalled(g.Writes, g.WriteStalls), g.MedianWrite, bar.write},
-			{g.LongestRead, stalled(g.Reads, g.ReadStalls), g.MedianRead, bar.read}, {g.LongestBack, g.MedianBack, bar.back}} {
+		for _, f := range [][]float64{{g.LongestWrite, stalled(g.Writes, g.WriteStalls), g.MedianWrite, target.write},
+			{g.LongestRead, stalled(g.Reads, g.ReadStalls), g.MedianRead, target.read}, {g.LongestBack, g.MedianBack, target.back}} {
 			for _, v := range f {
 				row = append(row, millis(v))
 			}
@@ -124,13 +124,14 @@ func (r *Result) headline() string {
 		r.Machine.Cores, busy, BytesText(float64(r.Run.WorkingSet)), BytesText(float64(r.Run.WriteSet)), r.Run.Seed, r.Run.Seconds, r.Run.Repeat)
 }
 
-// busyRemark is the number of cores used by other processes above which a result is flagged as doubtful.
+// busyCoresThreshold is the number of cores used by other processes above which a result is flagged as
+// doubtful.
 const (
-	busyRemark = 0.2
-	namedBusy  = 3 // maximum number of cases that the remark names
-	// hardlyDegraded is the share of degraded reads below which a case with a stopped server is not
+	busyCoresThreshold = 0.2
+	maxBusyCasesNamed  = 3 // maximum number of cases that the remark names
+	// minDegradedShare is the share of degraded reads below which a case with a stopped server is not
 	// meaningful. With six servers, the expected share is a sixth.
-	hardlyDegraded = 0.05
+	minDegradedShare = 0.05
 )
 
 // remarks returns the caveats that a reader needs to interpret the results.
@@ -138,18 +139,18 @@ func (r *Result) remarks() []string {
 	notes := r.Run.Notes
 	var busy []string
 	for _, c := range r.Cases {
-		if c.OtherCoresBusy > busyRemark {
+		if c.OtherCoresBusy > busyCoresThreshold {
 			busy = append(busy, c.Name)
 		}
 	}
 	if n := len(busy); n > 0 {
-		if n > namedBusy {
-			busy = append(busy[:namedBusy], fmt.Sprintf("%d more", n-namedBusy))
+		if n > maxBusyCasesNamed {
+			busy = append(busy[:maxBusyCasesNamed], fmt.Sprintf("%d more", n-maxBusyCasesNamed))
 		}
 		notes = append(notes[:len(notes):len(notes)], "other processes used the CPU: rates are too low and latencies too high in "+strings.Join(busy, ", "))
 	}
 	for _, c := range r.Cases {
-		if strings.HasPrefix(c.Name, cases.DegradedPrefix) && !strings.Contains(c.Name, "write") && c.degraded() < hardlyDegraded {
+		if strings.HasPrefix(c.Name, cases.DegradedPrefix) && !strings.Contains(c.Name, "write") && c.degraded() < minDegradedShare {
 			notes = append(notes[:len(notes):len(notes)], fmt.Sprintf("%s: only %.3f of the reads were degraded, so it says little of what these cost", c.Name, c.degraded()))
 		}
 	}

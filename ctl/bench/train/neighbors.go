@@ -11,11 +11,11 @@ import (
 
 // Parameters of the loads that run alongside training in the mixed phase. Each kind of load has its own client.
 const (
-	burstRanks     = 4
-	burstPause     = 5 * time.Second // as in MLPerf Storage
-	inferenceBytes = 4096
-	inferencePause = 2 * time.Millisecond
-	longestAlone   = 10 * time.Second // maximum duration of the inference-only measurement
+	burstRanks           = 4
+	burstPause           = 5 * time.Second // as in MLPerf Storage
+	inferenceBytes       = 4096
+	inferencePause       = 2 * time.Millisecond
+	maxInferenceOnlyTime = 10 * time.Second // maximum duration of the inference-only measurement
 )
 
 // repeat calls f, and again after each pause, until done is closed.

@@ -209,7 +209,7 @@ func (j *job) inferenceAlone(ctx context.Context, stored int64) (float64, error)
 	if err != nil {
 		return 0, err
 	}
-	window, cancel := context.WithTimeout(ctx, min(time.Duration(j.Seconds*float64(time.Second)), longestAlone))
+	window, cancel := context.WithTimeout(ctx, min(time.Duration(j.Seconds*float64(time.Second)), maxInferenceOnlyTime))
 	defer cancel()
 	return serve(window.Done())
 }

@@ -18,9 +18,9 @@ const (
 	// MaxFighters bounds the fighters of a volume.
 	MaxFighters = 16
 
-	turnMost    = 4                      // maximum operations in one turn
+	maxTurnOps  = 4                      // maximum operations in one turn
 	turnTimeout = 20 * time.Second       // timeout of one turn
-	restMost    = 800 * time.Millisecond // maximum pause between turns
+	maxPause    = 800 * time.Millisecond // maximum pause between turns
 )
 
 // Fighter repeatedly takes a volume from other writers by force, reads and durably writes single blocks, and
@@ -52,7 +52,7 @@ func (f *Fighter) Fight(ctx context.Context, seed uint64) error {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(time.Duration(f.r.Int64N(int64(restMost)))): // random, so that some turns outlast the other fighters' pauses
+		case <-time.After(time.Duration(f.r.Int64N(int64(maxPause)))): // random, so that some turns outlast the other fighters' pauses
 		}
 	}
 	return nil
@@ -67,7 +67,7 @@ func (f *Fighter) turn(ctx context.Context) error {
 		return nil
 	}
 	defer vol.CloseContext(ctx)
-	for range 1 + f.r.IntN(turnMost) {
+	for range 1 + f.r.IntN(maxTurnOps) {
 		block := f.r.Uint64N(FightBlocks)
 		if f.r.IntN(2) == 0 {
 			if ok, err := f.read(ctx, vol, block); !ok || err != nil {
@@ -76,17 +76,17 @@ func (f *Fighter) turn(ctx context.Context) error {
 			continue
 		}
 		value := f.value()
-		f.say("write %d %d %d", block, value, Now())
+		f.logf("write %d %d %d", block, value, Now())
 		if f.write(ctx, vol, block, value) != nil {
 			return nil // the write may have taken effect
 		}
-		f.say("done %d %d", value, Now())
+		f.logf("done %d %d", value, Now())
 	}
 	return nil
 }
 
 func (f *Fighter) read(ctx context.Context, vol *client.Volume, block uint64) (ok bool, err error) {
-	f.say("read %d %d", block, Now())
+	f.logf("read %d %d", block, Now())
 	b := make([]byte, BlockSize)
 	if _, err := vol.ReadAtContext(ctx, b, int64(block)*BlockSize); err != nil {
 		return false, nil
@@ -96,7 +96,7 @@ func (f *Fighter) read(ctx context.Context, vol *client.Volume, block uint64) (o
 	}
 	stamp, err := Read(b, f.Volume, block)
 	if err == nil {
-		f.say("done %d %d", stamp.Op, Now())
+		f.logf("done %d %d", stamp.Op, Now())
 	}
 	return err == nil, err
 }
@@ -115,7 +115,7 @@ func (f *Fighter) write(ctx context.Context, vol *client.Volume, block, value ui
 // of this one.
 func (f *Fighter) value() uint64 { return uint64(Now())*MaxFighters + uint64(f.Number) }
 
-func (f *Fighter) say(format string, args ...any) { fmt.Fprintf(f.Out, format+"\n", args...) }
+func (f *Fighter) logf(format string, args ...any) { fmt.Fprintf(f.Out, format+"\n", args...) }
 
 // Now returns the machine's monotonic clock in nanoseconds. Fighters use it for their timestamps.
 func Now() int64 {

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	flights    = 8  // writes in flight
-	flushAbout = 20 // mean operations between flushes, unless the plan flushes each
+	maxInFlight     = 8  // writes in flight
+	meanOpsPerFlush = 20 // mean operations between flushes, unless the plan flushes each
 )
 
 // Write runs a plan until ctx ends or an operation fails. It reports progress to w in
@@ -22,7 +22,7 @@ func Write(ctx context.Context, vol *client.Volume, p Plan, w io.Writer) error {
 	next := p.Ops()
 	pace := rand.New(rand.NewPCG(p.Seed, ^p.First))
 	buf := make([]byte, p.Most*BlockSize)
-	var under []*client.Completion
+	var inFlight []*client.Completion
 	for ctx.Err() == nil {
 		op := next()
 		time.Sleep(p.Every)
@@ -32,23 +32,23 @@ func Write(ctx context.Context, vol *client.Volume, p Plan, w io.Writer) error {
 				return fmt.Errorf("operation %d: %w", op.Number, err)
 			}
 		} else {
-			under = append(under, vol.WriteAsync(fillOp(buf, p, op), int64(op.Block)*BlockSize))
+			inFlight = append(inFlight, vol.WriteAsync(fillOp(buf, p, op), int64(op.Block)*BlockSize))
 		}
-		if len(under) > flights {
-			if err := under[0].Wait(ctx); err != nil {
+		if len(inFlight) > maxInFlight {
+			if err := inFlight[0].Wait(ctx); err != nil {
 				return fmt.Errorf("write: %w", err)
 			}
-			under = under[1:]
+			inFlight = inFlight[1:]
 		}
-		if !p.FlushEach && pace.IntN(flushAbout) > 0 {
+		if !p.FlushEach && pace.IntN(meanOpsPerFlush) > 0 {
 			continue
 		}
-		for _, u := range under {
+		for _, u := range inFlight {
 			if err := u.Wait(ctx); err != nil {
 				return fmt.Errorf("write: %w", err)
 			}
 		}
-		under = under[:0]
+		inFlight = inFlight[:0]
 		if err := vol.Flush(ctx); err != nil {
 			return fmt.Errorf("flush after operation %d: %w", op.Number, err)
 		}

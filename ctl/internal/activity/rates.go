@@ -204,13 +204,13 @@ func (l *Sample) onDevices(now, was *client.ServerFigures, seconds float64) (lis
 		}
 		list = append(list, one)
 	}
-	fitTimes(list)
+	capTimeFractions(list)
 	return list
 }
 
-// fitTimes caps the fractions of a device's time at 1. The classes' sum can exceed that, because costs are
-// estimates that may be too high, and because several tenants may be throttled at the same time.
-func fitTimes(list []ClassRate) {
+// capTimeFractions caps the fractions of a device's time at 1. The classes' sum can exceed that, because
+// costs are estimates that may be too high, and because several tenants may be throttled at the same time.
+func capTimeFractions(list []ClassRate) {
 	busy := map[uint64]float64{}
 	for _, c := range list {
 		busy[c.Device] += c.DeviceTime
@@ -266,7 +266,7 @@ func (l *Sample) classSince(c client.ClassFigures, before *client.ServerFigures,
 		Ops: per(c.Reads+c.Writes, was.Reads+was.Writes, seconds), Refused: per(c.Late+c.Refused, was.Late+was.Refused, seconds),
 		Throttled: per(uint64(c.Throttled), uint64(was.Throttled), seconds) / 1e9, DeviceTime: per(uint64(c.DeviceTime), uint64(was.DeviceTime), seconds) / 1e9,
 		Gated: per(c.Gated, was.Gated, seconds), gateTime: per(uint64(c.GateTime), uint64(was.GateTime), seconds) / 1e3,
-		queue: lessCounts(c.Queue, was.Queue), service: lessCounts(c.Service, was.Service)}
+		queue: subtractCounts(c.Queue, was.Queue), service: subtractCounts(c.Service, was.Service)}
 }
 
 func (l *Sample) volumesSince(into map[uint64]*VolumeRate, now, was *client.ServerFigures, seconds float64) {
@@ -285,7 +285,7 @@ func (l *Sample) volumesSince(into map[uint64]*VolumeRate, now, was *client.Serv
 		r.ReadBytes += per(v.ReadBytes, old.ReadBytes, seconds)
 		r.WroteBytes += per(v.WroteBytes, old.WroteBytes, seconds)
 		r.Ops += per(v.Reads+v.Writes, old.Reads+old.Writes, seconds)
-		r.times = addCounts(r.times, lessCounts(v.Times, old.Times))
+		r.times = addCounts(r.times, subtractCounts(v.Times, old.Times))
 	}
 }
 
@@ -317,7 +317,7 @@ func per(now, was uint64, seconds float64) float64 {
 
 func micro(d time.Duration) float64 { return float64(d) / 1e3 }
 
-func lessCounts(now, was []uint64) []uint64 {
+func subtractCounts(now, was []uint64) []uint64 {
 	out := slices.Clone(now)
 	for i := range out {
 		if i < len(was) && was[i] <= out[i] {

@@ -45,7 +45,7 @@ func (a *app) start(ctx context.Context) error {
 		return cli.Usagef("--trace needs an agent that keeps running: use `strake agent serve`")
 	case cli.InBackground():
 		return a.servePrivate(ctx, socket)
-	case socket != shared && lasting(ctx, shared):
+	case socket != shared && hasPersistentAgent(ctx, shared):
 		return a.printSocket(shared)
 	case agent.Listening(socket):
 		return a.printSocket(socket)
@@ -65,9 +65,9 @@ func scopedSocket(shared string) string {
 	return filepath.Join(filepath.Dir(shared), fmt.Sprintf("agent-%x.sock", sum[:6]))
 }
 
-// lasting reports whether the agent at socket answers and is not private. A user has then started it
+// hasPersistentAgent reports whether the agent at socket answers and is not private. A user has then started it
 // explicitly, for example with `strake dev`.
-func lasting(ctx context.Context, socket string) bool {
+func hasPersistentAgent(ctx context.Context, socket string) bool {
 	conn, err := agent.Dial(ctx, agent.Options{Socket: socket, Job: "strake-cli"})
 	if err != nil {
 		return false

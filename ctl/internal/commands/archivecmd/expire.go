@@ -46,8 +46,8 @@ func (a *app) expire() *cobra.Command {
 		if never {
 			return a.clearExpiry(c.Context(), o)
 		}
-		return a.withCellIfAny(c.Context(), func(cell *client.Cell, absent error) error {
-			o.cell, o.absent = cell, absent
+		return a.withCellIfAny(c.Context(), func(cell *client.Cell, dialErr error) error {
+			o.cell, o.dialErr = cell, dialErr
 			return a.runExpiry(c.Context(), o)
 		})
 	})
@@ -65,7 +65,7 @@ type expiring struct {
 	on         time.Time
 	yes, force bool
 	cell       *client.Cell // nil if the cell did not answer
-	absent     error        // why the cell did not answer
+	dialErr    error        // why the cell did not answer
 }
 
 // expiryPlan is what a run does once it is confirmed.
@@ -97,8 +97,8 @@ func (o expiring) plan(ctx context.Context) (p expiryPlan, _ error) {
 	}
 	if unchecked := slices.DeleteFunc(slices.Clone(p.archives), o.canAsk); len(unchecked) > 0 {
 		why := "they are of another cell or tenant"
-		if o.absent != nil {
-			why = o.absent.Error()
+		if o.dialErr != nil {
+			why = o.dialErr.Error()
 		}
 		p.warning = "the store's marks for " + namesText(unchecked) + " may be out of date, so their volumes may still exist; their cell was not asked: " + why
 	}
@@ -171,7 +171,7 @@ func (a *app) deleteDue(ctx context.Context, o expiring, list []archive.Info) er
 		_, gone, err := removeArchive(ctx, o.store, qualified(one.Name), options)
 		if gone {
 			deleted++
-			a.recordRemoval(ctx, o.cell, o.absent, one, "its volume was removed, and `strake archive expire` has deleted it")
+			a.recordRemoval(ctx, o.cell, o.dialErr, one, "its volume was removed, and `strake archive expire` has deleted it")
 		}
 		if err != nil {
 			return errs.Wrap(err, "deleted %s, and no date was set", cmp.Or(namesText(list[:deleted]), "nothing"))

@@ -158,8 +158,8 @@ func (a *app) setPolicy(ctx context.Context, cell *client.Cell, p client.Policy,
 	if layout.IsPattern(p.Volume) && coversNothing(ctx, cell, p) {
 		notes.Add("no volume matches " + p.Volume + " yet; check the spelling")
 	}
-	if p.Every > 0 && p.Every < old.Every && reachOf(p) < reachOf(old) {
-		notes.Add("with the shorter period, the newest snapshots and archives reach back " + layout.DurationText(reachOf(p)) + " instead of " + layout.DurationText(reachOf(old)))
+	if p.Every > 0 && p.Every < old.Every && historySpan(p) < historySpan(old) {
+		notes.Add("with the shorter period, the newest snapshots and archives reach back " + layout.DurationText(historySpan(p)) + " instead of " + layout.DurationText(historySpan(old)))
 	}
 	if keepsEarlier(ctx, cell, p) {
 		notes.Add("the policy leaves the snapshots and archives that were kept from an earlier one; add --adopt to apply it to those too")
@@ -170,8 +170,8 @@ func (a *app) setPolicy(ctx context.Context, cell *client.Cell, p client.Policy,
 	return a.Print(p, func(w io.Writer) { printPolicies(w, []client.Policy{p}) })
 }
 
-// reachOf returns the time that a policy's history covers without its calendar settings.
-func reachOf(p client.Policy) time.Duration {
+// historySpan returns the time that a policy's history covers without its calendar settings.
+func historySpan(p client.Policy) time.Duration {
 	const longest = 1 << 62
 	return time.Duration(min(float64(p.Every)*float64(max(p.Keep, p.KeepArchives)), longest))
 }

@@ -18,7 +18,7 @@ const (
 )
 
 // withCellIfAny runs f once. If the cell does not answer, f gets nil and the reason instead.
-func (a *app) withCellIfAny(ctx context.Context, f func(cell *client.Cell, absent error) error) (result error) {
+func (a *app) withCellIfAny(ctx context.Context, f func(cell *client.Cell, dialErr error) error) (result error) {
 	dialing, cancel := context.WithCancel(ctx)
 	defer cancel()
 	timer, answered := time.AfterFunc(optionalCellTimeout, cancel), false
@@ -56,9 +56,10 @@ func removeArchive(ctx context.Context, store *archive.Store, name string, o arc
 	return r, unlisted == nil && len(left) == 0, err
 }
 
-// recordRemoval reports an archive's removal to its cell, or else prints why it could not. cell and absent are from withCellIfAny.
-func (a *app) recordRemoval(ctx context.Context, cell *client.Cell, absent error, removed archive.Info, reason string) {
-	err := absent
+// recordRemoval reports an archive's removal to its cell, or else prints why it could not. cell and dialErr
+// are from withCellIfAny.
+func (a *app) recordRemoval(ctx context.Context, cell *client.Cell, dialErr error, removed archive.Info, reason string) {
+	err := dialErr
 	if isCellOf(cell, removed) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
 		defer cancel()

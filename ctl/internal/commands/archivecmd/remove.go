@@ -44,8 +44,8 @@ func (a *app) remove() *cobra.Command {
 		listed, _ := store.List(c.Context(), name) // only needed to find the archive's cell; the removal reports any error
 		r, gone, err := removeArchive(c.Context(), store, name, o)
 		if gone {
-			_ = a.withCellIfAny(context.WithoutCancel(c.Context()), func(cell *client.Cell, absent error) error {
-				a.recordRemoval(c.Context(), cell, absent, append(listed, archive.Info{Name: name})[0], "it was removed with `strake archive rm`")
+			_ = a.withCellIfAny(context.WithoutCancel(c.Context()), func(cell *client.Cell, dialErr error) error {
+				a.recordRemoval(c.Context(), cell, dialErr, append(listed, archive.Info{Name: name})[0], "it was removed with `strake archive rm`")
 				return nil
 			})
 		}

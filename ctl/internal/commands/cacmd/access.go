@@ -99,9 +99,9 @@ func printStillValid(w io.Writer, list []client.Access) {
 	}
 }
 
-// givenOutBy returns the certificates that were issued with tokens created by subject. subject is the
+// issuedWithTokensOf returns the certificates that were issued with tokens created by subject. subject is the
 // ROLE/NAME or the key ID that is being revoked.
-func (a *app) givenOutBy(ctx context.Context, subject string) (list []client.Access) {
+func (a *app) issuedWithTokensOf(ctx context.Context, subject string) (list []client.Access) {
 	if role, _, isName := strings.Cut(subject, "/"); isName && role != identity.Admin.String() {
 		return nil // only administrators make tokens
 	}

@@ -34,7 +34,7 @@ The keys are made here and never leave this machine. They go into a subdirectory
 )
 
 func (a *app) loginCommand() *cobra.Command {
-	c := a.joining(&cobra.Command{
+	c := a.withJoin(&cobra.Command{
 		Use: "login", Short: "get a user's credentials with a token, and switch between logins",
 		Long: "Get a user's credentials with a token from strake ca token. Later commands use the token's\ncell, unless --cell, STRAKE_CELL or the configuration file names one.\n" +
 			"With --as, the other logins stay, and the new one becomes the current one.\n" + joinHelp,
@@ -57,15 +57,15 @@ func (a *app) loginCommand() *cobra.Command {
 
 // JoinCommand returns the command `strake server join`.
 func JoinCommand(shared *cli.App) *cobra.Command {
-	return (&app{shared}).joining(&cobra.Command{
+	return (&app{shared}).withJoin(&cobra.Command{
 		Use: "join", Short: "get this machine's credentials with a token",
 		Long:    "Get a server's or GPU node's credentials with a token from strake ca token.\n" + joinHelp,
 		Example: "  strake server join\n  strake server join --token-file /run/strake-token",
 	})
 }
 
-// joining adds the flags and the implementation to a command that redeems a join token.
-func (a *app) joining(c *cobra.Command) *cobra.Command {
+// withJoin adds the flags and the implementation to a command that redeems a join token.
+func (a *app) withJoin(c *cobra.Command) *cobra.Command {
 	var text, file, name string
 	var replace bool
 	c.Args = cobra.ArbitraryArgs // the default error for extra arguments would echo a token

@@ -104,13 +104,13 @@ func (a *app) revoke(ctx context.Context, meta *rpc.Meta, subject string, all, y
 	if !known {
 		a.Infof("check the spelling: the cell cannot tell whether such a certificate exists")
 	}
-	result, givenOut := map[string]any{"revoked": subject}, a.givenOutBy(ctx, subject)
-	if len(givenOut) > 0 {
-		result["still_valid"] = givenOut
+	result, issued := map[string]any{"revoked": subject}, a.issuedWithTokensOf(ctx, subject)
+	if len(issued) > 0 {
+		result["still_valid"] = issued
 	}
 	return a.Print(result, func(w io.Writer) {
 		fmt.Fprintf(w, "revoked %s\n", subject)
-		printStillValid(w, givenOut)
+		printStillValid(w, issued)
 	})
 }
 

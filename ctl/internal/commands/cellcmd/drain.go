@@ -15,8 +15,8 @@ import (
 	"strake/internal/layout"
 )
 
-// numbered returns a command that acts on one server or device.
-func (a *app) numbered(verb, what, short, example string, do func(context.Context, *client.Cell, uint64) error) *cobra.Command {
+// commandByID returns a command that acts on one server or device.
+func (a *app) commandByID(verb, what, short, example string, do func(context.Context, *client.Cell, uint64) error) *cobra.Command {
 	find, use := cli.ServerID, " ID|HOST"
 	if what == "device" {
 		find, use = cli.DeviceID, " ID|HOST:PATH"
@@ -41,7 +41,7 @@ func (a *app) numbered(verb, what, short, example string, do func(context.Contex
 // drain returns the drain command for a server or a device.
 func (a *app) drain(what string) *cobra.Command {
 	var o client.DrainOptions
-	c := a.numbered("drain", what, "move all shards off a "+what+" and place no new ones on it",
+	c := a.commandByID("drain", what, "move all shards off a "+what+" and place no new ones on it",
 		"  strake "+what+" drain 3\n  strake rebuild status", func(ctx context.Context, cell *client.Cell, id uint64) error {
 			o.Device = id
 			if what == "server" {
@@ -65,7 +65,7 @@ func (a *app) drain(what string) *cobra.Command {
 
 // undrain returns the undrain command for a server or a device.
 func (a *app) undrain(what string) *cobra.Command {
-	return a.numbered("undrain", what, "cancel a drain", "  strake "+what+" undrain 3", func(ctx context.Context, cell *client.Cell, id uint64) (err error) {
+	return a.commandByID("undrain", what, "cancel a drain", "  strake "+what+" undrain 3", func(ctx context.Context, cell *client.Cell, id uint64) (err error) {
 		devices := []uint64{id}
 		if what == "server" {
 			devices, err = cell.ChangeServer(ctx, id, client.UndrainDevices)
@@ -88,14 +88,14 @@ func printChange(w io.Writer, what string, id uint64, devices []uint64, done str
 
 func (a *app) serverRemove() *cobra.Command {
 	var yes, keep bool
-	c := a.numbered("rm", "server", "remove a server that is down and holds no shards", "  strake server rm 3 --yes",
+	c := a.commandByID("rm", "server", "remove a server that is down and holds no shards", "  strake server rm 3 --yes",
 		func(ctx context.Context, cell *client.Cell, id uint64) error {
 			s, err := findServer(ctx, cell, id)
 			if err != nil {
 				return err
 			}
 			if !yes {
-				if err := cell.MayRemoveServer(ctx, id); objects(err) {
+				if err := cell.MayRemoveServer(ctx, id); isRefusal(err) {
 					return err
 				}
 				return errs.New(errs.InvalidArgument, "remove server "+strconv.FormatUint(id, 10), "%s with %s would be removed; it could only rejoin as a new server", s.Address, layout.CountText(len(s.Devices), "device", "devices")).
@@ -137,7 +137,7 @@ func (a *app) deviceList() *cobra.Command {
 
 func (a *app) deviceReplace() *cobra.Command {
 	var yes, atRisk bool
-	c := a.numbered("replace", "device", "remove a device permanently and rebuild its shards on other devices",
+	c := a.commandByID("replace", "device", "remove a device permanently and rebuild its shards on other devices",
 		"  strake device replace 7 --yes\n  strake rebuild status", func(ctx context.Context, cell *client.Cell, id uint64) error {
 			change := client.RemoveDevices
 			if atRisk {
@@ -162,11 +162,11 @@ func (a *app) replaceDevice(ctx context.Context, cell *client.Cell, id uint64, y
 				continue
 			}
 			if !yes {
-				if err := cell.MayChangeDevice(ctx, id, change); objects(err) {
+				if err := cell.MayChangeDevice(ctx, id, change); isRefusal(err) {
 					return err
 				}
 				return errs.New(errs.InvalidArgument, op, "%s in %s of server %d would be removed permanently and rebuilt from the other shards", layout.SizeText(d.UsedBytes), d.Path, s.ID).
-					WithHint("add --yes%s", orDrain(ctx, cell, &d))
+					WithHint("add --yes%s", drainHint(ctx, cell, &d))
 			}
 			if err := cell.ChangeDevice(ctx, id, change); err != nil {
 				return err
@@ -179,14 +179,14 @@ func (a *app) replaceDevice(ctx context.Context, cell *client.Cell, id uint64, y
 	return errs.New(errs.NotFound, op, "it is not known").WithHint("`strake server ls` lists devices")
 }
 
-// orDrain returns a hint to drain the device instead, if it is readable and the cell would accept a drain.
-func orDrain(ctx context.Context, cell *client.Cell, d *client.DeviceInfo) string {
+// drainHint returns a hint to drain the device instead, if it is readable and the cell would accept a drain.
+func drainHint(ctx context.Context, cell *client.Cell, d *client.DeviceInfo) string {
 	if d.State != "up" && d.State != "limping" || cell.MayChangeDevice(ctx, d.ID, client.DrainDevices) != nil {
 		return ""
 	}
 	return fmt.Sprintf("; `strake device drain %d` moves its shards first, with no loss of redundancy", d.ID)
 }
 
-// objects reports whether err is a refusal, as opposed to the reply of a leader that is too old to support
+// isRefusal reports whether err is a refusal, as opposed to the reply of a leader that is too old to support
 // the preflight check.
-func objects(err error) bool { return err != nil && errs.KindOf(err) != errs.Version }
+func isRefusal(err error) bool { return err != nil && errs.KindOf(err) != errs.Version }

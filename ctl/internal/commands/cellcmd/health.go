@@ -30,14 +30,14 @@ address or a chunk server's control address. Without it, the default ports of th
 tried and one must pass. For the health of the whole cell, use strake status.`,
 		Example: "  strake health\n  strake health --ready 127.0.0.1:7400",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			question := rpc.Alive
+			probe := rpc.Alive
 			if ready {
-				question = rpc.Ready
+				probe = rpc.Ready
 			}
 			if len(args) == 0 {
 				args = defaultDaemons
 			}
-			addr, err := askAny(cmd.Context(), network.Policy{Network: a.Program.Network}, args, question)
+			addr, err := checkAny(cmd.Context(), network.Policy{Network: a.Program.Network}, args, probe)
 			if err != nil {
 				return err
 			}
@@ -48,12 +48,13 @@ tried and one must pass. For the health of the whole cell, use strake status.`,
 	return c
 }
 
-// askAny checks each daemon in turn and returns the first that passes. If none does, it returns the last error.
-func askAny(ctx context.Context, policy network.Policy, addresses []string, question string) (addr string, err error) {
+// checkAny checks each daemon in turn and returns the first that passes. If none does, it returns the last
+// error.
+func checkAny(ctx context.Context, policy network.Policy, addresses []string, probe string) (addr string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	for _, addr := range addresses {
-		if err = rpc.CheckHealth(ctx, policy, addr, question); err == nil {
+		if err = rpc.CheckHealth(ctx, policy, addr, probe); err == nil {
 			return addr, nil
 		}
 	}

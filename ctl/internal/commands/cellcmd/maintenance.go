@@ -15,7 +15,7 @@ import (
 func (a *app) serverMaintenance() *cobra.Command {
 	var length time.Duration
 	var atRisk bool
-	c := a.numbered("maintenance", "server", "hold off a server's rebuild during a planned restart",
+	c := a.commandByID("maintenance", "server", "hold off a server's rebuild during a planned restart",
 		"  strake server maintenance host7 --for 2h\n  strake server maintenance host7 --for 0", func(ctx context.Context, cell *client.Cell, id uint64) error {
 			if length < 0 {
 				return cli.Usagef("--for %v: must be 0 or more", length)

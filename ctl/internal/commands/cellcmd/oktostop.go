@@ -52,7 +52,7 @@ a faulty link as down. It fails if it cannot be sure. It reserves nothing, so ru
 			var reported string
 			for {
 				err := a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error { return a.checkStop(ctx, cell, names, atRisk) })
-				if !wait || !mayPass(err) {
+				if !wait || !isTransient(err) {
 					return err
 				}
 				if err.Error() != reported {
@@ -70,8 +70,8 @@ a faulty link as down. It fails if it cannot be sure. It reserves nothing, so ru
 	return c
 }
 
-// mayPass reports whether a check failed for a transient reason.
-func mayPass(err error) bool {
+// isTransient reports whether a check failed for a transient reason.
+func isTransient(err error) bool {
 	return slices.Contains([]errs.Kind{errs.Conflict, errs.Unavailable, errs.Deadline}, errs.KindOf(err))
 }
 

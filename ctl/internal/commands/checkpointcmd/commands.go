@@ -116,7 +116,7 @@ higher than the most recent one.`,
 				if !yes {
 					return r.refuse(ctx, cell)
 				}
-				return a.carryOut(ctx, cell, r)
+				return a.runRemoval(ctx, cell, r)
 			})
 		},
 	}
@@ -160,7 +160,7 @@ func (r removal) prune(ctx context.Context, cell *client.Cell, dryRun bool) (che
 	return checkpoint.PruneWith(ctx, cell, r.run, checkpoint.PruneOptions{Keep: r.keep, By: checkpoint.Caller{Process: "checkpoint rm"}, Now: true, DryRun: dryRun})
 }
 
-func (a *app) carryOut(ctx context.Context, cell *client.Cell, r removal) (err error) {
+func (a *app) runRemoval(ctx context.Context, cell *client.Cell, r removal) (err error) {
 	var steps []int64
 	if r.keep > 0 {
 		var pruned checkpoint.Removal

@@ -51,7 +51,7 @@ func (a *App) startDaemon(ctx context.Context, attributes *syscall.SysProcAttr) 
 		return errs.Wrap(err, "start the daemon")
 	}
 	defer program.Close()
-	withholdDescriptors()
+	markCloseOnExec()
 	cmd := exec.Command(program.Path, os.Args[1:]...)
 	cmd.Args[0] = program.Name
 	cmd.Env, cmd.SysProcAttr = append(os.Environ(), daemonVariable+"=1"), attributes
@@ -81,10 +81,10 @@ func (a *App) startDaemon(ctx context.Context, attributes *syscall.SysProcAttr) 
 	return nil
 }
 
-// withholdDescriptors keeps the daemon from inheriting the caller's descriptors, with which it would keep
+// markCloseOnExec keeps the daemon from inheriting the caller's descriptors, with which it would keep
 // the caller's locks, pipes and mounts open. A descriptor that an argument names, as in --trace /dev/fd/63,
 // is passed on.
-func withholdDescriptors() {
+func markCloseOnExec() {
 	entries, _ := os.ReadDir("/proc/self/fd") // os.Executable has shown that /proc is there
 	for _, e := range entries {
 		named := slices.ContainsFunc(os.Args, func(arg string) bool { return strings.HasSuffix(arg, "/fd/"+e.Name()) })

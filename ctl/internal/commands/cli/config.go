@@ -75,7 +75,7 @@ func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) 
 	if err := c.chooseRDMA(cmd.Flags(), getenv, values); err != nil {
 		return c, err
 	}
-	c.recallCell(cmd)
+	c.useSavedCell(cmd)
 	for _, section := range daemonSections {
 		daemon := daemonOf(cmd.Root(), section)
 		if daemon == nil {

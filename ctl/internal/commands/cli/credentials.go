@@ -37,14 +37,14 @@ func (a *App) ServerPolicy(role identity.Role, insecure bool) (network.Policy, e
 		return network.Policy{}, wrongRole(own, role)
 	}
 	if _, hidden := identity.Locate(a.Config.Credentials, role); own == nil && hidden != "" {
-		a.hidden = errHidden(hidden).WithHint("as root: chmod 755 %s %s && chown -R %d %s", filepath.Dir(filepath.Dir(hidden)), filepath.Dir(hidden), os.Geteuid(), hidden)
+		a.hidden = errUnreadableCredentials(hidden).WithHint("as root: chmod 755 %s %s && chown -R %d %s", filepath.Dir(filepath.Dir(hidden)), filepath.Dir(hidden), os.Geteuid(), hidden)
 		a.Logger().Warn("starting without TLS", "err", a.hidden, "hint", errs.HintOf(a.hidden))
 	}
 	a.own = &client.Credentials{Files: own, Optional: insecure && role != identity.Node, OptionalOnLoopback: a.Config.Credentials == "" && role == identity.Node}
 	return network.Policy{Network: a.Program.Network, Credentials: own, Insecure: insecure, TrustedFabric: a.Config.TrustedFabric}, nil
 }
 
-func errHidden(dir string) *errs.Error {
+func errUnreadableCredentials(dir string) *errs.Error {
 	return errs.New(errs.PermissionDenied, "", "user %d has no permission to read the credentials in %s", os.Geteuid(), dir)
 }
 
@@ -60,7 +60,7 @@ func (a *App) explainCredentials(err error) error {
 	default:
 		cause = identity.OtherRole(a.Config.Credentials, identity.ClientRoles()...)
 		if _, hidden := identity.Locate(a.Config.Credentials, identity.ClientRoles()...); hidden != "" {
-			cause = errHidden(hidden).WithHint("run the command with sudo, or get your own with a token and `strake login`")
+			cause = errUnreadableCredentials(hidden).WithHint("run the command with sudo, or get your own with a token and `strake login`")
 		}
 	}
 	if cause == nil {
@@ -69,9 +69,9 @@ func (a *App) explainCredentials(err error) error {
 	return errs.As(cause, errs.KindOf(err), "%v", err)
 }
 
-// recallCell replaces the default cell by the one that `strake login` has saved with the
+// useSavedCell replaces the default cell by the one that `strake login` has saved with the
 // credentials in use. Servers use only their own settings.
-func (c *config) recallCell(cmd *cobra.Command) {
+func (c *config) useSavedCell(cmd *cobra.Command) {
 	isServer := func(noun string) bool { return daemonOf(cmd.Root(), noun) == cmd }
 	if c.from["cell"] != "default" || slices.ContainsFunc([]string{"meta", "chunkd"}, isServer) {
 		return

@@ -15,8 +15,8 @@ import (
 	"strake/internal/layout"
 )
 
-// answersTo reports whether a name is a server's address, its host, or the last part of its failure domain.
-func answersTo(s *client.ServerInfo, name string) bool {
+// matchesServer reports whether a name is a server's address, its host, or the last part of its failure domain.
+func matchesServer(s *client.ServerInfo, name string) bool {
 	host, _, _ := net.SplitHostPort(s.Address) // empty if it has no port
 	domain := layout.CleanDomain(s.Domain)
 	name = layout.CleanDomain(name)
@@ -39,7 +39,7 @@ func CheckName(what, text string) error {
 // a given ID exists.
 func ServerID(ctx context.Context, cell *client.Cell, text string) (uint64, error) {
 	return findOne(ctx, cell, "server", text, func(s *client.ServerInfo, name string) (ids []uint64) {
-		if answersTo(s, name) {
+		if matchesServer(s, name) {
 			ids = append(ids, s.ID)
 		}
 		return ids
@@ -59,7 +59,7 @@ func ServersIn(ctx context.Context, cell *client.Cell, text string) (ids []uint6
 	}
 	domain := "/" + layout.CleanDomain(text) + "/"
 	for i := range list {
-		if s := &list[i]; answersTo(s, text) || s.Domain != "" && strings.Contains("/"+layout.CleanDomain(s.Domain)+"/", domain) {
+		if s := &list[i]; matchesServer(s, text) || s.Domain != "" && strings.Contains("/"+layout.CleanDomain(s.Domain)+"/", domain) {
 			ids = append(ids, s.ID)
 		}
 	}
@@ -76,7 +76,7 @@ func DeviceID(ctx context.Context, cell *client.Cell, text string) (uint64, erro
 	return findOne(ctx, cell, "device", text, func(s *client.ServerInfo, name string) (ids []uint64) {
 		for _, d := range s.Devices {
 			server, ok := strings.CutSuffix(strings.TrimSuffix(name, "/"), ":"+strings.TrimSuffix(d.Path, "/"))
-			if ok && (answersTo(s, server) || server == fmt.Sprint(s.ID)) {
+			if ok && (matchesServer(s, server) || server == fmt.Sprint(s.ID)) {
 				ids = append(ids, d.ID)
 			}
 		}

@@ -31,7 +31,7 @@ func (a *app) chunkdServe() *cobra.Command {
 	var insecure bool
 	var stale []uint
 	var capacity cli.Size
-	upkeep := newUpkeepFlags()
+	maintenance := newMaintenanceFlags()
 	c := &cobra.Command{
 		Use: "serve --device DIR", Short: "run a chunk server", Args: cli.ExactArgs(0),
 		Example: "  strake chunkd serve --device /mnt/nvme0 --device /mnt/nvme1 --cell a:7400,b:7400,c:7400 --domain zone1/rack7/host3\n" +
@@ -45,7 +45,7 @@ func (a *app) chunkdServe() *cobra.Command {
 			if cfg.Policy.RDMA, err = a.RDMAHost(cfg.Logger); err != nil {
 				return err
 			}
-			if err := upkeep.into(&cfg.Upkeep); err != nil {
+			if err := maintenance.into(&cfg.Upkeep); err != nil {
 				return cli.Usage(err)
 			}
 			if err := limitCapacity(&cfg, capacity); err != nil {
@@ -79,7 +79,7 @@ func (a *app) chunkdServe() *cobra.Command {
 	f.StringVar(&cfg.Metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: off)")
 	f.Var((*qosSwitch)(&cfg.FIFO), "qos", "on: schedule by class, reservation, weight and limit; off: first come, first served")
 	f.BoolVar(&cfg.Calibrate, "calibrate", true, "measure each device for a second after the start, for 'strake reserve'")
-	upkeep.add(f)
+	maintenance.add(f)
 	addTuningFlags(f, &cfg)
 	f.BoolVar(&insecure, network.InsecureFlag, false, "serve peers without TLS, also beyond loopback; they have every right")
 	_ = c.MarkFlagRequired("device")
@@ -88,7 +88,7 @@ func (a *app) chunkdServe() *cobra.Command {
 		if len(cfg.Devices) == 0 {
 			cfg.Devices = []string{"one that the command line gives"}
 		}
-		return cmp.Or(upkeep.into(&cfg.Upkeep), limitCapacity(&cfg, capacity), cfg.Check(int64(capacity)), a.checkRequiredRDMA())
+		return cmp.Or(maintenance.into(&cfg.Upkeep), limitCapacity(&cfg, capacity), cfg.Check(int64(capacity)), a.checkRequiredRDMA())
 	})
 	return a.WithPprof(c)
 }
@@ -105,24 +105,24 @@ func limitCapacity(cfg *chunkd.Config, capacity cli.Size) error {
 	return nil
 }
 
-// upkeepFlags holds the flags that pace a chunk server's rebuilds and scrubs.
-type upkeepFlags struct {
+// maintenanceFlags holds the flags that pace a chunk server's rebuilds and scrubs.
+type maintenanceFlags struct {
 	rebuildRate, scrubRate cli.Size // bytes per second
 	scrubCycle             time.Duration
 }
 
-func newUpkeepFlags() *upkeepFlags {
-	return &upkeepFlags{scrubRate: janitor.DefaultScrubRate, scrubCycle: janitor.DefaultScrubCycle}
+func newMaintenanceFlags() *maintenanceFlags {
+	return &maintenanceFlags{scrubRate: janitor.DefaultScrubRate, scrubCycle: janitor.DefaultScrubCycle}
 }
 
-func (u *upkeepFlags) add(f *pflag.FlagSet) {
+func (u *maintenanceFlags) add(f *pflag.FlagSet) {
 	f.Var(&u.rebuildRate, "rebuild-rate", "maximum rebuild writes per second on this server; 0: spare device capacity. Data without redundancy is exempt")
 	f.Var(&u.scrubRate, "scrub-rate", "bytes per second that 'strake scrub start' reads from each device; does not limit periodic scrubs")
 	f.DurationVar(&u.scrubCycle, "scrub-cycle", u.scrubCycle, "period in which each device is scrubbed once; 0: only on 'strake scrub start'")
 }
 
 // into copies the flags' values into to. It returns InvalidArgument if they are out of range.
-func (u *upkeepFlags) into(to *chunkd.Upkeep) error {
+func (u *maintenanceFlags) into(to *chunkd.Upkeep) error {
 	if u.scrubRate == 0 || u.scrubCycle < 0 || u.scrubCycle > 0 && u.scrubCycle < time.Minute {
 		return errs.New(errs.InvalidArgument, "serve chunks", "a scrub of %s a second in %v", u.scrubRate.String(), u.scrubCycle).
 			WithHint("give --scrub-rate at least 1, and --scrub-cycle at least 1m, or 0 for none")

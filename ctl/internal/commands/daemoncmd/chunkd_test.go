@@ -23,7 +23,7 @@ func TestPacesOfUpkeepCanBeSet(t *testing.T) {
 		{"--scrub-cycle -1h", chunkd.Upkeep{}},
 		{"--scrub-rate 0", chunkd.Upkeep{}},
 	} {
-		u, f, got := newUpkeepFlags(), pflag.NewFlagSet("", pflag.ContinueOnError), chunkd.Upkeep{}
+		u, f, got := newMaintenanceFlags(), pflag.NewFlagSet("", pflag.ContinueOnError), chunkd.Upkeep{}
 		u.add(f)
 		if err := f.Parse(strings.Fields(c.args)); err != nil {
 			t.Errorf("%q: %v", c.args, err)

@@ -194,7 +194,7 @@ func (a *app) openForMount(ctx, session context.Context, o mountOptions, f serve
 		*privatefield.In(&options) = a.Program.Version
 		switch shared, err := agent.OpenShared(ctx, a.NameForAgent(o.name), options); {
 		case err == nil: // the process ends with the mount, which closes the connections
-			if d, cell := a.aroundAgent(ctx, shared, o.name); d != nil {
+			if d, cell := a.bypassAgent(ctx, shared, o.name); d != nil {
 				defer a.Release(session, cell.Close)
 				return f(d, *privatefield.In(shared), shared, true)
 			}
@@ -220,8 +220,8 @@ func (a *app) openForMount(ctx, session context.Context, o mountOptions, f serve
 // unreachable from the mount, for example in a container.
 const directTimeout = 2 * time.Second
 
-// aroundAgent opens the agent's dataset directly. It returns nil if the reads must go through the agent.
-func (a *app) aroundAgent(ctx context.Context, shared *agent.Shared, name string) (*dataset.Dataset, *client.Cell) {
+// bypassAgent opens the agent's dataset directly. It returns nil if the reads must go through the agent.
+func (a *app) bypassAgent(ctx context.Context, shared *agent.Shared, name string) (*dataset.Dataset, *client.Cell) {
 	timeout := directTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline)/2)

@@ -13,8 +13,8 @@ import (
 	"strake/internal/files"
 )
 
-// oldClientsLose describes what stops working for older clients after an upgrade.
-const oldClientsLose = "once it holds a hard link, a pipe, a socket or an extended attribute, clients of release 0.3.0 can no longer " +
+// upgradeWarning describes what stops working for older clients after an upgrade.
+const upgradeWarning = "once it holds a hard link, a pipe, a socket or an extended attribute, clients of release 0.3.0 can no longer " +
 	"read its new snapshots, check it, archive it or restore its new archives, and chunk servers of that release cannot serve it"
 
 func (a *app) upgradeCommand() *cobra.Command {
@@ -50,7 +50,7 @@ func (a *app) upgrade(ctx context.Context, cell *client.Cell, name string, yes b
 			return err
 		}
 		if !yes {
-			return errs.New(errs.InvalidArgument, op, "%s", oldClientsLose).WithHint("add --yes to upgrade it; mounts of that release keep working")
+			return errs.New(errs.InvalidArgument, op, "%s", upgradeWarning).WithHint("add --yes to upgrade it; mounts of that release keep working")
 		}
 	}
 	return a.Print(map[string]any{"name": fs.Name, "format": files.FormatVersion, "upgraded": needed}, func(w io.Writer) {

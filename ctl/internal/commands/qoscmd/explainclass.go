@@ -76,10 +76,11 @@ func (a *app) explainClass() *cobra.Command {
 const (
 	// slowDevice is the ratio to the median device's latency above which a device is reported.
 	slowDevice = 2
-	// busyPart is the fraction of time above which a garbage collector, a limit or a calibration is reported.
-	busyPart  = 0.05
-	busyLink  = 0.8
-	slowReply = 20 * time.Millisecond
+	// busyFraction is the fraction of time above which a garbage collector, a limit or a calibration is
+	// reported.
+	busyFraction = 0.05
+	busyLink     = 0.8
+	slowReply    = 20 * time.Millisecond
 )
 
 // explain finds the causes of a class's latency.
@@ -103,9 +104,9 @@ func explain(class client.Class, r *activity.Rates) Explanation {
 	} else if c.ServiceP99 > 0 {
 		add(c.ServiceP99, "device", "", "most of its time is at the devices: p99 %.0f us, after %.0f us in the queue", c.ServiceP99, c.QueueP99)
 	}
-	if c.Throttled > busyPart && class.Limit == (client.Rate{}) {
+	if c.Throttled > busyFraction && class.Limit == (client.Rate{}) {
 		add(1e6*c.Throttled, "throttled", "", "a tenant's limit or another class's objective throttled it %.0f%% of the time", 100*c.Throttled)
-	} else if c.Throttled > busyPart {
+	} else if c.Throttled > busyFraction {
 		add(1e6*c.Throttled, "throttled", "", "its limit (%s) throttled it %.0f%% of the time", RateText(class.Limit), 100*c.Throttled)
 	}
 	if c.GateMean > max(c.QueueP99, c.ServiceP99) {
@@ -115,7 +116,7 @@ func explain(class client.Class, r *activity.Rates) Explanation {
 	if c.Refused > 0 {
 		add(1e5, "refused", "", "%.1f requests per second were rejected: deadline exceeded or queue full", c.Refused)
 	}
-	if r.Calibrating > busyPart {
+	if r.Calibrating > busyFraction {
 		add(c.QueueP99, "device", "", "%s", calibratingText(r))
 	}
 	e.slowDevices(class.Number, r)
@@ -238,7 +239,7 @@ func (e *Explanation) servers(r *activity.Rates) {
 		case s.State != "up":
 			add(1e7, "server", "it is %s: reads of its shards are decoded from the others", s.State)
 		}
-		if s.GC > busyPart {
+		if s.GC > busyFraction {
 			add(1e6*s.GC, "collector", "its garbage collector paused it %.1f%% of the time", 100*s.GC)
 		}
 		if s.RoundTrip > float64(slowReply.Microseconds()) {

@@ -129,15 +129,15 @@ func checkTTL(ttl time.Duration) error {
 }
 
 func admissionText(w io.Writer, a client.Admission, dry bool) {
-	said := "kept"
+	verdict := "kept"
 	switch {
 	case dry && a.Fits:
-		said = "would fit"
+		verdict = "would fit"
 	case !a.Fits:
-		said = "would not fit"
+		verdict = "would not fit"
 	}
 	free := qos.Free(qos.Rate(a.Capacity), qos.Rate(a.Reserved))
-	cli.Pairs(w, [][2]string{{"job", a.Reservation.Job}, {"reservation", reservedText(a.Reservation) + " " + said},
+	cli.Pairs(w, [][2]string{{"job", a.Reservation.Job}, {"reservation", reservedText(a.Reservation) + " " + verdict},
 		{"capacity minus one server", RateText(a.Capacity)}, {"reserved", RateText(a.Reserved)}, {"free capacity", RateText(client.Rate(free))}})
 	if dry {
 		fmt.Fprintln(w)

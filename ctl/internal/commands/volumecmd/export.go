@@ -81,7 +81,7 @@ func (a *app) export(ctx context.Context, cell *client.Cell, name string, to *ho
 
 // datasetTarEnd returns the size of the tar's members if vol is a dataset, and otherwise 0.
 func datasetTarEnd(ctx context.Context, vol exportable) int64 {
-	if v, ok := vol.(entire); ok {
+	if v, ok := vol.(wholeVolume); ok {
 		if d, err := dataset.Open(ctx, v, dataset.Options{}); err == nil {
 			return d.MembersEnd()
 		}

@@ -15,8 +15,8 @@ import (
 	"strake/internal/layout"
 )
 
-// flattenLook is the interval at which a flatten is polled.
-const flattenLook = 500 * time.Millisecond
+// flattenPoll is the interval at which a flatten is polled.
+const flattenPoll = 500 * time.Millisecond
 
 func (a *app) volumeFlatten() *cobra.Command {
 	var detach, stop bool
@@ -54,7 +54,7 @@ func (a *app) awaitFlat(ctx context.Context, cell *client.Cell, v client.VolumeI
 		fmt.Fprintf(a.Err, "flatten %s: %s\n", v.Name, toCopyText(v))
 	}
 	for v.Flattening && v.Inherited == 0 {
-		if v, err = lookAgain(ctx, cell, v); err != nil {
+		if v, err = pollAgain(ctx, cell, v); err != nil {
 			return v, err
 		}
 	}
@@ -64,7 +64,7 @@ func (a *app) awaitFlat(ctx context.Context, cell *client.Cell, v client.VolumeI
 	p := a.NewProgress("flatten "+v.Name, int64(v.Inherited))
 	defer p.Finish()
 	for left := v.Inherited; v.Flattening; left = min(left, v.Inherited) {
-		if v, err = lookAgain(ctx, cell, v); err != nil {
+		if v, err = pollAgain(ctx, cell, v); err != nil {
 			return v, err
 		}
 		p.Add(int64(left - min(left, v.Inherited)))
@@ -72,12 +72,12 @@ func (a *app) awaitFlat(ctx context.Context, cell *client.Cell, v client.VolumeI
 	return v, nil
 }
 
-// lookAgain waits for flattenLook, then returns the current state of a volume that is being flattened.
-func lookAgain(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (client.VolumeInfo, error) {
+// pollAgain waits for flattenPoll, then returns the current state of a volume that is being flattened.
+func pollAgain(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (client.VolumeInfo, error) {
 	select {
 	case <-ctx.Done():
 		return v, errs.Wrap(ctx.Err(), "wait for the flatten of %s, which continues in the background", v.Name)
-	case <-time.After(flattenLook):
+	case <-time.After(flattenPoll):
 	}
 	now, err := sameVolume(ctx, cell, v)
 	if err == nil && !now.Flattening && now.Origin != "" && (now.Inherited > 0 || now.MapRoot == 0) {

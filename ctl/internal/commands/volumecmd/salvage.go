@@ -26,7 +26,7 @@ type exportable interface {
 func openExport(ctx context.Context, cell *client.Cell, name string, o exportOptions) (_ exportable, cut *uint64, err error) {
 	if !o.salvage {
 		vol, err := cell.Open(ctx, name, client.OpenOptions{Class: o.class})
-		return entire{vol, name}, nil, salvageHint(err, name)
+		return wholeVolume{vol, name}, nil, salvageHint(err, name)
 	}
 	s, err := cell.Salvage(ctx, name, o.class)
 	if err != nil {
@@ -35,20 +35,20 @@ func openExport(ctx context.Context, cell *client.Cell, name string, o exportOpt
 	return s, s.Cut, nil
 }
 
-// entire is a volume that must be exported in full, without gaps.
-type entire struct {
+// wholeVolume is a volume that must be exported in full, without gaps.
+type wholeVolume struct {
 	*client.Volume
 	asked string // its name on the command line
 }
 
 // Read returns all bytes or an error.
-func (v entire) Read(ctx context.Context, p []byte, off int64) ([]client.Span, error) {
+func (v wholeVolume) Read(ctx context.Context, p []byte, off int64) ([]client.Span, error) {
 	_, err := v.ReadAtContext(ctx, p, off)
 	return nil, salvageHint(err, v.asked)
 }
 
 // Extents lists the allocated ranges.
-func (v entire) Extents(ctx context.Context, off, n int64) iter.Seq2[client.Extent, error] {
+func (v wholeVolume) Extents(ctx context.Context, off, n int64) iter.Seq2[client.Extent, error] {
 	return func(yield func(client.Extent, error) bool) {
 		v.Volume.Extents(ctx, off, n)(func(e client.Extent, err error) bool { return yield(e, salvageHint(err, v.asked)) })
 	}

@@ -119,8 +119,8 @@ const stalledPolls = 6
 
 // stall tells the user why a change of geometry or tier makes no progress, once for each reason.
 type stall struct {
-	polls int    // consecutive polls without progress
-	told  string // the last reason that was printed
+	polls      int    // consecutive polls without progress
+	lastReason string // the last reason that was printed
 }
 
 func (s *stall) observe(a *app, v client.VolumeInfo, progress bool) {
@@ -128,8 +128,8 @@ func (s *stall) observe(a *app, v client.VolumeInfo, progress bool) {
 	if progress {
 		s.polls = 0
 	}
-	if s.polls >= stalledPolls && v.WaitsFor != "" && v.WaitsFor != s.told {
-		s.told = v.WaitsFor
+	if s.polls >= stalledPolls && v.WaitsFor != "" && v.WaitsFor != s.lastReason {
+		s.lastReason = v.WaitsFor
 		a.Warnf("%s waits: %s", v.Name, waitText(v))
 	}
 }

@@ -115,7 +115,7 @@ func (a *app) remove(ctx context.Context, cell *client.Cell, name string, id uin
 		if removed, _ := cell.RemovedVolumes(ctx, name); now && !before && len(removed) > 0 {
 			hint += fmt.Sprintf("; this is the volume in use: to purge a removed one of that name instead, add --id %d", removed[0].ID)
 		}
-		return errs.New(errs.InvalidArgument, "remove volume "+v.Name, "%s", lostWith(&v, keep)+beingReadText(read)).WithHint("%s", hint)
+		return errs.New(errs.InvalidArgument, "remove volume "+v.Name, "%s", removalLossText(&v, keep)+beingReadText(read)).WithHint("%s", hint)
 	}
 	if before {
 		_, err = cell.PurgeVolume(ctx, name, v.ID)
@@ -154,8 +154,8 @@ func (a *app) removedBefore(ctx context.Context, cell *client.Cell, name string,
 		WithHint("`strake volume ls --removed` lists them; select one with --id")
 }
 
-// lostWith describes what is lost by removing a volume that can be undeleted for the duration keep.
-func lostWith(v *client.VolumeInfo, keep time.Duration) string {
+// removalLossText describes what is lost by removing a volume that can be undeleted for the duration keep.
+func removalLossText(v *client.VolumeInfo, keep time.Duration) string {
 	with, back := "", "it could be undeleted within "+layout.DurationText(keep)
 	if v.Snapshots > 0 {
 		with = fmt.Sprintf(", and with it its %s", layout.CountText(v.Snapshots, "snapshot or tag", "snapshots and tags"))

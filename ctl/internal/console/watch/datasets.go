@@ -125,7 +125,7 @@ func (c *catalog) scan(ctx context.Context, cell *client.Cell, volumes []client.
 
 // check finds a volume's newest tag, and reads it unless old already describes that tag.
 func check(ctx context.Context, cell *client.Cell, v client.VolumeInfo, old checked) checked {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	c := checked{Dataset: Dataset{Volume: v.Name}, snapshots: v.Snapshots, at: time.Now()}
 	c.Newest, c.Versions, c.Err = newestTag(ctx, cell, v.Name)

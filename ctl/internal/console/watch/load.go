@@ -73,7 +73,7 @@ func (s *sampler) next(ctx context.Context) (Load, error) {
 	if err != nil {
 		return Load{}, err
 	}
-	silent, err := countSilent(now.Servers)
+	silent, err := countUnresponsive(now.Servers)
 	if err != nil {
 		return Load{}, err
 	}
@@ -111,9 +111,9 @@ func (s *sampler) nextOfTenant(ctx context.Context) (Load, error) {
 	return Load{History: s.add(Point{At: time.Now(), Classes: []ClassLoad{own}}), Objectives: objectives}, nil
 }
 
-// countSilent counts the servers that did not answer. It returns an error if no server answered, or if one
-// refused the credentials.
-func countSilent(servers []client.ServerFigures) (n int, _ error) {
+// countUnresponsive counts the servers that did not answer. It returns an error if no server answered, or
+// if one refused the credentials.
+func countUnresponsive(servers []client.ServerFigures) (n int, _ error) {
 	for i := range servers {
 		if err := servers[i].Err; err != nil {
 			n++

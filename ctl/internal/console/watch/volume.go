@@ -8,8 +8,8 @@ import (
 	"strake/internal/errs"
 )
 
-// askTimeout bounds the requests that a page sends directly to the cell.
-const askTimeout = 3 * time.Second
+// requestTimeout bounds the requests that a page sends directly to the cell.
+const requestTimeout = 3 * time.Second
 
 // Volume is a volume's health, and one page of its snapshots.
 type Volume struct {
@@ -24,7 +24,7 @@ func (w *Watcher) Volume(ctx context.Context, name string, after uint64, most in
 	if cell == nil {
 		return v, errs.New(errs.Unavailable, "look up volume "+name, "the console is not connected to the cell")
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if v.Explanation, err = cell.ExplainVolume(ctx, name); err != nil {
 		return v, err

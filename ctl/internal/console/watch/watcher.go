@@ -18,13 +18,13 @@ const (
 	statusTimeout = 7 * time.Second
 	// readTimeout bounds the other requests, some of which go to every chunk server.
 	readTimeout = time.Minute
-	// The delay after a poll is restFactor times as long as the poll took, up to maxRest, so that a large
-	// or overloaded cell is polled less often.
-	restFactor = 4
-	maxRest    = time.Minute
-	// deniedRest is the delay after a poll is denied. It is long because the cell writes each denial to its
+	// The delay after a poll is pollDelayFactor times as long as the poll took, up to maxPollDelay, so that
+	// a large or overloaded cell is polled less often.
+	pollDelayFactor = 4
+	maxPollDelay    = time.Minute
+	// deniedDelay is the delay after a poll is denied. It is long because the cell writes each denial to its
 	// audit log.
-	deniedRest = time.Hour
+	deniedDelay = time.Hour
 	// MaxEvents is the number of recent events in a State.
 	MaxEvents = 1000
 )
@@ -68,7 +68,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		}
 		err = w.explain(ctx, err)
 		w.change(func(s *State) { s.Status.Err = err })
-		if !w.rest(ctx, 0, err) {
+		if !w.waitForNextPoll(ctx, 0, err) {
 			return
 		}
 	}
@@ -125,7 +125,7 @@ func (w *Watcher) pollStatus(ctx context.Context, cell *client.Cell) error {
 			return err
 		}
 		w.change(func(s *State) { s.Status.update(status, nil) })
-		if !w.rest(ctx, time.Since(began), nil) {
+		if !w.waitForNextPoll(ctx, time.Since(began), nil) {
 			return ctx.Err()
 		}
 	}
@@ -138,17 +138,17 @@ func (w *Watcher) poll(ctx context.Context, read reader) {
 	for {
 		began := time.Now()
 		err := read(ctx)
-		if !w.rest(ctx, time.Since(began), err) {
+		if !w.waitForNextPoll(ctx, time.Since(began), err) {
 			return
 		}
 	}
 }
 
-// rest waits until the next poll is due. It returns false if ctx ends first.
-func (w *Watcher) rest(ctx context.Context, took time.Duration, err error) bool {
-	wait := max(w.interval, min(restFactor*took, maxRest))
+// waitForNextPoll waits until the next poll is due. It returns false if ctx ends first.
+func (w *Watcher) waitForNextPoll(ctx context.Context, took time.Duration, err error) bool {
+	wait := max(w.interval, min(pollDelayFactor*took, maxPollDelay))
 	if denied(err) {
-		wait = deniedRest
+		wait = deniedDelay
 	}
 	select {
 	case <-ctx.Done():
