@@ -59,7 +59,7 @@ func (d *digest) step(n int64) int64 {
 	return min(n, holeStep)
 }
 
-// hole adds a step of zeros. A step is short, so it is not interrupted.
+// hole hashes n zeros. n is at most one step, which is short enough to need no cancellation.
 func (d *digest) hole(n int64) {
 	if d.sum != nil {
 		d.wait()

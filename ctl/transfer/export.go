@@ -16,7 +16,7 @@ const (
 	maxDenseStep = 256 << 20
 )
 
-// Readable is what an export reads: a volume, a snapshot, or what is left of one.
+// Readable is what an export reads: a volume, a snapshot, or the part of one that can be salvaged.
 type Readable interface {
 	// Extents lists the ranges that may hold anything but zeros.
 	Extents(ctx context.Context, off, n int64) iter.Seq2[client.Extent, error]
@@ -113,7 +113,7 @@ type exporter struct {
 	sum   digest
 	at    int64    // the volume's offset of the next byte to write
 	reads []*read  // in flight, oldest first
-	bytes int      // of the reads
+	bytes int      // the total size of the reads in flight
 	free  [][]byte // buffers of a whole chunk
 }
 

@@ -31,8 +31,8 @@ type Import struct {
 
 // Durable is the part of an import that survives a crash.
 type Durable struct {
-	Bytes  int64  // after the skipped ones
-	SHA256 string // of the source up to there, skipped bytes included; "" if not computed
+	Bytes  int64  // durable bytes, not counting the skipped ones
+	SHA256 string // the digest of the source up to that point, skipped bytes included; "" if not computed
 }
 
 // Run copies until the source ends or fails, or ctx ends. In each case it then flushes what
@@ -70,7 +70,7 @@ func (c *importer) run(ctx, work context.Context) error {
 	for end == nil {
 		var err error
 		if end, err = c.next(ctx, work, buf); err != nil {
-			_ = c.awaitFlush() // only to count it as durable: err is the first failure
+			_ = c.awaitFlush() // only so that the flushed bytes count as durable: err is the first failure
 			return err
 		}
 		buf, hashing = hashing, buf
@@ -84,7 +84,7 @@ func (c *importer) run(ctx, work context.Context) error {
 	return end
 }
 
-// next processes a hole or a chunk. end is why no more can follow; err is a failure of the volume.
+// next processes a hole or a chunk. end is the reason why the copy must stop; err is a failure of the volume.
 func (c *importer) next(ctx, work context.Context, buf []byte) (end, err error) {
 	if ctx.Err() != nil {
 		return context.Cause(ctx), nil

@@ -12,7 +12,7 @@ type writer struct {
 	vol     *client.Volume
 	window  int      // the most bytes in flight
 	flights []flight // oldest first
-	bytes   int      // of the flights
+	bytes   int      // the total size of the requests in flight
 }
 
 // flight is a request that was started.

@@ -46,7 +46,7 @@ func (e *Engine) StartStore(ctx context.Context, dir string) (*Store, error) {
 	return s, err
 }
 
-// Attach connects the store to a cell until that ends, and gives its servers the credentials.
+// Attach connects the store to a cell until the cell ends, and gives its servers the credentials.
 func (s *Store) Attach(ctx context.Context, c *Cell) {
 	c.t.Helper()
 	_, err := s.engine.docker(ctx, "network", "connect", "--alias", "s3", c.network, s.container)

@@ -45,7 +45,7 @@ func main() {
 	}
 }
 
-// demo starts a cell, runs the show or waits, and stops everything it started.
+// demo starts a cell, runs the demonstration or waits, and stops everything it started.
 func demo(ctx context.Context, o options) (err error) {
 	if o.dir == "" {
 		if o.dir, err = os.MkdirTemp("", "strake-demo-"); err != nil {

@@ -20,7 +20,7 @@ type show struct {
 	cell    *cluster.Cluster
 	options options
 
-	bytes int64  // of the imported tree
+	bytes int64  // the size of the imported tree
 	sum   string // its SHA-256
 
 	imported, exported, degraded, late transfer

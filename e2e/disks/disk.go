@@ -16,7 +16,7 @@ type Disk struct {
 	mu       sync.Mutex
 	mem      *memfs.FS     // guarded by mu
 	fault    *vfs.Fault    // guarded by mu; wraps mem
-	serving  *session      // guarded by mu; of the process that opened the disk last
+	serving  *session      // guarded by mu; the session of the process that opened the disk last
 	released chan struct{} // guarded by mu; calls hang until it is closed; nil if they do not hang
 }
 

@@ -13,7 +13,7 @@ import (
 
 // Host serves disks to processes. Close it.
 type Host struct {
-	dir      string // of the socket
+	dir      string // holds the socket
 	listener net.Listener
 	done     sync.WaitGroup
 

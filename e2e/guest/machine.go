@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// kernelArgs make an oops end the machine, and skip what is slow under emulation.
+// kernelArgs make a kernel oops stop the machine, and skip what is slow under emulation.
 const kernelArgs = "console=ttyS0 loglevel=7 panic=-1 oops=panic random.trust_cpu=on nokaslr mitigations=off " +
 	"no_timer_check cryptomgr.notests audit=0 apparmor=0 selinux=0 rcupdate.rcu_expedited=1"
 
@@ -138,7 +138,7 @@ func (m *Machine) result(ctx context.Context) (string, error) {
 	}
 }
 
-// ShutDown has the machine's systemd shut it down, and waits until the shutdown is complete.
+// ShutDown asks systemd to shut the machine down, and waits until the shutdown is complete.
 func (m *Machine) ShutDown(ctx context.Context) error {
 	if _, err := m.Run(ctx, "systemctl --no-block reboot"); m.hung { // The script may be killed before it ends.
 		return err

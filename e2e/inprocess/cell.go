@@ -63,14 +63,15 @@ type Options struct {
 	Chunkds     int   // 6
 	Metas       int   // 1
 	ShardLength int64 // in bytes; 4 MiB
-	DiskBytes   int64 // of each chunk server; 1 TiB
+	DiskBytes   int64 // the disk size of each chunk server; 1 TiB
 	// Racks is the number of racks, over which the chunk servers are spread in turn. Default: 1.
 	Racks int
 	// Seed determines what survives a power cut.
 	Seed uint64
 	// Client is the configuration that Dial uses. The cell fills in Addresses.
 	Client client.Config
-	// Direct omits the gates, for measurements. Servers then cannot be paused.
+	// Direct omits the gates (the proxies in front of the chunk servers), for measurements. Servers then
+	// cannot be paused.
 	Direct bool
 	// Disk returns a chunk server's disk in place of memory, for measurements.
 	Disk func(server int) (vfs.FS, error)

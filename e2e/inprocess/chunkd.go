@@ -26,8 +26,8 @@ const (
 
 // Chunkd is one chunk server, usually with one device. Its addresses and disk persist across restarts.
 type Chunkd struct {
-	Disk *memfs.FS // its device; replaced after a power cut
-	// Disks are its devices in place of Disk, from its next start on. No crash touches them.
+	Disk *memfs.FS // the server's device; replaced after a power cut
+	// Disks are its devices in place of Disk, from its next start on. Kill and CutPower do not affect them.
 	Disks  []vfs.FS
 	Policy network.Policy // used at its next start
 	Tier   layout.Tier    // tier of its devices at its next start

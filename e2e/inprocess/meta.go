@@ -26,7 +26,7 @@ type Meta struct {
 	server *meta.Server // guarded by mu; nil while it is stopped
 }
 
-// AddMeta starts one more metadata server and has a client make it a member. Cell.Address
+// AddMeta starts one more metadata server and adds it as a member through the given client. Cell.Address
 // stays as it is.
 func (c *Cell) AddMeta(by *client.Cell) *Meta {
 	c.t.Helper()

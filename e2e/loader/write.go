@@ -44,10 +44,10 @@ func write(ctx context.Context, o options) error {
 type load struct {
 	vol   *client.Volume
 	o     options
-	began atomic.Uint64 // operations
+	began atomic.Uint64 // the number of operations that have begun
 
 	reads   int           // written by the reader
-	slowest time.Duration // of the reads; written by the reader
+	slowest time.Duration // the longest read latency; written by the reader
 }
 
 // run runs the writer and the reader, and stops both at the first failure.

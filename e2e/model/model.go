@@ -9,8 +9,8 @@ import (
 
 // rules are the protocol's rules. Each can be disabled to show what it prevents.
 type rules struct {
-	gapCut      bool // the log ends at a missing seq, not only at one that falls
-	joint       bool // a seq stands if any copy does; only each segment's standing prefix counts
+	gapCut      bool // the log ends at a missing seq, not only at one that a participant never had
+	joint       bool // a seq is kept if any of its copies is valid; only each segment's valid prefix counts
 	fenceSync   bool // a shard syncs before it answers a fence
 	cutRecord   bool // the cut is recorded, and later replays stop there
 	oneEntry    bool // all seals and the cut are one Raft entry
@@ -24,7 +24,7 @@ type rules struct {
 
 	// These two matter only without retain, when the writer seals what is acknowledged.
 	sealSync  bool // a seal waits until every copy is synced or known to be lost
-	flushWait bool // a flush excuses a lost copy only after the seal
+	flushWait bool // a flush tolerates a lost copy only after the seal
 }
 
 // rulesWithout returns all rules except those in the comma-separated list.
@@ -57,7 +57,7 @@ type model struct {
 	k, m     int
 	kinds    string // one letter per stripe: F full, N narrow, D discard
 	writers  int    // including W1
-	restarts int    // of all servers together
+	restarts int    // the total for all servers
 }
 
 func (m *model) validate() error {

@@ -8,14 +8,14 @@ import (
 	"strake/internal/task"
 )
 
-// The steps outside the kernel at which a task can be held up.
+// The steps outside the kernel at which a task can be delayed.
 const (
 	taskStart = linux.Steps + iota // before a mount's background task runs
 	thinking                       // between a program's calls
 	steps
 )
 
-// delays says how a history holds its tasks up. Each history has its own slow steps, because a race
+// delays describes how a history delays its tasks. Each history has its own slow steps, because a race
 // needs some tasks to stall while the others are fast.
 type delays struct {
 	percent [steps]int    // how often a step stalls

@@ -1,15 +1,15 @@
 // Command mountmodel checks the mount against a model of the kernel (package linux). The real
 // mount, node and name server run unchanged, on one thread and a simulated clock.
 //
-// A seed makes one history of a scene. It chooses a release of Linux, pages of 4 or 64 KiB, a
-// timeout for requests, and the steps that stall: requests, replies, notifications, write-backs,
-// threads within a system call, and the mount's own tasks. A stall lasts for up to 70 s, which is
-// past every timer. The scenes check these guarantees:
+// A scene is a test scenario, and a seed determines one history (one run) of it. The seed chooses a release
+// of Linux, pages of 4 or 64 KiB, a timeout for requests, and the steps that stall: requests, replies,
+// notifications, write-backs, threads within a system call, and the mount's own tasks. A stall lasts for up
+// to 70 s, which is longer than every timer. The scenes check these guarantees:
 //
 //   - bytes: what a sync, a close or an unlock has acknowledged is in the file, whole and in its place.
-//   - view: a program sees its own changes, and after an open or a lock those of all others.
-//   - names: an open reaches the file that its path names, and no lookup loses a directory. A lookup
-//     sees each change that has returned or that another has seen, also on a node that was paused or
+//   - view: a program sees its own changes, and after an open or a lock it sees those of all other programs.
+//   - names: an open reaches the file that its path names, and no lookup misses an existing directory. A lookup
+//     sees each change that has returned or that another lookup has seen, also on a node that was paused or
 //     cut off, and after a failover. With names cached in the kernel and without long stalls, stat
 //     shows a change within a second.
 //   - exclusion: a lock has one holder, and a database's shared memory is on one node.

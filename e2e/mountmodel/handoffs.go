@@ -16,7 +16,7 @@ type document struct {
 	*world
 	inode files.Inode
 	want  []byte
-	value byte // of the last edit
+	value byte // the byte that the last edit wrote
 	// unknown says that an edit has failed, so that the content can no longer be predicted.
 	unknown     bool
 	editing     bool
@@ -95,7 +95,7 @@ func (d *document) finish(machines []*linux.Kernel) {
 	d.expect("bytes", d.committed(d.inode), d.want)
 }
 
-// playLocks has the editors take a lock, which ends by an unlock or with its open file.
+// playLocks has the editors take a lock, which they release by an unlock or by closing the file.
 func playLocks(w *world) { newDocument(w).editUnderLocks(w.boot(2, setup{})) }
 
 func (d *document) editUnderLocks(machines []*linux.Kernel) {
@@ -171,8 +171,8 @@ func playWatcher(w *world) {
 	})
 }
 
-// playTruncation has a program shorten a file whose growth its mount has just seen. The file must
-// then end where the program has cut it.
+// playTruncation has a program shorten a file whose growth its mount has just seen. The file must then have
+// the size to which the program truncated it.
 func playTruncation(w *world) {
 	d, machines := newDocument(w), w.boot(1, setup{})
 	w.disturb(machines)
@@ -201,8 +201,8 @@ func (d *document) writeElsewhere(data []byte, offset int) {
 	must(h.Close(ctx))
 }
 
-// playTail has programs read a file that another node keeps extending. Each must find all that was
-// closed before its open, however long that open takes.
+// playTail has programs read a file that another node keeps extending. Each must see all data whose writer
+// closed the file before the program's open, however long that open takes.
 func playTail(w *world) {
 	d, machines := newDocument(w), w.boot(1, setup{cacheNames: pick(w, 0, 0, time.Second)})
 	pause := min(w.delays.longest, 4*time.Second)

@@ -21,7 +21,7 @@ type notice struct {
 	outside   *node.FS
 	path      string
 	dir, file files.Inode
-	// change has a node make the change, and isNew reports whether a thread sees it.
+	// change makes the change through the given node, and isNew reports whether a thread sees it.
 	change func(*node.FS) error
 	isNew  func(linux.Thread) (bool, error)
 	// known says that the change has returned, or that a program has seen it.
@@ -159,7 +159,7 @@ func exists(t linux.Thread, path string) (bool, error) {
 // leaseNetwork causes the faults of the scene leases. None of them affects the calls of the outsider node.
 type leaseNetwork struct {
 	*world
-	outsider     uint64 // its session
+	outsider     uint64 // the outsider node's session
 	isCut        bool
 	logStall     time.Duration
 	formerServer *server.Server // if not nil, the mounts still reach it, and no name server reaches the leader

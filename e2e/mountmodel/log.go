@@ -16,7 +16,7 @@ type journal struct {
 	*world
 	records      int      // counts the attempts to append
 	acknowledged [][]byte // the records whose file has been closed without an error
-	// mustBeDirect says that each descriptor which appends should bypass the pages.
+	// mustBeDirect says that each descriptor which appends should bypass the page cache.
 	mustBeDirect bool
 }
 

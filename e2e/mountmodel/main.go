@@ -43,7 +43,7 @@ func main() {
 	os.Exit(code)
 }
 
-// choose returns the scenes and the rule with some names. Empty names choose all scenes, and no
+// choose returns the scenes and the rule with the given names. Empty names choose all scenes, and no
 // rule.
 func choose(only, off string) ([]scene, coherence.Rule, error) {
 	chosen := slices.DeleteFunc(scenes(), func(s scene) bool { return only != "" && s.name != only })

@@ -47,8 +47,8 @@ func playRotation(w *world) {
 	w.wait()
 }
 
-// playStatus has programs keep looking at a file whose name is cached for an hour, while another node
-// extends, replaces or sets aside that file.
+// playStatus has programs repeatedly stat a file whose name is cached for an hour, while another node
+// extends, replaces or renames that file.
 func playStatus(w *world) {
 	w.delays.longest = min(w.delays.longest, 30*time.Millisecond)
 	ctx, d := context.Background(), newDocument(w)

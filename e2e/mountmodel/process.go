@@ -15,8 +15,8 @@ import (
 )
 
 // process is one process of a mount. It is the runtime of its tasks, and stops each of them where it
-// returns from a wait, from the cell or from the kernel. A killed process stays stopped, so unlike an
-// unwinding task it cleans nothing up.
+// returns from a wait, from the cell or from the kernel. A killed process stays stopped, so its tasks never
+// unwind and it cleans nothing up.
 type process struct {
 	task.Runtime
 	fs      *node.FS
@@ -24,7 +24,7 @@ type process struct {
 	// The context life ends when the process is killed. The context waits ends when it is asked to suspend.
 	life, waits    context.Context
 	kill, endWaits context.CancelFunc
-	requests       int // in progress
+	requests       int // the number of requests in progress
 }
 
 func newProcess(rt task.Runtime) *process {
@@ -90,7 +90,7 @@ func (c processCell) Call(ctx context.Context, address string, r *filespb.Reques
 	return c.Cell.Call(ctx, address, r)
 }
 
-// processRequests ends the waits for locks without an answer when the process is to suspend.
+// processRequests cancels the waits for locks, without replying to them, when the process is asked to suspend.
 type processRequests struct {
 	requests
 	p *process

@@ -13,7 +13,7 @@ import (
 const maxBackgroundReaders, backgroundReadersPerCall = 6, 4
 
 // backgroundReaders are short programs that change nothing, but make the kernel fetch and drop attributes
-// and pages. They start while other tasks are held up, which is where they can do harm.
+// and pages. They start while other tasks are delayed, which is when they can trigger a race.
 type backgroundReaders struct {
 	machines               []*linux.Kernel
 	percent                int // how often a delay starts one

@@ -68,8 +68,8 @@ type chain struct {
 }
 
 // playLosses has another node take over the lock of a node that is down or paused. The former holder must
-// not overwrite the next holder's bytes, in the locked file or in another, and a job beside it must notice
-// nothing.
+// not overwrite the next holder's bytes, in the locked file or in another, and another job on its node must
+// not be affected.
 func playLosses(w *world) {
 	inodes := map[string]files.Inode{}
 	for _, name := range []string{file, "guarded", "own"} {

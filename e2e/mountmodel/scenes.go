@@ -10,7 +10,8 @@ import (
 	"strake/internal/files"
 )
 
-// scene is a set of programs, with the checks of what they see and leave.
+// scene is a test scenario: a set of programs, with checks of what they read and of what they leave in the
+// files.
 type scene struct {
 	name string
 	play func(*world)
@@ -29,7 +30,7 @@ func scenes() []scene {
 // file is the name of the file that a scene's programs share.
 const file = "f"
 
-// create makes a file in the top directory, without any kernel.
+// create makes a file in the top directory, bypassing the kernels.
 func (w *world) create(name string, content []byte) files.Inode {
 	ctx := context.Background()
 	h, err := w.outside.CreateFile(ctx, files.RootInode, name, 0o666, 0, 0)
@@ -41,7 +42,7 @@ func (w *world) create(name string, content []byte) files.Inode {
 	return a.Inode
 }
 
-// committed returns a file's content, without any kernel.
+// committed returns a file's content, bypassing the kernels.
 func (w *world) committed(inode files.Inode) []byte {
 	ctx := context.Background()
 	h, err := w.outside.Open(ctx, inode, false)

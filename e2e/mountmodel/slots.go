@@ -16,7 +16,7 @@ type slot struct {
 	attempted, written, synced byte
 }
 
-// check verifies that each byte of a slot has a value of least or more.
+// check verifies that each byte of a slot has a value between least and the last attempted value.
 func (s *slot) check(w *world, guarantee string, got []byte, least byte) {
 	if least > 0 && len(got) < s.length || len(got) > 0 && (slices.Min(got) < least || slices.Max(got) > s.attempted) {
 		w.violate(guarantee, "%d+%d has %s, want %d to %d", s.offset, s.length, runs(got), least, s.attempted)
@@ -97,7 +97,7 @@ func (s *slot) use(w *world, f *linux.File, onlyStores bool) {
 	}
 }
 
-// playGrowth has programs write ever later parts of a file, so that each write may extend it.
+// playGrowth has programs write at increasing offsets of a file, so that each write may extend it.
 func playGrowth(w *world) {
 	inode := w.create(file, nil)
 	machines := w.boot(2, setup{})

@@ -17,7 +17,8 @@ import (
 // pastExpiry is longer than a session lasts without heartbeats.
 const pastExpiry = 25 * time.Second
 
-// troubled is a machine whose mount crashes, restarts and pauses. Its processes pass the real ledger on.
+// troubled is a machine whose mount crashes, restarts and pauses. Each of its processes hands the real
+// ledger over to the next.
 type troubled struct {
 	*world
 	kernel    *linux.Kernel
@@ -29,7 +30,7 @@ type troubled struct {
 }
 
 func (w *world) bootTroubled() *troubled {
-	w.timeout = 0 // Programs wait for a mount that is away.
+	w.timeout = 0 // Programs wait indefinitely for a mount that is down.
 	m := &troubled{world: w, ledger: ledger.InMemory(), reading: make(chan struct{})}
 	cfg := w.kernelConfig('T')
 	cfg.Deliver = m.deliver
@@ -98,7 +99,7 @@ func (m *troubled) deliver(serve func() fuse.Status) fuse.Status {
 	}
 }
 
-// replaceProcess ends the process where it is, and starts the next one after some time.
+// replaceProcess kills the process at its current point, and starts the next one after some time.
 func (m *troubled) replaceProcess(after time.Duration) {
 	m.trace("process %d ends", m.takeovers)
 	m.stopReading()
@@ -161,7 +162,7 @@ func (m *troubled) injectFaults(percentLong int) {
 			}
 			pick(m.world, m.crash, m.crash, m.restart, m.pause)(away)
 			m.awaitProcess()
-			m.sleep(time.Microsecond) // A process takes up the unanswered requests before it can be asked to suspend.
+			m.sleep(time.Microsecond) // A process resumes the unanswered requests before it can be asked to suspend.
 		}
 	})
 }

@@ -18,7 +18,7 @@ import (
 	"strake/internal/task/fiber"
 )
 
-// stuckAfter is for how long no call may return before a history counts as a deadlock.
+// stuckAfter is the time without any call returning after which a history counts as deadlocked.
 const stuckAfter = time.Hour
 
 // history names one run of the model.
@@ -31,7 +31,7 @@ type history struct {
 
 // outcome is the result of a history.
 type outcome struct {
-	violation     string // the first, or ""
+	violation     string // the first violation, or ""
 	calls, failed int
 }
 
@@ -45,13 +45,13 @@ type world struct {
 	linux    linux.Version
 	pageSize int
 	delays   delays
-	timeout  time.Duration // of the mounts' requests; 0 is none
+	timeout  time.Duration // the timeout of the mounts' requests; 0 means none
 
 	cell     *filestest.Cell
 	outside  *node.FS   // a node without a kernel, which prepares and inspects the files
-	nodes    []*node.FS // those of the mounts that are serving
+	nodes    []*node.FS // the nodes of the mounts that are serving
 	cellDown bool
-	// mayLose says that any program's changes may be lost, which it must learn by EIO.
+	// mayLose says that any program's changes may be lost, in which case the program must get EIO.
 	mayLose bool
 	// zeroedLate says that a kernel has called linux.Config.ZeroedLate.
 	zeroedLate bool
@@ -176,13 +176,13 @@ func (w *world) wait() {
 	}
 }
 
-// mutex returns a lock of which the file system knows nothing, like a job's own barrier.
+// mutex returns a lock that is external to the file system, like a job's own barrier.
 func (w *world) mutex() (lock, unlock func()) {
 	s := task.NewSemaphore(w.rt, 1)
 	return func() { must(s.Acquire(context.Background())) }, s.Release
 }
 
-// must is for the steps that no delay reaches.
+// must panics on an error. It is for the steps that injected delays do not affect.
 func must(err error) {
 	if err != nil {
 		panic(err)

@@ -35,7 +35,7 @@ type world struct {
 	c      *client.Cell
 	v      *client.Volume
 	prefix string // prefix of the volumes' names
-	name   string // of the volume
+	name   string // the current volume's name
 	made   int    // number of names generated
 	// model is the volume's expected content. base is its content at the last flush, and unflushed lists the
 	// blocks that were changed after that, in order.

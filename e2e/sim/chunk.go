@@ -43,9 +43,9 @@ type chunkServer struct {
 	calls     []*flight // in flight to this incarnation
 	janitors  []*simclient.Client
 	names     *nameServer                         // nil means none
-	rt        *fiber.Runtime                      // of rebuilds
+	rt        *fiber.Runtime                      // runs the rebuilds
 	busy      map[layout.ShardKey]bool            // shards that a task works on
-	heldUp    map[layout.ShardKey]*simclient.Read // delayed in the network; kept across incarnations
+	heldUp    map[layout.ShardKey]*simclient.Read // reads that are delayed in the network; kept across incarnations
 }
 
 // powerCut cuts the power in the middle of a call.
@@ -89,7 +89,7 @@ func (c *chunkServer) drawPCG() *rand.Rand {
 	return rand.New(rand.NewPCG(c.s.Rand.Uint64(), c.s.Rand.Uint64()))
 }
 
-// fall ends this incarnation. The next incarnation starts with the disk in the argument left.
+// fall ends this incarnation. The argument is the disk with which the next incarnation starts.
 func (c *chunkServer) fall(left *disk.Disk) {
 	if !c.s.stores.Pebble {
 		c.disk.Data.Cut() // Close need not write, because this disk is discarded

@@ -185,7 +185,7 @@ func (c *chunkServer) job(o simclient.Options, work func(*simclient.Client) erro
 	})
 }
 
-// recover has a janitor recover a volume, and answers when it is done.
+// recover runs a janitor that recovers a volume, and calls done when it has finished.
 func (c *chunkServer) recover(v layout.VolumeID, done func(error)) {
 	c.job(simclient.Options{Owner: layout.RecoveryOwner(c.String())}, func(j *simclient.Client) error {
 		err := j.Recover(v)
@@ -194,7 +194,7 @@ func (c *chunkServer) recover(v layout.VolumeID, done func(error)) {
 	}, done)
 }
 
-// clean has a janitor clean a volume, and answers when it is done.
+// clean runs a janitor that cleans a volume, and calls done when it has finished.
 func (c *chunkServer) clean(v layout.VolumeID, done func(error)) {
 	c.job(simclient.Options{Owner: c.String() + "'s janitor", Janitor: true, Clean: c.s.features.cleaning()}, func(j *simclient.Client) error {
 		err := j.CleanVolume(v)

@@ -92,7 +92,7 @@ type features struct {
 	tiers, tenants bool              // volumes move between tiers; clients are confined to a tenant
 	geometries     bool              // volumes change their geometry
 	cleanEvery     time.Duration     // how often writers check for garbage; 0 means never
-	rows           layout.BlockCount // moved at once
+	rows           layout.BlockCount // the rows that the cleaner moves in one batch
 }
 
 // How many seeds in 1000 have each feature.
@@ -101,7 +101,7 @@ const (
 	cleaningW  = 300
 	nearlyFull = 340
 	underQuota = 150 // of the seeds that are not nearly full
-	rolling    = 400 // keep their oldest snapshot, and remove the others in turn
+	rolling    = 400 // seeds that keep their oldest snapshot, and remove the others in turn
 )
 
 func (s *Sim) drawFeatures() (h features) {

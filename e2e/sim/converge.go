@@ -86,7 +86,7 @@ func (s *Sim) healAndKill(clients []*workload.Client) {
 	for _, c := range s.chunks { // a server that was slow still has a backlog
 		s.Run(max(s.Now, c.busyUntil), func() bool { return false })
 	}
-	// Blocks that were beyond parity can be read once a rebuild has fetched them from the
+	// Blocks that had lost more shards than parity covers can be read once a rebuild has fetched them from the
 	// shards that have come back. If that never happens, the reads below fail.
 	s.Run(s.Now+settleLimit, s.holesFilled)
 }

@@ -28,8 +28,9 @@
 // Package des is the scheduler and the network, disk the chunk servers' storage, workload the clients'
 // operations, and oracle the checkers of P1 to P5. This package has the servers, the faults, and the checks
 // that look at the servers' stores: redundancy.go (a rebuild never lowers redundancy, and terminates),
-// garbage.go (overwritten data is collected in a bounded number of rounds), held.go (snapshots keep only what
-// they refer to), full.go (a write that fits is not refused) and space.go (deleted data is gone).
+// garbage.go (overwritten data is collected in a bounded number of rounds), held.go (snapshots retain only
+// the data that they refer to), full.go (a write that fits is not refused) and space.go (deleted data is
+// gone).
 //
 // # How to read a failing seed
 //

@@ -49,7 +49,7 @@ func (s *Sim) stage(what string, cell *simclient.Client, work func()) {
 	}
 }
 
-// beginDisaster starts the node that lives through a disaster.
+// beginDisaster starts the node that keeps running during a disaster.
 func (s *Sim) beginDisaster() (d *filework.Disaster, cell *simclient.Client) {
 	s.addClient(s.clients[0].Node, simclient.Options{Owner: "survivor", Clean: s.features.cleaning()}).Launch(func(x *workload.Script) {
 		cell = x.Client.Cell
@@ -73,7 +73,7 @@ func (s *Sim) restoreMetadata(index layout.VolumeID) {
 	if s.Err != nil {
 		return
 	}
-	var named []layout.SegmentID // of the data volumes
+	var named []layout.SegmentID // the segments of the data volumes in the backup
 	for _, v := range saved.View().DataVolumes(index) {
 		for segment := range saved.View().AllOfVolume(v.ID) {
 			if !segment.Map && segment.Retired == 0 {
@@ -164,7 +164,7 @@ func (s *Sim) loseIndexBlock(index layout.VolumeID) {
 	if s.Chance(500) {
 		s.stage("the work before the loss", cell, d.Churn)
 	}
-	s.meta.backUp() // which finalizes the index's segments, so that their blocks are in the shards' files
+	s.meta.backUp() // the backup finalizes the index's segments, so that their blocks are in the shards' files
 	var segments []*state.Segment
 	for segment := range s.meta.view().AllOfVolume(index) {
 		if segment.State == state.Finalized && segment.Retired == 0 && !segment.Map {
@@ -180,7 +180,7 @@ func (s *Sim) loseIndexBlock(index layout.VolumeID) {
 		for i, p := range segment.Placements {
 			if p.Device == c.device {
 				file := c.disk.ShardFile(layout.ShardKey{Segment: segment.ID, Shard: layout.ShardIndex(i)}, p.Generation)
-				_ = c.disk.Data.FlipBit(file.Path, off+100, 0) // a data shard may end before it
+				_ = c.disk.Data.FlipBit(file.Path, off+100, 0) // a data shard may end before that offset
 				s.Corrupted[c.device] = true
 			}
 		}

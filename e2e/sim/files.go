@@ -25,8 +25,8 @@ import (
 
 const (
 	fileNodes = 3
-	caches    = 250 // of 1000 seeds
-	// holderFaults is how many of 1000 chances to inject a fault at a holder are taken.
+	caches    = 250 // how many seeds in 1000 make the file system a cache
+	// holderFaults is the probability, in 1000, that holderFault injects a fault.
 	holderFaults = 50
 	// cacheBytes holds about two files, and fileSystemBytes holds all of them.
 	cacheBytes, fileSystemBytes = 128 << 10, 1 << 20
@@ -70,7 +70,8 @@ func (s *Sim) playFiles() {
 	s.fileDisaster(index.ID)
 }
 
-// takeOverFiles heals the cell while the nodes live, and has another node take their locks and turns.
+// takeOverFiles heals the cell without killing the nodes, and makes another node take over their locks and
+// write leases.
 func (s *Sim) takeOverFiles() {
 	s.files.Resting = true
 	s.healAndKill(nil)
@@ -129,7 +130,7 @@ func (s *Sim) cutOffFromLeader(host *chunkServer, d time.Duration) {
 	}
 }
 
-// holderFault sometimes aims a fault at a node that holds a lock or has its turn to write, or at the name
+// holderFault sometimes aims a fault at a node that holds a lock or a write lease, or at the name
 // server that has recorded the grant.
 func (s *Sim) holderFault(cell *simclient.Client, sessionEnded func() bool) {
 	if s.Healed || !s.Chance(holderFaults) {

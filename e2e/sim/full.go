@@ -20,8 +20,8 @@ import (
 const (
 	// churnRooms is how much the check overwrites, as a multiple of the free room.
 	churnRooms = 2
-	// churnReserve is the room that the check does not count on, in bytes with parity: that of
-	// open segments, map pages, and the garbage that is not worth collecting.
+	// churnReserve is the space that the check does not count on, in bytes with parity. It covers open
+	// segments, map pages, and the garbage that is not worth collecting.
 	churnReserve = 4 << 20
 )
 
@@ -46,7 +46,7 @@ func (s *Sim) limitSpace() {
 	})
 }
 
-// freeRoom returns what new data may take in a settled cell, in bytes with parity.
+// freeRoom returns the space that is available for new data in a settled cell, in bytes with parity.
 func (s *Sim) freeRoom() int64 {
 	if s.features.quota {
 		return int64(s.room) - int64(s.meta.view().Usage(layout.DefaultTenant).StoredBytes)
@@ -60,7 +60,7 @@ func (s *Sim) freeRoom() int64 {
 	return devices * (int64(s.room)/int64(len(s.chunks)) - fullest)
 }
 
-// withParity returns what the given bytes of a volume take in a settled cell.
+// withParity returns the space, including parity, that the given bytes of a volume occupy in a settled cell.
 func (s *Sim) withParity(id layout.VolumeID, bytes int64) int64 {
 	v, _ := s.meta.view().Volume(id)
 	k := int64(s.widest(v.Geometry))

@@ -80,8 +80,8 @@ func newMetaService(s *Sim, shardLength layout.ShardOffset) *metaService {
 // view returns the leader's state, or some server's if there is no leader.
 func (m *metaService) view() *state.View { return m.replicas[max(m.leader, 0)].machine.View() }
 
-// elect makes a server the leader. The seed decides how much of what the old leader had
-// proposed is committed. Its callers get no answer.
+// elect makes a server the leader. The seed decides how many of the old leader's pending proposals are
+// committed. Their callers get no reply.
 func (m *metaService) elect(number int) {
 	m.stepDown()
 	for _, p := range m.pending {
@@ -150,7 +150,7 @@ func (t *term) Propose(ctx context.Context, cmd []byte) (any, error) {
 // everything that is committed.
 func (t *term) Read(context.Context) error { return nil }
 
-// Members implements server.Replica. The leader sees itself alone.
+// Members implements server.Replica. The leader is the only member that it reports.
 func (t *term) Members() []replica.Member { return []replica.Member{{Leader: true}} }
 
 // follow makes a follower apply the log, with lag.

@@ -97,7 +97,7 @@ func (t *term) checkMarked(events []state.Event) {
 	}
 }
 
-// answered shows the leader's answer to the checkers, and counts the rare ones.
+// answered passes the leader's reply to the checkers, and counts rare replies.
 func (t *term) answered(request, reply any, err error) {
 	s := t.m.s
 	switch request.(type) {
@@ -131,7 +131,7 @@ func (t *term) answered(request, reply any, err error) {
 // connectionTimeout is when a connection on which a message was lost counts as broken.
 const connectionTimeout = time.Minute
 
-// chunkConn is the leader's connection to a chunk server. No call of the leader streams.
+// chunkConn is the leader's connection to a chunk server. The leader makes no streaming calls.
 type chunkConn struct {
 	grpc.ClientConnInterface
 	t  *term
@@ -166,8 +166,8 @@ func (c chunkConn) call(ctx context.Context, request any, reply proto.Message) e
 	return err
 }
 
-// rebuild is the call of one rebuild. If the leader cancels it, the chunk server learns of
-// that through the network, or never.
+// rebuild is the call of one rebuild. If the leader cancels it, the cancellation reaches the chunk server
+// through the network, which may lose it.
 func (c chunkConn) rebuild(ctx context.Context, r *pb.RebuildShard, reply *pb.RebuildShardsReply) error {
 	s, key, q := c.t.m.s, keyOf(r.Target.Shard), &rebuildShard{request: r}
 	s.Note("rebuild", uint64(key.Segment)<<8|uint64(key.Shard), uint64(c.to.id), uint64(r.Target.Shard.Generation))

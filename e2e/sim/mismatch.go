@@ -7,20 +7,22 @@ import (
 	"strake/internal/blockmismatch"
 )
 
-// Data is what a seed's blocks are like, and what protects them. It follows from the seed's number.
+// Data describes the content of a seed's blocks, and which checksums protect them. It is derived from the
+// seed's number.
 type Data uint8
 
 const (
 	Unhashed   Data = iota // ordinary blocks, in a cell that stores no hashes yet
 	Ordinary               // ordinary blocks with hashes
-	SelfSummed             // blocks that all have one CRC, with hashes
+	SelfSummed             // blocks that all have the same CRC, with hashes
 	dataKinds
 )
 
 // DataOf returns a seed's kind of data.
 func DataOf(seed uint64) Data { return Data(seed % uint64(dataKinds)) }
 
-// UnexplainedMismatch begins the complaint about a wrong block that the product has caught itself.
+// UnexplainedMismatch is the prefix of the failure message for a wrong block that the product has caught
+// itself.
 const UnexplainedMismatch = "P3: a mismatch that no injected damage explains"
 
 // mismatchChecker is the log handler of clients, stores and rebuilds. The simulator damages only

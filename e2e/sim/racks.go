@@ -8,12 +8,13 @@ import (
 	"strake/meta/state"
 )
 
-// firstRackSeed begins the seeds whose cells have zones and racks.
+// firstRackSeed is the first of the seeds whose cells have zones and racks.
 const firstRackSeed = 2_000_000_000
 
 func (o Options) racks() bool { return o.Seed >= firstRackSeed }
 
-// drawRacks deals the servers to two to four racks in up to three zones. In half of the seeds the racks are uneven.
+// drawRacks distributes the servers over two to four racks in up to three zones. In half of the seeds the
+// racks are uneven.
 func (s *Sim) drawRacks() {
 	if !s.opts.racks() {
 		return

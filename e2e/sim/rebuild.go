@@ -26,7 +26,7 @@ import (
 // rebuildShard asks a server to rebuild a shard.
 type rebuildShard struct {
 	request *pb.RebuildShard
-	cancel  context.CancelFunc // of the work; nil until it begins
+	cancel  context.CancelFunc // cancels the work; nil until it begins
 }
 
 // end cancels the work when the server learns that the call has ended.
@@ -42,7 +42,7 @@ const (
 	scrubShards = 4 // shards per scrub pass
 )
 
-// rebuild rebuilds a shard, and answers when it is done.
+// rebuild rebuilds a shard, and calls done when it has finished.
 func (c *chunkServer) rebuild(q *rebuildShard, done func(*pb.RebuiltShard, error)) {
 	r := q.request
 	key := layout.ShardKey{Segment: layout.SegmentID(r.Target.Shard.Segment), Shard: layout.ShardIndex(r.Target.Shard.Shard)}

@@ -16,7 +16,7 @@ import (
 // rebuildCrashes is how many rebuilds in 1000 are hit by a crash.
 const rebuildCrashes = 20
 
-// crashDuringRebuild has the leader or a source crash during some rebuilds.
+// crashDuringRebuild crashes the leader or a source during some rebuilds.
 func (s *Sim) crashDuringRebuild(r *pb.RebuildShard) {
 	if len(r.Sources) == 0 || !s.Chance(rebuildCrashes) {
 		return

@@ -41,13 +41,13 @@ func (s *Sim) replaced(v *state.View, e state.ShardReplaced) {
 }
 
 // remade verifies every byte of a shard when a server reports it as rebuilt. The shard must be correct
-// whatever the medium did to the writes, because another copy may now be deleted.
+// whatever the medium did to the writes, because the old copy may now be deleted.
 func (s *Sim) remade(c *chunkServer, ref frame.ShardRef) {
 	_, at, err := janitor.Verify(c.store, ref, func(at layout.ShardOffset, buf []byte) error {
 		_, err := c.store.Read(ref, []frame.ReadRange{{Offset: at, Length: uint32(len(buf))}}, buf)
 		return err
 	})
-	if err != nil && !c.failing { // a failing disk excuses the error
+	if err != nil && !c.failing { // an error is expected from a failing disk
 		s.Fail("redundancy: server %d answers for shard %v of generation %d, which is wrong at %d: %v", c.id, ref.ShardKey, ref.Generation, at, err)
 	}
 }
@@ -80,7 +80,7 @@ func (s *Sim) mayGo(c *chunkServer, ref frame.ShardRef) {
 	}
 }
 
-// mayMakeWay checks a shard that was deleted to make way for a newer generation of itself. No segment may
+// mayMakeWay checks a shard that was deleted so that a newer generation can replace it. No segment may
 // still depend on that copy.
 func (s *Sim) mayMakeWay(c *chunkServer, ref frame.ShardRef) {
 	g, ok := s.Newest.Segment(ref.Segment)

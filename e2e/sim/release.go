@@ -6,8 +6,8 @@ import (
 	"strake/meta/state"
 )
 
-// letGo removes everything other than the heads that keeps data alive: every snapshot, and the origins of
-// branches. Afterwards the cell may store only what the heads need.
+// letGo removes everything that keeps data alive, except for the named volumes (the heads): every snapshot,
+// and the origins of branches. Afterwards the cell may store only what the heads need.
 func (s *Sim) letGo() {
 	s.asChecker(func(x *workload.Script) {
 		for _, name := range workload.Names {

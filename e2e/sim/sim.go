@@ -30,7 +30,8 @@ type Options struct {
 	Files bool      // the clients use a file system instead of volumes
 }
 
-// firstWideSeed is the first of the seeds in which writers widen. Their cells have enough servers for 4+2 to do that.
+// firstWideSeed is the first of the seeds in which writers make wide writes. Their cells have enough
+// servers for wide writes at 4+2.
 const (
 	firstWideSeed = 1_000_000_000
 	wideServers   = 12
@@ -41,7 +42,7 @@ func (o Options) wide() bool { return o.Seed >= firstWideSeed && !o.racks() }
 // Result is the outcome of a run.
 type Result struct {
 	Err    error
-	Hash   uint64 // of the event log
+	Hash   uint64 // the hash of the event log
 	Events int
 	Ops    int
 	Faults int
@@ -76,7 +77,7 @@ const (
 	smallVolume, largeVolume = 128, 512
 	// pebbles is how many seeds of 1000 have Pebble in their stores.
 	pebbles = 40
-	// linears is how many have clients that take turns on single blocks.
+	// linears is how many seeds of 1000 have clients that take turns on single blocks.
 	linears = 60
 	// smallDevices is how many in 1000 seeds with short segments have devices so small that a few segments
 	// unbalance them, so that a rebalance has something to move.
@@ -97,7 +98,7 @@ type Sim struct {
 	seen         int // log index up to which the checkers have run
 	parity       int // the smallest m of the volumes
 	features     features
-	room, filler uint64                     // the volumes' space, if it is short; each device's reported use by others
+	room, filler uint64                     // the volumes' space, if it is limited; the bytes per device that others use
 	unflattened  bool                       // the full cell has no room to flatten a clone by copying what it inherits
 	scale        uint64                     // devices report their size divided by this
 	incomplete   map[shardCopy]bool         // shards whose rebuild has reported blocks that it could not decode
@@ -105,7 +106,7 @@ type Sim struct {
 	faulted      int
 	moved        bool                     // a shard was rebuilt elsewhere
 	files        *filework.Model          // nil without Options.Files
-	newestHost   *chunkServer             // of a name server
+	newestHost   *chunkServer             // the server that most recently started a name server
 	killOnClose  map[epochOf]*des.Process // recoverers that die when their epoch is closed
 }
 

@@ -9,7 +9,8 @@ import (
 	"strake/proto/pb"
 )
 
-// tierServers is the size of each tier: the widest geometry still fits after the most losses.
+// tierServers is the size of each tier: the widest geometry still fits after the maximum number of server
+// losses.
 const tierServers = 8
 
 func (c *chunkServer) tier() layout.Tier {

@@ -19,9 +19,10 @@ const (
 	lateAfter  = 2 * time.Second  // a writer fails over from a stalled server
 	downAfter  = 3 * time.Second  // the leader marks a server down
 	avoidFor   = 10 * time.Second // writers avoid a server that has failed
-	sweptAfter = 2 * time.Second  // a server that has returned deletes the shards that were freed without it
+	sweptAfter = 2 * time.Second  // a server that has returned deletes the shards that were freed while it was down
 
-	// settleTime is how long the writes go on after the last event, and longestWait how long one may then wait.
+	// settleTime is how long the writes go on after the last event, and longestWait how long a write may
+	// then wait for space.
 	settleTime  = 10 * time.Second
 	longestWait = 2 * time.Minute
 )
@@ -34,7 +35,7 @@ func withParity(blocks int, g layout.Geometry) int64 {
 type server struct {
 	id                         layout.ServerID
 	total, used                int64
-	orphans                    int64 // the part of used that was deleted while it was away
+	orphans                    int64 // the part of used that was deleted while the server was down
 	away, lost                 bool
 	leftAt, failsAt, returnsAt time.Duration // failsAt is when writers notice
 }
@@ -252,7 +253,7 @@ func (c *cell) free() {
 	}
 }
 
-// pendingFree returns what each device gets back from a pending segment.
+// pendingFree returns the space that a pending segment will free on each of its devices.
 func (s *segment) pendingFree() int64 {
 	if s.retired {
 		return s.length

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// A collector looks at its volume every interval, and more often while space is short.
+	// A collector checks its volume every interval, and more often while space is short.
 	interval      = 5 * time.Second
 	shortInterval = 200 * time.Millisecond
 	// urgentRate is the speed of a round without a limit, in bytes a second.
@@ -25,7 +25,7 @@ type collector struct {
 	core       *collect.Core
 	woken      bool
 	collecting bool
-	endedAt    time.Duration // of the last collection
+	endedAt    time.Duration // when the last collection ended
 	lastNote   string
 
 	round   *collect.Round // in progress, or nil

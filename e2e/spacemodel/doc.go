@@ -21,10 +21,10 @@
 //
 // The exit code is 1 if a guarantee is violated, and the history is printed with the fewest events that
 // still cause the violation. The rules are listed in rules.go. The cores have no switches: the model
-// disables a rule by misinforming them, or by ignoring what they say. The rules overlap: short searches
-// without only reserve or only victim have found no violation. Without width, a few writers still keep the
-// other guarantees, because they return their unused space in a shortage. Many such writers cause that
-// shortage needlessly.
+// disables a rule by giving them false inputs, or by ignoring their outputs. The rules overlap: short
+// searches that disable only reserve or only victim have found no violation. With width disabled, a few
+// writers still keep the other guarantees, because they return their unused space in a shortage. Many such
+// writers cause that shortage needlessly.
 //
 // The leader's metrics are exact, except that it learns late of a failure. A map is one block. Reservations,
 // clones, and changes of the leader are left to the simulator.

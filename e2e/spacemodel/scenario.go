@@ -36,7 +36,7 @@ const (
 	kill     eventKind = iota // connections to the server break at once
 	stall                     // its requests time out
 	lose                      // it never returns, and is marked lost
-	snapshot                  // of a volume
+	snapshot                  // a volume has a snapshot
 )
 
 // event is a fault or a snapshot. It begins at a set time, and is undone later.
@@ -46,15 +46,16 @@ type event struct {
 	at, lasts time.Duration
 }
 
-// fitsPercent is the fill up to which no write may fail. The manual says to plan for it.
+// fitsPercent is the usage up to which no write may fail. The manual says to plan for it.
 const fitsPercent = 85
 
 func (s *scenario) fits() bool { return s.percent <= fitsPercent }
 
-// firstWideSeed begins the seeds with wide writers. Their cells are larger, and take longer to check.
+// firstWideSeed is the first of the seeds with wide writers. Their cells are larger, and take longer to check.
 const firstWideSeed = 1_000_000
 
-// firstCrowdSeed begins the seeds with so many wide writers that their open segments could take the whole cell.
+// firstCrowdSeed is the first of the seeds with so many wide writers that their open segments could take
+// the whole cell.
 const (
 	firstCrowdSeed = 2_000_000
 	crowd          = 24

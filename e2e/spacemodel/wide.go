@@ -36,7 +36,8 @@ func (v *volume) nextTurn() {
 	}
 }
 
-// openForWrites returns the places of the segments for the application's writes. Any may hold nil.
+// openForWrites returns pointers to the variables that hold the open segments for the application's writes.
+// Any of those variables may be nil.
 func (v *volume) openForWrites() []**segment {
 	list := []**segment{&v.open}
 	for i := range v.others {

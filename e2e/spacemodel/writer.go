@@ -39,7 +39,7 @@ type volume struct {
 	unflushed []*segment // segments with blocks that a failover would move
 	displaced []*block   // blocks that wait for another segment. Nothing else is written until they have one.
 	starved   bool       // a write waits for a segment that was refused
-	failNext  bool       // it fails if it is refused again
+	failNext  bool       // the waiting write fails if it is refused again
 	limit     int64      // bytes per second
 }
 
@@ -187,7 +187,7 @@ func (v *volume) seal(s *segment) {
 	}
 }
 
-// retire has the leader delete a segment.
+// retire marks a segment for deletion by the leader.
 func (v *volume) retire(s *segment) {
 	s.retired = true
 	v.segments = slices.DeleteFunc(v.segments, func(other *segment) bool { return other == s })

@@ -44,7 +44,7 @@ func (n *node) disconnect() {
 
 // NodeGetInfo must work without the cell, because kubelet makes no other call until it succeeds.
 func (n *node) NodeGetInfo(ctx context.Context, _ *spec.NodeGetInfoRequest) (*spec.NodeGetInfoResponse, error) {
-	saved, _ := os.ReadFile(n.cellFile) // a new node has none, and nothing to unmount
+	saved, _ := os.ReadFile(n.cellFile) // a new node has no such file, and nothing to unmount
 	cell := string(saved)
 	if cell != "" {
 		var cancel func()

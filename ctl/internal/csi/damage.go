@@ -17,7 +17,7 @@ const repairHint = "take a snapshot, then attach the volume to a machine and run
 // preen makes the safe repairs that a boot would, if ext4 has recorded errors. It outlasts the
 // call's deadline, or else a long check would never finish.
 func (n *node) preen(device attach.Attachment) {
-	const uncorrected = 4 // lower statuses mean that it is clean now
+	const uncorrected = 4 // lower exit statuses mean that the file system is clean now
 	out, err := n.mounter.Exec.Command("e2fsck", "-p", device.Device).CombinedOutput()
 	if exit, ok := errors.AsType[exec.ExitError](err); ok && exit.ExitStatus() < uncorrected {
 		n.log.Info("repaired a file system", "volume", device.Name, "output", string(out))
@@ -28,7 +28,7 @@ func (n *node) preen(device attach.Attachment) {
 	n.report(damageNote, device, err)
 }
 
-// report records a problem for NodeGetVolumeHealth, or clears it for nil.
+// report records a problem for NodeGetVolumeHealth, or clears it if problem is nil.
 func (n *node) report(subject string, device attach.Attachment, problem error) {
 	text := ""
 	if problem != nil {

@@ -9,8 +9,8 @@ import (
 	"strake/internal/errs"
 )
 
-// recall has the cell bring a tag back that was evicted to an archive. That can take longer
-// than any call may, so it fails until the tag is back, and the caller's retries do the waiting.
+// recall asks the cell to stage a tag that was evicted to an archive. Staging can outlast any call's
+// deadline, so recall fails until the tag is ready, and relies on the caller to retry.
 func recall(ctx context.Context, cell *client.Cell, v id) error {
 	if v.Snapshot == "" {
 		return nil

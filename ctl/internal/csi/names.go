@@ -72,7 +72,7 @@ func hashOf(s string) string {
 // nodeID includes the cell's ID, so that the controller can refuse a node of another cell.
 func nodeID(cell, node string) string { return node + "@" + cell }
 
-// Tenants says which tenant's data the pods of a namespace get.
+// Tenants determines which tenant's data the pods of a namespace can use.
 type Tenants struct {
 	// ByNamespace has the exceptions to the rule that a namespace uses the tenant of its name.
 	ByNamespace map[string]string

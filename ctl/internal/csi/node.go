@@ -96,8 +96,8 @@ func (n *node) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolumeR
 	return &spec.NodePublishVolumeResponse{}, n.bind(source, r.TargetPath, a)
 }
 
-// stagedSource returns the device or directory to bind. It must work, or else a pod would
-// write to the node's own disk, or start on a device that fails.
+// stagedSource returns the device or directory to bind. It checks that the source is usable, because
+// otherwise a pod would write to the node's own disk, or start on a device that fails.
 func (n *node) stagedSource(volumeID, staging string, a access) (string, error) {
 	if err := required("staging path", staging); err != nil {
 		return "", err
@@ -146,8 +146,8 @@ func (n *node) bind(source, target string, a access) error {
 	return n.checkBound(source, target, a)
 }
 
-// checkBound checks that target shows source, and makes it read-only if required. That is
-// a second system call, so an interrupted call can have left it out.
+// checkBound checks that source is mounted at target, and makes the mount read-only if required. That takes
+// a second system call, which an interrupted request may not have made.
 func (n *node) checkBound(source, target string, a access) error {
 	from, fromErr := os.Stat(source)
 	to, toErr := os.Stat(target)

@@ -26,7 +26,7 @@ func (path note) text() string {
 	return string(text)
 }
 
-// set removes the note for "".
+// set stores the note, or removes it if text is "".
 func (path note) set(text string) error {
 	if text == "" {
 		return os.RemoveAll(string(path))

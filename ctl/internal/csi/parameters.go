@@ -58,9 +58,9 @@ type parameters struct {
 	cacheNames           time.Duration        // as for `strake mount`
 	readAhead            int64                // as for `strake mount`
 	prefetch             bool
-	cache                bool   // of a shared file system
+	cache                bool   // create a shared file system as a cache
 	agent                bool   // the volume is the agent's socket
-	socket               string // of the agent that a mount reads through; no attribute sets it
+	socket               string // the socket of the agent that a mount reads through; no attribute sets it
 }
 
 // read overrides p with values. It refuses keys that are not in known.
@@ -168,7 +168,7 @@ type access struct {
 	exclusive bool // only one pod may use it
 }
 
-// mounted reports whether `strake mount` serves it.
+// mounted reports whether `strake mount` serves the volume.
 func (a access) mounted() bool { return a.form == formDataset || a.form == formShared }
 
 // accessOf checks a capability.

@@ -80,7 +80,7 @@ func (r *record) addNode(node string, readOnly bool) error {
 	return nil
 }
 
-// removeNode removes one node, or all for "".
+// removeNode removes one node, or all nodes if node is "".
 func (r *record) removeNode(node string) {
 	hadWriter := len(r.Nodes) > 0 && !r.ReadOnly && !r.Shared
 	r.Nodes = slices.DeleteFunc(r.Nodes, func(n string) bool { return n == node || node == "" })

@@ -10,7 +10,7 @@ import (
 	"strake/internal/errs"
 )
 
-// recordKey is the annotation with a volume's record. That of a snapshot has @NAME appended.
+// recordKey is the annotation with a volume's record. A snapshot's key has @NAME appended.
 const recordKey = "csi"
 
 // record is what the driver stores about a CSI volume, as JSON. The zero value is not stored.
@@ -49,7 +49,7 @@ func decodeRecord(v id, text string) (r record, err error) {
 	return r, errs.As(err, errs.Corrupt, "read the CSI record of %s", v)
 }
 
-// stored returns a record, also that of a deleted volume. Error: NotFound.
+// stored returns a record, even if its volume is deleted. Error: NotFound.
 func (s records) stored(ctx context.Context, v id) (record, error) {
 	text, err := s.cell.Annotation(ctx, v.volume(), keyOf(v))
 	if err != nil {
@@ -71,8 +71,8 @@ func (s records) live(ctx context.Context, v id) (record, error) {
 	return r, err
 }
 
-// update stores a record after change has modified it, and starts over if another
-// controller came first.
+// update stores a record after change has modified it, and retries if another controller has changed the
+// record in the meantime.
 func (s records) update(ctx context.Context, v id, change func(*record) error) (record, error) {
 	for {
 		old, err := s.cell.Annotation(ctx, v.volume(), keyOf(v))

@@ -14,7 +14,7 @@ const renewalsPerTTL = 5
 
 // jobOf names a volume's reservation.
 func jobOf(v id) string {
-	const longest = 128 // of a job's name
+	const longest = 128 // the maximum length of a job's name
 	if job := "csi:" + v.String(); len(job) <= longest {
 		return job
 	}
@@ -33,7 +33,7 @@ func (c *controller) reserve(ctx context.Context, v id, s service) error {
 	}
 	want := client.Reservation{Job: jobOf(v), Tenant: v.Tenant, Class: cmp.Or(s.Class, info.Class), Tier: info.Tier, Rate: s.Rate, TTL: c.ttl}
 	_, err = c.cell.Reserve(ctx, want, false)
-	if errs.KindOf(err) == errs.Conflict { // it has a different one
+	if errs.KindOf(err) == errs.Conflict { // the job already has a different reservation
 		if err = c.release(ctx, v); err == nil {
 			_, err = c.cell.Reserve(ctx, want, false)
 		}
@@ -90,7 +90,7 @@ func (c *controller) maintainOne(ctx context.Context, e entry) error {
 	if err != nil || rec.Active.Rate == (client.Rate{}) {
 		return err
 	}
-	if err := c.reserve(ctx, e.id, rec.Active); err != nil { // restores one that has expired
+	if err := c.reserve(ctx, e.id, rec.Active); err != nil { // restores an expired reservation
 		return err
 	}
 	_, err = c.cell.RenewReservation(ctx, jobOf(e.id), 0)

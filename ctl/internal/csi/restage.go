@@ -43,8 +43,9 @@ func (n *node) snapshotID(ctx context.Context, v id) (string, error) {
 	return fmt.Sprint(n.cell.ID(), "/", info.ID), err
 }
 
-// dropReplaced unstages an earlier snapshot of the same name (I8). Pods keep a dataset that they
-// have. A name has only one device, so pods that use it must end first.
+// dropReplaced unstages an earlier snapshot of the same name (I8). Pods that have mounted the old snapshot
+// as a dataset keep it. A name can have only one block device, so pods that use the old device must end
+// first.
 func (n *node) dropReplaced(ctx context.Context, v id, dir string) error {
 	now, err := n.snapshotID(ctx, v)
 	if err != nil {
@@ -62,8 +63,8 @@ func (n *node) dropReplaced(ctx context.Context, v id, dir string) error {
 	return staged.set(now)
 }
 
-// unstageUnused is unstage, unless a pod has the volume. The kernel reuses the number of a
-// device, so a pod's bind of it would lead to whichever volume is attached next.
+// unstageUnused is unstage, unless a pod uses the volume. The kernel reuses device numbers, so the pod's
+// bind mount would refer to whichever volume is attached next.
 func (n *node) unstageUnused(ctx context.Context, dir string, name id) error {
 	device, err := n.host.Find(name.String())
 	if err != nil {

@@ -30,12 +30,12 @@ type Config struct {
 	Logger  *slog.Logger
 
 	Controller bool
-	Cell       *client.Cell // the controller's
+	Cell       *client.Cell // the controller's connection to the cell
 	// ReservationTTL is how long a reservation outlives the last running controller.
 	ReservationTTL time.Duration
 
 	Node     string // the name of this node; "" runs no node plugin
-	Driver   string // of block devices; "" picks the best available one
+	Driver   string // the block device driver; "" picks the best available one
 	Host     attach.Host
 	Launcher launcher.Launcher
 	// Program is the file that the node plugin offers to its launcher, or "".
@@ -138,7 +138,7 @@ func required(field, value string) error {
 
 func missing(err error) bool { return errs.KindOf(err) == errs.NotFound }
 
-// ignore drops an error of one kind, which is how a repeated step succeeds.
+// ignore drops an error of one kind, which makes a step idempotent.
 func ignore(kind errs.Kind, err error) error {
 	if errs.KindOf(err) == kind {
 		return nil

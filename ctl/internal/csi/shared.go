@@ -11,7 +11,7 @@ import (
 
 // A shared volume is a strake file system. Any number of nodes write it, so I1 to I4 do not apply.
 
-// checkKind refuses the parts of an order that do not go with its kind of volume.
+// checkKind rejects options that the requested kind of volume does not support.
 func (o order) checkKind() error {
 	switch {
 	case !o.shared && o.cache:
@@ -47,7 +47,7 @@ func (c *controller) checkUnused(ctx context.Context, o order) error {
 	return nil
 }
 
-// checkForm refuses a way of using a volume that its kind does not offer.
+// checkForm rejects a form of access that this kind of volume does not support.
 func checkForm(info client.VolumeInfo, a access) error {
 	switch {
 	case info.FileSystem && (a.form == formBlock || a.form == formDataset):
@@ -80,7 +80,8 @@ func (n *node) stageShared(ctx context.Context, v id, dir string, p parameters) 
 	return n.mountDataset(ctx, v, dir, p)
 }
 
-// asStaged gives a shared volume its form, whichever of its access modes kubelet has passed.
+// asStaged sets the form to formShared if the staged volume is a shared file system, regardless of the
+// access mode that kubelet has passed.
 func (n *node) asStaged(a access, staging string) access {
 	var st unix.Statfs_t
 	if mounted, _ := n.isMounted(staging); mounted && a.form != formBlock && a.form != formDataset {

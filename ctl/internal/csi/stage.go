@@ -69,7 +69,7 @@ func (n *node) stage(ctx context.Context, v id, dir string, a access, p paramete
 		if err := n.dropReplaced(ctx, v, dir); err != nil {
 			return err
 		}
-	} else if err := n.unstageUnused(ctx, dir, v.frozen()); err != nil { // of a publication that this node has lost
+	} else if err := n.unstageUnused(ctx, dir, v.frozen()); err != nil { // left over from a publication that this node has lost
 		return err
 	} else if err := n.note(snapshotNote, v.String()).set(""); err != nil {
 		return err

@@ -23,7 +23,7 @@ type order struct {
 	shared   bool
 }
 
-// CreateVolume writes the record last. A volume without one is what an interrupted call has left.
+// CreateVolume writes the record last. A volume without a record was left by an interrupted call.
 func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeRequest) (*spec.CreateVolumeResponse, error) {
 	o, err := c.orderOf(ctx, r)
 	if err != nil {
@@ -150,12 +150,12 @@ func (c *controller) create(ctx context.Context, o order) (info client.VolumeInf
 		info, err = c.cell.CloneVolume(ctx, o.origin(), o.id.volume())
 	}
 	if err != nil {
-		_ = c.dropTemporaryOrigin(ctx, o) // what remains is reused by a retry, or goes with the source
+		_ = c.dropTemporaryOrigin(ctx, o) // a remaining snapshot is reused by a retry, or deleted with the source
 	}
 	return info, err
 }
 
-// finishClone gives a clone the tier, the size and the reserved space that were ordered.
+// finishClone gives a clone the tier, the size and the reserved space that were requested.
 func (c *controller) finishClone(ctx context.Context, o order, info *client.VolumeInfo) (err error) {
 	if !o.inTier(*info) {
 		if _, err = c.cell.MoveVolume(ctx, o.id.volume(), client.MoveOptions{Tier: o.volume.Tier, Overcommit: o.volume.Overcommit}); err != nil {
@@ -187,7 +187,7 @@ func (o order) inTier(info client.VolumeInfo) bool {
 	return o.volume.Tier == "" || o.volume.Tier == info.Tier
 }
 
-// matches checks that an existing volume is the one that was ordered. Error: AlreadyExists.
+// matches checks that an existing volume is the one that was requested. Error: AlreadyExists.
 func (o order) matches(r record, info client.VolumeInfo) error {
 	unfinished, empty := r.Name == "", o.origin() == ""
 	var how string

@@ -17,7 +17,7 @@ import (
 
 const (
 	metadataFile = ".metadata"
-	// partial ends the name of a file until the export is complete.
+	// partial is the suffix of a file's name until the export is complete.
 	partial    = ".strake-partial"
 	writeBytes = 1 << 20
 )
@@ -25,7 +25,7 @@ const (
 // directory is the target of an export. It is locked against other exports.
 type directory struct {
 	*os.File
-	mode os.FileMode // of what it creates
+	mode os.FileMode // the mode for new files and directories
 }
 
 func openDirectory(path string, private bool) (d directory, err error) {
@@ -58,7 +58,7 @@ func openDirectory(path string, private bool) (d directory, err error) {
 // write stores a file durably under a temporary name.
 func (d directory) write(name string, content func(io.Writer) error) error {
 	path := filepath.Join(d.Name(), name+partial)
-	_ = os.Remove(path) // what an interrupted export has left may have another mode
+	_ = os.Remove(path) // a file left by an interrupted export may have another mode
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, d.mode&0o666)
 	if err != nil {
 		return fileError(err)
@@ -88,7 +88,8 @@ func (d directory) complete(files []string) error {
 	return nil
 }
 
-// close deletes what this export or an earlier one has not completed. The next one tries again.
+// close deletes the partial files of this export and of earlier ones. If that fails, the next export tries
+// again.
 func (d directory) close() {
 	entries, _ := os.ReadDir(d.Name())
 	for _, e := range entries {

@@ -19,9 +19,9 @@ const (
 )
 
 // Export writes an open checkpoint into dir, which it creates if necessary. The directory must
-// be empty but for what an interrupted export has left. .metadata appears last, so PyTorch never
-// loads a part. progress is called with each number of bytes read, by one goroutine at a time.
-// Errors: AlreadyExists, Version, Corrupt, and those of the cell and the file system.
+// be empty except for files left by an interrupted export. .metadata appears last, so PyTorch never loads a
+// partial export. progress is called with the size of each read, by one goroutine at a time. Errors:
+// AlreadyExists, Version, Corrupt, and those of the cell and the file system.
 func Export(ctx context.Context, cell *client.Cell, c *checkpoint.Checkpoint, dir string, progress func(int64)) (err error) {
 	defer func() { err = errs.Wrap(err, "export checkpoint %s step %d", c.Run, c.Step) }()
 	stored := make([]byte, c.MetadataBytes)
@@ -45,7 +45,7 @@ type ReadFunc func(p []byte, offset int64) (int, error)
 type Source struct {
 	Metadata  []byte
 	RankBytes []int64
-	Private   bool // only their owner may use its files
+	Private   bool // only the owner may access the exported files
 	// Open is called for the ranks that have data.
 	Open func(ctx context.Context, rank int64) (read ReadFunc, done func(), _ error)
 }
@@ -128,7 +128,7 @@ type rankReader struct {
 	read     ReadFunc
 	size     int64
 	progress func(int64)
-	start    int64 // of window
+	start    int64 // the offset of window
 	window   []byte
 }
 

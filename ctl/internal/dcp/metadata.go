@@ -13,7 +13,7 @@ import (
 	"strake/internal/errs"
 )
 
-// version is that of the metadata that strake.torch stores.
+// version is the format version of the metadata that strake.torch stores.
 const version = 1
 
 // metadata is a pickle of (version, Metadata), whose storage_data maps the index of each item
@@ -36,7 +36,8 @@ type item struct {
 	at, length          int64 // in the rank's exported file
 }
 
-// decodeMetadata also checks that the ranks hold all that it describes. Errors: Version, Corrupt.
+// decodeMetadata also checks that the ranks hold all the data that the metadata describes. Errors: Version,
+// Corrupt.
 func decodeMetadata(p []byte, ranks []checkpoint.Rank) (*metadata, error) {
 	value, stop, err := unpickle(p)
 	pair := asObject(value).items
@@ -84,7 +85,7 @@ func (it *item) locate(location []any) bool {
 	if !ok || match == nil {
 		return false
 	}
-	bits, _ := strconv.ParseInt(match[1], 10, 64) // bool has none, and smaller types take a byte
+	bits, _ := strconv.ParseInt(match[1], 10, 64) // bool has no number in its name, and smaller types take a byte
 	it.rank, it.offset = place[0], place[1]
 	it.shape, ok = integers(asObject(location[3]).items)
 	it.bytes = product(append([]int64{max(bits/8, 1)}, it.shape...))

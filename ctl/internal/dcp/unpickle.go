@@ -25,8 +25,8 @@ const (
 // object is a pickled value that is not an integer or a string. Those are int64 and string,
 // and values that the export never looks at are nil.
 type object struct {
-	class string  // the name of a class or function, for itself and for what it has made
-	items []any   // of a sequence; the keys and values of a dict in turn; the arguments of a call
+	class string  // the name of this class or function, or of the one that created this object
+	items []any   // a sequence's elements, a dict's alternating keys and values, or a call's arguments
 	state *object // the attributes of an instance
 	memo  int     // its number in the pickle's memo plus 1, or 0
 }

@@ -39,11 +39,11 @@ type Options struct {
 	Chunkds int
 	Listen  string
 	Metrics string
-	RDMA    *rdma.Host // of the chunk servers; may be nil
+	RDMA    *rdma.Host // used by the chunk servers; may be nil
 	Verbose bool
 	Version string
-	Network network.Network // of the servers; nil means TCP
-	// ReserveBytes and Calibrate are those of chunkd.Config.
+	Network network.Network // used by the servers; nil means TCP
+	// ReserveBytes and Calibrate are passed on to chunkd.Config.
 	ReserveBytes int64
 	Calibrate    bool
 	// Agent, if not nil, configures an agent. The cell fills in its address and its socket.
@@ -88,7 +88,7 @@ func Start(ctx context.Context, o Options, log *slog.Logger, progress func(forma
 }
 
 // startChunkds starts a chunk server on each device, one after another: ids are assigned in the order of
-// registration, and people take the number in a name for the id.
+// registration, and users expect the number in a server's name to be its id.
 func (d *Cell) startChunkds(ctx context.Context, devices []string, o Options, log *slog.Logger, progress func(format string, args ...any)) error {
 	progress("starting %d chunk servers", len(devices))
 	for i, dir := range devices {

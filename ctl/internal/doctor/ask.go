@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// askTimeout bounds a question to one server, and leaderTimeout one to the leader.
+	// askTimeout bounds a request to one server, and leaderTimeout a request to the leader.
 	askTimeout    = 3 * time.Second
 	leaderTimeout = 5 * time.Second
 	// maxDials is the number of chunk servers that are dialed at once, for at most dialBudget in all.
@@ -62,7 +62,7 @@ type Member struct {
 type Server struct {
 	Address, Version string
 	Dialed           bool
-	Err              error          // of connecting to its data or control port
+	Err              error          // the error from connecting to its data or control port
 	RDMA             bool           // a connection from this machine has used RDMA
 	NoRDMA           *rdma.Fallback // why RDMA was not used, if it was tested
 }
@@ -99,7 +99,7 @@ func AskCell(ctx context.Context, address string, policy network.Policy) Cell {
 	return c
 }
 
-// askMembers adds the metadata servers that it does not have yet.
+// askMembers queries the metadata servers that are not in c.Members yet, and adds them.
 func (c *Cell) askMembers(ctx context.Context, meta *rpc.Meta, addresses []string) {
 	known := len(c.Members)
 	for _, address := range addresses {

@@ -28,9 +28,9 @@ const (
 	caNotice = 90 * day
 )
 
-// checkCertificates checks all credentials, and that each server which needs some has them.
+// checkCertificates checks all credentials, and that each server which needs credentials has them.
 func (e *Exam) checkCertificates(ctx context.Context, f *findings) {
-	var present []string // roles whose credentials exist, or may
+	var present []string // roles whose credentials exist or may exist
 	for _, root := range e.Credentials {
 		if identity.Present(root) {
 			e.checkCredentials(f, root)

@@ -24,8 +24,9 @@ const (
 
 // DCB is an interface's settings for data center bridging.
 type DCB struct {
-	PFC uint8 // a bit for each priority that has it
-	// Priorities has the priority of each DSCP in the application table. An adapter trusts the DSCP only if there are some.
+	PFC uint8 // a bit for each priority that has priority flow control
+	// Priorities has the priority of each DSCP in the application table. An adapter trusts the DSCP only if
+	// the table has such entries.
 	Priorities map[uint8]uint8
 }
 

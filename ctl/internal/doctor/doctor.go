@@ -57,15 +57,15 @@ type Finding struct {
 	Remedy  string `json:"remedy,omitempty"`
 }
 
-// Exam is a machine, and what is to run on it.
+// Exam describes a machine to check, and the services that are meant to run on it.
 type Exam struct {
 	Machine
-	Version     string // of this program
+	Version     string // this program's version
 	Services    []Service
-	Credentials []string // directories that may hold credentials, themselves or by role
+	Credentials []string // directories that may hold credentials, directly or in a subdirectory for each role
 	Cell        Cell
-	RDMA        *rdma.Host // of this program
-	WantsRDMA   bool       // it is not turned off
+	RDMA        *rdma.Host // this program's RDMA host
+	WantsRDMA   bool       // RDMA is not turned off
 }
 
 // check adds findings under a name.

@@ -10,10 +10,10 @@ import (
 
 const (
 	netDir = "/sys/class/net"
-	// From fastLink, in Mb/s, small packets cost enough CPU time to matter.
+	// fastLink is the link speed, in Mb/s, from which small packets cost enough CPU time to matter.
 	fastLink = 25000
 	jumboMTU = 9000
-	// roceMTU is the least that carries RoCE's largest packets.
+	// roceMTU is the smallest MTU that carries RoCE's largest packets.
 	roceMTU = 4200
 	// ipHeaders are the IPv4 and ICMP headers of a ping.
 	ipHeaders = 28
@@ -53,7 +53,7 @@ func (e *Exam) checkMTU(_ context.Context, f *findings) {
 type rdmaPort struct {
 	name, link, rate string
 	active           bool
-	netdev           string // with RoCE
+	netdev           string // the network interface, if the port uses RoCE
 }
 
 func (m Machine) rdmaPorts() (list []rdmaPort) {

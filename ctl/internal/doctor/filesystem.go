@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// fullPercent is the fill from which a file system is reported.
+	// fullPercent is the usage above which a file system is reported as nearly full.
 	fullPercent = 85
 	// packagedDevice is the device of the packaged configuration, which systemd creates.
 	packagedDevice = "/var/lib/strake/device"

@@ -153,7 +153,7 @@ func (e *Exam) checkModules(_ context.Context, f *findings) {
 	}
 }
 
-// needModule reports whether one of some modules is there.
+// needModule adds a finding that says whether at least one of the named modules is available.
 func (e *Exam) needModule(f *findings, without Status, purpose string, names ...string) {
 	best, name := moduleMissing, ""
 	for _, n := range names {

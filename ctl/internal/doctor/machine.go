@@ -115,8 +115,8 @@ type Process struct {
 	Args      []string // without the program's name
 	Dir       string   // its working directory; empty if that is hidden from this user
 	Contained bool     // it is in a container, where paths and ports mean something else
-	// Variables holds those that select its configuration and its cell. It is nil if they are
-	// hidden from this user.
+	// Variables holds the environment variables that select its configuration and its cell. It is nil if
+	// they are hidden from this user.
 	Variables map[string]string
 }
 

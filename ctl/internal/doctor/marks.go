@@ -8,7 +8,8 @@ import (
 	"strake/internal/qos"
 )
 
-// checkMarks checks that RoCE's packets get into a priority that has PFC, of which dcb has at least one.
+// checkMarks checks that RoCE's packets are mapped to a priority that has PFC. dcb must have at least one
+// such priority.
 func (e *Exam) checkMarks(f *findings, netdev string, dcb DCB) {
 	dscp, mapped := dcb.suggestDSCP()
 	addEntry := fmt.Sprintf("dcb app replace dev %s dscp-prio %d:%d", netdev, dscp, bits.TrailingZeros8(dcb.PFC))
@@ -20,7 +21,7 @@ func (e *Exam) checkMarks(f *findings, netdev string, dcb DCB) {
 		f.add(Warning, "%s maps no DSCP to a priority with PFC, so RoCE's packets can be dropped", netdev).fix("%s", addEntry)
 	}
 	if e.RDMA.Disabled() != nil {
-		return // the classes' marks are then on TCP alone
+		return // the classes' DSCP marks then apply only to TCP
 	}
 	var lossy []string
 	for _, class := range e.Cell.Classes {

@@ -15,7 +15,7 @@ import (
 // tcpListen is the state of a listening socket in /proc/net/tcp.
 const tcpListen = 10
 
-// addresses returns all that the service listens on.
+// addresses returns all addresses that the service listens on.
 func (s Service) addresses() []string {
 	return slices.DeleteFunc(append(slices.Clone(s.Listen), s.Metrics), func(a string) bool { return a == "" })
 }

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// Running reaches the program of the calling process, whatever has happened to its path.
+// Running refers to the program of the calling process, even if its file was moved or replaced.
 const Running = "/proc/self/exe"
 
 // maxLinks is how many symbolic links Linux follows in one path.
@@ -64,7 +64,8 @@ func SameFile(a, b string) bool {
 	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
 }
 
-// Own returns a path by which a child of this process runs the same program. It prefers the real one, which lists of processes show.
+// Own returns a path by which a child of this process runs the same program. It prefers the real path,
+// because process listings show it.
 func Own() string {
 	path, err := os.Executable()
 	if err != nil || !Protected("/", path) || !SameFile(path, Running) {
@@ -76,7 +77,7 @@ func Own() string {
 // RestoreName gives the process the name of its command, if Linux has named it after a link in /proc.
 func RestoreName() {
 	const file = "/proc/self/comm"
-	text, _ := os.ReadFile(file) // Only lists of processes depend on it.
+	text, _ := os.ReadFile(file) // Only process listings depend on the name.
 	if name := strings.TrimSpace(string(text)); name == filepath.Base(Running) || strings.Trim(name, "0123456789") == "" {
 		_ = os.WriteFile(file, []byte(filepath.Base(os.Args[0])), 0)
 	}

@@ -45,7 +45,7 @@ func OpenOwn() (*Program, error) {
 	return hold(name, Running)
 }
 
-// ErrReplaceable returns the refusal of a path that root must not run.
+// ErrReplaceable returns the error for a path that root must not run.
 func ErrReplaceable(path string) error {
 	return errs.New(errs.PermissionDenied, "", "the mount runs as root, and in its view %s is missing or another user can replace it", path).
 		WithHint("install the program where only root can write, such as /usr/local/bin, and run the command on the host or in the container that has made the mount")
@@ -97,7 +97,7 @@ func (p *Program) IsRunning() bool {
 	return SameFile(p.Path, Running) || p.copied && SameContent(p.Path, Running)
 }
 
-// Close releases the program. A process that runs it goes on.
+// Close releases the program. A process that is running it is not affected.
 func (p *Program) Close() {
 	if p.file != nil {
 		_ = p.file.Close() // No write is pending.

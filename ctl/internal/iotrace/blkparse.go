@@ -27,9 +27,9 @@ var blkparseRemark = regexp.MustCompile(`^(` + strings.Join([]string{
 type blkparse struct {
 	*reading
 	requests pairing
-	restarts int           // of the clock: each capture in a joined file has its own
+	restarts int           // counts clock restarts: each capture in a concatenated file has its own clock
 	base     time.Duration // when the current capture began
-	latest   time.Duration // of its events, by its own clock
+	latest   time.Duration // the time of the capture's latest event, by its own clock
 }
 
 // event is one line of blkparse.
@@ -89,7 +89,7 @@ func (b *blkparse) parse(line []byte, _ bool) (err error) {
 }
 
 // advance moves the clock to an event, and ends the capture if the clock has started again.
-// A small step back is no restart: live output from several CPUs is not quite in order.
+// A small step back is not a restart: live output from several CPUs is not quite in order.
 func (b *blkparse) advance(at time.Duration) error {
 	if restarted := at < b.latest/2 && (at == 0 || b.latest-at > time.Second); !restarted {
 		b.latest = max(b.latest, at)

@@ -2,7 +2,6 @@
 // default output of blkparse. [Read] detects the format and the compression, and turns each
 // request into a [Record].
 //
-// It streams: memory does not grow with the number of requests. A trace whose end is missing
-// is read up to the cut, with a warning. Anything else that it cannot read is an error that
-// names the line or the record.
+// It streams: memory does not grow with the number of requests. A truncated trace is read as far as it
+// goes, with a warning. Anything else that it cannot read is an error that names the line or the record.
 package iotrace

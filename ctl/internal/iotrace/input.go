@@ -28,7 +28,7 @@ const (
 	maxZstdWindow = 32 << 20
 )
 
-// input is a trace without its compression. A compressed stream that is cut short ends with io.EOF.
+// input is a decompressed trace. A truncated compressed stream ends with io.EOF.
 type input struct {
 	r     io.Reader
 	close func()

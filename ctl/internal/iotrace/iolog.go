@@ -19,7 +19,7 @@ type iolog struct {
 	version    int
 	logs       int           // headers so far: fio appends to a log that exists
 	base       time.Duration // when the current log began
-	now        time.Duration // of the latest line
+	now        time.Duration // the time of the latest line
 	lastLength int64
 }
 
@@ -99,7 +99,7 @@ func (l *iolog) request(name, action, offset, length []byte, terminated bool) (e
 	default:
 		return syntaxError("unknown action " + excerpt(action))
 	}
-	// A cut can leave the first digits of a length, which are rarely whole sectors.
+	// Truncation can leave the first digits of a length, which are rarely whole sectors.
 	if !terminated && r.Length%sectorBytes != 0 && r.Length != l.lastLength {
 		return syntaxError("the length is incomplete")
 	}

@@ -2,7 +2,7 @@ package iotrace
 
 import "strings"
 
-// maxHeld is how many later requests may start before a request's completion is given up on.
+// maxHeld is how many later requests may start before pairing stops waiting for a request's completion.
 const maxHeld = 1 << 16
 
 // pairing finds the completion of each block request. The kernel merges and splits requests,
@@ -29,8 +29,8 @@ type part struct {
 
 type request struct {
 	Record
-	parts    int     // that have not completed
-	offsets  []int64 // at which it has had parts, besides Offset
+	parts    int     // the number of parts that have not completed
+	offsets  []int64 // the offsets at which its parts have begun, besides Offset
 	failed   bool
 	released bool
 }
@@ -123,7 +123,8 @@ func (p *pairing) complete(e event) {
 	}
 }
 
-// release passes on the oldest requests that have completed or are given up on, or all.
+// release emits the oldest requests that have completed or exceed maxHeld. If all is set, it emits every
+// request.
 func (p *pairing) release(emit func(r Record, failed bool) error, all bool) error {
 	for len(p.held) > 0 && (all || len(p.held) > maxHeld || p.startsAt == 'Q' && p.held[0].parts == 0) {
 		r := p.held[0]

@@ -26,7 +26,8 @@ type reading struct {
 // Read calls visit for each request of a trace, in the order in which they started. If only is
 // not empty, it leaves out the requests to all other files.
 //
-// Errors: InvalidArgument, Corrupt, TooLarge, NotFound for only, and those of r and visit.
+// Errors: InvalidArgument, Corrupt, TooLarge, NotFound if the trace lacks the file that only names, and
+// those of r and visit.
 func Read(r io.Reader, only string, visit func(Record) error) (Info, error) {
 	t := &reading{only: strings.TrimSpace(only), order: reorder{visit: visit}}
 	in, err := decompress(r)
@@ -74,7 +75,7 @@ func (t *reading) warnf(format string, args ...any) {
 	t.info.Warnings = append(t.info.Warnings, fmt.Sprintf(format, args...))
 }
 
-// finish refuses a trace without requests, and words the warnings that all formats share.
+// finish refuses a trace without requests, and adds the warnings that all formats share.
 func (t *reading) finish() error {
 	names := t.info.Files
 	switch {

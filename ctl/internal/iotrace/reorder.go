@@ -14,9 +14,9 @@ const reorderWindow = 1 << 17
 type reorder struct {
 	visit       func(Record) error
 	held        []Record
-	first, last time.Duration // starts of the records passed on
+	first, last time.Duration // the start times of the first and last records passed to visit
 	count       int64         // records passed on
-	late        int64         // those among them whose start had to be moved
+	late        int64         // records passed on whose start had to be moved
 }
 
 func (o *reorder) add(r Record) error {

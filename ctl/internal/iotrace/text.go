@@ -16,7 +16,7 @@ const maxLine = 64 << 10
 
 // lineFormat parses a text format. A line has no surrounding space and is not empty.
 type lineFormat interface {
-	// parse takes a line. One that is not terminated is the last, and may be incomplete.
+	// parse parses a line. An unterminated line is the last one, and may be incomplete.
 	parse(line []byte, terminated bool) error
 	// end passes on the requests that the format has held back.
 	end() error
@@ -27,7 +27,7 @@ type syntaxError string
 
 func (e syntaxError) Error() string { return string(e) }
 
-// readText reads the lines of r, which decodes in.
+// readText reads the lines of r, which is the decoded text of the input in.
 func (t *reading) readText(r io.Reader, in *input) error {
 	var format lineFormat
 	var split lineSplitter
@@ -36,7 +36,7 @@ func (t *reading) readText(r io.Reader, in *input) error {
 	lines.Split(split.next)
 	number := 1
 	for ; lines.Scan(); number++ {
-		line := bytes.TrimSpace(bytes.TrimPrefix(lines.Bytes(), []byte("\ufeff"))) // files that were joined keep their marks
+		line := bytes.TrimSpace(bytes.TrimPrefix(lines.Bytes(), []byte("\ufeff"))) // concatenated files keep their byte order marks
 		if len(line) == 0 || t.isComment(line) {
 			continue
 		}

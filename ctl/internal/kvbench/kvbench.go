@@ -39,7 +39,7 @@ type Options struct {
 	Progress func(phase string)
 }
 
-// Check refuses what cannot be measured.
+// Check validates the options.
 func (o Options) Check() error {
 	const op = "bench kv"
 	if o.Nodes < 2 || o.Nodes > maxNodes {
@@ -65,7 +65,7 @@ type Case struct {
 	LookupsPerS   float64 `json:"lookups_per_s"`
 	LoadP50Us     float64 `json:"load_p50_us"` // one at a time, from open to close
 	LoadP99Us     float64 `json:"load_p99_us"`
-	VolumeP50Us   float64 `json:"volume_p50_us"` // the Go client's read of as many bytes
+	VolumeP50Us   float64 `json:"volume_p50_us"` // a read of the same size through the Go client
 	RatioToVolume float64 `json:"ratio_to_volume"`
 }
 
@@ -84,7 +84,7 @@ func (r Result) Text(w io.Writer) {
 		fmt.Fprintf(t, "%s\t%d of %d\t%.0f MiB/s\t%.0f/s\t%.1f ms\t%.1f ms\t%.1f ms\t%.2f\n", layout.SizeText(uint64(c.ObjectBytes)), c.Hits, c.Objects,
 			c.StoreMiBPerS, c.LookupsPerS, c.LoadP50Us/1e3, c.LoadP99Us/1e3, c.VolumeP50Us/1e3, c.RatioToVolume)
 	}
-	_ = t.Flush() // like the other writes
+	_ = t.Flush() // errors are ignored, as for the other writes
 }
 
 type run struct {
@@ -154,7 +154,7 @@ func (r *run) object(c *Case, i, after int) object {
 	return object{dir: r.mounts[(i+after)%r.Nodes], key: uint64(c.ObjectBytes)<<20 + uint64(i), direct: !r.Buffered}
 }
 
-// each calls f for the objects' numbers, some at a time, and returns how long that took in seconds.
+// each calls f for each of n objects, on atOnce workers, and returns how long that took in seconds.
 func each(ctx context.Context, n, atOnce int, f func(worker, i int) error) (float64, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	began := time.Now()
@@ -190,7 +190,8 @@ func (r *run) lookUpAll(ctx context.Context, c *Case) error {
 	return err
 }
 
-// loadAll reads the objects in turn with the baseline, so that a noisy machine slows both.
+// loadAll alternates between reading an object and reading the baseline's volume, so that a noisy machine
+// slows both.
 func (r *run) loadAll(ctx context.Context, c *Case) error {
 	if err := r.servers.Evict(); err != nil {
 		return err

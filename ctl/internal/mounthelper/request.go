@@ -27,12 +27,12 @@ and flags of "strake mount" without their dashes, such as cache-names=1s.
 const defaultTimeout = time.Minute
 
 var (
-	// valueOptions and switchOptions are the flags of `strake mount` that a line may have.
+	// valueOptions and switchOptions are the flags of `strake mount` that an fstab line may have.
 	valueOptions = []string{"subdir", "cell", "tenant", "credentials", "config", "class", "job", "user", "cache-names", "io-timeout",
 		"read-ahead", "rdma", "rdma-device", "rdma-memory", "rdma-pkey"}
 	switchOptions = []string{"allow-other", "direct", "read-only", "trusted-fabric", "noexec"}
 
-	// standardOptions maps those of mount(8) to flags.
+	// standardOptions maps the options of mount(8) to flags.
 	standardOptions = map[string]string{"ro": "--read-only", "rw": "--read-only=false", "exec": "--noexec=false"}
 
 	// ignoredOptions are accepted and have no effect. They are of three kinds:
@@ -67,7 +67,7 @@ func parse(args []string) (*request, error) {
 	f.BoolVarP(&r.sloppy, "sloppy", "s", false, "")
 	f.BoolVarP(&r.verbose, "verbose", "v", false, "")
 	f.BoolVarP(&r.help, "help", "h", false, "")
-	f.BoolP("no-mtab", "n", false, "") // The helper never writes that.
+	f.BoolP("no-mtab", "n", false, "") // The helper never writes mtab.
 	f.StringP("types", "t", "", "")
 	lists := f.StringArrayP("options", "o", nil, "")
 	if err := f.Parse(args); err != nil {
@@ -147,7 +147,7 @@ func (r *request) setTimeout(text string) (err error) {
 	return nil
 }
 
-// arguments returns those of the strake command.
+// arguments returns the arguments for the strake command.
 func (r *request) arguments() []string {
 	return slices.Concat([]string{"mount", "--source=" + r.source}, r.flags, []string{"--", r.source, r.dir})
 }

@@ -12,14 +12,15 @@ import (
 // A mount would stay in the control group of the service that has called the helper, such as autofs, and would
 // end when that service restarts. So it gets a systemd scope of its own.
 
-// scopeCommand returns the words that run a program in a new scope, or nil if a scope is unnecessary or
-// cannot be created. The program keeps its process ID and its process group, which autofs requires.
+// scopeCommand returns the command prefix that runs a program in a new scope, or nil if a scope is
+// unnecessary or cannot be created. The program keeps its process ID and its process group, which autofs
+// requires.
 func scopeCommand(ctx context.Context) []string {
 	groups, _ := os.ReadFile("/proc/self/cgroup") // Without the file, there is no systemd either.
 	if os.Geteuid() != 0 || !inService(string(groups)) {
 		return nil
 	}
-	// The network outlasts the mount at a shutdown.
+	// At shutdown, the mount is stopped before the network.
 	plain := []string{"systemd-run", "--scope", "--quiet", "--collect", "--description=strake mount", "--property=After=network.target"}
 	// If the kernel kills the mount for memory, its standby must survive. Before version 253, systemd does
 	// not have this setting for scopes, and does not need it.

@@ -14,7 +14,7 @@ import (
 func originalSource(path string) (string, error) {
 	dir, name := filepath.Split(path)
 	entries, err := os.ReadDir(".")
-	// If a link leads to the same file, the line may as well have had the link's name.
+	// If a link leads to the same file, the fstab line could equally have named the link.
 	ambiguous := slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		return e.Type() == fs.ModeSymlink && sameFile(e.Name(), path)
 	})

@@ -47,7 +47,7 @@ func (d *drawing) line(x1, y1, x2, y2 float64, colour string) {
 	d.add(`<line x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f" stroke="%s"/>`, x1, y1, x2, y2, colour)
 }
 
-// path draws points as one line; a dashed one is a ceiling's.
+// path draws points as one line. A dashed line shows a ceiling.
 func (d *drawing) path(points [][2]float64, colour string, dashed bool) {
 	var s strings.Builder
 	for i, p := range points {

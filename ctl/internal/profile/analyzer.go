@@ -29,7 +29,7 @@ type opTally struct {
 	latency         Histogram
 }
 
-// transferTally holds what only reads and writes have.
+// transferTally holds the statistics that apply only to reads and writes.
 type transferTally struct {
 	sizes   sizeTally
 	pattern patternTally

@@ -19,8 +19,8 @@ type Depth struct {
 }
 
 type depthTally struct {
-	ends     *btree.BTreeG[ending] // of the requests in flight
-	counts   []int64               // of requests, by the depth at their start
+	ends     *btree.BTreeG[ending] // the end times of the requests in flight
+	counts   []int64               // request counts, by the depth at their start
 	requests int64
 	waited   float64       // the sum of all latencies, in nanoseconds
 	busy     time.Duration // time with any request in flight

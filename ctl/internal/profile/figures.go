@@ -77,7 +77,7 @@ func (l *Latency) Cells() []string {
 	return cells
 }
 
-// facts are the figures that are not in the table.
+// facts returns the metrics that are not in the table.
 func (p *Profile) facts() (list [][2]string) {
 	add := func(name, format string, args ...any) {
 		list = append(list, [2]string{name, fmt.Sprintf(format, args...)})

@@ -63,7 +63,7 @@ func (j *fioJob) sizes() (largest int64) {
 	read, write := j.directions()
 	direct := min(read.Aligned, write.Aligned) >= 0.5
 	var splits []string
-	multiples := true // of the smallest size, to which fio otherwise rounds them
+	multiples := true // all sizes are multiples of the smallest, to which fio otherwise rounds them
 	for _, d := range []Direction{read, write} {
 		var parts []string
 		var smallest int64

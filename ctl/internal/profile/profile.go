@@ -25,7 +25,7 @@ type Profile struct {
 
 	Recommendation Recommendation `json:"recommendation"`
 
-	windows timeline // what peaks and bursts are measured in
+	windows timeline // the windows in which peaks and bursts are measured
 }
 
 // Direction describes the reads or the writes.

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	smallBytes = 64 * kib  // requests up to this size cost by their number
-	bulkBytes  = 256 * kib // larger ones are bulk transfers, which the kernel often splits at 512 KiB
+	smallBytes = 64 * kib  // up to this size, the cost depends on the number of requests, not on their bytes
+	bulkBytes  = 256 * kib // larger requests are bulk transfers, which the kernel often splits at 512 KiB
 	// minHitRatio is the hit ratio below which a cache is not worth a drive.
 	minHitRatio = 0.1
 	// cacheHeadroom is added to the size at which a cache gets 95% of the possible hits.

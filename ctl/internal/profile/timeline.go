@@ -9,7 +9,7 @@ import (
 
 const (
 	maxBins   = 1 << 17 // beyond it, ten bins merge into one
-	maxPoints = 400     // of a Timeline
+	maxPoints = 400     // the most points in a Timeline
 
 	// A burst is a run of windows above the mean rate that peaks at burstFactor times the mean
 	// and has at least minBurstRequests requests.
@@ -19,8 +19,8 @@ const (
 
 // Timeline is the throughput over time. A request counts when it starts.
 type Timeline struct {
-	WindowSeconds float64   `json:"window_seconds"` // in which peaks and bursts are measured
-	IdleShare     float64   `json:"idle_share"`     // of the windows
+	WindowSeconds float64   `json:"window_seconds"` // the window in which peaks and bursts are measured
+	IdleShare     float64   `json:"idle_share"`     // the share of the windows without reads or writes
 	StepSeconds   float64   `json:"step_seconds"`   // between the points below
 	ReadMiBPerS   []float64 `json:"read_mib_per_s"`
 	WriteMiBPerS  []float64 `json:"write_mib_per_s"`
@@ -106,7 +106,7 @@ func (t timeline) peak(op iotrace.Op) float64 {
 	return ratio(most, t.width.Seconds())
 }
 
-// busyRate returns the 95th percentile of a cost per second, over the windows that have any.
+// busyRate returns the 95th percentile of a cost per second, over the windows that have requests.
 func (t timeline) busyRate(cost func(read, write load) float64) float64 {
 	var costs []float64
 	for _, b := range t.bins {

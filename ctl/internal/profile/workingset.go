@@ -44,7 +44,7 @@ type blockSample struct {
 
 type slot struct {
 	read, written uint64 // a bit for each block
-	rereads       int64  // of blocks
+	rereads       int64  // the number of block reads that repeat an earlier one
 }
 
 func (s *blockSample) add(r iotrace.Record) {

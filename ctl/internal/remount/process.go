@@ -16,7 +16,7 @@ import (
 	"strake/internal/fusemount"
 )
 
-// roleVariable holds the orders of a process that a mount has started.
+// roleVariable holds the instructions for a process that a mount has started.
 const roleVariable = "_STRAKE_MOUNT_ROLE"
 
 type role string
@@ -28,7 +28,8 @@ const (
 	standby   role = "standby"
 )
 
-// orders tell a process what to do. They are a format: later releases must read what this one has written.
+// orders tell a process what to do. Their encoding is a stable format: later releases must read what this
+// one has written.
 type orders struct {
 	Role role `json:"role"`
 	// Content identifies what is mounted, and Device the mount itself.
@@ -41,7 +42,8 @@ type orders struct {
 
 	// The rest are descriptors.
 	Connection []int `json:"connection,omitempty"`
-	// Lifeline is a pipe that ends when the mount's process does. A standby has the end for reading, and a successor the other.
+	// Lifeline is a pipe that closes when the mount's process exits. A standby holds the read end, and a
+	// successor the write end.
 	Lifeline int `json:"lifeline,omitempty"`
 	// Requester is the socket of the command that waits for a successor.
 	Requester int `json:"requester,omitempty"`
@@ -54,7 +56,8 @@ var ErrDone = errors.New("the process is no longer needed")
 type Options struct {
 	Logger  *slog.Logger
 	Version string
-	// Log returns the file to which a mount in the background logs. Only such a mount has a standby, and for any other it is nil.
+	// Log returns the file to which a mount in the background logs. Only background mounts have a standby.
+	// For any other mount, Log is nil.
 	Log func() string
 	// StandbyEnv has further variables for a standby.
 	StandbyEnv []string
@@ -69,7 +72,7 @@ type Process struct {
 	orders  orders
 	// serving is closed when the process serves the mount.
 	serving chan struct{}
-	// tasks keep the standby and answer commands, until cancel ends tasksCtx.
+	// tasks keep a standby running and answer commands, until cancel ends tasksCtx.
 	tasks    sync.WaitGroup
 	tasksCtx context.Context
 	cancel   context.CancelFunc
@@ -105,7 +108,8 @@ func Join(ctx context.Context, o Options) (*Process, error) {
 	return p, err
 }
 
-// First reports whether the process makes the mount. Any other finds it there, and no user waits for its output.
+// First reports whether this process creates the mount. For any other process the mount already exists, and
+// no user waits for the process's output.
 func (p *Process) First() bool { return p.orders.Role == first }
 
 // TakesOver reports whether programs are waiting for this process to serve them.
@@ -135,7 +139,7 @@ func (p *Process) Content() string { return p.orders.Content }
 func (p *Process) KeepWaiting(ctx context.Context) (stop func()) {
 	tasksCtx, cancel := context.WithCancel(ctx)
 	p.tasksCtx, p.cancel = tasksCtx, cancel
-	if p.orders.Role == successor { // It still has its former standby, which goes on if this program fails.
+	if p.orders.Role == successor { // It still has its former standby, which takes over if this program fails.
 		p.tasks.Go(func() { p.confirm(tasksCtx) })
 	} else {
 		p.protect()
@@ -149,7 +153,7 @@ func (p *Process) KeepWaiting(ctx context.Context) (stop func()) {
 	}
 }
 
-// Keep protects a mount that works, until stop is called.
+// Keep protects a mount that is serving, until stop is called.
 func (p *Process) Keep(ctx context.Context) (stop func()) {
 	switch p.orders.Role {
 	case first:
@@ -201,10 +205,10 @@ func (p *Process) ordersFor(r role) orders {
 	return orders{Role: r, Content: p.orders.Content, Device: p.orders.Device, WorkDir: p.orders.WorkDir}
 }
 
-// environment returns the environment for a process with the given orders. A process looks into some
-// directories when it starts: the program for credentials, and one of its libraries for Go's sources. Those
-// that lie on the mount are replaced, because the first process has not seen the mount's files there
-// either.
+// environment returns the environment for a process with the given orders. At startup, the program searches
+// some directories for credentials, and one of its libraries searches for Go's sources. Variables that
+// point into the mount are replaced with a nonexistent path, because the first process did not see the
+// mount's files there either.
 func (p *Process) environment(o orders) []string {
 	const nowhere = "/proc/nonexistent" // Not even root can create it.
 	env := os.Environ()
@@ -215,11 +219,11 @@ func (p *Process) environment(o orders) []string {
 			env = append(env, name+"="+nowhere)
 		}
 	}
-	text, _ := json.Marshal(o) // Its types cannot fail.
+	text, _ := json.Marshal(o) // Marshaling these types cannot fail.
 	return append(env, roleVariable+"="+string(text))
 }
 
-// isOnMount reports whether the use of a path needs the mount.
+// isOnMount reports whether resolving a path passes through the mount.
 func (p *Process) isOnMount(path string) bool { return fusemount.PassesThrough(path, p.orders.Device) }
 
 // workDir returns the directory in which another process should start. It must not be inside the mount,

@@ -47,7 +47,8 @@ func refusalOf(err error) reply {
 	return reply{Refusal: err.Error(), Kind: errs.KindOf(err), Hint: errs.HintOf(err)}
 }
 
-// addressOf returns the socket of the mount with a device number. It is abstract, so it ends with its process.
+// addressOf returns the socket of the mount with a device number. The socket is in the abstract namespace,
+// so it disappears when its process exits.
 func addressOf(device string) *net.UnixAddr {
 	return &net.UnixAddr{Net: "unix", Name: "@strake/mount/" + device}
 }

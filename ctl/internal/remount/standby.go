@@ -87,7 +87,7 @@ func (p *Process) startStandby() (*child, error) {
 	return c, nil
 }
 
-// installedProgram is executable.Own for a program whose path the mount may have covered.
+// installedProgram is executable.Own for a program whose path may now be hidden by the mount.
 func (p *Process) installedProgram() string {
 	if path, err := os.Executable(); err != nil || p.isOnMount(path) {
 		return executable.Running
@@ -105,7 +105,7 @@ func (p *Process) keepStandby(ctx context.Context, ended <-chan struct{}) {
 	p.stopStandby()
 }
 
-// stopStandby ends the standby before it can see its lifeline end. The caller holds replacing.
+// stopStandby ends the standby before it can see its lifeline pipe close. The caller holds replacing.
 func (p *Process) stopStandby() {
 	if p.standby == nil {
 		return
@@ -172,7 +172,8 @@ func awaitEnd(ctx context.Context, pid int, lifeline *os.File) {
 	}
 }
 
-// countCrash fails if the mount keeps crashing. Its programs then get an error instead of waiting.
+// countCrash fails if the mount keeps crashing. Programs that use the mount then get an error instead of
+// waiting.
 func (p *Process) countCrash() error {
 	var crashes []time.Time
 	if _, err := p.Connection.Ledger.GetJSON(crashesKey, &crashes); err != nil {

@@ -20,7 +20,7 @@ const (
 
 // Barrier waits until all ranks have called it. It returns the last time, by this process's clock,
 // at which the barrier was known to be still closed to all ranks. That time bounds how far this rank is
-// behind the first.
+// behind the first rank to pass.
 func (g *Group) Barrier(ctx context.Context) (closedAt time.Time, err error) {
 	_, closedAt, err = g.meet(ctx, nil)
 	return closedAt, err

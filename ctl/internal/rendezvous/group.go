@@ -21,7 +21,7 @@ const (
 
 	// parallelCalls bounds how many volumes a rank reads or removes at once.
 	parallelCalls = 32
-	// slowPoll is the interval of the waits that do not decide when a measurement begins.
+	// slowPoll is the polling interval for waits that do not affect when a measurement begins.
 	slowPoll = 500 * time.Millisecond
 	// leaveTimeout bounds a rank's last post, which a full cell may never accept.
 	leaveTimeout = 10 * time.Second
@@ -37,7 +37,7 @@ type Config struct {
 	Logf func(format string, args ...any)
 }
 
-// Check refuses a member that cannot be part of any group.
+// Check validates the configuration.
 func (c Config) Check() error {
 	const op = "join the benchmark"
 	switch {
@@ -72,7 +72,7 @@ type Group struct {
 	started bool // all ranks have joined
 }
 
-// Run joins a group, calls work once all ranks are there, and removes the group's volumes. If any
+// Run joins a group, calls work once all ranks have joined, and removes the group's volumes. If any
 // rank fails or dies, the context of work ends on all of them, and Run returns the reason.
 func Run(ctx context.Context, cell *client.Cell, c Config, work func(context.Context, *Group) error) error {
 	if err := c.Check(); err != nil {

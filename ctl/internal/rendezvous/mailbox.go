@@ -27,10 +27,10 @@ const openTries = 100
 type post struct {
 	Place Place
 	Host  string
-	Step  int             // the barrier that it has reached, counted from 1
+	Step  int             // the barrier that the rank has reached, counted from 1
 	Body  json.RawMessage `json:",omitempty"`
 
-	// Left is set in its last post. The other fields describe the error with which it left, if any.
+	// Left is set in the rank's last post. The other fields describe the error with which it left, if any.
 	Left        bool
 	Kind        errs.Kind
 	Error, Hint string

@@ -28,7 +28,7 @@ type player struct {
 	disk  disk
 	speed float64 // 0 means without pauses
 	depth int
-	data  []byte // what every write stores; its length is that of the longest call
+	data  []byte // the payload of every write; its length bounds the size of one call
 
 	mu   sync.Mutex
 	ops  [iotrace.OpDiscard + 1]tally // guarded by mu

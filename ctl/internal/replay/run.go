@@ -19,7 +19,8 @@ import (
 const (
 	// MaxDepth bounds Options.Depth.
 	MaxDepth = 1024
-	// defaultDepth is for traces that do not record theirs, and for writing the data to read.
+	// defaultDepth is the queue depth for traces that do not record one, and for writing the data that the
+	// trace reads.
 	defaultDepth = 32
 	// cleanupTimeout bounds closing or removing the volume after a replay was interrupted.
 	cleanupTimeout = 10 * time.Second
@@ -33,7 +34,7 @@ type Options struct {
 	Speed  float64 // 1 means the trace's own pace; 0 means no pauses
 	Depth  int     // the most requests in flight; 0 means the trace's depth
 
-	Prepared func() error // is called between writing the data to read and the replay; may be nil
+	Prepared func() error // called after the volume is populated and before the replay; may be nil
 	// Progress announces a phase. It returns functions that count the phase's bytes, and end it.
 	Progress func(phase string, bytes int64) (add func(int64), finish func())
 }

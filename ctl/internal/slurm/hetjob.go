@@ -12,8 +12,8 @@ import (
 )
 
 // A heterogeneous job consists of components, each with its own ID, hooks, prolog and epilog.
-// One script starts the steps of all, so paths must be the same in all. They therefore share
-// their directives, and one set of storage under the leader's ID.
+// One script starts the steps of all components, so paths must be the same in each. The components
+// therefore share their directives, and one set of storage under the leader's ID.
 
 // In the directory of a heterogeneous job:
 const (
@@ -24,7 +24,8 @@ const (
 // owner returns the ID that names the job's storage.
 func (j Job) owner() JobID { return cmp.Or(j.Leader, j.ID) }
 
-// mergeComponents gives each component the directives of all, and the state of the most active.
+// mergeComponents gives each component the combined directives of all components, and the state of the most
+// active one.
 func mergeComponents(jobs map[JobID]Job) {
 	activity := func(j Job) int {
 		if j.over() {
@@ -51,7 +52,8 @@ func mergeComponents(jobs map[JobID]Job) {
 	}
 }
 
-// lock serializes the prologs and epilogs that use one job directory. Each ID is a byte of one file.
+// lock serializes the prologs and epilogs that use one job directory. It locks the byte at offset id of a
+// shared lock file.
 func (n Node) lock(id JobID) (unlock func(), err error) {
 	f, err := os.OpenFile(n.Dir+".lock", os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {

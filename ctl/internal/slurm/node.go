@@ -22,7 +22,7 @@ const JobsDir = "/run/strake/jobs"
 // The entries of a job's directory, which belongs to root.
 const (
 	environmentFile = "environment" // the task prolog's output; it exists once everything works
-	failureFile     = "failure"     // its output otherwise
+	failureFile     = "failure"     // the task prolog's output after a failure
 	datasetsDir     = "datasets"
 	fileSystemsDir  = "fs"
 	scratchDir      = "scratch"
@@ -31,7 +31,7 @@ const (
 	prefetchDir     = "prefetch"         // a PID file for each prefetch
 )
 
-const exportPrefix = "export " // of the lines in environmentFile
+const exportPrefix = "export " // starts each line in environmentFile
 
 // prologTimeout bounds the wait for a cell that stops answering during the prolog.
 const prologTimeout = 5 * time.Minute
@@ -61,7 +61,7 @@ func (n Node) Prolog(ctx context.Context, id JobID) (Prepared, error) {
 	none := Prepared{Environment: []string{}}
 	var job Job
 	if err := retry(ctx, func() (err error) { job, err = n.job(ctx, id); return err }); err != nil {
-		// Most jobs need no storage. The task prolog stops the jobs that need some.
+		// Most jobs need no storage. The task prolog stops the jobs that do need it.
 		n.Logger.Warn("looking up the job failed", "job", id, "err", err)
 	}
 	// The job may have run here before it was requeued, or Slurm may have used its ID before.
@@ -94,7 +94,7 @@ func (n Node) Prolog(ctx context.Context, id JobID) (Prepared, error) {
 	return Prepared{Environment: environment}, writeLines(n.path(job.ID, environmentFile), exportPrefix, environment)
 }
 
-// fail has the job's tasks print the cause instead of starting.
+// fail makes the job's tasks print the cause instead of starting.
 func (n Node) fail(id JobID, cause error) (Prepared, error) {
 	text := fmt.Sprintf("strake: job %s did not get its storage on %s: %v", id, n.Name, cause)
 	if hint := errs.HintOf(cause); hint != "" {
@@ -238,7 +238,7 @@ func (n Node) release(ctx context.Context, id JobID) error {
 	} else if err == nil && !info.IsDir() {
 		return os.Remove(n.path(id))
 	}
-	// These go first, so that a later job with this ID is not affected by what remains.
+	// These files are removed first, so that a later job with this ID is not affected by what remains.
 	err := errors.Join(os.RemoveAll(n.path(id, environmentFile)), os.RemoveAll(n.path(id, failureFile)))
 	err = errors.Join(err, stopDetached(n.path(id, prefetchDir)), n.discardScratch(ctx, id), unmountAll(n.path(id, scratchDir)))
 	datasets, _ := os.ReadDir(n.path(id, datasetsDir)) // it may have none

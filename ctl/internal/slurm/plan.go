@@ -103,7 +103,7 @@ func jobOf(cluster, name string, volume bool) JobID {
 	return id
 }
 
-// namePart fits a cluster's or node's name into a volume's. A name that it has to change gets
+// namePart makes a cluster's or node's name valid as part of a volume's name. A name that it has to change gets
 // a hash, so that different names stay different.
 func namePart(name string) string {
 	const longest, hashLength = 22, 10

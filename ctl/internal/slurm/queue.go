@@ -64,7 +64,7 @@ func (j Job) held() bool { return j.State == pending && j.Priority == 0 }
 type Scheduler interface {
 	// Cluster returns ClusterName.
 	Cluster(ctx context.Context) (string, error)
-	// Jobs returns all jobs for 0, and otherwise at least that job, if Slurm knows it. For the
+	// Jobs returns all jobs if id is 0, and otherwise at least that job, if Slurm knows it. For the
 	// leader of a heterogeneous job, it returns all components.
 	Jobs(ctx context.Context, id JobID) (map[JobID]Job, error)
 	// SetAdminComment replaces a job's AdminComment.

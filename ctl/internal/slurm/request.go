@@ -24,7 +24,7 @@ const (
 	minBareRate = 64 << 10
 	// maxHeaderBytes bounds the comments at the top of a script, and how much of it is checked.
 	maxHeaderBytes = 256 << 10
-	maxLineBytes   = 4096 // of a directive
+	maxLineBytes   = 4096 // the longest directive line
 	maxDatasets    = 16   // limits datasets, and separately file systems
 	minScratch     = 16 << 20
 	example        = "for example: " + directive + " bandwidth=2GiB/s class=training dataset=imagenet@v1 scratch=500GiB"

@@ -194,7 +194,7 @@ func checkScratch(ctx context.Context, cell *client.Cell, p Plan) error {
 	return nil
 }
 
-// stage has the cell bring back a dataset that was evicted, and fails until it is back. Each request
+// stage asks the cell to stage a dataset that was evicted, and fails until the dataset is ready. Each request
 // restarts a copy that has failed, so only a caller that watches sees such a failure.
 func (c Controller) stage(ctx context.Context, cell *client.Cell, name string, watch bool) error {
 	tag, err := cell.Snapshot(ctx, name) // as the job's tenant (I2)

@@ -146,7 +146,7 @@ func (c Controller) Teardown(ctx context.Context, id JobID, hurry bool) (Changes
 }
 
 // Sync makes the cell agree with Slurm's queue. It renews the reservations of live jobs, restores
-// those of running jobs, releases those of held jobs, and frees everything of jobs that are over.
+// those of running jobs, releases those of held jobs, and frees all resources of jobs that have ended.
 func (c Controller) Sync(ctx context.Context) (Changes, error) {
 	done := newChanges()
 	cluster, err := c.Slurm.Cluster(ctx)

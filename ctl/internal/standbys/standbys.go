@@ -78,7 +78,7 @@ type Notice struct {
 // Failing is the State of a replica whose last job has failed.
 const Failing = "failing"
 
-// List is all that a cell says about its standbys.
+// List is everything that a cell reports about its standbys.
 type List struct {
 	Standbys []Standby `json:"standbys"`
 	Replicas []Replica `json:"replicas"`
@@ -146,7 +146,7 @@ func replicaOf(r *standbypb.Replica) Replica {
 	return out
 }
 
-// Summary is a List in short.
+// Summary summarizes a List.
 type Summary struct {
 	Replicas int `json:"replicas"` // excludes promoted replicas
 	// Incomplete counts the replicas that have not received any step.

@@ -18,7 +18,8 @@ import (
 // itemTimeout bounds the collection of one item.
 const itemTimeout = 30 * time.Second
 
-// Item is a file of a bundle. One whose name ends in .json must be JSON, and stays valid.
+// Item is a file of a bundle. An item whose name ends in .json must be JSON, and is still valid JSON after
+// redaction.
 type Item struct {
 	Name    string
 	Collect func(context.Context) ([]byte, error)
@@ -31,8 +32,8 @@ func Fixed(name string, content []byte) Item {
 
 // Bundle describes an archive.
 type Bundle struct {
-	Name     string // of its top directory
-	Version  string // of the program
+	Name     string // the name of the archive's top directory
+	Version  string // this program's version
 	Items    []Item
 	Redactor *Redactor
 	Progress func(item string)

@@ -48,7 +48,8 @@ func NewProxy(t testing.TB, s *Server) *Proxy {
 	return p
 }
 
-// Inject sets the function that chooses each request's fault; nil is none. Calls do not overlap.
+// Inject sets the function that chooses each request's fault; nil injects no faults. Calls of choose do not
+// overlap.
 func (p *Proxy) Inject(choose func(*http.Request) Fault) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

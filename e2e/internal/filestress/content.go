@@ -60,7 +60,7 @@ func (c *change) presenceOf(cell int) (presence uint64, decides bool) {
 type file struct {
 	sessions []*session
 	changes  []change
-	// allowed has the effects of the kernel that the check accepts.
+	// allowed lists the known kernel anomalies that the check accepts.
 	allowed []excuse
 }
 
@@ -101,7 +101,8 @@ func publication(changed access, later []access) int64 {
 	return never
 }
 
-// checkAndExcuse allows for each effect of the kernel only if the history is invalid without it.
+// checkAndExcuse checks the history. It counts a known kernel anomaly as an excuse only if the history is
+// invalid without that anomaly.
 func (f *file) checkAndExcuse(excused excuses) string {
 	fault := f.check()
 	for _, c := range f.changes {
@@ -161,8 +162,8 @@ func (f *file) changedElsewhere(node int, by int64) bool {
 	return slices.ContainsFunc(f.changes, func(c change) bool { return c.by.Node != node && c.Time.Start <= by })
 }
 
-// checkOnePlace checks that the other nodes' reads have all found an unplaced append in one place. Its own node's pages may
-// have had it elsewhere.
+// checkOnePlace checks that the other nodes' reads have all found an unplaced append in one place. The page
+// cache of the appending node may have held it at another offset.
 func (f *file) checkOnePlace(c *change) string {
 	if !c.unplaced {
 		return ""
@@ -183,8 +184,9 @@ func (f *file) checkOnePlace(c *change) string {
 	return ""
 }
 
-// mayBePastTheEnd reports whether a store can have missed the file, although its process had seen the cell exist. A truncation
-// can have removed it since. And on a mount, fstat shows a part of an extending write before the kernel has raised its own size.
+// mayBePastTheEnd reports whether a store can have landed past the end of the file, although its process
+// had seen that the cell existed. A truncation can have removed the cell since. And on a mount, fstat shows
+// a part of an extending write before the kernel has raised its own size.
 func (f *file) mayBePastTheEnd(store *change) bool {
 	truncated := slices.ContainsFunc(f.changes, func(c change) bool {
 		pending := span{store.Time.Start, store.endFor(c.by.Node != store.by.Node)}
@@ -234,8 +236,8 @@ func (v view) mustSee(c *change) bool {
 	case c.by.Node == s.Node:
 		return c.Time.End < v.access.Time.Start
 	case s.Linked && s.lockedAt(v.access.Time.Start) && c.by.lockedAt(c.Time.Start) && c.Time.End < s.Locked:
-		// The other node had released its exclusive lock when this session got its own. That does not help with a
-		// file without a name, of which each node has its own copy.
+		// The other node had released its exclusive lock when this session got its own. That does not apply
+		// to an unlinked file, of which each node has its own copy.
 		return true
 	}
 	return c.published < s.Open.Start

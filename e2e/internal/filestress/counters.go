@@ -22,7 +22,7 @@ const (
 // counterFileBytes returns the size that goes with a count. It grows for a few counts, and then shrinks.
 func counterFileBytes(count uint64) int { return 1000 + int(count%5)*1500 }
 
-// visit is the use of a counter under a lock. Under an exclusive lock, it adds one.
+// visit is one access to a counter under a lock. Under an exclusive lock, it increments the counter.
 type visit struct {
 	Worker, Node int
 	File         string

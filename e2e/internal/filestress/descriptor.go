@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// usualCells is the part of a file that most accesses go to. Appends may pass it.
+	// usualCells is the part of a file that most accesses go to. Appends may go beyond it.
 	usualCells = 12
 	// mappedCells is the length of a mapping, whatever the size of the file.
 	mappedCells = 64
@@ -41,7 +41,7 @@ func unpinFiles() {
 	pinned = nil
 }
 
-// open returns a descriptor, of which only the time is set after an error.
+// open returns a descriptor. After an error, only the time of the open is set in it.
 func (w *worker) open(path string, flags int) (*descriptor, unix.Errno) {
 	d := &descriptor{w: w, session: session{Worker: w.Worker, Node: w.Node, Flags: flags}}
 	var errno unix.Errno
@@ -142,8 +142,9 @@ func (w *worker) writeStamp() uint64 {
 	return uint64(w.Worker+1)<<16 | w.written/storeMark<<8 | w.written%storeMark
 }
 
-// storeStamp returns a new stamp that differs from all others in every byte, unless the worker has used up its share of those.
-// A store changes only the bytes that differ from what its page held, so any other stamp could mix with another node's.
+// storeStamp returns a new stamp that differs from all others in every byte, unless the worker has used up
+// its share of such stamps. A store changes only the bytes that differ from what its page held, so any
+// other stamp could mix with another node's.
 func (w *worker) storeStamp() (stamp uint64, ok bool) {
 	value := uint64(storeMark + w.stored*w.Workers + w.Worker)
 	w.stored++
@@ -252,7 +253,7 @@ func (d *descriptor) useMap(a *access, use func(cell []byte)) {
 	if a.Faulted {
 		d.record(access{Kind: faultMapped, Time: a.Time, Cell: a.Cell})
 	}
-	if !a.Faulted || a.Kind == storeMapped { // a part of the store may have arrived
+	if !a.Faulted || a.Kind == storeMapped { // a part of the store may have taken effect
 		d.record(*a)
 	}
 }

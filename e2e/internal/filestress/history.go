@@ -86,7 +86,8 @@ type session struct {
 	Inode        uint64
 	Flags        int
 	Open         span
-	// Locked is when the descriptor got a flock that it kept until its close, or 0. The lock is exclusive if it can write.
+	// Locked is when the descriptor got a flock that it kept until its close, or 0. The lock is exclusive
+	// if the descriptor is writable.
 	Locked int64
 	// Linked says that the file still had a name after the last access.
 	Linked   bool

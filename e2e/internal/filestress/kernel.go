@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// KernelSince reports whether the kernel is at least of some version.
+// KernelSince reports whether the kernel is at least version major.minor.
 func KernelSince(major, minor int) bool {
 	return slices.Compare(kernelVersion(), []int{major, minor}) >= 0
 }
@@ -23,7 +23,8 @@ var kernelVersion = sync.OnceValue(func() []int {
 })
 
 // mapsDirectFiles reports whether a mount can give direct I/O to the descriptors of a file that gets appends. Otherwise the kernel
-// puts an append into its pages at the size that it holds, where the node's reads can find it until the mount has corrected that.
+// puts an append into the page cache at its cached file size, where the node's reads can find it until the
+// mount has corrected that.
 func mapsDirectFiles() bool { return KernelSince(6, 6) }
 
 // kernelEffects returns the ways in which this kernel can change the data of a write before a mount
@@ -36,13 +37,13 @@ func kernelEffects() []excuse {
 	return effects
 }
 
-// kernelZeroesWrites reports whether the kernel has a fault that no FUSE file system can work around, and that
+// kernelZeroesWrites reports whether the kernel has a bug that no FUSE file system can work around, and that
 // go-fuse's loopback example shows too. Since Linux 6.17, the write-back of a mapped page zeroes the page past
 // the end of the file. A write that extends the file has by then put its data there, but not yet raised the size.
 func kernelZeroesWrites() bool { return KernelSince(6, 17) }
 
-// mayBeZeroed reports whether that fault can have hit a cell of a write. The cell must have been past the end of the
-// file, in a page that a mapping on the same node had made dirty.
+// mayBeZeroed reports whether the bug described at kernelZeroesWrites can have hit a cell of a write. The
+// cell must have been past the end of the file, in a page that a mapping on the same node had made dirty.
 func (f *file) mayBeZeroed(write *change, cell int) bool {
 	if !slices.Contains(f.allowed, zeroedWrite) || write.Kind != writeCells && write.Kind != appendCells {
 		return false

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// In the scene with a trouble, the processes write numbered lines into these files.
+// In the scene that kills or pauses a mount, the processes write numbered lines into these files.
 const (
 	firstJob, secondJob = "job-0", "job-1" // Each has one writer, which keeps it open.
 	sharedLines         = "shared"         // All nodes append to it.
@@ -18,7 +18,7 @@ const (
 	blockLines          = "blocks"         // Each process has blocks of its own.
 )
 
-// No line crosses a block, so the kernel never cuts one into pieces.
+// No line crosses a block, so the kernel never splits a line.
 const lineBytes, linesPerBlock = 64, 64
 
 func lineFiles() map[string]int {
@@ -101,7 +101,7 @@ func (b *batch) note(call string, err error) {
 	}
 }
 
-// excuseIn returns what explains the failure of a batch, or "".
+// excuseIn returns the excuse for the failure of a batch, or "".
 func (b batch) excuseIn(t trouble) excuse {
 	affected := b.Node == t.node && b.Time.overlaps(span{t.time.Start, t.time.End + int64(settleTime)})
 	switch {
@@ -135,7 +135,7 @@ func checkLines(h *history, dirs []string, excused excuses) (faults []string) {
 }
 
 // findLines checks that a file has only the lines of its batches, each once and in its process's order.
-// Only a batch that has failed may lack any.
+// Only a batch that has failed may have lines missing.
 func findLines(batches []batch, content []byte) (fault string) {
 	places := map[string]int{}
 	for at := 0; at < len(content); at += lineBytes {

@@ -63,7 +63,7 @@ func (t lockTable) step(c lockCall) (possible bool, next lockTable) {
 	return true, lockTable(modes)
 }
 
-// excuseFor returns what explains a refusal whatever locks were held, or "".
+// excuseFor returns the excuse that allows a refusal regardless of which locks were held, or "".
 func excuseFor(refused lockCall, calls []lockCall) excuse {
 	stalled := slices.ContainsFunc(calls, func(c lockCall) bool { return !c.Request.Waits && c.stalls(stallTime, refused) })
 	for _, c := range calls {
@@ -84,8 +84,9 @@ func (c lockCall) stalls(least time.Duration, refused lockCall) bool {
 	return c.Time.duration() >= least && refused.Time.overlaps(span{c.Time.Start, c.Time.End + int64(closingTime)})
 }
 
-// closesLockAgainst reports whether a call is a close that has left the kernel to report the end of a
-// lock which conflicts with another call. A process's own locks end before its close returns.
+// closesLockAgainst reports whether a call is a close that releases a lock which conflicts with the other
+// call, and whose release the kernel reports asynchronously. POSIX locks do not count, because they are
+// released before the close returns.
 func (c lockCall) closesLockAgainst(other lockCall) bool {
 	const closedFile = -1 // A closed file is a different lock owner from the process's next open file.
 	for offset, mode := range c.Closed {

@@ -80,7 +80,8 @@ func (l lockRequest) sendOnce(fd int) error {
 	return unix.EAGAIN
 }
 
-// lockCall is a request with its outcome. A close counts as one that releases all locks of each kind.
+// lockCall is a request with its outcome. A close is recorded as one request for each kind of lock, which
+// releases all locks of that kind.
 type lockCall struct {
 	Worker, Node int
 	Request      lockRequest

@@ -26,7 +26,7 @@ const (
 type logRecord struct {
 	ID           uint32
 	Worker, Node int
-	Flags        int // of the open
+	Flags        int // the flags of the open
 	Length       int
 	Time         span
 	Published    int64 // when its descriptor was closed

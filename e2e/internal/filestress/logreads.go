@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// check compares a read with the final log. Only a read through the kernel's pages has excuses.
+// check compares a read with the final log. Excuses apply only to reads through the page cache.
 func (t logTail) check(records []logRecord, log []byte, excused excuses) (fault string) {
 	needed := map[excuse]bool{}
 	end := t.Offset + len(t.Data)
@@ -59,8 +59,8 @@ func (r logRecord) kernelPut(b byte, at int, log []byte) bool {
 }
 
 // mayFindZero reports whether the read can find the zeros that fill a file's last page at an offset.
-// The kernel takes a page before it looks at the size, so it may use one from before an append that
-// the read need not see there. The kernel's last page may also have ended with a misplaced record.
+// The kernel gets a page before it checks the size, so it may use a page from before an append that the
+// read need not see. The kernel's last page may also have ended with a misplaced record.
 func (t logTail) mayFindZero(records []logRecord, at int) bool {
 	page := os.Getpagesize()
 	follows := func(end int) bool { return end <= at && end/page == at/page }

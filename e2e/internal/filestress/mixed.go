@@ -19,9 +19,9 @@ const (
 type mixture struct {
 	// oneWriter lets only one node open each name for writing. Most appends then have a known place.
 	oneWriter bool
-	// locking is how many of 100 descriptors take a flock.
+	// locking is the percentage of descriptors that take a flock.
 	locking int
-	// churn is how many of 100 steps remove or replace a name.
+	// churn is the percentage of steps that remove or replace a name.
 	churn int
 }
 
@@ -46,7 +46,7 @@ func checkMixed(h *history, _ []string, excused excuses) []string {
 func (w *worker) step() {
 	name := w.rand.IntN(sharedNames)
 	if w.churn == 0 {
-		name %= 2 // more processes meet at each file
+		name %= 2 // more processes contend for each file
 	}
 	if w.rand.IntN(100) >= w.churn {
 		w.oneOf(name, w.stat, w.openAndUse, w.openAndUse, w.openAndUse, w.openAndUse)

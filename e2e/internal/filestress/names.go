@@ -12,7 +12,7 @@ import (
 // pair holds the inodes of two names, or 0 for a name that does not exist.
 type pair [2]uint64
 
-// modelCall is a call with what the rest of the history says about it.
+// modelCall is a call, annotated with facts from the rest of the history.
 type modelCall struct {
 	nameCall
 	// mayCreate says that no call had returned the inode before this one began.
@@ -88,12 +88,12 @@ func nameModel(allowRaces bool) porcupine.Model {
 	}
 }
 
-// cachedNameModel also lets a rename do nothing on a node that caches names, if the file with the new
-// name has had the old one. The kernel then finds one inode under both.
+// cachedNameModel also lets a rename do nothing on a node that caches names, if the file that has the
+// target name previously had the source name. The kernel then finds one inode under both names.
 func cachedNameModel() porcupine.Model {
 	type state struct {
 		names   pair
-		renamed uint64 // the inode that has last gone from one name to the other
+		renamed uint64 // the inode that was last renamed from one name to the other
 	}
 	model := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{state{}} },

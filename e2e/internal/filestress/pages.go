@@ -8,13 +8,13 @@ import (
 
 const (
 	pagesFile = "pages"
-	// pagesBytes ends within a page.
+	// pagesBytes is the file's size, which is not a multiple of the page size.
 	pagesBytes = 10_000
 	// Each process opens the file pageSessions times, and makes pageSteps accesses each time.
 	pageSessions, pageSteps = 4, 15
 )
 
-// ownByte is a change of a byte that only one process changes. With n processes, each has every nth byte.
+// ownByte is a change of a byte that only one process changes. With n processes, each owns every nth byte.
 type ownByte struct {
 	Offset int
 	Value  byte

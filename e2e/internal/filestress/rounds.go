@@ -21,7 +21,7 @@ const (
 
 // Options configure Run.
 type Options struct {
-	// Dirs are paths of one directory, one for each node.
+	// Dirs has the path of the same directory on each node's mount.
 	Dirs []string
 	// CachingNames lists the nodes whose mounts cache names.
 	CachingNames []int

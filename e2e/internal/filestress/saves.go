@@ -10,9 +10,10 @@ import (
 )
 
 const (
-	// savedFiles is how many files each process saves, each once, so that no later save hides a mixture.
+	// savedFiles is how many files each process saves, each once, so that no later save hides a mix of
+	// versions.
 	savedFiles = 5
-	// saveTime is how long a node keeps a file that it has created or truncated.
+	// saveTime is how long a node keeps the write lease of a file that it has created or truncated.
 	saveTime = 2 * time.Second
 )
 
@@ -67,8 +68,9 @@ func checkSaves(h *history, dirs []string, excused excuses) (faults []string) {
 	return faults
 }
 
-// mayMix reports whether some content is what saves can leave on a local disk, and one of them was slow
-// while another ran. Such content ends where a save does, and has their bytes or a truncation's zeros.
+// mayMix reports whether the saves could leave this content on a local disk, and one of them was slow while
+// another ran. Such content has the length of one of the saves, and consists of their bytes or a
+// truncation's zeros.
 func mayMix(saves []save, content []byte) bool {
 	for at, b := range content {
 		if b != 0 && !slices.ContainsFunc(saves, func(s save) bool { return at < len(s.Content) && s.Content[at] == b }) {

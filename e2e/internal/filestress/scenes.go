@@ -5,18 +5,18 @@ import (
 	"os"
 )
 
-// scene is one way in which the processes use a directory.
+// scene is a test scenario: one way in which the processes use a directory.
 type scene struct {
 	name string
 	// files has the sizes of the files that exist at the start, which are full of zeros.
 	files map[string]int
 	work  func(*worker)
-	// check returns the faults in a history, and counts the excuses that it needs. dirs are the
-	// scene's directory as each node has it.
+	// check returns the faults in a history, and counts the excuses that it needs. dirs has the path of the
+	// scene's directory on each node.
 	check func(h *history, dirs []string, excused excuses) []string
 }
 
-// troubleScene is played only with Options.Mounts.
+// troubleScene runs only with Options.Mounts.
 const troubleScene = "trouble"
 
 func scenes() []scene {

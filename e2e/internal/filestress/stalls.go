@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openStall is the stall of a thread after which its open of a changing name may fail with ESTALE.
+// openStall is how long a thread must stall before its open of a changing name may fail with ESTALE.
 const openStall = 1500 * time.Millisecond
 
 // openPath is open with retryIfStalled, in a scene that removes and replaces names.

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// excuse is an effect that a local disk does not have, and that the manual lists. Its text follows
-// a count.
+// excuse is a deviation from the behavior of a local disk that the manual documents. Reports print its text
+// after a count.
 type excuse string
 
 const (

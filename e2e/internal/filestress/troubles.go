@@ -13,7 +13,8 @@ const (
 	expiringPause = 18 * time.Second
 	// killGap keeps a standby from exiting, which it does at the fifth crash within a minute.
 	killGap = 16 * time.Second
-	// settleTime is how long the processes go on after a trouble. The mount learns of its losses within that time.
+	// settleTime is how long the processes continue after a kill or a pause. Within that time, the mount
+	// finds out if it has lost its session and locks.
 	settleTime = 3 * time.Second
 )
 
@@ -25,7 +26,7 @@ type Mounts interface {
 	Pause(node int, d time.Duration) error
 }
 
-// trouble is what happens to one mount during a scene.
+// trouble is a fault that is injected into one mount during a scene: a kill or a pause.
 type trouble struct {
 	node  int
 	delay time.Duration // from the start of the scene
@@ -45,7 +46,7 @@ func planTrouble(t task) trouble {
 // lastKills has the time at which each node came back from its last kill.
 type lastKills map[int]int64
 
-// await waits until a trouble may begin.
+// await waits until the fault may be injected.
 func (k lastKills) await(t trouble) {
 	if t.pause == 0 {
 		time.Sleep(killGap - span{k[t.node], now()}.duration())

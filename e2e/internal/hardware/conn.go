@@ -20,13 +20,13 @@ type conn struct {
 	ended chan struct{}
 	end   func()
 
-	deadline        atomic.Pointer[time.Time] // of reads
+	deadline        atomic.Pointer[time.Time] // the read deadline
 	deadlineChanged chan struct{}
 
 	// These describe the latest piece, and belong to the reader. carry sets lost, and then closes arrived.
 	arrived chan struct{}
 	lost    error
-	unread  []byte // its bytes, if Read returned without them
+	unread  []byte // the piece's bytes, if Read returned without them
 }
 
 func newConn(inner net.Conn, local, remote *Host, r route) net.Conn {

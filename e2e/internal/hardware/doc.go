@@ -4,9 +4,10 @@
 // # Links
 //
 // Each [Host] has one link with the same rate in both directions, to a switch without a limit. A
-// connection moves one piece of at most 64 KiB at a time. The piece takes its turn on the sender's link,
-// on the receiver's, and on the connection's own limit, which stands for the core that runs TLS.
-// Connections therefore share a link equally, as TCP's would. There is no slow start, and only a [Fault] loses packets.
+// connection moves one piece of at most 64 KiB at a time. The piece is queued on the sender's link and on
+// the receiver's, and is subject to the connection's own rate limit, which stands for the core that runs
+// TLS. Connections therefore share a link equally, as TCP's would. There is no slow start, and only a
+// [Fault] loses packets.
 //
 // On a link with a deep queue (Host.Queued), a connection has a whole receive window in flight.
 // A small request then waits behind the windows of all busy connections.
@@ -14,11 +15,12 @@
 // # Drives
 //
 // A [Drive] transfers one request at a time, and overlaps the latencies of all. Only the files of shards
-// take time, so the model says nothing about small writes, unless it has AllFiles.
+// take time, so the model says nothing about small writes, unless AllFiles is set.
 //
-// With a [FlashModel], a request also takes its turn on some dies. A write is acknowledged from a buffer, so it looks
-// cheap to its caller, while the reads that follow wait for its pages to be programmed, and now and then for an erase.
-// Deleting data occupies the dies too. There is no garbage collection, and a read does not suspend a program or an erase.
+// With a [FlashModel], a request is also queued on some dies. A write is acknowledged from a buffer, so it
+// looks cheap to its caller, while the reads that follow wait for its pages to be programmed, and now and
+// then for an erase. Deleting data occupies the dies too. There is no garbage collection, and a read does
+// not suspend a program or an erase.
 //
 // # Fake time
 //

@@ -30,7 +30,7 @@ type Drive struct {
 	pausedUntil   atomic.Int64 // Unix ns
 
 	mu     sync.Mutex
-	inodes map[string]*inode // of the shards, by path; guarded by mu
+	inodes map[string]*inode // the shards' files, by path; guarded by mu
 }
 
 // inode tracks when the space of a shard's file is freed. Drive.mu guards it.
@@ -51,7 +51,7 @@ func NewDrive(fs vfs.FS, model DriveModel) *Drive {
 // SetModel changes the timing of later requests.
 func (d *Drive) SetModel(model DriveModel) { d.model.Store(&model) }
 
-// Pause holds up the drive's transfers and syncs for some time.
+// Pause stalls the drive's transfers and syncs for some time.
 func (d *Drive) Pause(length time.Duration) {
 	d.pausedUntil.Store(time.Now().Add(d.transfer.reserve(length)).UnixNano())
 }

@@ -10,7 +10,8 @@ import (
 	"strake/internal/network/memnet"
 )
 
-// A piece is what the slower link moves in pieceTime, between a jumbo frame and TCP's largest batch.
+// A piece is the unit of transfer. Its size is what the slower link moves in pieceTime, clamped between a
+// jumbo frame and TCP's largest batch.
 const (
 	pieceTime     = 4 * time.Millisecond
 	smallestPiece = 8 << 10
@@ -65,10 +66,10 @@ func (h *Host) piece() int {
 	return min(max(int(float64(rate)*pieceTime.Seconds()), smallestPiece), largestPiece)
 }
 
-// Pause holds up what the host sends for some time, as a wait for retransmissions would.
+// Pause delays what the host sends for some time, as a wait for retransmissions would.
 func (h *Host) Pause(d time.Duration) { h.out.reserve(d) }
 
-// Freeze holds up what the host sends and receives for some time. To others, it looks like a stopped process.
+// Freeze delays what the host sends and receives for some time. To others, it looks like a stopped process.
 func (h *Host) Freeze(d time.Duration) {
 	h.in.reserve(d)
 	h.out.reserve(d)

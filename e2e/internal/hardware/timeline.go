@@ -15,7 +15,7 @@ const (
 	GB   Rate = 1e9
 )
 
-// timeFor returns how long some bytes take.
+// timeFor returns how long it takes to transfer the given number of bytes.
 func (r Rate) timeFor(bytes int) time.Duration {
 	if r == 0 {
 		return 0

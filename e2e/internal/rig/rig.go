@@ -34,7 +34,7 @@ type Machines struct {
 // Rig is a running cell on modelled hardware.
 type Rig struct {
 	Cell   *inprocess.Cell
-	Hosts  []*hardware.Host  // of the chunk servers
+	Hosts  []*hardware.Host  // the chunk servers' hosts
 	Drives []*hardware.Drive // the first drive of each server
 	// DrivesOf has all drives, by server.
 	DrivesOf [][]*hardware.Drive
@@ -43,8 +43,8 @@ type Rig struct {
 	sw       *hardware.Switch
 }
 
-// Start starts a cell, and must be called in a bubble. It fills in the options that concern hardware.
-// The cell has the timers of a real one.
+// Start starts a cell, and must be called in a testing/synctest bubble. It fills in the options that
+// concern hardware. The cell uses production timeouts.
 func Start(t inprocess.T, m Machines, o inprocess.Options) *Rig {
 	wires := memnet.New()
 	wires.Latency = wireLatency

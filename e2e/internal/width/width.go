@@ -1,5 +1,5 @@
-// Package width finds out from a volume's segments how wide its writers were, so that a test of wide writers
-// can show that it had some.
+// Package width determines from a volume's segments how many of them its writers had open at once, so that
+// a test of wide writes can verify that it exercised them.
 package width
 
 import (

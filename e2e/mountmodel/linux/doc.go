@@ -2,7 +2,7 @@
 // requests for a fuse.RawFileSystem, keeps the caches that Linux keeps, and obeys notifications.
 //
 // It implements the facts that package coherence lists, and its comments use their names. It calls
-// Config.Delay wherever a real thread can be held up: before a request arrives, before its reply is
+// Config.Delay wherever a real thread can stall: before a request arrives, before its reply is
 // applied, before and after a notification, and between the steps that share no lock.
 //
 // It leaves out permissions, read-ahead, large folios, signals and the forgetting of inodes. All

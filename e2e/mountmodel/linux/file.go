@@ -15,16 +15,16 @@ type File struct {
 	thread  uint32
 	in      *inode
 	handle  uint64
-	flags   uint32 // of the open
-	granted uint32 // the flags in its reply
-	owner   uint64 // of its locks
-	mapped  bool   // for writing
+	flags   uint32 // the flags of the open
+	granted uint32 // the flags in the reply to the open
+	owner   uint64 // the owner ID of its locks
+	mapped  bool   // it is mapped for writing
 	users   int    // the write-backs that name its handle
 }
 
 func (f *File) header() fuse.InHeader { return f.k.header(f.thread, f.in.id) }
 
-// Direct reports whether reads and writes bypass the pages.
+// Direct reports whether reads and writes bypass the page cache.
 func (f *File) Direct() bool {
 	return f.granted&fuse.FOPEN_DIRECT_IO != 0 || f.flags&syscall.O_DIRECT != 0
 }

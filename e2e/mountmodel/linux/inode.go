@@ -8,11 +8,11 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// inode is what the kernel holds of a file or a directory.
+// inode is the kernel's cached state of a file or a directory.
 type inode struct {
 	k      *Kernel
 	id     uint64
-	parent uint64 // of a directory
+	parent uint64 // the parent, if this is a directory
 
 	size       int
 	mtime      time.Time
@@ -22,13 +22,13 @@ type inode struct {
 	resizing   bool      // a write or a truncation is changing the size
 	writtenTo  int       // the highest end of a write into the pages since a reply has shortened the file
 
-	locked bool // by a write, a truncation or a sync
+	locked bool // the inode lock, held by a write, a truncation or a sync
 	files  []*File
 	pages  map[int]*page // by their indexes
 
 	writingBack []*page // the pages with an unanswered write-back, even if they were dropped
 	sent        int     // how many of those write-backs have been released to the queue
-	frozen      bool    // further ones are held back
+	frozen      bool    // further write-backs are held back
 }
 
 func (in *inode) touch() {

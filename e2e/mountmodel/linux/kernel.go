@@ -10,10 +10,10 @@ import (
 	"strake/internal/task"
 )
 
-// Version has what differs between releases of Linux.
+// Version describes the behavior that differs between releases of Linux.
 type Version struct {
 	Name  string
-	Minor uint32 // of the protocol
+	Minor uint32 // the minor version of the FUSE protocol
 	// UnlocksEarly says that a write keeps only a partly filled last page locked (early-unlock).
 	UnlocksEarly bool
 	// MapsDirect says that a descriptor with direct I/O can be mapped.
@@ -39,7 +39,7 @@ type Config struct {
 	Version
 	PageSize int
 	RT       task.Runtime
-	// Delay holds the calling task up at a step, for any time.
+	// Delay stalls the calling task at a step, for an arbitrary time.
 	Delay func(Step)
 	// Trace gets a line for each request and notification.
 	Trace func(format string, args ...any)
@@ -56,7 +56,7 @@ type Config struct {
 	HoldsWriteBacks bool
 }
 
-// Step is a kind of place at which a task can be held up.
+// Step is a kind of place at which a task can be delayed.
 type Step int
 
 // The steps.
@@ -125,7 +125,7 @@ func (k *Kernel) header(thread uint32, node uint64) fuse.InHeader {
 	return fuse.InHeader{Unique: k.unique, NodeId: node, Caller: fuse.Caller{Pid: thread}}
 }
 
-// call has the file system serve a request, and returns when its thread applies the reply.
+// call sends a request to the file system, and returns when its thread applies the reply.
 func (k *Kernel) call(what string, in *fuse.InHeader, serve func() fuse.Status) error {
 	k.cfg.Trace("#%d %s is sent", in.Unique, what)
 	k.cfg.Delay(Request)

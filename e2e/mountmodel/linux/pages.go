@@ -38,7 +38,7 @@ func (in *inode) lockPage(index int) *page {
 	return in.pages[index]
 }
 
-// within returns the pages that a range has now.
+// within returns the cached pages that overlap a range.
 func (in *inode) within(from, to int) (list []*page) {
 	for _, index := range slices.Sorted(maps.Keys(in.pages)) {
 		if p := in.pages[index]; p.offset < to && from < p.offset+len(p.data) {
@@ -78,7 +78,7 @@ func (in *inode) remove(p *page) {
 	delete(in.pages, p.index())
 }
 
-// cut discards what the pages have past a size. shortened says that a reply has lowered the size
+// cut discards the cached data past a size. shortened says that a reply has lowered the size
 // without the inode's lock.
 func (in *inode) cut(size int, shortened bool) {
 	in.visit(in.within(size, math.MaxInt), func(p *page) {

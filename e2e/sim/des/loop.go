@@ -16,7 +16,7 @@ type Loop struct {
 	tie    *rand.PCG  // breaks ties of time
 	Rand   *rand.Rand // the source of every random decision in the run
 	Log    Log
-	Counts map[string]int // of rare events
+	Counts map[string]int // how often each rare event has happened
 	Err    error          // the first property violation, which stops the loop
 }
 

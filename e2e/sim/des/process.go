@@ -10,7 +10,7 @@ type Process struct {
 	Incarnation int
 	Up          bool
 	PausedUntil time.Duration // when its pause ends
-	Skew        time.Duration // of its clock
+	Skew        time.Duration // the offset of its clock from virtual time
 	stopped     time.Duration // its clock's reading at the last stop
 	missed      time.Duration // total time that its clock has lost in stops
 }
@@ -18,7 +18,7 @@ type Process struct {
 // Now returns the process's monotonic clock.
 func (p *Process) Now() time.Duration { return max(p.Loop.Now+p.Skew, p.stopped) }
 
-// Elapsed returns the clock that measures leases. Those assume that it neither stops nor jumps.
+// Elapsed returns the clock that measures leases. Leases assume that this clock neither stops nor jumps.
 func (p *Process) Elapsed() time.Duration { return p.Loop.Now }
 
 // StopClock stops the clock and the timers for d, as a suspension of the machine does.

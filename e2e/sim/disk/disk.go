@@ -19,7 +19,7 @@ const (
 	Bytes    = 64 << 20
 	indexDir = "index"
 	LogDir   = "log"
-	minLog   = 256 << 10 // of the store's log
+	minLog   = 256 << 10 // the smallest size of the store's log
 )
 
 // Disk is a device's medium: the index's files in one Mem (or the index itself,
@@ -92,7 +92,7 @@ type diskKey struct {
 type Kind struct {
 	Mode   Mode
 	Pebble bool // use Pebble for the index, instead of e2e/sim/ordered
-	Hashes bool // they store block hashes
+	Hashes bool // the stores keep block hashes
 }
 
 // Mode is how stores treat small appends.
@@ -120,7 +120,8 @@ func (k Kind) Open(d *Disk, clock func() time.Duration, log *slog.Logger) (*stor
 	return store.Open(d.fs(), format.Superblock{}, o)
 }
 
-// shortPieces is the queue of a device that inference uses, without the waits.
+// shortPieces is a queue that splits writes into short pieces, as on a device that serves inference, but
+// never waits.
 type shortPieces struct{}
 
 func (shortPieces) Piece() int              { return 2 * layout.BlockSize }

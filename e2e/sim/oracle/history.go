@@ -34,8 +34,8 @@ type version struct {
 type Writer struct {
 	epoch          layout.Epoch
 	opened         bool         // a client has opened the volume in this epoch
-	Submitted      []blockWrite // all that it submitted
-	seqs           []layout.Seq // seq of each submitted block that was cut, or 0 if it was skipped
+	Submitted      []blockWrite // all blocks that it submitted
+	seqs           []layout.Seq // seq of each submitted block that was put into a stripe, or 0 if it was skipped
 	uncut          int          // index in Submitted of the first block without a seq
 	refused        map[int]bool // indexes in Submitted of the refused blocks
 	LastCut        layout.Seq

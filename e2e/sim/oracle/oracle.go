@@ -12,10 +12,10 @@ import (
 	"strake/meta/state"
 )
 
-// Oracle knows what every volume and snapshot must hold, and checks what it is shown.
+// Oracle knows what every volume and snapshot must hold, and checks the events that it observes.
 type Oracle struct {
 	*des.Loop
-	Blocks    int // of each volume
+	Blocks    int // the size of each volume
 	Volumes   []*History
 	Snapshots map[layout.SnapshotID]*Snapshot
 	Linear    *linear.Log // nil unless the clients take turns on single blocks
@@ -24,7 +24,7 @@ type Oracle struct {
 	Opaque    bool        // the volumes are those of a file system, and have no History
 	Ops       int         // operations that clients have begun
 
-	// These fields determine which errors the injected faults excuse.
+	// These fields determine which errors are expected under the injected faults.
 	SelfSummed bool                     // blocks end in their own CRC
 	Corrupted  map[layout.DeviceID]bool // devices whose stored bytes were corrupted
 	Healed     bool                     // the faults have ended
@@ -32,8 +32,8 @@ type Oracle struct {
 	Newest   *state.View // after the last committed command
 	versions uint64      // block versions that were handed out
 	sealed   map[layout.SegmentID]*sealing
-	fences   map[layout.ShardKey]layout.Epoch // the highest that each shard has answered
-	buffers  [][]byte                         // of finished reads
+	fences   map[layout.ShardKey]layout.Epoch // the highest fence epoch that each shard has acknowledged
+	buffers  [][]byte                         // the buffers of finished reads, for reuse
 }
 
 // New returns an Oracle that reports violations to l.

@@ -8,7 +8,7 @@ import (
 func (o *Oracle) checkPlaced(v *state.View, id layout.SegmentID) {
 	g, _ := v.Segment(id)
 	vol, _ := v.Volume(g.Volume)
-	// A change of the geometry can overtake an allocation, whose segment must then be due for rewriting.
+	// A change of the geometry can race with an allocation, whose segment must then be due for rewriting.
 	if (g.Geometry.M != vol.Geometry.M || g.Geometry.K > vol.Geometry.K) && !vol.HasFormerGeometry(&g) {
 		o.Fail("placement: segment %d has geometry %v in a volume of %v", id, g.Geometry, vol.Geometry)
 	}

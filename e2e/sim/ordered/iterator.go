@@ -8,7 +8,7 @@ import (
 // iterator iterates over a copy of a range's keys. The copy is cheap because a shard has few keys.
 type iterator struct {
 	pairs []pair
-	at    int // -1 and len(pairs): outside
+	at    int // the index in pairs; -1 and len(pairs) mean that the iterator is exhausted
 }
 
 func (i *iterator) to(at int) bool {

@@ -14,7 +14,7 @@ import (
 const wrongBlockSeeds = 60
 
 // productCatches reports whether the product's own checks catch a planted bug, with ordinary and with
-// self-summed data. In no seed may a wrong block get as far as the checker of reads.
+// self-summed data. No wrong block may reach the read checker in any seed.
 func productCatches(bug plantedbug.Bug, first uint64) (caught bool, text string) {
 	bench := sim.NewBench()
 	defer bench.Close()

@@ -51,7 +51,7 @@ type Request struct {
 	CacheNames time.Duration `json:"cache_names_ns,omitempty"` // for Mount
 	ReadAhead  int64         `json:"read_ahead,omitempty"`     // for Mount
 
-	// For Upgrade, Program has ProgramSize bytes.
+	// For Upgrade, Program supplies ProgramSize bytes.
 	ProgramSize int64     `json:"program_size,omitempty"`
 	Program     io.Reader `json:"-"`
 }

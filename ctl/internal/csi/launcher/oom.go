@@ -22,7 +22,7 @@ func LimitOOMKills(ctx context.Context, log *slog.Logger) {
 			log.Warn("if memory runs out, the kernel will end all mounts of this node at once; give the launcher no memory limit", "err", err)
 			return
 		}
-		_ = task.Real.Sleep(ctx, oomInterval) // The loop looks at ctx.
+		_ = task.Real.Sleep(ctx, oomInterval) // The loop checks ctx.
 	}
 }
 

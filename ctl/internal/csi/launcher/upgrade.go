@@ -18,8 +18,8 @@ import (
 // offerDelay is how long a node plugin waits before it offers its program again.
 var offerDelay = task.Backoff{First: time.Second, Max: 10 * time.Minute}
 
-// Offer has a launcher and its mounts change to a program. It repeats the request until all of them have, or ctx ends. It gives up at
-// once if the launcher takes no programs.
+// Offer asks a launcher and its mounts to switch to a program. It retries until all of them have switched,
+// or ctx ends. It gives up at once if the launcher does not accept upgrades.
 func Offer(ctx context.Context, l Launcher, program string, log *slog.Logger) {
 	for try := 1; ; try++ {
 		err := offerOnce(ctx, l, program)
@@ -54,7 +54,7 @@ func offerOnce(ctx context.Context, l Launcher, program string) error {
 }
 
 // Upgradable returns a launcher that runs the program at a path, and replaces it on request. Until the first upgrade, the path is a
-// link to l's program. If another user could replace the program there, the launcher takes no upgrades.
+// link to l's program. If another user could replace the program there, the launcher does not accept upgrades.
 func (l Local) Upgradable(path string) (Local, error) {
 	path, err := filepath.Abs(path)
 	if err == nil && !protect(path) {
@@ -71,8 +71,8 @@ func (l Local) Upgradable(path string) (Local, error) {
 	return l, nil
 }
 
-// protect closes the directory of a program to other users, because kubelet makes an emptyDir writable for all. It returns false
-// if they could replace the program even so.
+// protect removes other users' write permission from the directory of a program, because kubelet makes an
+// emptyDir writable for all. It returns false if they could replace the program even so.
 func protect(program string) bool {
 	dir := filepath.Dir(program)
 	info, err := os.Stat(dir)

@@ -20,7 +20,7 @@ import (
 const (
 	// keptFiles are written before a disaster, and never changed.
 	keptFiles = 8
-	// beforeDisaster is the snapshot that has them.
+	// beforeDisaster is the snapshot that contains those files.
 	beforeDisaster = "before"
 )
 
@@ -28,7 +28,7 @@ const (
 // file system in a healed cell. Each of its files is written once, under a name of its own.
 type Disaster struct {
 	*program
-	content map[string][]byte      // by name, also of files that were removed or never closed
+	content map[string][]byte      // by name, including files that were removed or never closed
 	inodes  map[files.Inode]string // every inode that was handed out
 	open    map[string]*node.Handle
 }
@@ -50,7 +50,7 @@ func (m *Model) BeginDisaster(cell *simclient.Client) *Disaster {
 
 func kept(i int) string { return "kept" + strconv.Itoa(i) }
 
-// save writes a new file with content that no other has.
+// save writes a new file with unique content.
 func (d *Disaster) save(fs *node.FS, prefix string) (name string, err error) {
 	name = prefix
 	if d.content[name] != nil {
@@ -106,7 +106,7 @@ func (d *Disaster) Churn() {
 	d.pause(20 * time.Second)
 }
 
-// load reads a file, and fails the run if it has other bytes. A file whose commit was lost is empty.
+// load reads a file, and fails the run if its content is wrong. A file whose commit was lost is empty.
 func (d *Disaster) load(fs *node.FS, name string) (whole bool, err error) {
 	a, err := fs.Lookup(background, files.RootInode, name)
 	if err != nil {
@@ -146,7 +146,8 @@ func (d *Disaster) views() []string {
 	return []string{"", beforeDisaster}
 }
 
-// CheckRestored checks the file system after a metadata restore. If moved is false, all data that the backup names is still there.
+// CheckRestored checks the file system after a metadata restore. If moved is false, all data that the
+// backup refers to still exists.
 func (d *Disaster) CheckRestored(moved bool) {
 	for _, snapshot := range d.views() {
 		fs, report, err := d.frozen(d.cell, snapshot, false)

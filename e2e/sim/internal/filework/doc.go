@@ -1,8 +1,8 @@
 // Package filework is the simulator's workload for a file system, and its checks.
 //
 // The nodes create, rewrite, rename and remove a few numbered files, each with one writer at a time (node.go). Except in a
-// cache, they also share some files that stay, with no locks (turns.go) and under locks (locks.go and guarded.go). Some nodes do
-// not share their locks, like those of an older release.
+// cache, they also share some permanent files, without locks (turns.go) and under locks (locks.go and
+// guarded.go). Some nodes do not share their locks, like those of an older release.
 //
 //	F-content   A read returns a whole version of its file, no older than the last close or sync that had returned
 //	            when the lookup began. In a cache, that is the version that was closed, unless its node renamed it earlier.
@@ -12,12 +12,12 @@
 //	F-turns     Of the nodes that append to one file, or write different bytes of one, none loses or moves another's record.
 //	            The appends are in real-time order. That also holds for the write-back of a block that was read long before.
 //	F-locks     The grants and releases of advisory locks are linearizable. A lock may also end with its node's session.
-//	            A refusal is not checked, because most faults excuse one.
+//	            A refusal is not checked, because most faults can cause one.
 //	F-guarded   The holder of a lock reads all that earlier holders have written under it, in the locked file and in another.
 //	            So no update is lost, not even to a node that has lost its lock during a pause.
-//	F-job       A job that prints to its own file meets no error, except a sync that is refused for lack
+//	F-job       A job that prints to its own file gets no error, except a sync that is refused for lack
 //	            of space. The file has each line exactly once, even if the node's process is killed.
-//	F-idle      Nodes that live on after their work keep no lock and no turn from another node.
+//	F-idle      A node that stays up after its work does not withhold any lock or write lease from another node.
 //	F-snapshot  A snapshot has whole versions as of its creation, and never changes.
 //	F-end       In a healed cell the index is consistent, all files are readable, and new ones can be written.
 //	F-disaster  After a metadata restore or the loss of a block of the index, no read returns wrong bytes.

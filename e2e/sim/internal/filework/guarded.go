@@ -56,7 +56,7 @@ func (p *program) useGuarded(locked *node.Handle, held *hold) (written []uint64)
 		return nil
 	}
 	if p.Chance(600) {
-		written, _ = p.update(locked, held, held.file) // A program may ignore an error, and must do no harm then.
+		written, _ = p.update(locked, held, held.file) // A program may ignore an error, which must not corrupt the registers.
 	}
 	if p.Chance(600) {
 		p.updateGuardedFile(held)
@@ -128,7 +128,7 @@ func (p *program) readRegister(h *node.Handle, held *hold, r register) (number u
 	return number, nil
 }
 
-// readLastRevisions locks a file exclusively, and checks all that it guards.
+// readLastRevisions locks a file exclusively, and checks all registers that the lock guards.
 func (p *program) readLastRevisions(f sharedFile) error {
 	locked, err := p.openShared(f, false)
 	if err != nil {

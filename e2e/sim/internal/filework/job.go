@@ -19,7 +19,7 @@ const (
 	jobThread = math.MaxUint32
 	// maxOutput bounds a job's output, in bytes.
 	maxOutput = 32 << 10
-	// takeovers is how many of 1000 processes end the session of the one before them.
+	// takeovers is how many of 1000 processes end their predecessor's session.
 	takeovers = 700
 )
 
@@ -31,10 +31,10 @@ type job struct {
 	ledger     node.Predecessor
 	descriptor *node.Orphan
 
-	output  []byte // of the writes that have returned
+	output  []byte // the data of the writes that have returned
 	synced  int    // how much of that is known to be committed
 	request uint64 // the number of the last write
-	pending []byte // its line, until it has returned
+	pending []byte // the last write's line, until that write has returned
 }
 
 func (m *Model) jobOn(machine int) *job {
@@ -48,7 +48,7 @@ func (m *Model) jobOn(machine int) *job {
 // inherit makes a node continue from a job's ledger, and keep the ledger up to date.
 func (p *program) inherit(j *job, cfg *node.Config) {
 	cfg.Predecessor = &node.Predecessor{SharedLocks: true, Logs: maps.Clone(j.ledger.Logs)}
-	if j.ledger.Session != 0 && p.Chance(takeovers) { // Other nodes must also meet sessions that expire.
+	if j.ledger.Session != 0 && p.Chance(takeovers) { // Otherwise the session expires, which must be tested too.
 		cfg.Predecessor.Session = j.ledger.Session
 		p.sessionEnds(j.ledger.Session)
 	}
@@ -77,14 +77,14 @@ func (p *program) adopt(j *job) (h *node.Handle) {
 	return h
 }
 
-// runJob runs until the nodes rest.
+// runJob runs until Resting is set.
 func (p *program) runJob(j *job, h *node.Handle) {
 	for h == nil {
 		p.pause(time.Second)
 		if p.Resting {
 			return
 		}
-		h, _ = p.openOrCreate(j.name, true) // Faults excuse its errors.
+		h, _ = p.openOrCreate(j.name, true) // Errors are expected under faults.
 	}
 	a, _ := h.Attr()
 	j.descriptor = &node.Orphan{Inode: a.Inode, Write: true, Exposure: h.Exposure()}

@@ -24,11 +24,11 @@ type hold struct {
 	locks.Lock
 	file sharedFile
 	by   *program
-	// sessions are those that the node had while it asked for the lock. One of them has the lock.
+	// sessions are those that the node had while it asked for the lock. The lock belongs to one of them.
 	sessions []files.Session
 
 	asked, granted      int64
-	releasing, released int64 // 0 until then
+	releasing, released int64 // each is 0 until its event has happened
 }
 
 // Made implements node.Program. Each hold is a program of its own, whose thread has its owner's number.
@@ -71,7 +71,7 @@ func (m *Model) newOwner() uint64 {
 	return m.owners
 }
 
-// wholeLock returns a lock on all that a shared file guards.
+// wholeLock returns a lock that covers all registers of a shared file.
 func (p *program) wholeLock(f sharedFile, exclusive bool) *hold {
 	h := &hold{Lock: locks.Whole(locks.Flock, p.newOwner(), exclusive), file: f, by: p}
 	if f == rangeFile {

@@ -20,7 +20,7 @@ const (
 	unknownInode = math.MaxUint64
 )
 
-// Model knows what a file system may hold. Its clock counts the events that it is shown.
+// Model knows what a file system may hold. Its logical clock counts the events that it observes.
 type Model struct {
 	*des.Loop
 	Cache bool
@@ -29,7 +29,7 @@ type Model struct {
 	Ops    int // operations that nodes have begun
 	// Resting makes the nodes begin no more operations, and Done says that the faults have ended and those nodes are dead.
 	Resting, Done bool
-	// Exposed is called when a node holds an advisory lock or has its turn to write, and so a fault would matter most.
+	// Exposed is called when a node holds an advisory lock or a write lease, and so a fault would matter most.
 	Exposed func(cell *simclient.Client, sessionEnded func() bool)
 
 	// expired is when a name server last ended a session. 0 means never.
@@ -45,7 +45,7 @@ type Model struct {
 	snapshots []*snapshot
 	notices   []*notice
 
-	records   [sharedFiles][]*record // of the log and of the slots
+	records   [sharedFiles][]*record // the records of the log file and of the slot file
 	owners    uint64                 // counts the owners of locks
 	holds     []*hold
 	revisions []revision
@@ -108,7 +108,7 @@ func (m *Model) acknowledged(inode files.Inode, version int) {
 	h.acks = append(h.acks, ack{m.tick(), version})
 }
 
-// checkContent checks a read of a whole file that began at a time.
+// checkContent checks a read of a whole file. since is the time at which the read began.
 func (m *Model) checkContent(property string, inode files.Inode, since int64, content []byte) {
 	h, oldest := m.file(inode), 0
 	for _, a := range h.acks {

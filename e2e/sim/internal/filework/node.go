@@ -75,7 +75,7 @@ func (m *Model) startWith(cell *simclient.Client, j *job) *program {
 	return p
 }
 
-// Run does random operations in several tasks, until the process is killed or the nodes rest.
+// Run does random operations in several tasks, until the process is killed or Resting is set.
 func (m *Model) Run(machine int, cell *simclient.Client) {
 	p := m.startWith(cell, m.jobOn(machine))
 	if !m.Cache {
@@ -96,7 +96,7 @@ func (p *program) work() {
 		p.Ops++
 		switch n, name, to := p.Rand.IntN(100), p.Rand.IntN(nameCount), p.Rand.IntN(nameCount); {
 		case n < 35:
-			_ = p.write(name) // faults excuse its errors
+			_ = p.write(name) // errors are expected under faults
 		case n < 75:
 			p.read(name)
 		case n < 85:
@@ -204,7 +204,8 @@ func (p *program) openForWriting(name int) (h *node.Handle, inode files.Inode, e
 	return h, inode, err
 }
 
-// write changes a file a few times, as its only writer. On a node that takes turns, that needs an advisory lock.
+// write changes a file a few times, as its only writer. On a node that uses write leases, that needs an
+// advisory lock.
 func (p *program) write(name int) error {
 	since := p.tick()
 	h, inode, err := p.openForWriting(name)

@@ -23,7 +23,7 @@ type notice struct {
 	known bool
 }
 
-// postNotices ignores errors, which faults excuse.
+// postNotices ignores errors, which are expected under faults.
 func (p *program) postNotices() {
 	for p.pause(5 * time.Second); !p.Resting; p.pause(10 * time.Second) {
 		_, _ = p.fs.Mkdir(background, files.RootInode, noticesName, 0o755, 0, 0)

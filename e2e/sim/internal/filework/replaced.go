@@ -7,7 +7,7 @@ import (
 )
 
 // CheckReplaced runs while the disaster's node still reaches a name server that has been replaced. A new node, which
-// knows only the successor, makes a directory. The first node must not be told that it is missing.
+// knows only the successor, makes a directory. The first node must not get ENOENT for that directory.
 func (d *Disaster) CheckReplaced() {
 	const name = "made-by-the-successor"
 	if _, err := d.start(d.cell).fs.Mkdir(background, files.RootInode, name, 0o755, 0, 0); err != nil {

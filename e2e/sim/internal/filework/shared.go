@@ -16,7 +16,7 @@ type sharedFile int
 
 const (
 	logFile     sharedFile = iota // gets appends
-	slotFile                      // gets writes to bytes that nobody else writes
+	slotFile                      // gets writes to bytes that no other task writes
 	flockFile                     // is locked as a whole
 	rangeFile                     // is locked in ranges
 	guardedFile                   // is written under the locks of flockFile and rangeFile
@@ -35,7 +35,7 @@ func (p *program) share() {
 		case n < 30:
 			p.fillSlots()
 		case n < 40:
-			_ = p.readRecords(sharedFile(p.Rand.IntN(2))) // faults excuse its errors
+			_ = p.readRecords(sharedFile(p.Rand.IntN(2))) // errors are expected under faults
 		case p.fs.SharesLocks():
 			p.useLock()
 		}
@@ -64,8 +64,8 @@ func (p *program) openOrCreate(name string, write bool) (*node.Handle, error) {
 	return p.fs.OpenFound(background, found, write)
 }
 
-// TakeOver takes the locks of the shared files, and a turn at each. It never returns if an idle node has
-// kept a lock or a turn.
+// TakeOver takes the locks and the write lease of each shared file. It never returns if an idle node has
+// kept a lock or a write lease.
 func (m *Model) TakeOver(cell *simclient.Client) {
 	if m.Cache {
 		return
@@ -73,10 +73,10 @@ func (m *Model) TakeOver(cell *simclient.Client) {
 	p := m.start(cell)
 	for f := range sharedFiles {
 		h, err := p.openShared(f, true)
-		if err != nil { // A resting node may have created it just now.
+		if err != nil { // An idle node may have created it just now.
 			continue
 		}
-		_ = h.Extend(background, 0) // Only a call that never returns counts, because the faults have only just ended.
+		_ = h.Extend(background, 0) // Only a hang counts as a failure, because the faults have only just ended.
 		_ = h.Lock(background, locks.Whole(locks.Flock, p.newOwner(), true), nil, node.WaitInQueue)
 		_ = h.Lock(background, locks.Whole(locks.Range, p.newOwner(), true), nil, node.WaitInQueue)
 		_ = h.Close(background)

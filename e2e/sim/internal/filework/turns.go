@@ -49,7 +49,8 @@ func (p *program) newRecord(f sharedFile, size int) *record {
 	return r
 }
 
-// writeRecords writes a few records, slowly enough for other nodes to come between them, and closes the handle.
+// writeRecords writes a few records, slowly enough for other nodes' writes to interleave with them, and
+// closes the handle.
 func (p *program) writeRecords(h *node.Handle, f sharedFile, size int, write func(*record) error) {
 	var written []*record
 	acknowledge := func(err error) {
@@ -174,7 +175,8 @@ func (m *Model) recordAt(f sharedFile, content []byte) *record {
 	return m.records[f][i]
 }
 
-// recordsOfLog returns the records of the log, which must be whole, in order, and where their writers were told that they are.
+// recordsOfLog returns the records of the log, which must be whole, in order, and at the offsets that were
+// returned to their writers.
 func (m *Model) recordsOfLog(content []byte) (present []*record) {
 	var lastBegan int64
 	for offset := 0; offset < len(content); {
