@@ -25,8 +25,8 @@ import (
 )
 
 const (
-	// patience is the timeout of every wait.
-	patience = slow * 60 * time.Second
+	// waitTimeout is the timeout of every wait.
+	waitTimeout = slow * 60 * time.Second
 	// A wait polls its condition after firstPoll, then less and less often up to lastPoll.
 	firstPoll = 5 * time.Millisecond
 	lastPoll  = 200 * time.Millisecond
@@ -250,7 +250,7 @@ func (c *Cell) Dial() *client.Cell {
 // DialAs is Dial with a policy from PolicyOf.
 func (c *Cell) DialAs(policy network.Policy) *client.Cell {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	cfg := c.configAs(policy, c.o.Client)
 	if cfg.Logger == nil {
@@ -265,17 +265,17 @@ func (c *Cell) DialAs(policy network.Policy) *client.Cell {
 	return cell
 }
 
-// Eventually polls look until it returns nil. On a timeout, it fails the test with the last error.
-func (c *Cell) Eventually(what string, look func() error) {
+// Eventually polls check until it returns nil. On a timeout, it fails the test with the last error.
+func (c *Cell) Eventually(what string, check func() error) {
 	c.t.Helper()
-	c.Within(patience, what, look)
+	c.Within(waitTimeout, what, check)
 }
 
 // Within is like Eventually, with the given timeout.
-func (c *Cell) Within(bound time.Duration, what string, look func() error) {
+func (c *Cell) Within(bound time.Duration, what string, check func() error) {
 	c.t.Helper()
 	for begun := time.Now(); ; time.Sleep(min(max(firstPoll, time.Since(begun)/4), lastPoll)) {
-		err := look()
+		err := check()
 		if err == nil {
 			return
 		}
@@ -289,7 +289,7 @@ func (c *Cell) Within(bound time.Duration, what string, look func() error) {
 func (c *Cell) WaitUp(cell *client.Cell, n int) {
 	c.t.Helper()
 	c.Eventually(fmt.Sprintf("%d chunk servers are up", n), func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		s, err := cell.Status(ctx)
 		if err == nil && int(s.ServersUp) != n {

@@ -98,7 +98,7 @@ func (s *Chunkd) start() (err error) {
 	if s.Disks != nil {
 		cfg.Devices, cfg.FS = mounted(s.Disks)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if !s.cell.o.Direct {
 		// The gates can open early: until the server has started, no peer knows of it or of its address.

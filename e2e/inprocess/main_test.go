@@ -59,7 +59,7 @@ func create(t *testing.T, cell *client.Cell, name string, size int64, k, m int) 
 // ends.
 func open(t *testing.T, cell *client.Cell, name string, o client.OpenOptions) *client.Volume {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	v, err := cell.Open(ctx, name, o)
 	if err != nil {
@@ -88,7 +88,7 @@ func pattern(seed uint64, n int) []byte {
 
 func write(t *testing.T, v *client.Volume, p []byte, off int64) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if n, err := v.WriteAtContext(ctx, p, off); n != len(p) || err != nil {
 		t.Fatalf("wrote %d of %d bytes at %d: %v", n, len(p), off, err)
@@ -97,7 +97,7 @@ func write(t *testing.T, v *client.Volume, p []byte, off int64) {
 
 func flush(t *testing.T, v *client.Volume) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := v.Flush(ctx); err != nil {
 		t.Fatal(err)
@@ -106,7 +106,7 @@ func flush(t *testing.T, v *client.Volume) {
 
 func closed(t *testing.T, v *client.Volume) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := v.CloseContext(ctx); err != nil {
 		t.Fatal(err)
@@ -122,7 +122,7 @@ func holds(t *testing.T, v *client.Volume, want []byte, off int64) {
 }
 
 func reads(ctx context.Context, v *client.Volume, want []byte, off int64) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	got := make([]byte, len(want))
 	if n, err := v.ReadAtContext(ctx, got, off); n != len(want) || err != nil {

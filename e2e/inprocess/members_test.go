@@ -37,7 +37,7 @@ func TestACellOutlivesAllMetadataServersThatItBeganWith(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		ctx, cancel := context.WithTimeout(t.Context(), patience/4)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout/4)
 		defer cancel()
 		if err := v.CloseContext(ctx); err != nil {
 			t.Fatal(err)

@@ -39,7 +39,7 @@ func (c *Cell) AddMeta(by *client.Cell) *Meta {
 		c.t.Fatalf("start another metadata server: %v", err)
 	}
 	c.Metas = append(c.Metas, m)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if err := by.AddMember(ctx, m.address); err != nil {
 		c.t.Fatalf("%v", err)

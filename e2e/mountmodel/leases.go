@@ -38,14 +38,14 @@ func playLeases(w *world) {
 		notices = append(notices, w.newNotice(fmt.Sprint("d", i)))
 	}
 	net := w.leaseNetwork()
-	paused := w.bootTroubled()
+	paused := w.bootFaulty()
 	machines := []*linux.Kernel{paused.kernel, w.boot(1, setup{})[0]}
 	changers := []*node.FS{w.outside, w.outside, w.nodes[1]}
 	current, done := notices[0], false
 	for _, k := range machines {
 		w.start(k, func(t linux.Thread) {
 			for !done {
-				w.lookAt(t, current)
+				w.checkNotice(t, current)
 				w.sleep(w.upTo(60 * time.Millisecond))
 			}
 		})
@@ -69,7 +69,7 @@ func playLeases(w *world) {
 	w.wait()
 }
 
-func (w *world) lookAt(t linux.Thread, n *notice) {
+func (w *world) checkNotice(t linux.Thread, n *notice) {
 	wasKnown := n.known
 	isNew, err := n.isNew(t)
 	if !w.ok(err) {

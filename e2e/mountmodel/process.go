@@ -21,15 +21,15 @@ type process struct {
 	task.Runtime
 	fs      *node.FS
 	stopped chan struct{} // is closed when it continues; nil while it runs
-	// The context life ends when the process is killed. The context waits ends when it is asked to suspend.
-	life, waits    context.Context
-	kill, endWaits context.CancelFunc
-	requests       int // the number of requests in progress
+	// The context lifetime ends when the process is killed. The context waits ends when it is asked to suspend.
+	lifetime, waits context.Context
+	kill, endWaits  context.CancelFunc
+	requests        int // the number of requests in progress
 }
 
 func newProcess(rt task.Runtime) *process {
 	p := &process{Runtime: rt}
-	p.life, p.kill = context.WithCancel(context.Background())
+	p.lifetime, p.kill = context.WithCancel(context.Background())
 	p.allowWaits()
 	return p
 }

@@ -11,7 +11,7 @@ import (
 
 // startJob starts a program that prints to its own file, and that no fault may affect. It holds a lock
 // on another file meanwhile. The returned function checks its output.
-func (m *troubled) startJob(output, locked string, flags int, kind uint32) (check func()) {
+func (m *faultyMachine) startJob(output, locked string, flags int, kind uint32) (check func()) {
 	inode := m.create(output, nil)
 	d := &document{world: m.world, inode: inode}
 	m.start(m.kernel, func(t linux.Thread) {
@@ -36,7 +36,7 @@ func (m *troubled) startJob(output, locked string, flags int, kind uint32) (chec
 func playJobs(w *world) {
 	w.create(file, []byte{1})
 	w.create("own", []byte{1})
-	m := w.bootTroubled()
+	m := w.bootFaulty()
 	checkReader := m.startJob("first", file, syscall.O_RDONLY, syscall.F_RDLCK)
 	checkWriter := m.startJob("second", "own", syscall.O_RDWR, syscall.F_WRLCK)
 	w.repeat(w.boot(1, setup{})[0], 4, func(t linux.Thread) {
@@ -52,7 +52,7 @@ func playJobs(w *world) {
 // playTakeovers is playLocks with faults that end no session, so that all locks hold. Only the
 // stores of mappings can be lost.
 func playTakeovers(w *world) {
-	d, m := newDocument(w), w.bootTroubled()
+	d, m := newDocument(w), w.bootFaulty()
 	w.mayLose = w.chance(30)
 	d.neverStores = !w.mayLose
 	m.injectFaults(0)
@@ -61,7 +61,7 @@ func playTakeovers(w *world) {
 
 // chain is a file to which each holder of a lock adds a byte, at the end that it has read.
 type chain struct {
-	*troubled
+	*faultyMachine
 	name         string
 	last         byte
 	acknowledged []byte
@@ -75,7 +75,7 @@ func playLosses(w *world) {
 	for _, name := range []string{file, "guarded", "own"} {
 		inodes[name] = w.create(name, nil)
 	}
-	c := &chain{troubled: w.bootTroubled(), name: pick(w, file, "guarded")}
+	c := &chain{faultyMachine: w.bootFaulty(), name: pick(w, file, "guarded")}
 	checkJob := c.startJob("output", "own", syscall.O_RDWR, syscall.F_WRLCK)
 	for range 2 {
 		w.repeat(c.kernel, 3, func(t linux.Thread) {

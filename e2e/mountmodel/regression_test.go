@@ -37,7 +37,7 @@ func TestARestartKeepsALockWhileATaskHasYetToStart(t *testing.T) {
 	checkScene(t, 10, func(w *world) {
 		d := newDocument(w)
 		w.stall(70*time.Second, taskStart)
-		m := w.bootTroubled()
+		m := w.bootFaulty()
 		w.sleep(time.Microsecond)
 		w.stall(0)
 		w.with(m.kernel.Thread(100), file, syscall.O_RDONLY, func(f *linux.File) {

@@ -17,9 +17,9 @@ import (
 // pastExpiry is longer than a session lasts without heartbeats.
 const pastExpiry = 25 * time.Second
 
-// troubled is a machine whose mount crashes, restarts and pauses. Each of its processes hands the real
+// faultyMachine is a machine whose mount crashes, restarts and pauses. Each of its processes hands the real
 // ledger over to the next.
-type troubled struct {
+type faultyMachine struct {
 	*world
 	kernel    *linux.Kernel
 	ledger    *ledger.Ledger
@@ -29,9 +29,9 @@ type troubled struct {
 	absences  int           // counts the faults that end a session
 }
 
-func (w *world) bootTroubled() *troubled {
+func (w *world) bootFaulty() *faultyMachine {
 	w.timeout = 0 // Programs wait indefinitely for a mount that is down.
-	m := &troubled{world: w, ledger: ledger.InMemory(), reading: make(chan struct{})}
+	m := &faultyMachine{world: w, ledger: ledger.InMemory(), reading: make(chan struct{})}
 	cfg := w.kernelConfig('T')
 	cfg.Deliver = m.deliver
 	m.kernel = linux.New(cfg)
@@ -40,7 +40,7 @@ func (w *world) bootTroubled() *troubled {
 	return m
 }
 
-func (m *troubled) startProcess() {
+func (m *faultyMachine) startProcess() {
 	p, connection := newProcess(m.rt), fusemount.Simulated(m.ledger, m.takeovers, m.kernel.Released)
 	m.current = p
 	m.takeovers++
@@ -60,7 +60,7 @@ func (m *troubled) startProcess() {
 	})
 }
 
-func (m *troubled) isReading() bool {
+func (m *faultyMachine) isReading() bool {
 	select {
 	case <-m.reading:
 		return true
@@ -69,20 +69,20 @@ func (m *troubled) isReading() bool {
 	}
 }
 
-func (m *troubled) awaitProcess() {
+func (m *faultyMachine) awaitProcess() {
 	for !m.isReading() {
 		must(m.rt.Wait(context.Background(), m.reading))
 	}
 }
 
-func (m *troubled) stopReading() {
+func (m *faultyMachine) stopReading() {
 	if m.isReading() {
 		m.reading = make(chan struct{})
 	}
 }
 
 // deliver implements linux.Config.Deliver. All requests of the model can be repeated.
-func (m *troubled) deliver(serve func() fuse.Status) fuse.Status {
+func (m *faultyMachine) deliver(serve func() fuse.Status) fuse.Status {
 	for {
 		m.awaitProcess()
 		p, status, served := m.current, unanswered, make(chan struct{})
@@ -92,7 +92,7 @@ func (m *troubled) deliver(serve func() fuse.Status) fuse.Status {
 			p.requests--
 			close(served)
 		})
-		_ = m.rt.Wait(p.life, served) // The status has the outcome.
+		_ = m.rt.Wait(p.lifetime, served) // The status has the outcome.
 		if status != unanswered {
 			return status
 		}
@@ -100,7 +100,7 @@ func (m *troubled) deliver(serve func() fuse.Status) fuse.Status {
 }
 
 // replaceProcess kills the process at its current point, and starts the next one after some time.
-func (m *troubled) replaceProcess(after time.Duration) {
+func (m *faultyMachine) replaceProcess(after time.Duration) {
 	m.trace("process %d ends", m.takeovers)
 	m.stopReading()
 	m.current.stop()
@@ -112,7 +112,7 @@ func (m *troubled) replaceProcess(after time.Duration) {
 }
 
 // crash sometimes also kills the process that is taking over.
-func (m *troubled) crash(away time.Duration) {
+func (m *faultyMachine) crash(away time.Duration) {
 	m.replaceProcess(away)
 	if m.chance(25) {
 		m.sleep(m.upTo(2 * time.Millisecond))
@@ -121,7 +121,7 @@ func (m *troubled) crash(away time.Duration) {
 }
 
 // restart is aborted if the mount does not become idle, like a real restart.
-func (m *troubled) restart(away time.Duration) {
+func (m *faultyMachine) restart(away time.Duration) {
 	p := m.current
 	m.trace("process %d is to suspend", m.takeovers)
 	m.stopReading()
@@ -141,7 +141,7 @@ func (m *troubled) restart(away time.Duration) {
 	close(m.reading)
 }
 
-func (m *troubled) pause(away time.Duration) {
+func (m *faultyMachine) pause(away time.Duration) {
 	m.trace("process %d pauses for %v", m.takeovers, away)
 	m.current.stop()
 	m.sleep(away)
@@ -149,7 +149,7 @@ func (m *troubled) pause(away time.Duration) {
 }
 
 // injectFaults causes some faults while the programs run. percentLong percent of them end the node's session.
-func (m *troubled) injectFaults(percentLong int) {
+func (m *faultyMachine) injectFaults(percentLong int) {
 	m.rt.Go(func() {
 		for range 4 {
 			for due := m.calls + m.random.IntN(20); m.calls < due; {

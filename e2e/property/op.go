@@ -32,8 +32,8 @@ func (k Kind) String() string {
 	return [...]string{"Write", "Discard", "WriteZeroes", "Flush", "Snapshot", "Clone", "Rollback", "Remove", "Resize", "Reopen", "Crash", "Clean", "Flatten"}[k]
 }
 
-// often is the probability of each kind of operation, in percent.
-var often = [kinds]int{Write: 52, Discard: 6, WriteZeroes: 4, Flush: 8, Snapshot: 6, Clone: 2, Rollback: 2, Remove: 5, Resize: 3, Reopen: 3, Crash: 4, Clean: 4, Flatten: 1}
+// kindPercent is the probability of each kind of operation, in percent.
+var kindPercent = [kinds]int{Write: 52, Discard: 6, WriteZeroes: 4, Flush: 8, Snapshot: 6, Clone: 2, Rollback: 2, Remove: 5, Resize: 3, Reopen: 3, Crash: 4, Clean: 4, Flatten: 1}
 
 // Op is one operation. The block, size or snapshot that it refers to depends on the state at the time that it runs.
 type Op struct {
@@ -63,7 +63,7 @@ func Draw(seed uint64, n int) []Op {
 
 func drawKind(r *rand.Rand) Kind {
 	n := r.IntN(100)
-	for k, share := range often {
+	for k, share := range kindPercent {
 		n -= share
 		if n < 0 {
 			return Kind(k)

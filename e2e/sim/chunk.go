@@ -32,20 +32,20 @@ type chunkServer struct {
 	leader    int  // the metadata server that answered last
 	heardBack bool // the last heartbeat was answered
 
-	busyUntil time.Duration // the device is busy until then
-	slowness  time.Duration // added to each call
-	damaged   bool          // its medium may be corrupted; true for at most m devices
-	lost      bool          // the server is permanently gone
-	failing   bool          // the disk fails its calls, or is about to
-	failed    bool          // the store has reported that failure
-	hang      hang
-	cut       *powerCut // armed, and waiting for a call to interrupt
-	calls     []*flight // in flight to this incarnation
-	janitors  []*simclient.Client
-	names     *nameServer                         // nil means none
-	rt        *fiber.Runtime                      // runs the rebuilds
-	busy      map[layout.ShardKey]bool            // shards that a task works on
-	heldUp    map[layout.ShardKey]*simclient.Read // reads that are delayed in the network; kept across incarnations
+	busyUntil    time.Duration // the device is busy until then
+	slowness     time.Duration // added to each call
+	damaged      bool          // its medium may be corrupted; true for at most m devices
+	lost         bool          // the server is permanently gone
+	failing      bool          // the disk fails its calls, or is about to
+	failed       bool          // the store has reported that failure
+	hang         hang
+	cut          *powerCut // armed, and waiting for a call to interrupt
+	calls        []*flight // in flight to this incarnation
+	janitors     []*simclient.Client
+	names        *nameServer                         // nil means none
+	rt           *fiber.Runtime                      // runs the rebuilds
+	busy         map[layout.ShardKey]bool            // shards that a task works on
+	delayedReads map[layout.ShardKey]*simclient.Read // reads that are delayed in the network; kept across incarnations
 }
 
 // powerCut cuts the power in the middle of a call.
@@ -81,7 +81,7 @@ func (c *chunkServer) crash() {
 		return
 	}
 	keep := [...]int{0, 10, 50, 100}[c.s.Rand.IntN(4)]
-	c.fall(c.disk.AfterPowerCut(c.drawPCG(), keep))
+	c.endIncarnation(c.disk.AfterPowerCut(c.drawPCG(), keep))
 	c.s.Note("server crashes", uint64(c.number), uint64(keep))
 }
 
@@ -89,8 +89,8 @@ func (c *chunkServer) drawPCG() *rand.Rand {
 	return rand.New(rand.NewPCG(c.s.Rand.Uint64(), c.s.Rand.Uint64()))
 }
 
-// fall ends this incarnation. The argument is the disk with which the next incarnation starts.
-func (c *chunkServer) fall(left *disk.Disk) {
+// endIncarnation ends this incarnation. The argument is the disk with which the next incarnation starts.
+func (c *chunkServer) endIncarnation(left *disk.Disk) {
 	if !c.s.stores.Pebble {
 		c.disk.Data.Cut() // Close need not write, because this disk is discarded
 	}
@@ -136,9 +136,9 @@ func (f *flight) finish(r *simclient.ChunkReply, err error) {
 
 // call sends a request from a process to a chunk server.
 func (s *Sim) call(from *des.Process, to *chunkServer, request any, done func(*simclient.ChunkReply, error)) {
-	life := from.Incarnation
+	incarnation := from.Incarnation
 	f := &flight{s: s, from: from, to: to, answered: func(r *simclient.ChunkReply, err error) {
-		if from.Incarnation == life {
+		if from.Incarnation == incarnation {
 			from.Do(func() { done(r, err) })
 		}
 	}}
@@ -186,11 +186,11 @@ func (c *chunkServer) live() []*flight {
 
 // serve executes a call when the device is free, and sends the reply.
 func (c *chunkServer) serve(request any, f *flight, k des.Kind) {
-	life := c.Incarnation
+	incarnation := c.Incarnation
 	start := max(c.busyUntil, c.Loop.Now)
 	c.busyUntil = start + c.cost(request) + c.slowness
 	c.Loop.After(c.busyUntil-c.Loop.Now, func() {
-		if c.Incarnation != life {
+		if c.Incarnation != incarnation {
 			return
 		}
 		c.Do(func() {
@@ -220,15 +220,15 @@ func (c *chunkServer) onDisk(request any, f *flight, k des.Kind) {
 		return
 	}
 	c.hang.caught = false
-	c.holdUp(request)
+	c.delayRead(request)
 	r, err := c.handle(request)
 	if c.cut != nil && c.cut.left != nil {
 		c.s.Note("power cut in a call", uint64(c.number))
 		c.s.Rare("a power cut in the middle of a call")
-		c.fall(c.cut.left)
+		c.endIncarnation(c.cut.left)
 		return
 	}
-	c.look()
+	c.noteDeviceFailure()
 	c.afterHang(func() { c.answer(f, k, r, err) })
 }
 

@@ -54,7 +54,7 @@ func (c *chunkServer) handle(request any) (*simclient.ChunkReply, error) {
 		c.s.Rare("a stale generation refused")
 	}
 	if err == nil && c.s.moved {
-		c.answers(request)
+		c.checkGeneration(request)
 	}
 	return r, err
 }
@@ -209,8 +209,8 @@ func (c *chunkServer) clean(v layout.VolumeID, done func(error)) {
 	}, done)
 }
 
-// answers checks that a shard which answered has the generation that was asked for.
-func (c *chunkServer) answers(request any) {
+// checkGeneration checks that a shard which answered has the generation that was asked for.
+func (c *chunkServer) checkGeneration(request any) {
 	var ref frame.ShardRef
 	switch q := request.(type) {
 	case *simclient.Read:

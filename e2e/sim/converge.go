@@ -14,7 +14,7 @@ import (
 
 const (
 	settleLimit = 5 * time.Minute // virtual
-	calm        = 10 * time.Second
+	quietPeriod = 10 * time.Second
 	scrubRounds = 5
 )
 
@@ -48,7 +48,7 @@ func (s *Sim) converge() {
 		s.asChecker(s.readSnapshots)
 		s.settle() // a janitor may have begun something meanwhile
 		if s.features.cleanEvery > 0 && s.Chance(500) && s.Err == nil {
-			s.letGo()
+			s.removeSnapshotsAndOrigins()
 		}
 	}
 	if s.opts.racks() && s.Err == nil {
@@ -82,7 +82,7 @@ func (s *Sim) healAndKill(clients []*workload.Client) {
 	if s.meta.leader < 0 {
 		s.meta.elect(s.Rand.IntN(metaServers))
 	}
-	s.Run(s.Now+calm, func() bool { return false })
+	s.Run(s.Now+quietPeriod, func() bool { return false })
 	for _, c := range s.chunks { // a server that was slow still has a backlog
 		s.Run(max(s.Now, c.busyUntil), func() bool { return false })
 	}
@@ -107,7 +107,7 @@ func (s *Sim) scrubAll() (found int) {
 			continue
 		}
 		for _, ref := range c.scrubbed() {
-			if !s.short(ref.Segment) {
+			if !s.lacksServers(ref.Segment) {
 				found += c.scrubOne(ref)
 			}
 		}
@@ -191,7 +191,7 @@ func (s *Sim) unsettled() (what string) {
 	name("deletable", page)
 	page, _ = v.Allocated(0, 0)
 	name("allocated", page)
-	if id := s.lacking(); id != 0 {
+	if id := s.awaitingRebuild(); id != 0 {
 		g, _ := v.Segment(id)
 		what += fmt.Sprintf(" segment %d lacks shards (%v, lost %b:%s)", id, g.State, g.Lost, s.places(&g))
 	}

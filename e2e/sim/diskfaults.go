@@ -64,9 +64,9 @@ func (s *Sim) faultHang() {
 // serviceLater schedules the restart of a server whose disk is faulty, sometimes so late that its shards have
 // been rebuilt elsewhere.
 func (s *Sim) serviceLater(c *chunkServer) {
-	life := c.Incarnation
+	incarnation := c.Incarnation
 	s.After(s.Between(100*time.Millisecond, 2*rebuildAfter), func() {
-		if c.Incarnation == life {
+		if c.Incarnation == incarnation {
 			c.crash()
 			s.restartLater(c)
 		}
@@ -79,8 +79,8 @@ func (c *chunkServer) fail() error {
 	return syscall.EIO
 }
 
-// look checks after a call whether the device has failed, and records it.
-func (c *chunkServer) look() {
+// noteDeviceFailure checks after a call whether the device has failed, and records it.
+func (c *chunkServer) noteDeviceFailure() {
 	if c.failing && !c.failed && c.store.Err() != nil {
 		c.failed = true
 		c.s.Note("device failed", uint64(c.number))
@@ -98,7 +98,7 @@ func (c *chunkServer) probe() {
 		_ = t.Write(vfs.AlignedBytes(disk.PageSize), 0, true)
 		_ = t.Close()
 	}
-	c.look()
+	c.noteDeviceFailure()
 }
 
 // state returns the device state that the server reports.

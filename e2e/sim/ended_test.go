@@ -50,7 +50,7 @@ func TestARemovedSnapshotMayGoWithItsReadersSession(t *testing.T) {
 			t.Errorf("remove the volume: %v", err)
 		}
 		all := layout.BlockCount(s.Blocks)
-		x.Sleep(calm, calm)
+		x.Sleep(quietPeriod, quietPeriod)
 		s.ReadSnapshot(v, 0, all)
 		if err := s.Err; err != nil || s.Snapshots[v.Snapshot()].Gone {
 			t.Errorf("the snapshot has a reader: %v", err)
@@ -60,7 +60,7 @@ func TestARemovedSnapshotMayGoWithItsReadersSession(t *testing.T) {
 				t.Errorf("end the session: %v", r.Err)
 			}
 		})
-		x.Sleep(calm, calm)
+		x.Sleep(quietPeriod, quietPeriod)
 		if err := v.Read(make([]byte, all.Bytes()), 0); err == nil {
 			t.Error("what the snapshot held is still there")
 		}
@@ -85,7 +85,7 @@ func TestPurgedVolumesAreWaitedFor(t *testing.T) {
 			t.Errorf("clone it: %v", err)
 		}
 		s.writeSome(x, workload.Names[0])
-		x.Sleep(calm, calm)
+		x.Sleep(quietPeriod, quietPeriod)
 		if !s.settled() {
 			t.Errorf("not settled: %s", s.unsettled())
 		}

@@ -90,7 +90,7 @@ func (s *Sim) restoreMetadata(index layout.VolumeID) {
 		return !exists || segment.Retired != 0
 	})
 	s.meta.restore(saved)
-	s.Run(s.Now+s.Between(0, calm), func() bool { return false })
+	s.Run(s.Now+s.Between(0, quietPeriod), func() bool { return false })
 	s.stage("the check after a restore", cell, func() { d.CheckRestored(moved) })
 	if s.opts.Seed%3 == 1 && !s.files.Cache { // A cache may lose any name.
 		s.replaceIdleNameServer(d, cell)
@@ -188,6 +188,6 @@ func (s *Sim) loseIndexBlock(index layout.VolumeID) {
 	s.Note("index block lost", uint64(segment.ID), uint64(off))
 	s.Rare("a block of the index lost")
 	s.restartNameServer()
-	s.Run(s.Now+2*calm, func() bool { return false })
+	s.Run(s.Now+2*quietPeriod, func() bool { return false })
 	s.stage("the salvage", cell, func() { d.CheckSalvage(cell) })
 }

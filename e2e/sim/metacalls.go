@@ -25,10 +25,10 @@ import (
 // metaCall sends a request of the metadata API to a metadata server. done gets the answer,
 // if one comes.
 func (s *Sim) metaCall(caller context.Context, from *des.Process, server int, request proto.Message, done func(any, error)) {
-	life, at := from.Incarnation, s.meta.replicas[server]
+	incarnation, at := from.Incarnation, s.meta.replicas[server]
 	reply := func(r any, err error) {
 		s.net.Send(at.Node, from.Node, des.KindMeta, true, func() {
-			if from.Incarnation == life {
+			if from.Incarnation == incarnation {
 				from.Do(func() { done(r, err) })
 			}
 		})

@@ -78,7 +78,7 @@ func (s *Sim) exposedSegment() *state.Segment {
 	for _, h := range s.heads() {
 		v, _ := view.Volume(h.ID)
 		for g := range view.AllOfVolume(h.ID) {
-			if g.State == state.Finalized && !s.short(g.ID) && s.maxInOneRack(view, g) > int(g.Geometry.M) && s.racksAllow(view, g.Geometry, v.Tier) {
+			if g.State == state.Finalized && !s.lacksServers(g.ID) && s.maxInOneRack(view, g) > int(g.Geometry.M) && s.racksAllow(view, g.Geometry, v.Tier) {
 				return g
 			}
 		}

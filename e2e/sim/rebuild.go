@@ -61,7 +61,7 @@ func (c *chunkServer) rebuild(q *rebuildShard, done func(*pb.RebuiltShard, error
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		q.cancel = cancel
-		w := janitor.Work{Device: &janitor.Device{ID: c.device, Store: cutStore{c.store, c, rt}, Sched: inTurn{}, Logger: c.s.mismatchLog()}, Coders: &c.s.bench.coders,
+		w := janitor.Work{Device: &janitor.Device{ID: c.device, Store: cutStore{c.store, c, rt}, Sched: immediateScheduler{}, Logger: c.s.mismatchLog()}, Coders: &c.s.bench.coders,
 			Remote: remote{c, rt, key}, Pace: func(ctx context.Context, _ int64) error { return ctx.Err() }, Together: oneByOne}
 		out := w.Rebuild(ctx, r)
 		if rt.Alive() {
@@ -72,8 +72,8 @@ func (c *chunkServer) rebuild(q *rebuildShard, done func(*pb.RebuiltShard, error
 			}
 			if out.Result.Kind == uint32(errs.OK) {
 				delete(c.s.incomplete, shardCopy{ref, c.device})
-				c.s.remade(c, ref)
-				c.letThrough(key)
+				c.s.checkRebuilt(c, ref)
+				c.deliverDelayedRead(key)
 			}
 			c.s.Note("rebuilt", uint64(c.number), uint64(key.Segment)<<8|uint64(key.Shard), uint64(r.Target.Shard.Generation), uint64(out.Result.Kind))
 			done(out, nil)
@@ -100,7 +100,7 @@ func (r remote) call(addr string, request any) (reply *simclient.ChunkReply, err
 		return nil, err
 	}
 	source := r.c.s.chunks[number]
-	life := source.Incarnation
+	incarnation := source.Incarnation
 	ctx, cancel := r.rt.WithTimeout(context.Background(), sourceCall)
 	defer cancel()
 	var got *simclient.ChunkReply
@@ -111,7 +111,7 @@ func (r remote) call(addr string, request any) (reply *simclient.ChunkReply, err
 		failure = errs.New(errs.Unavailable, "", "server %s does not answer", addr)
 	}
 	reply, err = got, failure
-	if err != nil && source.Incarnation != life {
+	if err != nil && source.Incarnation != incarnation {
 		r.c.s.crashedIn[r.making] = "a source"
 	}
 	return reply, err
@@ -155,10 +155,10 @@ func (s cutStore) under(call func() error) error {
 		return errs.New(errs.Canceled, "", "the server is no more")
 	}
 	err := s.c.underCut(true, call)
-	s.c.look()
+	s.c.noteDeviceFailure()
 	if s.c.cut != nil && s.c.cut.left != nil {
 		s.c.s.Rare("a power cut in the middle of a rebuild")
-		s.c.fall(s.c.cut.left)
+		s.c.endIncarnation(s.c.cut.left)
 		return errs.New(errs.Canceled, "", "the power was cut")
 	}
 	return err
@@ -172,7 +172,7 @@ func (s cutStore) Delete(ref frame.ShardRef) error {
 	err := s.under(func() error { return s.Store.Delete(ref) })
 	s.c.s.Note("superseded", uint64(s.c.number), uint64(ref.Segment)<<8|uint64(ref.Shard), uint64(ref.Generation), uint64(errs.KindOf(err)))
 	s.c.s.Rare("an older generation made way for a rebuild")
-	s.c.s.mayMakeWay(s.c, ref)
+	s.c.s.checkReplacedCopy(s.c, ref)
 	return err
 }
 
@@ -192,11 +192,11 @@ func (s cutStore) Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSea
 	return s.under(func() error { return s.Store.Mend(ref, last, seal) })
 }
 
-// inTurn is a scheduler under which all work runs immediately.
-type inTurn struct{ sched.Scheduler }
+// immediateScheduler is a scheduler under which all work runs immediately.
+type immediateScheduler struct{ sched.Scheduler }
 
-func (inTurn) Do(_ context.Context, _ sched.Tag, fn func()) error { fn(); return nil }
-func (inTurn) Quantum(bool) int                                   { return sched.Quantum }
+func (immediateScheduler) Do(_ context.Context, _ sched.Tag, fn func()) error { fn(); return nil }
+func (immediateScheduler) Quantum(bool) int                                   { return sched.Quantum }
 
 // scrub periodically verifies a few shards, and reports the corrupt ones.
 func (c *chunkServer) scrub(at int) {

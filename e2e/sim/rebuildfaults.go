@@ -42,19 +42,19 @@ func (s *Sim) resumed(key layout.ShardKey) {
 	}
 }
 
-// holdUp makes the network hold back a duplicate of the latest read of each shard.
-func (c *chunkServer) holdUp(request any) {
+// delayRead makes the network hold back a duplicate of the latest read of each shard.
+func (c *chunkServer) delayRead(request any) {
 	if q, ok := request.(*simclient.Read); ok {
 		repeat := *q
 		repeat.Ranges = slices.Clone(q.Ranges)
-		c.heldUp[q.Ref.ShardKey] = &repeat
+		c.delayedReads[q.Ref.ShardKey] = &repeat
 	}
 }
 
-// letThrough delivers the held-back read at the worst time, just after the shard has been rebuilt on this
-// server. Only the checkers look at the result.
-func (c *chunkServer) letThrough(key layout.ShardKey) {
-	if q := c.heldUp[key]; q != nil {
+// deliverDelayedRead delivers the held-back read at the worst time, just after the shard has been rebuilt
+// on this server. Only the checkers look at the result.
+func (c *chunkServer) deliverDelayedRead(key layout.ShardKey) {
+	if q := c.delayedReads[key]; q != nil {
 		c.s.call(&c.Process, c, q, func(*simclient.ChunkReply, error) {})
 	}
 }

@@ -40,9 +40,9 @@ func (s *Sim) replaced(v *state.View, e state.ShardReplaced) {
 	}
 }
 
-// remade verifies every byte of a shard when a server reports it as rebuilt. The shard must be correct
+// checkRebuilt verifies every byte of a shard when a server reports it as rebuilt. The shard must be correct
 // whatever the medium did to the writes, because the old copy may now be deleted.
-func (s *Sim) remade(c *chunkServer, ref frame.ShardRef) {
+func (s *Sim) checkRebuilt(c *chunkServer, ref frame.ShardRef) {
 	_, at, err := janitor.Verify(c.store, ref, func(at layout.ShardOffset, buf []byte) error {
 		_, err := c.store.Read(ref, []frame.ReadRange{{Offset: at, Length: uint32(len(buf))}}, buf)
 		return err
@@ -57,9 +57,9 @@ func (s *Sim) onDevice(v *state.View, id layout.DeviceID) *chunkServer {
 	return s.servers[d.Server]
 }
 
-// mayGo checks a shard that is deleted as an orphan. No segment may place it there, and all k+m shards must
-// exist where they are placed.
-func (s *Sim) mayGo(c *chunkServer, ref frame.ShardRef) {
+// checkOrphanDeletion checks a shard that is deleted as an orphan. No segment may place it there, and all
+// k+m shards must exist where they are placed.
+func (s *Sim) checkOrphanDeletion(c *chunkServer, ref frame.ShardRef) {
 	v := s.Newest
 	g, ok := v.Segment(ref.Segment)
 	if !ok || !v.Needed(&g) {
@@ -80,22 +80,23 @@ func (s *Sim) mayGo(c *chunkServer, ref frame.ShardRef) {
 	}
 }
 
-// mayMakeWay checks a shard that was deleted so that a newer generation can replace it. No segment may
+// checkReplacedCopy checks a shard that was deleted so that a newer generation can replace it. No segment may
 // still depend on that copy.
-func (s *Sim) mayMakeWay(c *chunkServer, ref frame.ShardRef) {
+func (s *Sim) checkReplacedCopy(c *chunkServer, ref frame.ShardRef) {
 	g, ok := s.Newest.Segment(ref.Segment)
 	if ok && !g.Lost.Has(ref.Shard) && g.Placements[ref.Shard] == (state.Placement{Device: c.device, Generation: ref.Generation}) {
 		s.Fail("redundancy: server %d deletes shard %v of generation %d, which is placed there, for a newer one", c.id, ref.ShardKey, ref.Generation)
 	}
 }
 
-// lacking returns a needed segment that lacks shards although there are enough servers to rebuild them, or 0.
-func (s *Sim) lacking() layout.SegmentID {
+// awaitingRebuild returns a needed segment that lacks shards although there are enough servers to rebuild
+// them, or 0.
+func (s *Sim) awaitingRebuild() layout.SegmentID {
 	v := s.meta.view()
 	for _, d := range v.Devices() {
 		page, _ := v.SegmentsOnDevice(d.ID, 0, 0)
 		for i := range page {
-			if g := &page[i]; v.Needed(g) && (g.Lost != 0 || d.State == state.DeviceDead || d.State == state.DeviceDown) && !s.short(g.ID) {
+			if g := &page[i]; v.Needed(g) && (g.Lost != 0 || d.State == state.DeviceDead || d.State == state.DeviceDown) && !s.lacksServers(g.ID) {
 				return g.ID
 			}
 		}
@@ -121,9 +122,9 @@ func (s *Sim) holesFilled() bool {
 	return true
 }
 
-// short reports whether a segment cannot be complete because fewer servers are left than it has shards. Its
-// orphaned shards are then kept.
-func (s *Sim) short(id layout.SegmentID) bool {
+// lacksServers reports whether a segment cannot be complete because fewer servers are left than it has
+// shards. Its orphaned shards are then kept.
+func (s *Sim) lacksServers(id layout.SegmentID) bool {
 	alive := 0
 	for _, c := range s.chunks {
 		if !c.lost {
@@ -159,7 +160,7 @@ func (s *Sim) eachStray(visit func(*chunkServer, store.Stat)) {
 		}
 		c.store.Each(func(st store.Stat) bool {
 			g, ok := v.Segment(st.Ref.Segment)
-			if s.short(st.Ref.Segment) {
+			if s.lacksServers(st.Ref.Segment) {
 				return true
 			}
 			if !ok || int(st.Ref.Shard) >= len(g.Placements) || g.Placements[st.Ref.Shard] != (state.Placement{Device: c.device, Generation: st.Ref.Generation}) {

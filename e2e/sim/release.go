@@ -6,9 +6,10 @@ import (
 	"strake/meta/state"
 )
 
-// letGo removes everything that keeps data alive, except for the named volumes (the heads): every snapshot,
-// and the origins of branches. Afterwards the cell may store only what the heads need.
-func (s *Sim) letGo() {
+// removeSnapshotsAndOrigins removes everything that keeps data alive, except for the named volumes (the
+// heads): every snapshot, and the origins of branches. Afterwards the cell may store only what the heads
+// need.
+func (s *Sim) removeSnapshotsAndOrigins() {
 	s.asChecker(func(x *workload.Script) {
 		for _, name := range workload.Names {
 			for _, n := range s.Visible(name) {

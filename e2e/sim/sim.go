@@ -75,10 +75,10 @@ const (
 	timeLimit = 15 * time.Minute // virtual
 	// Sizes of volumes in blocks.
 	smallVolume, largeVolume = 128, 512
-	// pebbles is how many seeds of 1000 have Pebble in their stores.
-	pebbles = 40
-	// linears is how many seeds of 1000 have clients that take turns on single blocks.
-	linears = 60
+	// pebbleSeeds is how many seeds of 1000 have Pebble in their stores.
+	pebbleSeeds = 40
+	// linearSeeds is how many seeds of 1000 have clients that take turns on single blocks.
+	linearSeeds = 60
 	// smallDevices is how many in 1000 seeds with short segments have devices so small that a few segments
 	// unbalance them, so that a rebalance has something to move.
 	smallDevices = 500
@@ -173,13 +173,13 @@ func (s *Sim) close() {
 
 // build creates the cell: metadata servers, chunk servers, volumes, clients.
 func (s *Sim) build() {
-	s.stores = disk.Kind{Mode: disk.Mode(s.Rand.IntN(int(disk.Modes))), Pebble: s.Chance(pebbles)}
+	s.stores = disk.Kind{Mode: disk.Mode(s.Rand.IntN(int(disk.Modes))), Pebble: s.Chance(pebbleSeeds)}
 	s.stores.Hashes, s.SelfSummed = DataOf(s.opts.Seed) != Unhashed, DataOf(s.opts.Seed) == SelfSummed
 	s.Blocks = smallVolume
 	if s.Chance(100) {
 		s.Blocks = largeVolume
 	}
-	if s.Chance(linears) {
+	if s.Chance(linearSeeds) {
 		s.Linear = &linear.Log{}
 	}
 	s.features = s.drawFeatures()
@@ -203,7 +203,7 @@ func (s *Sim) build() {
 			return
 		}
 		c := &chunkServer{Process: des.Process{Loop: s.Loop, Node: des.Node(metaServers + i)}, s: s, number: i, disk: disk,
-			heldUp: map[layout.ShardKey]*simclient.Read{}}
+			delayedReads: map[layout.ShardKey]*simclient.Read{}}
 		s.chunks = append(s.chunks, c)
 	}
 	s.drawRacks()

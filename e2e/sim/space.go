@@ -20,7 +20,7 @@ func (s *Sim) settled() bool {
 	orphans, _ := v.Unrecovered(0, 1)
 	freeing, _ := v.Freeing(0, 1)
 	return len(unfinalized)+len(deletable)+len(allocated)+len(orphans)+len(freeing) == 0 &&
-		s.lingering() == nil && s.lacking() == 0 && s.strays() == 0 && s.outlived() == 0 && s.pinning() == 0 && s.behind() == 0 && s.offTier() == 0 && s.reshaping() == 0
+		s.lingering() == nil && s.awaitingRebuild() == 0 && s.strays() == 0 && s.outlived() == 0 && s.pinning() == 0 && s.behind() == 0 && s.offTier() == 0 && s.reshaping() == 0
 }
 
 // behind returns a branch that has not caught up with its origin, or 0.
@@ -107,7 +107,7 @@ func (s *Sim) checkDevice(c *chunkServer, placed map[layout.ShardKey]state.Segme
 			charged += uint64(st.Length)
 		}
 		switch {
-		case !ok && s.short(st.Ref.Segment): // it stays until its segment is whole
+		case !ok && s.lacksServers(st.Ref.Segment): // it stays until its segment is whole
 		case !ok:
 			s.Fail("space: server %d still has shard %v, which no segment places there", c.id, st.Ref.ShardKey)
 		case st.State == store.StateFinalized && uint32(g.Seal.Shards[st.Ref.Shard].Count) != st.Stripes:

@@ -64,12 +64,12 @@ func (s sweeper) check(ctx context.Context, q *pb.CheckShardsRequest) (*pb.Check
 }
 
 func (s sweeper) Delete(ref frame.ShardRef) error {
-	s.c.s.mayGo(s.c, ref)
+	s.c.s.checkOrphanDeletion(s.c, ref)
 	return s.Store.Delete(ref)
 }
 
 func (s sweeper) Discard(ref frame.ShardRef) error {
-	s.c.s.mayGo(s.c, ref)
+	s.c.s.checkOrphanDeletion(s.c, ref)
 	return s.Store.Discard(ref)
 }
 

@@ -18,9 +18,9 @@ func (c *cell) width(grant *govern.Grant) int {
 	return grant.Width(c.geometry, grant.Longest)
 }
 
-// nextTurn brings the number of open segments towards the writer's width, and makes the next one current.
+// rotateSegments brings the number of open segments towards the writer's width, and makes the next one current.
 // The model's writers widen at once and never pause, which holds the most space.
-func (v *volume) nextTurn() {
+func (v *volume) rotateSegments() {
 	all := slices.DeleteFunc(append(v.others, v.open), func(s *segment) bool { return s == nil })
 	if len(all) > 0 && len(all) < v.width {
 		if s := v.cell.allocate(v, request{purpose: layout.ForData}); s != nil {

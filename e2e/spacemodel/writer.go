@@ -96,7 +96,7 @@ func (v *volume) write(more bool) {
 
 // writeBlock writes one block: the next that was never written, or else a random one.
 func (v *volume) writeBlock() bool {
-	v.nextTurn()
+	v.rotateSegments()
 	if v.open == nil {
 		v.open = v.cell.allocate(v, request{purpose: layout.ForData})
 	}

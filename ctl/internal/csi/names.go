@@ -40,8 +40,8 @@ func (v id) at(snapshot string) id {
 	return v
 }
 
-// frozen returns the snapshot that readers of v attach.
-func (v id) frozen() id {
+// forReaders returns the snapshot that readers of v attach.
+func (v id) forReaders() id {
 	if v.Snapshot != "" {
 		return v
 	}

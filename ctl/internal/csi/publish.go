@@ -42,7 +42,7 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, r *spec.Contro
 		if err := rec.addNode(r.NodeId, readOnly && !rec.Shared); err != nil || !first {
 			return err
 		}
-		if err := c.thaw(ctx, v); err != nil { // readers must get the current content, not an earlier publication's snapshot
+		if err := c.dropReadersSnapshot(ctx, v); err != nil { // readers must get the current content, not an earlier publication's snapshot
 			return err
 		}
 		// If the call ends here, the reservation is reused, released by Unpublish, or expires.
@@ -52,12 +52,12 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, r *spec.Contro
 	return &spec.ControllerPublishVolumeResponse{}, errs.Wrap(err, "publish volume %s", v)
 }
 
-// thaw removes the snapshot that was taken for a volume's readers.
-func (c *controller) thaw(ctx context.Context, v id) error {
+// dropReadersSnapshot removes the snapshot that was taken for a volume's readers.
+func (c *controller) dropReadersSnapshot(ctx context.Context, v id) error {
 	if v.Snapshot != "" {
 		return nil
 	}
-	return ignore(errs.NotFound, c.cell.RemoveSnapshot(ctx, v.frozen().String()))
+	return ignore(errs.NotFound, c.cell.RemoveSnapshot(ctx, v.forReaders().String()))
 }
 
 // adopt allows the driver to delete a volume that it did not create (I9).
@@ -103,7 +103,7 @@ func (c *controller) ControllerUnpublishVolume(ctx context.Context, r *spec.Cont
 		hadReaders := rec.ReadOnly
 		rec.removeNode(r.NodeId)
 		if hadReaders && len(rec.Nodes) == 0 {
-			_ = c.thaw(ctx, v) // on failure, the next publication removes the snapshot
+			_ = c.dropReadersSnapshot(ctx, v) // on failure, the next publication removes the snapshot
 		}
 		return nil
 	})

@@ -39,7 +39,7 @@ func (n *node) snapshotID(ctx context.Context, v id) (string, error) {
 	if err := n.connect(ctx); err != nil {
 		return "", err
 	}
-	info, err := n.cell.Snapshot(ctx, v.frozen().String())
+	info, err := n.cell.Snapshot(ctx, v.forReaders().String())
 	return fmt.Sprint(n.cell.ID(), "/", info.ID), err
 }
 
@@ -53,8 +53,8 @@ func (n *node) dropReplaced(ctx context.Context, v id, dir string) error {
 	}
 	staged := n.note(snapshotNote, v.String())
 	if was := staged.text(); was != "" && was != now {
-		if err := n.unstageUnused(ctx, dir, v.frozen()); err != nil {
-			return errs.Wrap(err, "%s was replaced, and this node still has the old one", v.frozen())
+		if err := n.unstageUnused(ctx, dir, v.forReaders()); err != nil {
+			return errs.Wrap(err, "%s was replaced, and this node still has the old one", v.forReaders())
 		}
 		if err := unmount(dir); err != nil {
 			return err

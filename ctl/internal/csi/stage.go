@@ -60,8 +60,8 @@ func (n *node) publication(ctx context.Context, v id) (record, error) {
 func (n *node) stage(ctx context.Context, v id, dir string, a access, p parameters) error {
 	name := v
 	if a.readOnly && v.Snapshot == "" {
-		name = v.frozen()
-		if err := n.freeze(ctx, v, dir, a.form); err != nil {
+		name = v.forReaders()
+		if err := n.takeReadersSnapshot(ctx, v, dir, a.form); err != nil {
 			return err
 		}
 	}
@@ -69,7 +69,7 @@ func (n *node) stage(ctx context.Context, v id, dir string, a access, p paramete
 		if err := n.dropReplaced(ctx, v, dir); err != nil {
 			return err
 		}
-	} else if err := n.unstageUnused(ctx, dir, v.frozen()); err != nil { // left over from a publication that this node has lost
+	} else if err := n.unstageUnused(ctx, dir, v.forReaders()); err != nil { // left over from a publication that this node has lost
 		return err
 	} else if err := n.note(snapshotNote, v.String()).set(""); err != nil {
 		return err
@@ -87,14 +87,14 @@ func (n *node) stage(ctx context.Context, v id, dir string, a access, p paramete
 	return n.mountFileSystem(ctx, device, dir, a)
 }
 
-// freeze takes the snapshot that all readers of a volume attach, unless it exists.
+// takeReadersSnapshot takes the snapshot that all readers of a volume attach, unless it exists.
 //
 // A snapshot of a mounted file system has files that exist only in its journal, and a
 // read-only device can't replay that. So the first reader mounts the volume once for
 // writing. It holds the lease until the snapshot exists, so that no other node has the file
 // system mounted at that moment. Their calls fail meanwhile, and are repeated.
-func (n *node) freeze(ctx context.Context, v id, dir, form string) (err error) {
-	frozen := v.frozen().String()
+func (n *node) takeReadersSnapshot(ctx context.Context, v id, dir, form string) (err error) {
+	frozen := v.forReaders().String()
 	if err := n.unstageUnused(ctx, dir, v); err != nil { // an interrupted call can have left it attached
 		return err
 	}
@@ -146,7 +146,7 @@ func (n *node) findDevice(volumeID string) (attach.Attachment, error) {
 	if err != nil {
 		return attach.Attachment{}, err
 	}
-	if device, err := n.host.Find(v.frozen().String()); !missing(err) {
+	if device, err := n.host.Find(v.forReaders().String()); !missing(err) {
 		return device, err
 	}
 	return n.host.Find(v.String())
@@ -184,7 +184,7 @@ func (n *node) NodeUnstageVolume(ctx context.Context, r *spec.NodeUnstageVolumeR
 	if err := unmount(r.StagingTargetPath); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(n.detach(ctx, v), n.detach(ctx, v.frozen())); err != nil {
+	if err := errors.Join(n.detach(ctx, v), n.detach(ctx, v.forReaders())); err != nil {
 		return nil, err
 	}
 	return &spec.NodeUnstageVolumeResponse{}, n.note(snapshotNote, v.String()).set("")

@@ -20,9 +20,9 @@ var forUsers = []string{
 	"strake/client/stats",
 }
 
-// thawed returns an error if a frozen package has gained a name. A new field of an existing type is
+// checkFrozen returns an error if a frozen package has gained a name. A new field of an existing type is
 // allowed, with its protobuf getter, because a released message or record cannot be extended anywhere else.
-func (d difference) thawed() error {
+func (d difference) checkFrozen() error {
 	allowed := map[string]bool{}
 	for _, line := range d.added {
 		name, rest, _ := strings.Cut(line, " ")

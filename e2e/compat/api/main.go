@@ -29,7 +29,7 @@ func accept(root string, out io.Writer) error {
 	if err := d.broken(); err != nil {
 		return err
 	}
-	if err := d.thawed(); err != nil {
+	if err := d.checkFrozen(); err != nil {
 		return err
 	}
 	for _, line := range d.added {

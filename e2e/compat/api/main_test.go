@@ -18,7 +18,7 @@ func TestTheTreeExportsExactlyThePromisedNames(t *testing.T) {
 	if err := d.broken(); err != nil {
 		t.Error(err)
 	}
-	if err := d.thawed(); err != nil {
+	if err := d.checkFrozen(); err != nil {
 		t.Error(err)
 	} else if len(d.added) > 0 {
 		t.Errorf("exported names are not listed in api/:\n  + %s\nMove them under an internal directory, or run `make api` to promise them",

@@ -201,7 +201,7 @@ func TestALockIsExcusedOnlyForTheListedEffects(t *testing.T) {
 		"refused after an unlock":       {[]lockCall{granted, released, refused, stall(290)}, nil},
 		"refused after a close":         {[]lockCall{granted, closed, refused}, nil},
 		"refused after a stalled close": {[]lockCall{granted, closed, refused, stall(290)}, excuses{afterSlowClose: 1}},
-		"refused beside a paused node":  {[]lockCall{granted, released, refused, stall(2000)}, excuses{besideSilence: 1}},
+		"refused beside a paused node":  {[]lockCall{granted, released, refused, stall(2000)}, excuses{unresponsivePeer: 1}},
 		"refused behind a waiter": {[]lockCall{
 			reader,
 			{Worker: 1, Request: lockRequest{Mode: exclusive, Waits: true}, Time: during(2, 9)},

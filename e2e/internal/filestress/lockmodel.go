@@ -73,7 +73,7 @@ func excuseFor(refused lockCall, calls []lockCall) excuse {
 		case stalled && c.closesLockAgainst(refused) && refused.Time.End-c.Time.Start >= int64(closingTime):
 			return afterSlowClose
 		case c.Node != refused.Node && !c.Request.Waits && c.stalls(unresponsiveAfter, refused):
-			return besideSilence
+			return unresponsivePeer
 		}
 	}
 	return ""

@@ -66,9 +66,9 @@ func (n *Network) carry(from, to Node, w *Faults, deliver func()) {
 	if n.l.Chance(w.Delay) {
 		d += n.l.Between(0, longDelay)
 	}
-	life := n.epochs[to]
+	incarnation := n.epochs[to]
 	n.l.After(d, func() {
-		if n.epochs[to] == life {
+		if n.epochs[to] == incarnation {
 			deliver()
 		}
 	})

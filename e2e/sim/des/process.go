@@ -34,10 +34,10 @@ func (p *Process) behind() time.Duration { return p.Now() - p.Loop.Now - p.Skew 
 
 // Do runs f now, or at the end of a pause, unless the process dies first.
 func (p *Process) Do(f func()) {
-	life := p.Incarnation
+	incarnation := p.Incarnation
 	if wait := p.PausedUntil - p.Loop.Now; wait > 0 {
 		p.Loop.After(wait, func() {
-			if p.Incarnation == life {
+			if p.Incarnation == incarnation {
 				p.Do(f)
 			}
 		})
@@ -53,10 +53,10 @@ func (p *Process) After(d time.Duration, f func()) {
 
 // wait runs f after d, extended by every stop of the clock that begins during the wait.
 func (p *Process) wait(d time.Duration, f func()) {
-	life, missed := p.Incarnation, p.missed
+	incarnation, missed := p.Incarnation, p.missed
 	p.Loop.After(d, func() {
 		switch {
-		case p.Incarnation != life || !p.Up:
+		case p.Incarnation != incarnation || !p.Up:
 		case p.missed > missed:
 			p.wait(p.missed-missed, f)
 		default:

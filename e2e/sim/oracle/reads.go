@@ -68,7 +68,7 @@ type Read struct {
 func (h *History) BeginRead(v *simclient.Volume, w *Writer, first layout.BlockNumber, count layout.BlockCount) *Read {
 	r := &Read{h: h, v: v, w: w, first: first, want: make([]uint64, count)}
 	if w == nil {
-		r.look()
+		r.recordExpected()
 		return r
 	}
 	for i := range r.want {
@@ -78,8 +78,8 @@ func (h *History) BeginRead(v *simclient.Volume, w *Writer, first layout.BlockNu
 	return r
 }
 
-// look records what a reader must see according to its current map.
-func (r *Read) look() {
+// recordExpected records what a reader must see according to its current map.
+func (r *Read) recordExpected() {
 	r.upTo = r.v.Applied()
 	for i := range r.want {
 		r.want[i] = r.h.at(r.first+layout.BlockNumber(i), latest, r.upTo)
@@ -112,7 +112,7 @@ func (r *Read) End(data []byte, err error) {
 	}
 	if r.w == nil && r.v.Applied() != r.upTo { // a segment was gone, so the whole read was repeated with a fresh map
 		h.o.Rare("a reader's map renewed in a read")
-		r.look()
+		r.recordExpected()
 	}
 	for i, want := range r.want {
 		block := r.first + layout.BlockNumber(i)

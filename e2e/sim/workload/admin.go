@@ -25,7 +25,7 @@ func (x *Script) administer() {
 	case n < 30:
 		x.takeSnapshot()
 	case n < 60:
-		x.lookAtSnapshot()
+		x.readSnapshot()
 	case n < 70:
 		x.dropSnapshot()
 	case n < 78:
@@ -77,8 +77,8 @@ func (x *Script) dropSnapshot() {
 	x.o.Note("remove snapshot", uint64(n.ID), uint64(errs.KindOf(err)))
 }
 
-// lookAtSnapshot opens a snapshot and reads parts of it, sometimes repeatedly.
-func (x *Script) lookAtSnapshot() {
+// readSnapshot opens a snapshot and reads parts of it, sometimes repeatedly.
+func (x *Script) readSnapshot() {
 	n := x.anySnapshot()
 	if n == nil {
 		return

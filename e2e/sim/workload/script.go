@@ -168,10 +168,10 @@ func (x *Script) discard(h *handle) {
 }
 
 // submitted submits an operation, and waits while too many are in flight.
-func (x *Script) submitted(h *handle, from, count int, durable bool, hand func(done func(error)) error) {
+func (x *Script) submitted(h *handle, from, count int, durable bool, submit func(done func(error)) error) {
 	his, w := x.o.Volume(h.v.ID), h.w
 	x.waiting++
-	err := hand(func(err error) {
+	err := submit(func(err error) {
 		his.AnsweredWrite(w, from, count, durable, err)
 		x.waiting--
 		task.Notify(x.answered)
