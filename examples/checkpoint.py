@@ -84,7 +84,9 @@ def launch(job: Callable[[], None], ranks: int) -> list[int | None]:
 
 
 def main() -> None:
-    os.environ["STRAKE_JOB"] = "example"  # what another job frees would stay for 24 hours, to be undeleted
+    # Both runs use one job name. A checkpoint that a different job frees would keep its space for
+    # 24 hours, so that it can be undeleted.
+    os.environ["STRAKE_JOB"] = "example"
     torch.set_num_threads(1)
     warnings.filterwarnings("ignore", "DTensor random operators")
     with local_cell(), strake.connect() as cell:

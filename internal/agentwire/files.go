@@ -6,8 +6,8 @@ package agentwire
 type ReadData struct {
 	Handle uint32 `json:"handle"`
 	Buffer uint32 `json:"buffer"`
-	Volume uint64 `json:"volume"` // its number in the file system
-	// Epoch and Seq are a position in the volume's log that is past the writes of the bytes.
+	Volume uint64 `json:"volume"` // the data volume's number in the file system
+	// Epoch and Seq are a position in the volume's log at which the requested bytes had been written.
 	Epoch  uint64 `json:"epoch"`
 	Seq    uint64 `json:"seq"`
 	Offset int64  `json:"offset"`

@@ -11,8 +11,8 @@ type State struct {
 	Expected int64
 	// Received counts all bytes so far.
 	Received int64
-	// Transferring adds up the waits for further bytes of replies that had begun. It grows only when
-	// those bytes arrive, so it stands still while a server is silent.
+	// Transferring is the total time spent waiting for the rest of partly received replies. It grows only
+	// when those bytes arrive, so it does not advance while a server is unresponsive.
 	Transferring time.Duration
 	// RDMA says that the connection uses RDMA.
 	RDMA bool

@@ -42,7 +42,7 @@ const Message = "block mismatch"
 // Tally counts events by their cause.
 type Tally struct{ counts [len(Causes)]atomic.Uint64 }
 
-// Found counts the events of this process, and Reported those that clients have reported to it.
+// Found counts the events of this process, and Reported counts the events that clients have reported to it.
 var Found, Reported Tally
 
 // Record counts and logs an event. It ignores one whose cause is not in Causes. log may be nil.
@@ -63,5 +63,5 @@ func (t *Tally) Record(log *slog.Logger, e Event) {
 		"segment", uint64(e.At.Segment), "shard", int(e.At.Shard), "offset", int64(e.At.Offset), "detail", e.Detail)
 }
 
-// Count returns the number of events with one of Causes.
+// Count returns the number of events with cause c, which must be in Causes.
 func (t *Tally) Count(c Cause) uint64 { return t.counts[slices.Index(Causes[:], c)].Load() }

@@ -49,7 +49,7 @@ type Reply struct {
 }
 
 // DecodeReply reads the sums for a payload of the given length, and returns the meta that precedes
-// them. Without complete, all of meta must be a list of CRCs. Error: Corrupt.
+// them. If complete is false, all of meta must be a list of CRCs. Error: Corrupt.
 func DecodeReply(meta []byte, payload int, complete bool) (_ Reply, rest []byte, _ error) {
 	blocks := payload / layout.BlockSize
 	switch from := len(meta) - EncodedLen(blocks); {

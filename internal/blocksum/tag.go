@@ -12,7 +12,7 @@ import (
 // of 2^32-1 blocks apart, which is nearly 16 TiB.
 type Tag uint32
 
-// NoTag is the tag of what is not a block of a volume: parity, padding, holes and map pages.
+// NoTag is the tag of anything that is not a block of a volume: parity, padding, holes and map pages.
 const NoTag Tag = 0
 
 // TagOf returns the tag of a block of a volume.

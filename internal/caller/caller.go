@@ -27,7 +27,7 @@ type key struct{}
 // With returns the context of a call.
 func With(ctx context.Context, id ID) context.Context { return context.WithValue(ctx, key{}, id) }
 
-// Of is the inverse of With. It reports false for work that no program has asked for.
+// Of returns the ID that With has stored in ctx. It reports false for work that no program has requested.
 func Of(ctx context.Context) (id ID, ok bool) {
 	id, ok = ctx.Value(key{}).(ID)
 	return id, ok

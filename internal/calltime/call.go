@@ -114,7 +114,8 @@ func CounterOf(ctx context.Context) *Counter {
 	return nil
 }
 
-// NoteThrottled records that a server has held back a read of the request of ctx, while its class has a ceiling.
+// NoteThrottled records that a server has throttled a read for the request of ctx, in a class that has a
+// ceiling.
 func NoteThrottled(ctx context.Context) {
 	if c := callOf(ctx); c != nil {
 		c.throttled.Store(true)

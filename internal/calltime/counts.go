@@ -53,7 +53,7 @@ func (c *Counts) Of(tenant string) *Tenant {
 	return c.tenants[tenant]
 }
 
-// SetObjectives replaces all objectives. It drops the counts of those that have changed.
+// SetObjectives replaces all objectives. It resets the counts of the objectives that have changed.
 func (c *Counts) SetObjectives(objectives map[layout.Class]qos.SLO) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -26,13 +26,13 @@ type Cell struct {
 	RebuildAfter time.Duration // from a failure to the start of its rebuild; may be 0
 	FailureRate  float64       // of one device, per year
 
-	// What placement and the reconciler do in a cell of this size.
+	// The parameters that placement and the reconciler use in a cell of this size.
 	Scatter           int
-	Rebuilds          int // at once, in the cell
+	Rebuilds          int // concurrent rebuilds in the whole cell
 	RebuildsPerDevice int
 }
 
-// warnFill is the fill from which a cell warns; see layout.Warn.
+// warnFill is the fill level at which a cell begins to warn; see layout.Warn.
 const warnFill = 0.85
 
 func (c Cell) devices() float64 { return float64(c.Servers) * float64(c.Devices) }
@@ -44,7 +44,7 @@ func (c Cell) efficiency() float64 { return float64(c.Geometry.K) / c.width() }
 // RawBytes is the size of all devices.
 func (c Cell) RawBytes() float64 { return c.devices() * c.DeviceBytes }
 
-// UsableBytes is the most data that fits, beside parity and the reserve.
+// UsableBytes is the most data that fits, after subtracting parity and the reserve.
 func (c Cell) UsableBytes() float64 {
 	return c.devices() * (c.DeviceBytes - float64(layout.ForData.Kept(uint64(c.DeviceBytes)))) * c.efficiency()
 }
@@ -63,7 +63,7 @@ func (c Cell) RecommendedBytes() float64 {
 // OverwriteBytes is the most data that can be overwritten while a server is down.
 func (c Cell) OverwriteBytes() float64 { return c.RawBytes() * c.OverwriteFill() * c.efficiency() }
 
-// OverwriteFill is the same as a fraction of the raw space, with parity.
+// OverwriteFill is OverwriteBytes plus its parity, as a fraction of the raw space.
 func (c Cell) OverwriteFill() float64 {
 	// The fraction does not depend on the size of the equal servers, and this size cannot overflow.
 	const size = 1 << 40

@@ -42,8 +42,8 @@ func (c Cell) loss(copysets float64) Loss {
 	}
 }
 
-// overlapRate returns how often n given devices come to be all down: any of them fails while the
-// others are within the window after their own failures.
+// overlapRate returns the rate at which n given devices end up down at the same time: one of them fails
+// while the others are within the window after their own failures.
 func overlapRate(n int, failureRate, window float64) float64 {
 	down := failureRate * window / (1 + failureRate*window)
 	return float64(n) * failureRate * (1 - down) * math.Pow(down, float64(n-1))

@@ -6,7 +6,7 @@ import (
 	"strake/internal/rebuildslots"
 )
 
-// StreamRate is the rate at which one shard is rebuilt if no device or link holds it up, in bytes
+// StreamRate is the rate at which one shard is rebuilt if no device or link is the bottleneck, in bytes
 // per second. It is about what one core decodes and verifies.
 const StreamRate = 200 << 20
 

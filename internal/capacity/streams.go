@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// What a client does; see docs/internals/scale-out.md.
+// The limits of a client; see docs/internals/scale-out.md.
 const (
 	maxOpenSegments = 16
 	maxConnections  = 4 // to each server; writes use one for each device
@@ -14,7 +14,7 @@ const (
 	connectionRate = 2e9
 )
 
-// The shares of a limit that long streams reach. They are fitted to e2e/scaleout.
+// The fractions of the hardware limits that long streams achieve. They are fitted to e2e/scaleout.
 const (
 	nodeShare   = 0.9  // of a node's link
 	serverShare = 0.85 // of the servers and devices in use
@@ -26,8 +26,8 @@ type Nodes struct {
 	LinkRate float64 // of one node, in each direction
 }
 
-// Streams are the expected rates of long sequential transfers, if no CPU holds them up and no cache helps.
-// Besides devices and network, their limit may be "node link" or "connections".
+// Streams are the expected rates of long sequential transfers, if no CPU is the bottleneck and nothing is
+// cached. Besides devices and network, their limit may be "node link" or "connections".
 type Streams struct {
 	OneReader Throughput `json:"one_reader"`
 	OneWriter Throughput `json:"one_writer"`
@@ -37,12 +37,12 @@ type Streams struct {
 	OwnFiles Throughput `json:"own_files"`
 }
 
-// Streams estimates what some nodes get from the cell.
+// Streams estimates the rates that the given nodes get from the cell.
 func (c Cell) Streams(n Nodes) Streams {
 	return Streams{OneReader: c.readers(Nodes{1, n.LinkRate}, 1), OneWriter: c.writer(n.LinkRate), SameFile: c.readers(n, 1), OwnFiles: c.readers(n, n.Count)}
 }
 
-// openSegments is the number of segments to which a writer deals large writes.
+// openSegments is the number of segments across which a writer distributes large writes.
 func (c Cell) openSegments() float64 {
 	if c.devices() < 2*c.width() {
 		return 1
@@ -64,7 +64,7 @@ func (c Cell) writer(nodeLink float64) Throughput {
 	return t
 }
 
-// readers returns the total rate of nodes that read some files between them.
+// readers returns the total rate of the nodes if, together, they read the given number of distinct files.
 func (c Cell) readers(n Nodes, files int) Throughput {
 	nodes, servers := float64(n.Count), float64(c.Servers)
 	return lowest(
@@ -75,8 +75,8 @@ func (c Cell) readers(n Nodes, files int) Throughput {
 	)
 }
 
-// busy returns how many of all servers or devices the readers of some files keep busy. At any place
-// in a file, the data lies on k of them for each segment that its writer had open.
+// busy returns how many servers or devices, out of all, are kept busy by reading the given number of files.
+// At any place in a file, the data lies on k of them for each segment that its writer had open.
 func (c Cell) busy(all float64, files int) float64 {
 	k := float64(c.Geometry.K)
 	untouched := math.Pow(1-k/all, float64(files)*c.openSegments())

@@ -44,8 +44,7 @@ func (f Values) Section(name string) map[string]any {
 	return map[string]map[string]any{"meta": f.Meta, "chunkd": f.Chunkd, "agent": f.Agent, "dev": f.Dev}[name]
 }
 
-// Decode returns a file's values, and the keys outside the daemons' tables that
-// mean nothing.
+// Decode returns a file's values, and the unrecognized keys outside the daemons' tables.
 func Decode(text string) (values Values, unknown []string, err error) {
 	meta, err := toml.Decode(text, &values)
 	if syntax := (toml.ParseError{}); errors.As(err, &syntax) {
@@ -92,7 +91,7 @@ func PlainText(raw []byte) string {
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
 }
 
-// Texts returns a TOML value, or each item of a list, as flags take it.
+// Texts returns a TOML value, or each item of a list, in the text form that flags accept.
 func Texts(value any) (out []string) {
 	switch v := value.(type) {
 	case nil:

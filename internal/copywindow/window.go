@@ -9,8 +9,9 @@ import (
 // perCore pieces keep a core busy, since each spends most of its time waiting for the network.
 const perCore = 4
 
-// Reserve returns how many pieces of a size may be in flight. The first least pieces are not charged to the
-// budget. A copy keeps its memory until it calls release, so it leaves half of what is free to others.
+// Reserve returns how many pieces of pieceBytes each may be in flight. The minimum number, least, is not
+// charged to the budget. A copy keeps its memory until it calls release, so Reserve takes at most half of
+// the free budget.
 func Reserve(least int, pieceBytes int64) (pieces int, release func()) {
 	return reserve(membudget.Process(), runtime.GOMAXPROCS(0), least, pieceBytes)
 }

@@ -31,8 +31,8 @@ type Yielder struct {
 	yieldThread func()
 	reschedule  func()
 
-	// until is when the latest Ask expires. After resets it to 0 then, so that later calls need not
-	// read the clock.
+	// until is when the latest Ask expires. Once it has passed, the method After resets it to 0, so that
+	// later calls need not read the clock.
 	until atomic.Int64
 	// repaidAt is when the slow yields so far will be within their share of the elapsed time.
 	// Concurrent updates may overwrite each other, which only permits a few more yields.

@@ -8,7 +8,7 @@ import "errors"
 type Reason string
 
 const (
-	// OverQuota is a NoSpace error that a tenant's quota has caused, however much room the cell has.
+	// OverQuota is a NoSpace error caused by a tenant's quota, regardless of the cell's free space.
 	OverQuota Reason = "over-quota"
 	// CannotReserve is a NoSpace error that says that a volume's reserved space could not be guaranteed.
 	CannotReserve Reason = "cannot-reserve"

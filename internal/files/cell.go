@@ -16,9 +16,9 @@ type Cell interface {
 	Open(ctx context.Context, name string, o OpenOptions) (Volume, error)
 	// OpenRemains opens what is left of an index volume, or of its snapshot.
 	OpenRemains(ctx context.Context, name string) (Remains, error)
-	// Meta reaches the metadata leader.
+	// Meta returns a client for the metadata leader.
 	Meta() filespb.FileSystemsClient
-	// Call sends a request to the chunk server with a control address, once.
+	// Call sends a request to the chunk server at the given control address. It does not retry.
 	Call(ctx context.Context, address string, r *filespb.Request) (*filespb.Reply, error)
 }
 
@@ -26,7 +26,7 @@ type Cell interface {
 type OpenOptions struct {
 	Write bool
 	// Data is for a data volume. It reads nothing ahead, and fails with ErrHole where other volumes return zeros.
-	// A reader of one finds its blocks by the stripe headers if the volume's log or map is lost.
+	// A reader of a data volume finds its blocks by the stripe headers if the volume's log or map is lost.
 	Data bool
 	// Salvage makes a reader skip servers that are down instead of waiting for them.
 	Salvage bool
@@ -51,7 +51,7 @@ type Volume interface {
 	WriteDurable(ctx context.Context, p []byte, off int64) error
 	Discard(ctx context.Context, off, n int64) error
 	Flush(ctx context.Context) error
-	// Position covers the writes that were acknowledged, or those of a snapshot.
+	// Position returns a position that covers all acknowledged writes, or all writes of a snapshot.
 	Position() Position
 	CatchUp(ctx context.Context, to Position) error
 	// Holds reports whether all of a range is stored. It reads only the volume's map.
@@ -69,7 +69,7 @@ type Volume interface {
 type Remains interface {
 	// Written returns the parts of a range that hold data, or did before it was lost, in ascending order.
 	Written(ctx context.Context, blocks layout.Range) ([]layout.Range, error)
-	// Read fills p with whole blocks, and returns those that are lost, in ascending order.
+	// Read fills p with whole blocks, and returns the ranges that are lost, in ascending order.
 	Read(ctx context.Context, p []byte, first layout.BlockNumber) (lost []layout.Range, err error)
 	// Truncated reports whether there may be lost writes that Written does not report.
 	Truncated() bool

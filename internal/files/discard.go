@@ -7,7 +7,7 @@ import (
 	"strake/internal/task"
 )
 
-// discardsAtOnce lets many discards share a stripe.
+// discardsAtOnce is the number of concurrent discards. Concurrency lets many of them share a stripe.
 const discardsAtOnce = 128
 
 // Discard discards sorted ranges of a data volume, and flushes it.

@@ -6,7 +6,7 @@ package files
 // Inode identifies a file, a directory or a symbolic link. A number is never reused, and 0 is none.
 type Inode uint64
 
-// RootInode is the inode of the top directory. It has no type, so that it also fits the messages.
+// RootInode is the inode of the top directory. It is untyped, so that it can also be used in filespb messages.
 const RootInode = 1
 
 // Clock counts the transactions of an index. The version of a file is the clock of its last commit.

@@ -43,7 +43,7 @@ const (
 	DataVolumeBytes  = 64 << 40
 )
 
-// QuotasAtOnce bounds the quotas that one call sets.
+// QuotasAtOnce bounds the number of quotas that one call sets.
 const QuotasAtOnce = 500
 
 // QuotaXattr is a virtual extended attribute of every file in a mount. Reading it returns the caller's quotas.
@@ -58,7 +58,7 @@ const PageEntries = 1024
 // NameLease is the longest lease on a node's cached names, and so how long a paused node can delay a change.
 const NameLease = 500 * time.Millisecond
 
-// DirectoryLease is the shortest such lease, and that of every node before release 0.6.0.
+// DirectoryLease is the shortest lease on cached names. Nodes before release 0.6.0 always get this duration.
 const DirectoryLease = 50 * time.Millisecond
 
 // DirectoryAge is how long a node may show a directory's times without holding its listing, from the start of the call
@@ -75,7 +75,8 @@ const RestoreAnnotation, Restoring = "restore", "incomplete:"
 // state, by a metadata restore or an accepted loss.
 const CheckedAnnotation = "checked"
 
-// FormatAnnotation holds the highest format version that the index may use, in decimal. Without it, that is FirstFormat.
+// FormatAnnotation holds the highest format version that the index may use, in decimal. The default is
+// FirstFormat.
 const FormatAnnotation = "format"
 
 // DataVolume returns the name of a file system's nth data volume, without the tenant.
@@ -90,8 +91,8 @@ func DataVolumeNumber(name string) (n VolumeNumber, ok bool) {
 	return n, err == nil
 }
 
-// RestoreEpochs is the least by which a metadata restore advances each volume's epoch. Normal use never gets that far, so
-// an epoch of at least this value shows that the volume has been through a restore.
+// RestoreEpochs is the minimum amount by which a metadata restore advances each volume's epoch. Normal use
+// never gets that far, so an epoch of at least this value shows that the volume has been through a restore.
 const RestoreEpochs = 1 << 32
 
 // Blocks returns the number of blocks needed to hold the given number of bytes.

@@ -1,8 +1,8 @@
 // Package fstype knows which file systems cannot hold a device. `strake status` and
-// `strake doctor` both judge by it.
+// `strake doctor` both use it.
 package fstype
 
-// Unfit says why a file system cannot hold a device; it is empty if nothing is known against it.
+// Unfit says why a file system cannot hold a device; it returns "" if there is no known problem.
 func Unfit(name string) string {
 	switch name {
 	case "btrfs", "zfs", "bcachefs", "nilfs2", "f2fs":

@@ -102,7 +102,7 @@ func (a *readAhead) start(file File, at span) {
 	a.running.Go(func() {
 		ctx, cancel := a.begin()
 		defer cancel()
-		ctx = calltime.Begin(ctx, time.Now())             // it is never ended: the reads that it serves count instead
+		ctx = calltime.Begin(ctx, time.Now())             // no End follows: only the reads that it serves are counted
 		c.err = file.Prefetch(ctx, (*c.buf)[:size], from) // on failure, a reader refetches and reports the error
 		c.counter = calltime.CounterOf(ctx)
 		a.mu.Lock()
@@ -117,7 +117,7 @@ func (a *readAhead) start(file File, at span) {
 	})
 }
 
-// sweep gives back the memory of streams that have ended.
+// sweep frees the memory of streams that have ended.
 func (a *readAhead) sweep() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -13,9 +13,9 @@ import (
 
 // The kernel keeps its requests in one queue, but several workers read them, and any worker can be
 // held up. So a file system cannot tell by itself that it has seen all earlier requests. This file
-// finds that out with a notification that the kernel answers through the same queue.
+// determines that with a notification that the kernel answers through the same queue.
 
-// arrivalPolling spaces the rounds of a wait for a worker that is held up.
+// arrivalPolling is the polling interval while waiting for a stalled worker.
 const arrivalPolling = time.Millisecond
 
 // arrivals tracks the requests on their way to the file system. It is safe for concurrent use.
@@ -23,8 +23,8 @@ type arrivals struct {
 	mu sync.Mutex // guards all below
 	// reads numbers the workers' reads of the device.
 	reads uint64
-	// pending has the number of each read, by its slot, that has or may have a write-back that is
-	// still unanswered.
+	// pending maps a slot to the number of the read that fills it, for as long as the slot holds, or may
+	// hold, an unanswered write-back.
 	pending map[int]uint64
 	// appends has the unanswered appends, by their slots.
 	appends map[int]pendingAppend
@@ -96,8 +96,8 @@ func (k *Kernel) AwaitEarlierAppends(node, unique uint64) {
 	}
 }
 
-// noteAppend must precede settle. If a request is an append, it returns a function that
-// must follow the answer.
+// noteAppend tracks a request if it is an append. It must be called before settle, and the returned
+// function must be called after the request is answered.
 func (a *arrivals) noteAppend(slot int, request []byte) (answered func()) {
 	in := copyOf[fuse.WriteIn](request)
 	if in.Opcode != opWrite || in.Flags&syscall.O_APPEND == 0 {

@@ -17,8 +17,9 @@ const (
 	maxBacklogBytes = 256 << 20
 )
 
-// backlog has the requests that an interim has answered, and that a file system must still serve. They are write-backs of mapped
-// pages, and releases of handles and locks. They are in the ledger, so a further crash loses none.
+// backlog has the requests that the interim server (interim.go) has acknowledged, and that the file system
+// must still execute. They are write-backs of mapped pages, and releases of handles and locks. They are in
+// the ledger, so a further crash loses none.
 type backlog struct {
 	// pageBytes is the size of the write-backs.
 	pageBytes int
@@ -126,7 +127,7 @@ func (i *interim) abandon() bool {
 	return true
 }
 
-// replay serves a request of the backlog, and removes it. The kernel has had its reply.
+// replay serves a request of the backlog, and removes it. The kernel has already received its reply.
 func (s *server) replay(key string) {
 	s.protocol.HandleRequest([][]byte{s.ledger.Get(key)}, [][]byte{make([]byte, maxReplyHeader)})
 	if err := s.ledger.Put(key, nil); err != nil {

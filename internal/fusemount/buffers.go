@@ -11,7 +11,7 @@ const minBufferBits = 12
 // bufferPools holds buffers by the logarithm of their capacity. The largest takes a reply of MaxRequest bytes with its header.
 var bufferPools [22]sync.Pool
 
-// getBuffer returns a buffer of some length, with any content.
+// getBuffer returns a buffer of the given length, with arbitrary contents.
 func getBuffer(length int) *[]byte {
 	class := bits.Len(uint(max(length, 1<<minBufferBits) - 1))
 	buffer, ok := bufferPools[class].Get().(*[]byte)

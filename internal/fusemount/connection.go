@@ -44,7 +44,7 @@ const (
 	maintainedKey = "maintainer"
 )
 
-// Maintained begins the keys of the ledger that releases before 0.6.0 do not keep up to date. They are
+// Maintained is the prefix of the ledger keys that releases before 0.6.0 do not keep up to date. They are
 // removed after such a process has served the mount.
 const Maintained = "maintained/"
 
@@ -137,7 +137,7 @@ func (c *Connection) Dir() string { return c.dir }
 
 // Unmount removes the mount from the directory tree, if it is still there. A directory above it may have been renamed.
 func (c *Connection) Unmount() error {
-	if c.server.hasEnded() { // Another mount may have its numbers by now.
+	if c.server.hasEnded() { // Another mount may have reused its ID and device number by now.
 		return nil
 	}
 	dir, mounted := c.entry.locate(c.dir)
@@ -176,5 +176,5 @@ func (c *Connection) mount(dir string, o Options) (err error) {
 
 // close releases all but the ledger, after the last request.
 func (c *Connection) close() {
-	_ = errors.Join(c.device.Close(), c.slots.close()) // Nothing depends on either.
+	_ = errors.Join(c.device.Close(), c.slots.close()) // Errors from closing do not matter.
 }

@@ -70,7 +70,7 @@ type childWatch struct {
 	found atomic.Bool
 }
 
-// note takes the thread of a request that is not answered yet. w may be nil.
+// note checks whether a thread belongs to a child. The thread's request must not be answered yet. w may be nil.
 func (w *childWatch) note(thread uint32) {
 	if w == nil {
 		return

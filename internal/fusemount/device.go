@@ -68,8 +68,8 @@ func mountDirectly(dir string, o Options) (int, error) {
 	return fd, nil
 }
 
-// mountByHelper has fusermount3 mount for a user who may not mount directly. It sends the device through a
-// socket.
+// mountByHelper mounts through fusermount3, for a user who may not mount directly. The helper sends the
+// device through a socket.
 func mountByHelper(dir string, o Options) (int, error) {
 	sockets, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -139,7 +139,7 @@ func unmount(dir string) error {
 	return err
 }
 
-// declineRequests has the kernel learn that the mount does not support poll, nor flush if its files
+// declineRequests makes the kernel learn that the mount does not support poll, nor flush if its files
 // cannot change. It uses a file that go-fuse emulates for this purpose.
 //
 // Both requests can deadlock a program that also serves the mount, because Go's runtime cannot stop

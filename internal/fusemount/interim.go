@@ -110,7 +110,8 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// answerInterim answers a request whose turn has not come. It reports false if the request is to be served as usual.
+// answerInterim answers a request that the file system cannot take yet. It reports false if the request is
+// to be served as usual.
 func (s *server) answerInterim(header *fuse.InHeader, request []byte) (answered bool) {
 	switch {
 	case header.Opcode == opInterrupt || header.Opcode == opNotifyReply:
@@ -144,8 +145,8 @@ func (s *server) accept(header *fuse.InHeader, request []byte) (answered bool) {
 	return true
 }
 
-// hold lets a request wait for its turn, and fails it if that takes too long or its process is killed. A close or an unlock then
-// still takes effect later.
+// hold makes a request wait until the file system can take it, and fails it if that takes too long or its
+// process is killed. A close or an unlock then still takes effect later.
 func (s *server) hold(header *fuse.InHeader, request []byte) (answered bool) {
 	status := s.interim.requests.Run(header, func(ctx context.Context) error {
 		if s.interim.awaitTurn(header, ctx.Done()) {
@@ -221,6 +222,6 @@ func (s *server) remember(header *fuse.InHeader, reply []byte) {
 		body = bytesOf(&fuse.AttrOut{Attr: copyOf[fuse.AttrOut](body).Attr})
 	}
 	if !bytes.Equal(body, s.ledger.Get(key)) {
-		_ = s.ledger.Put(key, bytes.Clone(body)) // An older reply will do.
+		_ = s.ledger.Put(key, bytes.Clone(body)) // If this fails, an older reply is good enough.
 	}
 }

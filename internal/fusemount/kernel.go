@@ -17,8 +17,8 @@ type Kernel struct {
 	device   *os.File
 	settings fuse.InitIn
 	arrivals *arrivals
-	// backlogServed is closed when the file system has the write-backs that an interim has
-	// answered. It is nil without one.
+	// backlogServed is closed when the file system has received the write-backs that the interim server has
+	// acknowledged. It is nil if there is no interim server.
 	backlogServed <-chan struct{}
 }
 
@@ -46,7 +46,7 @@ func (k *Kernel) ExpireName(dir uint64, name string) {
 	_ = k.send(0, -fuse.NOTIFY_INVAL_ENTRY, bytesOf(&body), []byte(name+"\x00")) // The kernel may have forgotten it.
 }
 
-// Store has the kernel put bytes into a node's pages.
+// Store makes the kernel put bytes into a node's pages.
 func (k *Kernel) Store(node, offset uint64, data []byte) {
 	body := fuse.NotifyStoreOut{Nodeid: node, Offset: offset, Size: uint32(len(data))}
 	_ = k.send(0, -fuse.NOTIFY_STORE_CACHE, bytesOf(&body), data) // The kernel may have forgotten the node.

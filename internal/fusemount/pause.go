@@ -23,10 +23,11 @@ const (
 	pausePolling  = time.Millisecond
 )
 
-// Abilities says what the next process can take over, beyond what release 0.4.0 can. It is a format:
+// Abilities says what the next process can take over, beyond what release 0.4.0 can. It is a stable format:
 // either process may be of a later release.
 type Abilities struct {
-	// UncommittedWrites are those that a file system has accepted, and cannot commit at present.
+	// UncommittedWrites says that the next process can take over writes that a file system has accepted but
+	// cannot commit at present.
 	UncommittedWrites bool `json:"uncommitted_writes"`
 }
 
@@ -40,8 +41,8 @@ type Suspender interface {
 // ErrNotIdle is the error of a Suspender that should be asked again.
 var ErrNotIdle = errors.New("the file system is not idle")
 
-// Suspend stops serving the mount for good, so that another process can take it over without any program noticing.
-// If it fails, the mount works as before.
+// Suspend permanently stops serving the mount, so that another process can take it over without any program
+// noticing. If it fails, the mount works as before.
 func (c *Connection) Suspend(ctx context.Context, next Abilities) error {
 	for timeout := firstPauseTimeout; ; timeout = min(2*timeout, maxPauseTimeout) {
 		err := c.server.suspend(ctx, next, timeout)

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// The ordinary windows of all streams have ownChunks, and borrow up to maxChunks from the process's
-	// budget. Wide windows borrow all their memory.
+	// The ordinary read-ahead windows of all streams share ownChunks chunks. They can grow to maxChunks in
+	// total by borrowing from the process's memory budget. Wide windows borrow all their memory.
 	ownChunks = 64
 	maxChunks = 256
 	// A chunk of an ordinary window may be evicted for a new one after staleAfter, or once the mount has served

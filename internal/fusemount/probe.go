@@ -14,11 +14,11 @@ import (
 // The zero value is ready, and it is safe for concurrent use.
 type Prober struct {
 	mu      sync.Mutex
-	threads map[uint32]chan uint64 // has the mount's own threads that probe; each gets its handle
+	threads map[uint32]chan uint64 // the mount's own probing threads, each with the channel that receives its handle
 }
 
-// Intercept must get each GETLK and FLUSH first. It reports whether the request is a probe's, which
-// must then succeed without any effect.
+// Intercept must be called first for each GETLK and FLUSH. It reports whether the request comes from a
+// probe, which must then succeed without any effect.
 func (p *Prober) Intercept(thread uint32, handle uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -30,10 +30,10 @@ func (p *Prober) Intercept(thread uint32, handle uint64) bool {
 	return probes
 }
 
-// Has reports whether a thread or an ancestor has a descriptor of a handle, which is one of some opens.
-// known is false if the mount may not borrow their descriptors, or gets no request in time.
-// start runs a probe, during which the process must not be replaced. The probe may end after the caller's
-// own request, because Linux can take the inode's lock to close a descriptor.
+// Has reports whether a thread or an ancestor has a descriptor for the given handle. Only descriptors that
+// match opens are probed. known is false if the mount may not borrow their descriptors, or gets no request
+// in time. start runs a probe, during which the process must not be replaced. The probe may end after the
+// caller's own request, because Linux can take the inode's lock to close a descriptor.
 func (p *Prober) Has(thread uint32, opens Opened, handle uint64, start func(probe func())) (has, known bool) {
 	known = true
 	for ; thread > 1; thread = numberIn(statusOf(thread), "PPid") {

@@ -19,7 +19,7 @@ var repeatable = []uint32{
 // mayRepeat reports whether the request in a slot can be served again.
 //
 // A file system recognizes an append by its request's number, except one that a process of release
-// 0.4.0 has read. Such a slot names no input.
+// 0.4.0 has read. The slot of such a request has no input buffer recorded.
 func (s slot) mayRepeat() bool {
 	switch opcode := copyOf[fuse.InHeader](s.request()).Opcode; opcode {
 	case opWrite:
@@ -48,7 +48,7 @@ func (s *slots) releasing() map[uint64]bool {
 // It must follow ServeInterim.
 func (c *Connection) WasReleasing(handle uint64) bool { return c.releasing[handle] }
 
-// answerAgain is answer for a request that an earlier process, or this one before a pause, may have
+// answerAgain is like answer, for a request that an earlier process, or this one before a pause, may have
 // begun to serve.
 func (s *server) answerAgain(from slot) (answered bool) {
 	header := copyOf[fuse.InHeader](from.request())

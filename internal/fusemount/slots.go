@@ -17,8 +17,9 @@ const (
 	// slotPrefix is the part of a slot before its request. Its first byte counts the processes that
 	// have taken the request over. The 16 bits at inputAt hold the number of its input plus one.
 	slotPrefix, inputAt = 8, 2
-	// An input takes what does not fit into the slot. The kernel requires room for the largest write
-	// with its header. The inputs follow the slots, and take memory only while they are in use (trim.go).
+	// An input is an overflow buffer, which takes the part of a request that does not fit into its slot.
+	// The kernel requires room for the largest write with its header. The inputs follow the slots, and take
+	// memory only while they are in use (trim.go).
 	inputCount, inputBytes = 256, MaxRequest + 1<<minBufferBits
 	sharedBytes            = slotCount*slotBytes + inputCount*inputBytes
 	// initSlot keeps the kernel's first request, which has its settings.
@@ -86,7 +87,8 @@ func (s *slots) whole(from slot) []byte {
 	return input[:from.length()]
 }
 
-// forgetInputs follows a process of release 0.4.0, which reuses slots without recording their inputs.
+// forgetInputs clears the inputs of all slots. It is needed after a takeover from release 0.4.0, which
+// reuses slots without recording their inputs.
 func (s *slots) forgetInputs() {
 	for index := range slotCount {
 		s.at(index).setInput(-1)

@@ -23,7 +23,7 @@ const (
 // the C library's memcpy does for some addresses, and so do its page faults in a mapped file.
 type streams struct {
 	began time.Time
-	cores int // that the process may use
+	cores int // the number of cores that the process may use
 	// throttledUntil is when the streams stop counting as throttled. They all have the mount's class.
 	throttledUntil time.Duration
 	crowdedUntil   time.Duration // when the streams stop counting as crowded
@@ -86,7 +86,8 @@ func (s *streams) request(offset int64, n int) readahead.Request {
 		Throttled: now < s.throttledUntil, Crowded: now < s.crowdedUntil}
 }
 
-// notePressure records whether a server has held back a prefetch, and whether one has reported a crowd.
+// notePressure records whether a server has throttled a prefetch, and whether a server has reported
+// overcrowding (backlog.State.Crowded).
 func (s *streams) notePressure(throttled, crowded bool) {
 	now := time.Since(s.began)
 	if throttled {
@@ -97,7 +98,7 @@ func (s *streams) notePressure(throttled, crowded bool) {
 	}
 }
 
-// awaits reports whether a forward stream that still goes on has yet to read a span.
+// awaits reports whether a forward stream that is still active has yet to read a span.
 func (s *streams) awaits(at span) bool {
 	d := s.files[at.file]
 	return d != nil && d.forward.Awaits(blocksAt(at.index*chunkBytes, at.count*chunkBytes), time.Since(s.began))

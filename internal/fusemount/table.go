@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// Unescape undoes what the kernel does to the texts in the mount table.
+// Unescape decodes the octal escapes that the kernel uses in the mount table.
 func Unescape(text string) string {
 	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\043`, "#", `\134`, `\`).Replace(text)
 }
@@ -20,7 +20,7 @@ type TableOptions struct {
 }
 
 // tableEntry identifies a mount in the mount table. Its bind mounts have the same device, and its ID is used again once it is
-// unmounted. It is a format: later releases must read what this one has written.
+// unmounted. It is a stored format: later releases must read what this one has written.
 type tableEntry struct {
 	ID     int
 	Device string

@@ -50,8 +50,8 @@ func Killed(thread uint32) bool {
 // Ending reports whether a thread has been killed or is exiting, but is not gone yet.
 func Ending(thread uint32) bool { return exitStateOf(thread) != running }
 
-// DropsCloseError reports whether a thread that waits for a FLUSH is known to be in another call than
-// close. Linux ignores the result during dup2, exec and exit.
+// DropsCloseError reports whether a thread that waits for a FLUSH is known to be in a system call other
+// than close. Linux ignores the result during dup2, exec and exit.
 func DropsCloseError(thread uint32) bool {
 	if Ending(thread) {
 		return true
@@ -153,8 +153,8 @@ func numberIn(status map[string]string, label string) uint32 {
 	return uint32(n)
 }
 
-// Descends reports whether a thread belongs to the process of another, or to one of its descendants. The threads that the mount
-// cannot see all count as one.
+// Descends reports whether a thread belongs to the same process as the thread ancestor, or to a descendant
+// of that process. The threads that the mount cannot see all count as one.
 func Descends(thread, ancestor uint32) bool {
 	if thread == ancestor {
 		return true

@@ -14,7 +14,7 @@ const trimInterval = 5 * time.Second
 type inputUse uint8
 
 const (
-	inputIdle inputUse = iota // That is assumed at first, because an earlier process may have used it.
+	inputIdle inputUse = iota // This is the initial state, because an earlier process may have used it.
 	inputBusy
 	inputEmpty
 )
@@ -38,7 +38,7 @@ func (s *server) trimInput(input int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch use := &s.inputUses[input]; {
-	case s.paused || s.ended: // The memory may be another process's, or gone.
+	case s.paused || s.ended: // The memory may belong to another process by now, or be unmapped.
 	case *use == inputBusy:
 		*use = inputIdle
 	case *use == inputIdle && slices.Contains(s.inputs, input):

@@ -21,7 +21,8 @@ const reloadEvery = time.Second
 // Credentials prove a process's identity and verify its peers. They are safe for concurrent
 // use.
 type Credentials struct {
-	// Renew, if set before the first use, gets a new certificate in place of the cell's renewal.
+	// Renew, if set before the first use, is called to obtain a new certificate, instead of asking the cell
+	// to renew it.
 	Renew func(context.Context) ([]byte, error)
 
 	dir     string // empty means they live in memory

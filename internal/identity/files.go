@@ -24,7 +24,7 @@ const (
 	CertFile    = "tls.crt" // the certificate, then any intermediates
 	KeyFile     = "tls.key"
 	RevokedFile = "revoked" // optional: the last known revocations, one per line
-	CellFile    = "cell"    // optional: the addresses in the token that they came from
+	CellFile    = "cell"    // optional: the cell's addresses, from the token that the credentials came from
 	crlFiles    = "*crl*"   // optional: CRLs in PEM or DER
 )
 

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// Variable names the credentials where no flag or setting does.
+	// Variable is the environment variable that names the credentials if no flag or setting does.
 	Variable = "STRAKE_CREDENTIALS"
 	// None in place of a directory turns TLS off.
 	None = "none"
@@ -50,8 +50,8 @@ func Roots(dir string) []string {
 	return []string{dir}
 }
 
-// Locate returns the directory that Find would load, or "". hidden is the first one that it
-// passed over because this user may not look into it.
+// Locate returns the directory that Find would load, or "". hidden is the first directory that it skipped
+// because this user may not read it.
 func Locate(dir string, roles ...Role) (found, hidden string) {
 	if dir == "" && len(roles) > 0 && chosenRoot(roles[0]) != "" {
 		if found, _ := Locate(chosenRoot(roles[0]), roles...); found != "" {

@@ -12,7 +12,7 @@ import (
 	"strake/internal/layout"
 )
 
-// Role is what a peer is. Roles are bits, so a Role also holds a set of them.
+// Role is the kind of a peer. Roles are bits, so a Role also holds a set of them.
 type Role uint8
 
 const (

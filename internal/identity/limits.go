@@ -22,7 +22,7 @@ type Limits struct {
 	Until    time.Time // in whole seconds: when access ends, regardless of renewals
 }
 
-// Within returns the limits that neither l nor other exceeds.
+// Within returns the stricter combination of l and other.
 func (l Limits) Within(other Limits) Limits {
 	l.ReadOnly = l.ReadOnly || other.ReadOnly
 	if l.Until.IsZero() || !other.Until.IsZero() && other.Until.Before(l.Until) {
@@ -55,7 +55,8 @@ func (l Limits) marks() (list []string) {
 	return list
 }
 
-// cutLimits removes the limits from the last parts of a URI. What is malformed stays, and is no valid tenant.
+// cutLimits removes the limits from the last parts of a URI. A malformed limit stays in rest, where it is
+// later refused as an invalid tenant.
 func cutLimits(parts []string) (rest []string, l Limits) {
 	for rest = parts; len(rest) > 0; rest = rest[:len(rest)-1] {
 		last := rest[len(rest)-1]

@@ -48,8 +48,8 @@ func UseLogin(name string) error {
 	return WriteFile(choiceFile(), []byte(name+"\n"))
 }
 
-// chosenRoot returns the directory of the user's named login, or "". A daemon that root runs keeps to the
-// machine's own certificate.
+// chosenRoot returns the directory of the user's named login, or "". A daemon that root runs always uses
+// the machine's own certificate.
 func chosenRoot(wanted Role) string {
 	name := CurrentLogin()
 	if name == DefaultLogin || wanted&Servers != 0 || wanted == Node && os.Geteuid() == 0 && Present(filepath.Join(SystemDir, Node.String())) {

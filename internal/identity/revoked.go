@@ -61,7 +61,7 @@ func HideSubject(name string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// revocations are those in the files of a credentials directory. The files are as trusted as
+// revocations holds the revocations from the files of a credentials directory. The files are as trusted as
 // the CAs beside them, so neither the signature nor the age of a CRL matters.
 type revocations struct {
 	subjects map[string]bool
@@ -205,7 +205,8 @@ func (c *Credentials) RevokedBy(err error) bool {
 		(strings.Contains(err.Error(), errRevoked(c.Identity()).Message) || strings.Contains(err.Error(), ErrEnded(c.Identity()).Message))
 }
 
-// errRevoked is worded as all releases word it.
+// errRevoked returns the error for a revoked certificate. Its wording is the same in all releases, because
+// RevokedBy matches the text.
 func errRevoked(id Identity) *errs.Error { return refuse(id, "is revoked") }
 
 func (c *Credentials) checkRevoked(p Peer) error {

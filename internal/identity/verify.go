@@ -62,7 +62,7 @@ type lapse struct {
 func (l lapse) Unwrap() error { return l.error }
 
 // LapsedHolder returns the peer that Verify has refused, if its certificate is genuine but is revoked or has ended.
-// It is for records, and gives no access.
+// The result is only for audit records, and grants no access.
 func LapsedHolder(refusal error) (Peer, bool) {
 	var l lapse
 	ok := errors.As(refusal, &l)

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// The buffer of WriteTo is as large as the rest of the file, within these bounds. One read of the
-// largest spans many chunk servers, whereas the 32 KiB of io.Copy would reach one at a time.
+// The buffer of WriteTo is as large as the rest of the file, within these bounds. One read of the largest
+// size spans many chunk servers, whereas the 32 KiB of io.Copy would reach one at a time.
 const (
 	minCopyBytes = 4 << 10
 	maxCopyBytes = 4 << 20

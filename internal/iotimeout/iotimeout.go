@@ -30,8 +30,8 @@ type timeout struct {
 
 	mu     sync.Mutex // guards all below
 	timer  *time.Timer
-	end    time.Time // without the current pause
-	due    time.Time // of the timer
+	end    time.Time // the deadline, not yet extended by the current pause
+	due    time.Time // when the timer should fire
 	pauses int
 	since  time.Time // when the current pause began
 }

@@ -26,7 +26,8 @@ func ScheduledTime(name string) (time.Time, bool) {
 	return at, err == nil && ScheduledSnapshot(at) == name
 }
 
-// IsScheduledSnapshot reports whether a snapshot's name has the form that a policy gives. A user can give it too.
+// IsScheduledSnapshot reports whether a snapshot's name has the form that policies use. A user can choose
+// such a name too.
 func IsScheduledSnapshot(name string) bool {
 	_, ok := ScheduledTime(name)
 	return ok
@@ -45,7 +46,7 @@ func CheckpointStem(run string) string {
 	return CheckpointPrefix + run
 }
 
-// ReservedFor says which part of strake finds its volumes by names like this one, or returns "".
+// ReservedFor returns the feature of strake for which a volume name's prefix is reserved, or "".
 func ReservedFor(name string) string {
 	switch {
 	case IsScratchVolume(name):

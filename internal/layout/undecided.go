@@ -10,7 +10,7 @@ import (
 // the servers that did not answer, if there were any. The metadata leader can then tell an outage from damage.
 const noAnswerFrom = "no answer from server "
 
-// BlockedBySilence prefixes the reason for a blocked recovery with some servers that did not answer.
+// BlockedBySilence prefixes the reason for a blocked recovery with the list of servers that did not answer.
 func BlockedBySilence(servers []ServerID, reason string) string {
 	if len(servers) == 0 {
 		return reason
@@ -22,7 +22,7 @@ func BlockedBySilence(servers []ServerID, reason string) string {
 	return noAnswerFrom + strings.Join(ids, ", ") + ": " + reason
 }
 
-// SilentServers returns the servers of a text from BlockedBySilence, and nil for any other.
+// SilentServers returns the servers that a result of BlockedBySilence lists. It returns nil for any other text.
 func SilentServers(reason string) (servers []ServerID) {
 	rest, prefixed := strings.CutPrefix(reason, noAnswerFrom)
 	if !prefixed {

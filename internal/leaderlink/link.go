@@ -1,5 +1,5 @@
-// Package leaderlink lets strake's own packages call the metadata leader through a client.Cell. That adds nothing to the client's
-// API, where every name is kept for good.
+// Package leaderlink lets strake's own packages call the metadata leader through a client.Cell. This avoids
+// adding to the client's public API, in which every name must be supported permanently.
 package leaderlink
 
 import (

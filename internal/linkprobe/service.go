@@ -19,7 +19,7 @@ import (
 const (
 	// maxTargets limits the targets of one request.
 	maxTargets = 32
-	// trafficWindow is the least time over which traffic is averaged.
+	// trafficWindow is the minimum time over which traffic is averaged.
 	trafficWindow = time.Second
 )
 
@@ -47,7 +47,7 @@ func (r *Responder) Echo(ctx context.Context, request *linkpb.EchoRequest) (*lin
 
 // traffic returns the recent rate of the server's interface, which includes that of other programs.
 func (r *Responder) traffic(ctx context.Context) uint64 {
-	if r.Policy.Network != nil { // The machine's interfaces do not carry it.
+	if r.Policy.Network != nil { // This traffic bypasses the machine's interfaces.
 		return 0
 	}
 	r.mu.Lock()

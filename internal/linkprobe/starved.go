@@ -6,7 +6,7 @@ import (
 	"strake/internal/iotimeout"
 )
 
-// maxLag is by how much a process's timers may fall behind during a probe.
+// maxLag is how far a process's timers may fall behind during a probe.
 const maxLag = Timeout / 8
 
 // Starved calls probe, and reports whether the process was paused or short of CPU time meanwhile.

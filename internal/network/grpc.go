@@ -21,8 +21,9 @@ const (
 	maxHeaders = 24 << 10
 	// rpcBuffer replaces gRPC's 32 KiB for each direction of each connection.
 	rpcBuffer = 4 << 10
-	// rpcWindow is how much a peer may send before it hears back, which fills 8 Gbit/s at a round trip of 4 ms. Without a fixed
-	// window, gRPC estimates one by answering almost every small message with a ping.
+	// rpcWindow is how much a peer may send without an acknowledgement, which fills 8 Gbit/s at a round
+	// trip of 4 ms. Without a fixed window, gRPC estimates one by answering almost every small message with
+	// a ping.
 	rpcWindow = 4 << 20
 )
 

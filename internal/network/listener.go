@@ -26,8 +26,8 @@ const (
 type Protocol int
 
 const (
-	// Private connections begin with TLS if the policy requires it, and may if it has
-	// credentials. Accept never returns an anonymous peer.
+	// Private connections begin with TLS if the policy requires it, and may begin with TLS if the policy
+	// has credentials. Accept never returns an anonymous peer.
 	Private Protocol = iota
 	// Public is Private, except that Accept also returns anonymous peers. It is for gRPC,
 	// where ServerOptions authorizes each call.

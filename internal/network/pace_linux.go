@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Pacer makes the kernel spread a connection's packets evenly, so that a large message is no burst
-// at the link's speed. It stands in for a peer that cannot limit its ReceiveWindow. Unlike a window,
-// it keeps a link's queue short only while the rates on that link add up to less than its speed.
-// One goroutine uses it at a time.
+// Pacer makes the kernel spread a connection's packets evenly, so that a large message is not sent as a
+// burst at the link's speed. It stands in for a peer that cannot limit its ReceiveWindow. Unlike a window,
+// it keeps a link's queue short only while the rates on that link add up to less than its speed. One
+// goroutine uses it at a time.
 type Pacer struct {
 	socket syscall.RawConn // nil means the connection has none
 	rate   uint32

@@ -15,7 +15,7 @@ const (
 	// minSegments is the smallest useful window. With less, the sender waits for delayed acknowledgements,
 	// and only a timeout finds a lost segment.
 	minSegments = 4
-	// renewAfter is after how many received bytes a limit is set again. The kernel overwrites it
+	// renewAfter is the number of received bytes after which a limit is set again. The kernel overwrites it
 	// whenever it tunes the socket's buffer.
 	renewAfter = 256 << 10
 )
@@ -30,7 +30,8 @@ type ReceiveWindow struct {
 	received int             // bytes since the limit was last set
 }
 
-// WindowLimiter is a connection of another Network than the machine's, which has a receive window but no socket.
+// WindowLimiter is a connection on a Network other than the machine's TCP stack, which has a receive window
+// but no socket.
 type WindowLimiter interface {
 	LimitWindow(bytes int)
 }

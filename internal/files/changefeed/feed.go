@@ -8,7 +8,7 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// A Feed retains at least kept changes, and at most twice as many.
+// kept is the minimum number of changes that a Feed retains. It retains at most twice as many.
 const kept = 1 << 16
 
 // Change records a change to one inode.
@@ -16,7 +16,7 @@ type Change struct {
 	Clock   files.Clock
 	By      files.Session // 0 for the name server itself
 	Inode   files.Inode
-	Unnamed bool // it has lost a name
+	Unnamed bool // one of the inode's names was removed
 }
 
 // Feed has the last changes of a file system.
@@ -37,8 +37,8 @@ func (f *Feed) Add(c Change) {
 	f.changes = append(f.changes, c)
 }
 
-// Between returns the changes after one clock and up to another, except those of a session. An inode
-// may come several times.
+// Between returns the changes with clocks in (after, until], leaving out the changes made by session
+// except. An inode may appear several times.
 func (f *Feed) Between(after, until files.Clock, except files.Session) *filespb.Changes {
 	if after < f.from || after > until { // The second case occurs after a restore.
 		return &filespb.Changes{Unknown: true}

@@ -45,9 +45,9 @@ func (in *Inode) Changed(now time.Time) {
 	s.Leased = false
 }
 
-// Reloaded takes the count of other nodes' versions that the node has loaded, while a descriptor can write.
-// Observe misses the versions that arrive together with a write lease, because the node is then the only
-// writer again.
+// Reloaded records how many versions by other nodes this node has loaded. It is called while a descriptor
+// can write. Observe misses the versions that arrive together with a write lease, because the node is then
+// the only writer again.
 func (in *Inode) Reloaded(now time.Time, count uint64) {
 	if count != in.state.Reloads {
 		in.state.Reloads = count
@@ -92,9 +92,9 @@ func (in *Inode) Invalidated() {
 	in.state.Invalidated = in.state.Revision
 }
 
-// CheckSize is for an open that has just got the write lock. If the kernel's size is not exact, it becomes
-// exact once the kernel has fetched the attributes again. The caller may then pass the revision to
-// ConfirmSize.
+// CheckSize is called by an open that has just acquired the write lock. If the kernel's size is not exact,
+// it becomes exact once the kernel has fetched the attributes again. The caller may then pass the revision
+// to ConfirmSize.
 func (in *Inode) CheckSize() (exact, invalidate bool, _ Revision) {
 	s := &in.state
 	exact = s.Sized == s.Revision || !in.policy.Follows(ExactSize)

@@ -29,11 +29,12 @@ type Opening struct {
 	Direct, KeepPages bool
 	// CatchUp says that the reply must wait for a refresh, if one is needed or running.
 	CatchUp bool
-	// Revision is for OpenReturned.
+	// Revision is the value to pass to OpenReturned.
 	Revision Revision
 }
 
-// Open decides on a new descriptor, which the caller must then Add. reloads is as for Reloaded.
+// Open decides how a new descriptor uses the kernel's pages. The caller must then Add the descriptor.
+// reloads is the count that Reloaded takes.
 func (in *Inode) Open(d Descriptor, reloads uint64) Opening {
 	p, s := in.policy, &in.state
 	if !in.open.written() {

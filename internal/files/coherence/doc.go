@@ -3,9 +3,9 @@
 // notifications and does the waiting. Nothing here is safe for concurrent use.
 //
 // The kernel is not a passive cache. It seeks, appends and ends reads by the size that it holds,
-// and it does not apply every reply. So its behavior is part of the protocol. Each [Rule] answers
-// some of the facts below, and comments refer to both by name. Command mountmodel has the facts as
-// code, and shows that each rule is needed.
+// and it does not apply every reply. So its behavior is part of the protocol. Each [Rule] addresses some of
+// the facts below, and comments refer to both by name. Command mountmodel models the facts in code, and shows
+// that each rule is needed.
 //
 // One principle overrides the rules: a timeout may delay or fail a call, but never loses or
 // misplaces acknowledged bytes. docs/guarantees.md lists the cases that the kernel leaves open.

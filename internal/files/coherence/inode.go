@@ -7,7 +7,7 @@ import (
 
 // Policy is what all inodes of a mount have in common. It does not change after the first request.
 type Policy struct {
-	// Lifetime is for how long the kernel may use attributes.
+	// Lifetime is how long the kernel may use attributes.
 	Lifetime time.Duration
 	// Leases says that other nodes can write a file while this one has it open for writing.
 	Leases   bool
@@ -33,10 +33,10 @@ type State struct {
 	ChangedAt time.Time // when Revision last rose
 	Reloads   uint64    // the last count that Reloaded was given
 
-	Invalidated Revision // at which the attributes were last invalidated
-	Sized       Revision // at which the kernel last had the exact size
-	Dropped     Revision // at which the kernel last dropped the pages
-	Refreshed   Revision // at which the last refresh began
+	Invalidated Revision // the revision at which the attributes were last invalidated
+	Sized       Revision // the revision at which the kernel last had the exact size
+	Dropped     Revision // the revision at which the kernel last dropped the pages
+	Refreshed   Revision // the revision at which the last refresh began
 
 	// KernelSize is the size that the kernel has, unless it has discarded the last reply.
 	KernelSize uint64
@@ -47,7 +47,7 @@ type State struct {
 	Leased, StaleLease bool
 }
 
-// Inode is what the kernel may hold of one inode.
+// Inode tracks what the kernel may have cached for one inode.
 type Inode struct {
 	policy *Policy
 	state  State
@@ -59,7 +59,7 @@ type Inode struct {
 	guards              []guard
 }
 
-// New returns an inode of which the kernel has nothing yet.
+// New returns an inode for which the kernel has cached nothing yet.
 func New(p *Policy) Inode { return Inode{policy: p} }
 
 // Unknown returns an inode of which the kernel may have any version, as after a crash of the mount.
@@ -67,7 +67,7 @@ func Unknown(p *Policy) Inode {
 	return Inode{policy: p, state: State{Revision: 1, StaleLease: true}, fills: 1}
 }
 
-// Shows reports whether the kernel needs no further refresh or invalidation to show a file of some size.
+// Shows reports whether the kernel needs no further refresh or invalidation to show a file of the given size.
 func (in *Inode) Shows(size uint64) bool {
 	return !in.NeedsRefresh() && !in.state.StaleLease && in.state.KernelSize >= size
 }

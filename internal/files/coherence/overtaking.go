@@ -10,7 +10,7 @@ import (
 // may answer with the old bytes. The page would hide the write, and undo it if a mapping changed
 // another part of the page. So the mount has such pages dropped, and guards the write until then.
 
-// maxReads bounds the reads that are remembered one by one.
+// maxReads bounds the number of reads that are tracked individually.
 const maxReads = 64
 
 // Request is a read or a write by the kernel.
@@ -20,7 +20,7 @@ type Request struct {
 	Thread uint32 // 0 if it is unknown
 }
 
-// guard holds the bytes of a write within one page that may lack them.
+// guard holds the bytes that a write has put into one page, whose cached copy may lack them.
 type guard struct {
 	Range
 	write    uint64 // the request's number
@@ -53,11 +53,12 @@ func (in *Inode) Copied(w Range) {
 	}
 }
 
-// Stale names the pages of a write that the kernel must drop.
+// Stale identifies the pages of a write that the kernel must drop.
 type Stale struct {
-	// Unlocked can be dropped before the write's reply.
+	// Unlocked has the pages that can be dropped before the write's reply.
 	Unlocked Range
-	// Doubtful may be locked by the write itself, in which case it is dropped only after the reply.
+	// Doubtful has the pages that the write itself may still have locked, in which case they are dropped
+	// only after the reply.
 	Doubtful Range
 }
 

@@ -24,7 +24,8 @@ func (r Range) spanning(other Range) Range {
 	return Range{min(r.From, other.From), max(r.To, other.To)}
 }
 
-// Of returns the range's part of some data at an offset. The range must lie within the data.
+// Of returns the part of data that the range covers, where data begins at the given file offset. The range
+// must lie within the data.
 func (r Range) Of(data []byte, offset uint64) []byte { return data[r.From-offset : r.To-offset] }
 
 // Pages cuts a range at the boundaries of pages.

@@ -2,7 +2,7 @@ package coherence
 
 // Refresh makes the kernel show what other nodes have written to a file that stays open. The mount
 // invalidates the attributes, has the kernel write back and drop all pages, and then raises its
-// size. Attributes alone would not do, because the kernel discards them while the node's own
+// size. Sending new attributes is not enough, because the kernel discards them while the node's own
 // programs write (discarded-replies). An inode has one refresh at a time.
 type Refresh struct {
 	revision Revision
@@ -57,7 +57,7 @@ func (in *Inode) Extended(size uint64) (former uint64) {
 	return former
 }
 
-// ExtendedOnlyTo takes back what Extended has recorded beyond a size, after a write that failed or
+// ExtendedOnlyTo undoes what Extended has recorded beyond a size, after a write that failed or
 // was short. A size that is too small only costs a refresh, but a size that is too large would cause a
 // needed refresh to be skipped.
 func (in *Inode) ExtendedOnlyTo(size uint64) {
@@ -72,5 +72,5 @@ func (in *Inode) MayFollowPiece(offset uint64) bool {
 	return offset != in.state.NextAppend && in.policy.Follows(OrderedPieces)
 }
 
-// Appended records that a piece which ends at the kernel's offset is in the file.
+// Appended records that a piece was appended to the file. end is the kernel's offset after that piece.
 func (in *Inode) Appended(end uint64) { in.state.NextAppend = end }

@@ -14,14 +14,14 @@ const (
 	// NoticedChanges has a mount that caches names ask what other nodes have changed, and make the
 	// kernel drop those names and attributes.
 	NoticedChanges Rule = "noticed-changes"
-	// OpenAhead has the lookup of a restarted open also open the file, and its CREATE open a file
-	// that exists. So the second attempt succeeds, or fails as on a local disk (one-restart).
+	// OpenAhead applies to a restarted open: its lookup also opens the file, and its CREATE opens the file
+	// if it exists. So the second attempt succeeds, or fails as on a local disk (one-restart).
 	OpenAhead Rule = "open-ahead"
 	// RecalledLookup has a lookup that cannot reach the cell repeat its last answer
 	// (failed-lookup). The request for attributes that follows fails instead.
 	RecalledLookup Rule = "recalled-lookup"
-	// DirectoryAlias gives a directory another node ID when it is found under another parent than
-	// the kernel has it in (one-parent).
+	// DirectoryAlias gives a directory another node ID when it is found under a parent other than the one
+	// that the kernel has cached (one-parent).
 	DirectoryAlias Rule = "directory-alias"
 	// OneNodeDatabase lets only one node at a time write or lock a database's shared memory.
 	OneNodeDatabase Rule = "one-node-database"
@@ -53,7 +53,7 @@ const (
 	// discard the second reply only in favor of one that is at least as new. Invalidating more often would
 	// not be safer, because each invalidation discards the replies in flight (discarded-replies).
 	FreshAttributes Rule = "fresh-attributes"
-	// FreshPages lets an open keep the pages only if those of older versions are gone (late-drop).
+	// FreshPages lets an open keep the pages only if the pages of older versions are gone (late-drop).
 	FreshPages Rule = "fresh-pages"
 	// ExactSize is for a node without write leases, which takes the file's write lock at the open.
 	// If the file has changed, the open restarts, so that the kernel has the exact size before it
@@ -83,7 +83,7 @@ const (
 	// OvertakenPages has a write wait until the kernel has dropped those of its pages that a read
 	// may have filled with older bytes (early-unlock).
 	OvertakenPages Rule = "overtaken-pages"
-	// GuardedWrite keeps the write-back of such a page from undoing the write.
+	// GuardedWrite keeps the write-back of an overtaken page from undoing the write.
 	GuardedWrite Rule = "guarded-write"
 	// AppendAtEnd puts an append at the file's end, whatever size the kernel holds
 	// (cached-attributes).
@@ -107,7 +107,7 @@ const (
 	MergedWriteBack Rule = "merged-write-back"
 	// WriteBackOnUnlock has the kernel write a file's pages back before an exclusive lock ends.
 	WriteBackOnUnlock Rule = "write-back-on-unlock"
-	// DrainedQueue counts a page as dropped only when the mount has all write-backs that were in
+	// DrainedQueue counts a page as dropped only when the mount has received all write-backs that were in
 	// the kernel's queue by then (late-write-back).
 	DrainedQueue Rule = "drained-queue"
 )

@@ -21,7 +21,7 @@ import (
 	"strake/internal/task"
 )
 
-// The file system's ID, and the names of it and its index volume.
+// The file system's ID, its name, and the name of its index volume.
 const (
 	ID     = 1
 	Tenant = "tenant"
@@ -50,11 +50,11 @@ type Cell struct {
 
 	mu      sync.Mutex // guards all below, and the volumes
 	volumes map[string]*volume
-	server  *server.Server // the one that calls reach
+	server  *server.Server // the name server that receives calls
 	faults  Faults
 }
 
-// New returns a cell with an empty file system of some size, and starts its name server.
+// New returns a cell with an empty file system of the given size, and starts its name server.
 func New(t *testing.T, bytes uint64) *Cell {
 	c := &Cell{t: t, rt: task.Real, bytes: bytes, volumes: map[string]*volume{Index: newVolume()}}
 	c.StartServer()

@@ -26,7 +26,7 @@ func (v *volume) fence() {
 
 func errFenced() error { return errs.New(errs.LeaseLost, "", "the volume has another writer") }
 
-// Fence does to a volume what the recovery after a lost writer does.
+// Fence simulates the recovery of a volume after its writer has failed.
 func (c *Cell) Fence(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,7 +45,7 @@ func (c *Cell) DataBlocks() (count int) {
 	return count
 }
 
-// Open implements files.Cell. A writer never waits for the lease of the one before it.
+// Open implements files.Cell. A writer never waits for the previous writer's lease.
 func (c *Cell) Open(_ context.Context, name string, o files.OpenOptions) (files.Volume, error) {
 	if fault := c.currentFaults().Open; fault != nil {
 		if err := fault(name, o); err != nil {
@@ -70,7 +70,7 @@ type handle struct {
 	name    string
 	options files.OpenOptions
 	volume  *volume
-	epoch   uint64 // at which it was opened
+	epoch   uint64 // the volume's epoch when the handle was opened
 }
 
 // use runs an operation under Cell.mu, unless the handle is a writer that has been fenced.

@@ -53,7 +53,7 @@ type Source struct {
 	// Salvaged is nil unless the index was salvaged. Damage then describes what it has lost, if anything.
 	Salvaged *names.Salvaged
 	Damage   string
-	// Learn gets the positions of a file's volumes before WithVolume is asked to read from them.
+	// Learn receives the positions of a file's volumes before WithVolume is asked to read from them.
 	Learn      func([]*filespb.VolumePosition)
 	WithVolume func(ctx context.Context, number files.VolumeNumber, read func(files.Volume) error) error
 	Log        *slog.Logger
@@ -87,11 +87,13 @@ type checker struct {
 	progress func(bytes int64)
 	buf      []byte
 	report   Report
-	// linked has the files with several names that were checked, each with the list of the report that names it, or nil.
+	// linked has the hard-linked files that were already checked. Each maps to the list in the report that
+	// includes the file, or to nil.
 	linked map[uint64]*[]string
 }
 
-// checkName checks a file at its first name. If the report lists it, it also lists its other names.
+// checkName checks a file when it first encounters one of its names. If the report lists the file,
+// checkName adds its other names to the same list.
 func (c *checker) checkName(ctx context.Context, path string, attr *filespb.Attr) error {
 	r := &c.report
 	if list, checked := c.linked[attr.Inode]; checked {

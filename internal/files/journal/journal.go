@@ -10,7 +10,8 @@ import (
 	"strake/internal/files/kv"
 )
 
-// minPayload is the size of the entries in the log below which replaying them is fast enough, in bytes.
+// minPayload is the total size of log entries, in bytes, up to which replay is fast enough without a
+// checkpoint.
 const minPayload = 4 << 20
 
 // maxLogBytes leaves a quarter of the ring unused, because the last checkpoint may still be discarding it.
@@ -21,7 +22,7 @@ type Journal struct {
 	volume files.Volume
 
 	mu      sync.Mutex // guards all below
-	version uint32     // of the format, for the records that it writes
+	version uint32     // the format version of new records
 	super   superblock // as it is stored
 	end     Point      // of the last batch
 	covered uint64     // the payload of the Point at which the checkpoint was taken
@@ -31,11 +32,12 @@ type Journal struct {
 type Point struct {
 	Position uint64 // in the log
 	Clock    files.Clock
-	Seq      uint64 // of the volume: a snapshot from this seq on has the batch
+	Seq      uint64 // the volume's seq; a snapshot at this seq or later includes the batch
 	payload  uint64 // bytes in the batches up to here, since the Journal's first checkpoint
 }
 
-// Open loads an index volume that is open for writing, and discards what a crash left. Errors: those of Read.
+// Open loads an index volume that is open for writing, and discards any data that a crash left behind.
+// Errors: those of Read.
 func Open(ctx context.Context, v files.Volume) (*Journal, *kv.Tree, error) {
 	j, tree, err := load(ctx, v)
 	if err != nil {
@@ -89,8 +91,8 @@ func (j *Journal) Append(ctx context.Context, clock files.Clock, entries []byte)
 	return nil
 }
 
-// Due reports whether a checkpoint of the tree is worth its cost: the log takes more space than the tree and than minLogBytes
-// bytes, or replaying it would take several times as long as reading the tree.
+// Due reports whether a checkpoint of the tree is worth its cost: the log is larger than both the tree and
+// minLogBytes, or replaying it would take several times as long as reading the tree.
 func (j *Journal) Due(tree *kv.Tree, minLogBytes uint64) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()

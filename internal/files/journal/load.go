@@ -10,7 +10,7 @@ import (
 	"strake/internal/files/kv"
 )
 
-// maxEntry is more than any entry takes, in bytes.
+// maxEntry is an upper bound on the size of an entry, in bytes.
 const maxEntry = 64 << 10
 
 // minReadAhead is the size of the first read of the log, in bytes.

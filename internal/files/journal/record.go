@@ -114,7 +114,8 @@ func decodeSuperblock(block []byte) (s superblock, err error) {
 	return s, invalid
 }
 
-// inRing calls f for the one or two ranges of the volume that hold n bytes of the log. skip is the bytes before a range.
+// inRing calls f for the one or two ranges of the volume that hold n bytes of the log. skip is how many of
+// the n bytes precede the range.
 func inRing(position, n uint64, f func(off int64, skip, n uint64) error) error {
 	for skip := uint64(0); skip < n; {
 		at := (position + skip) % areaBytes

@@ -142,13 +142,14 @@ func (s *salvager) loadCheckpoint(ctx context.Context, start int64, length uint6
 	return nil
 }
 
-// follows reports whether what kv.Next has returned can be the entry of a checkpoint after a key.
+// follows reports whether a result of kv.Next is a plausible checkpoint entry to follow the key last.
 func follows(e kv.Entry, n int, last string) bool {
 	return n > 0 && n <= maxEntry && !e.Deleted && e.Key > last && e.Key[0] >= 'H' && e.Key[0] <= 'z'
 }
 
-// beginsChain reports whether s begins with chainEntries entries in order, or with fewer that only padding follows. A
-// checkpoint does not mark where its entries begin, so this is how a salvage continues after a lost block.
+// beginsChain reports whether s begins with chainEntries entries in order, or with fewer entries followed
+// only by padding. A checkpoint does not mark where its entries begin, so this is how a salvage continues
+// after a lost block.
 func beginsChain(s, last string) bool {
 	for count := range chainEntries {
 		if count > 0 && (s == "" || len(s) < files.BlockSize && s == string(make([]byte, len(s)))) {

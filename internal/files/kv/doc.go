@@ -1,6 +1,6 @@
 // Package kv is an ordered map of strings that is small in memory and can be copied in constant time.
 //
-// Entries are packed into immutable pages of about a kilobyte, which a B-tree finds. The garbage
+// Entries are packed into immutable pages of about a kilobyte, which are indexed by a B-tree. The garbage
 // collector therefore sees two pointers for a few dozen entries.
 //
 // An entry is the key's length as a uvarint, the key, the value's length plus one, and the value. A length

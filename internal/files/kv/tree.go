@@ -27,7 +27,7 @@ func (t *Tree) Pages() iter.Seq[string] {
 	return func(yield func(string) bool) { t.pages.Scan(func(_, page string) bool { return yield(page) }) }
 }
 
-// pageOf returns the page that would hold a key. Without one, bound is the key.
+// pageOf returns the page that would hold a key. If there is no such page, bound is the key itself.
 func (t *Tree) pageOf(key string) (bound, page string) {
 	bound = key
 	t.pages.Descend(key, func(b, p string) bool {
@@ -59,7 +59,8 @@ func (t *Tree) Get(key string) (value string, ok bool) {
 	return e.Value, n > 0
 }
 
-// From returns the entries from a key on that have a prefix, in order. The tree must not change meanwhile.
+// From returns the entries whose keys have the given prefix and are not below first, in order. The tree
+// must not change meanwhile.
 func (t *Tree) From(prefix, first string) iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		first = max(first, prefix)
@@ -100,7 +101,7 @@ func (t *Tree) Apply(e Entry) (undo Entry) {
 	return undo
 }
 
-// store replaces a page. It splits one that is too long in two.
+// store replaces a page. If the page is too long, it is split in two.
 func (t *Tree) store(bound, page string) {
 	if page == "" {
 		t.pages.Delete(bound)
@@ -117,8 +118,8 @@ func (t *Tree) store(bound, page string) {
 	t.pages.Set(bound, page)
 }
 
-// Load adds the whole entries at the start of s, and returns the rest. Their keys must ascend from those in the
-// tree, or else ok is false. It is much faster than Apply.
+// Load adds the whole entries at the start of s, and returns the rest. Their keys must be in ascending
+// order and above all keys in the tree, or else ok is false. It is much faster than Apply.
 func (t *Tree) Load(s string) (rest string, ok bool) {
 	last, some := t.lastKey()
 	for {

@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// Beyond maxSessions or maxLocks, the sessions that have ended first are forgotten.
+	// Beyond maxSessions or maxLocks, the sessions that ended earliest are evicted.
 	maxSessions = 2 * files.MaxNodes
 	maxLocks    = 1 << 18
-	// maxLater bounds the later locks in a record. A record that needs more is forgotten.
+	// maxLater bounds the length of record.later. A record that needs more is forgotten.
 	maxLater = 32
 	// expectedFor is how long a node counts as likely to return.
 	expectedFor = time.Hour
@@ -25,10 +25,10 @@ type Table struct {
 	locks    int // of all sessions
 }
 
-// File is what a session had on a file at its end.
+// File describes the locks that a session held on one file when the session ended.
 type File struct {
 	Inode files.Inode
-	// Held may be a delegation. Its locks name no session.
+	// Held may be a delegation. The Session of each lock is 0.
 	Held locks.Set
 	// State is any text that differs once the file was changed, renamed or removed.
 	State string
@@ -119,8 +119,8 @@ func (t *Table) Expected(file files.Inode, now int64) bool {
 	return false
 }
 
-// Proves reports whether a session had a lock at its end, no conflicting one was granted since, and
-// the file still has its state. The lock names no session.
+// Proves reports whether session id held lock l when it ended, no conflicting lock was granted since, and
+// the file's state is unchanged. l.Session must be 0.
 func (t *Table) Proves(id files.Session, file files.Inode, state string, l locks.Lock) bool {
 	r := t.byFile[file][id]
 	if r == nil || r.State != state {

@@ -16,13 +16,13 @@ const (
 	Flock Kind = 1
 	// Range is a lock of fcntl(2).
 	Range Kind = 2
-	// OneNode keeps a file to one node, where any number of programs may hold it.
+	// OneNode restricts a file to one node, where any number of programs may hold it.
 	OneNode Kind = 3
 	// Group has two sides, the exclusive and the shared. It conflicts only with locks of the other side.
 	Group Kind = 4
 	// Delegation stands for all locks that a node may grant by itself, and so conflicts with every lock of another node.
 	Delegation Kind = 5
-	// Write is a file's write lock. It is no advisory lock, but nodes wait for it in the same queue.
+	// Write is a file's write lock. It is not an advisory lock, but nodes wait for it in the same queue.
 	Write Kind = 6
 )
 
@@ -97,7 +97,7 @@ func Of(m *filespb.Lock) Lock {
 	}
 }
 
-// In returns the lock as a session's own.
+// In returns a copy of the lock that belongs to the given session.
 func (l Lock) In(session files.Session) Lock {
 	l.Session = session
 	return l

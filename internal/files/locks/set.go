@@ -11,8 +11,8 @@ import (
 type Set []Lock
 
 // With returns the set after an owner has taken a lock. That replaces the owner's other locks within its range, and
-// merges with those of the same mode that it touches, as POSIX requires. A closing lock stays
-// apart from one that is not.
+// merges with those of the same mode that it touches, as POSIX requires. Two locks are merged only if they
+// agree in Closing.
 func (s Set) With(l Lock) Set {
 	rest := s.Without(l)
 	rest = slices.DeleteFunc(rest, func(other Lock) bool {

@@ -32,10 +32,10 @@ type Holding[H comparable] struct {
 type Table[H comparable] struct {
 	Held     locks.Set
 	Lost     locks.Set    // locks that could not be reclaimed after a session ended, and have not been released since
-	Holdings []Holding[H] // to which handles the locks in Held and Lost belong
+	Holdings []Holding[H] // maps the locks in Held and Lost to their handles
 }
 
-// Add records a lock that is granted. It fails with ENOLCK if the locks would be too many.
+// Add records a lock that is granted. It fails with ENOLCK if the file would have too many locks.
 func (t *Table[H]) Add(g Grant[H]) error {
 	next := t.Held.With(g.Lock)
 	if len(next) > files.MaxLocks {
@@ -105,7 +105,7 @@ func (t *Table[H]) assign(g Grant[H]) {
 	t.Holdings = append(t.Holdings, Holding[H]{g, locks.Set{g.Lock}})
 }
 
-// unassign takes the bytes of a lock from all handles of its owner.
+// unassign removes the byte range of a lock from all handles of its owner.
 func (t *Table[H]) unassign(l locks.Lock) {
 	for i, other := range t.Holdings {
 		if other.SameOwner(l) {
@@ -167,8 +167,8 @@ func (t *Table[H]) Losers() (list []Program) {
 	return list
 }
 
-// Owners returns a lock on the whole file for each owner that has taken some through a handle, even if
-// they were lost. It is exclusive if any lock of that owner is.
+// Owners returns a lock on the whole file for each owner that has taken locks through handle h, even if
+// they were lost. The returned lock is exclusive if any lock of that owner is.
 func (t *Table[H]) Owners(h H) (list []locks.Lock) {
 	for _, own := range t.Holdings {
 		if own.Handle == h {

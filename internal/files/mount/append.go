@@ -45,8 +45,8 @@ func (w write) appendCached(ctx context.Context) (n int, err error) {
 	return n, err
 }
 
-// dropMisplaced has the kernel drop the pages in which it has an append at the wrong offset. The
-// node knows of those bytes, and never writes them back.
+// dropMisplaced makes the kernel drop the pages that hold an append at the wrong offset. The node tracks
+// those bytes, and never writes them back.
 func (w write) dropMisplaced(ctx context.Context) error {
 	f, pages := w.f, w.f.policy.ByLock(w.Range)
 	err := f.dropPages(ctx, w.id, pages.Unlocked)
@@ -75,7 +75,7 @@ func (w write) appendUncached(ctx context.Context) (int, error) {
 	return n, err
 }
 
-// dropBypassed has the kernel drop the pages that lack an append at some offset. After that, a crash
+// dropBypassed makes the kernel drop the cached pages that lack the append made at offset. After that, a crash
 // leaves no page whose write-back would undo the append.
 func (w write) dropBypassed(ctx context.Context, offset uint64) (err error) {
 	f := w.f

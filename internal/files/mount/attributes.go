@@ -133,7 +133,7 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 		if err == nil && (setsAttributes || !resize) {
 			a, err = f.fs.SetAttr(ctx, r)
 		}
-		if err == syscall.ESTALE { // the change came just before the removal
+		if err == syscall.ESTALE { // answer as if the change had come just before the removal
 			_, last := f.inodes.last(f.ids.Inode(in.NodeId))
 			a, err = last.With(r), nil
 		}
@@ -146,8 +146,8 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 	})
 }
 
-// addUnprivileged makes a request also clear the set-user-ID and set-group-ID bits, and
-// reports whether there are any.
+// addUnprivileged makes a request also clear the set-user-ID and set-group-ID bits, and reports whether
+// either was set.
 func (f *fileSystem) addUnprivileged(r *filespb.SetAttr) bool {
 	_, last := f.inodes.last(files.Inode(r.Inode))
 	mode := attrs.Unprivileged(last.Mode)
@@ -158,7 +158,7 @@ func (f *fileSystem) addUnprivileged(r *filespb.SetAttr) bool {
 	return true
 }
 
-// truncate sets the size through the request's handle, or through one of its own.
+// truncate sets the size through the request's handle, or through a temporary handle if there is none.
 func (f *fileSystem) truncate(ctx context.Context, in *fuse.SetAttrInCommon, size uint64) (node.Attr, error) {
 	number, hasHandle := in.GetFh()
 	h := f.handle(number)

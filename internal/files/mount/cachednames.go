@@ -15,19 +15,19 @@ import (
 //
 // The request for an open has only the inode, so the mount cannot tell by which path the kernel has reached
 // the inode. It therefore remembers every name that the kernel may have cached, and an open checks all the
-// names that lead to the file. No clock says when the kernel has stopped using a name: a thread can stall
-// before it applies a reply, or between resolving a path and opening the file. So a name counts until the
-// kernel forgets its inode.
+// names that lead to the file. No timeout can tell when the kernel has stopped using a name: a thread can stall
+// before it applies a reply, or between resolving a path and opening the file. So a name is treated as
+// cached until the kernel forgets its inode.
 
-// maxCachedNames bounds the names of one inode that the kernel may cache, and so the calls of an
-// open.
+// maxCachedNames bounds the names of one inode that the kernel may cache, and thereby the number of name
+// server calls that an open makes.
 const maxCachedNames = 4
 
-// maxDirectoryLifetime bounds the lifetime of a directory's name. A stale one misleads every call
-// below it, and only an open that reaches the mount corrects it. Renewing the name takes one lookup.
+// maxDirectoryLifetime bounds the lifetime of a directory's name. A stale name misdirects every call on a
+// path below it, and only an open that reaches the mount corrects it. Renewing the name takes one lookup.
 const maxDirectoryLifetime = time.Second
 
-// lifetimes say for how long the kernel may use the name and the attributes in a reply.
+// lifetimes say how long the kernel may use the name and the attributes in a reply.
 type lifetimes struct{ name, attributes time.Duration }
 
 // nameLifetime returns the lifetime of a name that was looked up. An open of a cached file needs a
@@ -96,9 +96,9 @@ type lookup struct {
 	inode files.Inode
 }
 
-// skippedLookups returns the lookups that the kernel may have left out on its way to an inode,
-// beginning with those of the inode itself. dirs are the directories in which the thread has last
-// found the inode or a symbolic link, and may include 0.
+// skippedLookups returns the lookups that the kernel may have skipped when it resolved a path to an inode,
+// beginning with the lookups of the inode's own names. dirs are the directories in which the thread has
+// last found the inode or a symbolic link, and may include 0.
 func (c *inodes) skippedLookups(number files.Inode, dirs ...files.Inode) (skipped []lookup) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -125,7 +125,7 @@ func (c *inodes) settled(number files.Inode) bool {
 	return c.held(number).cache.Settled(c.rt.Now())
 }
 
-// verifyCached makes the lookups that the kernel may have left out before a thread's open. It
+// verifyCached makes the lookups that the kernel may have skipped before a thread's open. It
 // reports whether every cached path to an inode still leads there, and to a file with the
 // attributes that the kernel has seen. dirs are as for skippedLookups.
 //

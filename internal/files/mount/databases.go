@@ -14,8 +14,8 @@ import (
 
 // SQLite in WAL mode and LMDB coordinate their processes through a file that all of them map. Two nodes
 // cannot share memory in this way, and because their locks work, the processes would not notice the
-// problem. FUSE does not report mappings, so the mount knows these files by their names, and keeps each to
-// one node with a lock of the kind locks.OneNode.
+// problem. FUSE does not report mappings, so the mount knows these files by their names, and restricts each
+// to one node with a lock of the kind locks.OneNode.
 //
 // LMDB can read without its shared memory, and does so if opening that fails with EROFS. That is
 // safe while there is no writer. So such readers and the writers take the two sides of a lock of
@@ -70,7 +70,7 @@ func (f *fileSystem) guard(ctx context.Context, h *handle, kind locks.Kind, excl
 	return h.Lock(ctx, l, f.holderOf(h, l), wait)
 }
 
-// openLMDBLock returns a handle that can write the lock file of a data file, or nil.
+// openLMDBLock returns an existing writable handle of the lock file that belongs to an LMDB data file, or nil.
 func (f *fileSystem) openLMDBLock(data entryName) *handle {
 	writes := func(h *handle) bool { return h.Writable() }
 	if h := f.inodes.handleAt(entryName{data.dir, guess.LMDBLock}, writes); h != nil && data.name == guess.LMDBData {
@@ -99,8 +99,8 @@ func (f *fileSystem) openSharedMemory(ctx context.Context, h *handle) error {
 	return syscall.EROFS
 }
 
-// takeSharedMemory keeps a file to this node. The program may have opened the database's other
-// files while another node still wrote them, and takes no further lock on those files.
+// takeSharedMemory reserves a shared-memory file for this node. The program may have opened the database's
+// other files while another node still wrote them, and takes no further lock on those files.
 func (f *fileSystem) takeSharedMemory(ctx context.Context, h *handle, wait node.Wait) error {
 	if err := f.guard(ctx, h, locks.OneNode, true, wait); err != nil {
 		return err
@@ -147,7 +147,7 @@ func (f *fileSystem) protected(h *handle) (list []*handle) {
 	return list
 }
 
-// handleAt returns the newest handle that matches among those of the file with a name, or nil.
+// handleAt returns the newest handle of the named file for which matches is true, or nil.
 func (c *inodes) handleAt(name entryName, matches func(*handle) bool) *handle {
 	c.mu.Lock()
 	defer c.mu.Unlock()

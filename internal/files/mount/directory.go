@@ -15,19 +15,19 @@ import (
 // dots is the number of entries that "." and ".." take, at the start of a directory.
 const dots = 2
 
-// directory is an open directory. An offset is an index into entries, so they all stay until it is
-// closed. The kernel sends one request for it at a time.
+// directory is an open directory. An offset is an index into entries, so all entries are kept until the
+// directory is closed. The kernel sends one request for it at a time.
 type directory struct {
 	inode   files.Inode
 	entries []node.Entry
-	more    bool // the name server has more
+	more    bool // the name server has more entries
 	last    page
 }
 
-// page describes the entries that one call has brought.
+// page describes the entries that one List call has returned.
 type page struct {
-	first      uint64 // the offset of the first
-	attributes bool   // they have all their attributes, and not only an inode number and a kind
+	first      uint64 // the offset of its first entry
+	attributes bool   // the entries have all their attributes, and not only an inode number and a kind
 	at         time.Time
 	ownChanges uint64 // the node's count of its own changes before the call
 }
@@ -52,9 +52,9 @@ func (f *fileSystem) ReleaseDir(in *fuse.ReleaseIn) {
 // FsyncDir has nothing to do: a change of a name is durable when it returns.
 func (f *fileSystem) FsyncDir(<-chan struct{}, *fuse.FsyncIn) fuse.Status { return fuse.OK }
 
-// directory returns the directory of a request. One that is read from its start is listed anew.
+// directory returns the directory of a request. A directory that is read from its start is listed again.
 //
-// An offset that a process gave out before its crash means nothing, unless the directory cannot
+// An offset that a process gave out before its crash is invalid, unless the directory cannot
 // change. The listing then fails, because it could otherwise leave names out.
 func (f *fileSystem) directory(in *fuse.ReadIn) (_ *directory, ok bool) {
 	f.mu.Lock()
@@ -134,8 +134,8 @@ func (f *fileSystem) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.D
 	})
 }
 
-// listWithAttributes serves READDIRPLUS. describe gets what is left of the time for which an entry
-// may be cached. If it fills nothing in, the kernel gets only the name.
+// listWithAttributes serves READDIRPLUS. describe receives the remaining time for which an entry may be
+// cached. If it fills nothing in, the kernel gets only the name.
 func (f *fileSystem) listWithAttributes(in *fuse.ReadIn, out *fuse.DirEntryList, lifetime time.Duration,
 	describe func(e node.Entry, left time.Duration, out *fuse.EntryOut)) fuse.Status {
 	d, ok := f.directory(in)

@@ -1,4 +1,4 @@
-// Package mount shows a node.FS through FUSE. It decodes the kernel's requests, calls the node, and
+// Package mount exposes a node.FS through FUSE. It decodes the kernel's requests, calls the node, and
 // carries out what package coherence decides. That package names the kernel's behaviors and the
 // mount's rules, and comments here use those names.
 //
@@ -7,7 +7,7 @@
 // see snapshot.go.
 //
 // No request fails with ESTALE, except the first attempt of an open, and a read after a lost
-// session. One that names a removed inode is answered as if it had come just before the removal.
+// session. A request that names a removed inode is answered as if it had come just before the removal.
 //
 // # Waiting for the kernel
 //
@@ -18,6 +18,6 @@
 //
 // Another process can take the mount over. For a planned restart, suspend.go hands it all of the mount's state, so the
 // rules continue to hold. For a crash, records.go keeps a ledger of the open files, which shows which of them have lost
-// changes or locks. Of the other inodes, the next process knows only the cached names. When it first sees one, it assumes that the
-// inode has changed without the kernel's knowledge.
+// changes or locks. Of the other inodes, the next process knows only the cached names. When it first sees
+// such an inode, it assumes that the inode has changed without the kernel's knowledge.
 package mount

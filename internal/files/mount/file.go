@@ -115,7 +115,7 @@ func (f *fileSystem) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 // only the node's log reports a loss.
 func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 	h := f.handle(in.Fh)
-	if h == nil { // An earlier process has closed it, and crashed before its reply.
+	if h == nil { // An earlier process has closed the handle, and crashed before its reply.
 		return
 	}
 	if kept := f.keepLog(h); !kept {
@@ -123,7 +123,7 @@ func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 	}
 }
 
-// releaseNumber is release for a handle that is registered.
+// releaseNumber unregisters the handle with the given number, and releases it.
 func (f *fileSystem) releaseNumber(number uint64) {
 	f.mu.Lock()
 	h, killed := f.handles[number], f.killed[number]
@@ -133,7 +133,7 @@ func (f *fileSystem) releaseNumber(number uint64) {
 	f.release(h, killed)
 }
 
-// release closes a handle that the kernel does not have.
+// release closes a handle that the kernel no longer holds, or never received.
 func (f *fileSystem) release(h *handle, killed bool) {
 	ctx := context.Background()
 	h.clearLockHolders()

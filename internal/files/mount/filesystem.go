@@ -26,7 +26,7 @@ import (
 // the node last knew. df and the tools that manage mounts must work during an outage.
 const statTimeout = time.Second
 
-// numberBits is the room that each process of a mount has for the numbers of its handles and
+// numberBits is the size, in bits, of the range from which each process of a mount numbers its handles and
 // aliases.
 const numberBits = 40
 
@@ -38,10 +38,10 @@ type Options struct {
 	fusemount.Options
 	Timeout time.Duration
 	Stalls  fusemount.Stalls
-	// CacheNames is for how long the kernel may use names and attributes without asking. With 0, it
+	// CacheNames is how long the kernel may use names and attributes without asking. With 0, it
 	// caches no name.
 	CacheNames time.Duration
-	// OnlyUser, if not nil, closes the top directory to all but root and that user.
+	// OnlyUser, if not nil, restricts access to the top directory to root and that user.
 	OnlyUser *uint32
 	// Top is the directory that the mount shows, from subdir.Find. The zero value shows the whole file
 	// system.

@@ -12,15 +12,15 @@ import (
 	"strake/internal/task"
 )
 
-// The minor versions of FUSE from which the kernel is known to have early-unlock, and to lack
-// late-write-back.
+// From the first of these FUSE minor versions on, the kernel is known to have the early-unlock behavior.
+// From the second on, it no longer has late-write-back. Package coherence describes both.
 const unlocksEarlySince, writesBackInPlaceSince = 34, 44
 
 // expiresNamesSince is the minor version from which Kernel.ExpireName is harmless for a name that is still
 // valid.
 const expiresNamesSince = 38
 
-// Kernel is what the mount needs of a fusemount.Kernel, which documents the methods.
+// Kernel is the subset of fusemount.Kernel that the mount uses. The methods are documented there.
 type Kernel interface {
 	Offers(capability uint64) bool
 	Minor() uint32
@@ -33,7 +33,7 @@ type Kernel interface {
 	AwaitWriteCall(node uint64)
 }
 
-// Requests is what the mount needs of a fusemount.Requests, which documents the methods.
+// Requests is the subset of fusemount.Requests that the mount uses. The methods are documented there.
 type Requests interface {
 	Run(in *fuse.InHeader, serve func(context.Context) error) fuse.Status
 	RunUntil(interrupt <-chan struct{}, in *fuse.InHeader, serve func(context.Context) error) fuse.Status
@@ -49,7 +49,7 @@ type Host struct {
 	Requests Requests
 	// ProgramOf returns the holder of a lock in a simulation. If it is nil, the mount consults /proc.
 	ProgramOf func(locks.Lock) node.Program
-	// Without is a rule that a simulation disables, to show that it notices.
+	// Without is a rule that a simulation disables, to show that it detects the resulting errors.
 	Without coherence.Rule
 }
 

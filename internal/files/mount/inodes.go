@@ -19,7 +19,7 @@ const (
 	outageWindow = 200 * time.Millisecond
 )
 
-// inodes tracks what the kernel may hold of each inode. It is safe for concurrent use.
+// inodes tracks what the kernel may have cached for each inode. It is safe for concurrent use.
 type inodes struct {
 	rt     task.Runtime
 	policy *coherence.Policy
@@ -36,7 +36,7 @@ type inodes struct {
 
 	mu       sync.Mutex // guards the maps, their inodes, and the changing fields of all handles
 	byNumber map[files.Inode]*inode
-	byName   map[entryName]*inode // has the last name of each inode, and those that are cached
+	byName   map[entryName]*inode // has the last name of each inode, and all names that the kernel may cache
 	keptLogs int                  // counts the inodes that have a keptLog
 	notices
 }
@@ -52,7 +52,7 @@ type inode struct {
 	// lookups counts the replies that gave the kernel the inode, less those that it has forgotten.
 	lookups uint64
 	name    entryName // as last seen
-	attr    node.Attr // the newest that the kernel was given
+	attr    node.Attr // the newest attributes that the kernel was given
 	target  string    // of a symbolic link
 	// cached has the names that were given a lifetime, even if they are now known to be gone.
 	cached []entryName
@@ -68,8 +68,8 @@ type inode struct {
 	handles []*handle
 	writers []*handle // the handles that can write
 	keptLog *handle   // a writer that stays open although the kernel has released it, or nil
-	// applying is held while a write or a write-back goes into the node and into cache. It exists
-	// from the first open for writing on.
+	// applying is held while a write or a write-back goes into the node and into cache. It is created by
+	// the first open for writing.
 	applying *task.Semaphore
 	// writtenBack is closed when all mapped pages that were accepted so far are written. It may be
 	// nil.
@@ -80,7 +80,7 @@ type inode struct {
 	// atLastLock is what the name server has reported when a lock was last granted. It may be nil.
 	atLastLock *status
 
-	// recorded is its record in the ledger, which it has while there are writers.
+	// recorded is the inode's record in the ledger. It exists only while there are writers.
 	recorded *node.Exposure
 
 	refreshes
@@ -93,8 +93,8 @@ func newInodes(rt task.Runtime, p *coherence.Policy, top node.Attr, invalidate f
 		notices: notices{noticedAt: map[files.Inode]time.Time{}, expiring: map[files.Inode]map[string]files.Inode{}}}
 }
 
-// held returns an inode that a request names. The kernel names only those that it holds, but a
-// mistake in that count must not end the mount. The caller holds mu.
+// held returns an inode that a request names. The kernel names only inodes that it holds, but a wrong
+// lookup count must not crash the mount. The caller holds mu.
 func (c *inodes) held(number files.Inode) *inode {
 	if in := c.byNumber[number]; in != nil {
 		return in
@@ -107,8 +107,8 @@ func (c *inodes) held(number files.Inode) *inode {
 	return in
 }
 
-// unknownLookups keeps an inode for good, because the mount cannot tell when the kernel has
-// forgotten it.
+// unknownLookups is a lookup count that pins an inode permanently, because the mount cannot tell when the
+// kernel has forgotten it.
 const unknownLookups = 1 << 62
 
 // newInode returns an inode that is new to the mount. After a crash, the kernel may have any
@@ -155,9 +155,9 @@ func (c *inodes) reportFound(in *inode, a node.Attr) time.Duration {
 	return c.lease(in, newest)
 }
 
-// described records the reply to GETATTR or SETATTR, and returns the lifetime of its attributes. It
-// leaves a stale lease to the next lookup or open, because an invalidation now would discard this
-// very reply.
+// described records the reply to GETATTR or SETATTR, and returns the lifetime of its attributes. It leaves
+// the revocation of a stale lease to the next lookup or open, because an invalidation now would discard
+// this very reply.
 func (c *inodes) described(a node.Attr) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -173,14 +173,14 @@ func (c *inodes) lease(in *inode, newest bool) time.Duration {
 	return in.cache.Lease(c.rt.Now(), newest)
 }
 
-// report is observe for attributes that the node has just got from the name server.
+// report is like observe, for attributes that the node has just received from the name server.
 func (c *inodes) report(in *inode, a node.Attr) (newest bool) {
 	in.describedAt = c.rt.Now()
 	in.hadXattrs = in.hadXattrs || a.HasXattrs
 	return c.observe(in, a)
 }
 
-// observe takes attributes from the node, and reports whether they are the newest that the mount
+// observe records attributes from the node, and reports whether they are the newest that the mount
 // has seen.
 func (c *inodes) observe(in *inode, a node.Attr) (newest bool) {
 	c.noteHiddenChanges(in)
@@ -197,9 +197,9 @@ func essentials(a node.Attr) coherence.Attributes {
 		Mode: a.Mode, UID: a.UID, GID: a.GID}
 }
 
-// noteHiddenChanges counts the changes that attributes may not show: a return to the last commit,
-// after which the kernel still has what was lost, and other nodes' writes that have come with a
-// write lease, after which the node is the only writer again.
+// noteHiddenChanges records two kinds of change that the attributes may not show. One is a rollback to the
+// last commit, after which the kernel still caches the lost writes. The other is writes by other nodes that
+// were loaded together with a write lease, after which this node is the only writer again.
 func (c *inodes) noteHiddenChanges(in *inode) {
 	for _, h := range in.writers {
 		if !h.lossNoted && h.Err() != nil {
@@ -228,7 +228,7 @@ func (c *inodes) revoke(in *inode) {
 	in.cache.Invalidated()
 }
 
-// lockedForWriting takes the attributes of a handle that has just got the file's lock. It reports
+// lockedForWriting records the attributes of a handle that has just acquired the file's write lock. It reports
 // whether the kernel has the exact size. If not, the size becomes exact once the kernel has fetched the
 // attributes again. The caller may then pass the revision to confirmSize.
 func (c *inodes) lockedForWriting(a node.Attr) (exact bool, revision coherence.Revision) {
@@ -284,16 +284,16 @@ func (c *inodes) add(h *handle) {
 	}
 }
 
-// with runs a function on what the kernel may hold of an inode.
+// with calls use with the inode's coherence state, while it holds mu.
 func (c *inodes) with(in *inode, use func(*coherence.Inode)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	use(&in.cache)
 }
 
-// used records a request that came with a handle. It shows that the open has returned, and so has
-// dropped the pages. It returns what the request must wait for before it uses the file's content,
-// or nil.
+// used records a request that came with a handle. Such a request proves that the open has returned, and
+// therefore has dropped the older pages. used returns what the request must wait for before it uses the
+// file's content, or nil.
 func (c *inodes) used(h *handle) (writtenBack <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -305,8 +305,8 @@ func (c *inodes) used(h *handle) (writtenBack <-chan struct{}) {
 	return h.inode.writtenBack
 }
 
-// closed unregisters a handle, whose last changes are committed or lost. The flag says whether it
-// was exclusive until then.
+// closed unregisters a handle, whose last changes are committed or lost. exclusive says whether the handle
+// was exclusive until its close.
 func (c *inodes) closed(h *handle, exclusive bool) {
 	a, _ := h.Attr()
 	c.mu.Lock()

@@ -15,7 +15,7 @@ import (
 // uncommitted without reporting that, the mount keeps the file open until they are committed (F12).
 
 const (
-	// maxKeptLogs bounds the files that are kept open. The lines of further ones are lost.
+	// maxKeptLogs bounds the number of files that are kept open. Further files lose their uncommitted lines.
 	maxKeptLogs = 256
 	// keptLogInterval is how often the mount checks whether the node has committed a kept log.
 	keptLogInterval = time.Second
@@ -50,7 +50,7 @@ func (f *fileSystem) setUnreported(h *handle, unreported bool) {
 	}
 }
 
-// keepLog precedes the release of a handle, and reports whether the release has to wait. One handle is
+// keepLog is called before a handle is released, and reports whether the release has to wait. One handle is
 // enough to keep all changes of its file.
 func (f *fileSystem) keepLog(h *handle) bool {
 	c, in := f.inodes, h.inode

@@ -18,7 +18,7 @@ import (
 // descriptor of the file, and all others with their open file.
 //
 // The node records each lock in the ledger, but its owner enters the handle's record only as the last
-// step before the reply. After a crash before that, the next process releases the lock and takes it anew.
+// step before the reply. After a crash before that, the next process releases the lock and acquires it again.
 
 // hasDescriptor implements guess.Program.Has for a handle.
 func (f *fileSystem) hasDescriptor(h *handle, thread uint32) (has, known bool) {
@@ -105,8 +105,8 @@ func (f *fileSystem) SetLkw(interrupt <-chan struct{}, in *fuse.LkIn) fuse.Statu
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error { return f.finishLock(ctx, h, l, held) })
 }
 
-// beforeLocking waits for the releases that programs have stopped waiting for, and keeps a database
-// to one node.
+// beforeLocking waits for unlocks that are still running in the background, and restricts a database to one
+// node.
 func (f *fileSystem) beforeLocking(ctx context.Context, h *handle) error {
 	if err := f.await(ctx, f.inodes.unlocked(h)); err != nil {
 		return err
@@ -139,14 +139,14 @@ func (f *fileSystem) holderOf(h *handle, l locks.Lock) node.Program {
 	return holder
 }
 
-// clearLockHolders follows the last close of a handle. The program does not wait for the release, and goes on to other work,
-// which must not fail if the locks are lost before the release is complete.
+// clearLockHolders is called after the last close of a handle. The program does not wait for the release,
+// and goes on to other work, which must not fail if the locks are lost before the release is complete.
 func (h *handle) clearLockHolders() {
 	h.SetPrograms(func(locks.Lock) node.Program { return nil })
 }
 
-// finishLock shows the file as it is now to a program that has got a lock. If that fails, it takes
-// the lock back, unless the program had one in its range before.
+// finishLock revalidates the file for a program that has acquired a lock. If that fails, it releases the
+// lock again, unless the program already held a lock in that range.
 func (f *fileSystem) finishLock(ctx context.Context, h *handle, l locks.Lock, held bool) error {
 	err := f.revalidate(ctx, h)
 	if err != nil && !held {
@@ -179,8 +179,8 @@ func (f *fileSystem) unlock(ctx context.Context, h *handle, l locks.Lock) error 
 	return err
 }
 
-// queueUnlock makes the file's later calls for locks wait for done, and returns what they had to
-// wait for so far, or nil.
+// queueUnlock makes later lock calls on the file wait for done. It returns the channel of the previous
+// unlock, or nil.
 func (c *inodes) queueUnlock(h *handle, done chan struct{}) (earlier <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -24,7 +24,7 @@ func (c *inodes) recordNames(number files.Inode) {
 	c.records.put(record.KeyOf(record.NameKeys, uint64(number)), list)
 }
 
-// dropRecordedNames is for an inode that the kernel has forgotten.
+// dropRecordedNames removes the recorded names of an inode that the kernel has forgotten.
 func (c *inodes) dropRecordedNames(number files.Inode) {
 	if c.records == nil || c.cacheNames == 0 {
 		return

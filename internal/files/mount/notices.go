@@ -15,7 +15,7 @@ import (
 // A mount that caches names asks the name server what other nodes have changed, and makes the kernel drop
 // the affected names and attributes (noticed-changes). A reply that is in flight may still have the old
 // state, so a notice has two steps. At once, the inode's replies stop getting lifetimes. One interval
-// later, when the kernel has applied the earlier replies, it gets the notifications.
+// later, when the kernel has applied the earlier replies, the mount sends it the notifications.
 
 const (
 	noticeInterval = 250 * time.Millisecond
@@ -31,8 +31,9 @@ type notices struct {
 	noticedAt    map[files.Inode]time.Time
 	allNoticedAt time.Time
 	due          *filespb.Changes // the changes that await their second step
-	// expiring has the cached names that the kernel has yet to drop, with their inodes, by their
-	// directories. Each directory has a task, because a request can keep it locked for long.
+	// expiring has the cached names that the kernel has yet to drop. It maps a directory and a name to the
+	// inode. Each directory has its own task, because a request can keep a directory locked for a long
+	// time.
 	expiring map[files.Inode]map[string]files.Inode
 }
 
@@ -56,7 +57,7 @@ func (f *fileSystem) followChanges() {
 	})
 }
 
-// notice is the first step.
+// notice is the first step of a notice: replies about the changed inodes stop getting lifetimes.
 func (c *inodes) notice(changes *filespb.Changes) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -91,7 +92,8 @@ func (f *fileSystem) expireIfLate(askedAt time.Time, out *fuse.EntryOut) {
 	}
 }
 
-// applyNotices is the second step. It returns the directories that need a task.
+// applyNotices is the second step of a notice: it invalidates attributes and queues names for expiry. It
+// returns the directories for which the caller must start an expireNames task.
 func (c *inodes) applyNotices() (dirs []files.Inode) {
 	c.mu.Lock()
 	changed, unnamed := c.due.GetChanged(), c.due.GetUnnamed()
@@ -138,7 +140,8 @@ func (c *inodes) queueNames(number files.Inode) (newDirs []files.Inode) {
 	return newDirs
 }
 
-// takeExpiring returns the names that are queued for a directory. If there are none, its task must end.
+// takeExpiring returns the names that are queued for a directory. If there are none, the directory's task
+// must end.
 func (c *inodes) takeExpiring(dir files.Inode) map[string]files.Inode {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"strake/internal/files/mount/kernelwait"
 )
 
-// startNotifying makes a notification in the background, and returns a channel that is closed after
-// it.
+// startNotifying sends a notification in the background, and returns a channel that is closed when it
+// completes.
 func (f *fileSystem) startNotifying(notify func()) <-chan struct{} {
 	done := make(chan struct{})
 	f.background.Run(func() {
@@ -24,7 +24,7 @@ func (f *fileSystem) notify(ctx context.Context, what kernelwait.Goal, id uint64
 	return f.waits.Require(ctx, what, id, func(ctx context.Context) error { return f.await(ctx, done) })
 }
 
-// dropPages has the kernel drop pages that the request does not keep locked.
+// dropPages makes the kernel drop pages that the request does not keep locked.
 func (f *fileSystem) dropPages(ctx context.Context, id uint64, r coherence.Range) error {
 	if r.Empty() {
 		return nil
@@ -36,7 +36,7 @@ func (f *fileSystem) invalidate(id uint64, r coherence.Range) {
 	f.kernel.Invalidate(id, int64(r.From), int64(r.To-r.From))
 }
 
-// drainQueue waits until the mount has the write-backs of the pages that were dropped so far.
+// drainQueue waits until the mount has received the write-backs of the pages that were dropped so far.
 func (f *fileSystem) drainQueue(id uint64) {
 	if f.policy.Follows(coherence.DrainedQueue) {
 		f.kernel.AwaitWriteBacks(id)

@@ -20,9 +20,9 @@ import (
 // handle is a file that the kernel has open.
 type handle struct {
 	*node.Handle
-	number uint64    // by which the kernel names it
+	number uint64    // the file handle number that the kernel uses
 	opener uint32    // the ID of the thread that opened the file
-	name   entryName // under which it was opened
+	name   entryName // the name under which the file was opened
 	flags  uint32    // the flags of that open
 	inode  *inode
 	// direct says that the kernel bypasses its pages for it, even without O_DIRECT.
@@ -50,13 +50,13 @@ func (h *handle) descriptor() coherence.Descriptor {
 		Appends: h.flags&syscall.O_APPEND != 0, Direct: h.direct}
 }
 
-// walker returns the rights of a request's thread.
+// walker returns a paths.Walker with the user and group of a request's thread.
 func (f *fileSystem) walker(in *fuse.InHeader) paths.Walker {
 	return paths.Walker{FS: f.fs, User: paths.User{UID: in.Uid, GID: in.Gid}}
 }
 
-// walkerWithGroups is walker for the few cases in which the mount checks permissions instead of the
-// kernel.
+// walkerWithGroups is like walker, but adds the supplementary groups. It is for the few cases in which the
+// mount checks permissions instead of the kernel.
 func (f *fileSystem) walkerWithGroups(in *fuse.InHeader) paths.Walker {
 	w := f.walker(in)
 	w.User.Groups = fusemount.Groups(in.Pid)
@@ -194,8 +194,8 @@ func (f *fileSystem) create(ctx context.Context, in *fuse.CreateIn, name string)
 	}
 }
 
-// openInsteadOfCreating makes the kernel's checks for O_CREAT and a name that exists. It fails with
-// ESTALE if the name is gone again.
+// openInsteadOfCreating opens an existing file, with the checks that the kernel would make for O_CREAT. It
+// fails with ESTALE if the name is gone again.
 func (f *fileSystem) openInsteadOfCreating(ctx context.Context, in *fuse.CreateIn, name string) (*node.Handle, error) {
 	a, err := f.fs.Lookup(ctx, f.ids.Inode(in.NodeId), name)
 	_, dir := f.inodes.last(f.ids.Inode(in.NodeId))
@@ -213,7 +213,7 @@ func (f *fileSystem) openInsteadOfCreating(ctx context.Context, in *fuse.CreateI
 	return f.walkerWithGroups(&in.InHeader).OpenExisting(ctx, a, int(in.Flags))
 }
 
-// admit makes a handle of a file that a thread has opened. If it refuses the open, it closes the file.
+// admit creates the handle for a file that a thread has opened. If it refuses the open, it closes the file.
 func (f *fileSystem) admit(ctx context.Context, opened *node.Handle, thread uint32, name entryName, flags uint32) (*handle, error) {
 	h := &handle{Handle: opened, opener: thread, name: name, flags: flags, opening: true}
 	f.mu.Lock()

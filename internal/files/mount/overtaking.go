@@ -10,7 +10,7 @@ import (
 	"strake/internal/task"
 )
 
-// This file carries out the rules overtaken-pages and guarded-write.
+// This file implements the rules overtaken-pages and guarded-write of package coherence.
 
 // doubtfulWait is how long the mount waits for a page before it suspects that a write has it
 // locked.
@@ -47,7 +47,7 @@ func (w write) unguard(r coherence.Range) {
 	w.f.inodes.with(w.h.inode, func(c *coherence.Inode) { c.Unguard(w.Unique, r) })
 }
 
-// drop has the kernel drop some pages, and waits until the mount has their write-backs.
+// drop makes the kernel drop the pages of a range, and waits until the mount has received their write-backs.
 func (w write) drop(r coherence.Range) {
 	w.f.invalidate(w.id, r)
 	w.f.drainQueue(w.id)
@@ -61,7 +61,7 @@ func (w write) dropUnlocked(ctx context.Context, r coherence.Range) error {
 	return w.f.ready(ctx, w.h)
 }
 
-// dropDoubtful has the kernel drop pages that the write may keep locked. A locked page is dropped only
+// dropDoubtful makes the kernel drop pages that the write may keep locked. A locked page is dropped only
 // after the reply, but it has the written bytes. So the wait ends when the pages are gone, or when no page
 // is seen to lack those bytes. The kernel does not show every page, so the guard may outlast the reply.
 func (w write) dropDoubtful(ctx context.Context, r coherence.Range) error {
@@ -97,8 +97,8 @@ func (w write) dropDoubtful(ctx context.Context, r coherence.Range) error {
 	return err
 }
 
-// inspect reports whether the kernel shows a page that lacks the write. It ends the guard of each
-// page that has it.
+// inspect reports whether the kernel shows a page that lacks the write. It removes the guard from each page
+// that contains the write.
 func (w write) inspect(r coherence.Range) (stale bool) {
 	for _, part := range w.f.policy.Pages(r) {
 		want := part.Of(w.data, w.From)

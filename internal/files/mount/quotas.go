@@ -11,7 +11,8 @@ import (
 	"strake/internal/fusemount"
 )
 
-// showQuotas answers for files.QuotaXattr. It lists the caller, and those of the caller's groups that have a quota.
+// showQuotas serves a read of the attribute files.QuotaXattr. It lists the caller, and those of the
+// caller's groups that have a quota.
 func (f *fileSystem) showQuotas(in *fuse.InHeader, dest []byte) (uint32, fuse.Status) {
 	owners := quota.OwnersOf(in.Uid, in.Gid)
 	accounts := owners[:]

@@ -59,7 +59,7 @@ func (r *records) stop() {
 	}
 }
 
-// put records a value, or with nil removes it.
+// put records a value, or removes the key if value is nil.
 func (r *records) put(key string, value any) {
 	if value == nil {
 		mustRecord(r.Put(key, nil))
@@ -68,8 +68,8 @@ func (r *records) put(key string, value any) {
 	}
 }
 
-// mustRecord takes the result of a change of the ledger, which fails only if the machine has no memory
-// left. The process must then end before it answers the request, because the next one would wrongly
+// mustRecord checks the result of a ledger update, which fails only if the machine has no memory
+// left. The process must then end before it answers the request, because the next process would wrongly
 // consider a file safe.
 func mustRecord(err error) {
 	if err != nil {
@@ -78,7 +78,7 @@ func mustRecord(err error) {
 	}
 }
 
-// recordRestarts has the ledger keep the opens that are between their two attempts, and resumes the ones
+// recordRestarts makes the ledger record the opens that are between their two attempts, and resumes the ones
 // that the ledger already has.
 func (f *fileSystem) recordRestarts() error {
 	keys := f.records.Keys(record.RestartKeys)
@@ -127,8 +127,8 @@ func (f *fileSystem) recordClose(h *handle) {
 	f.recordExposure(h.inode)
 }
 
-// recordLocks must follow a change of the locks of a handle's file. A process can release through one handle what it has locked
-// through another.
+// recordLocks must be called after the locks of a handle's file have changed. It also updates the file's
+// other handles, because a process can release through one handle what it has locked through another.
 func (f *fileSystem) recordLocks(h *handle) {
 	if f.records == nil {
 		return
@@ -147,7 +147,8 @@ func (f *fileSystem) recordLocks(h *handle) {
 	f.recordExposure(h.inode) // An unlock commits the file.
 }
 
-// recordFile must follow a change of a file, and should follow its commit.
+// recordFile updates a file's record. It must be called after each change to the file, and should be called
+// after each commit.
 func (f *fileSystem) recordFile(in *inode) {
 	if f.records == nil {
 		return
@@ -219,7 +220,7 @@ func isOver(done <-chan struct{}) bool {
 	}
 }
 
-// adoptOrphans opens the files again that a process had open when it crashed.
+// adoptOrphans reopens the files that the previous process had open when it crashed.
 func (f *fileSystem) adoptOrphans(wasReleasing func(handle uint64) bool) error {
 	f.inodes.afterCrash = true
 	f.inodes.inheritUnknownNames()
@@ -248,7 +249,7 @@ func (f *fileSystem) adoptOrphans(wasReleasing func(handle uint64) bool) error {
 	return nil
 }
 
-// inferKernelState takes what the ledger says about the kernel's view of an adopted handle's file.
+// inferKernelState restores from the ledger what is known about the kernel's view of an adopted handle's file.
 func (f *fileSystem) inferKernelState(h *handle) {
 	in := h.inode
 	a, _ := h.Attr()

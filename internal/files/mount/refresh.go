@@ -33,8 +33,8 @@ func (f *fileSystem) catchUp(ctx context.Context, h *handle) error {
 	return f.await(ctx, refreshed)
 }
 
-// writeBackMappings waits until the mount has what mappings have stored in a file. Only dropping
-// the pages makes the kernel send that data.
+// writeBackMappings waits until the mount has received all data that was written to a file through
+// mappings. Only dropping the pages makes the kernel send that data.
 func (f *fileSystem) writeBackMappings(ctx context.Context, h *handle) error {
 	tracked, _, _ := h.CachedPages()
 	if tracked && f.inodes.mayHavePages(h) && f.policy.Follows(coherence.WriteBackOnUnlock) {
@@ -45,7 +45,7 @@ func (f *fileSystem) writeBackMappings(ctx context.Context, h *handle) error {
 	return f.ready(ctx, h)
 }
 
-// refresh starts a refresh, and returns a channel that is closed after it.
+// refresh starts a refresh, and returns a channel that is closed when the refresh completes.
 func (f *fileSystem) refresh(h *handle) <-chan struct{} {
 	f.inodes.mu.Lock()
 	defer f.inodes.mu.Unlock()
@@ -53,8 +53,8 @@ func (f *fileSystem) refresh(h *handle) <-chan struct{} {
 	return h.inode.refreshed
 }
 
-// refreshSoon has a file that is open for writing refreshed within coherence.SettleTime, if it has
-// changed behind the kernel.
+// refreshSoon schedules a refresh within coherence.SettleTime, if a file is open for writing and has
+// changed without the kernel's knowledge.
 func (f *fileSystem) refreshSoon(h *handle) {
 	if !f.policy.Leases || !f.policy.Follows(coherence.RefreshSoon) {
 		return
@@ -75,9 +75,10 @@ func (f *fileSystem) refreshSoon(h *handle) {
 	})
 }
 
-// refreshIfNeeded does not decide during another refresh, because the pages count as outdated until that
-// refresh has finished. A needless refresh would begin just as the waiters for the first one resume, and
-// could discard the reply that tells them of a truncation (discarded-replies). The caller holds inodes.mu.
+// refreshIfNeeded starts a refresh if one is needed. It postpones that check while another refresh is
+// running, because the pages count as outdated until that refresh has finished. A needless refresh would
+// begin just as the waiters for the first one resume, and could discard the reply that tells them of a
+// truncation (discarded-replies). The caller holds inodes.mu.
 func (f *fileSystem) refreshIfNeeded(in *inode) {
 	in.postponed = in.dropping > 0
 	if !in.postponed && f.inodes.needsRefresh(in) {

@@ -18,7 +18,7 @@ import (
 // attempt is a request to open or create a file.
 type attempt struct {
 	reopen.Attempt
-	restart *reopen.Restart // nil if it is certainly the first
+	restart *reopen.Restart // nil if this is certainly the first attempt
 	// linkDirs has the directories that its path may have left through a symbolic link.
 	linkDirs []files.Inode
 }
@@ -28,7 +28,7 @@ func (f *fileSystem) beginAttempt(in *fuse.InHeader, inode files.Inode, name str
 	return attempt{a, f.restarts.Take(a), f.lastLookups.TakeLinkDirs(in.Pid)}
 }
 
-// isLate reports whether an attempt on a mount with cached names looks like a second one that a stall
+// isLate reports whether an attempt on a mount with cached names looks like a second attempt that a stall
 // or a crash has delayed.
 func (a attempt) isLate() bool {
 	r := a.restart
@@ -54,8 +54,8 @@ func (f *fileSystem) maySkipChecks(ctx context.Context, r *reopen.Restart) bool 
 }
 
 // verifyPath reports whether an attempt may go on. verifyCached also asks for a restart as a
-// precaution, which would fail a second attempt. So a late one restarts only if a name has changed by
-// which the kernel may have reached the inode.
+// precaution, which would fail a second attempt. So a late attempt restarts only if one of the names
+// through which the kernel may have reached the inode has changed.
 func (f *fileSystem) verifyPath(ctx context.Context, a attempt, seen node.Attr, dir files.Inode) (current bool, err error) {
 	dirs := append([]files.Inode{dir}, a.linkDirs...)
 	if !a.isLate() {
@@ -74,7 +74,7 @@ func (f *fileSystem) lookupsOf(w reopen.Walk) (list []lookup) {
 	return list
 }
 
-// repeatLookups reports whether some names still lead to their inodes.
+// repeatLookups reports whether all names in list still lead to their inodes.
 func (f *fileSystem) repeatLookups(ctx context.Context, list []lookup) (current bool, err error) {
 	for _, l := range list {
 		a, err := f.fs.Lookup(ctx, l.name.dir, l.name.name)

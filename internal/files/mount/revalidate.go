@@ -9,17 +9,17 @@ import (
 	"strake/internal/files/node"
 )
 
-// A granted lock shows all of its file as it is now (refresh-on-lock). The grant itself does not
-// say whether the file has changed: the node may make it without a call, and other nodes can change
-// the file without taking a lock.
+// After a lock is granted, the program must see the current state of the whole file (refresh-on-lock). The
+// grant itself does not say whether the file has changed: the node may make it without a call, and other
+// nodes can change the file without taking a lock.
 
-// status is all that stat shows of a file.
+// status is everything that stat reports about a file.
 type status struct {
 	node.Attr
 	linked bool
 }
 
-// revalidate makes the kernel show an open file as it is now.
+// revalidate brings the kernel's view of an open file up to date.
 func (f *fileSystem) revalidate(ctx context.Context, h *handle) error {
 	if !f.policy.Follows(coherence.RefreshOnLock) {
 		return nil

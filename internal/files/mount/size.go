@@ -14,11 +14,11 @@ import (
 	"strake/internal/files/node"
 )
 
-// statWait is how long a stat waits for the kernel to learn of another node's growth.
+// statWait is how long a stat waits for the kernel to learn that another node has extended the file.
 const statWait = time.Second
 
-// reportSize must precede a reply that the kernel applies without the inode's lock, and follow the
-// recording of its attributes.
+// reportSize must be called before a reply that the kernel applies without the inode's lock, and after the
+// reply's attributes have been recorded.
 func (f *fileSystem) reportSize(ctx context.Context, a node.Attr) {
 	c := f.inodes
 	c.mu.Lock()
@@ -38,8 +38,7 @@ func (f *fileSystem) reportSize(ctx context.Context, a node.Attr) {
 	f.waits.Prefer(ctx, refreshed, statWait, kernelwait.RaisingSize, uint64(a.Inode))
 }
 
-// resized records the reply to SETATTR, which the kernel always applies, and while no write is in
-// flight.
+// resized records the reply to SETATTR, which the kernel always applies, at a time when no write is in flight.
 func (c *inodes) resized(a node.Attr) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -82,9 +81,10 @@ func (c *inodes) beginRaise(in *inode, raised chan struct{}) (size uint64, neede
 	return a.Size, in.cache.NeedsRaise(a.Size)
 }
 
-// awaitRaise must precede the reply to a truncation. A raise that began earlier may have the old
-// size, and must not follow that reply. It can itself wait for a write-back that the kernel holds
-// during the truncation. The call then fails, and counts as a change behind the kernel.
+// awaitRaise waits for a running raiseSize, and must be called before the reply to a truncation. A raise
+// that began earlier may have the old size, so it must not complete after that reply. The raise can itself
+// be blocked by a write-back that the kernel holds during the truncation. The truncation then fails, and
+// counts as a change behind the kernel.
 func (f *fileSystem) awaitRaise(ctx context.Context, number files.Inode) error {
 	c := f.inodes
 	c.mu.Lock()

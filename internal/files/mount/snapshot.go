@@ -101,8 +101,8 @@ func (s *snapshot) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (result 
 	return result, fuse.OK
 }
 
-// keep takes ownership of a handle. It keeps one handle for each file that needs several reads, and closes an arbitrary
-// other one if it has too many.
+// keep takes ownership of a handle. It keeps one handle for each file that needs several reads, and evicts
+// an arbitrary handle if there are too many.
 func (s *snapshot) keep(ctx context.Context, h *node.Handle) {
 	a, _ := h.Attr()
 	s.mu.Lock()

@@ -20,10 +20,10 @@ import (
 // request.
 const idleWait = 200 * time.Millisecond
 
-// suspended is all that a mount knows, between two processes. It is a format: later releases must
-// read what this one has written.
+// suspended is the complete state that one process of a mount passes to the next. It is a stored format:
+// later releases must read what this one has written.
 type suspended struct {
-	Node        *node.Suspended // has the handles of Handles, and then those of the Restarts that have one
+	Node        *node.Suspended // lists the node's handles for Handles first, then those for Restarts with HasHandle
 	AfterCrash  bool
 	Inodes      []suspendedInode
 	Held        []nodeid.Saved
@@ -185,7 +185,7 @@ type Inheritance struct {
 }
 
 // Inherit prepares the node of a mount. It returns nil unless an earlier process has served the mount. c
-// may be nil. A suspended state serves only once: if this process fails too, the next one goes on
+// may be nil. A suspended state is used only once: if this process fails too, the next one goes on
 // as after a crash.
 func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
 	if c == nil || cfg.Name.Snapshot != "" {

@@ -14,7 +14,7 @@ func (o Options) top() node.Attr {
 	return o.Top
 }
 
-// CommandOptions is what only strake's own command can ask of a mount.
+// CommandOptions are the mount options that only the strake command can set.
 type CommandOptions struct {
 	// Connection, if not nil, lets other processes take the mount over.
 	Connection *fusemount.Connection

@@ -17,8 +17,8 @@ type write struct {
 	h *handle
 	coherence.Request
 	id    uint64 // the node ID
-	flags uint32 // of the descriptor, as they are now
-	data  []byte // is valid until the reply
+	flags uint32 // the descriptor's current flags
+	data  []byte // valid only until the reply
 }
 
 func requestOf(in *fuse.InHeader, offset uint64, size uint32) coherence.Request {
@@ -82,7 +82,7 @@ func (w write) serveCached(ctx context.Context, route coherence.Route) (int, err
 
 func (w write) serveDirect(ctx context.Context, route coherence.Route, dropsPrivileges bool) (n int, err error) {
 	f, h := w.f, w.h
-	if route == coherence.UncachedWrite { // What mappings have stored there must come first.
+	if route == coherence.UncachedWrite { // Earlier stores through mappings must be applied first.
 		if err := f.dropPages(ctx, w.id, w.Range); err != nil {
 			return 0, err
 		}

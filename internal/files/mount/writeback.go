@@ -52,7 +52,7 @@ func (f *fileSystem) applyWriteBack(h *handle, data []byte, offset uint64) error
 	return h.WriteBack(ctx, data, offset)
 }
 
-// queue makes later requests wait for done, and returns what they had to wait for so far, or nil.
+// queue makes later requests wait for done, and returns the channel of the previous write-back, or nil.
 func (c *inodes) queue(h *handle, done chan struct{}) (earlier <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -98,7 +98,7 @@ func (f *fileSystem) setXattr(in *fuse.InHeader, r *filespb.SetXattr) fuse.Statu
 		if err == nil {
 			f.inodes.described(a)
 		}
-		if err == syscall.ESTALE { // the change came just before the removal
+		if err == syscall.ESTALE { // answer as if the change had come just before the removal
 			return nil
 		}
 		return err

@@ -50,7 +50,7 @@ func (c *Cache) lookup(n name, now time.Time) *filespb.Reply {
 		return nil
 	case number != 0:
 		return c.describe(number, now)
-	case !isValid(n.name): // The name server has other errors for these.
+	case !isValid(n.name): // The name server returns other errors for invalid names.
 		return nil
 	}
 	return &filespb.Reply{Errno: noSuchName}

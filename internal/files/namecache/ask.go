@@ -11,7 +11,7 @@ import (
 const (
 	// entriesPerCall is about how many entries of a listing cost as much as one call.
 	entriesPerCall = 64
-	// demandWindow is the time in which the calls for one directory add up.
+	// demandWindow is the window over which the calls for one directory are counted.
 	demandWindow = time.Second
 )
 
@@ -21,7 +21,8 @@ type demand struct {
 	since time.Time
 }
 
-// Begin returns what a request must say about the cache. A numbered request must have its slot.
+// Begin returns the description of the cache that a request must carry. The slot of a numbered request must
+// already be set.
 func (c *Cache) Begin(r *filespb.Request, now time.Time) *filespb.NameCache {
 	c.Trim(now)
 	out := c.Dropped()
@@ -43,8 +44,8 @@ func (c *Cache) Begin(r *filespb.Request, now time.Time) *filespb.NameCache {
 // entriesWorthFetching counts a call for a name in a directory, and returns the size of the largest listing
 // that is worth fetching.
 func (c *Cache) entriesWorthFetching(dir files.Inode, now time.Time) uint32 {
-	// Lookups never fill the cache, or lookups in random order would keep replacing listings that they use
-	// only once.
+	// Lookups never fill the cache, because lookups in random order would then keep replacing listings that
+	// they use only once.
 	if c.size > maxSize*3/4 || len(c.listings) > maxListings*3/4 {
 		return 0
 	}

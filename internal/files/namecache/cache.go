@@ -15,7 +15,8 @@ const (
 	maxListings, maxDirectories = 1 << 12, 1 << 13
 	// maxListed bounds the names of one listing.
 	maxListed = 1 << 14
-	// longestTerm is how long the cache keeps what it may no longer need. Fetching the rest again costs little.
+	// longestTerm bounds how long the cache keeps entries that it may no longer need. Refetching the
+	// entries that are still needed costs little.
 	longestTerm = time.Minute
 )
 
@@ -25,7 +26,7 @@ const (
 	noSuchName              = 2
 )
 
-// Cache is what a node holds. The zero value is empty.
+// Cache holds a node's leased names and attributes. The zero value is empty.
 type Cache struct {
 	// Without is a rule that a simulation disables.
 	Without coherence.Rule
@@ -50,14 +51,14 @@ func (t term) before(other term) bool {
 	return t.epoch < other.epoch || t.epoch == other.epoch && t.number < other.number
 }
 
-// content is all that belongs to one term.
+// content is everything that is cached under one term.
 type content struct {
 	listings map[files.Inode]*listing
 	inodes   map[files.Inode]inode
 	// directories has the names of the directories that were looked up one by one.
 	directories map[name]files.Inode
 	demand      map[files.Inode]demand
-	// size counts all that was added, whether or not it was dropped since.
+	// size counts all items that were added, including those that were dropped since.
 	size int
 }
 
@@ -70,7 +71,7 @@ type name struct {
 // inode has what a lookup would return. The messages are never changed.
 type inode struct {
 	*filespb.Entry
-	positions []*filespb.VolumePosition // include those of its extents
+	positions []*filespb.VolumePosition // includes the positions of its extents' volumes
 	clock     files.Clock               // of the reply
 	at        time.Time                 // when that call began
 }
@@ -101,10 +102,10 @@ func (c *Cache) drop(t term) {
 	}
 }
 
-// Recall takes the name server's request to drop a term. The next call of Dropped confirms it.
+// Recall handles the name server's request to drop a term. The next call of Dropped confirms it.
 func (c *Cache) Recall(t *filespb.Term) { c.drop(termOf(t)) }
 
-// Dropped returns what a request says about the terms that are over.
+// Dropped returns the part of a request that reports which terms the cache has dropped.
 func (c *Cache) Dropped() *filespb.NameCache {
 	return &filespb.NameCache{Dropped: &filespb.Term{Epoch: c.dropped.epoch, Number: c.dropped.number}}
 }
@@ -122,5 +123,5 @@ func (c *Cache) Trim(now time.Time) {
 	}
 }
 
-// Size returns how many names, inodes and extents the cache has at most.
+// Size returns an upper bound on the number of cached names, inodes and extents.
 func (c *Cache) Size() int { return c.size }

@@ -6,9 +6,9 @@
 // # Invariants
 //
 //	C1  It answers only during a lease, which counts from the start of the call that obtained it.
-//	C2  All that it has belongs to the term of that lease. It never returns to a term that it has reported as dropped.
-//	C3  It does not answer for the names and inodes of the node's own change while that may take effect. Afterwards it
-//	    has nothing of them that is older than the change.
+//	C2  Everything in it belongs to the term of that lease. It never returns to a term that it has reported as dropped.
+//	C3  It does not answer for the names and inodes of the node's own change while that may take effect. Afterwards,
+//	    none of its entries for them is older than the change.
 //	C4  A directory's times are exact, or at most files.DirectoryAge old. They show the node's own changes.
 //	C5  Its size is at most maxSize, apart from the last reply.
 //

@@ -35,7 +35,7 @@ func (c *Cache) guard(r *filespb.Request) (inodes []uint64) {
 	return inodes
 }
 
-// changeOf returns the names and inodes that a request has.
+// changeOf returns the names and inodes that a request refers to.
 func changeOf(r *filespb.Request) ownChange {
 	change := ownChange{slot: r.Slot}
 	addName := func(dir uint64, text []byte) {
@@ -76,7 +76,8 @@ func (c *Cache) guardsListing(dir files.Inode) bool {
 	return c.guardsInode(dir) || slices.ContainsFunc(c.pending, func(p ownChange) bool { return slices.ContainsFunc(p.names, isInDir) })
 }
 
-// settle takes the reply to a numbered request. All earlier requests of its slot have taken effect by then, or never will.
+// settle handles the reply to a numbered request, and invalidates what the slot's pending changes affect.
+// By then, all earlier requests of that slot have taken effect, or never will.
 func (c *Cache) settle(slot uint32, clock files.Clock) {
 	inSlot := func(p ownChange) bool { return p.slot == slot }
 	for _, p := range c.pending {
@@ -95,7 +96,8 @@ func (c *Cache) settle(slot uint32, clock files.Clock) {
 	c.pending = slices.DeleteFunc(c.pending, inSlot)
 }
 
-// forgetName drops the cached entry of a name and its directory's times, if they are older than clock.
+// forgetName invalidates a name. It always removes the name from c.directories. It invalidates the name in
+// its directory's listing, and that directory's attributes, only if they are older than clock.
 func (c *Cache) forgetName(n name, clock files.Clock) {
 	delete(c.directories, n)
 	c.forgetInode(n.dir, clock)

@@ -7,7 +7,7 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// Learn takes the reply to a request whose call began at some time.
+// Learn updates the cache from the reply to a request. began is when the call started.
 func (c *Cache) Learn(r *filespb.Request, reply *filespb.Reply, began time.Time) {
 	clock := files.Clock(reply.Clock)
 	if r.Number != 0 {
@@ -51,8 +51,8 @@ func leaseIn(r *filespb.Request, reply *filespb.Reply) *filespb.NameLease {
 	return lease
 }
 
-// renew reports whether a lease is of the cache's term, or begins the next. The name server may have granted it at any
-// time since the call began.
+// renew applies a lease, and reports true, if it belongs to the cache's term or begins a newer one. The
+// name server may have granted the lease at any time since the call began.
 func (c *Cache) renew(lease *filespb.NameLease, began time.Time) bool {
 	t := termOf(lease.Term)
 	isDropped := t.epoch != 0 && !c.dropped.before(t)

@@ -8,7 +8,7 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// listing has the names of a directory up to some name.
+// listing caches a prefix of a directory's sorted names.
 type listing struct {
 	parent   files.Inode
 	entries  []entry // in order
@@ -61,7 +61,8 @@ func (l *listing) continuesAfter(name []byte) bool {
 	return l.entries[len(l.entries)-1].name == string(name)
 }
 
-// addPage takes the entries of a reply, which follow a name. The first page begins with "..".
+// addPage caches the entries of a reply. They are the entries that follow the name in after. The first page
+// begins with "..".
 func (c *Cache) addPage(dir files.Inode, after []byte, reply *filespb.Reply, began time.Time) {
 	l, entries, clock := c.listings[dir], reply.Entries, files.Clock(reply.Clock)
 	switch {
@@ -83,7 +84,7 @@ func (c *Cache) addPage(dir files.Inode, after []byte, reply *filespb.Reply, beg
 	}
 }
 
-// addInode keeps the later of two replies, because a directory's times may differ.
+// addInode caches an inode. Of two replies it keeps the newer, because a directory's times may differ.
 func (c *Cache) addInode(in inode) {
 	number := files.Inode(in.Attr.GetInode())
 	known, ok := c.inodes[number]

@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	// AttemptTimeout is how long a name server has before the node looks for another. After quickAttempts,
-	// a dead server will have been replaced, so the server is assumed to be slow and gets longAttempt.
+	// AttemptTimeout is how long the node waits for a name server's reply before it looks for another
+	// server. After quickAttempts, a dead server will have been replaced, so the server is assumed to be
+	// slow and gets longAttempt.
 	AttemptTimeout = 2 * time.Second
 	quickAttempts  = 6
 	longAttempt    = 20 * time.Second
@@ -45,7 +46,7 @@ type Config struct {
 // Client reaches the name server of one file system. It is safe for concurrent use.
 type Client struct {
 	cfg Config
-	// server is as the leader last named it, and nil until there is one.
+	// server is the name server that the leader last reported, or nil if there is none yet.
 	server atomic.Pointer[filespb.NameServer]
 	// refusesCtime is the last value of server that has refused a commit's change time.
 	refusesCtime atomic.Pointer[filespb.NameServer]
@@ -124,7 +125,7 @@ func (c *Client) attempt(ctx context.Context, server *filespb.NameServer, r *fil
 		if errs.KindOf(err) != errs.Version {
 			return reply, err
 		}
-		c.refusesCache.Store(server) // It is of a release before 0.6.0.
+		c.refusesCache.Store(server) // The server runs a release before 0.6.0.
 	}
 	if r.GetCommit() != nil {
 		return c.attemptCommit(ctx, server, address(nil))
@@ -132,7 +133,7 @@ func (c *Client) attempt(ctx context.Context, server *filespb.NameServer, r *fil
 	return c.call(ctx, server, address(nil))
 }
 
-// call repeats a request that is refused because the node has not said that it checks quotas.
+// call sends a request. It retries with ChecksQuotas set if the request is refused for lack of that field.
 func (c *Client) call(ctx context.Context, server *filespb.NameServer, addressed *filespb.Request) (*filespb.Reply, error) {
 	reply, err := c.cfg.Cell.Call(ctx, server.Address, addressed)
 	if !reply.GetOverQuota() {

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// quietFor is how long something must have been left alone by other nodes before it is leased with a listing.
+	// quietFor is how long an object must go without changes by other nodes before it is leased with a listing.
 	quietFor = 500 * time.Millisecond
 	// A listing is not leased for shortestBackoff after its first conflict, and for longestBackoff at most.
 	shortestBackoff, longestBackoff = time.Second, time.Minute
@@ -20,7 +20,7 @@ const (
 type lastChange struct {
 	clock files.Clock
 	by    files.Session
-	// at is the time of that change, and otherAt that of the last one by another session.
+	// at is the time of the latest change, and otherAt is the time of the latest change by a different session.
 	at, otherAt time.Time
 }
 
@@ -39,7 +39,7 @@ func (l lastChange) isQuiet(session files.Session, now time.Time) bool {
 	return now.Sub(l.at) >= quietFor
 }
 
-// backoff is a time in which a listing is not leased.
+// backoff is a period during which a listing is not leased.
 type backoff struct {
 	until  time.Time
 	length time.Duration

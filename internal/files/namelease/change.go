@@ -37,7 +37,8 @@ func (c Change) objects() (list []object) {
 	return list
 }
 
-// conflicts returns the objects that no other node may hold, and those that the change's own node may not.
+// conflicts returns the objects that no other node may hold during a change, and the objects that even the
+// changing node may not hold.
 func (t *Table) conflicts(c Change) (others, own []object) {
 	for _, dir := range c.Listings {
 		others = append(others, listingOf(dir))
@@ -124,8 +125,9 @@ func (t *Table) meets(n Node, h *holder, objects []object, now time.Time) (met b
 	return met
 }
 
-// Record follows the Prepare that has returned 0, and takes the clocks before and after the request. They
-// are equal if the request was a retry, in which case its node may have stopped guarding the change.
+// Record must be called for a change after Prepare has returned 0. before and after are the clocks before
+// and after the request. They are equal if the request was a retry, in which case its node may have stopped
+// guarding the change.
 func (t *Table) Record(c Change, before, after files.Clock, now time.Time) {
 	for _, o := range c.objects() {
 		delete(t.withheld, o)

@@ -3,12 +3,13 @@
 //
 // # The protocol
 //
-// A node can hold two things. A directory is its name and its attributes, of which the times may lag. A listing is the
-// names in a directory, the absence of all others, and the attributes, extents and targets of most of their inodes.
+// A node can hold two kinds of object. A directory hold covers the directory's name and attributes,
+// although its times may lag. A listing covers the names in a directory, the absence of all others, and the
+// attributes, extents and targets of most of their inodes.
 //
-// All that a node holds belongs to one term, which has one lease. Each reply to a read renews the lease, and may add to
-// the term. Heartbeats do not renew it, so an idle node delays no other node, and its next call revalidates all that it
-// holds.
+// Everything that a node holds belongs to one term, which has one lease. Each reply to a read renews the
+// lease, and may add to the term. Heartbeats do not renew it, so an idle node delays no other node, and its
+// next call revalidates all that it holds.
 //
 // A change ends the terms that it would invalidate. If such a term's lease is running, the name server
 // recalls it through the node's Watch, and the change waits until the node confirms or the lease ends.
@@ -21,12 +22,13 @@
 //	L1  Nothing changes while a node whose lease is running holds it, unless that node makes the change and guards it.
 //	L2  A term that has ended gets no further lease, and no two terms have the same epoch and number.
 //	L3  An object is not added to a term if the reply shows its state from before a change.
-//	L4  A lease ends at most files.DirectoryLease after the name server's own, which every release's successor waits out.
+//	L4  A lease ends at most files.DirectoryLease after the name server's own lease. A successor of any
+//	    release waits that long.
 //	L5  The table has at most maxHolds holds and maxListed listed inodes.
 //
 // # Backing off
 //
-// Writers must not pay for readers' caches, so the table leases nothing that is likely to change:
+// Readers' caches must not slow writers down, so the table leases nothing that is likely to change:
 //
 //   - A listing, or an inode in it, that another node has changed within quietFor.
 //   - A listing whose lease conflicted with a change. The backoff doubles with each further conflict.
@@ -35,7 +37,8 @@
 //
 // # Nodes before release 0.6.0
 //
-// These cannot be recalled, and hold only directories, each for files.DirectoryAge. Their term is a token, and they ignore
-// one that is lower than their last. So a token is at most one more than a durable clock, and the next name server's is
-// not lower. They trust an old name again when they next get its directory, so a move raises every token.
+// These nodes cannot be recalled, and hold only directories, each for files.DirectoryAge. Their term is a
+// token, and they ignore one that is lower than their last. So a token is at most one more than a durable
+// clock, which ensures that the next name server's tokens are not lower. They trust an old name again when
+// they next receive its directory, so moving a directory raises every token.
 package namelease

@@ -7,12 +7,13 @@ import (
 	"strake/internal/files/coherence"
 )
 
-// usedFor allows for a node with tokens whose clock is slower than the name server's.
+// usedFor is how long a node with tokens is assumed to use a directory. The margin allows for a node whose
+// clock is slower than the name server's.
 const usedFor = files.DirectoryAge * 6 / 5
 
 // Lease lets a node use its term. Its methods add to the term, and must be called before the Table is used otherwise.
 type Lease struct {
-	Term   uint64 // or the token
+	Term   uint64 // the term's number, or the token for a node that uses tokens
 	Length time.Duration
 
 	table  *Table
@@ -30,7 +31,7 @@ type Reply struct {
 	Clock, Durable files.Clock
 	// ServesUntil is when the name server's own lease ends. That lease was valid at some time during the call.
 	ServesUntil time.Time
-	// ReadOnly says that the node has no right to hold writers up, so its lease is short.
+	// ReadOnly says that the node is not entitled to delay writers, so its lease is short.
 	ReadOnly bool
 }
 
@@ -76,7 +77,7 @@ func (t *Table) length(r Reply, now time.Time) time.Duration {
 	return min(max(r.ServesUntil.Sub(now), files.DirectoryLease), files.NameLease)
 }
 
-// isCurrent reports whether the reply shows an object as it is, and no change waits for it (L3).
+// isCurrent reports whether the reply shows an object's current state, and no change waits for it (L3).
 func (l Lease) isCurrent(o object) bool {
 	t := l.table
 	outdated := l.clock < max(t.changed[o].clock, t.forgotten) && t.without != coherence.CurrentGrant

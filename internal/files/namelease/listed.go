@@ -6,8 +6,9 @@ import (
 	"strake/internal/files"
 )
 
-// listedInodes says in which held listings each inode was leased. The index cannot, because a file records no parent.
-// All nodes share it, so a listing costs the same for one holder and for a thousand.
+// listedInodes says in which held listings each inode was leased. The index cannot answer that, because a
+// file records no parent. All nodes share one listedInodes, so a listing costs the same for one holder and
+// for a thousand.
 type listedInodes struct {
 	dirs   map[files.Inode][]files.Inode            // by inode
 	inodes map[files.Inode]map[files.Inode]struct{} // by directory
@@ -18,7 +19,7 @@ func newListedInodes() listedInodes {
 	return listedInodes{dirs: map[files.Inode][]files.Inode{}, inodes: map[files.Inode]map[files.Inode]struct{}{}}
 }
 
-// add reports false if there is no room.
+// add records an inode in a listing. It reports false if there is no room.
 func (l *listedInodes) add(dir, inode files.Inode) bool {
 	if _, known := l.inodes[dir][inode]; known {
 		return true

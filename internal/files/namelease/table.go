@@ -11,7 +11,7 @@ import (
 const (
 	// maxHolds bounds the directories and listings of all nodes. Listings get only half, because directories save more calls.
 	maxHolds = 1 << 20
-	// maxNodeHolds bounds the holds of one node, so that it cannot take the room of all others.
+	// maxNodeHolds bounds the holds of one node, so that it cannot use up the whole table.
 	maxNodeHolds = 1 << 15
 	// maxListed bounds the inodes in the listings that any node holds.
 	maxListed = 1 << 19

@@ -11,7 +11,8 @@ import (
 // maxEvictions bounds the files that one transaction evicts.
 const maxEvictions = 16384
 
-// renew makes a file that was just committed the newest, and sets its stage. The caller stores the inode.
+// renew moves a file that was just committed to the end of the eviction order, and sets its stage. The
+// caller stores the inode.
 func (s *State) renew(in *inode, oldVersion files.Clock, stage filespb.Commit_Stage) {
 	oldKey := ageKey(oldVersion, in.number)
 	place, _ := s.tree.Get(oldKey)
@@ -77,7 +78,7 @@ func (s *State) evict(blocksLeft uint64) (some bool) {
 	return some
 }
 
-// oldestComplete returns the first file that may be evicted, from a key in the order of eviction on.
+// oldestComplete returns the first evictable file in the eviction order, starting at the key from.
 // It skips the file that the current transaction commits.
 func (s *State) oldestComplete(from string) (_ inode, found bool) {
 	for key := range s.tree.From(ages, from) {
@@ -153,11 +154,12 @@ func (s *State) Evict(now int64) {
 	}
 }
 
-// A cache removes the empty directories at this depth or below. Those above may be where a program expects its files.
+// A cache removes the empty directories at this depth or below. It keeps shallower directories, because a
+// program may expect them to exist.
 const minEvictedDepth = 3
 
-// EmptyDirectories looks at some names from a key on, and returns the requests that remove the directories which have
-// been empty since the given time. next is the key to go on with, or "" at the end.
+// EmptyDirectories scans a batch of names, starting at the key first. It returns Remove requests for the
+// directories that have been empty since the given time. next is the key to resume from, or "" at the end.
 func (v *View) EmptyDirectories(first string, since int64) (list []*filespb.Remove, next string) {
 	for _, row := range v.rows(entries, first, maxEvictions) {
 		next = after(row.Key)
@@ -178,6 +180,6 @@ func (v *View) EmptyDirectories(first string, since int64) (list []*filespb.Remo
 func (s *State) EvictDirectories(list []*filespb.Remove, now int64) {
 	s.now = now
 	for _, r := range list {
-		_ = s.transact(func() syscall.Errno { return s.remove(r) }) // One that has been filled meanwhile stays.
+		_ = s.transact(func() syscall.Errno { return s.remove(r) }) // A directory that is no longer empty stays.
 	}
 }

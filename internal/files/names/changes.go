@@ -6,8 +6,8 @@ import (
 	"strake/internal/files/changefeed"
 )
 
-// noteChanges adds the transaction that has just succeeded to the feed. It looks at the rows, so it can
-// miss no kind of request.
+// noteChanges adds the transaction that has just succeeded to the feed. It derives the changes from the
+// rows, so it covers every kind of request.
 func (s *State) noteChanges() {
 	for _, before := range s.undo {
 		c := changefeed.Change{Clock: s.clock, By: s.author}
@@ -19,7 +19,7 @@ func (s *State) noteChanges() {
 		case strings.HasPrefix(before.Key, inodes):
 			was := inodeOf(before.Key, before.Value)
 			is, _ := s.inode(was.number)
-			was.writer = is.writer // No attribute shows it.
+			was.writer = is.writer // The writer is not visible in any attribute.
 			if was != is {
 				c.Inode = was.number
 				s.Feed.Add(c)

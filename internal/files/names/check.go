@@ -89,7 +89,7 @@ func (c *checker) checkLocks() {
 	}
 }
 
-// checkFiles checks each inode, and that all extents belong to one.
+// checkFiles checks each inode, and that every extent belongs to an inode.
 func (c *checker) checkFiles() {
 	var allBlocks, allExtents uint64
 	for key, value := range c.tree.From(inodes, "") {

@@ -53,8 +53,8 @@ func (s *State) commit(session files.Session, r *filespb.Commit, reply *filespb.
 	return errno
 }
 
-// enforceLimits refuses a commit that has grown a file past a limit. One that frees space always succeeds, so that a
-// full file system can be emptied. A cache makes room instead.
+// enforceLimits refuses a commit that has grown a file past a limit. A commit that frees space always
+// succeeds, so that a full file system can be emptied. A cache makes room instead.
 func (s *State) enforceLimits(before, after *inode) syscall.Errno {
 	if after.extents > files.MaxExtents {
 		return syscall.EFBIG

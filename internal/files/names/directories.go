@@ -29,7 +29,7 @@ func (v *View) depth(dir files.Inode) int {
 	return steps
 }
 
-// mayBeWithin reports whether a directory is another one or lies below it. It also returns true if the tree
+// mayBeWithin reports whether dir is the same as other, or lies below it. It also returns true if the tree
 // is too deep to tell.
 func (v *View) mayBeWithin(dir, other files.Inode) bool {
 	reached, steps := v.walkUp(dir, other)
@@ -107,7 +107,7 @@ func (s *State) makeRoomForName() bool {
 	return !s.full() || s.Cache && s.evict(s.used)
 }
 
-// initialize does what depends on the kind of a new inode.
+// initialize sets up the parts of a new inode that depend on its kind.
 func (s *State) initialize(session files.Session, in, dir *inode, target []byte) syscall.Errno {
 	switch in.kind() {
 	case syscall.S_IFREG:
@@ -191,7 +191,7 @@ func (s *State) remove(r *filespb.Remove) syscall.Errno {
 	return 0
 }
 
-// unlink removes a name, and with the last one the inode.
+// unlink removes a name. If it was the last name, it also removes the inode.
 func (s *State) unlink(dir files.Inode, name string, in *inode) {
 	s.delete(entryKey(dir, name))
 	s.names--
@@ -278,7 +278,7 @@ func (s *State) setAttr(r *filespb.SetAttr, reply *filespb.Reply) syscall.Errno 
 	return 0
 }
 
-// set takes the attributes that a request has.
+// set applies the attributes that are present in a request.
 func (in *inode) set(r *filespb.SetAttr) {
 	if r.Mode != nil {
 		in.mode = in.kind() | *r.Mode&permissionBits

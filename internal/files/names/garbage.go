@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// sortRows bounds the rows that one step of sorting looks at.
+	// sortRows bounds the rows that one call of SortGarbage or SortHeld examines.
 	sortRows = 512
 	// maxDiscards bounds the ranges that are handed out at once.
 	maxDiscards = 8192
@@ -22,7 +22,7 @@ type Snapshot struct {
 	Clock files.Clock
 }
 
-// Holders is what may still need the garbage that was dropped up to a clock.
+// Holders lists the open files and the snapshots that may still need the garbage that was dropped up to Clock.
 type Holders struct {
 	Clock     files.Clock
 	Open      map[files.Inode][]files.Clock // the versions of each file that nodes have open
@@ -83,8 +83,8 @@ func (v *View) Held(snapshots []Snapshot) *filespb.HeldBySnapshots {
 	return out
 }
 
-// SortGarbage gives some garbage to the snapshots that need it, or has it discarded. It begins at a key, and
-// returns the key to go on with, or "" at the end.
+// SortGarbage classifies a batch of garbage rows: it assigns each to a snapshot that needs it, or queues it
+// for discarding. It begins at the key first, and returns the key to resume from, or "" at the end.
 func (s *State) SortGarbage(h *Holders, first string) (next string) {
 	s.do(func() {
 		for _, row := range s.rows(garbage, first, sortRows) {
@@ -103,7 +103,7 @@ func (s *State) SortGarbage(h *Holders, first string) (next string) {
 	return next
 }
 
-// SortHeld is SortGarbage for what was held by snapshots that are gone.
+// SortHeld is like SortGarbage, for the blocks that were held by snapshots which have been deleted.
 func (s *State) SortHeld(h *Holders, first string) (next string) {
 	s.do(func() {
 		for _, row := range s.rows(held, first, sortRows) {
@@ -121,7 +121,7 @@ func (s *State) SortHeld(h *Holders, first string) (next string) {
 	return next
 }
 
-// place gives dropped blocks to the newest snapshot that has them, or else has them discarded.
+// place assigns dropped blocks to the newest snapshot that contains them, or else queues them for discarding.
 func (s *State) place(h *Holders, d dropped) {
 	if id, found := h.newestSnapshotWith(d); found {
 		s.put(d.heldKey(id), d.encodeHeld())

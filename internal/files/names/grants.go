@@ -63,7 +63,7 @@ func (s *State) releaseVolume(session files.Session, number files.VolumeNumber) 
 	s.putVolume(v)
 }
 
-// abandon has the unclaimed addresses in a span discarded.
+// abandon queues the unclaimed addresses in a span for discarding.
 func (s *State) abandon(within span) {
 	s.takeUnclaimed(within, s.discard)
 }

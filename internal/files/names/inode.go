@@ -24,12 +24,12 @@ type inode struct {
 	mode, uid, gid uint32
 	size           uint64        // in bytes
 	blocks         uint64        // the sum of its extents
-	extents        uint64        // how many it has
+	extents        uint64        // the number of its extents
 	version        files.Clock   // of its last commit, or of its creation
-	parent         files.Inode   // only a directory has one
+	parent         files.Inode   // set only for a directory
 	writer         files.Session // the session that has its write lock, or 0
 	stage          stage
-	extraLinks     uint32 // its names, less one
+	extraLinks     uint32 // the number of its names, minus one
 	xattrBytes     uint64 // the names and values of its extended attributes
 
 	mtime, ctime, atime int64 // in Unix nanoseconds

@@ -9,7 +9,8 @@ import (
 )
 
 // The rows of an expired session's advisory locks stay in the index, so that a later name server has the
-// proof too (F13). They exclude no other lock, and a transaction that disturbs one also removes it.
+// proof too (F13). They block no other lock, and a transaction that invalidates a lapsed lock also removes
+// it from its row.
 //
 // Releases 0.4.0 and 0.5.0 remove the locks of all ended sessions before they serve, so they leave no stale
 // proof. Release 0.3.0 does not, so no rows stay in a file system that it could still serve.
@@ -24,7 +25,8 @@ func (v *View) hasLapsed(session files.Session) bool {
 
 func (v *View) keepsLapsedRows() bool { return v.AllowedFormat >= files.LinksFormat }
 
-// markLapsed must precede the end of a session whose rows should stay.
+// markLapsed keeps a session's lock rows in the index after the session ends. It must be called before
+// endSession.
 func (s *State) markLapsed(session files.Session) {
 	rows := s.rows(sessionLocksPrefix(session), "", all)
 	if len(rows) == 0 || !s.keepsLapsedRows() {
@@ -52,8 +54,8 @@ func (s *State) LoadLapsedLocks(now int64) {
 	})
 }
 
-// dropEndedLocks is for a state that was set back, which may have lost the events that disturbed the locks
-// of ended sessions.
+// dropEndedLocks removes the locks of all ended sessions. A state that was set back needs this, because it
+// may have lost the events that invalidated those locks.
 func (s *State) dropEndedLocks() {
 	for _, session := range s.endedSharers() {
 		s.dropLocks(session)
@@ -83,7 +85,8 @@ func (s *State) noteWriter(file files.Inode) {
 
 func anyLock(locks.Lock) bool { return true }
 
-// disturbChangedFiles is the last step of each transaction.
+// disturbChangedFiles invalidates the lapsed locks on the files that a transaction has changed. It is the
+// last step of each transaction.
 func (s *State) disturbChangedFiles() {
 	if s.lapsed.Empty() {
 		return
@@ -98,7 +101,7 @@ func (s *State) disturbChangedFiles() {
 	}
 }
 
-// disturb removes some of the lapsed locks on a file from the index.
+// disturb removes from the index those lapsed locks on a file for which affects is true.
 func (s *State) disturb(file files.Inode, affects func(locks.Lock) bool) {
 	if s.lapsed.Empty() {
 		return

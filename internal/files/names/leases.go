@@ -8,8 +8,8 @@ import (
 	"strake/internal/files/namelease"
 )
 
-// This file has what the leases on names need to know of the rows. A cache leases only directories, because it can evict
-// any file in any transaction.
+// This file derives from the rows the information that package namelease needs. A cache leases only
+// directories, because it can evict any file in any transaction.
 
 // longestLeasedTarget keeps a page of symbolic links small.
 const longestLeasedTarget = 256

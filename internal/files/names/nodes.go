@@ -10,7 +10,8 @@ import (
 // maxPathBytes bounds the paths in a list of nodes, so that it fits into a reply.
 const maxPathBytes = 1 << 20
 
-// Nodes returns the sessions, each with the paths of up to most files whose write locks it has.
+// Nodes returns the sessions, each with the paths of the files whose write locks it holds. most limits the
+// paths per session.
 func (v *View) Nodes(most int) (list []*filespb.Node) {
 	writers := map[files.Inode]*filespb.Node{}
 	for session, owner := range v.Sessions() {
@@ -61,7 +62,7 @@ func (v *View) pathOf(dir files.Inode, known map[files.Inode]string) string {
 	if path, ok := known[dir]; ok {
 		return path
 	}
-	known[dir] = "?" // It stays if the rows contradict each other, and ends a cycle.
+	known[dir] = "?" // This placeholder breaks cycles, and remains if the rows are inconsistent.
 	in, _ := v.inode(dir)
 	for e := range v.entriesFrom(entryPrefix(in.parent), "") {
 		if e.inode == dir && e.kind == syscall.S_IFDIR {

@@ -55,19 +55,19 @@ func (s *State) store(e kv.Entry) (undo kv.Entry) {
 	return undo
 }
 
-// mayName reports whether the quotas allow an inode another name.
+// mayName reports whether the quotas allow another name for an inode.
 func (s *State) mayName(in *inode) bool {
 	_, forName := s.Books.HasRoom(in.owners())
 	return forName
 }
 
-// mayLock reports whether the quotas allow the requesting node a file's write lock.
+// mayLock reports whether the quotas allow the requesting node to take a file's write lock.
 func (s *State) mayLock(in *inode) bool {
 	forBlock, _ := s.Books.HasRoom(in.owners())
 	return forBlock || s.checksQuotas
 }
 
-// ReportGrowth takes the report of an open session.
+// ReportGrowth records an open session's report of its uncommitted blocks.
 func (s *State) ReportGrowth(session files.Session, r *filespb.ReportGrowth) {
 	open := map[files.Inode]quota.Uncommitted{}
 	for _, g := range r.Files[:min(len(r.Files), files.MaxOpen)] {
@@ -83,7 +83,7 @@ func (s *State) ReportGrowth(session files.Session, r *filespb.ReportGrowth) {
 	s.Books.Report(session, r.Number, open)
 }
 
-// Retained returns the blocks of the garbage that open files need, except for some files.
+// Retained counts the blocks of garbage that open files still need. It leaves out the files in except.
 func (v *View) Retained(h *Holders, except map[files.Inode]bool) (blocks uint64) {
 	for key, value := range v.tree.From(garbage, "") {
 		if d, file := garbageOf(key, value); h.isOpen(file, d) && !except[file] {

@@ -12,11 +12,12 @@ import (
 const (
 	// fewExtents is the most extents that a Lookup returns. With them, the node needs no Open.
 	fewExtents = 16
-	// maxChangedExtents is the most extents that an Open returns as changes. More are cheaper to take as a whole.
+	// maxChangedExtents is the most extents that an Open returns as changes. Beyond that, it is cheaper for
+	// the node to load the whole list.
 	maxChangedExtents = 256
 )
 
-// Reads reports whether a request is one for Read.
+// Reads reports whether a request is read-only, and so is served by Read.
 func Reads(r *filespb.Request) bool {
 	switch op := r.Op.(type) {
 	case *filespb.Request_Lookup, *filespb.Request_GetAttr, *filespb.Request_List, *filespb.Request_GetXattrs:
@@ -64,7 +65,7 @@ func (v *View) lookup(session files.Session, r *filespb.Lookup, reply *filespb.R
 	return 0
 }
 
-// addFound adds all that a lookup says about an inode.
+// addFound adds everything that a lookup returns about an inode.
 func (v *View) addFound(in *inode, reply *filespb.Reply) {
 	if in.is(syscall.S_IFREG) && in.stage == visible && in.extents <= fewExtents {
 		v.addExtents(in.number, reply)
@@ -81,7 +82,8 @@ func (v *View) getAttr(number files.Inode, reply *filespb.Reply) syscall.Errno {
 	return 0
 }
 
-// addAttributes also adds the target of a symbolic link, so that the node can follow one that is removed a moment later.
+// addAttributes also adds the target of a symbolic link, so that the node can follow a link that is removed
+// a moment later.
 func (v *View) addAttributes(in *inode, reply *filespb.Reply) {
 	reply.Attr = in.attr()
 	if in.is(syscall.S_IFLNK) {
@@ -192,7 +194,8 @@ type directoryAt struct {
 	path   string
 }
 
-// Files returns the path and the attributes of each regular file, breadth first. A file with several names comes once for each.
+// Files returns the path and the attributes of each regular file, breadth first. A file with several names
+// is yielded once for each name.
 func (v *View) Files() iter.Seq2[string, *filespb.Attr] {
 	return func(yield func(string, *filespb.Attr) bool) {
 		for queue := []directoryAt{{files.RootInode, ""}}; len(queue) > 0; queue = queue[1:] {

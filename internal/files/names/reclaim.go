@@ -9,7 +9,8 @@ import (
 	"strake/internal/files/locks"
 )
 
-// noteLapse must precede the end of a session whose node may come back for its advisory locks.
+// noteLapse records a session's advisory locks, so that its node can reclaim them. It must be called before
+// the session ends.
 func (s *State) noteLapse(session files.Session) {
 	var list []lapse.File
 	for key := range s.tree.From(sessionLocksPrefix(session), "") {
@@ -21,7 +22,7 @@ func (s *State) noteLapse(session files.Session) {
 	}
 }
 
-// locksOf returns a session's locks on a file as its node has them, which is without the session.
+// locksOf returns a session's locks on a file in the form that its node uses, with Session set to 0.
 func (v *View) locksOf(file files.Inode, session files.Session) (set locks.Set) {
 	value, _ := v.tree.Get(fileLocksKey(file, session))
 	for d := (decoder{value}); d.rest != ""; {
@@ -41,7 +42,7 @@ func (in inode) state() string {
 	return in.encode()
 }
 
-// reclaim gives a new session the locks of its node's former one (F13).
+// reclaim gives a new session the locks of its node's previous session (F13).
 func (s *State) reclaim(session files.Session, r *filespb.Reclaim, reply *filespb.Reply) syscall.Errno {
 	if !s.SharesLocks(session) {
 		return syscall.ENOLCK

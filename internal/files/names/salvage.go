@@ -10,7 +10,7 @@ import (
 	"strake/internal/files/kv"
 )
 
-// lostAndFound is the directory in which a salvage shows what has lost its name.
+// lostAndFound is the directory in which a salvage places the inodes that have lost their names.
 const lostAndFound = "lost+found"
 
 // Salvaged is a View of what is left of a damaged index. It exists only in memory.
@@ -82,7 +82,7 @@ func (s *salvager) candidates() []files.Inode {
 	return append(nameless, list...)
 }
 
-// walk repairs all that lies below a directory.
+// walk repairs everything below a directory.
 func (s *salvager) walk(top files.Inode, topPath string) {
 	for queue := []directoryAt{{top, topPath}}; len(queue) > 0; queue = queue[1:] {
 		dir := queue[0]
@@ -99,7 +99,8 @@ func (s *salvager) walk(top files.Inode, topPath string) {
 	}
 }
 
-// repair makes an inode of some kind fit to be shown in a directory, or reports false.
+// repair fixes up an inode of the given kind so that it can be shown in a directory. It reports false if
+// that is impossible.
 func (s *salvager) repair(dir, number files.Inode, kind uint32, path string) bool {
 	in, errno := s.inode(number)
 	_, hasTarget := s.tree.Get(targetKey(number))
@@ -160,7 +161,7 @@ func (s *salvager) repairFile(in *inode) {
 	}
 }
 
-// adopt shows an inode that has no path in lostAndFound, under its number.
+// adopt links an unreachable inode into lostAndFound, with its number as its name.
 func (s *salvager) adopt(number files.Inode) {
 	kind := uint32(syscall.S_IFDIR) // only a directory is known without its inode
 	if in, errno := s.inode(number); errno == 0 {

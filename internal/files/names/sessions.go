@@ -110,7 +110,7 @@ func (s *State) heartbeat(session files.Session, r *filespb.NodeHeartbeat, reply
 }
 
 // releaseUnlisted releases the locks and volumes that a session had at the heartbeat's clock, and no longer lists.
-// What it got after that clock stays, because the reply that grants it may still be on its way.
+// Anything granted after that clock is kept, because the reply that grants it may still be in flight.
 func (s *State) releaseUnlisted(session files.Session, r *filespb.NodeHeartbeat) {
 	seen := files.Clock(r.GetSeen())
 	for _, file := range unlisted[files.Inode](&s.View, lockPrefix(session), r.GetLocks(), seen) {

@@ -1,7 +1,7 @@
 package names
 
-// SetBack returns the state that continues a file system from its newest snapshot, and drops all that has happened since. No node
-// may have a session that it still needs.
+// SetBack returns the state that continues a file system from its newest snapshot, and drops all that has
+// happened since. It ends all sessions, so no node may still be using the file system.
 //
 // The snapshot has kept its own files' data. What was written after it is discarded, and as in Rewound, nothing that the present
 // state has handed out is handed out again.

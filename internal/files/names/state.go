@@ -138,8 +138,8 @@ func Numbered(r *filespb.Request) bool {
 	return false
 }
 
-// Change carries out a request that is not one for Read, at a time in Unix nanoseconds. The reply may be sent
-// once the state is durable.
+// Change executes a request that is not read-only (see Reads), at a time in Unix nanoseconds. The reply may
+// be sent once the state is durable.
 func (s *State) Change(r *filespb.Request, now int64) *filespb.Reply {
 	s.now, s.checksQuotas = now, r.ChecksQuotas
 	_, open := s.Owner(files.Session(r.Session))

@@ -13,11 +13,11 @@ import (
 // rootMode lets every user create files at the top, and remove only their own.
 const rootMode = syscall.S_IFDIR | syscall.S_ISVTX | 0o777
 
-// Settings are those of the file system in the cell.
+// Settings are the file system's settings, as the cell stores them.
 type Settings struct {
 	Bytes uint64
 	Cache bool
-	// AllowedFormat is the highest format version that the rows may come to need.
+	// AllowedFormat is the highest format version that the rows are allowed to use.
 	AllowedFormat uint32
 }
 
@@ -122,7 +122,8 @@ func checkName(name string) syscall.Errno {
 	return 0
 }
 
-// entriesFrom returns the entries whose keys have a prefix, from a key on. The state must not change meanwhile.
+// entriesFrom returns the entries whose keys have the given prefix, starting at the key first. The state
+// must not change meanwhile.
 func (v *View) entriesFrom(prefix, first string) iter.Seq[entry] {
 	return func(yield func(entry) bool) {
 		for key, value := range v.tree.From(prefix, first) {
@@ -179,7 +180,8 @@ func (v *View) Sessions() iter.Seq2[files.Session, string] {
 // all makes View.rows return every row.
 const all = -1
 
-// rows returns up to most rows of a prefix from a key on. It is for a caller that changes them, which iterators forbid.
+// rows returns a copy of the rows with the given prefix, starting at the key first. most limits their
+// number. It is for callers that change the rows, which is not allowed during an iteration.
 func (v *View) rows(prefix, first string, most int) (list []kv.Entry) {
 	for key, value := range v.tree.From(prefix, first) {
 		list = append(list, kv.Entry{Key: key, Value: value})

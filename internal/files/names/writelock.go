@@ -76,7 +76,7 @@ func (s *State) openForWriting(session files.Session, r *filespb.Open, reply *fi
 	return 0
 }
 
-// keptFrom returns the session that keeps another from taking a file's write lock, or 0.
+// keptFrom returns the session that prevents the given session from taking a file's write lock, or 0.
 //
 // A node that does not share its locks has only the write lock, taken at the open, to exclude other nodes.
 // So it does not get the write lock while others hold advisory locks on the file, and others get no

@@ -12,13 +12,14 @@ import (
 
 const (
 	heartbeatInterval = 500 * time.Millisecond
-	// heartbeatGap is the least time between heartbeats. Each close of a written file asks for one.
+	// heartbeatGap is the minimum time between heartbeats. Each close of a written file requests an early
+	// heartbeat.
 	heartbeatGap     = 50 * time.Millisecond
 	maintainInterval = time.Second
 )
 
-// heartbeats is the task that keeps the session alive. Each heartbeat lists all that the node still needs, so the
-// name server takes back the rest, and a lost heartbeat costs only time.
+// heartbeats is the task that keeps the session alive. Each heartbeat lists everything that the node still
+// needs, so the name server reclaims the rest, and a lost heartbeat costs only time.
 func (fs *FS) heartbeats() {
 	for fs.cfg.RT.Sleep(fs.tasks.Context(), heartbeatGap) == nil {
 		task.WaitFor(fs.tasks.Context(), fs.cfg.RT, fs.wake, heartbeatInterval-heartbeatGap)
@@ -36,7 +37,7 @@ func (fs *FS) listNeeds(beat *filespb.NodeHeartbeat) {
 	fs.open.Report(beat)
 }
 
-// heartbeatArrived takes the reply to a heartbeat. The caller holds mu.
+// heartbeatArrived handles the reply to a heartbeat. The caller holds mu.
 func (fs *FS) heartbeatArrived(beat *filespb.NodeHeartbeat, reply *filespb.Reply) {
 	fs.volumes.Reported(beat)
 	if len(reply.Ranges) > 0 {
@@ -44,14 +45,14 @@ func (fs *FS) heartbeatArrived(beat *filespb.NodeHeartbeat, reply *filespb.Reply
 	}
 }
 
-// loseSession gives up the locks and the volumes, which the name server has taken back. The caller holds mu.
+// loseSession drops the locks and the volumes, which the name server has revoked. The caller holds mu.
 func (fs *FS) loseSession(why error) {
 	fs.volumes.LoseSession()
 	fs.open.LoseSession(why)
 }
 
-// maintain is the task that commits old changes, tidies the tables of locks and the records of cached pages,
-// and gives up idle volumes and memory.
+// maintain is the task that commits old changes, prunes the tables of locks and the records of cached
+// pages, and releases idle volumes and memory.
 func (fs *FS) maintain() {
 	for fs.cfg.RT.Sleep(fs.tasks.Context(), maintainInterval) == nil {
 		fs.mu.Lock()
@@ -65,7 +66,7 @@ func (fs *FS) maintain() {
 	}
 }
 
-// watch is the task that learns what other nodes want of this one.
+// watch is the task that receives the recalls of write leases and delegations that other nodes have requested.
 func (fs *FS) watch() {
 	for fs.tasks.Context().Err() == nil && !fs.Removed() {
 		reply, err := fs.conn.Watch(fs.tasks.Context())
@@ -85,9 +86,9 @@ func (fs *FS) watch() {
 	}
 }
 
-// FollowChanges calls seen at an interval with what other nodes have changed since the last call, until
+// FollowChanges calls seen periodically with the changes that other nodes have made since the last call, until
 // ctx ends or the node is closed. A node that continues another process begins with all changes.
-// The argument is nil if the name server cannot tell.
+// seen gets nil if the name server cannot report the changes.
 func (fs *FS) FollowChanges(ctx context.Context, interval time.Duration, seen func(*filespb.Changes)) {
 	var after files.Clock
 	if fs.cfg.Predecessor == nil {

@@ -1,8 +1,8 @@
 // Package node is the client of a file system. It calls the name server for names and attributes, and
 // reads and writes the data volumes itself.
 //
-// Files are named by inode. A refusal that POSIX has a number for is a bare syscall.Errno, and every
-// other error is typed. A call waits through outages until its context ends.
+// Files are named by inode. An error for which POSIX defines an errno is returned as a bare syscall.Errno,
+// and every other error is typed. A call waits through outages until its context ends.
 //
 // ESTALE from a call that names an inode means that another node has removed it, and that the caller should look the
 // name up again. It must not reach a program, except from a read of data that was freed while the node had no session.

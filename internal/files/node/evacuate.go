@@ -16,8 +16,9 @@ import (
 // evacuationTime is longer than the evacuation of any file takes.
 const evacuationTime = 365 * 24 * time.Hour
 
-// Evacuate writes those blocks of a file again that lie in stranded data volumes. The file keeps its content and its
-// modification time. progress gets the bytes that are done. A file that has been removed is no error.
+// Evacuate rewrites the blocks of a file that lie in stranded data volumes (see files.Volume.Stranded). The
+// file keeps its content and its modification time. progress gets the bytes that are done. It is not an
+// error if the file has been removed.
 //
 // Other nodes' writes to the file wait meanwhile.
 //

@@ -25,7 +25,7 @@ import (
 	"strake/internal/task"
 )
 
-// Config configures Open. All fields but the flags and those from Cache on are required.
+// Config configures Open. RT, Log, Cell, Name and Owner are required. The other fields are optional.
 type Config struct {
 	RT    task.Runtime
 	Log   *slog.Logger
@@ -36,7 +36,8 @@ type Config struct {
 	Frozen bool
 	// IndexProgress, if not nil, gets the size of each read while Open loads an index.
 	IndexProgress func(bytes int64)
-	// Restoring opens it even if the restore of an archive has yet to finish, or it is a standby's replica.
+	// Restoring opens the file system even if its restore from an archive has not finished, or if it is a
+	// standby's replica.
 	Restoring bool
 	// Salvage reads what is left of a damaged index, like a snapshot. It needs no name server, and changes nothing.
 	Salvage bool
@@ -48,14 +49,14 @@ type Config struct {
 	PageSize int
 	// Predecessor, if not nil, is the process whose live file system the node continues.
 	Predecessor *Predecessor
-	// RecordSession gets each session of the node, so that the process after a crash can end it.
+	// RecordSession gets each session of the node, so that the next process can end it after a crash.
 	RecordSession func(files.Session)
-	// SaveLog keeps a file's redo log for the process after a crash, or removes it if it is empty. It
-	// may keep the slice. The first saved bytes are unchanged since the last call.
+	// SaveLog stores a file's redo log for the process that takes over after a crash, or removes the log if
+	// it is empty. It may keep the slice. log[:saved] is unchanged since the last call.
 	SaveLog func(inode files.Inode, log []byte, saved int)
 	// SaveLocks does the same for a file's advisory locks, which are nil if it has none. It must not block.
 	SaveLocks func(inode files.Inode, l *SavedLocks)
-	// Without is a rule that a simulation disables, to show that it notices.
+	// Without is a rule that a simulation disables, to show that it detects the resulting errors.
 	Without coherence.Rule
 }
 
@@ -69,7 +70,7 @@ type FS struct {
 	snapshot *localindex.Index // the index in the node's own memory; nil for a live file system
 	resumed  []*Handle         // the handles of a predecessor that was suspended
 
-	mu      sync.Mutex // is shared with conn, blocks and open
+	mu      sync.Mutex // shared with conn, blocks and open
 	tasks   *tasks.Group
 	conn    *connection.Conn
 	volumes *volumes.Pool
@@ -78,7 +79,7 @@ type FS struct {
 	open    *openfile.Table
 
 	wake            chan struct{} // asks for an early heartbeat
-	explainedFormat atomic.Bool   // the log has said what the file system's format lacks
+	explainedFormat atomic.Bool   // the warning about features that the format lacks has been logged
 }
 
 // Open opens a file system or its snapshot. The name of a standby's replica stands for its newest step.

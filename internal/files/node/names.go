@@ -63,7 +63,8 @@ func (fs *FS) Symlink(ctx context.Context, dir files.Inode, name, target string,
 	return fs.create(ctx, r)
 }
 
-// Mknod creates a pipe or a socket, as the kind in mode says. It fails with EPERM if the file system's format has none.
+// Mknod creates a pipe or a socket, as the kind in mode says. It fails with EPERM if the file system's
+// format does not support them.
 func (fs *FS) Mknod(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (Attr, error) {
 	a, err := fs.create(ctx, requests.Create(dir, name, mode&syscall.S_IFMT, mode, uid, gid))
 	return a, fs.explainFormat(err, syscall.EPERM)
@@ -96,16 +97,16 @@ func (fs *FS) create(ctx context.Context, r *filespb.Request) (Attr, error) {
 	return attrs.Of(reply.Attr), nil
 }
 
-// Remove removes an empty directory, or anything else.
+// Remove removes an empty directory if directory is set, and otherwise a name of any other kind.
 func (fs *FS) Remove(ctx context.Context, dir files.Inode, name string, directory bool) error {
 	r := &filespb.Remove{Dir: uint64(dir), Name: []byte(name), Directory: directory}
 	_, err := fs.conn.Call(ctx, &filespb.Request{Op: &filespb.Request_Remove{Remove: r}}, nil)
 	return err
 }
 
-// publish commits what the node has written to the file that has a name, because the name is about to move.
+// publish commits what the node has written to the named file, which is about to be renamed.
 // Programs write a temporary file and rename it so that readers never see a part of it, and many close it only
-// afterwards. A cache takes the file as closed, so that the rename makes it visible.
+// afterwards. A cache treats the file as closed, so that the rename makes it visible.
 func (fs *FS) publish(ctx context.Context, dir files.Inode, name string) error {
 	if !fs.open.HasUnpublished() {
 		return nil

@@ -17,7 +17,8 @@ import (
 	"strake/internal/files/quota"
 )
 
-// This file passes on what a node's users need of its parts, which document it.
+// This file re-exports the types and methods of the subpackages that a node's users need. They are
+// documented there.
 
 // Files has the calls of an FS that an [openfile.Table] serves.
 type Files interface {
@@ -34,7 +35,7 @@ type Files interface {
 	CheckInvariants() error
 }
 
-// The types in the calls of an FS and its handles.
+// The types that appear in the methods of an FS and its handles.
 type (
 	Attr       = attrs.Attr
 	Handle     = openfile.Handle
@@ -89,8 +90,8 @@ func (fs *FS) Stage(ctx context.Context, data []byte) (*Staged, error) {
 	return fs.blocks.Stage(ctx, data)
 }
 
-// Balances returns what some accounts use, and their limits. It fails with EOPNOTSUPP on a snapshot, and
-// if the name server knows no quotas.
+// Balances returns the usage and the limits of the given accounts. It fails with EOPNOTSUPP on a snapshot,
+// and if the name server does not support quotas.
 func (fs *FS) Balances(ctx context.Context, accounts []quota.Account) ([]*filespb.Balance, error) {
 	r := &filespb.GetBalances{}
 	for _, a := range accounts {

@@ -51,7 +51,8 @@ func (fs *FS) salvageIndex(ctx context.Context, info *filespb.FileSystem) error 
 	return errs.Wrap(err, "salvage the index")
 }
 
-// IndexDamage describes what a salvage could not read of the index. It is empty if nothing is missing, or if the FS is no salvage.
+// IndexDamage describes what a salvage could not read of the index. It is empty if nothing is missing, or
+// if the FS was not opened with Config.Salvage.
 func (fs *FS) IndexDamage() string {
 	if fs.snapshot == nil {
 		return ""

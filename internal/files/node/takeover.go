@@ -11,21 +11,24 @@ import (
 
 // Predecessor describes the process whose work a node continues.
 type Predecessor struct {
-	// SharedLocks is what its SharesLocks has returned. A mount cannot switch between the two modes.
+	// SharedLocks is what the predecessor's FS.SharesLocks returned. A mount cannot switch between the two
+	// modes.
 	SharedLocks bool
-	// Suspended is nil if it has crashed. The node then serves other nodes only after FinishAdoption.
+	// Suspended is nil if the predecessor crashed. The node then serves other nodes only after FinishAdoption.
 	Suspended *Suspended
-	// Session is the last session that it has given to Config.RecordSession, or 0.
+	// Session is the last session that the predecessor passed to Config.RecordSession, or 0.
 	Session files.Session
-	// Logs has what it has given to Config.SaveLog before its crash.
+	// Logs has the redo logs that the predecessor passed to Config.SaveLog before its crash.
 	Logs map[files.Inode][]byte
-	// Locks has what it has given to Config.SaveLocks. If that is nil, all locks of its handles are lost.
+	// Locks has the locks that the predecessor passed to Config.SaveLocks. If the map is nil, all locks of
+	// its handles are lost.
 	Locks map[files.Inode]SavedLocks
 }
 
 // Suspend commits all files, and ends the FS without ending its session. It takes all handles that should stay open. No other call
-// may be in progress, and none may follow unless Suspend fails. The FS then works as before. It fails if changes
-// cannot be committed, unless takesLogs says that the next process can continue from their redo logs.
+// may be in progress, and none may follow unless Suspend fails. After a failure, the FS works as before. It
+// fails if changes cannot be committed, unless takesLogs says that the next process can continue from their
+// redo logs.
 func (fs *FS) Suspend(ctx context.Context, handles []*Handle, takesLogs bool) (*Suspended, error) {
 	if err := fs.open.CommitForSuspend(ctx); err != nil {
 		return nil, err

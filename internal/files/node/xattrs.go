@@ -18,14 +18,15 @@ func (fs *FS) Xattrs(ctx context.Context, inode files.Inode) ([]*filespb.Xattr, 
 	return reply.GetXattrs(), err
 }
 
-// SetXattr sets or removes an extended attribute. It fails with EOPNOTSUPP if the file system's format has none.
+// SetXattr sets or removes an extended attribute. It fails with EOPNOTSUPP if the file system's format does
+// not support them.
 func (fs *FS) SetXattr(ctx context.Context, r *filespb.SetXattr) (attr Attr, err error) {
 	_, err = fs.conn.Call(ctx, &filespb.Request{Op: &filespb.Request_SetXattr{SetXattr: r}}, func(reply *filespb.Reply) { attr = fs.open.Current(reply.Attr) })
 	return attr, fs.explainFormat(err, syscall.EOPNOTSUPP)
 }
 
-// explainFormat turns the refusal of what needs files.LinksFormat into the error number that programs expect of a file
-// system without that feature. It logs the remedy once.
+// explainFormat converts the refusal of an operation that needs files.LinksFormat into the error number
+// that programs expect of a file system without that feature. It logs the remedy once.
 func (fs *FS) explainFormat(err error, refusal syscall.Errno) error {
 	if err != syscall.EOPNOTSUPP && errs.KindOf(err) != errs.Version {
 		return err

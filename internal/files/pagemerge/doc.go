@@ -5,11 +5,11 @@
 // meanwhile, the old bytes would undo the write. So a [Tracker] knows each page's base, which is
 // what it held before a mapping changed it, and [Merge] takes only the bytes that differ from the base.
 //
-// A base equals the file, except as the Tracker records, block by block. It need not keep the old
-// bytes: a block is never overwritten in place, so it keeps the old extents, and the node's
-// heartbeats list their versions.
+// A page's base equals the file, except for the differences that the Tracker records for each block. The
+// Tracker need not keep the old bytes: a block is never overwritten in place, so the Tracker keeps the old
+// extents, and the node's heartbeats list their versions.
 //
-// The mount has the pages dropped soon after the file has changed. Their records end a little
+// The mount makes the kernel drop the pages soon after the file has changed. Their records expire a little
 // later, because a page's last write-back can arrive after the drop. A write-back that arrives even later
 // is refused.
 //

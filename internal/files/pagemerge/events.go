@@ -7,8 +7,8 @@ import (
 	"strake/internal/files"
 )
 
-// Replaced records that another node has changed the file. old is what a version had in those
-// places.
+// Replaced records that another node has changed the file. old has the extents that the given version had
+// in the changed ranges.
 func (t *Tracker) Replaced(version files.Clock, old Extents) {
 	if t.Tracked() && len(old) > 0 {
 		t.last++
@@ -58,8 +58,8 @@ func (t *Tracker) Wrote(p []byte, off uint64) {
 	})
 }
 
-// confirm marks a block's last patch as harmless if the file has just got its bytes. This happens when
-// an append lands where the kernel has copied it.
+// confirm marks a block's last patch as harmless if the same bytes have just been written to the file. This
+// happens when an append lands where the kernel has copied it.
 func (t *Tracker) confirm(block uint64, at int, written []byte) {
 	if list := t.patches[block]; len(list) > 0 {
 		last := &list[len(list)-1]
@@ -79,7 +79,8 @@ func (t *Tracker) Merged(p []byte, off uint64) {
 // Truncated records that the file and the pages were cut at an offset.
 func (t *Tracker) Truncated(size uint64) { t.Wrote(t.tail(size), size) }
 
-// MissedAppend records that the file has grown from a size, but its last page has not.
+// MissedAppend records that an append has extended the file from the given size, without updating the
+// cached last page.
 func (t *Tracker) MissedAppend(size uint64) {
 	forEachBlock(t.tail(size), size, func(block uint64, at int, zeros []byte) {
 		onTop := t.patches[block]
@@ -90,8 +91,9 @@ func (t *Tracker) MissedAppend(size uint64) {
 	})
 }
 
-// TailDropped records that the kernel no longer has the page in which the file ended at some size, as
-// that page was at a mark. Its records stay, for a write-back that is late.
+// TailDropped records that the kernel has dropped the page that was the file's last when the file had the
+// given size. It applies only to the page's content as of mark. The page's records stay, in case a
+// write-back arrives late.
 func (t *Tracker) TailDropped(mark, size uint64) {
 	forEachBlock(t.tail(size), size, func(block uint64, _ int, _ []byte) {
 		for i, p := range t.patches[block] {
@@ -100,8 +102,8 @@ func (t *Tracker) TailDropped(mark, size uint64) {
 	})
 }
 
-// MayBeCut records that the kernel takes an offset for the end of a file of some size, and may have
-// zeroed the rest of its page there.
+// MayBeCut records that the kernel believes the file to end at the offset end, while its real length is
+// size, and may have zeroed the rest of that page.
 func (t *Tracker) MayBeCut(end, size uint64) {
 	forEachBlock(t.tail(end), end, func(block uint64, at int, zeros []byte) {
 		if block*files.BlockSize+uint64(at) < size || t.heldDiffers(block) {

@@ -61,14 +61,15 @@ func (b Base) Patch(base, cached []byte, off uint64) {
 // SetWriting records the range of the write in progress. It is empty if there is none.
 func (t *Tracker) SetWriting(from, to uint64) { t.writingFrom, t.writingTo = from, to }
 
-// WritingWithin returns the indexes that the write in progress covers of n bytes at an offset.
+// WritingWithin returns the index range, within the n bytes at offset off, that the write in progress covers.
 func (t *Tracker) WritingWithin(off uint64, n int) (from, to int) {
 	index := func(at uint64) int { return int(min(max(at, off)-off, uint64(n))) }
 	return index(t.writingFrom), index(t.writingTo)
 }
 
-// TakeWritten precedes Merge if a write is in progress from one index to another. Unlike a store, a write has a known
-// extent, so each word that it has changed gets all of its bytes. It may not have reached the other words yet.
+// TakeWritten must be called before Merge if a write is in progress in the index range [from, to). Unlike a
+// store, a write has a known range, so each word that it has changed is copied into stored as a whole. The
+// write may not have reached the other words yet.
 func TakeWritten(stored, base, cached []byte, from, to int) {
 	for at := from; at < to; {
 		end := min(at-at%wordBytes+wordBytes, to)
@@ -95,10 +96,9 @@ func Merge(stored, base, cached []byte) (conflict int, ok bool) {
 	return 0, true
 }
 
-// mergeWord puts into a word of the file the bytes in which a cached page differs from what it held
-// before. It fails if the page and the file have changed one byte to different values, and only the file
-// has changed another byte. The mapping may have stored to that second byte too, without changing its
-// value.
+// mergeWord merges one word: it copies into stored the bytes in which cached differs from base. It fails if
+// the page and the file have changed one byte to different values, and only the file has changed another
+// byte. The mapping may have stored to that second byte too, without changing its value.
 func mergeWord(stored, base, cached []byte) (ok bool) {
 	var bothChangedAByte, onlyFileChangedAByte bool
 	for i := range stored {

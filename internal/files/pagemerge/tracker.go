@@ -8,7 +8,7 @@ import (
 	"strake/internal/files"
 )
 
-// KeepDropped is the least time for which the records of dropped pages are kept.
+// KeepDropped is the minimum time for which the records of dropped pages are kept.
 const KeepDropped = 10 * time.Second
 
 // Tracker describes the blocks of one file whose cached pages differ from it. The zero value tracks
@@ -52,7 +52,7 @@ type Patch struct {
 	// Doubtful marks zeros that the kernel may have put there. They count wherever the page has a
 	// zero.
 	Doubtful bool
-	// Harmless says that the file has got the same bytes, or that their page is gone.
+	// Harmless says that the same bytes were written to the file, or that their page is gone.
 	Harmless bool
 }
 
@@ -106,16 +106,16 @@ func (t *Tracker) holdsLayer() bool {
 	return len(t.layers) > 0 && t.layers[len(t.layers)-1].Number > t.dropped
 }
 
-// isHeld reports whether any of a block's patches is of a page that was not dropped.
+// isHeld reports whether any of a block's patches belongs to a page that was not dropped.
 func (t *Tracker) isHeld(patches []Patch) bool {
 	return slices.ContainsFunc(patches, func(p Patch) bool { return p.Number > t.dropped })
 }
 
-// Mark stands for the pages that the kernel has now.
+// Mark returns a value that identifies the pages that the kernel has now, for a later call of Dropped.
 func (t *Tracker) Mark() uint64 { return t.last }
 
-// Dropped records that the kernel has dropped the pages of a mark. mayReturn says that their
-// write-backs can still arrive.
+// Dropped records that the kernel has dropped all pages that it had when Mark returned mark. mayReturn says
+// that their write-backs can still arrive.
 func (t *Tracker) Dropped(mark uint64, mayReturn bool) {
 	t.dropped, t.mayReturn = max(t.dropped, mark), mayReturn
 	t.layers = slices.DeleteFunc(t.layers, func(l Layer) bool { return l.Number <= mark && len(l.Extents) == 0 })
@@ -151,8 +151,8 @@ func (t *Tracker) forget(from, to uint64) {
 	}
 }
 
-// Saved is a Tracker without its users, for the node's next process. Layer, Patch and Extent are
-// thereby a format: later releases must read what this one has written.
+// Saved is a Tracker without its users, for the node's next process. Layer, Patch and Extent are therefore
+// a stored format: later releases must read what this one has written.
 type Saved struct {
 	Last      uint64
 	Layers    []Layer

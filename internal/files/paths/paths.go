@@ -36,7 +36,7 @@ type Walker struct {
 	FS   *node.FS
 	User User
 	// StrictLinks makes a link whose target ends with a slash lead only to a directory, as in Linux.
-	// Released calls ignore that slash.
+	// For compatibility, the calls of earlier releases ignore that slash.
 	StrictLinks bool
 	// LinkOwner, if not nil, returns the rights of a link's owner. The rest of a path after another
 	// user's link then also requires that owner's rights.

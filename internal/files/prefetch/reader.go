@@ -28,7 +28,7 @@ func NewReader(log *slog.Logger) *Reader {
 	return &Reader{requests: fusemount.NewRequests(context.Background(), 0, nil, log), reads: map[*node.Handle]int{}}
 }
 
-// ReadAt is node.Handle.ReadAt that fetches ahead of sequential reads, unless the handle can write.
+// ReadAt is like node.Handle.ReadAt, but fetches ahead of sequential reads, unless the handle can write.
 func (r *Reader) ReadAt(ctx context.Context, h *node.Handle, p []byte, off int64) (int, error) {
 	mayPrefetch := r.begin(h, len(p))
 	defer r.end(h)
@@ -72,7 +72,8 @@ func (r *Reader) Close() {
 	r.stopIfDone()
 }
 
-// stopIfDone waits only for prefetches that it has canceled. The caller holds mu.
+// stopIfDone stops the prefetches once the Reader is closed and no read is in progress. It waits only for
+// prefetches that it has canceled. The caller holds mu.
 func (r *Reader) stopIfDone() {
 	if r.closed && len(r.reads) == 0 {
 		r.requests.Close()

@@ -14,8 +14,9 @@ import (
 // AllowanceAge is how long a node uses a balance. It bounds how far nodes overshoot a quota together.
 const AllowanceAge = time.Second
 
-// Allowance is the room that a node knows the owners of its files to have. Freeing blocks does not increase
-// it, so the node must renew it before it refuses a write. The zero value has no room.
+// Allowance is the remaining quota of the owners of a node's files, as far as the node knows. Freeing
+// blocks does not increase it, so the node must renew it before it refuses a write. The zero value has no
+// room.
 type Allowance struct{ rooms map[Account]*room }
 
 type room struct {
@@ -56,7 +57,7 @@ func (l *Allowance) BeginReport(wanted []Account, now time.Time) (list []*filesp
 	return list
 }
 
-// Renew takes the reply to a report.
+// Renew updates the allowance from the balances in the reply to a report.
 func (l *Allowance) Renew(balances []*filespb.Balance, now time.Time) {
 	if l.rooms == nil {
 		l.rooms = map[Account]*room{}

@@ -8,7 +8,7 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// Books are the name server's accounts.
+// Books holds the usage and the limits of all accounts at the name server.
 type Books struct {
 	quotas  map[Account]*filespb.Quota
 	used    map[Account]usage
@@ -46,13 +46,13 @@ func (b *Books) SetQuotas(list []*filespb.Quota) {
 	}
 }
 
-// HasQuotas reports whether there are any.
+// HasQuotas reports whether any quota is set.
 func (b *Books) HasQuotas() bool { return len(b.quotas) > 0 }
 
-// Charge counts blocks and names of the index. Negative ones are freed.
+// Charge adds blocks and names in the index to their owners' usage. Negative values subtract.
 func (b *Books) Charge(o Owners, blocks, names int64) { b.add(o, usage{blocks: blocks, names: names}) }
 
-// AddUsage copies what the balances of other books say is used.
+// AddUsage copies the usage from balances that another Books has produced.
 func (b *Books) AddUsage(list []*filespb.Balance) {
 	for _, m := range list {
 		b.used[AccountOf(m.Account)] = usage{int64(m.UsedBytes / files.BlockSize), int64(m.RemovedBytes / files.BlockSize), int64(m.Names)}
@@ -93,7 +93,7 @@ func (b *Books) count(r *report, u Uncommitted, sign int64) {
 	b.add(u.Owners, change)
 }
 
-// Committed records that the index has what a session has reported of a file.
+// Committed records that a session has committed a file, so the growth that it reported is now in the index.
 func (b *Books) Committed(session files.Session, file files.Inode) {
 	if r := b.reports[session]; r != nil {
 		b.count(r, r.files[file], -1)

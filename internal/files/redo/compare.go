@@ -24,8 +24,8 @@ func (l *Log) CommittedIn(now attrs.Attr, mapped blockmap.Map) bool {
 	})
 }
 
-// CommutesWith reports whether other nodes' changes, which have left a size and replaced some blocks,
-// commute with those in the log.
+// CommutesWith reports whether other nodes' changes commute with the changes in the log. size is the file's
+// size after their changes, and replaced has the blocks that they have replaced.
 func (l *Log) CommutesWith(size uint64, replaced blockmap.Map) bool {
 	if l.Resized || size < l.Size {
 		return false

@@ -16,8 +16,8 @@ type edit struct {
 
 func (e edit) end() uint64 { return e.offset + e.length }
 
-// Overlay turns the base's bytes at an offset, with zeros past its end, into the file's (R1).
-// Bytes that have the changes already stay as they are.
+// Overlay applies the log to p, which yields the file's present content (R1). p must hold the base
+// version's bytes at off, with zeros past its end. Bytes that already include the changes stay as they are.
 func (l *Log) Overlay(p []byte, off uint64) {
 	end := off + uint64(len(p))
 	for _, e := range l.edits {
@@ -35,11 +35,11 @@ func (l *Log) Overlay(p []byte, off uint64) {
 // Run is the blocks of a file from First to just before End.
 type Run struct{ First, End uint64 }
 
-// Dirty returns the blocks that a commit must write, in order. Each other block is either the
-// base's, or a hole after the bytes that were kept.
+// Dirty returns the blocks that a commit must write, in order. Every other block is either unchanged from
+// the base, or a hole after the bytes that were kept.
 func (l *Log) Dirty() []Run { return l.dirty }
 
-// markDirty adds some blocks to those of Dirty.
+// markDirty adds a run of blocks to the result of Dirty.
 func (l *Log) markDirty(r Run) {
 	first := sort.Search(len(l.dirty), func(i int) bool { return l.dirty[i].End >= r.First })
 	end := sort.Search(len(l.dirty), func(i int) bool { return l.dirty[i].First > r.End })

@@ -4,7 +4,7 @@
 //
 // # Invariants
 //
-//	R1  A complete log, laid over the version that it is based on, gives the file's present content.
+//	R1  A complete log, applied to the version that it is based on, gives the file's present content.
 //	R2  A log only grows until the next commit, so each change is saved by one append.
 //	R3  A commit is recorded before it is sent, and covers all changes in the log.
 //

@@ -20,21 +20,21 @@ type Base struct {
 	Size  uint64
 }
 
-// Stamp says which thread has made a change, and which times the file has got from it.
+// Stamp says which thread has made a change, and the file's times after that change.
 type Stamp struct {
 	Thread       uint32
 	Ctime, Mtime int64
 }
 
-// Receipt is the result of the last request that has appended to a file. It outlasts commits,
-// because the reply to that request may still be missing after one.
+// Receipt is the result of the last request that has appended to a file. It is kept across commits, because
+// the reply to that request may still be outstanding after a commit.
 type Receipt struct{ Request, Offset, Length uint64 }
 
 // Commit describes a commit well enough to recognize its result.
 type Commit struct {
 	// Session, unless it is 0, keeps the file's write lock until it ends or the commit succeeds.
 	Session files.Session
-	// Volume and Address are those of the first block that it adds. Without any, they are 0.
+	// Volume and Address locate the first block that the commit adds. They are 0 if it adds none.
 	Volume  files.VolumeNumber
 	Address files.Address
 	Mtime   int64
@@ -47,7 +47,7 @@ type Summary struct {
 	Incomplete bool
 	// Changes counts the changes, and Bytes their data.
 	Changes, Bytes int
-	// Size and Ctime are the file's after the last change.
+	// Size and Ctime are the file's size and change time after the last change.
 	Size  uint64
 	Ctime int64
 	// Resized says that some change has set the size. Kept is how many bytes of the base are left.
@@ -155,7 +155,7 @@ func (l *Log) add(r record) {
 	}
 }
 
-// applyChange takes the change with which the encoded log ends.
+// applyChange applies a change record, which must be the last record in l.encoded.
 func (l *Log) applyChange(r record) {
 	l.Changes++
 	l.Bytes += len(r.data)

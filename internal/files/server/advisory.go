@@ -12,8 +12,9 @@ import (
 	"strake/internal/files/locks"
 )
 
-// passAfter is how long a lock that no holder conflicts with waits behind an earlier waiter. On one machine it would not wait
-// at all, so the holders may themselves be waiting for its program.
+// passAfter is how long a request that conflicts with no held lock queues behind an earlier waiter before
+// it skips the queue. On a local file system it would not wait at all, so the lock holders may themselves
+// be waiting for the requesting program.
 const passAfter = 10 * time.Second
 
 // lockCall is an AwaitLock in progress. Its methods run under Server.mu.
@@ -181,7 +182,8 @@ func (s *Server) setLocks(r *filespb.Request, now time.Time) *filespb.Reply {
 // maxLocksListed bounds the holders and waiters in a list of locks, so that it fits into a reply.
 const maxLocksListed = 20_000
 
-// listLocks returns the locks with their nodes. It first gives the nodes that have delegations a moment to store their locks.
+// listLocks returns the locks with their nodes. It first recalls all delegations, and waits briefly for
+// their nodes to store their locks.
 func (s *Server) listLocks(ctx context.Context) (*filespb.Reply, error) {
 	for waited := time.Duration(0); s.recallAllDelegations() && waited < pollTime; waited += retryInterval {
 		if err := s.cfg.RT.Sleep(ctx, retryInterval); err != nil {
@@ -198,7 +200,7 @@ func (s *Server) listLocks(ctx context.Context) (*filespb.Reply, error) {
 	return reply, nil
 }
 
-// recallAllDelegations reports whether any node that answers has a delegation.
+// recallAllDelegations recalls the delegations of all responsive nodes, and reports whether there were any.
 func (s *Server) recallAllDelegations() (some bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -214,7 +216,8 @@ func (s *Server) recallAllDelegations() (some bool) {
 	return some
 }
 
-// lockedFiles lists the files that have advisory locks or waiters. A write lock is listed only if it is in some waiter's way.
+// lockedFiles lists the files that have advisory locks or waiters. A write lock is listed only if it blocks
+// a waiter.
 func (s *Server) lockedFiles() *filespb.Reply {
 	s.mu.Lock()
 	defer s.mu.Unlock()

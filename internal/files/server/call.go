@@ -43,7 +43,7 @@ func (s *Server) Call(ctx context.Context, r *filespb.Request) (*filespb.Reply, 
 	return reply, nil
 }
 
-// complete adds all that a reply needs of the state under mu.
+// complete adds the parts of a reply that need mu: the name lease and the space usage.
 func (s *Server) complete(r *filespb.Request, reply *filespb.Reply) {
 	directories := s.proposeDirectories(r, reply)
 	s.mu.Lock()
@@ -96,8 +96,8 @@ func (s *Server) raiseVersions(reply *filespb.Reply) {
 	}
 }
 
-// answer serves a read from the durable state. A read of an unknown session takes the path of a change, which answers
-// that the session has expired once that is durable.
+// answer serves a read from the durable state. A read from an unknown session is handled like a change,
+// which reports the session as expired once its expiry is durable.
 func (s *Server) answer(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
 	if names.Reads(r) {
 		if err := s.confirm(ctx); err != nil {
@@ -124,7 +124,7 @@ func (s *Server) answerChange(ctx context.Context, r *filespb.Request) (*filespb
 			return nil, err
 		}
 	}
-	// A request that has written nothing has not proved the lease.
+	// A request that has written nothing has not proved that the server still holds its lease.
 	if err := s.confirm(ctx); err != nil {
 		return nil, err
 	}
@@ -148,7 +148,8 @@ func (s *Server) confirmFormat(ctx context.Context, version uint32) error {
 	return nil
 }
 
-// changeOrWait applies a request, after it has waited for other nodes if it may. It returns what to wait for before the reply.
+// changeOrWait applies a request, first waiting for other nodes' locks if the request allows that. The
+// caller must wait for flushed before it replies.
 func (s *Server) changeOrWait(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, flushed <-chan struct{}, err error) {
 	session := files.Session(r.Session)
 	switch {
@@ -210,7 +211,8 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 	return reply, nil
 }
 
-// update changes the state for the server's own tasks, and returns what to wait for until that is durable.
+// update changes the state for the server's own tasks, and returns the barrier that signals when the change
+// is durable.
 func (s *Server) update(change func(*names.State)) (flushed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

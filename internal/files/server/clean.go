@@ -15,9 +15,9 @@ import (
 const (
 	// cleanInterval is how often the server looks for garbage in volumes without an owner.
 	cleanInterval = 2 * time.Second
-	// cleanTimeout bounds the work on one volume, so that the others get their turn.
+	// cleanTimeout bounds the work on one volume, so that it cannot starve the others.
 	cleanTimeout = time.Minute
-	// damagedDelay is how long it leaves a volume alone that it has found damaged.
+	// damagedDelay is how long the server skips a volume after finding it damaged.
 	damagedDelay = 5 * time.Minute
 )
 
@@ -57,7 +57,7 @@ func (s *Server) cleanVolume(number files.VolumeNumber, damaged bool) error {
 	}
 	ctx, cancel := s.cfg.RT.WithTimeout(s.ctx, cleanTimeout)
 	defer cancel()
-	// The volume must be retired for good before it is purged.
+	// The volume must be durably retired before it is purged.
 	if err := s.waitUntilDurable(ctx, flushed); err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (s *Server) discardGarbage(ctx context.Context, number files.VolumeNumber) 
 	}
 }
 
-// setDataVolume has the leader create or purge a data volume, unless that is done already.
+// setDataVolume asks the leader to create or purge a data volume, unless that is done already.
 func (s *Server) setDataVolume(ctx context.Context, number files.VolumeNumber, exists bool) error {
 	r := &filespb.SetDataVolumeRequest{Id: s.cfg.ID, Number: uint64(number), Exists: exists, Epoch: s.epoch}
 	_, err := s.cfg.Cell.Meta().SetDataVolume(ctx, r)

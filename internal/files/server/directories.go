@@ -9,10 +9,11 @@ import (
 	"strake/internal/files/names"
 )
 
-// emptyFor is how long a cache keeps an empty directory at least.
+// emptyFor is the minimum time for which a cache keeps an empty directory.
 const emptyFor = time.Hour
 
-// evictDirectories returns a task that keeps a cache's empty directories from taking the room of its files.
+// evictDirectories returns a task that removes a cache's empty directories, so that they do not use up the
+// names that its files need.
 func (s *Server) evictDirectories() func() {
 	var next string
 	return func() {

@@ -55,7 +55,8 @@ func (s *sorter) run() {
 	}
 }
 
-// sortAll repeats a step of sorting to the end. It waits for the log after each, so that nodes' requests get their turn.
+// sortAll repeats a sorting step until all rows are done. It waits for the log after each step, so that it
+// does not starve the nodes' requests.
 func (s *sorter) sortAll(h *names.Holders, step func(*names.State, *names.Holders, string) string) {
 	next := ""
 	for {
@@ -66,8 +67,9 @@ func (s *sorter) sortAll(h *names.Holders, step func(*names.State, *names.Holder
 	}
 }
 
-// snapshots lists the index's snapshots. The leader refuses new ones below floor from now on, so the list is complete up to
-// there. It fails while a snapshot that was removed before the server could read it is still open.
+// snapshots lists the index's snapshots. From now on the leader refuses new snapshots below the seq floor,
+// so the list is complete up to floor. It fails while a snapshot that was removed before the server could
+// read it is still open.
 func (s *sorter) snapshots(floor uint64) (list []names.Snapshot, _ error) {
 	reply, err := s.report(s.ctx, max(floor, 1))
 	if err != nil {

@@ -32,7 +32,7 @@ type Host struct {
 
 // hosted is a name server from its start until it has released its lease.
 type hosted struct {
-	*Server               // nil while it connects
+	*Server               // nil while it is connecting
 	done    chan struct{} // closed when it has released its lease
 }
 

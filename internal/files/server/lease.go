@@ -15,7 +15,7 @@ import (
 const (
 	// tick is the period of the server's tasks.
 	tick = 500 * time.Millisecond
-	// readLease is how long the server answers after it last proved that it has the index volume. Its
+	// readLease is how long the server answers after it last proved that it holds the index volume's lease. Its
 	// successor waits for leaseWait, which covers the last lease on names, and clocks of different speeds.
 	readLease = time.Second
 	leaseWait = readLease + files.DirectoryLease + readLease/10
@@ -23,7 +23,7 @@ const (
 	idleReportTicks = 4
 )
 
-// extendLease records that the server still had the index volume at the given time.
+// extendLease records that the server still held the index volume's lease at the given time.
 func (s *Server) extendLease(from time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,18 +106,18 @@ func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileS
 	return reply, nil
 }
 
-// omitNewFields makes a report fit for a leader of release 0.3.0.
+// omitNewFields clears the fields of a report that a leader of release 0.3.0 would refuse.
 func omitNewFields(r *filespb.ReportFileSystemRequest) {
 	r.Held = nil
 	r.Server.Format = 0
 	r.Server.UnsharedNodes = 0
 }
 
-// applyReport gives the state what the leader last said. The caller holds mu.
+// applyReport applies the settings in the leader's last reply to the state. The caller holds mu.
 func (s *Server) applyReport() {
 	if s.state.Settings != s.settings || s.fromCell.RewriteIndex {
 		s.state.Settings = s.settings
-		task.Notify(s.wakeLog) // which publishes the settings, and writes checkpoints
+		task.Notify(s.wakeLog) // writeLog publishes the settings, and writes checkpoints
 	}
 	s.state.CacheLimit = s.fromCell.CacheLimitBytes
 	s.state.NoRoom = s.fromCell.IndexFull
@@ -127,7 +127,7 @@ func (s *Server) applyReport() {
 	}
 }
 
-// lastReply returns what the leader last said.
+// lastReply returns the leader's reply to the last report.
 func (s *Server) lastReply() *filespb.ReportFileSystemReply {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -21,10 +21,11 @@ const stalledAfter = 10 * time.Second
 // drop the old index data.
 const rewriteDelay = time.Minute
 
-// noRoomDelay is the time after a checkpoint that did not fit, in which the log has the index's room to itself.
+// noRoomDelay is the backoff after a checkpoint that did not fit. During it, only the log uses the index's
+// remaining space.
 const noRoomDelay = 30 * time.Second
 
-// defaultCheckpointBytes is small because only a checkpoint makes the log garbage.
+// defaultCheckpointBytes is small because only a checkpoint frees the log's space.
 const defaultCheckpointBytes = 512 << 10
 
 // logWriter is the task that makes changes durable.
@@ -122,7 +123,7 @@ func (w *logWriter) checkpointIfDue() {
 }
 
 // handleWriteResult acts on the result of a write to the index volume. After a lack of space it waits, and asks for a retry.
-// After any other error it ends the server, because the state is then ahead of the log for good.
+// After any other error it ends the server, because the state is then permanently ahead of the log.
 func (s *Server) handleWriteResult(err error, delay time.Duration) (retry bool) {
 	switch errs.KindOf(err) {
 	case errs.OK:

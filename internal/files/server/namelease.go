@@ -13,7 +13,7 @@ import (
 	"strake/internal/task"
 )
 
-// This file carries out what package namelease decides.
+// This file applies the decisions of package namelease.
 
 func nodeOf(r *filespb.Request) namelease.Node {
 	return namelease.Node{Session: files.Session(r.Session), UsesTokens: r.Cache == nil}
@@ -46,8 +46,9 @@ func (s *Server) read(r *filespb.Request) *filespb.Reply {
 	return reply
 }
 
-// proposeDirectories returns the directories that a node could keep of a reply, apart from one that it lists. After a change
-// of names, those are the parents, whose times have changed.
+// proposeDirectories returns the directories that a node could cache from a reply, apart from a directory
+// that the request lists. After a change of names, they are the parent directories, whose times have
+// changed.
 func (s *Server) proposeDirectories(r *filespb.Request, reply *filespb.Reply) (list []*filespb.Attr) {
 	isKept := r.GetLookup() != nil || r.GetGetAttr().GetInode() == files.RootInode || r.GetGetAttr() != nil && r.Cache != nil
 	if isKept && reply.Attr.GetMode()&syscall.S_IFMT == syscall.S_IFDIR {
@@ -107,7 +108,7 @@ func (s *Server) lease(r *filespb.Request, reply *filespb.Reply, directories []*
 	reply.Lease = out
 }
 
-// noteDropped takes what a request says about the terms that its node has dropped. The caller holds mu.
+// noteDropped records the terms that a request reports as dropped by its node. The caller holds mu.
 func (s *Server) noteDropped(r *filespb.Request, now time.Time) {
 	dropped := r.Cache.GetDropped()
 	if dropped.GetEpoch() == s.epoch && s.leases.Dropped(files.Session(r.Session), dropped.GetNumber(), now) {
@@ -115,13 +116,14 @@ func (s *Server) noteDropped(r *filespb.Request, now time.Time) {
 	}
 }
 
-// forgetLeases follows the end of a session whose process no longer uses it. The caller holds mu.
+// forgetLeases releases the name leases of an ended session. Its process must have stopped using the
+// session. The caller holds mu.
 func (s *Server) forgetLeases(session files.Session) {
 	s.leases.Forget(session, s.cfg.RT.LeaseNow())
 	s.wakeChanges()
 }
 
-// wakeChanges makes the changes that wait for leases look again. The caller holds mu.
+// wakeChanges wakes the changes that are waiting for leases to end. The caller holds mu.
 func (s *Server) wakeChanges() {
 	close(s.termEnded)
 	s.termEnded = make(chan struct{})
@@ -173,7 +175,8 @@ func (s *Server) changeAfterLeases(ctx context.Context, describe func() nameleas
 	}
 }
 
-// awaitTerms releases mu until a term has ended, or for some time. It also takes mu back if the simulator kills the task.
+// awaitTerms releases mu until a term has ended, or for at most d. It reacquires mu even if the simulator
+// kills the task.
 func (s *Server) awaitTerms(ctx context.Context, d time.Duration) error {
 	ended := s.termEnded
 	s.mu.Unlock()

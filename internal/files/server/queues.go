@@ -11,25 +11,29 @@ import (
 	"strake/internal/task"
 )
 
-// The queues are only in memory. A waiter keeps its place by asking again, so a new name server soon has all of them,
-// though in another order. Safety does not depend on them: they only make the waiting fair and short.
+// The queues are only in memory. A waiter keeps its place by asking again, so a new name server soon learns
+// of all waiters, though in another order. Safety does not depend on the queues: they only make the waiting
+// fair and short.
 const (
 	// pollTime is the longest that a call waits, and half the time that a node allows for it.
 	pollTime = time.Second
-	// retryInterval is how often a call that waits looks again without being woken, and repeats what it has asked of a holder.
+	// retryInterval is how often a waiting call retries without being woken, and repeats its recall of the
+	// holder's lock.
 	retryInterval = 100 * time.Millisecond
-	// absentAfter is how long a waiter that does not ask still holds up those behind it. It may have been interrupted or killed.
+	// absentAfter is how long a waiter that has stopped polling still blocks the waiters behind it. It may
+	// have been interrupted or killed.
 	absentAfter = 250 * time.Millisecond
-	// forgetAfter is how long it keeps its place, and how long a file counts as shared after two nodes have wanted its locks.
+	// forgetAfter is how long such a waiter keeps its place, and how long a file counts as shared after two
+	// nodes have wanted its locks.
 	forgetAfter = 3 * time.Second
 )
 
-// queue is what waits for the locks of one file. It is guarded by Server.mu.
+// queue holds the waiters for the locks of one file. It is guarded by Server.mu.
 type queue struct {
 	waiters []*waiter // in the order of their arrival
 	polls   []*poll   // the calls in progress
 
-	usedAt      time.Time     // when a call last looked
+	usedAt      time.Time     // when a call last used the queue
 	lastSession files.Session // the last session that has asked for an advisory lock
 	sharedAt    time.Time     // when two sessions last competed; no delegation is granted for forgetAfter from then
 }
@@ -60,7 +64,7 @@ func (s *Server) queueOf(file files.Inode) *queue {
 	return q
 }
 
-// join returns the place of a lock in the queue, which is at the end if it has none.
+// join returns the place of a lock in the queue, and first appends the lock if it is not queued yet.
 func (q *queue) join(wanted locks.Lock, now time.Time) *waiter {
 	i := slices.IndexFunc(q.waiters, func(w *waiter) bool { return w.Lock == wanted })
 	if i < 0 {
@@ -115,7 +119,8 @@ func (s *Server) poll(ctx context.Context, file files.Inode, p *poll) error {
 	return nil
 }
 
-// awaitRetry releases mu until a poll is over or should be tried again. It also takes mu back if the simulator kills the task.
+// awaitRetry releases mu until a poll is over or should be tried again. It reacquires mu even if the
+// simulator kills the task.
 func (s *Server) awaitRetry(ctx context.Context, p *poll) {
 	s.mu.Unlock()
 	defer s.mu.Lock()

@@ -13,7 +13,8 @@ type renumbering struct {
 	clock files.Clock
 }
 
-// renumberings are keyed by the former inode. A name server that starts knows none, and the readers concerned may then get a miss.
+// renumberings are keyed by the former inode. They are only in memory, so after a name server restarts,
+// readers of the former inodes may get a cache miss.
 type renumberings map[files.Inode]renumbering
 
 // extend lets the readers of former inodes hold the blocks that have moved to the new inodes. It forgets

@@ -21,7 +21,8 @@ import (
 const (
 	// closeTimeout bounds the release of a lease. After it, the lease expires instead.
 	closeTimeout = 2 * time.Second
-	// reloadDelay is how long a server that cannot read its index refuses calls before it makes way for another.
+	// reloadDelay is how long a server that cannot read its index refuses calls before it stops, so that
+	// another server can try.
 	reloadDelay = 30 * time.Second
 )
 
@@ -36,7 +37,7 @@ type Config struct {
 	Secret       []byte
 	// CheckpointBytes is the length of the log below which no checkpoint is due. Default: 512 KiB.
 	CheckpointBytes uint64
-	// Without is a rule that a simulation disables, to show that it notices.
+	// Without is a rule that a simulation disables, to show that it detects the resulting errors.
 	Without coherence.Rule
 }
 
@@ -159,7 +160,8 @@ func (s *Server) start(index files.Volume) error {
 	return nil
 }
 
-// install makes a loaded index the server's state. Each session in it gets its full time to find the new server.
+// install makes a loaded index the server's state. Each session in it gets a full timeout to find the new
+// server.
 func (s *Server) install(j *journal.Journal, tree *kv.Tree) {
 	view := names.NewView(tree, names.Settings{})
 	state := names.NewState(view) // This counts all files, so it runs before the lock, which the reports need.

@@ -13,7 +13,7 @@ import (
 	"strake/internal/layout"
 )
 
-// Silence is counted in ticks, so that a pause of the server ends no session.
+// The time without a heartbeat is counted in ticks, so that a pause of the server ends no session.
 const (
 	silentTicks = 3
 	expiryTicks = 40
@@ -29,7 +29,8 @@ type session struct {
 
 	readOnly bool // a caller with read-only access has opened it
 	unshared bool // it may write, and does not share its locks
-	// What other nodes want of it, by inode, until its next Watch. asked gets a signal with each entry.
+	// The write leases and delegations that other nodes have requested from this node, by inode, until its
+	// next Watch. asked is signaled for each new entry.
 	wantedFiles, wantedDelegations map[uint64]*filespb.Wanted
 	asked                          chan struct{}
 }
@@ -62,7 +63,8 @@ func (s *Server) isSilent(id files.Session) bool {
 	return node != nil && node.silent()
 }
 
-// expireSessions is one tick of the sessions. It also lets a cache catch up with its size.
+// expireSessions runs once per tick, and ends the sessions that have timed out. It also evicts files from a
+// cache that exceeds its size.
 func (s *Server) expireSessions() {
 	s.update(func(state *names.State) {
 		now := s.cfg.RT.Now().UnixNano()
@@ -81,8 +83,8 @@ func (s *Server) expireSessions() {
 	})
 }
 
-// holders returns what the nodes may need of the garbage that was dropped up to a clock. A cache cannot wait
-// for silent nodes, whose reads may then fail.
+// holders returns the open file versions for which nodes may still need garbage that was dropped up to a
+// clock. A cache cannot wait for unresponsive nodes, whose reads may then fail.
 func (s *Server) holders(clock files.Clock) *names.Holders {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,7 +142,7 @@ const readOnlyMark = "read-only: "
 func isReadOnly(owner string) bool { return strings.HasPrefix(owner, readOnlyMark) }
 
 // admitReadOnly reports whether a caller with read-only access may make a request. It must not touch a writer's session.
-// Nor may it hold writers up, so its locks stay on its own node.
+// It must not delay writers either, so its locks are local to its own node.
 func (s *Server) admitReadOnly(r *filespb.Request) bool {
 	if open := r.GetOpenSession(); open != nil {
 		open.Owner = readOnlyMark + open.Owner

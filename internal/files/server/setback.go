@@ -9,7 +9,7 @@ import (
 )
 
 // setBack gives the file system the content of its newest snapshot, before the server serves. The leader asks for that if a step of a
-// standby was interrupted, and lets no node in until it is done. The change is a single checkpoint, so a
+// standby was interrupted, and admits no node until it is done. The change is a single checkpoint, so a
 // crash leaves either the old or the new state.
 func (s *Server) setBack(index files.Volume, snapshot string) error {
 	j, present, err := journal.Open(s.ctx, index)

@@ -73,7 +73,8 @@ func (s *Server) ask(id files.Session, wanted *filespb.Wanted) {
 	task.Notify(node.asked)
 }
 
-// watch returns what a node was asked for. A reply that is lost costs only retryInterval, or the rest of a lease on names.
+// watch is the long poll that returns the recalls for a node. A lost reply costs only retryInterval, or the
+// rest of a lease on names.
 func (s *Server) watch(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
 	s.mu.Lock()
 	s.noteDropped(r, s.cfg.RT.LeaseNow())

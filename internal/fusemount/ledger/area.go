@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// endMark is the highest byte of the key's length where a log ends. To every release, it looks like a
-	// record that a crash has truncated, so whatever follows it is ignored.
+	// endMark marks the end of a log. It is stored as the highest byte of the next record's key length. To
+	// every release, it looks like a record that a crash has truncated, so whatever follows it is ignored.
 	endMark, endMarkAt = 0xff, lengthBytes - 1
-	// usualBytes is the size of a file that keeps its memory while it is the spare.
+	// usualBytes is the normal size of a file. A file keeps this much memory while it is the spare.
 	usualBytes = 4 * slack
 )
 
@@ -21,7 +21,7 @@ const (
 type area struct {
 	*os.File
 	memory []byte // nil until it is written
-	end    int    // of its log
+	end    int    // the offset at which its log ends
 }
 
 // restart empties the log, and leaves the generation as it is.

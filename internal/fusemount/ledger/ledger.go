@@ -129,8 +129,8 @@ func (l *Ledger) Files() []*os.File {
 // No key may begin with a plus sign.
 func (l *Ledger) Put(key string, value []byte) error { return l.Extend(key, value, 0) }
 
-// Extend is Put for a value that begins with the key's current value, which is kept bytes long. It writes
-// only the rest.
+// Extend is like Put, for a value that begins with the key's current value. kept is the length of that
+// current value, and only the rest is written.
 func (l *Ledger) Extend(key string, value []byte, kept int) error {
 	recordKey := key
 	if kept > 0 {

@@ -38,7 +38,7 @@ type Token struct {
 // ID names the token without giving its secret away.
 func (t Token) ID() string { return fmt.Sprintf("%x", sha256.Sum256(t.Secret[:]))[:TokenIDLen] }
 
-// Encode returns the token as people pass it on.
+// Encode returns the text form of the token, which users copy and share.
 func (t Token) Encode() string {
 	pin, _ := hex.DecodeString(t.Pin) // identity.KeyID wrote it
 	body := slices.Concat([]byte{byte(t.Roles)}, t.Secret[:], pin, []byte(t.Addresses))

@@ -11,7 +11,7 @@ import (
 	"strake/internal/files/locks"
 )
 
-// Changes returns what a request sets besides the size.
+// Changes returns the attributes that a request sets, other than the size.
 func Changes(inode files.Inode, in *fuse.SetAttrIn) (r *filespb.SetAttr, some bool) {
 	r = &filespb.SetAttr{Inode: uint64(inode)}
 	if mode, ok := in.GetMode(); ok {

@@ -10,8 +10,8 @@ const (
 	LMDBSuffix         = "-lock"
 )
 
-// ProtectedBy returns the files of a database whose shared memory has a name, or nil for any other
-// name.
+// ProtectedBy returns the names of a database's other files if name is that of its shared-memory file.
+// Otherwise it returns nil.
 func ProtectedBy(name string) []string {
 	if database, ok := strings.CutSuffix(name, walSuffix); ok {
 		return []string{database, database + "-wal"}

@@ -35,7 +35,7 @@ type Waits struct {
 	expired map[Goal]uint64 // guarded by mu
 }
 
-// New returns a Waits that logs what expires.
+// New returns a Waits that logs the waits that time out.
 func New(rt task.Runtime, log *slog.Logger) *Waits {
 	return &Waits{rt: rt, log: log, expired: map[Goal]uint64{}}
 }

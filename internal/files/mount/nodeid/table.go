@@ -32,7 +32,7 @@ type Table struct {
 	byPlace map[Place]*heldDirectory
 }
 
-// Place is a name in the directory with a node ID.
+// Place is a name in a directory, which is identified by its node ID.
 type Place struct {
 	Parent uint64
 	Name   string
@@ -45,7 +45,7 @@ func At(parent uint64, name string) Place { return Place{parent, name} }
 type heldDirectory struct {
 	id      uint64
 	inode   files.Inode
-	place   Place  // where the kernel has it
+	place   Place  // its parent and name in the kernel's cache
 	lookups uint64 // the replies that gave the kernel this ID, less those that it has forgotten
 }
 
@@ -149,7 +149,7 @@ func (n *Table) leave(d *heldDirectory) {
 	}
 }
 
-// Renamed records a rename by this mount, after which the kernel moves what it has.
+// Renamed records a rename by this mount, after which the kernel moves its cached entry.
 func (n *Table) Renamed(from, to Place) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -196,7 +196,7 @@ func (n *Table) Describe() (list []Saved) {
 	return list
 }
 
-// Resume takes the result of Describe, before any other call.
+// Resume restores the state that Describe has returned. It must precede any other call.
 func (n *Table) Resume(list []Saved) {
 	for _, s := range list {
 		d := &heldDirectory{id: s.ID, inode: s.Inode, place: Place{s.Parent, s.Name}, lookups: s.Lookups}

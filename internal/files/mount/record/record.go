@@ -30,7 +30,7 @@ const (
 // KeyOf returns the key of a numbered record.
 func KeyOf(prefix string, number uint64) string { return prefix + strconv.FormatUint(number, 10) }
 
-// Handle describes an open file. It is a format: later releases must read what this one has written.
+// Handle describes an open file. It is a stored format: later releases must read what this one has written.
 type Handle struct {
 	Number        uint64
 	Inode, Dir    files.Inode
@@ -39,8 +39,8 @@ type Handle struct {
 	Direct        bool         `json:",omitempty"`
 	SharedMemory  bool         `json:",omitempty"`
 	Owners        []locks.Lock `json:",omitempty"`
-	// Unreported says that no program knows of its uncommitted lines. Kept says that the file stays open
-	// only because of those lines.
+	// Unreported says that the file has uncommitted lines, and no program has received an error for them.
+	// Kept says that the file stays open only because of those lines.
 	Unreported bool `json:",omitempty"`
 	Kept       bool `json:",omitempty"`
 }
@@ -62,7 +62,7 @@ func RedoLogs(l *ledger.Ledger) map[files.Inode][]byte {
 	return logs
 }
 
-// Locks returns the advisory locks in a ledger, or nil if it may lack some.
+// Locks returns the advisory locks in a ledger, or nil if the ledger's list may be incomplete.
 func Locks(l *ledger.Ledger) (map[files.Inode]suspended.Locks, error) {
 	if l.Get(AllLocksKey) == nil {
 		return nil, nil

@@ -14,15 +14,15 @@ import (
 
 const (
 	// restartTimeout is how long the mount waits for the second attempt of an open, which covers a
-	// failover of the name server. None comes if the process is killed, or if the kernel fails the
-	// open by itself. Neither timeout runs while the thread waits for the mount.
+	// failover of the name server. There is no second attempt if the process is killed, or if the kernel
+	// fails the open by itself. Neither timeout runs while the thread waits for the mount.
 	restartTimeout = 10 * time.Second
-	// preparedTimeout is how long it waits once a lookup has opened the file. After a second
+	// preparedTimeout is how long the mount waits once a lookup has opened the file. After a second
 	// attempt that ended with ENOENT, that lookup may belong to a stat. So this is shorter than the
 	// 2 s for which other nodes wait for a lock.
 	preparedTimeout = 1500 * time.Millisecond
-	// timerStep is the most that one wait counts for. A pause of the mount's own process thus expires
-	// no restart whose second attempt is waiting to be read.
+	// timerStep is the most time that one sleep of the timer deducts from a timeout. So a pause of the
+	// mount's own process does not expire a restart whose second attempt is waiting to be read.
 	timerStep = 250 * time.Millisecond
 )
 
@@ -54,7 +54,7 @@ type Restart struct {
 
 	// The rest is guarded by Table.mu until the restart is taken.
 	Ahead Ahead
-	Walk  Walk // is empty without AnyName
+	Walk  Walk // empty unless AnyName is set
 	// Late says that the second attempt has probably failed in the kernel. No file is open for it.
 	Late bool
 	// second is the number of the request that has taken the restart, which a crash may repeat.
@@ -124,7 +124,7 @@ func (rs *Table) forgetLate() {
 	}
 }
 
-// startTimer makes a restart late when its time is over. The caller holds mu.
+// startTimer marks a restart as late when its timeout expires. The caller holds mu.
 func (rs *Table) startTimer(thread uint32, r *Restart) {
 	ctx, stop := context.WithCancel(context.Background())
 	r.startedAt, r.cancelTimer = rs.rt.Now(), stop
@@ -227,7 +227,7 @@ func (rs *Table) hold(r *Restart) {
 	r.requests++
 }
 
-// End takes the result of Begin or BeginLookup when the request is answered.
+// End must be called with the result of Begin or BeginLookup once the request is answered.
 func (rs *Table) End(thread uint32, r *Restart) {
 	if r == nil {
 		return
@@ -292,7 +292,7 @@ func (rs *Table) Take(a Attempt) *Restart {
 		rs.remove(a.Thread, r)
 		return r
 	}
-	// Only the thread's next request shows that the kernel has got the reply.
+	// Only the thread's next request proves that the kernel has received the reply.
 	taken := *r
 	r.second, r.Ahead.Handle = a.Request, nil
 	rs.expire(a.Thread, r)
@@ -300,7 +300,7 @@ func (rs *Table) Take(a Attempt) *Restart {
 	return &taken
 }
 
-// leadsTo reports whether an attempt can be the second one. The caller holds Table.mu.
+// leadsTo reports whether an attempt can be this restart's second attempt. The caller holds Table.mu.
 func (r *Restart) leadsTo(a Attempt) bool {
 	sameInode := a.Inode != 0 && a.Inode == r.Ahead.Inode
 	switch last, ended := r.Walk.End(); {
@@ -316,13 +316,13 @@ func (r *Restart) leadsTo(a Attempt) bool {
 	return sameInode // The path leads through /proc or a bind mount.
 }
 
-// TakeAll ends the restarts that are not late, and returns them by their threads. They stay saved.
+// TakeAll ends the restarts that are not late, and returns them by thread. They stay saved.
 func (rs *Table) TakeAll() map[uint32][]*Restart {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	all := map[uint32][]*Restart{}
 	for thread, list := range rs.pending {
-		if list[0].Late { // It is the thread's only one.
+		if list[0].Late { // It is the thread's only restart.
 			continue
 		}
 		for _, r := range list {

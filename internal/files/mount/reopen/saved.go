@@ -2,8 +2,8 @@ package reopen
 
 import "strake/internal/files"
 
-// Saved is what the process after a crash needs of a restart with AnyName. It is a format: later
-// releases must read what this one has written.
+// Saved is the state of a restart with AnyName that the next process needs after a crash. It is a stored
+// format: later releases must read what this one has written.
 type Saved struct {
 	Thread        uint32
 	Flags         int
@@ -13,8 +13,9 @@ type Saved struct {
 	Walk          Walk
 }
 
-// SaveWith has the table pass each change of a thread's restart to save, or nil at its end. It adopts the
-// restarts that earlier processes have saved, and marks them as late. It must precede all other calls.
+// SaveWith makes the table call save after each change to a thread's restart, and with nil when the restart
+// ends. It adopts the restarts that earlier processes have saved, and marks them as late. It must precede
+// all other calls.
 func (rs *Table) SaveWith(save func(thread uint32, s *Saved), inherited []Saved) {
 	rs.saver = save
 	for _, s := range inherited {
@@ -29,7 +30,7 @@ func (rs *Table) SaveWith(save func(thread uint32, s *Saved), inherited []Saved)
 // after another node's change.
 func (rs *Table) isSaved(r *Restart) bool { return rs.saver != nil && r.AnyName }
 
-// save must follow a change of a restart. The caller holds mu.
+// save must be called after each change to a restart. The caller holds mu.
 func (rs *Table) save(thread uint32, r *Restart) {
 	if rs.isSaved(r) {
 		rs.saver(thread, &Saved{thread, r.Flags, r.Ahead.Inode, r.Doubtful, r.First, r.second, r.Walk})

@@ -7,8 +7,7 @@ import (
 	"strake/internal/files"
 )
 
-// threadsKept is how many threads may make a lookup before the last one of another thread can be
-// forgotten.
+// threadsKept is the minimum number of recent threads whose last lookup is remembered.
 const threadsKept = 8192
 
 // maxLinks is the most symbolic links that Linux follows in one path.

@@ -25,7 +25,7 @@ type Step struct {
 
 // Walk has the lookups that a thread has made since its open was restarted.
 type Walk struct {
-	// Steps has only the last of consecutive lookups of one name.
+	// Steps lists the lookups. Of consecutive lookups of the same name, it keeps only the last.
 	Steps []Step
 	// Misses counts the lookups of the last name that have failed in a row.
 	Misses int

@@ -35,7 +35,8 @@ func Find(ctx context.Context, w paths.Walker, path string, c *fusemount.Connect
 	return top, c.Ledger.PutJSON(topKey, top)
 }
 
-// ownerOf returns the owner of a link, with the link's group and those that this machine lists.
+// ownerOf returns the owner of a link, with the link's group and the groups that this machine lists for
+// that user.
 func ownerOf(link node.Attr) paths.User {
 	owner := paths.User{UID: link.UID, GID: link.GID}
 	account, err := user.LookupId(fmt.Sprint(link.UID))

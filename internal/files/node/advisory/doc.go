@@ -1,5 +1,5 @@
-// Package advisory agrees with the name server on the advisory locks that a node's programs hold on one
-// file. It knows nothing of the file's content, which its caller commits before an unlock.
+// Package advisory keeps the advisory locks that a node's programs hold on one file in sync with the name
+// server. It knows nothing of the file's content, which its caller commits before an unlock.
 //
 // What the name server has stored always covers what is held (F9). So the node adds a lock there first,
 // and removes it there last. If no other node uses the file's locks, the name server stores a

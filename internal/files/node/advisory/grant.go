@@ -67,8 +67,8 @@ func (t *Locks[H]) Lock(ctx context.Context, wanted locktable.Grant[H], wait Wai
 	}
 }
 
-// decideLocally grants or refuses a lock if that needs no other node's consent. Otherwise it makes sure that the name
-// server knows the locks of this node.
+// decideLocally grants or refuses a lock if the decision does not depend on other nodes. Otherwise it makes
+// sure that the name server knows the locks of this node.
 func (t *Locks[H]) decideLocally(ctx context.Context, wanted locktable.Grant[H], waits bool) (decided bool, err error) {
 	t.mu.Lock()
 	conflict, conflicts := locks.Conflict(slices.Values(t.Held), wanted.Lock)

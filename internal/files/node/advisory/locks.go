@@ -38,7 +38,7 @@ type Locks[H comparable] struct {
 
 	mu *sync.Mutex // guards all below
 	locktable.Table[H]
-	stored    locks.Set // at the name server
+	stored    locks.Set // the locks that the name server has stored
 	delegated bool      // the node may grant locks by itself
 	users     int       // the calls in progress
 	usedAt    time.Time // when the last of them ended
@@ -49,8 +49,8 @@ func New[H comparable](cfg Config, mu *sync.Mutex) *Locks[H] {
 	return &Locks[H]{cfg: cfg, storing: task.NewSemaphore(cfg.Tasks.RT, 1), mu: mu}
 }
 
-// Resume takes over the locks of an earlier process. Maintain then has the name server store what is
-// held, in place of any delegation. The caller holds mu.
+// Resume takes over the locks of an earlier process. Maintain then stores the held locks at the name
+// server, in place of any delegation. The caller holds mu.
 func (t *Locks[H]) Resume(held, lost locks.Set) {
 	t.Held, t.Lost = held, lost
 	if t.cfg.Conn.Session() != 0 {
@@ -80,7 +80,8 @@ func (t *Locks[H]) Lapse() {
 	}
 }
 
-// Reclaimed records which locks the next session has got, and returns those that are lost. The caller holds mu.
+// Reclaimed records which locks the next session has reclaimed, and returns those that are lost. The caller
+// holds mu.
 func (t *Locks[H]) Reclaimed(kept locks.Set) (lost locks.Set) {
 	if len(kept) > 0 { // Otherwise a refusal may hide an earlier attempt that has succeeded.
 		t.stored = kept

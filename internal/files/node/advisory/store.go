@@ -10,8 +10,8 @@ import (
 	"strake/internal/files/locks"
 )
 
-// anything is what counts as stored under a delegation, and while the outcome of a call is not known.
-// It equals no held set.
+// anything returns the placeholder that Locks.stored holds under a delegation, and while the outcome of a
+// call is unknown. It never equals a set of held locks.
 func anything() locks.Set { return locks.Set{locks.Whole(locks.Delegation, 0, true)} }
 
 // whileStoring runs work with storing held, and waits for it until ctx ends. The table stays in use until the work is done.
@@ -42,7 +42,7 @@ func (t *Locks[H]) storeWith(l locks.Lock, install func(*filespb.Reply)) error {
 	return t.send(session, set, &filespb.SetLocks{Added: l.Message(), Claim: true}, install)
 }
 
-// send completes a request with a set of locks, and makes it in the session that has them. The caller holds storing.
+// send adds a set of locks to a request, and sends it in the session that holds them. The caller holds storing.
 func (t *Locks[H]) send(session files.Session, set locks.Set, r *filespb.SetLocks, install func(*filespb.Reply)) error {
 	r.Inode, r.Locks = uint64(t.cfg.Inode), set.Messages()
 	request := &filespb.Request{Session: uint64(session), Op: &filespb.Request_SetLocks{SetLocks: r}}
@@ -70,7 +70,8 @@ func (t *Locks[H]) send(session files.Session, set locks.Set, r *filespb.SetLock
 // inSync reports whether the name server needs no update. The caller holds mu.
 func (t *Locks[H]) inSync() bool { return t.delegated || slices.Equal(t.Held, t.stored) }
 
-// store has the name server store no more than what is held. If that fails, Maintain repeats it. The caller holds storing.
+// store replaces the set at the name server with the locks that are actually held. If that fails, Maintain
+// retries. The caller holds storing.
 func (t *Locks[H]) store() {
 	_, _ = t.cfg.Conn.Connect(t.cfg.Tasks.Context()) // Connecting determines which lapsed locks are still held.
 	t.mu.Lock()

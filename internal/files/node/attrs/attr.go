@@ -17,9 +17,10 @@ type Attr struct {
 	Size, Blocks        uint64
 	Atime, Mtime, Ctime int64
 	Version             files.Clock // changes with each commit
-	ExtraLinks          uint32      // its names, less one
+	ExtraLinks          uint32      // the number of its names, minus one
 	HasXattrs           bool
-	// Target is that of a symbolic link. Only Lookup sets it, and only if the name server is newer than release 0.3.0.
+	// Target is the target of a symbolic link. Only Lookup sets it, and only if the name server is newer
+	// than release 0.3.0.
 	Target string
 }
 

@@ -12,7 +12,7 @@ import (
 // Stored says where some committed bytes of a file lie. They are never written again (F1), so a copy of them cannot be stale.
 type Stored struct {
 	Volume files.VolumeNumber
-	// Flushed is how far a reader must know the volume's log to find them.
+	// Flushed is the position up to which a reader must have loaded the volume's log to find the bytes.
 	Flushed        files.Position
 	Offset, Length int64 // in the volume, in bytes
 }

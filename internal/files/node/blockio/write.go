@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// A cache in a full cell evicts 1/evictShare of its data, and gives the space evictDelay to come back.
+	// A cache in a full cell evicts 1/evictShare of its data, and then waits evictDelay for the space to be
+	// freed.
 	evictShare = 16
 	evictDelay = 5 * time.Second
 	// maxEmptyEvictions is how often a write may find nothing to evict before it fails.
@@ -40,7 +41,7 @@ func (b *IO) Write(v *volumes.Volume, data []byte, address files.Address, durabl
 	}
 }
 
-// evictIfDue has a cache evict a part of its data, unless another write has just done so.
+// evictIfDue makes a cache evict a part of its data, unless another write has just done so.
 func (b *IO) evictIfDue() error {
 	b.mu.Lock()
 	now := b.cfg.Tasks.RT.Now()

@@ -12,8 +12,8 @@ import (
 // PastEnd is past the last block of any file.
 const PastEnd = math.MaxUint64
 
-// Extent maps blocks of a file to a data volume. A suspended node stores it, so its fields are
-// a format.
+// Extent maps blocks of a file to a data volume. A suspended node stores it, so its fields are part of a
+// stored format.
 type Extent struct {
 	Block   uint64 // its first block in the file
 	Count   uint64
@@ -38,7 +38,7 @@ func (e Extent) End() uint64 { return e.Block + e.Count }
 // Bytes returns its length.
 func (e Extent) Bytes() int64 { return int64(e.Count * files.BlockSize) }
 
-// Clip returns the part of e within a range of the file that it overlaps.
+// Clip returns the part of e within a range of the file. The range must overlap e.
 func (e Extent) Clip(from, to uint64) Extent {
 	from, to = max(from, e.Block), min(to, e.End())
 	return Extent{from, to - from, e.Volume, e.Address.Plus(from - e.Block), e.Dirty}
@@ -68,7 +68,8 @@ func (x *Map) Replace(from, to uint64, e Extent) (old Map) {
 	list := *x
 	old = list.Within(from, to)
 	first, end := list.Overlapping(from, to)
-	// The overlapping extents give way to at most three: what is left of the first, e, and what is left of the last.
+	// The overlapping extents are replaced by at most three: what is left of the first, e, and what is left
+	// of the last.
 	var room [3]Extent
 	with := room[:0]
 	if first < end && list[first].Block < from {
@@ -96,7 +97,8 @@ func (x Map) Blocks() (sum uint64) {
 	return sum
 }
 
-// ChangedIn returns what x has in the ranges in which other extents differ. A hole becomes an extent of the volume 0.
+// ChangedIn returns the extents of x in the ranges where x and other differ. A hole is returned as an
+// extent of volume 0.
 func (x Map) ChangedIn(other Map) (changed Map) {
 	for block := uint64(0); len(x) > 0 || len(other) > 0; {
 		old, next := x.runAt(block), other.runAt(block)
@@ -122,7 +124,7 @@ func (x Map) runAt(block uint64) Extent {
 	return x[0].Clip(block, PastEnd)
 }
 
-// after leaves out the first extent if it ends at a block.
+// after returns x without its first extent, if that extent ends at or before block.
 func (x Map) after(block uint64) Map {
 	if len(x) > 0 && x[0].End() <= block {
 		return x[1:]
@@ -136,7 +138,8 @@ func continues(a, b Extent) bool {
 	return a.Dirty && b.Dirty && a.End() == b.Block && a.Volume == b.Volume && a.Address.Plus(a.Count) == b.Address
 }
 
-// Bounds returns the part of some bytes at an offset of the file that the extent holds. It must overlap them.
+// Bounds returns the index range of p that the extent covers, where p begins at the file offset off. The
+// extent must overlap p.
 func (e Extent) Bounds(p []byte, off uint64) (from, to uint64) {
 	return max(e.Block*files.BlockSize, off) - off, min(e.End()*files.BlockSize-off, uint64(len(p)))
 }

@@ -10,7 +10,8 @@ import (
 
 // This file passes the node's requests and replies through its cache of names: see package namecache.
 
-// answerFromCache is Call for a request that needs no call. For any other, it returns no reply.
+// answerFromCache is like Call for a request that the cache can answer. For any other request, it returns a
+// nil reply.
 //
 // It holds mu from the check of the lease until install has returned. So a heartbeat that follows another node's change
 // lists the extents that the answer has.
@@ -31,7 +32,7 @@ func (c *Conn) answerFromCache(r *filespb.Request, install func(*filespb.Reply))
 	return reply, nil
 }
 
-// describeCache completes a request that is about to be sent.
+// describeCache adds the description of the cache to a request that is about to be sent.
 func (c *Conn) describeCache(r *filespb.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

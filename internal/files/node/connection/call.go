@@ -11,14 +11,16 @@ import (
 	"strake/internal/task"
 )
 
-// completeTries is how often a node asks for a file of a cache that was closed, and is about to be released.
+// completeTries is how many times a node tries to get a file in a cache, while the file is closed but its
+// writer has not released it yet.
 const completeTries = 6
 
 // RetryDelay paces the attempts of an operation that the name server has refused for now.
 var RetryDelay = task.Backoff{First: 10 * time.Millisecond, Max: 250 * time.Millisecond}
 
 // Call runs an operation. If it succeeds, install gets the reply under mu, before any heartbeat can say that the node
-// does not need what it grants. install may be nil. A request that has a session is made only in that one.
+// does not need what it grants. install may be nil. If r.Session is set, the request is made only in that
+// session.
 func (c *Conn) Call(ctx context.Context, r *filespb.Request, install func(*filespb.Reply)) (*filespb.Reply, error) {
 	if reply, err := c.answerFromCache(r, install); reply != nil {
 		return reply, err
@@ -86,7 +88,8 @@ func (c *Conn) CallUntilComplete(ctx context.Context, r *filespb.Request, instal
 	}
 }
 
-// sessionFor returns the session in which to make a request. If only is not 0, it must be that one.
+// sessionFor returns the session in which to make a request. If the argument only is not 0, any other
+// session is an error.
 func (c *Conn) sessionFor(ctx context.Context, r *filespb.Request, only files.Session) (files.Session, error) {
 	session, err := c.Connect(ctx)
 	switch {
@@ -145,7 +148,7 @@ func (c *Conn) OwnChanges() uint64 {
 	return c.ownChanges
 }
 
-// finish takes a reply: it returns the name server's refusal as an error, or passes the reply to install.
+// finish handles a reply: it returns the name server's refusal as an error, or passes the reply to install.
 func (c *Conn) finish(r *filespb.Request, reply *filespb.Reply, install func(*filespb.Reply)) (*filespb.Reply, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -23,7 +23,7 @@ type Config struct {
 	Cell  files.Cell
 	Name  layout.VolumeName
 	Owner string // names the node in messages
-	// RecordSession gets each session, so that the process after a crash can end it.
+	// RecordSession gets each session, so that the next process can end it after a crash.
 	RecordSession func(files.Session)
 	// Lost is called under mu when a session has ended.
 	Lost func(why error)
@@ -45,7 +45,7 @@ type Conn struct {
 	shared bool        // the node shares its locks
 	index  *names.View // answers the calls instead of the name server; nil for a live file system
 
-	connecting *task.Semaphore // is held while a session is opened
+	connecting *task.Semaphore // held while a session is opened
 	slots      *task.Semaphore // counts the numbered requests in flight
 
 	mu        *sync.Mutex   // guards all below
@@ -54,7 +54,7 @@ type Conn struct {
 	renewedAt time.Time     // the start of the last call that opened or renewed the session
 	gone      error         // set permanently once the file system has been removed
 
-	lastNumber uint64   // of a numbered request
+	lastNumber uint64   // the number of the last numbered request
 	ownChanges uint64   // counts the numbered requests that have ended
 	freeSlots  []uint32 // the slots without a request in flight
 

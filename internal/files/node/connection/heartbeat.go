@@ -8,7 +8,7 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// Heartbeat renews the session. list adds all that the node still needs, and arrived gets the reply.
+// Heartbeat renews the session. list adds everything that the node still needs, and arrived gets the reply.
 // Both run under mu.
 func (c *Conn) Heartbeat(ctx context.Context, list func(*filespb.NodeHeartbeat), arrived func(*filespb.NodeHeartbeat, *filespb.Reply)) error {
 	if _, err := c.Connect(ctx); err != nil {
@@ -32,7 +32,7 @@ func (c *Conn) Heartbeat(ctx context.Context, list func(*filespb.NodeHeartbeat),
 	return err
 }
 
-// needs returns a heartbeat, and the session that it belongs to.
+// needs builds a heartbeat. It returns the heartbeat and the session that it belongs to.
 func (c *Conn) needs(list func(*filespb.NodeHeartbeat)) (files.Session, *filespb.NodeHeartbeat) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,8 +45,8 @@ func (c *Conn) needs(list func(*filespb.NodeHeartbeat)) (files.Session, *filespb
 	return c.session, beat
 }
 
-// Mark keeps heartbeats at the current clock until Unmark. A reply that is on its way may grant a lock or name extents,
-// and a heartbeat with a later clock that lacks them would let the name server take them back.
+// Mark keeps heartbeats at the current clock until Unmark. A reply in flight may grant a lock or list
+// extents, and a heartbeat with a later clock that omits them would let the name server reclaim them.
 func (c *Conn) Mark() files.Clock {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -54,7 +54,7 @@ func (c *Conn) Mark() files.Clock {
 	return c.clock
 }
 
-// MarkAgain makes a mark last for one more Unmark. The caller holds mu.
+// MarkAgain adds a reference to an existing mark, which then needs one more Unmark. The caller holds mu.
 func (c *Conn) MarkAgain(clock files.Clock) { c.marks[clock]++ }
 
 // Unmark ends a mark.
@@ -67,8 +67,8 @@ func (c *Conn) Unmark(clock files.Clock) {
 	}
 }
 
-// Watch waits until other nodes want something of this one, or for some time. It drops the cached names if
-// the name server recalls them, and the next Watch confirms the drop.
+// Watch waits until the name server recalls something from this node, or until its long poll times out. It
+// drops the cached names if the name server recalls them, and the next Watch confirms the drop.
 func (c *Conn) Watch(ctx context.Context) (*filespb.Reply, error) {
 	c.mu.Lock()
 	r := &filespb.Request{Session: uint64(c.session), Cache: c.cache.Dropped(), Op: &filespb.Request_Watch{Watch: &filespb.Watch{}}}
@@ -89,7 +89,7 @@ func (c *Conn) Watch(ctx context.Context) (*filespb.Reply, error) {
 }
 
 // Changes returns what other nodes have changed after a clock, and the clock up to which that is complete.
-// It fails with Version if the name server is of a release before 0.6.0.
+// It fails with Version if the name server runs a release before 0.6.0.
 func (c *Conn) Changes(ctx context.Context, after files.Clock) (*filespb.Changes, files.Clock, error) {
 	session, err := c.Connect(ctx)
 	if err != nil {

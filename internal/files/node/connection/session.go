@@ -24,7 +24,8 @@ func Expired() error {
 // Session returns the session, or 0 while there is none. The caller holds mu.
 func (c *Conn) Session() files.Session { return c.session }
 
-// MayHaveExpired reports whether the session has not been renewed for long. The caller holds mu.
+// MayHaveExpired reports whether the session has gone without renewal for longer than mayExpireAfter. The
+// caller holds mu.
 func (c *Conn) MayHaveExpired() bool { return c.cfg.RT.LeaseNow().Sub(c.renewedAt) > mayExpireAfter }
 
 // CurrentSession is Session for a caller that does not hold mu.
@@ -123,7 +124,7 @@ func (c *Conn) openAfter(ctx context.Context, former files.Session) (newSession,
 	}
 }
 
-// use makes a session the node's.
+// use makes s the node's current session.
 func (c *Conn) use(s newSession) {
 	c.RecordSession(s.id)
 	c.mu.Lock()

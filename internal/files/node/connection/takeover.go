@@ -24,7 +24,7 @@ func (c *Conn) EndChanges(ctx context.Context) error {
 	return nil
 }
 
-// Describe fills in the connection's part of a state. The caller holds mu.
+// Describe fills in the connection's part of a suspended state. The caller holds mu.
 func (c *Conn) Describe(s *suspended.Node) {
 	// Locks that have lapsed must stay with their session. The next process finds that it has ended.
 	s.Session, s.LastNumber, s.Clock = cmp.Or(c.session, c.former), c.lastNumber, c.clock
@@ -47,7 +47,7 @@ func (c *Conn) EndSession(ctx context.Context, session files.Session) error {
 	return err
 }
 
-// Succeed is EndSession that first opens a new session, and passes the advisory locks and the write
+// Succeed is like EndSession, but first opens a new session, and passes the advisory locks and the write
 // locks on to it. It returns the new session if that session has received the write locks, and otherwise 0.
 func (c *Conn) Succeed(ctx context.Context, former files.Session) (successor files.Session, err error) {
 	s, err := c.openAfter(ctx, former)
@@ -68,7 +68,7 @@ func (c *Conn) Succeed(ctx context.Context, former files.Session) (successor fil
 	return s.id, nil
 }
 
-// passWriteLocks ends a session, and reports whether its successor has got its write locks.
+// passWriteLocks ends a session, and reports whether its successor has received its write locks.
 func (c *Conn) passWriteLocks(ctx context.Context, former, successor files.Session) (passed bool, err error) {
 	r := closeSessionRequest(former)
 	r.GetCloseSession().Successor = uint64(successor)

@@ -13,7 +13,7 @@ import (
 // from its close to its next heartbeat.
 const LockWait = 2 * time.Second
 
-// longestPause is the most time between two attempts.
+// longestPause is the maximum delay between two attempts.
 const longestPause = 50 * time.Millisecond
 
 // LockWaiter paces the attempts to get a lock that another node has.

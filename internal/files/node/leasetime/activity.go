@@ -8,8 +8,9 @@ import (
 // A node that has a file's write lock hands it over when another node asks for it. It first waits
 // for these times.
 const (
-	// Save is how long a file stays with the program that has created or truncated it, unless the program
-	// closes it. Nodes that save the same file at once therefore leave one whole version.
+	// Save is how long the node keeps the write lease for a program that has created or truncated the file,
+	// unless the program closes it. Nodes that save the same file at once therefore leave one whole
+	// version.
 	Save = 2 * time.Second
 	// A file counts as idle after IdleAfter without a change. A file that never becomes idle is kept for
 	// Stream, which is long enough to make the cost of the handover small.
@@ -18,8 +19,8 @@ const (
 	// PieceWait is how long the node waits for a likely next piece of an append. That covers the
 	// kernels on which Piece.AwaitEnd does not wait.
 	PieceWait = 500 * time.Millisecond
-	// Pieces of more than BulkPiece bytes may follow each other without end, and keep the file for
-	// bulkTime at most.
+	// Pieces of more than BulkPiece bytes may continue indefinitely, so they keep the lease for at most
+	// bulkTime.
 	BulkPiece = 512 << 10
 	bulkTime  = 750 * time.Millisecond
 )
@@ -27,8 +28,8 @@ const (
 // Activity is what a node's programs have lately done to a file. H identifies an open file. The zero
 // value is a file that has not been changed.
 type Activity[H comparable] struct {
-	// keepers have created or truncated the file, or evacuate it. While there is one, the lease is
-	// not handed over before keptUntil.
+	// keepers are the handles that have created or truncated the file, or are evacuating it. While there is
+	// one, the lease is not handed over before keptUntil.
 	keepers   []H
 	keptUntil time.Time
 	changedAt time.Time // when the last change ended
@@ -37,7 +38,8 @@ type Activity[H comparable] struct {
 }
 
 // Changed records the end of a change that arrived at the given time. piece is the length of an append
-// that may continue in another call, and otherwise 0. It reports whether the file may be ready sooner.
+// that may continue in another call, and otherwise 0. It reports whether the lease may now be ready for a
+// handover sooner than before.
 func (a *Activity[H]) Changed(arrived, now time.Time, piece int) (sooner bool) {
 	sooner = a.piece > 0
 	a.streaming = arrived.Sub(a.changedAt) < IdleAfter

@@ -18,7 +18,7 @@ type Index struct {
 	Salvaged *names.Salvaged
 
 	damage journal.Damage
-	// volume stays open, because a snapshot's handle keeps its data.
+	// volume stays open, because an open handle pins the snapshot's data.
 	volume interface{ Close(context.Context) error }
 }
 

@@ -84,7 +84,8 @@ func (c *Cache) readPiece(ctx context.Context, id windowID, p []byte, from int64
 	return true
 }
 
-// use returns the window for a read, or nil if there should be none. The caller must fetch a new one.
+// use returns the window for a read, or nil if there should be none. If the window is new, the caller must
+// fetch it.
 func (c *Cache) use(id windowID, from, to int64) (w *window, isNew bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -106,7 +107,8 @@ func (c *Cache) use(id windowID, from, to int64) (w *window, isNew bool) {
 	return w, isNew
 }
 
-// fetch reads the run of stored blocks around some bytes of a window. The others are garbage, or are not written yet.
+// fetch reads the run of stored blocks around some bytes of a window. The window's other blocks are
+// garbage, or are not written yet.
 func (c *Cache) fetch(ctx context.Context, w *window, from, to int64) {
 	defer close(w.fetched)
 	_ = c.with(ctx, w.id.volume, func(v files.Volume) error { // If it fails, each file is read by itself.
@@ -125,8 +127,9 @@ func (c *Cache) fetch(ctx context.Context, w *window, from, to int64) {
 	})
 }
 
-// storedRun widens a range of blocks in the window at an offset as far as they are stored. It reads
-// only the volume's map, and fails with files.ErrHole if the map lacks the range itself.
+// storedRun extends a range of blocks in both directions, for as long as the blocks are stored. It stays
+// within the window that begins at offset. It reads only the volume's map, and fails with files.ErrHole if
+// the map lacks the range itself.
 func storedRun(ctx context.Context, v files.Volume, offset, first, end int64) (_, _ int64, err error) {
 	holds := func(first, end int64) (stored bool) {
 		if err == nil {

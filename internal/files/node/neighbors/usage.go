@@ -15,7 +15,7 @@ const (
 	minShareDivisor = 3
 )
 
-// usage records which blocks were read of the last windows. The zero value is ready.
+// usage records which blocks of the most recent windows were read. The zero value is ready.
 type usage struct {
 	recent []usedWindow // the latest is last
 }

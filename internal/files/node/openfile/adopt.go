@@ -19,9 +19,9 @@ import (
 
 // This file has what a node must record for a crash, and how the next process continues from that.
 
-// Exposure is what a crash would cost a file's writers. It is a format: see package suspended.
+// Exposure describes what a file's writers would lose in a crash. It is a stored format: see package suspended.
 type Exposure struct {
-	// Uncommitted says that they would lose changes without the redo log, or have lost some.
+	// Uncommitted says that the writers would lose changes without the redo log, or have lost some.
 	Uncommitted bool
 	// Logged says that the saved redo log, if there is one, describes all uncommitted changes. Release
 	// 0.4.0 saves none.
@@ -46,8 +46,8 @@ func (h *Handle) Exposure() Exposure {
 	return Exposure{Uncommitted: f.changed, Logged: true, Version: f.attr.Version}
 }
 
-// Owners returns a lock on the whole file for each owner that has taken some through the handle,
-// even if they were lost. It is exclusive if any lock of that owner is.
+// Owners returns a lock on the whole file for each owner that has taken locks through the handle, even if
+// they were lost. The returned lock is exclusive if any lock of that owner is.
 func (h *Handle) Owners() []locks.Lock {
 	h.f.table.mu.Lock()
 	defer h.f.table.mu.Unlock()
@@ -69,10 +69,11 @@ type Orphan struct {
 	AwaitAppend func()
 }
 
-// adoption is what a node keeps from its start after a crash until FinishAdoption.
+// adoption is the state that a node keeps while it takes over from a crashed process, until FinishAdoption.
 type adoption struct {
 	logs map[files.Inode][]byte
-	// locks is nil if the process has not recorded them. Each of its files counts as using its locks.
+	// locks is nil if the crashed process has not recorded its locks. Each file in the map has an
+	// outstanding call of advisory.Locks.Use.
 	locks map[files.Inode]suspended.Locks
 	// If the session former was still open, it has passed its write locks to successor.
 	former, successor files.Session
@@ -111,7 +112,7 @@ func errCrashed() error {
 	return errs.New(errs.LeaseLost, "", "the file was being written when the mount's process crashed").WithHint("open the file again")
 }
 
-// Adopt opens an orphan's file again, with the changes in its redo log. A handle that has lost changes
+// Adopt reopens an orphan's file, with the changes in its redo log. A handle that has lost changes
 // or a lock fails from the start. If the file has been
 // removed, its reads fail. The caller must pass the handle to SetPrograms, and then call FinishAdoption.
 func (t *Table) Adopt(ctx context.Context, o Orphan) (*Handle, error) {
@@ -210,9 +211,9 @@ func (t *Table) keptLockFor(c *redo.Commit) bool {
 	return c != nil && c.Session != 0 && c.Session == t.adoption.former && t.Conn.Session() == t.adoption.successor
 }
 
-// restoreChanges makes the file an interrupted one with the changes in its log. A commit that is in doubt stays so
-// until the file has its write lock again, because a session that was not recorded may still deliver it. The caller
-// holds mu.
+// restoreChanges marks the file as interrupted, and restores the changes in its log. A commit that is in
+// doubt remains in doubt until the file has its write lock again, because a session that was not recorded
+// may still deliver it. The caller holds mu.
 func (f *file) restoreChanges(cause error) {
 	log, pending := f.log, &filespb.Commit{}
 	if proto.Unmarshal(log.Attributes, pending) != nil {

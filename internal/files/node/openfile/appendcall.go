@@ -20,8 +20,8 @@ type appendCall struct {
 	ended    chan struct{} // nil until a task waits for the end
 }
 
-// noteCall records that a piece is the file's last. Each piece that is watched takes a thread, so
-// the pieces of a bulk append are not. The caller holds mu.
+// noteCall records the system call of the file's latest piece. Watching a call takes a thread, so the
+// pieces of a bulk append are not watched. The caller holds mu.
 func (f *file) noteCall(p Piece) {
 	f.call = nil
 	if p.AwaitEnd != nil && len(p.Data) <= leasetime.BulkPiece {
@@ -29,7 +29,7 @@ func (f *file) noteCall(p Piece) {
 	}
 }
 
-// watchCall starts a task that waits for the end of the last piece's call, unless there is one.
+// watchCall starts a task that waits for the end of the last piece's call, unless that task is already running.
 // Close does not wait for that task, because only the kernel can end it. The caller holds mu.
 func (f *file) watchCall() (ended <-chan struct{}) {
 	call := f.call

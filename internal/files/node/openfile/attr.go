@@ -10,8 +10,8 @@ import (
 	"strake/internal/files/node/requests"
 )
 
-// Current merges what the name server has reported with the node's own changes, and returns the result. An open file
-// learns from the report too. The caller holds mu.
+// Current merges what the name server has reported with the node's own changes, and returns the result. If
+// the file is open, the report also updates its attributes. The caller holds mu.
 func (t *Table) Current(reported *filespb.Attr) attrs.Attr {
 	a := attrs.Of(reported)
 	if own, ok := t.committed[a.Inode]; ok && own.Version > a.Version {
@@ -62,8 +62,9 @@ func (t *Table) GetAttr(ctx context.Context, inode files.Inode) (attr attrs.Attr
 	return attrs.Attr{}, false, err
 }
 
-// SetAttr sets the attributes that are present. A time that it sets outlasts the commit of earlier writes. The change is
-// durable when it returns, except that a change to a new file may wait for that file's commit: see deferred.go.
+// SetAttr sets the attributes that are present. A time that it sets is not overwritten by the commit of
+// earlier writes. The change is durable when it returns, except that a change to a new file may wait for
+// that file's commit: see deferred.go.
 func (t *Table) SetAttr(ctx context.Context, r *filespb.SetAttr) (attr attrs.Attr, err error) {
 	t.mu.Lock()
 	f := t.files[files.Inode(r.Inode)]

@@ -128,7 +128,7 @@ func (h *Handle) Truncate(ctx context.Context, size uint64) error {
 	return h.change(ctx, 0, func() error { return h.resize(ctx, size) })
 }
 
-// Extend is Truncate for a file that is shorter, and otherwise does nothing.
+// Extend grows the file to size. It does nothing if the file is already at least that long.
 func (h *Handle) Extend(ctx context.Context, size uint64) error {
 	return h.change(ctx, 0, func() error {
 		if h.f.size() >= size {
@@ -138,7 +138,7 @@ func (h *Handle) Extend(ctx context.Context, size uint64) error {
 	})
 }
 
-// resize is the change of Truncate. The caller holds busy.
+// resize implements Truncate. The caller holds busy.
 func (h *Handle) resize(ctx context.Context, size uint64) error {
 	f := h.f
 	before := f.size()
@@ -154,7 +154,7 @@ func (h *Handle) resize(ctx context.Context, size uint64) error {
 	return nil
 }
 
-// DropPrivileges clears the set-user-ID and set-group-ID bits, as a write by another user than root must.
+// DropPrivileges clears the set-user-ID and set-group-ID bits, as is required for a write by any user but root.
 func (h *Handle) DropPrivileges(ctx context.Context) error {
 	a, _ := h.Attr()
 	mode := attrs.Unprivileged(a.Mode)

@@ -12,7 +12,7 @@ import (
 	"strake/internal/plantedbug"
 )
 
-// commitTries bounds the attempts of one commit. Each has a new session or a new data volume.
+// commitTries bounds the attempts of one commit. Each retry uses a new session or a new data volume.
 const commitTries = 8
 
 // commitAndWait commits in a task of its own, because the outcome must be known even if ctx ends. It returns the errors
@@ -152,7 +152,7 @@ func (f *file) needsCommit(stage filespb.Commit_Stage) bool {
 	return f.changed || cacheAwaitsStage
 }
 
-// flushVolumes makes the file's writes durable (F3), and returns positions that are past them.
+// flushVolumes makes the file's writes durable (F3), and returns log positions that cover them.
 func (f *file) flushVolumes() (positions []*filespb.VolumePosition, _ error) {
 	for _, v := range f.wrote {
 		at := v.Handle().Position() // A position from after the flush might cover other files' newer writes.
@@ -166,7 +166,7 @@ func (f *file) flushVolumes() (positions []*filespb.VolumePosition, _ error) {
 	return positions, nil
 }
 
-// noteCommitted takes the reply to a commit. The caller holds mu.
+// noteCommitted handles the reply to a commit. The caller holds mu.
 func (f *file) noteCommitted(r *filespb.Commit, reply *filespb.Reply) {
 	for i := range f.extents {
 		f.extents[i].Dirty = false
@@ -204,13 +204,15 @@ func (f *file) clearChanges() {
 	f.changes = changes{truncatedAt: keepAll}
 }
 
-// releaseVolumes follows the end of the file's last dirty extent. The caller holds mu.
+// releaseVolumes releases the volumes that the file has written to. It is called once the file has no dirty
+// extents. The caller holds mu.
 func (f *file) releaseVolumes() {
 	f.table.Volumes.Release(f.wrote...)
 	f.wrote = nil
 }
 
-// maintain commits a file that has been changed for a while. In a cache it only gives up overwritten blocks.
+// maintain commits a file that has had uncommitted changes for a while. In a cache it only frees
+// overwritten blocks.
 func (f *file) maintain() {
 	t := f.table
 	defer f.endMaintenance()

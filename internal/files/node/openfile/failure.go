@@ -59,7 +59,7 @@ func (f *file) drain(ctx context.Context) error {
 	return cmp.Or(f.unsettled, f.interrupted)
 }
 
-// abandonDropped gives up the dropped extents. No write may be in flight. The caller holds mu.
+// abandonDropped frees the blocks of the dropped extents. No write may be in flight. The caller holds mu.
 func (f *file) abandonDropped() {
 	for _, e := range f.dropped {
 		f.table.Volumes.Abandon(e.Volume, e.Address, e.Count)
@@ -86,9 +86,9 @@ func (f *file) writesInFlight() bool {
 	return f.inFlight > 0
 }
 
-// settle is drain that handles what it finds. After a loss, it drops the changes since the last
-// commit, and after an interruption only their blocks. It returns only the errors of ctx. The
-// caller holds busy.
+// settle calls drain, and then cleans up after any loss or interruption. After a loss, it drops the changes
+// since the last commit, and after an interruption only their blocks. It returns only the errors of ctx.
+// The caller holds busy.
 func (f *file) settle(ctx context.Context) error {
 	if err := f.drain(ctx); err == nil || f.writesInFlight() {
 		return err
@@ -138,8 +138,8 @@ func (f *file) unmapDirty() {
 	f.committed.forked = false
 }
 
-// revert returns to the last commit, and gives up the dirty extents and the lock. No write may be in
-// flight. The caller holds mu.
+// revert rolls the file back to its last commit, and releases the dirty extents and the lock. No write may
+// be in flight. The caller holds mu.
 func (f *file) revert() {
 	f.unmapDirty()
 	f.abandonDropped()

@@ -20,7 +20,8 @@ import (
 // keepAll is changes.truncatedAt for a file that was not truncated. It is past the last block of any file.
 const keepAll = blockmap.PastEnd
 
-// manyExtents is the number from which a node asks only for the changes of a file.
+// manyExtents is the number of extents from which a node fetches only a file's changes, instead of all its
+// extents.
 const manyExtents = 16
 
 // file is an inode that the node has open. All its handles share it. state.go names its states.
@@ -43,13 +44,14 @@ type file struct {
 	// attr and extents include the node's own changes, except that attr.Version is that of the last commit.
 	attr      attrs.Attr
 	extents   blockmap.Map
-	committed commit // what a failure returns to
-	// generation changes with the content, and no other file of the node ever has the same. It is 0 until the first load.
+	committed commit // the state to roll back to after a failure
+	// generation changes with the content, and no other file of the node ever has the same value. It is 0
+	// until the first load.
 	generation uint64
 	stale      bool        // the extents are missing or old, so the next read must fetch them
 	newest     files.Clock // the highest version known to the node
 	reloads    uint64      // counts the versions of other nodes that have replaced the extents
-	needsAll   bool        // the changes since its version did not add up to the file, so the next call asks for all extents
+	needsAll   bool        // an incremental update gave the wrong block count, so the next call asks for all extents
 
 	writeAccess writeAccess
 	owned       files.Clock          // the version that the file had when the node last held the lock
@@ -59,7 +61,7 @@ type file struct {
 	// dropped holds the uncommitted extents that a later write or a truncation has replaced. Their own writes may still be in flight.
 	dropped     blockmap.Map
 	inFlight    int  // counts the writes in flight
-	changing    bool // a change has got the write lock, and has not returned
+	changing    bool // a change has acquired the write lock, and has not returned
 	maintaining bool // a task is committing it in the background
 
 	failures
@@ -144,12 +146,12 @@ func (f *file) renew() {
 // loaded reports whether the file has ever had its extents. The caller holds mu.
 func (f *file) loaded() bool { return f.generation != 0 }
 
-// markCommitted makes the file's present state the one that a failure returns to. The caller holds mu.
+// markCommitted makes the file's present state the one to roll back to after a failure. The caller holds mu.
 func (f *file) markCommitted() {
 	f.committed = commit{extents: f.extents, size: f.attr.Size, blocks: f.attr.Blocks}
 }
 
-// load takes the extents in a reply, unless the file has newer ones. The caller holds mu.
+// load installs the extents in a reply, unless the file has newer ones. The caller holds mu.
 func (f *file) load(reply *filespb.Reply) {
 	reported := attrs.Of(reply.Attr)
 	if f.changed || reported.Version < f.attr.Version {
@@ -212,13 +214,13 @@ func (f *file) heardOf(version files.Clock) {
 	}
 }
 
-// fetch loads the committed extents. A file that has been removed keeps what it has.
+// fetch loads the committed extents. A file that has been removed keeps its current extents.
 func (f *file) fetch(ctx context.Context) error {
 	_, err := f.fetchOrKeep(ctx)
 	return err
 }
 
-// fetchOrKeep is fetch that also reports whether the file has been removed.
+// fetchOrKeep is like fetch, but also reports whether the file has been removed.
 func (f *file) fetchOrKeep(ctx context.Context) (gone bool, _ error) {
 	if err := f.awaitRelease(ctx); err != nil { // Until then, the file has changes and loads nothing.
 		return false, err

@@ -31,7 +31,7 @@ type Handle struct {
 	closes      int  // counts the calls of MayClose
 }
 
-// Label is how the user of a handle knows it.
+// Label holds the identifiers that the caller has given a handle.
 type Label struct {
 	Number uint64 // identifies it after a crash; never 0
 	Name   string // for the log
@@ -95,7 +95,7 @@ func (h *Handle) isMiss(err error) bool {
 	return h.f.table.IsCache && !h.write && (files.Damaged(err) || err == syscall.ESTALE)
 }
 
-// Reloads returns a number that rises whenever the open file takes another node's changes.
+// Reloads returns a number that rises whenever the open file loads another node's changes.
 func (h *Handle) Reloads() uint64 {
 	h.f.table.mu.Lock()
 	defer h.f.table.mu.Unlock()
@@ -120,8 +120,8 @@ func (h *Handle) ReadRanges(ctx context.Context, n int, at func(i int) (p []byte
 // Writable reports whether the handle was opened for writing.
 func (h *Handle) Writable() bool { return h.write }
 
-// Err returns the error by which changes were lost since the handle was opened for writing, or by which it has lost
-// an advisory lock, or nil.
+// Err returns an error if the handle has lost an advisory lock, or if changes were lost since it was opened
+// for writing. Otherwise it returns nil.
 func (h *Handle) Err() error {
 	h.f.table.mu.Lock()
 	defer h.f.table.mu.Unlock()
@@ -167,8 +167,8 @@ func (h *Handle) Exclusive() bool {
 	return h.write && !h.failed() && (h.f.exclusive() || h.f.removed())
 }
 
-// Fail records that a write has failed which no program waited for. The file returns to its last commit, and its
-// writers get the error.
+// Fail records the failure of a write that no program waited for. The file rolls back to its last commit,
+// and its writers get the error.
 func (h *Handle) Fail(err error) { h.f.lose(err) }
 
 // Sync commits the file. If ctx ends first, the commit continues in the background.

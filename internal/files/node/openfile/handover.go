@@ -10,10 +10,10 @@ import (
 	"strake/internal/task"
 )
 
-// handover is what decides when a file's write lock is handed over. It is guarded by Table.mu.
+// handover is the state that decides when a file's write lock is handed over. It is guarded by Table.mu.
 type handover struct {
 	activity leasetime.Activity[*Handle]
-	call     *appendCall // of the last piece; nil once that is known to have ended
+	call     *appendCall // the system call of the last piece; nil once it is known to have ended
 
 	asked *recall // nil unless a task is handing the file over
 	// releasing is not nil while a commit that gives up the lock is in flight, and is closed after
@@ -24,7 +24,7 @@ type handover struct {
 // recall is another node's request for a file's write lock.
 type recall struct {
 	at    time.Time
-	since files.Clock   // at which the name server gave this node the lock
+	since files.Clock   // the clock at which the name server gave this node the lock
 	wake  chan struct{} // gets a signal when the file may be ready sooner
 }
 
@@ -89,7 +89,7 @@ func (f *file) yield(at time.Time) {
 	}
 }
 
-// readyAt returns the time from which a file that is wanted can be handed over. The caller holds
+// readyAt returns the time from which a recalled write lock can be handed over. The caller holds
 // mu.
 func (f *file) readyAt() (ready time.Time) {
 	if !f.locked() {
@@ -117,7 +117,7 @@ func (f *file) release() {
 		f.releasing = nil
 		return
 	}
-	mayBeNew := !f.locked() && t.creating > 0 // The reply that gives the node this file may be on its way.
+	mayBeNew := !f.locked() && t.creating > 0 // The reply that gives the node this file may be in flight.
 	f.dropLock()
 	t.mu.Unlock()
 	if !mayBeNew {
@@ -164,7 +164,7 @@ func (h *Handle) stopKeeping() {
 	f.wakeHandOver()
 }
 
-// wakeHandOver has the task that hands the file over look at it again. The caller holds mu.
+// wakeHandOver wakes the handover task, so that it checks the file again. The caller holds mu.
 func (f *file) wakeHandOver() {
 	if f.asked != nil {
 		task.Notify(f.asked.wake)

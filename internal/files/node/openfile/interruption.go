@@ -20,7 +20,7 @@ import (
 )
 
 // A file is interrupted when its uncommitted blocks or its write lock are gone, for whatever reason,
-// and its redo log is complete. Its content is then its last commit with the log laid over it, and
+// and its redo log is complete. Its content is then its last commit with the log applied on top, and
 // further changes go only into the log. The next commit writes all of them again (F12).
 //
 // Before an interrupted file is used, the node regains its write lock, and learns what has happened
@@ -30,7 +30,8 @@ import (
 // interruption is guarded by Table.mu.
 type interruption struct {
 	interrupted error // the cause, or nil if the file is not interrupted
-	// lostLockOwners have lost an exclusive lock, and have yet to be compared with the threads in the log.
+	// lostLockOwners are the programs that have lost an exclusive lock, and have yet to be compared with
+	// the threads in the log.
 	lostLockOwners []locktable.Program
 	// attempted has the extents of the last commit that has returned an error.
 	attempted blockmap.Map
@@ -62,8 +63,9 @@ func (f *file) isInterrupted() bool {
 // isRefusal reports whether an error is for lack of space.
 func isRefusal(err error) bool { return err == syscall.ENOSPC || errs.KindOf(err) == errs.NoSpace }
 
-// buffered runs a step that uses the buffer and the data volumes, unless the file is interrupted
-// before or by it. The caller must then use only the log. The caller holds busy.
+// buffered runs a step that uses the buffer and the data volumes, unless the file is already interrupted.
+// If it was, or if the step interrupts it, logOnly is true and the caller must use only the log. The caller
+// holds busy.
 func (f *file) buffered(ctx context.Context, step func() error) (logOnly bool, err error) {
 	if f.isInterrupted() {
 		return true, nil
@@ -84,7 +86,8 @@ func (f *file) buffered(ctx context.Context, step func() error) (logOnly bool, e
 	return true, nil
 }
 
-// needsDecision reports whether the file was interrupted, and its log cannot be used yet, or any more.
+// needsDecision reports whether the file was interrupted, and is now undecided or failed, so that its log
+// cannot be used.
 func (f *file) needsDecision() bool {
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
@@ -122,8 +125,8 @@ func (f *file) regain(ctx context.Context) error {
 	return nil
 }
 
-// checkLostLockOwners loses the changes if a program that has lost an exclusive lock may have made one of them.
-// The lock's next holder may have read the file without them (F10). The caller holds busy.
+// checkLostLockOwners marks the changes as lost if a program that has lost an exclusive lock may have made
+// one of them. The lock's next holder may have read the file without them (F10). The caller holds busy.
 func (f *file) checkLostLockOwners() {
 	f.table.mu.Lock()
 	lostLockOwners := f.lostLockOwners
@@ -139,7 +142,7 @@ func (f *file) checkLostLockOwners() {
 	}
 }
 
-// reconcile takes the reply that returns the write lock of an interrupted file. The caller holds
+// reconcile handles the reply that grants an interrupted file its write lock again. The caller holds
 // busy and mu.
 func (f *file) reconcile(reply *filespb.Reply) {
 	now := attrs.Of(reply.Attr)
@@ -164,7 +167,7 @@ func (f *file) reconcile(reply *filespb.Reply) {
 	}
 }
 
-// rebase puts another node's version under the log. The caller holds busy and mu.
+// rebase makes another node's version of the file the new base of the log. The caller holds busy and mu.
 func (f *file) rebase(reply *filespb.Reply) {
 	own := f.attr
 	f.unmapDirty()
@@ -177,7 +180,8 @@ func (f *file) rebase(reply *filespb.Reply) {
 	f.recountBlocks()
 }
 
-// recountBlocks counts the blocks that the next commit of an interrupted file leaves. The caller holds mu.
+// recountBlocks computes how many blocks an interrupted file will have after its next commit. The caller
+// holds mu.
 func (f *file) recountBlocks() {
 	kept := f.committed.extents.Within(0, files.Blocks(f.log.Kept))
 	blocks := kept.Blocks()

@@ -43,8 +43,9 @@ func (f *file) beginLocks() {
 	}, t.mu)
 }
 
-// saveLocks records the file's locks for a crash. A lock is recorded after the name server has it, and its
-// release before, so the next process can reclaim all that it finds. The caller holds mu.
+// saveLocks records the file's locks for a crash. A new lock is recorded after the name server has stored
+// it, and a release is recorded before the name server learns of it, so the next process can reclaim all
+// that it finds. The caller holds mu.
 func (f *file) saveLocks() {
 	t := f.table
 	if t.SaveLocks == nil || f.locks == nil || t.adoption != nil {
@@ -129,7 +130,7 @@ func (h *Handle) heldIn(l locks.Lock) locks.Set {
 	return append(fileLocks.Held.Overlapping(l), fileLocks.Lost.Overlapping(l)...)
 }
 
-// Holds reports whether the owner of a lock has any in its range.
+// Holds reports whether the owner of l holds any lock in the range of l.
 func (h *Handle) Holds(l locks.Lock) bool { return len(h.heldIn(l)) > 0 }
 
 // HoldsExclusive is Holds for exclusive locks.
@@ -137,8 +138,9 @@ func (h *Handle) HoldsExclusive(l locks.Lock) bool {
 	return slices.ContainsFunc(h.heldIn(l), func(held locks.Lock) bool { return held.Exclusive })
 }
 
-// Unlock commits the file, and releases what the owner of a lock holds in its range. It does that even if the commit fails,
-// and then returns its error. If ctx ends first, it may have released nothing.
+// Unlock commits the file, and releases what the owner of a lock holds in its range. It releases the locks
+// even if the commit fails, and then returns the commit's error. If ctx ends first, it may have released
+// nothing.
 func (h *Handle) Unlock(ctx context.Context, l locks.Lock) error {
 	if !h.Holds(l) {
 		return nil
@@ -240,7 +242,8 @@ func (h *Handle) unlockAll(ctx context.Context) {
 	_ = fileLocks.Sync(ctx) // Maintain retries a failed sync.
 }
 
-// DelegationRecalled gives up a delegation in the background. The reply that grants it may still be on its way. The caller holds mu.
+// DelegationRecalled gives up a delegation in the background. The reply that grants it may still be in
+// flight. The caller holds mu.
 func (t *Table) DelegationRecalled(inode files.Inode) {
 	if f := t.files[inode]; f != nil && f.locks != nil {
 		f.locks.ReturnDelegationSoon()

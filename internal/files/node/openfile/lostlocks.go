@@ -32,7 +32,8 @@ func (t *Table) Lapsed() (list []*filespb.LockedFile) {
 	return list
 }
 
-// Reclaimed takes the locks that a new session has got, and stops the holders of all others. The caller holds mu.
+// Reclaimed records the locks that a new session has reclaimed, and stops the holders of all other locks.
+// The caller holds mu.
 func (t *Table) Reclaimed(list []*filespb.LockedFile) {
 	kept := map[files.Inode]locks.Set{}
 	for _, file := range list {

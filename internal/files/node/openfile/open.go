@@ -15,7 +15,7 @@ import (
 // opening describes an open of a file that exists.
 type opening struct {
 	inode files.Inode
-	// least is the oldest version that the caller may get. 0 stands for the newest that the node has heard of.
+	// least is the oldest version that the caller may get. 0 stands for the newest version known to the node.
 	least           files.Clock
 	write, truncate bool
 	// reopen accepts a file that has been removed, if the node has it open.
@@ -26,7 +26,7 @@ type opening struct {
 // In a cache, that gives a complete file a new inode, which Handle.Attr shows.
 //
 // If another node has just removed the file, Open fails with ESTALE. Unless it takes the lock, it still succeeds if this node
-// has the extents of the newest version that it has heard of, as if it had come a moment earlier.
+// has the extents of the newest version known to it, as if the open had come just before the removal.
 func (t *Table) Open(ctx context.Context, inode files.Inode, write bool) (*Handle, error) {
 	return t.open(ctx, opening{inode: inode, write: write})
 }
@@ -116,7 +116,7 @@ func (f *file) isIncomplete() bool {
 	return f.table.IsCache && f.owned != 0 && f.stage == filespb.Commit_WRITING
 }
 
-// settleForOpen settles a loss, so that a new handle does not count as one that was open when it happened.
+// settleForOpen settles a loss, so that a new handle does not count as having been open during that loss.
 func (f *file) settleForOpen(ctx context.Context) error {
 	if f.currentState() != failed {
 		return nil
@@ -184,7 +184,7 @@ func (t *Table) CreateFile(ctx context.Context, dir files.Inode, name string, mo
 	return h, err
 }
 
-// CreateFileWhenFree is CreateFile that waits for the writer of a hidden file, as long as Open would.
+// CreateFileWhenFree is like CreateFile, but waits for the writer of a hidden file, as long as Open would.
 func (t *Table) CreateFileWhenFree(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (*Handle, error) {
 	wait := t.Conn.LockWaiter()
 	for {
@@ -207,7 +207,7 @@ func (t *Table) createFile(ctx context.Context, dir files.Inode, name string, mo
 	defer t.countCreation(-1)
 	reply, err := t.Conn.Call(ctx, r, func(reply *filespb.Reply) {
 		h = t.adopt(reply)
-		h.f.isNew = t.UsesLeases() // Older name servers know no deferred attributes.
+		h.f.isNew = t.UsesLeases() // Older name servers do not support deferred attributes.
 	})
 	return h, reply.GetHolder(), err
 }

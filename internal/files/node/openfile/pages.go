@@ -16,19 +16,21 @@ import (
 
 // This file connects a file to the pagemerge.Tracker of its cached pages.
 
-// A page is cached without asking the name server for a tenth of the time that the file has been
-// seen unchanged, within these bounds. That makes a store over another node's unseen bytes rare.
+// After the name server has confirmed a file's version, the node fills cached pages without asking again
+// for a while. That period is a tenth of the time for which the file has been seen unchanged, clamped to
+// these bounds. As a result, a mapping rarely stores over bytes by another node that it has not seen.
 const minTrust, maxTrust = 2 * time.Millisecond, time.Second
 
-// writeLag is how long a write-back that conflicts waits for a write that explains its bytes.
+// writeLag is how long a conflicting write-back waits for a write request that may be the source of the
+// conflicting bytes.
 const writeLag = 2 * time.Second
 
 // cachedPages is what a file knows of the kernel's pages. It is guarded by Table.mu.
 type cachedPages struct {
 	pagemerge.Tracker
-	// bypassed says that the node has appended without the pages.
+	// bypassed says that the node has made an append that bypassed the cached pages.
 	bypassed bool
-	// loadedAt is when the node got the file's version, and confirmedAt when it last heard that
+	// loadedAt is when the node got the file's version, and confirmedAt when it last learned that
 	// there was no newer one.
 	loadedAt, confirmedAt time.Time
 	// writeArrived gets a signal at an ExpectWrite. It may be nil.
@@ -45,7 +47,7 @@ func (h *Handle) TrackPages() {
 }
 
 // CachedPages reports whether any handle tracks the file's cached pages, and whether some of those
-// may differ from the file. mark is for PagesDropped.
+// may differ from the file. mark is the value to pass to PagesDropped.
 func (h *Handle) CachedPages() (tracked, outdated bool, mark uint64) {
 	h.f.table.mu.Lock()
 	defer h.f.table.mu.Unlock()
@@ -61,8 +63,8 @@ func (h *Handle) PagesDropped(mark uint64, mayReturn bool) {
 	h.f.pages.Dropped(mark, mayReturn)
 }
 
-// TailDropped is PagesDropped for only the page in which the file ended at some size. The caller must
-// have received its write-back, if there is one.
+// TailDropped is like PagesDropped, but only for the page that was the file's last when the file had the
+// given size. The caller must have received its write-back, if there is one.
 func (h *Handle) TailDropped(mark, size uint64) {
 	h.f.table.mu.Lock()
 	defer h.f.table.mu.Unlock()
@@ -86,8 +88,8 @@ func (f *file) needsRevalidation() bool {
 	return f.table.RT.Now().Sub(c.confirmedAt) > trust
 }
 
-// ExpectAppend says that the caller has put the bytes of an append into its cached pages, at the
-// offset that it takes for the end.
+// ExpectAppend says that the caller has put the bytes of an append into its cached pages, at the offset
+// that it believes to be the end of the file.
 func (h *Handle) ExpectAppend(p []byte, off uint64) {
 	f := h.f
 	f.table.mu.Lock()
@@ -97,8 +99,9 @@ func (h *Handle) ExpectAppend(p []byte, off uint64) {
 	}
 }
 
-// ExpectWrite says that the caller has put a write of n bytes into its cached pages, so that a write-back can
-// bring them first. There is one such write at a time, and the caller must call done after it.
+// ExpectWrite says that the caller has put a write of n bytes into its cached pages, so a write-back may
+// deliver those bytes before the write does. There is one such write at a time, and the caller must call
+// done after it.
 func (h *Handle) ExpectWrite(off uint64, n int) (done func()) {
 	h.f.setWriting(off, off+uint64(n))
 	return func() { h.f.setWriting(0, 0) }
@@ -113,8 +116,8 @@ func (f *file) setWriting(from, to uint64) {
 	}
 }
 
-// replaced records that the file is about to change from a version with some extents to one with
-// others.
+// replaced records that the file is about to change from the given version, which has the extents old, to a
+// version with the extents next.
 func (c *cachedPages) replaced(version files.Clock, old, next blockmap.Map) {
 	if !c.Tracked() {
 		return
@@ -126,14 +129,15 @@ func (c *cachedPages) replaced(version files.Clock, old, next blockmap.Map) {
 	c.Replaced(version, changed)
 }
 
-// distrustPages makes the write-back of any page that the kernel has now a lost write, and has the
-// mount drop the pages. A program that has stored nothing in them loses nothing. The caller holds mu.
+// distrustPages invalidates all pages that the kernel has now: a write-back of any of them fails as a lost
+// write. It also makes the mount drop the pages. A program that has stored nothing in them loses nothing.
+// The caller holds mu.
 func (f *file) distrustPages() {
 	f.pages.Distrust()
 	f.reloads++
 }
 
-// mayBeCut records that the caller takes an offset for the end of the file, and may have zeroed the
+// mayBeCut records that the caller believes the file to end at the offset end, and may have zeroed the
 // rest of its cached page there.
 func (f *file) mayBeCut(end uint64) {
 	f.table.mu.Lock()

@@ -16,7 +16,7 @@ import (
 const readTries = 4
 
 // read returns len(p) bytes, or fewer at the end of the file. If it finds blocks discarded, the file has probably been
-// overwritten since the node fetched its extents, and it fetches them again. intoPages is for ReadPages.
+// overwritten since the node fetched its extents, and it fetches them again. ReadPages sets intoPages.
 func (f *file) read(ctx context.Context, p []byte, off uint64, intoPages bool) (int, error) {
 	for try := 1; ; try++ {
 		n, generation, err := f.readOnce(ctx, p, off, intoPages)
@@ -54,7 +54,8 @@ func (f *file) readOnce(ctx context.Context, p []byte, off uint64, intoPages boo
 	return n, generation, err
 }
 
-// distrust has the extents of a generation fetched again, unless they have been replaced or changed since.
+// distrust marks the extents of a generation as stale, so that they are fetched again, unless they have
+// been replaced or changed since.
 func (f *file) distrust(generation uint64) {
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
@@ -75,7 +76,8 @@ func (f *file) missing(ctx context.Context) error {
 	return errs.New(errs.Corrupt, "", "inode %d has blocks that are not stored", f.inode).WithHint("run `strake fs check %s`", f.table.Name)
 }
 
-// evict has a cache remove a file that cannot be read. Its users would otherwise find it again and again, and never replace it.
+// evict makes a cache remove a file that cannot be read. Its users would otherwise find it again and again,
+// and never replace it.
 func (f *file) evict(ctx context.Context) {
 	r := &filespb.Request{Op: &filespb.Request_Evict{Evict: &filespb.Evict{Inode: uint64(f.inode)}}}
 	_, _ = f.table.Conn.Call(ctx, r, nil) // The read fails in any case, and the next one tries again.

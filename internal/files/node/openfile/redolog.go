@@ -17,8 +17,8 @@ const (
 	// While a node's logs have more than maxLogged bytes together, each may grow only to guaranteedLogBytes.
 	maxLogged          = 64 << 20
 	guaranteedLogBytes = 128 << 10
-	// A program writes lines if its writes have at most lineBytes on average. Its file is committed
-	// as soon as the log has no room for longLine, so that it never outgrows the log.
+	// A program counts as writing lines of text if its writes have at most lineBytes on average. Its file
+	// is committed as soon as the log has no room for longLine, so that it never outgrows the log.
 	lineBytes = 1 << 10
 	longLine  = 64 << 10
 )
@@ -36,7 +36,8 @@ type logged struct {
 // canRedo reports whether the log has all uncommitted changes. The caller holds busy or mu.
 func (f *file) canRedo() bool { return f.log != nil && !f.log.Incomplete }
 
-// beginLog precedes a change. The caller holds busy and mu, and has taken the write lock.
+// beginLog starts a new log if the file needs one. It must be called before a change. The caller holds busy
+// and mu, and has taken the write lock.
 func (f *file) beginLog() {
 	if !f.changed && !f.table.IsCache && (!f.canRedo() || f.log.Base.Version != f.owned) {
 		f.restartLog(f.owned)
@@ -73,9 +74,9 @@ func (f *file) commitLines(ctx context.Context) {
 	}
 }
 
-// reserveLog precedes a change of the given size. If the change does not fit, the file drops its log until
-// the next commit. If earlier changes exist only in the log and cannot be replayed, reserveLog fails
-// instead. The caller holds busy.
+// reserveLog must be called before a change of the given size. If the change does not fit, the file drops
+// its log until the next commit. If earlier changes exist only in the log and cannot be replayed,
+// reserveLog fails instead. The caller holds busy.
 func (f *file) reserveLog(ctx context.Context, bytes int) error {
 	f.table.mu.Lock()
 	f.beginLog()
@@ -116,9 +117,9 @@ func (f *file) logWrite(ctx context.Context, p []byte, off uint64, atEnd bool) {
 	}
 }
 
-// receipt returns the result of a request that an earlier process has appended already. Only the last
-// one is known. An older one can be unanswered only as a piece of an asynchronous append, and fails.
-// The caller holds busy.
+// receipt returns the result of a request that an earlier process has appended already. Only the result of
+// the last request is known. An older request can still be unanswered only if it is a piece of an
+// asynchronous append, and it then fails. The caller holds busy.
 func (f *file) receipt(ctx context.Context) (r redo.Receipt, found bool, err error) {
 	switch id, _ := caller.Of(ctx); {
 	case id.Request == 0 || id.Request > f.inherited.Request:
@@ -158,8 +159,8 @@ func (f *file) logCommit(r *filespb.Commit, session files.Session) {
 	f.log.Commit(c)
 }
 
-// saveLog passes on what is new in the log. It must precede the return of a change. The caller
-// holds busy, but not mu.
+// saveLog passes the log to Config.SaveLog if it has new records. It must be called before a change
+// returns. The caller holds busy, but not mu.
 func (f *file) saveLog() {
 	if f.log == nil {
 		return

@@ -9,7 +9,7 @@ import (
 	"strake/internal/files/node/attrs"
 )
 
-// recentAge is how long the reply to a lookup serves an open. A path is looked up just before it is
+// recentAge is how long an open may reuse the reply to a lookup. A path is looked up just before it is
 // opened, and the open must succeed even if the file is replaced in between.
 const recentAge = 250 * time.Millisecond
 

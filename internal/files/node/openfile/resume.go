@@ -16,7 +16,7 @@ import (
 // ProgramOf returns the holder of a lock that was taken in an earlier process.
 type ProgramOf func(locks.Lock) locktable.Program
 
-// Resume takes over the files of a state, and returns its handles. No task may be running yet.
+// Resume takes over the files of a suspended state, and returns its handles. No task may be running yet.
 func (t *Table) Resume(s *suspended.Node) (handles []*Handle) {
 	t.mu.Lock()
 	t.hasReported = true
@@ -50,7 +50,7 @@ func (f *file) resume(s suspended.File) {
 		f.renew()
 	}
 	f.markCommitted()
-	if f.removed() { // A loss must not return to extents that it gives up.
+	if f.removed() { // A rollback after a loss must not restore extents that the loss frees.
 		f.committed = commit{forked: true}
 	}
 	if s.Interrupted != nil {
@@ -66,7 +66,8 @@ func (f *file) resume(s suspended.File) {
 	}
 }
 
-// resumeChanges makes the file an interrupted one. If that fails, it has no complete log. The caller holds mu.
+// resumeChanges restores the saved changes, and marks the file as interrupted. If that fails, the file has
+// no complete log. The caller holds mu.
 func (f *file) resumeChanges(s *suspended.Changes) {
 	log, err := redo.Decode(s.Log)
 	if err != nil {

@@ -27,7 +27,8 @@ func (t *Table) Report(beat *filespb.NodeHeartbeat) {
 	}
 }
 
-// Maintain commits old changes, and tidies the locks and the records of cached pages. The caller holds mu.
+// Maintain commits old changes, and prunes unused locks and expired records of cached pages. The caller
+// holds mu.
 func (t *Table) Maintain(now time.Time) {
 	for _, f := range sortedValues(t.files) {
 		if f.changed && !f.maintaining && now.Sub(f.since) >= commitAge {

@@ -27,7 +27,8 @@ func (h *Handle) CheckRoom(ctx context.Context, off, n uint64) error {
 	})
 }
 
-// admit precedes a write of a range of bytes, which endAdmission must follow. The caller holds busy.
+// admit checks the space and the quotas before a write of a range of bytes. The caller must call
+// endAdmission after the write. The caller holds busy.
 func (f *file) admit(ctx context.Context, from, to uint64) error {
 	blocks := f.blocksAdded(from, to)
 	if blocks == 0 {
@@ -131,7 +132,7 @@ func (f *file) chargeOwners(ctx context.Context, blocks int64) error {
 	return err
 }
 
-// ReportGrowth tells the name server of the space that its index does not show, if there is any.
+// ReportGrowth reports to the name server any space that open files use and its index does not show.
 func (t *Table) ReportGrowth(ctx context.Context) error {
 	err := t.report(ctx, nil, func() {})
 	if errs.KindOf(err) == errs.Version { // A name server before release 0.6.0 counts only commits.
@@ -140,7 +141,8 @@ func (t *Table) ReportGrowth(ctx context.Context) error {
 	return err
 }
 
-// report also renews the allowance of some accounts, and then calls renewed under mu.
+// report sends a growth report. It also renews the allowance of the wanted accounts, and then calls renewed
+// under mu.
 func (t *Table) report(ctx context.Context, wanted []quota.Account, renewed func()) error {
 	if err := t.reporting.Acquire(ctx); err != nil {
 		return err
@@ -172,7 +174,7 @@ func (t *Table) reportOnce(ctx context.Context, wanted []quota.Account, renewed 
 	return err
 }
 
-// growthReport returns nil if none is needed.
+// growthReport builds the request that reports growth. It returns nil if no report is needed.
 func (t *Table) growthReport(wanted []quota.Account) *filespb.ReportGrowth {
 	t.mu.Lock()
 	defer t.mu.Unlock()

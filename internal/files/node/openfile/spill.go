@@ -11,7 +11,8 @@ import (
 	"strake/internal/task"
 )
 
-// spill gives the buffer addresses, and starts to write it. If it fails, the buffer stays. The caller holds busy.
+// spill allocates addresses for the buffer, and starts to write it to a data volume. If it fails, the
+// buffer is unchanged. The caller holds busy.
 func (f *file) spill(ctx context.Context) error { return f.spillAs(ctx, false) }
 
 // spillAs is like spill. If durable is set, it uses WriteDurable, which saves the following flush a round trip.

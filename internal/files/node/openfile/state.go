@@ -24,23 +24,24 @@ const (
 type state string
 
 const (
-	// clean means that there are none.
+	// clean means that there are no uncommitted changes.
 	clean state = "clean"
-	// dirty means that they are in the buffer and in data volumes, and in the redo log if they fit.
+	// dirty means that the changes are in the buffer and in data volumes, and in the redo log if they fit.
 	dirty state = "dirty"
-	// undecided means that only the redo log has them, and that they may conflict with another
+	// undecided means that only the redo log has the changes, and that they may conflict with another
 	// node's changes or depend on a lost lock.
 	undecided state = "undecided"
-	// interrupted means that only the redo log has them, and that the next commit may replay it.
+	// interrupted means that only the redo log has the changes, and that the next commit may replay it.
 	interrupted state = "interrupted"
-	// failed means that they are lost, and that the file has yet to return to its last commit.
+	// failed means that the changes are lost, and that the file has not yet rolled back to its last commit.
 	failed state = "failed"
 )
 
 func (s state) livesInLog() bool { return s == undecided || s == interrupted }
 
-// state is derived, because any task can record a failure while the task that holds busy is still
-// handling an earlier one. The most severe failure decides. The caller holds mu.
+// state computes the file's state. The state is not stored, because any task can record a failure while the
+// task that holds busy is still handling an earlier one. The most severe failure decides. The caller holds
+// mu.
 func (f *file) state() state {
 	switch {
 	case f.unsettled != nil:
@@ -65,7 +66,7 @@ func (f *file) currentState() state {
 func (f *file) locked() bool  { return f.writeAccess == writeLocked }
 func (f *file) removed() bool { return f.writeAccess == unlinked }
 
-// gainLock records that the node has got the write lock. The caller holds mu.
+// gainLock records that the node has acquired the write lock. The caller holds mu.
 func (f *file) gainLock() {
 	if f.writeAccess == noAccess {
 		f.writeAccess = writeLocked

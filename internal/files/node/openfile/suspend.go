@@ -10,7 +10,7 @@ import (
 	"strake/internal/files/node/tasks"
 )
 
-// ErrMidAppend says that the rest of an append may be on its way, and that another node's append must not
+// ErrMidAppend says that the rest of an append may be in flight, and that another node's append must not
 // come before it.
 var ErrMidAppend = errors.New("an append is not complete")
 
@@ -49,7 +49,8 @@ func (t *Table) Interruption() error {
 	return nil
 }
 
-// Describe adds some handles and their files to a state, after all tasks have ended. The caller holds mu.
+// Describe adds the given handles and their files to a suspended state, after all tasks have ended. The
+// caller holds mu.
 func (t *Table) Describe(s *suspended.Node, handles []*Handle) {
 	needed := map[*file]bool{}
 	for _, h := range handles {

@@ -50,7 +50,7 @@ type Table struct {
 	ctx      context.Context // the context of the tasks
 	adoption *adoption       // nil except between BeginAdoption and FinishAdoption
 
-	reporting  *task.Semaphore // is held while a ReportGrowth is in flight
+	reporting  *task.Semaphore // held while a ReportGrowth is in flight
 	bigBuffers writebuf.Quota
 	logBytes   atomic.Int64 // the data in all redo logs
 

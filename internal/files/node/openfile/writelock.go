@@ -44,7 +44,7 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 			// The changes did not add up to the file. The next attempt asks for all extents.
 		case err != syscall.EBUSY:
 			return err
-		case t.UsesLeases() && (reply.Holder == nil || reply.Holder.TakesTurns): // The name server has kept the node's place.
+		case t.UsesLeases() && (reply.Holder == nil || reply.Holder.TakesTurns): // The node keeps its place in the queue.
 			wait.Queued(reply.Holder, f.inode)
 		default:
 			if err := wait.Pause(ctx, reply.Holder, "inode", f.inode); err != nil {
@@ -54,9 +54,9 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 	}
 }
 
-// lockMayHaveExpired reports whether a first change should have the name server confirm the lock.
-// After a pause, it could otherwise build on a version that another node has replaced, and be lost.
-// The caller holds mu.
+// lockMayHaveExpired reports whether the node should confirm its lock with the name server before a file's
+// first uncommitted change. After a pause, the change could otherwise build on a version that another node
+// has replaced, and be lost. The caller holds mu.
 func (f *file) lockMayHaveExpired() bool {
 	return f.locked() && !f.changed && f.table.UsesLeases() && f.table.Conn.MayHaveExpired()
 }
@@ -83,7 +83,7 @@ func (f *file) keepRemoved() {
 	f.stale = false
 }
 
-// tookLock takes the reply that grants the file's write lock. The caller holds mu.
+// tookLock handles the reply that grants the file's write lock. The caller holds mu.
 func (f *file) tookLock(reply *filespb.Reply) {
 	version := files.Clock(reply.Attr.Version)
 	f.newest = 0 // no version is newer than the one that comes with the lock

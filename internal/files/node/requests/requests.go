@@ -21,12 +21,12 @@ func List(dir files.Inode, after string, attributes bool) *filespb.Request {
 	return &filespb.Request{Op: &filespb.Request_List{List: &filespb.List{Dir: uint64(dir), After: []byte(after), Attributes: attributes}}}
 }
 
-// Open asks for a file's extents. If since is not 0, the node has those of that version.
+// Open asks for a file's extents. If since is not 0, the node already has the extents of that version.
 func Open(inode files.Inode, since files.Clock) *filespb.Request {
 	return &filespb.Request{Op: &filespb.Request_Open{Open: &filespb.Open{Inode: uint64(inode), Since: uint64(since)}}}
 }
 
-// Lock is Open that also asks for the file's write lock.
+// Lock is like Open, but also asks for the file's write lock.
 func Lock(inode files.Inode, since files.Clock, truncate bool) *filespb.Request {
 	r := Open(inode, since)
 	r.GetOpen().Write, r.GetOpen().Truncate = true, truncate

@@ -2,5 +2,5 @@
 // session, so its programs keep their files and locks, and the name server sees only a pause in the
 // heartbeats.
 //
-// The types are a format: later releases must read what this one has written.
+// The types are a stored format: later releases must read what this one has written.
 package suspended

@@ -45,7 +45,7 @@ type File struct {
 	Held, Lost   locks.Set
 }
 
-// Changes are those of a file that could not be committed.
+// Changes holds the uncommitted changes of a file whose commit was refused.
 type Changes struct {
 	Log     []byte
 	Removed bool
@@ -57,7 +57,7 @@ type Handle struct {
 	Write, Tracks, Failed bool
 	// Continues overrides Failed for a process that restores the changes of an interrupted file.
 	Continues bool
-	// Owners has the last lock of each owner that has taken some through the handle.
+	// Owners has the last lock of each owner that has taken locks through the handle.
 	Owners []locks.Lock
 	// Ranges has the locks that belong to the handle. Release 0.4.0 leaves it out, and gives all locks
 	// of an owner to one handle.
@@ -67,6 +67,6 @@ type Handle struct {
 // Locks is what a node records of a file's advisory locks, for the process after a crash.
 type Locks struct {
 	Held, Lost locks.Set `json:",omitempty"`
-	// ByHandle has both kinds, by the numbers that the node's user has given to their handles.
+	// ByHandle has both the held and the lost locks, keyed by the Label.Number of their handles.
 	ByHandle map[uint64]locks.Set
 }

@@ -11,8 +11,8 @@ import (
 
 const (
 	// GrantTries is how many volumes the node tries, because one may have damage that the name server
-	// has yet to learn of. Each but the last gets activateTimeout. A volume whose last owner still holds
-	// its lease does not count, because each crash of a mount leaves one for a while.
+	// has yet to learn of. Each try but the last is limited to activateTimeout. A volume whose last owner
+	// still holds its lease does not count, because each crash of a mount leaves one for a while.
 	GrantTries      = 4
 	activateTimeout = 10 * time.Second
 )
@@ -38,7 +38,8 @@ func (p *Pool) Allocate(ctx context.Context, blocks uint64) (*Volume, files.Addr
 	}
 }
 
-// takeAddresses takes addresses from the current grant, and uses its volume. It returns nil if there are too few.
+// takeAddresses takes addresses from the current grant, and adds a user to its volume. It returns nil if
+// there are too few.
 func (p *Pool) takeAddresses(blocks uint64) (*Volume, files.Address) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -85,8 +86,8 @@ func (p *Pool) renewGrant(ctx context.Context) (err error) {
 	return err
 }
 
-// endGrant abandons the rest of the current grant. It uses and returns the active volume if the volume can
-// take another grant, or nil.
+// endGrant abandons the rest of the current grant. If the active volume can take another grant, endGrant
+// adds a user to it and returns it. Otherwise it returns nil.
 func (p *Pool) endGrant() *Volume {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -119,7 +120,8 @@ func (p *Pool) requestGrant(ctx context.Context, wanted files.VolumeNumber) (v *
 	return v, err
 }
 
-// tryToActivate is activate that reports whether the volume is damaged or, unless it is the last try, takes too long.
+// tryToActivate calls activate. Except on the last try, it also reports whether the volume is unusable
+// because it is damaged or takes too long to open.
 func (p *Pool) tryToActivate(ctx context.Context, v *Volume, last bool) (unusable bool, err error) {
 	if last {
 		return false, p.activate(ctx, v)

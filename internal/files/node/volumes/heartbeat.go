@@ -12,7 +12,7 @@ import (
 // maxReported bounds the abandoned ranges of one heartbeat.
 const maxReported = 16384
 
-// Abandon gives up addresses that no write is in flight for.
+// Abandon releases addresses that no commit will claim. No write to them may be in flight.
 func (p *Pool) Abandon(number files.VolumeNumber, address files.Address, count uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,7 +70,7 @@ func (p *Pool) StartDiscarding(ctx context.Context, ranges []*filespb.Range, don
 	})
 }
 
-// LoseSession gives up the node's own volumes, which the name server has taken back.
+// LoseSession marks the node's own volumes as lost, because the name server has revoked them.
 func (p *Pool) LoseSession() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

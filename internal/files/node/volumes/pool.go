@@ -48,7 +48,7 @@ type Config struct {
 // Pool holds the data volumes of one node.
 type Pool struct {
 	cfg       Config
-	granting  *task.Semaphore // is held while the grant is renewed
+	granting  *task.Semaphore // held while the grant is renewed
 	following *task.Semaphore // counts the volumes that are being opened for reading
 
 	mu       sync.Mutex                     // guards all below
@@ -79,7 +79,7 @@ func New(cfg Config) *Pool {
 type Volume struct {
 	number  files.VolumeNumber
 	handle  files.Volume // nil until it is open
-	users   int          // it is not closed while it has any
+	users   int          // the volume is not closed while it has users
 	lastUse time.Time
 
 	// Only a followed volume has this. It is held while the volume is opened.

@@ -44,7 +44,7 @@ func (p *Pool) Resume(positions map[files.VolumeNumber]files.Position) {
 	maps.Copy(p.positions, positions)
 }
 
-// Inherit uses a volume that has uncommitted blocks of an earlier process. The heartbeats keep it for
+// Inherit adds a user to a volume that has uncommitted blocks of an earlier process. The heartbeats keep it for
 // the session, but it is only read.
 func (p *Pool) Inherit(number files.VolumeNumber) *Volume {
 	p.mu.Lock()

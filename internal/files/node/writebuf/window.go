@@ -19,9 +19,9 @@ const (
 	queuedAfter = 2
 )
 
-// Window bounds a node's writes in flight. It grows while it is well used and big writes do not queue.
-// Once they queue, more writes in flight would only take memory, and delay the next commit. It is safe for
-// concurrent use.
+// Window bounds a node's writes in flight. It grows while more than half of it is in use and big writes do
+// not queue. Once they queue, more writes in flight would only take memory, and delay the next commit. It
+// is safe for concurrent use.
 type Window struct {
 	rt     task.Runtime
 	budget *membudget.Budget
@@ -29,7 +29,7 @@ type Window struct {
 
 	mu      sync.Mutex    // guards all below
 	size    int           // the tokens, free or not
-	fastest time.Duration // of the big writes since the window was last idle, or 0
+	fastest time.Duration // the shortest duration of a big write since the window was last idle, or 0
 	needed  bool          // more than half of it was in use at some time since the last Trim
 }
 
