@@ -15,7 +15,7 @@ const linger = 10 * time.Second
 type List[T any] struct {
 	mu    sync.Mutex // guards all below
 	free  []T        // a stack, because the most recent value is still in the CPU cache
-	idle  int        // how many values at the bottom of free were unused since the last call of look
+	idle  int        // how many values at the bottom of free were unused since the last call of dropIdle
 	timer *time.Timer
 	timed bool // the timer is running; true whenever free is not empty
 }
@@ -47,7 +47,7 @@ func (l *List[T]) Put(v T) {
 		list := weak.Make(l)
 		l.timer = time.AfterFunc(linger, func() {
 			if l := list.Value(); l != nil {
-				l.look()
+				l.dropIdle()
 			}
 		})
 	} else {
@@ -55,8 +55,8 @@ func (l *List[T]) Put(v T) {
 	}
 }
 
-// look drops the values that have been idle since its last call.
-func (l *List[T]) look() {
+// dropIdle drops the values that have been idle since its last call.
+func (l *List[T]) dropIdle() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := copy(l.free, l.free[l.idle:])

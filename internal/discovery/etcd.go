@@ -22,10 +22,10 @@ const (
 	callTimeout = 3 * time.Second
 	// connectTimeout bounds the lookup of etcd's name and the TCP connection to it.
 	connectTimeout = time.Second
-	// firstPause and lastPause are the shortest and longest delay after a failure. The delay doubles each time. The
+	// minBackoff and maxBackoff are the shortest and longest delay after a failure. The delay doubles each time. The
 	// longest is short because the servers and etcd may start together.
-	firstPause = 200 * time.Millisecond
-	lastPause  = time.Second
+	minBackoff = 200 * time.Millisecond
+	maxBackoff = time.Second
 
 	prefix = "/strake/cells/"
 )
@@ -33,7 +33,7 @@ const (
 // reconnect is the backoff for reconnecting to etcd. gRPC's defaults would wait one second between the first
 // attempts, and two minutes between later ones.
 var reconnect = grpc.ConnectParams{
-	Backoff:           backoff.Config{BaseDelay: firstPause / 2, Multiplier: 1.6, Jitter: 0.2, MaxDelay: lastPause},
+	Backoff:           backoff.Config{BaseDelay: minBackoff / 2, Multiplier: 1.6, Jitter: 0.2, MaxDelay: maxBackoff},
 	MinConnectTimeout: callTimeout,
 }
 

@@ -52,15 +52,15 @@ func Follow(a Address) (*Follower, error) {
 // run keeps a resolver running. etcd's resolver stops silently when its watch breaks, so run replaces it whenever
 // ResolveNow is called.
 func (f *Follower) run(ctx context.Context) {
-	for wait := firstPause; ctx.Err() == nil; {
+	for wait := minBackoff; ctx.Err() == nil; {
 		r, err := f.resolver(ctx)
 		if err != nil {
 			f.fail(err)
 			_ = task.Real.Sleep(ctx, wait) // the loop checks ctx
-			wait = min(2*wait, lastPause)
+			wait = min(2*wait, maxBackoff)
 			continue
 		}
-		wait = firstPause
+		wait = minBackoff
 		if task.Real.Sleep(ctx, renewEvery) == nil {
 			select {
 			case <-ctx.Done():
@@ -77,7 +77,7 @@ func (f *Follower) resolver(ctx context.Context) (grpcresolver.Resolver, error) 
 	if err != nil {
 		return nil, err
 	}
-	if err := f.look(ctx, client); err != nil {
+	if err := f.checkRegistered(ctx, client); err != nil {
 		return nil, err
 	}
 	b, err := resolver.NewBuilder(client)
@@ -89,8 +89,8 @@ func (f *Follower) resolver(ctx context.Context) (grpcresolver.Resolver, error) 
 	return r, failed(err, "watch the cell in etcd")
 }
 
-// look checks that etcd responds and lists a metadata server of the cell.
-func (f *Follower) look(ctx context.Context, client *clientv3.Client) error {
+// checkRegistered checks that etcd responds and lists a metadata server of the cell.
+func (f *Follower) checkRegistered(ctx context.Context, client *clientv3.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	reply, err := client.Get(ctx, endpointsOf(f.addr.Cell)+"/", clientv3.WithPrefix(), clientv3.WithLimit(maxServers))
@@ -167,7 +167,7 @@ func (f *Follower) Addresses(ctx context.Context) ([]string, error) {
 		}
 		select {
 		case <-changed:
-		case <-time.After(firstPause): // why may have changed
+		case <-time.After(minBackoff): // why may have changed
 		case <-ctx.Done():
 			if why == nil {
 				why = errs.New(errs.Unavailable, "find the cell", "etcd at %v does not answer", f.addr.Hosts).

@@ -19,8 +19,8 @@ import (
 const (
 	// leaseSeconds is how long a dead server stays registered.
 	leaseSeconds = 10
-	// foundersPause is the interval at which Founders polls the registered servers.
-	foundersPause = 300 * time.Millisecond
+	// foundersPollInterval is the interval at which Founders polls the registered servers.
+	foundersPollInterval = 300 * time.Millisecond
 	// maxServers limits how many of a cell's servers are read.
 	maxServers = 64
 )
@@ -60,18 +60,18 @@ func Register(a Address, self string, log *slog.Logger) (*Registrar, error) {
 
 // run registers the server, and does so again whenever the registration is lost.
 func (r *Registrar) run(ctx context.Context) {
-	silent := false
-	for wait := firstPause; ctx.Err() == nil; wait = min(2*wait, lastPause) {
+	warned := false
+	for wait := minBackoff; ctx.Err() == nil; wait = min(2*wait, maxBackoff) {
 		err := r.list(ctx, func() {
-			wait, silent = firstPause, false
+			wait, warned = minBackoff, false
 			r.log.Info("registered in etcd", "cell", r.cell, "peer", r.self)
 		})
 		if ctx.Err() != nil {
 			return
 		}
-		if !silent {
+		if !warned {
 			r.log.Warn("etcd registration failed, retrying; the cell keeps serving", "cell", r.cell, "err", err)
-			silent = true
+			warned = true
 		}
 		_ = task.Real.Sleep(ctx, wait) // the loop checks ctx
 	}
@@ -143,7 +143,7 @@ func (r *Registrar) claim(ctx context.Context, client *clientv3.Client) (claimed
 		return false, nil
 	}
 	key, mine := idOf(r.cell), formatID(id)
-	taken, err := once(ctx, client, key, mine)
+	taken, err := putIfAbsent(ctx, client, key, mine)
 	if err != nil {
 		return false, failed(err, "write the cell's id into etcd")
 	}
@@ -155,8 +155,8 @@ func (r *Registrar) claim(ctx context.Context, client *clientv3.Client) (claimed
 	return true, nil
 }
 
-// once writes a key unless it exists, and returns the key's resulting value.
-func once(ctx context.Context, client *clientv3.Client, key, value string) (string, error) {
+// putIfAbsent writes a key unless it exists, and returns the key's resulting value.
+func putIfAbsent(ctx context.Context, client *clientv3.Client, key, value string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	reply, err := client.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(key), "=", 0)).
@@ -181,7 +181,7 @@ func (r *Registrar) Founders(ctx context.Context, n int, waiting func(why string
 		default:
 			waiting(fmt.Sprintf("etcd does not list %d metadata servers of cell %s yet", n, r.cell))
 		}
-		if task.Real.Sleep(ctx, foundersPause) != nil {
+		if task.Real.Sleep(ctx, foundersPollInterval) != nil {
 			return nil, errs.As(ctx.Err(), errs.Canceled, "wait for the cell's initial members")
 		}
 	}
@@ -213,7 +213,7 @@ func (r *Registrar) founders(ctx context.Context, n int) ([]string, error) {
 	}
 	there = there[:n]
 	slices.Sort(there)
-	taken, err := once(ctx, client, foundersOf(r.cell), strings.Join(there, ","))
+	taken, err := putIfAbsent(ctx, client, foundersOf(r.cell), strings.Join(there, ","))
 	if err != nil {
 		return nil, failed(err, "write the cell's initial members")
 	}

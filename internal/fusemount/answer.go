@@ -56,7 +56,7 @@ func isForget(request []byte) bool {
 func (s *server) answer(request []byte) (answered bool) {
 	header := copyOf[fuse.InHeader](request)
 	s.children.Load().note(header.Pid)
-	if s.interim.turn(header) != nil && s.answerInterim(header, request) {
+	if s.interim.blockedUntil(header) != nil && s.answerInterim(header, request) {
 		return true
 	}
 	switch header.Opcode {
@@ -104,7 +104,7 @@ func (s *server) answerByProtocol(header *fuse.InHeader, request []byte) {
 
 // answerRead hands the file system's own buffers to the kernel, which go-fuse would first copy.
 func (s *server) answerRead(in *fuse.ReadIn) {
-	defer s.surviveAPanic(in.Unique)
+	defer s.recoverPanic(in.Unique)
 	buffer := getBuffer(int(in.Size))
 	defer putBuffer(buffer)
 	result, status := s.fs.Read(nil, in, *buffer)
@@ -121,8 +121,8 @@ func (s *server) answerRead(in *fuse.ReadIn) {
 	s.kernel.reply(in.Unique, status, data)
 }
 
-// surviveAPanic fails a request whose handler has panicked, as go-fuse does for those that it serves. It must be deferred.
-func (s *server) surviveAPanic(unique uint64) {
+// recoverPanic fails a request whose handler has panicked, as go-fuse does for those that it serves. It must be deferred.
+func (s *server) recoverPanic(unique uint64) {
 	if cause := recover(); cause != nil {
 		s.log.Error("a request has caused a panic", "cause", cause, "stack", string(debug.Stack()))
 		s.kernel.reply(unique, fuse.EIO)
@@ -150,7 +150,7 @@ func (s *server) answerLockWait(in *fuse.LkIn) (answered bool) {
 	s.kernel.awaits(in.Unique) // This makes the kernel resend an interrupt that arrived before the wait was registered.
 
 	status := fuse.EINTR
-	if s.interim.awaitTurn(&in.InHeader, canceled) {
+	if s.interim.awaitReady(&in.InHeader, canceled) {
 		status = s.fs.SetLkw(canceled, in)
 	}
 

@@ -71,9 +71,9 @@ func (c *Connection) ServeInterim(o InterimOptions) (abandoned <-chan struct{}) 
 	return s.interim.abandoned
 }
 
-// turn returns a channel that is closed when the file system may get a request, or nil if it may now. The
+// blockedUntil returns a channel that is closed when the file system may get a request, or nil if it may now. The
 // caller must ask again once that channel is closed. i may be nil.
-func (i *interim) turn(header *fuse.InHeader) <-chan struct{} {
+func (i *interim) blockedUntil(header *fuse.InHeader) <-chan struct{} {
 	if i == nil {
 		return nil
 	}
@@ -89,11 +89,11 @@ func (i *interim) turn(header *fuse.InHeader) <-chan struct{} {
 	return nil
 }
 
-// awaitTurn reports false if canceled is closed before the file system may get a request. i may be nil.
-func (i *interim) awaitTurn(header *fuse.InHeader, canceled <-chan struct{}) bool {
-	for turn := i.turn(header); turn != nil; turn = i.turn(header) {
+// awaitReady reports false if canceled is closed before the file system may get a request. i may be nil.
+func (i *interim) awaitReady(header *fuse.InHeader, canceled <-chan struct{}) bool {
+	for unblocked := i.blockedUntil(header); unblocked != nil; unblocked = i.blockedUntil(header) {
 		select {
-		case <-turn:
+		case <-unblocked:
 		case <-canceled:
 			return false
 		}
@@ -135,7 +135,7 @@ func (s *server) answerInterim(header *fuse.InHeader, request []byte) (answered 
 // time, and even a killed process waits for the write-back of its maps.
 func (s *server) accept(header *fuse.InHeader, request []byte) (answered bool) {
 	if !s.interim.postpone(request) {
-		return !s.interim.awaitTurn(header, s.interim.requests.ctx.Done())
+		return !s.interim.awaitReady(header, s.interim.requests.ctx.Done())
 	}
 	var body []byte
 	if isWriteBack(request) {
@@ -149,7 +149,7 @@ func (s *server) accept(header *fuse.InHeader, request []byte) (answered bool) {
 // process is killed. A close or an unlock then still takes effect later.
 func (s *server) hold(header *fuse.InHeader, request []byte) (answered bool) {
 	status := s.interim.requests.Run(header, func(ctx context.Context) error {
-		if s.interim.awaitTurn(header, ctx.Done()) {
+		if s.interim.awaitReady(header, ctx.Done()) {
 			return nil
 		}
 		return errs.Wrap(ctx.Err(), "wait for the cell after a takeover")

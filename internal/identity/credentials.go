@@ -30,7 +30,7 @@ type Credentials struct {
 	learned atomic.Pointer[[]string] // revocations from the metadata service, sorted; stored under mu
 
 	reloading sync.Mutex // held while files are read or written
-	looked    time.Time  // guarded by reloading
+	checkedAt time.Time  // guarded by reloading
 
 	mu      sync.Mutex
 	watches map[*watch]struct{} // guarded by mu
@@ -121,7 +121,7 @@ func (c *Credentials) CAs() []*x509.Certificate { return c.current.Load().cas }
 // goroutine is already doing so: a hung disk must not stop handshakes.
 func (c *Credentials) Certificate() *tls.Certificate {
 	if c.dir != "" && c.reloading.TryLock() {
-		if time.Since(c.looked) >= reloadEvery {
+		if time.Since(c.checkedAt) >= reloadEvery {
 			_ = c.reload() // the periodic Reload reports it
 		}
 		c.reloading.Unlock()
@@ -140,7 +140,7 @@ func (c *Credentials) Reload() error {
 }
 
 func (c *Credentials) reload() error {
-	c.looked = time.Now()
+	c.checkedAt = time.Now()
 	f, err := ReadFiles(c.dir)
 	if err != nil || f.equal(c.current.Load().files) {
 		return err

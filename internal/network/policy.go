@@ -44,7 +44,7 @@ func (p Policy) Listen(ctx context.Context, addr string) (net.Listener, error) {
 	if err := p.allow(ctx, addr); err != nil {
 		return nil, err
 	}
-	l, err := p.network(silence).Listen(ctx, addr)
+	l, err := p.network(ackTimeout).Listen(ctx, addr)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, errs.New(errs.Busy, "listen on "+addr, "the port is in use").
@@ -84,13 +84,13 @@ func (p Policy) allow(ctx context.Context, addr string) error {
 // Dial connects without TLS. Errors: Unavailable when the peer refuses or cannot be
 // reached, Deadline or Canceled when ctx ends first. The message names the address.
 func (p Policy) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	return p.dial(ctx, addr, silence)
+	return p.dial(ctx, addr, ackTimeout)
 }
 
 // DialControl is Dial for calls to the metadata service, which are short and can be
 // retried: it times out sooner on a peer that acknowledges nothing.
 func (p Policy) DialControl(ctx context.Context, addr string) (net.Conn, error) {
-	return p.dial(ctx, addr, controlSilence)
+	return p.dial(ctx, addr, controlAckTimeout)
 }
 
 func (p Policy) network(timeout time.Duration) Network {

@@ -12,11 +12,11 @@ import (
 // A connection ends when its peer has acknowledged nothing for this long. A machine that
 // is gone sends no reset, and the kernel's own timeout is about 15 minutes.
 const (
-	silence = 5 * time.Second
-	// controlSilence is for calls to the metadata service. It is well below the 6 s after
+	ackTimeout = 5 * time.Second
+	// controlAckTimeout is for calls to the metadata service. It is well below the 6 s after
 	// which a session ends, so that a client can retry in time, and above two probe
 	// intervals, so that one lost probe does not end a connection.
-	controlSilence = 2500 * time.Millisecond
+	controlAckTimeout = 2500 * time.Millisecond
 )
 
 // tcp is the machine's TCP stack.

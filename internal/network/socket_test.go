@@ -32,7 +32,7 @@ func TestBothEndsGiveUpOnASilentPeer(t *testing.T) {
 	}
 	defer l.Close()
 	for plane, dial := range map[time.Duration]func(context.Context, string) (net.Conn, error){
-		silence: Policy{}.Dial, controlSilence: Policy{}.DialControl} {
+		ackTimeout: Policy{}.Dial, controlAckTimeout: Policy{}.DialControl} {
 		near, err := dial(t.Context(), l.Addr().String())
 		if err != nil {
 			t.Fatal(err)
@@ -56,8 +56,8 @@ func TestBothEndsGiveUpOnASilentPeer(t *testing.T) {
 				t.Errorf("the second probe is due after %d ms and the timeout is %d ms: one lost packet ends the connection", second, timeout)
 			}
 		}
-		if got := option(t, far, unix.TCP_USER_TIMEOUT); got != int(silence.Milliseconds()) {
-			t.Errorf("who accepted waits %d ms, want %v", got, silence)
+		if got := option(t, far, unix.TCP_USER_TIMEOUT); got != int(ackTimeout.Milliseconds()) {
+			t.Errorf("who accepted waits %d ms, want %v", got, ackTimeout)
 		}
 	}
 }

@@ -80,7 +80,7 @@ func (c *inodes) listed(name entryName, a node.Attr, left time.Duration) (_ life
 	if in := c.byNumber[a.Inode]; in != nil && (len(in.writers) > 0 || a.Version < in.attr.Version) {
 		return lifetimes{}, false
 	}
-	in := c.give(name, a)
+	in := c.addLookup(name, a)
 	in.cache.Resized(a.Size)
 	age := c.cacheNames - left
 	return lifetimes{name: max(0, c.cacheName(in, a)-age), attributes: min(left, c.reportFound(in, a))}, true

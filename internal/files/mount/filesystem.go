@@ -71,7 +71,7 @@ type fileSystem struct {
 	lastLookups   reopen.LastLookups[entryName]
 	writeBackRoom *semaphore.Weighted // in bytes
 	expirations   *task.Semaphore     // counts the tasks that make the kernel drop names
-	life          context.Context     // ends with the mount
+	mountCtx      context.Context     // ends with the mount
 	end           context.CancelFunc
 	background    *background.Work
 	prober        fusemount.Prober
@@ -126,7 +126,7 @@ func newFileSystem(fs *node.FS, o Options, h Host) *fileSystem {
 		killed:        map[uint64]bool{},
 		dirs:          map[uint64]*directory{},
 	}
-	f.life, f.end = context.WithCancel(context.Background())
+	f.mountCtx, f.end = context.WithCancel(context.Background())
 	f.policy = &coherence.Policy{Lifetime: max(attrTimeout, o.CacheNames), Leases: fs.UsesLeases(),
 		PageSize: uint64(fs.PageSize()), Without: h.Without}
 	f.inodes = newInodes(h.RT, f.policy, o.top(), f.invalidateAttributes, o.CacheNames)

@@ -124,14 +124,14 @@ func (c *inodes) newInode(a node.Attr) *inode {
 func (c *inodes) found(name entryName, a node.Attr) (l lifetimes) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	in := c.give(name, a)
+	in := c.addLookup(name, a)
 	l.name = c.nameLifetime(in, a)
 	l.attributes = c.reportFound(in, a)
 	return l
 }
 
-// give records that a reply gives the kernel an inode under a name. The caller holds mu.
-func (c *inodes) give(name entryName, a node.Attr) *inode {
+// addLookup records that a reply gives the kernel an inode under a name. The caller holds mu.
+func (c *inodes) addLookup(name entryName, a node.Attr) *inode {
 	in := c.byNumber[a.Inode]
 	if in == nil {
 		in = c.newInode(a)

@@ -107,7 +107,7 @@ func (f *fileSystem) closeWhenCommitted(h *handle) {
 		}
 	}
 	f.rt.Go(func() {
-		for !closed && f.rt.Sleep(f.life, keptLogInterval) == nil {
+		for !closed && f.rt.Sleep(f.mountCtx, keptLogInterval) == nil {
 			f.background.UnlessStopped(closeIfCommitted)
 		}
 	})

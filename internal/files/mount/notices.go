@@ -42,7 +42,7 @@ func (f *fileSystem) followChanges() {
 	if f.inodes.cacheNames == 0 || f.fs.ReadOnly() || !f.policy.Follows(coherence.NoticedChanges) {
 		return
 	}
-	f.fs.FollowChanges(f.life, noticeInterval, func(changes *filespb.Changes) {
+	f.fs.FollowChanges(f.mountCtx, noticeInterval, func(changes *filespb.Changes) {
 		applied := false
 		f.background.UnlessStopped(func() {
 			for _, dir := range f.inodes.applyNotices() {
@@ -154,7 +154,7 @@ func (c *inodes) takeExpiring(dir files.Inode) map[string]files.Inode {
 }
 
 func (f *fileSystem) expireNames(dir files.Inode) {
-	if f.expirations.Acquire(f.life) != nil {
+	if f.expirations.Acquire(f.mountCtx) != nil {
 		return
 	}
 	defer f.expirations.Release()
@@ -171,6 +171,6 @@ func (f *fileSystem) expireNames(dir files.Inode) {
 }
 
 func (f *fileSystem) leadsTo(dir files.Inode, name string, number files.Inode) bool {
-	a, err := f.fs.Lookup(f.life, dir, name)
+	a, err := f.fs.Lookup(f.mountCtx, dir, name)
 	return err == nil && a.Inode == number
 }

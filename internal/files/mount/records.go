@@ -189,7 +189,7 @@ func (f *fileSystem) recordExposure(in *inode) {
 		return
 	}
 	exposure := node.Exposure{Uncommitted: true}
-	if isOver(in.writtenBack) { // Until then, the node may know nothing of pages that the mount has accepted.
+	if isDone(in.writtenBack) { // Until then, the node may know nothing of pages that the mount has accepted.
 		exposure = in.writers[0].Exposure()
 		exposure.Shown = f.inodes.showsLockedFile(in)
 	}
@@ -207,11 +207,11 @@ func (c *inodes) showsLockedFile(in *inode) bool {
 	}
 	c.noteHiddenChanges(in)
 	a, _ := in.writers[0].Attr()
-	return isOver(in.refreshed) && in.cache.Shows(a.Size)
+	return isDone(in.refreshed) && in.cache.Shows(a.Size)
 }
 
-// isOver reports whether a channel is closed or nil.
-func isOver(done <-chan struct{}) bool {
+// isDone reports whether a channel is closed or nil.
+func isDone(done <-chan struct{}) bool {
 	select {
 	case <-done:
 		return true

@@ -91,7 +91,7 @@ func (f *fileSystem) awaitRaise(ctx context.Context, number files.Inode) error {
 	in := c.held(number)
 	raised := in.raised
 	c.mu.Unlock()
-	if isOver(raised) || !f.policy.Follows(coherence.RaiseBeforeTruncation) {
+	if isDone(raised) || !f.policy.Follows(coherence.RaiseBeforeTruncation) {
 		return nil
 	}
 	err := f.waits.Require(ctx, kernelwait.RaisingSize, uint64(number), func(ctx context.Context) error { return f.await(ctx, raised) })

@@ -92,7 +92,7 @@ func (f *fileSystem) Suspend(ctx context.Context, next fusemount.Abilities) erro
 	var err error
 	s.Node, err = f.fs.Suspend(ctx, handles, next.UncommittedWrites)
 	if err != nil {
-		f.carryOn(pending)
+		f.abortSuspend(pending)
 		if err == node.ErrMidAppend {
 			return fusemount.ErrNotIdle
 		}
@@ -108,8 +108,8 @@ func (f *fileSystem) Suspend(ctx context.Context, next fusemount.Abilities) erro
 	return nil
 }
 
-// carryOn undoes the beginning of Suspend.
-func (f *fileSystem) carryOn(pending map[uint32][]*reopen.Restart) {
+// abortSuspend undoes the beginning of Suspend.
+func (f *fileSystem) abortSuspend(pending map[uint32][]*reopen.Restart) {
 	for thread, list := range pending {
 		for _, r := range list {
 			f.restarts.Add(thread, r)

@@ -72,7 +72,7 @@ func (t *Table) Prepare(c Change, now time.Time) (wait time.Duration, recall []f
 		if n == c.By {
 			objects = own
 		}
-		if !t.meets(n, h, objects, now) {
+		if !t.markConflicts(n, h, objects, now) {
 			continue
 		}
 		if n.UsesTokens { // It cannot be recalled, so the next change would wait as well.
@@ -110,19 +110,19 @@ func (t *Table) isAnyHeld(objects []object, except *holder) bool {
 	})
 }
 
-// meets reports whether a node may use one of the objects. Each listing that it may use is marked as contended.
-func (t *Table) meets(n Node, h *holder, objects []object, now time.Time) (met bool) {
+// markConflicts reports whether a node may use one of the objects. Each listing that it may use is marked as contended.
+func (t *Table) markConflicts(n Node, h *holder, objects []object, now time.Time) (found bool) {
 	for _, o := range objects {
 		until, held := h.holds[o]
 		if !held || n.UsesTokens && !now.Before(until) {
 			continue
 		}
-		met = true
+		found = true
 		if o.listing {
 			t.contended[o.inode] = t.contended[o.inode].extended(now)
 		}
 	}
-	return met
+	return found
 }
 
 // Record must be called for a change after Prepare has returned 0. before and after are the clocks before

@@ -74,20 +74,20 @@ func (v *View) endedSharers() (list []files.Session) {
 // noteGrant records that an open session has got a lock or a delegation.
 func (s *State) noteGrant(file files.Inode, l locks.Lock) {
 	s.lapsed.Granted(file, l)
-	s.disturb(file, l.Conflicts)
+	s.invalidateLapsed(file, l.Conflicts)
 }
 
 // noteWriter records that an open session has got a file's write lock.
 func (s *State) noteWriter(file files.Inode) {
 	s.lapsed.Written(file)
-	s.disturb(file, anyLock)
+	s.invalidateLapsed(file, anyLock)
 }
 
 func anyLock(locks.Lock) bool { return true }
 
-// disturbChangedFiles invalidates the lapsed locks on the files that a transaction has changed. It is the
+// invalidateLapsedOnChange invalidates the lapsed locks on the files that a transaction has changed. It is the
 // last step of each transaction.
-func (s *State) disturbChangedFiles() {
+func (s *State) invalidateLapsedOnChange() {
 	if s.lapsed.Empty() {
 		return
 	}
@@ -96,13 +96,13 @@ func (s *State) disturbChangedFiles() {
 			continue
 		}
 		if in := inodeOf(before.Key, before.Value); in.state() != s.stateOf(in.number) {
-			s.disturb(in.number, anyLock)
+			s.invalidateLapsed(in.number, anyLock)
 		}
 	}
 }
 
-// disturb removes from the index those lapsed locks on a file for which affects is true.
-func (s *State) disturb(file files.Inode, affects func(locks.Lock) bool) {
+// invalidateLapsed removes from the index those lapsed locks on a file for which affects is true.
+func (s *State) invalidateLapsed(file files.Inode, affects func(locks.Lock) bool) {
 	if s.lapsed.Empty() {
 		return
 	}

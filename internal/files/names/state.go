@@ -110,7 +110,7 @@ func (s *State) transact(change func() syscall.Errno) syscall.Errno {
 		}
 		s.log = s.log[:logged]
 	} else {
-		s.disturbChangedFiles()
+		s.invalidateLapsedOnChange()
 		s.noteChanges()
 	}
 	if len(s.log) == logged {

@@ -62,7 +62,7 @@ func (s *State) openForWriting(session files.Session, r *filespb.Open, reply *fi
 	if in.writer != session && !s.mayLock(&in) {
 		return syscall.EDQUOT
 	}
-	if holder := s.keptFrom(session, &in); holder != 0 {
+	if holder := s.writeLockBlocker(session, &in); holder != 0 {
 		reply.Holder = s.Holder(holder, in.number)
 		return syscall.EBUSY
 	}
@@ -76,12 +76,12 @@ func (s *State) openForWriting(session files.Session, r *filespb.Open, reply *fi
 	return 0
 }
 
-// keptFrom returns the session that prevents the given session from taking a file's write lock, or 0.
+// writeLockBlocker returns the session that prevents the given session from taking a file's write lock, or 0.
 //
 // A node that does not share its locks has only the write lock, taken at the open, to exclude other nodes.
 // So it does not get the write lock while others hold advisory locks on the file, and others get no
 // advisory lock while it holds the write lock.
-func (v *View) keptFrom(session files.Session, in *inode) files.Session {
+func (v *View) writeLockBlocker(session files.Session, in *inode) files.Session {
 	switch {
 	case in.writer == session:
 		return 0

@@ -78,7 +78,7 @@ func (w Walker) find(ctx context.Context, path string, follow bool) (place, erro
 	dirs := []node.Attr{root} // from the top down to where the walk is
 	parts := split(path)      // what is left of the path
 	links := 0
-	var guides []User // the other users whose links the walk has followed
+	var linkOwners []User // the other users whose links the walk has followed
 	for len(parts) > 0 {
 		p := place{dir: dirs[len(dirs)-1], name: parts[0]}
 		parts = parts[1:]
@@ -86,7 +86,7 @@ func (w Walker) find(ctx context.Context, path string, follow bool) (place, erro
 		if p.name == "." {
 			continue
 		}
-		if err := mayAllSearch(guides, p.dir); err != nil {
+		if err := mayAllSearch(linkOwners, p.dir); err != nil {
 			return place{}, err
 		}
 		if p.name == ".." {
@@ -105,14 +105,14 @@ func (w Walker) find(ctx context.Context, path string, follow bool) (place, erro
 		case is(p.attr, syscall.S_IFLNK) && (follow || !last):
 			links++
 			if w.LinkOwner != nil && p.attr.UID != w.User.UID {
-				guides = append(guides, w.LinkOwner(p.attr))
+				linkOwners = append(linkOwners, w.LinkOwner(p.attr))
 			}
 			parts, err = w.follow(ctx, p.attr, parts, links)
 			if err != nil {
 				return place{}, err
 			}
 		case last && is(p.attr, syscall.S_IFDIR):
-			return p, mayAllSearch(guides, p.attr)
+			return p, mayAllSearch(linkOwners, p.attr)
 		case last:
 			return p, nil
 		case !is(p.attr, syscall.S_IFDIR):
@@ -121,7 +121,7 @@ func (w Walker) find(ctx context.Context, path string, follow bool) (place, erro
 			dirs = append(dirs, p.attr)
 		}
 	}
-	return place{attr: dirs[len(dirs)-1]}, mayAllSearch(guides, dirs[len(dirs)-1])
+	return place{attr: dirs[len(dirs)-1]}, mayAllSearch(linkOwners, dirs[len(dirs)-1])
 }
 
 func mayAllSearch(linkOwners []User, dir node.Attr) error {

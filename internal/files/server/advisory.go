@@ -84,7 +84,7 @@ func (c *lockCall) obstacle(q *queue, waited time.Duration, now time.Time) (lock
 			c.recallDelegation(c.file, held.Session)
 		}
 		mayEndSoon := held.Kind == locks.Delegation || held.Closing
-		if mayEndSoon && !c.isSilent(held.Session) {
+		if mayEndSoon && !c.isUnresponsive(held.Session) {
 			return held, syscall.EBUSY
 		}
 		return held, syscall.EAGAIN
@@ -206,7 +206,7 @@ func (s *Server) recallAllDelegations() (some bool) {
 	defer s.mu.Unlock()
 	for _, file := range s.state.LockedFiles() {
 		for l := range s.state.Locks(file) {
-			if l.Kind == locks.Delegation && !s.isSilent(l.Session) {
+			if l.Kind == locks.Delegation && !s.isUnresponsive(l.Session) {
 				s.recallDelegation(file, l.Session)
 				some = true
 			}

@@ -174,7 +174,7 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 	id := files.Session(r.Session)
 	// A heartbeat keeps its session alive even if it is refused below.
 	if beat, node := r.GetHeartbeat(), s.sessions[id]; beat != nil && node != nil {
-		node.heard(beat)
+		node.recordHeartbeat(beat)
 	}
 	if s.state.Pending() > maxPending {
 		return nil, errs.New(errs.Overloaded, "", "too many changes wait for the index's log")
@@ -202,7 +202,7 @@ func (s *Server) change(ctx context.Context, r *filespb.Request) (reply *filespb
 	case reply.Holder != nil && r.GetOpen() != nil:
 		s.askHolder(files.Inode(r.GetOpen().Inode), reply.Holder)
 	case reply.Holder != nil:
-		reply.Holder.Silent = s.isSilent(files.Session(reply.Holder.Session))
+		reply.Holder.Silent = s.isUnresponsive(files.Session(reply.Holder.Session))
 	case r.GetOpen() != nil && reply.GetAttr().GetInode() > r.GetOpen().Inode:
 		// A cache has given the file a new inode; see renumbered.go.
 		s.renumbered[files.Inode(r.GetOpen().Inode)] = renumbering{to: files.Inode(reply.Attr.Inode), clock: files.Clock(reply.Attr.Version)}

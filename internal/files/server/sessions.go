@@ -15,8 +15,8 @@ import (
 
 // The time without a heartbeat is counted in ticks, so that a pause of the server ends no session.
 const (
-	silentTicks = 3
-	expiryTicks = 40
+	unresponsiveTicks = 3
+	expiryTicks       = 40
 )
 
 // session is what the server knows of a node from its last heartbeat.
@@ -48,19 +48,19 @@ func (s *Server) addSession(id files.Session, seen files.Clock) {
 	}
 }
 
-func (n *session) heard(beat *filespb.NodeHeartbeat) {
+func (n *session) recordHeartbeat(beat *filespb.NodeHeartbeat) {
 	n.ticks = 0
 	if seen := files.Clock(beat.Seen); seen >= n.seen { // A heartbeat with an older clock was delayed in the network.
 		n.seen, n.open = seen, beat.Open
 	}
 }
 
-func (n *session) silent() bool { return n.ticks >= silentTicks }
+func (n *session) unresponsive() bool { return n.ticks >= unresponsiveTicks }
 
-// isSilent reports whether a session's heartbeats have stopped. The caller holds mu.
-func (s *Server) isSilent(id files.Session) bool {
+// isUnresponsive reports whether a session's heartbeats have stopped. The caller holds mu.
+func (s *Server) isUnresponsive(id files.Session) bool {
 	node := s.sessions[id]
-	return node != nil && node.silent()
+	return node != nil && node.unresponsive()
 }
 
 // expireSessions runs once per tick, and ends the sessions that have timed out. It also evicts files from a
@@ -90,7 +90,7 @@ func (s *Server) holders(clock files.Clock) *names.Holders {
 	defer s.mu.Unlock()
 	h := &names.Holders{Clock: clock, Open: map[files.Inode][]files.Clock{}}
 	for _, n := range s.sessions {
-		if !s.settings.Cache || !n.silent() {
+		if !s.settings.Cache || !n.unresponsive() {
 			h.Clock = min(h.Clock, n.seen)
 		}
 		for i := 0; i+1 < len(n.open); i += 2 {
@@ -114,7 +114,7 @@ func (s *Server) listNodes(ctx context.Context, paths int) (*filespb.Reply, erro
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, node := range reply.Nodes {
-		node.Silent = s.isSilent(files.Session(node.Session))
+		node.Silent = s.isUnresponsive(files.Session(node.Session))
 	}
 	return reply, nil
 }

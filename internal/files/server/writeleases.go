@@ -42,7 +42,7 @@ func (s *Server) holder(session files.Session, file files.Inode) *filespb.LockHo
 		return nil
 	}
 	holder := s.state.Holder(session, file)
-	holder.Silent = s.isSilent(session)
+	holder.Silent = s.isUnresponsive(session)
 	return holder
 }
 
@@ -50,7 +50,7 @@ func (s *Server) holder(session files.Session, file files.Inode) *filespb.LockHo
 // conflicting lock. The caller holds mu.
 func (s *Server) askHolder(file files.Inode, holder *filespb.LockHolder) {
 	session := files.Session(holder.Session)
-	holder.Silent = s.isSilent(session)
+	holder.Silent = s.isUnresponsive(session)
 	switch {
 	case holder.TakesTurns:
 		s.ask(session, &filespb.Wanted{Inode: uint64(file), Since: holder.Since})

@@ -54,7 +54,7 @@ func New[H comparable](cfg Config, mu *sync.Mutex) *Locks[H] {
 func (t *Locks[H]) Resume(held, lost locks.Set) {
 	t.Held, t.Lost = held, lost
 	if t.cfg.Conn.Session() != 0 {
-		t.stored = anything()
+		t.stored = unknownSet()
 	}
 	for i := range t.Held {
 		t.Held[i].Closing = false
@@ -76,7 +76,7 @@ func (t *Locks[H]) Done() {
 func (t *Locks[H]) Lapse() {
 	t.stored, t.delegated = nil, false
 	if len(t.Held) > 0 { // The next session may get some of them.
-		t.stored = anything()
+		t.stored = unknownSet()
 	}
 }
 

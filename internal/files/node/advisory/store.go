@@ -10,9 +10,9 @@ import (
 	"strake/internal/files/locks"
 )
 
-// anything returns the placeholder that Locks.stored holds under a delegation, and while the outcome of a
+// unknownSet returns the placeholder that Locks.stored holds under a delegation, and while the outcome of a
 // call is unknown. It never equals a set of held locks.
-func anything() locks.Set { return locks.Set{locks.Whole(locks.Delegation, 0, true)} }
+func unknownSet() locks.Set { return locks.Set{locks.Whole(locks.Delegation, 0, true)} }
 
 // whileStoring runs work with storing held, and waits for it until ctx ends. The table stays in use until the work is done.
 func (t *Locks[H]) whileStoring(ctx context.Context, work func() error) error {
@@ -49,13 +49,13 @@ func (t *Locks[H]) send(session files.Session, set locks.Set, r *filespb.SetLock
 	t.mu.Lock()
 	before := t.stored
 	if t.cfg.Conn.Session() == session {
-		t.stored = anything()
+		t.stored = unknownSet()
 	}
 	t.mu.Unlock()
 	_, err := t.cfg.Conn.Call(t.cfg.Tasks.Context(), request, func(reply *filespb.Reply) {
 		t.stored, t.delegated = set, reply.Claimed
 		if t.delegated {
-			t.stored = anything()
+			t.stored = unknownSet()
 		}
 		install(reply)
 	})

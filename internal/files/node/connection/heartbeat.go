@@ -14,7 +14,7 @@ func (c *Conn) Heartbeat(ctx context.Context, list func(*filespb.NodeHeartbeat),
 	if _, err := c.Connect(ctx); err != nil {
 		return err
 	}
-	session, beat := c.needs(list)
+	session, beat := c.buildHeartbeat(list)
 	began := c.cfg.RT.LeaseNow()
 	r := &filespb.Request{Session: uint64(session), Op: &filespb.Request_Heartbeat{Heartbeat: beat}}
 	reply, _, err := c.send(ctx, r)
@@ -32,8 +32,8 @@ func (c *Conn) Heartbeat(ctx context.Context, list func(*filespb.NodeHeartbeat),
 	return err
 }
 
-// needs builds a heartbeat. It returns the heartbeat and the session that it belongs to.
-func (c *Conn) needs(list func(*filespb.NodeHeartbeat)) (files.Session, *filespb.NodeHeartbeat) {
+// buildHeartbeat returns a new heartbeat, and the session that it belongs to.
+func (c *Conn) buildHeartbeat(list func(*filespb.NodeHeartbeat)) (files.Session, *filespb.NodeHeartbeat) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	seen := c.clock

@@ -13,8 +13,8 @@ import (
 // from its close to its next heartbeat.
 const LockWait = 2 * time.Second
 
-// longestPause is the maximum delay between two attempts.
-const longestPause = 50 * time.Millisecond
+// maxRetryDelay is the maximum delay between two attempts.
+const maxRetryDelay = 50 * time.Millisecond
 
 // LockWaiter paces the attempts to get a lock that another node has.
 type LockWaiter struct {
@@ -43,7 +43,7 @@ func (w *LockWaiter) Pause(ctx context.Context, holder *filespb.LockHolder, logg
 		w.cfg.Log.Warn("a file is open for writing on another node", append(logged, "node", holder.GetOwner())...)
 		return syscall.EBUSY
 	}
-	return rt.Sleep(ctx, min(RetryDelay.Delay(w.tries), longestPause))
+	return rt.Sleep(ctx, min(RetryDelay.Delay(w.tries), maxRetryDelay))
 }
 
 // Queued logs a wait for a write lease once, if the holder has stopped answering.

@@ -233,7 +233,7 @@ func (f *file) restoreChanges(cause error) {
 	}
 	f.attr.Size, f.attr.Ctime = log.Size, max(f.attr.Ctime, log.Ctime)
 	f.recountBlocks()
-	f.renew()
+	f.bumpGeneration()
 	f.interrupted = cause
 }
 
@@ -289,7 +289,7 @@ func (f *file) finishAdoption(mark files.Clock) {
 	t.Conn.MarkAgain(mark)
 	f.maintaining = false
 	mayBeMidAppend := f.call != nil
-	f.lostLockOwners = slices.Clone(t.losers)
+	f.lostLockOwners = slices.Clone(t.lostLockHolders)
 	if f.changed && f.failedWriters > 0 {
 		f.fail(errCrashed())
 	}

@@ -22,7 +22,7 @@ func (t *Table) Current(reported *filespb.Attr) attrs.Attr {
 		return a
 	}
 	if (!f.changed || f.releasing != nil) && a.Version > f.attr.Version {
-		f.heardOf(a.Version)
+		f.noteVersion(a.Version)
 		return a
 	}
 	if !f.exclusive() { // The changes may yet be lost, and an open must not then get their outdated base version.

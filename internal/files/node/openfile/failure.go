@@ -151,5 +151,5 @@ func (f *file) revert() {
 	f.attr.Blocks = f.committed.blocks
 	f.stale = true // The commit that failed may have reached the name server.
 	f.writeAccess = noAccess
-	f.renew()
+	f.bumpGeneration()
 }

@@ -137,8 +137,8 @@ func (f *file) size() uint64 {
 	return f.attr.Size
 }
 
-// renew marks a change of the content. The caller holds mu.
-func (f *file) renew() {
+// bumpGeneration marks a change of the content. The caller holds mu.
+func (f *file) bumpGeneration() {
 	f.table.generations++
 	f.generation = f.table.generations
 }
@@ -170,7 +170,7 @@ func (f *file) load(reply *filespb.Reply) {
 		}
 		f.table.Volumes.Learn(reply.Positions)
 		f.extents = next
-		f.renew()
+		f.bumpGeneration()
 		f.pages.loadedAt = f.table.RT.Now()
 	}
 	f.pages.confirmedAt = f.table.RT.Now()
@@ -205,9 +205,9 @@ func (f *file) knownVersion() files.Clock {
 	return f.attr.Version
 }
 
-// heardOf records that a version of the file exists. No later read returns an older one, unless the file is
+// noteVersion records that a version of the file exists. No later read returns an older one, unless the file is
 // removed before the node has fetched it. The caller holds mu.
-func (f *file) heardOf(version files.Clock) {
+func (f *file) noteVersion(version files.Clock) {
 	if version > f.attr.Version && !f.exclusive() { // With the lock, it can only be the node's own commit.
 		f.newest = max(f.newest, version)
 		f.stale = true

@@ -50,7 +50,7 @@ func (f *file) interrupt(cause error) {
 	}
 	f.interrupted = cmp.Or(f.interrupted, cause)
 	if !f.locked() {
-		f.lostLockOwners = append(f.lostLockOwners, f.table.losers...)
+		f.lostLockOwners = append(f.lostLockOwners, f.table.lostLockHolders...)
 	}
 }
 

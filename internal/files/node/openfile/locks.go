@@ -38,7 +38,7 @@ func (f *file) beginLocks() {
 	t := f.table
 	t.hold(f.inode)
 	f.locks = advisory.New[*Handle](advisory.Config{
-		Tasks: t.Tasks, Conn: t.Conn, Inode: f.inode, LostChanged: t.findLosers, Changed: f.saveLocks,
+		Tasks: t.Tasks, Conn: t.Conn, Inode: f.inode, LostChanged: t.updateLostLockHolders, Changed: f.saveLocks,
 		Stored: func(a *filespb.Attr) { t.Current(a) }, // This tells the file of the last holder's commit.
 	}, t.mu)
 }

@@ -46,10 +46,10 @@ func (t *Table) Reclaimed(list []*filespb.LockedFile) {
 			f.saveLocks()
 		}
 	}
-	t.findLosers()
+	t.updateLostLockHolders()
 	for _, f := range t.files {
 		if f.state().livesInLog() {
-			f.lostLockOwners = append(f.lostLockOwners, t.losers...)
+			f.lostLockOwners = append(f.lostLockOwners, t.lostLockHolders...)
 		}
 	}
 }
@@ -85,12 +85,12 @@ func (h *Handle) hasLostLock() bool {
 	return h.f.locks != nil && h.f.locks.LostBy(h) && !plantedbug.Is(plantedbug.LostLockIgnored)
 }
 
-// findLosers brings Table.losers up to date. The caller holds mu.
-func (t *Table) findLosers() {
-	t.losers = nil
+// updateLostLockHolders brings Table.lostLockHolders up to date. The caller holds mu.
+func (t *Table) updateLostLockHolders() {
+	t.lostLockHolders = nil
 	for _, f := range sortedValues(t.files) {
 		if f.locks != nil {
-			t.losers = append(t.losers, f.locks.Losers()...)
+			t.lostLockHolders = append(t.lostLockHolders, f.locks.Losers()...)
 		}
 	}
 }
@@ -98,9 +98,9 @@ func (t *Table) findLosers() {
 // CheckProgram refuses a change by a program that has lost an exclusive lock.
 func (t *Table) CheckProgram(ctx context.Context) error {
 	t.mu.Lock()
-	losers := t.losers
+	lostLockHolders := t.lostLockHolders
 	t.mu.Unlock()
-	for _, program := range losers {
+	for _, program := range lostLockHolders {
 		if program.Made(ctx) && !plantedbug.Is(plantedbug.LostLockIgnored) {
 			return errLostLock()
 		}

@@ -62,7 +62,7 @@ func (t *Table) open(ctx context.Context, o opening) (h *Handle, err error) {
 	locks := o.write && !t.UsesLeases()
 	t.mu.Lock()
 	f := t.hold(o.inode)
-	f.heardOf(o.least)
+	f.noteVersion(o.least)
 	least := cmp.Or(o.least, f.newest)
 	lookup, recent := t.recent[o.inode]
 	recent = recent && !locks && t.RT.Now().Sub(lookup.at) <= recentAge

@@ -47,7 +47,7 @@ func (f *file) resume(s suspended.File) {
 		f.writeAccess = writeLocked
 	}
 	if s.Loaded {
-		f.renew()
+		f.bumpGeneration()
 	}
 	f.markCommitted()
 	if f.removed() { // A rollback after a loss must not restore extents that the loss frees.
@@ -133,6 +133,6 @@ func (h *Handle) SetPrograms(of ProgramOf) {
 		}
 	}
 	if len(fileLocks.Lost) > 0 {
-		h.f.table.findLosers()
+		h.f.table.updateLostLockHolders()
 	}
 }

@@ -61,10 +61,10 @@ type Table struct {
 	// The reply to such a call may be older than the commit, and arrive after the file is closed.
 	committed map[files.Inode]attrs.Attr
 
-	// losers lists the programs that have lost an exclusive lock. The slice is replaced and never changed,
+	// lostLockHolders lists the programs that have lost an exclusive lock. The slice is replaced and never changed,
 	// so a reader may keep it after releasing mu.
-	losers   []locktable.Program
-	creating int // counts the calls in flight that create a file
+	lostLockHolders []locktable.Program
+	creating        int // counts the calls in flight that create a file
 
 	growth      int64 // the blocks by which open files have grown since their commits
 	allowance   quota.Allowance

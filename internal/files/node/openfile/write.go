@@ -88,7 +88,7 @@ func (f *file) touch() {
 	now := f.noteUncommitted()
 	f.touched = true
 	f.attr.Mtime = now.UnixNano()
-	f.renew()
+	f.bumpGeneration()
 }
 
 // noteUncommitted records that the file needs a commit, and returns the time. It advances the

@@ -142,7 +142,7 @@ func (p *Pool) activate(ctx context.Context, v *Volume) (err error) {
 		return errs.New(errs.LeaseHeld, "", "the node has yet to close data volume %d", v.number)
 	}
 	if handle == nil {
-		err = p.throughOutage(ctx, func() (err error) {
+		err = p.retryWhileUnavailable(ctx, func() (err error) {
 			handle, err = p.openVolume(ctx, v.number, true)
 			return err
 		})

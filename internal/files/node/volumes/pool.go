@@ -126,9 +126,9 @@ func (p *Pool) openVolume(ctx context.Context, number files.VolumeNumber, write 
 	return p.Open(ctx, p.cfg.Tenant+"/"+files.DataVolume(p.cfg.ID, number), options)
 }
 
-// throughOutage retries a step that reads a volume's log for as long as too many servers are down. The cell itself
+// retryWhileUnavailable retries a step that reads a volume's log for as long as too many servers are down. The cell itself
 // waits for servers only in reads and writes of data.
-func (p *Pool) throughOutage(ctx context.Context, step func() error) error {
+func (p *Pool) retryWhileUnavailable(ctx context.Context, step func() error) error {
 	for try := 1; ; try++ {
 		err := step()
 		if errs.KindOf(err) != errs.Unavailable || p.cfg.NoWait {
@@ -166,7 +166,7 @@ func (p *Pool) CloseIdle(now time.Time) {
 		wanted := v == p.active && v.usable() && now.Sub(v.lastUse) <= OwnIdle
 		if v.users == 0 && !v.closing && !wanted {
 			v.lost = true
-			v.closing = p.cfg.Tasks.Go(func() { p.giveBack(v) })
+			v.closing = p.cfg.Tasks.Go(func() { p.closeOwn(v) })
 		}
 	}
 	for _, v := range byNumber(p.followed) {
@@ -180,8 +180,8 @@ func (p *Pool) CloseIdle(now time.Time) {
 	}
 }
 
-// giveBack closes one of the node's own volumes. Heartbeats list it until then, so that its next owner finds the lease free.
-func (p *Pool) giveBack(v *Volume) {
+// closeOwn closes one of the node's own volumes. Heartbeats list it until then, so that its next owner finds the lease free.
+func (p *Pool) closeOwn(v *Volume) {
 	p.closeVolume(context.Background(), v)
 	p.mu.Lock()
 	defer p.mu.Unlock()

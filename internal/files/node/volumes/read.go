@@ -93,13 +93,13 @@ func (p *Pool) useFollowed(number files.VolumeNumber) (*Volume, files.Position) 
 // readFollowed reads a volume that another node may be writing. A block is written only once (F1), so whatever the handle
 // finds is right, and it needs to catch up with the volume's log only when it finds a hole.
 func (p *Pool) readFollowed(ctx context.Context, v *Volume, flushed files.Position, read func(files.Volume) error) error {
-	if err := p.throughOutage(ctx, func() error { return p.follow(ctx, v) }); err != nil {
+	if err := p.retryWhileUnavailable(ctx, func() error { return p.follow(ctx, v) }); err != nil {
 		return err
 	}
 	if err := read(v.handle); !errors.Is(err, files.ErrHole) {
 		return err
 	}
-	if err := p.throughOutage(ctx, func() error { return v.handle.CatchUp(ctx, flushed) }); err != nil {
+	if err := p.retryWhileUnavailable(ctx, func() error { return v.handle.CatchUp(ctx, flushed) }); err != nil {
 		return err
 	}
 	return read(v.handle)

@@ -90,7 +90,7 @@ func (w *Window) Trim() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.needed {
-		w.giveBack()
+		w.releaseBorrowed()
 		w.fastest = 0
 	}
 	w.needed = false
@@ -100,11 +100,11 @@ func (w *Window) Trim() {
 func (w *Window) Close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.giveBack()
+	w.releaseBorrowed()
 }
 
-// giveBack removes the borrowed tokens that are free. The caller holds mu.
-func (w *Window) giveBack() {
+// releaseBorrowed removes the borrowed tokens that are free. The caller holds mu.
+func (w *Window) releaseBorrowed() {
 	for w.size > OwnFlights {
 		select {
 		case <-w.free:
