@@ -23,7 +23,7 @@ func formable(n int) bool { return n == 1 || n == 3 || n == 5 }
 
 // Config says how a metadata server runs.
 type Config struct {
-	// Listen is the HOST:PORT for everything: the API and raft.
+	// Listen is the HOST:PORT for both the API and raft.
 	Listen string
 	// Advertise is the HOST:PORT at which the others reach this server, and is its permanent name. If it is empty,
 	// the listen address is used.
@@ -32,7 +32,8 @@ type Config struct {
 	Dir string
 	// Peers are the advertised addresses of the servers that form the cell. Each of them must have the same list. If
 	// it is empty, this server forms the cell alone. Once the cell has formed, its own record of its members applies
-	// instead. A server that is not in its own Peers forms no cell, and waits until their cell adds it.
+	// instead. A server that is not in its own Peers forms no cell, and waits until it is added to the cell
+	// of those peers.
 	Peers []string
 	// Directory is an etcd URL (see discovery.Address), or empty to run without etcd. The server registers there. If
 	// no Peers are given, the first Bootstrap servers to register form the cell.
@@ -42,14 +43,14 @@ type Config struct {
 	// Metrics is the HOST:PORT of the Prometheus endpoint; empty means none.
 	Metrics string
 
-	// RenewExpired has the server renew certificates that have expired, to revive a cell.
+	// RenewExpired makes the server renew certificates that have expired, to revive a cell.
 	RenewExpired bool
 	// NoObjective forms a cell without the default latency objective, as earlier releases did.
 	NoObjective bool
 
 	Policy      network.Policy
 	Logger      *slog.Logger
-	Version     string        // of the program, for display
+	Version     string        // the program's version, for display
 	ShardLength int64         // for a new cell, in bytes; 0 means layout.DefaultShardLength
 	SessionTTL  time.Duration // 0 means 6 s
 	// RebuildAfter is how long a chunk server may be down before its shards are rebuilt elsewhere. 0

@@ -16,7 +16,7 @@
 //
 //	state on disk                    it resumes; the list of peers does not decide membership
 //	no state, but a marker           it was wiped: it never forms a cell, and starts once listed as a non-voter
-//	no state, a peer knows a cell    the same, because it may have been a member on another disk
+//	no state, a peer knows a cell    treated as wiped, because it may have been a member on another disk
 //	no state, all empty, same list   the first in sorted order bootstraps the group; the others start and wait
 //	anything else                    it waits, and logs the reason
 //

@@ -31,7 +31,7 @@ func errFenced(why string) error {
 		WithHint("keep it, and give this server a new directory: `strake meta rm` it if it is still a member, start it with the cell's current --peers, then `strake meta add` it")
 }
 
-// superseded fences and stops this server: a witness knows a later restore of its cell.
+// superseded fences and stops this server, because witness has reported a later restore of its cell.
 func (s *Server) superseded(witness string) {
 	s.fenced.Do(func() {
 		why := fmt.Sprintf("cell %x was restored or recovered into another directory, according to %s", s.cell(), witness)

@@ -52,8 +52,8 @@ func (s *Server) join(ctx context.Context) {
 }
 
 // rejoin starts a server that has state, unless the other servers report that its directory is an old
-// copy. It does not wait for unresponsive servers, because when a whole cell restarts, no server knows
-// more than what is on its disk.
+// copy. It does not wait for unresponsive servers, because when a whole cell restarts, each server has only
+// what is on its own disk.
 func (s *Server) rejoin(ctx context.Context) {
 	s.waitFor("asking the other metadata servers whether this directory is an old copy")
 	directory, life := s.replica.Life()

@@ -22,14 +22,14 @@ import (
 	"strake/proto/rpc"
 )
 
-// AnyChunkServer stands in Restoration.Gone for all chunk servers together.
+// AnyChunkServer is the entry in Restoration.Gone that stands for all chunk servers.
 const AnyChunkServer = "chunk-servers"
 
 const (
 	// minSilence is how long every chunk server must have been without contact to a metadata server. It is
 	// longer than a metadata server takes to restart, or the others to elect a new leader.
 	minSilence = 10 * time.Second
-	// silencePoll is how often a chunk server is asked again while its silence is still shorter than that.
+	// silencePoll is how often a chunk server is polled while its last contact is more recent than minSilence.
 	silencePoll = 500 * time.Millisecond
 	// maxConcurrentQueries is how many chunk servers are asked at a time.
 	maxConcurrentQueries = 64

@@ -14,8 +14,8 @@ import (
 
 // dialPeer connects raft to a member, unless a server of another cell now has that address. Raft messages name no
 // cell, and raft treats entries with the same index and term as equal, so it would merge two states and count the
-// foreign server's vote. The check comes after the dial, so that a server which starts between the two cannot be the
-// one at the other end of the connection.
+// foreign server's vote. The check comes after the dial. In the opposite order, a foreign server could
+// start between the two steps and accept the connection.
 func (s *Server) dialPeer(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := s.cfg.Policy.DialServer(ctx, addr, identity.Meta)
 	if err != nil {

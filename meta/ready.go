@@ -14,8 +14,8 @@ const (
 )
 
 // ready reports whether this server is the leader of a cell that has formed, or has applied
-// everything that the leader had when the check began. A follower has to ask: its own commit
-// index never exceeds its own log, however far behind that is.
+// everything that the leader had when the check began. A follower must ask the leader, because its own
+// commit index never exceeds its own log, however far that log lags.
 func (s *Server) ready() error {
 	if s.machine.View().Cell().ID == 0 {
 		return errs.New(errs.Unavailable, "", "%s", s.waiting())

@@ -47,11 +47,11 @@ type Server struct {
 	wg      sync.WaitGroup // join and the gRPC server
 	fatal   chan error     // holds the first fatal error
 	closing atomic.Bool    // Close was called
-	closed  chan struct{}  // closed when it has finished
+	closed  chan struct{}  // closed when Close has finished
 	fenced  sync.Once      // makes superseded act only once
 
 	mu     sync.Mutex
-	asking bool     // guarded by mu: it does not know yet whether its directory is an old copy
+	asking bool     // guarded by mu: the server does not know yet whether its directory is an old copy
 	why    string   // guarded by mu: why this server is in no cell yet
 	peers  []string // guarded by mu: the servers that form the cell; empty until they are known
 }
@@ -75,7 +75,7 @@ func Run(ctx context.Context, cfg Config) error {
 }
 
 // Start starts a metadata server. It returns when the server listens; the cell
-// may form later. ctx bounds the start alone. Errors: Busy for a port or a
+// may form later. ctx applies only to the startup. Errors: Busy for a port or a
 // directory in use, Corrupt for a damaged directory, InvalidArgument,
 // PermissionDenied for an address beyond loopback.
 func Start(ctx context.Context, cfg Config) (*Server, error) {

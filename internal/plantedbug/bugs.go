@@ -18,7 +18,7 @@ const (
 	PaddingNotZeroed            // the padding of a stripe's last unit is not zeroed
 	LeaseByWallClock            // a shard that was idle for long is listed unfenced, as if the lease had expired
 	FlushErrorDropped           // a writer treats a failed sync as successful
-	LastCutTrusted              // recovery does not look for what a closed epoch kept
+	LastCutTrusted              // recovery does not look for the stripes that a closed epoch kept
 	RootBeforeFlush             // a map root is recorded, and retires segments, before what it covers is flushed
 	BarrierUnflushed            // a snapshot barrier is answered with the acknowledged seq instead of the flushed one
 	FreedWhileReachable         // a snapshot does not hold a segment that begins before it and ends after it
@@ -32,7 +32,7 @@ const (
 	SnapshotsKeepGarbage        // segments that snapshots hold are never compacted
 	FreedUnderAClone            // a compaction frees segments before the clones have caught up
 	WrongExtent                 // the map points to an adjacent place; the product itself must catch this and the next four
-	ShiftedReply                // a reply has the blocks and sums of the place before
+	ShiftedReply                // a reply has the blocks and checksums of the preceding position
 	StaleReadBuffer             // a part of a reply's buffer holds another block
 	StaleWriteBuffer            // a unit's buffer is reused between its encoding and its append
 	MisdirectedWrite            // a block is also written over its neighbour
@@ -42,7 +42,7 @@ const (
 	OpenFileFreed               // garbage is discarded though a node has the file open
 	SnapshotFileFreed           // garbage is discarded though a snapshot has it
 	ReplacedServerAnswers       // a name server answers lookups without its lease
-	LockGrantedTwice            // a name server stores a lock without looking at the other nodes'
+	LockGrantedTwice            // a name server stores a lock without checking the other nodes' locks
 	LostLockIgnored             // a program keeps changing files after its lock has ended with the session
 	UnlockBeforeCommit          // a lock is released before what was written under it is committed
 	TurnOnOldContent            // a node that gets the write lock keeps its stale content

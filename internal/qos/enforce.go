@@ -12,7 +12,7 @@ const minWork = 16 << 10
 func Work(r Rate) int64 { return max(r.Bytes, r.Ops*minWork) }
 
 const (
-	// AllowedLate is the share of requests that an objective lets be late.
+	// AllowedLate is the fraction of requests that may be late under an objective.
 	AllowedLate = 0.01
 	// MinCeiling is the lowest ceiling for each tenant of a slowed class on one device, in work per second.
 	MinCeiling = 4 << 20
@@ -28,7 +28,7 @@ const (
 	insignificant = 8
 )
 
-// Load is the rate at which a class uses the devices, in work a second.
+// Load is the rate at which a class uses the devices, in work per second.
 type Load struct {
 	// Work is the sum over all tenants and devices.
 	Work int64

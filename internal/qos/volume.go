@@ -12,8 +12,8 @@ const (
 	MaxShareVolumes = 256
 )
 
-// FairShare returns the most that any one user of a limit may take (max-min fairness): those that want less
-// leave the rest to the others. It is 0 only if the limit is. It sorts wanted.
+// FairShare returns the most that any one user of a limit may take (max-min fairness): users that want less
+// leave the rest to the others. The result is 0 only if the limit is 0. FairShare sorts wanted in place.
 func FairShare(limit int64, wanted []int64) int64 {
 	slices.Sort(wanted)
 	for i, want := range wanted {

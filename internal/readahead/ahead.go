@@ -23,8 +23,8 @@ const (
 	sliceShare = 16
 	// Idle is the pause that ends a stream's wide window.
 	Idle = 10 * time.Second
-	// ThrottledFor is how long a stream counts as throttled after a reply that says so. Replies from other
-	// servers do not end that state early.
+	// ThrottledFor is how long a stream counts as throttled after a reply that reports throttling. Replies
+	// from other servers do not end that state early.
 	ThrottledFor = 250 * time.Millisecond
 	// CrowdedFor is how long a stream counts as crowded after a server has replied that many clients
 	// compete for it. It is long because each client then gets replies only rarely.
@@ -251,7 +251,8 @@ func (d *Detector) find(r layout.Range) (best *stream) {
 	return best
 }
 
-// join merges the streams that have met s. Goroutines that read concurrently start several streams.
+// join merges into s the streams whose position is within slack of its own. Goroutines that read
+// concurrently start several streams.
 func (d *Detector) join(s *stream, slack layout.BlockNumber) {
 	for i := range d.list {
 		t := &d.list[i]
@@ -266,7 +267,7 @@ func (d *Detector) join(s *stream, slack layout.BlockNumber) {
 	}
 }
 
-// oldest returns the stream that was not read for longest. It spares those with much fetched ahead, so
+// oldest returns the least recently read stream. It avoids streams with a lot of prefetched data, so
 // that a few random reads do not waste a wide window.
 func (d *Detector) oldest(now time.Duration) *stream {
 	spared := func(s *stream) bool { return s.given > s.next+layout.BlockNumber(Most) && now-s.readAt < Idle }

@@ -16,10 +16,11 @@
 // # The wide window
 //
 // A long stream tries windows of up to [Widest], and keeps one only if that raises its rate; see growth.
-// What lies in the window when the reader stops is wasted. So a stream that began in the middle, and may be
-// a slice, gets at most a sixteenth of what it has read. One that began at the start probably reads to
-// the end, and gets up to twice what it has read. Slices usually have one length, so a wide window also stops
-// where its stream is as long as an earlier one, until the reader goes on from there.
+// Data that is still in the window when the reader stops is wasted. A stream that began in the middle may
+// read only a slice, so its window is at most a sixteenth of what it has read. A stream that began at the
+// start probably reads to the end, so its window may be up to twice what it has read. Slices usually have
+// the same length, so a wide window also stops where its stream would become longer than an earlier stream,
+// until the reader passes that point.
 //
 // A throttled stream does not try larger windows. Its rate follows its ceiling, so a trial would seem to
 // succeed whenever the ceiling rises. Also, the memory and the bursts of a wide window would delay the

@@ -24,7 +24,7 @@ const (
 	// pause is longer if the rate fell, as it does where the CPU is the limit.
 	pauseAfterNoGain = 8
 	pauseAfterLoss   = 64
-	// A stream that has reached coreRate for each core of its process, in blocks a second, makes no further
+	// A stream that has reached coreRate for each core of its process, in blocks per second, makes no further
 	// trial. With TLS it then takes about a quarter of the CPU. Where the CPU is the limit, a trial costs a
 	// copy and fresh memory, and its result is mostly noise.
 	coreRate = 256 * Chunk
@@ -73,7 +73,7 @@ func (g *growth) advance(p progress) {
 		rate := float64(p.completed-g.from) / max(p.now-g.began, 1).Seconds()
 		former := g.window
 		g.decide(rate, p)
-		// The rate settles only when the reader has come through the larger of the two windows.
+		// The rate settles only when the reader has consumed the larger of the two windows.
 		g.measuring, g.from = false, p.completed+max(former, g.window)
 	}
 }

@@ -20,7 +20,7 @@ type Claim struct {
 	Sources []layout.DeviceID
 }
 
-// Table counts rebuilds in flight. It has one caller at a time.
+// Table counts rebuilds in flight. It is not safe for concurrent use.
 type Table struct {
 	perDevice        int
 	total            int

@@ -19,7 +19,7 @@ type Rule struct {
 	Snapshots int
 	// Archives is the number of newest archives that stay, if it is more than Snapshots.
 	Archives int
-	// Calendar is the number of periods whose last archive stays too.
+	// Calendar is the number of periods whose last archive is also kept.
 	Calendar Calendar
 }
 
@@ -63,8 +63,8 @@ func (r Rule) KeepsArchivesOf(old Rule) bool {
 }
 
 // Expired returns the archives that a rule does not keep. Both lists are oldest first. describe returns when an archive's
-// snapshot was taken, and whether the archive is damaged. Only periods with an intact archive count, so a time without
-// backups removes none.
+// snapshot was taken, and whether the archive is damaged. Only periods with an intact archive count, so a
+// gap in the backups does not expire any archive.
 func Expired[A any](r Rule, list []A, describe func(A) (taken time.Time, damaged bool)) (expired []A) {
 	if r.keepsAllArchives() {
 		return nil

@@ -17,14 +17,15 @@ type Policy struct {
 type Use uint8
 
 const (
-	// routine calls change something, but programs make them all the time, or chunk servers answer them. Only
-	// their refusals are audited.
+	// routine calls change something, but programs make them all the time, or they are served by chunk
+	// servers. Only their refusals are audited.
 	routine Use = 0
 	audited Use = 1
 	// reading calls are open to read-only callers. If only some requests of a method are read-only, its
 	// handler refuses the other requests from such callers.
 	reading Use = 2
-	// lasting calls are audited ones that can destroy data, or that change who has access. No other call pushes them out of the log.
+	// lasting calls are audited ones that can destroy data, or that change who has access. Other kinds of
+	// call never evict them from the audit log.
 	lasting = audited | 4
 )
 
@@ -57,9 +58,9 @@ const (
 	Allowed    Checks = 1 << iota // the request names nothing, or its handler checks what it names
 	OwnVolume                     // the handler looks for sessions and tags only within that volume or tenant
 	OwnTenant                     // the request names the caller's tenant
-	OwnJob                        // job names are taken as the tenant's
+	OwnJob                        // job names are resolved within the caller's tenant
 	ByRequest                     // package tenancy has a check for this type of request
-	OwnSession                    // the session is the tenant's
+	OwnSession                    // the session belongs to the caller's tenant
 	GrantedJob                    // the job may be one that an administrator has reserved for the tenant
 )
 

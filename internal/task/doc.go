@@ -4,7 +4,7 @@
 // Protocol code sleeps, spawns and waits through a [Runtime], and calls other processes
 // through small interfaces that it declares itself. In production the Runtime is [Real]:
 // goroutines and the system clock. The simulation uses package fiber, which runs one task
-// at a time, in an order that follows from the seed.
+// at a time, in an order that the seed determines.
 //
 // # Rules for code that runs on a Runtime
 //

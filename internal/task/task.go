@@ -76,9 +76,9 @@ func Notify(ch chan<- struct{}) {
 	}
 }
 
-// Expired reports whether ctx has ended or its deadline has passed. A call that watches the clock
-// can fail before the context's timer fires, so ctx.Err() alone would blame the server for the
-// caller's own deadline.
+// Expired reports whether ctx has ended or its deadline has passed. A call that checks the deadline itself
+// can fail before the context's timer fires, so ctx.Err() alone would blame the server for the caller's own
+// deadline.
 func Expired(ctx context.Context, rt Runtime) bool {
 	deadline, ok := ctx.Deadline()
 	return ctx.Err() != nil || ok && !rt.Now().Before(deadline)

@@ -18,7 +18,7 @@ import (
 
 const (
 	scrapeTimeout = 10 * time.Second
-	maxScrapes    = 4 // at once
+	maxScrapes    = 4 // concurrent scrapes
 )
 
 // Endpoint serves /metrics. The caller must close it.

@@ -6,8 +6,8 @@ import "time"
 
 // Bucket is a token bucket. It is not safe for concurrent use.
 type Bucket struct {
-	// Tokens is the content at the time Updated. A caller subtracts what it uses. It may leave a
-	// debt, which later callers then wait for too.
+	// Tokens is the content at the time Updated. A caller subtracts what it uses. The balance may go
+	// negative, which also delays later callers.
 	Tokens  float64
 	Updated time.Duration
 }
@@ -19,7 +19,7 @@ func (b *Bucket) Refill(now time.Duration, rate, capacity float64) {
 }
 
 // Delay returns how long after the last refill the bucket holds n tokens, rounded down to a
-// nanosecond. The rate must be positive, unless the bucket holds them already.
+// nanosecond. The rate must be positive, unless the bucket already holds n tokens.
 func (b *Bucket) Delay(n, rate float64) time.Duration {
 	missing := n - b.Tokens
 	if missing <= 0 {

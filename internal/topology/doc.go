@@ -1,5 +1,6 @@
 // Package topology describes a cell's failure domains, and has the rule by which shards are spread over them.
-// Placement, the moves that put data into place, status and `strake plan` all use it, and so they agree. It is pure.
+// Placement, the moves that correct a segment's placement, status and `strake plan` all use it, and so they
+// agree. It is pure.
 //
 // A server's domain is a path, outermost first: zone/rack/host. A server without one is a domain of its own.
 //
@@ -7,13 +8,13 @@
 //
 // A segment of k+m shards survives the loss of a domain that has at most m of them. It therefore gets at most m
 // in each zone if the usable servers allow that, and otherwise at most m in each rack. Within that cap, its shards
-// take distinct domains of the widest level that has enough. [Tree.Widest] finds both levels.
+// take distinct domains of the widest level that has enough domains. [Tree.Widest] finds both levels.
 //
 // Domains nest, so the sets of devices that obey a [Spacing] form a matroid. A caller can thus take devices in
 // any order, skip those that break the spacing, and will always get k+m of them if that is possible at all.
 //
-// Capacity comes before the cap. Where the racks differ in size, the cap fills the small ones first. Once
-// some servers have so much free space that the others would fill up first, each segment must use those
-// servers. Otherwise no full-width segment could use that space; see [Unmatched]. The cap also never forces
-// a shard onto a device that is [Overfull].
+// Using the capacity takes priority over the cap. Where the racks differ in size, the cap fills the small
+// ones first. Once some servers have so much free space that the others would fill up first, each segment
+// must use those servers. Otherwise no full-width segment could use that space; see [Unmatched]. The cap
+// also never forces a shard onto a device that is [Overfull].
 package topology

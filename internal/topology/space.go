@@ -6,21 +6,22 @@ import (
 	"strake/internal/layout"
 )
 
-// muchFuller is by how many percentage points a device must exceed the mean to be Overfull.
+// muchFuller is the margin, in percentage points, by which a device must be fuller than the mean to be
+// Overfull.
 const muchFuller = 10
 
-// Space has the bytes of a device. The zero value is a device that may get no shard.
+// Space is the size and usage of a device, in bytes. The zero value is a device that must not get a shard.
 type Space struct {
 	Total uint64
 	Taken uint64 // stored or promised
-	Other uint64 // not strake's
+	Other uint64 // used by files other than strake's
 }
 
 func (s Space) capacity() uint64 { return s.Total - min(s.Total, s.Other) }
 
-// Overfull marks the devices that another shard would bring to the level of an alarm, although the others have
-// much more room. The devices of a small rack reach that level first. They then no longer get shards merely
-// to satisfy a cap.
+// Overfull marks the devices that another shard would bring to the warning threshold, although the others
+// have much more room. The devices of a small rack reach that threshold first. They then no longer get
+// shards merely to satisfy a cap.
 func Overfull(devices []Space, shard layout.ShardOffset) []bool {
 	var taken, capacity float64
 	for _, d := range devices {

@@ -7,7 +7,7 @@ import (
 	"strake/internal/layout"
 )
 
-// Tolerance has, for each level, how many of its domains may be lost at once, whichever they are.
+// Tolerance holds, for each level, the number of arbitrary domains that may be lost at once.
 type Tolerance [Levels]int
 
 // Tolerance returns the failures that a set of members survives, if it can afford to lose spare members.
@@ -40,7 +40,7 @@ func (a Tolerance) Least(b Tolerance) Tolerance {
 	return a
 }
 
-// Tolerance returns what every segment with this spacing and m parity shards survives.
+// Tolerance returns the failures that every segment with this spacing and m parity shards survives.
 func (s Spacing) Tolerance(m int) (tolerance Tolerance) {
 	for l := range Level(Levels) {
 		if l >= s.Apart {

@@ -15,14 +15,14 @@ const (
 	Rack
 	Host
 	Server
-	// Levels is their number.
+	// Levels is the number of levels.
 	Levels = 4
 )
 
 // String returns the level's name in the singular.
 func (l Level) String() string { return [Levels]string{"zone", "rack", "host", "server"}[l] }
 
-// Counted writes a number of the level's domains, such as "2 racks".
+// Counted formats a count of the level's domains, such as "2 racks".
 func (l Level) Counted(n int) string { return layout.CountText(n, l.String(), l.String()+"s") }
 
 // Place is where a device is.
@@ -97,7 +97,7 @@ func (t *Tree) Named(l Level) bool {
 	return true
 }
 
-// Groups reports whether a level is zones or racks of which there are several, and some have several hosts.
+// Groups reports whether l is Zone or Rack, has several domains, and has a domain with several hosts.
 // Only such a level needs a cap. Hosts have a rule of their own, in package placement.
 func (t *Tree) Groups(l Level) bool {
 	return l < Host && len(t.Domains[l]) > 1 && len(t.Domains[l]) < len(t.Domains[Host])

@@ -40,7 +40,7 @@ func (c *PreciseClock) Sleep(d time.Duration) {
 	end := time.Now().Add(d)
 	t, err := c.timer()
 	if err != nil {
-		time.Sleep(d) // out of descriptors: late is better than not at all
+		time.Sleep(d) // out of descriptors: fall back to an imprecise sleep
 		return
 	}
 	if err := t.sleep(end); err != nil {

@@ -84,7 +84,7 @@ func reopenDirect(f *os.File) (*os.File, error) {
 }
 
 // sectorOf asks the kernel for the alignment of direct transfers, which is the
-// device's logical block where the file system adds nothing.
+// device's logical block size unless the file system requires more.
 func sectorOf(f *os.File) int64 {
 	var st unix.Statx_t
 	err := unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_DIOALIGN, &st)

@@ -9,7 +9,7 @@
 // interfaces. Keep a file to either direct or buffered I/O: Linux reports a direct write that
 // ends next to a dirty page as a failure of the next sync.
 //
-// strake assumes this of a disk: a write that was not synced may be lost or kept, whole or
+// strake makes these assumptions about a disk: a write that was not synced may be lost or kept, whole or
 // torn at 512-byte sectors, in any order relative to other unsynced writes. A directory change
 // that was not followed by SyncDir may be lost. Synced writes and directory changes survive.
 //

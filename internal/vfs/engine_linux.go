@@ -14,7 +14,7 @@ type EngineKind string
 
 // The kinds of Engine. The empty kind is EngineAuto.
 const (
-	// EngineAuto is Linux AIO, or io_uring where that is refused, or else EngineThreads. Only
+	// EngineAuto is Linux AIO, or io_uring if the kernel refuses AIO, or else EngineThreads. Only
 	// Linux AIO supports SubmitInline: io_uring completes a read through the thread that submitted it.
 	EngineAuto  EngineKind = "auto"
 	EngineUring EngineKind = "io_uring"
@@ -30,8 +30,8 @@ const (
 	spillLoad = 32
 )
 
-// Read is one ReadDirect for an Engine. The caller sets the exported fields, and leaves the Read
-// alone and its file open until Done. A Read may be reused.
+// Read is one ReadDirect for an Engine. The caller sets the exported fields, and must not touch the Read or
+// close its file until Done is called. A Read may be reused.
 type Read struct {
 	File File
 	Buf  []byte
@@ -117,7 +117,7 @@ func (e *Engine) Submit(reads ...*Read) {
 }
 
 // SubmitInline is like Submit, but may save a wake-up by making the system call itself. If that waits for
-// the device, replace goes on with the caller's work on a new goroutine, and the result is false.
+// the device, replace continues the caller's work on a new goroutine, and the result is false.
 func (e *Engine) SubmitInline(replace func(), reads ...*Read) (kept bool) {
 	var room [64]*kio.Op
 	ops := e.prepare(room[:0], reads)
@@ -157,7 +157,7 @@ func (e *Engine) pick() *kio.Queue {
 }
 
 // completed takes the kernel's result. Anything but a full read is rare, and is repeated as a
-// blocking call, which tells the end of the file from an error and a refusal from a failure.
+// blocking call, which distinguishes end of file from an error, and a rejected request from a failed one.
 func (r *Read) completed(n int, errno syscall.Errno) (then func()) {
 	r.op.Buf = nil
 	switch {

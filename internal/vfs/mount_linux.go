@@ -30,7 +30,7 @@ var typeNames = map[uint32]string{
 	unix.FUSE_SUPER_MAGIC: "fuse", unix.MSDOS_SUPER_MAGIC: "vfat", unix.EXFAT_SUPER_MAGIC: "exfat",
 }
 
-// bootID identifies the running kernel, whose device numbers mean nothing elsewhere.
+// bootID identifies the running kernel, because device numbers are meaningful only within one boot of one host.
 var bootID = sync.OnceValue(func() string {
 	b, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // without /proc there is no ID
 	return strings.TrimSpace(string(b))

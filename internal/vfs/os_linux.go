@@ -159,7 +159,7 @@ func (o *OS) openDir(path string) (*os.File, error) {
 }
 
 // Lock implements FS with flock on the file at path. It creates the file if necessary, and never removes it,
-// because that could let two holders in.
+// because two processes could then hold the lock at once.
 func (o *OS) Lock(path string) (Lock, error) {
 	f, err := o.open(path, os.O_RDWR|os.O_CREATE)
 	if err != nil {

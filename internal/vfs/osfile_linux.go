@@ -114,7 +114,7 @@ func (o *osFile) Sync() error {
 // StartWriteback implements File with sync_file_range.
 func (o *osFile) StartWriteback(off, n int64) error {
 	if n == 0 {
-		return nil // the kernel would take 0 for "to the end"
+		return nil // the kernel would interpret 0 as "to the end"
 	}
 	return o.call("sync_file_range", func(fd int) error {
 		return unix.SyncFileRange(fd, off, n, unix.SYNC_FILE_RANGE_WRITE)

@@ -15,7 +15,7 @@ const promptMost = 256 << 10
 // prompt is a transfer on an in-memory file system. It bypasses the Go scheduler, which would otherwise wake its
 // monitor thread for each small transfer. Prompts are pooled, so that a transfer does not allocate.
 type prompt struct {
-	number uintptr // of the system call: preadv2 or pwritev2
+	number uintptr // system call number: preadv2 or pwritev2
 	iov    unix.Iovec
 	off    int64
 	n      int

@@ -6,8 +6,8 @@ type Extent struct {
 	Off int64
 }
 
-// WriteScattered is a WriteDirect, not durable, of each of several extents that do not overlap.
-// Where the file can, it gives them to the device together. After an error any of them may have
+// WriteScattered writes several non-overlapping extents, each like a WriteDirect that is not durable. If
+// the file supports it, they are submitted to the device as one batch. After an error any of them may have
 // been written.
 func WriteScattered(f File, extents []Extent) error {
 	if s, ok := f.(interface{ WriteScattered([]Extent) error }); ok {

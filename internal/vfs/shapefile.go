@@ -78,7 +78,7 @@ func (f *shapeFile) StartWriteback(off, n int64) error {
 // Fd implements File. It returns no descriptor, because calls on one would bypass the emulation.
 func (f *shapeFile) Fd() (uintptr, bool) { return 0, false }
 
-// Close implements File. What is un-synced stays in the cache.
+// Close implements File. Unsynced data stays in the cache.
 func (f *shapeFile) Close() error {
 	err := f.File.Close()
 	if err == nil {

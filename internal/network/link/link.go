@@ -14,7 +14,7 @@ import (
 const (
 	interfaces = "sys/class/net"
 	adapters   = "sys/class/infiniband"
-	// ipOverInfiniBand is the type of such an interface, ARPHRD_INFINIBAND.
+	// ipOverInfiniBand is the type of an IP-over-InfiniBand interface, ARPHRD_INFINIBAND.
 	ipOverInfiniBand = "32"
 	// megabit is the kernel's unit of speed, in bytes a second.
 	megabit = 1_000_000 / 8
@@ -23,7 +23,7 @@ const (
 // Link is a network port, or a bond of ports. The zero value is an unknown link.
 type Link struct {
 	ID    string // unique among machines; empty if unknown
-	Speed int64  // in bytes a second and direction; 0 if unknown
+	Speed int64  // in bytes per second, in each direction; 0 if unknown
 }
 
 // Find returns the link below a network interface. root is the machine's root directory.
@@ -34,7 +34,7 @@ func Find(root fs.FS, name string) Link {
 	}
 	l := Link{ID: idOf(root, name)}
 	speed, _ := strconv.ParseInt(readText(root, path.Join(interfaces, name, "speed")), 10, 32)
-	l.Speed = max(0, speed) * megabit // A driver that does not know says -1.
+	l.Speed = max(0, speed) * megabit // The driver reports -1 if the speed is unknown.
 	return l
 }
 
@@ -70,15 +70,15 @@ func idOf(root fs.FS, port string) string {
 	return boot + "/" + port
 }
 
-// parentOf returns the interface of the port if name is that of an InfiniBand partition, such as ib0.8001, and otherwise name.
-// It follows iflink only between two such interfaces, because the iflink of a pod's interface is an index
-// in another network namespace.
+// parentOf returns the parent interface if name is an InfiniBand partition, such as ib0.8001. Otherwise it
+// returns name. It follows iflink only between two InfiniBand interfaces, because the iflink of a pod's
+// interface is an index in another network namespace.
 func parentOf(root fs.FS, name string) string {
 	attribute := func(of, file string) string { return readText(root, path.Join(interfaces, of, file)) }
 	if attribute(name, "type") != ipOverInfiniBand {
 		return name
 	}
-	all, _ := fs.ReadDir(root, interfaces) // It has been readable just now.
+	all, _ := fs.ReadDir(root, interfaces) // The directory was readable a moment ago.
 	for _, other := range all {
 		if attribute(other.Name(), "type") == ipOverInfiniBand && attribute(other.Name(), "ifindex") == attribute(name, "iflink") {
 			return other.Name()
@@ -153,6 +153,6 @@ func exists(root fs.FS, name string) bool {
 }
 
 func readText(root fs.FS, name string) string {
-	text, _ := fs.ReadFile(root, name) // empty if there is none
+	text, _ := fs.ReadFile(root, name) // empty if the file is missing
 	return strings.TrimSpace(string(text))
 }

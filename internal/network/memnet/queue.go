@@ -13,7 +13,7 @@ var blocks = sync.Pool{New: func() any { return new([blockBytes]byte) }}
 // matters for thousands of connections that each carry megabytes at times. The zero value is empty.
 type byteQueue struct {
 	blocks []*[blockBytes]byte
-	start  int // of the unread bytes, in the first block
+	start  int // offset of the unread bytes in the first block
 	size   int
 }
 

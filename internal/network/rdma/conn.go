@@ -78,7 +78,7 @@ func (c *Conn) complete() {
 	}
 }
 
-// poll applies the completions that there are. mu is held.
+// poll applies the available completions. mu is held.
 func (c *Conn) poll() {
 	if c.err != nil {
 		return
@@ -120,7 +120,7 @@ func (c *Conn) fail(err error) {
 	}
 }
 
-// end keeps the first cause. mu is held.
+// end ends the connection with err, unless it has already ended. mu is held.
 func (c *Conn) end(err error) {
 	if c.err == nil {
 		c.err = err
@@ -254,7 +254,7 @@ func (c *Conn) TryWritev(pieces [][]byte) (n int, err error) {
 	return n, c.writeError()
 }
 
-// writeError: mu is held.
+// writeError returns the error that a write would get, or nil. mu is held.
 func (c *Conn) writeError() error {
 	switch {
 	case c.closed:

@@ -8,8 +8,8 @@
 // The TCP connection stays open and idle. When it ends, the peer learns immediately that this process has closed the
 // connection or died, which a queue pair would not reveal.
 //
-// Data is copied once at each end, through buffers that belong to the connection. A caller's memory is
-// never the adapter's, so a canceled read returns its buffer at once, whatever arrives later.
+// Data is copied once at each end, through buffers that belong to the connection. The adapter never
+// accesses a caller's memory, so a canceled read returns its buffer at once, whatever arrives later.
 //
 // Package flow has the credits and buffers, package verbs the adapter, and package rdmatest an adapter in memory.
 package rdma

@@ -38,10 +38,10 @@ var hints = map[Reason]string{
 	Failed:   "see the kernel's log: dmesg",
 }
 
-// Hint says what to do about it.
+// Hint tells the user how to resolve a fallback with this reason.
 func (r Reason) Hint() string { return hints[r] }
 
-// Lasting reports whether it comes from how a process was started, and not from a fault.
+// Lasting reports whether the reason comes from how a process was started, and not from a fault.
 func (r Reason) Lasting() bool {
 	return r == NotOffered || r == NotBuilt || r == TurnedOff || r == Loopback
 }
@@ -58,7 +58,7 @@ func fallback(reason Reason, format string, args ...any) *Fallback {
 	return &Fallback{Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
 
-// at names the end that has the problem.
+// at returns a copy of f whose detail names the end that has the problem.
 func (f *Fallback) at(end string) *Fallback {
 	return fallback(f.Reason, "at the %s: %s", end, f.Detail)
 }
@@ -73,7 +73,7 @@ func (f *Fallback) Refusal(who string) error {
 	return errs.New(errs.Unavailable, "", "%s requires RDMA, which cannot be used: %s", who, f.Detail).WithHint("%s", f.Reason.Hint())
 }
 
-// Outcome says what becomes of the connections to a server.
+// Outcome describes the effect of the fallback on the connections to a server.
 func (f *Fallback) Outcome() string {
 	if f.Refuser != "" {
 		return "leaving out a chunk server, because " + f.Refuser + " requires RDMA"

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// searchEvery spaces the searches for a port that is missing. One search reads thousands of files on a
-	// GPU node.
+	// searchEvery is the minimum interval between searches for a missing port. One search reads thousands
+	// of files on a GPU node.
 	searchEvery = time.Second
 	// firstRetry and lastRetry bound the wait before RDMA to a server is tried again.
 	firstRetry = 2 * time.Second
@@ -36,7 +36,8 @@ type Adapters struct {
 	locked atomic.Int64 // bytes of all queues that are open
 }
 
-// machine is nil in a program without RDMA. Its hosts share one limit on memory.
+// machine holds this machine's adapters, and is nil in a program without RDMA. All hosts that use it share
+// one memory limit.
 var machine = func() *Adapters {
 	if !verbs.Built {
 		return nil
@@ -65,14 +66,14 @@ type search struct {
 	at   time.Time
 }
 
-// failure is the latest attempt to reach a server, if that failed.
+// failure records that the latest attempt to use RDMA with a server failed, and when to retry.
 type failure struct {
 	why   *Fallback
 	pause time.Duration
 	retry time.Time
 }
 
-// Warn is told when connections to a server do not use RDMA, once for each reason. It may be nil.
+// Warn is called when connections to a server do not use RDMA, once for each reason. It may be nil.
 type Warn func(server string, why *Fallback)
 
 // New returns a host for the given adapters, or for the machine's adapters if a is nil.
@@ -171,7 +172,7 @@ func (h *Host) explain(port verbs.Port, err error) *Fallback {
 }
 
 // Due reports whether a connection to a server should be replaced now to try RDMA. After a failure it
-// returns true once for each pause.
+// returns true once per backoff interval.
 func (h *Host) Due(server string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -41,7 +41,7 @@ type message struct {
 }
 
 func send(w io.Writer, m message) error {
-	text, _ := json.Marshal(m) // it has no value that could fail
+	text, _ := json.Marshal(m) // no field of a message can fail to marshal
 	_, err := w.Write(append(binary.LittleEndian.AppendUint16(nil, uint16(len(text))), text...))
 	return err
 }
@@ -198,8 +198,8 @@ func (c *Conn) connect(s Settings, peer verbs.Endpoint, dscp uint8) *Fallback {
 	return nil
 }
 
-// probe sends packets of the full MTU there and back. A wrong GID, MTU or partition cannot be detected in
-// any other way.
+// probe sends packets of the full MTU to the peer, which echoes them. A wrong GID, MTU or partition cannot
+// be detected in any other way.
 func (c *Conn) probe(peer verbs.Endpoint) *Fallback {
 	out, back := make([]byte, probeBytes), make([]byte, probeBytes)
 	rand.Read(out)
@@ -215,7 +215,7 @@ func (c *Conn) probe(peer verbs.Endpoint) *Fallback {
 	return nil
 }
 
-// echo returns the probe, and waits for the client's verdict.
+// echo sends the probe back, and waits for the client's verdict.
 func (c *Conn) echo(l Link) (*Fallback, error) {
 	done := make(chan struct{})
 	go func() {

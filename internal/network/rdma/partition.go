@@ -19,7 +19,7 @@ const (
 	// ipoibAddressBytes is the length of an IP-over-InfiniBand hardware address, which ends with a GID.
 	ipoibAddressBytes = 20
 	gidBytes          = 16
-	// broadcastPKeyOffset is where the broadcast address of such an interface has the partition key.
+	// broadcastPKeyOffset is the offset of the partition key in an IP-over-InfiniBand broadcast address.
 	broadcastPKeyOffset = 8
 )
 

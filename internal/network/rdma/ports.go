@@ -18,7 +18,7 @@ const (
 	nodesDir   = "dev/infiniband"
 )
 
-// sysfs reads what the kernel says of the adapters. Its FS is the root directory.
+// sysfs reads the kernel's information about the adapters. Its FS is the root directory.
 type sysfs struct{ fs.FS }
 
 // text returns "" for a file that is missing or unreadable, as those of unused GIDs are.
@@ -94,8 +94,9 @@ func (s sysfs) addresses(d Device) (list []verbs.Port) {
 	return list
 }
 
-// find returns the port for connections whose TCP leaves from local: the one with that address, or else
-// the best of a device that the settings name. If local is invalid, any port will do. route is the interface of local.
+// find returns the port for connections whose local TCP address is local. It chooses the port with that
+// address, or else the best port of the device that the settings name. If local is invalid, any port will
+// do. route is the interface of local.
 func (s sysfs) find(settings Settings, local netip.Addr, route ipoib) (verbs.Port, *Fallback) {
 	d := settings.Device
 	if local.IsLoopback() && d.Name == "" {

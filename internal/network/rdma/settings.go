@@ -14,8 +14,8 @@ type Mode string
 
 // The modes.
 const (
-	Auto    Mode = "auto"    // where it works, and else TCP
-	Require Mode = "require" // a connection without it fails
+	Auto    Mode = "auto"    // RDMA where it works, otherwise TCP
+	Require Mode = "require" // a connection without RDMA fails
 	Off     Mode = "off"
 )
 

@@ -39,7 +39,7 @@ func (c *Conn) writev(pieces net.Buffers) (rest net.Buffers, err error) {
 	return pieces, err
 }
 
-// Skip takes n bytes, and the empty pieces that follow, off a list. It changes the list.
+// Skip removes the first n bytes from a list, and any empty pieces that follow them. It changes the list.
 func Skip(pieces net.Buffers, n int) net.Buffers {
 	for ; len(pieces) > 0 && n >= len(pieces[0]); pieces = pieces[1:] {
 		n -= len(pieces[0])

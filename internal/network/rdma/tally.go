@@ -10,7 +10,8 @@ import (
 // Dialed counts the data connections that this process has opened.
 var Dialed Tally
 
-// Tally counts connections by what carries them. The zero value is ready, and safe for concurrent use.
+// Tally counts connections by transport and fallback reason. The zero value is ready, and safe for
+// concurrent use.
 type Tally struct {
 	mu     sync.Mutex
 	counts map[Reason]*Count // guarded by mu

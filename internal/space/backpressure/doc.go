@@ -5,11 +5,11 @@
 //
 // # Invariants
 //
-// With at most m servers down, the collectors keep the room to finish a round once the servers
+// With at most m servers down, the collectors keep enough free space to finish a round once the servers
 // return. That follows from five rules:
 //
 //   - I1 Whatever adds data stays above [RebuildFloor], or [IndexFloor] for a file system's index.
-//     So does a narrow segment, because it takes more of each device than what it replaces.
+//     So does a narrow segment, because it uses more of each device than the data it replaces.
 //   - I2 A shard takes at most [LongestShard]. The live blocks of any victim therefore fit between
 //     IndexFloor and [CollectorFloor], and the map pages of its round below that.
 //   - I3 Below RebuildFloor, a collector begins a victim only with a segment that holds all of

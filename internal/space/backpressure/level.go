@@ -12,7 +12,7 @@ const (
 	// Filling means that the collector tolerates less garbage, and no longer yields to the application.
 	Filling
 	// Short means that the room is less than the headroom, or that some write waits. Writers return
-	// the space that they do not use, and collectors finish one victim after the other.
+	// the space that they do not use, and collectors empty one victim segment at a time.
 	Short
 	// Urgent means that writes depend on this volume's garbage. All of it is collected, at full speed.
 	Urgent
@@ -42,7 +42,7 @@ type Report struct {
 	Needed      int64  // space needed by the live blocks that no snapshot holds
 	Garbage     int64  // stored beyond what the volume and its snapshots need
 	Reclaimable int64  // the part of the garbage that the collector expects to free
-	WriteLimit  int64  // bytes a second to which writes are slowed; 0 means none
+	WriteLimit  int64  // write throttle in bytes per second; 0 means unlimited
 	Waiting     bool   // writes wait for a segment that was refused for lack of space
 	Unmeasured  bool   // the snapshots could not be read this time, and may hold more garbage
 	Shortage    uint64 // the last shortage for which the writer has returned its unused space
@@ -62,7 +62,7 @@ type Answer struct {
 	Shortage     uint64 // not 0 while some writer is stuck
 	Reclaiming   bool   // for a stuck writer: space may still be freed elsewhere
 	DataShards   uint8  // the k that fits the servers that are up (only the healthy ones while space is ample)
-	DownPermille int64  // the part of the tier that is on devices which are down
+	DownPermille int64  // the fraction of the tier that is on devices which are down
 	// FullWidth means that relocations can count on the volume's own geometry, so narrow segments are worth rewriting.
 	FullWidth bool
 	// SmallShard is the shard length below which segments are worth merging, or 0 if none are now.

@@ -28,7 +28,7 @@ type Segment struct {
 	Held   bool       // a snapshot needs it for now
 	// Compact means that snapshots hold it, and that Live includes their blocks. Package compact empties it.
 	Compact bool
-	// Cloned means that one of those snapshots has clones, so it is freed only once they have caught up.
+	// Cloned means that one of those snapshots has clones, so it is freed only once the clones have caught up.
 	Cloned bool
 }
 
@@ -71,7 +71,7 @@ func Garbage(list []Segment, g layout.Geometry) (garbage, needed int64) {
 // and continues down to Stop. Garbage of up to Least bytes on all shards is never collected.
 type Goal struct{ Start, Stop, Least int64 }
 
-// The goals. Moving a block costs most when segments are nearly full, so each tolerates as much
+// These are the goals. Moving a block costs most when segments are nearly full, so each goal tolerates as much
 // garbage as its situation allows.
 var (
 	Busy    = Goal{1000, 800, MinGarbage} // while the volume is written
@@ -119,7 +119,7 @@ func Choose(list []Segment, g layout.Geometry, head layout.Seq, excess int64, mo
 	return victims
 }
 
-// Reclaimable returns what emptying all segments that are worth it would free.
+// Reclaimable returns the bytes that would be freed by emptying every segment with a large enough gain.
 func Reclaimable(list []Segment, g layout.Geometry) (bytes int64) {
 	for i := range list {
 		if gain := list[i].Gain(g); gain >= list[i].Stored/LeastGain {

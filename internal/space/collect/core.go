@@ -25,16 +25,16 @@ const (
 
 // Config is the policy of a Core.
 type Config struct {
-	Busy, Idle     Goal // while the application writes, and otherwise
-	MaxMapSegments int  // beyond which map pages are packed, however little that frees
+	Busy, Idle     Goal // the goals while the application is writing, and while it is not
+	MaxMapSegments int  // above this count, map pages are packed even if that frees little
 }
 
-// Core decides for the collector of one volume. It is not safe for concurrent use.
+// Core makes the decisions for the collector of one volume. It is not safe for concurrent use.
 //
-// A collection is a call of Begin, and then for each round Target, Report, Answered, Plan, Start
-// and Finished. End ends it.
+// To run a collection, call Begin. Then call Target, Report, Answered, Plan, Start and Finished for each
+// round, and finally call End.
 type Core struct {
-	// Geometry is the volume's. The shell changes it between rounds.
+	// Geometry is the volume's geometry. The shell changes it between rounds.
 	Geometry layout.Geometry
 
 	cfg       Config
@@ -43,16 +43,16 @@ type Core struct {
 	answer    backpressure.Answer // the leader's answer to that report
 	returned  uint64              // the shortage for which all unused space was returned
 	stuck     bool                // writes depended on the last collection, and no round has succeeded since it failed
-	limit     int64               // of the application's writes, in bytes a second; 0 means none
+	limit     int64               // throttles the application's writes, in bytes per second; 0 means unlimited
 	pace      Pace
 	skipped   skipList
 	repacking repacking
 	run       collection
 }
 
-// collection is what one collection carries from round to round.
+// collection is the state that one collection keeps between rounds.
 type collection struct {
-	number     int  // from 1
+	number     int  // starts at 1
 	background bool // no caller waits for the result
 	rounds     int  // number of rounds started
 	pass       pass
@@ -74,10 +74,10 @@ func (c *Core) Begin(background bool) {
 	c.run = collection{number: c.run.number + 1, background: background, tried: map[attempt]bool{}, compacted: maxCompacted}
 }
 
-// Level returns how scarce space is, by the leader's last answer.
+// Level returns how scarce space is, according to the leader's last answer.
 func (c *Core) Level() backpressure.Level {
 	level := c.answer.Level()
-	unreported := c.stuck || !c.run.background // The leader knows of neither the garbage nor the caller.
+	unreported := c.stuck || !c.run.background // The leader does not know about a stuck collector's garbage, or a waiting caller.
 	if level == backpressure.Short && unreported {
 		return backpressure.Urgent
 	}
@@ -142,8 +142,9 @@ func (c *Core) Wasteful(u *Usage, list []Unsealed) (ids []layout.SegmentID) {
 	return ids
 }
 
-// Report returns the report of a usage. waiting says whether writes wait for space. A collector
-// that is stuck promises nothing until a round succeeds, so that no writer waits for it for ever.
+// Report builds the report for the leader from u. waiting says whether writes are waiting for space. A
+// stuck collector reports no reclaimable space until a round succeeds, so that no writer waits for it
+// forever.
 func (c *Core) Report(u *Usage, waiting bool) backpressure.Report {
 	needed, garbage := u.totals(c.Geometry)
 	reclaimable := Reclaimable(c.skipped.readable(c.emptiable(u, true)), c.target)
@@ -169,8 +170,8 @@ func (c *Core) Answered(a backpressure.Answer) (fail bool) {
 	return c.report.Stuck() && !c.report.Unmeasured && !a.Reclaiming
 }
 
-// Start notes that a round begins, and returns the bytes a second to which the application's
-// writes are limited during it, or 0. payload is the number of bytes written since the last call, and
+// Start notes that a round begins, and returns the limit on the application's writes during the round, in
+// bytes per second, or 0 for no limit. payload is the number of bytes written since the last call, and
 // stored is the space that they took.
 func (c *Core) Start(r *Round, payload, stored int64) (limit int64) {
 	c.run.rounds++
@@ -183,7 +184,7 @@ func (c *Core) Start(r *Round, payload, stored int64) (limit int64) {
 	return c.limit
 }
 
-// Outcome is how a round has ended, or the attempt to plan one.
+// Outcome is the result of a round, or of a failed attempt to plan one.
 type Outcome struct {
 	Moved   int64 // bytes, without parity
 	Took    time.Duration
@@ -191,7 +192,7 @@ type Outcome struct {
 	Waiting bool // writes wait for space
 }
 
-// Finished takes the outcome of a round, which is nil if planning failed. It reports whether the
+// Finished records the outcome of round r. If planning failed, r is nil. It reports whether the
 // collection continues. After an error the shell first waits for RetryDelay.
 func (c *Core) Finished(now time.Time, r *Round, o Outcome) (again bool) {
 	if r != nil && r.Level == backpressure.Urgent {
@@ -234,7 +235,7 @@ func (c *Core) refused(r *Round) {
 }
 
 // Retry lets the collection choose the segments of a round again. The next compaction then takes one
-// victim, which needs less room and finds the one at fault.
+// victim, which needs less room and isolates the victim that caused the failure.
 func (c *Core) Retry(r *Round) {
 	c.mark(r, false)
 	if r.Compact {

@@ -12,8 +12,8 @@
 //
 // A segment that a snapshot needs gains nothing by relocation, unless snapshots are taken and removed in rotation
 // (layout.Held.Rolls). The newest snapshot then always holds the old segments, and the volume can grow to store ten
-// times its data. So these segments are emptied when half of them is garbage, which pays for storing the moved blocks
-// twice for a while. That stops while space is short.
+// times its data. So such a segment is emptied when half of it is garbage, which justifies storing the
+// moved blocks twice for a while. That stops while space is short.
 //
 // # When it collects, and how far
 //
@@ -40,6 +40,6 @@
 //     stores. So the garbage falls with each round.
 //   - I2 A collection of a volume that does not change ends: it tries each segment once in each of
 //     at most maxPasses passes, and waits for room for a limited time.
-//   - I3 Repacking leaves the headroom alone. A collection that does not finish it tries each segment once,
-//     and none that it wrote itself. The next attempt follows after a pause, which doubles.
+//   - I3 Repacking never uses the headroom. A collection that cannot finish repacking tries each segment once,
+//     and skips segments that it wrote itself. Further attempts back off exponentially.
 package collect

@@ -3,9 +3,9 @@ package collect
 import "time"
 
 const (
-	// Until a round has measured it, relocation is taken to run at firstRate bytes a second.
+	// Until a round has measured it, relocation is assumed to run at firstRate bytes per second.
 	firstRate = 64 << 20
-	// roundOverhead is what a round takes besides its relocations.
+	// roundOverhead is the time that a round takes in addition to its relocations.
 	roundOverhead = 50 * time.Millisecond
 	// measurable is the minimum that a round must move for its rate to count, in bytes.
 	measurable = 1 << 20
@@ -21,8 +21,8 @@ const (
 // without bound as the shortage ends, and with less room they may store less. So the room settles near the middle even
 // if the estimates are wrong.
 type Pace struct {
-	moved, seconds  float64 // of recent rounds, decaying
-	payload, stored float64 // of recent writes, decaying
+	moved, seconds  float64 // decaying sums over recent rounds
+	payload, stored float64 // decaying sums over recent writes
 }
 
 // Moved records the bytes that a round relocated, and its duration.
@@ -39,7 +39,7 @@ func (p *Pace) Wrote(payload, stored int64) {
 	}
 }
 
-// Limit returns the bytes of payload a second that may be written during a round which moves
+// Limit returns the payload bytes per second that may be written during a round which moves
 // live bytes and frees gain. 0 means no limit.
 func (p *Pace) Limit(live, gain, room, headroom int64) int64 {
 	if room >= headroom || p.stored == 0 {

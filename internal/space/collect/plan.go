@@ -26,8 +26,9 @@ const (
 	MaxUnreadable = 8
 )
 
-// Plan chooses the next round: for garbage, else an evacuation, else a step of a change of geometry,
-// of repacking or of flattening. It returns nil if nothing is left. Error: NoSpace if a flatten has no room.
+// Plan chooses the next round. In order of priority, the round collects garbage, evacuates lost segments,
+// changes the geometry, repacks or flattens. It returns nil if nothing is left. Error: NoSpace if a flatten
+// has no room.
 func (c *Core) Plan(now time.Time, u *Usage) (*Round, error) {
 	for _, plan := range []func(time.Time, *Usage) Round{c.planInPass, c.planEvacuation, c.planReshaping, c.planMerging, c.planWidening} {
 		if r := plan(now, u); !r.empty() {
@@ -52,7 +53,8 @@ func (c *Core) Replan(now time.Time, u *Usage, planned *Round, granted layout.Ge
 	return r, err
 }
 
-// Garbage returns the garbage of a usage and what its live blocks need, as the last plan saw them.
+// Garbage returns the garbage in u and the space that its live blocks need, in the geometry that the last
+// plan assumed.
 func (c *Core) Garbage(u *Usage) (garbage, needed int64) {
 	return Garbage(slices.Concat(u.Own, u.Compactable), c.target)
 }
@@ -88,7 +90,7 @@ func (c *Core) planInPass(now time.Time, u *Usage) Round {
 	return r
 }
 
-// planCleaning chooses the segments to empty for the goal of the moment.
+// planCleaning chooses the segments to empty for the current goal.
 func (c *Core) planCleaning(now time.Time, u *Usage, p *pass) Round {
 	r := Round{Level: c.Level(), Geometry: c.target}
 	list := c.skipped.filter(c.emptiable(u, r.Level >= backpressure.Short), now, r.Level == backpressure.Urgent)
@@ -177,8 +179,8 @@ func (c *Core) planEvacuation(now time.Time, u *Usage) Round {
 	return r
 }
 
-// addingLevel returns the level of a round that frees nothing. A cell that fills up is no reason to
-// speed it up.
+// addingLevel returns the level of a round that frees nothing. Such a round is not sped up when the cell is
+// filling up.
 func (c *Core) addingLevel() backpressure.Level {
 	if c.Level() == backpressure.Filling {
 		return backpressure.Ample
@@ -206,8 +208,8 @@ func (c *Core) planReshaping(now time.Time, u *Usage) Round {
 	return r
 }
 
-// addFormer adds as many segments to a round as it may move, and as there is room for. A geometry
-// that takes more space than the old one leaves the headroom alone. Several segments take at most
+// addFormer adds as many segments to a round as it may move, and as there is room for. If the new geometry
+// takes more space than the old one, the round does not use the headroom. Several segments take at most
 // half of the room, because a compaction that runs out of space loses all that it has copied.
 func (c *Core) addFormer(r *Round, u *Usage, list []Segment) {
 	var stored int64
@@ -233,8 +235,8 @@ func (c *Core) addFormer(r *Round, u *Usage, list []Segment) {
 }
 
 // planFlattening plans the next step towards a clone that refers to nothing of its ancestors:
-// relocate the inherited blocks and map pages, then say so in a root. It returns nil if what
-// remains cannot be read now.
+// relocate the inherited blocks and map pages, then record in a map root that the clone is independent. It
+// returns nil if what remains cannot be read now.
 func (c *Core) planFlattening(now time.Time, u *Usage) (*Round, error) {
 	r := &Round{kind: flattening, Level: c.addingLevel(), MapSegments: u.InheritedPages}
 	for _, s := range c.skipped.filter(u.Inherited, now, false) {

@@ -43,7 +43,7 @@ type Shape struct {
 	SmallShard layout.ShardOffset // a segment whose shards are shorter on average is small
 }
 
-// Shape returns what is worth repacking, by the leader's last answer.
+// Shape returns what is worth repacking, according to the leader's last answer.
 func (c *Core) Shape() (s Shape) {
 	if c.Level() >= backpressure.Short {
 		return s
@@ -70,8 +70,8 @@ func (s Shape) Narrow(list []Segment) (narrow []Segment) {
 	return narrow
 }
 
-// Small returns the segments that are to be merged, smallest first. It leaves those that clones
-// share, because each clone would have to catch up for no gain in space.
+// Small returns the segments that are to be merged, smallest first. It skips segments that clones share,
+// because each clone would have to catch up for no gain in space.
 func (s Shape) Small(list []Segment) (small []Segment) {
 	for _, segment := range list {
 		if segment.Stored < int64(s.SmallShard)*int64(segment.Shards) && !segment.Cloned {
@@ -110,7 +110,7 @@ func (c *Core) SealNarrow(now time.Time, u *Usage, list []Unsealed) (ids []layou
 // segments accumulate precisely when servers are failing.
 func (c *Core) planMerging(now time.Time, u *Usage) Round {
 	r := c.planRepacking(now, u, &c.repacking.merge, c.Shape().Small, nil)
-	if len(r.Victims) == 1 && len(r.Dead) == 0 { // Its copy would be as small.
+	if len(r.Victims) == 1 && len(r.Dead) == 0 { // The copy of a single victim would be just as small.
 		return Round{}
 	}
 	return r
@@ -149,7 +149,7 @@ func (c *Core) planRepacking(now time.Time, u *Usage, e *effort, pick func([]Seg
 	if e.collection != c.run.number {
 		return r
 	}
-	// The copies leave the headroom alone, even if a failover gives them a single data shard.
+	// The copies must not use the headroom, even if a failover gives them a single data shard.
 	room := c.answer.Room - c.answer.Headroom
 	takes := func(id layout.SegmentID, blocks layout.BlockCount) bool {
 		live := r.live + blocks.Bytes()

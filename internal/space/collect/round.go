@@ -26,7 +26,8 @@ type Round struct {
 	Compact     bool               // snapshots hold the victims, and get new maps too
 	Flat        bool               // the root declares the clone independent of its ancestors
 	Widens      bool               // the round is useful only if its copies are wider than the victims
-	// Level is how pressing the round is. From backpressure.Short on, it must follow Next.
+	// Level is the urgency of the round. At backpressure.Short and above, the shell must batch the victims
+	// as Next says.
 	Level backpressure.Level
 	// Geometry is what the relocated blocks must get for the round to be of use, or zero if any will do.
 	Geometry layout.Geometry
@@ -78,17 +79,17 @@ func Next(victims []Segment, k uint8, unused layout.ShardOffset) int {
 	return len(victims)
 }
 
-// Bytes a second that a round moves. The devices' schedulers limit its reads further, but not its
-// use of processors and the network. Measurements show that the first two rates do not affect the latency
-// of other requests.
+// These are the rates at which a round moves data, in bytes per second. The devices' schedulers limit its
+// reads further, but not its use of processors and the network. Measurements show that the first two rates
+// do not affect the latency of other requests.
 const (
-	readRate    = 22 << 20  // beside foreground reads
-	busyRate    = 32 << 20  // beside the application's writes
-	idleRate    = 256 << 20 // alone, or while the cell fills up
-	reshapeRate = 2 << 30   // alone while the geometry changes, for which an operator may wait
+	readRate    = 22 << 20  // while foreground reads are running
+	busyRate    = 32 << 20  // while the application is writing
+	idleRate    = 256 << 20 // without other traffic, or while the cell is filling up
+	reshapeRate = 2 << 30   // for a geometry change without other traffic; an operator may be waiting
 )
 
-// Activity is what competes with a round, or waits for it.
+// Activity describes the work that competes with a round, or waits for it.
 type Activity struct {
 	OthersRead, Writes, Reshapes bool
 	// WideRate is what the volume's wide writes store, in bytes a second with parity.

@@ -17,7 +17,7 @@ type Usage struct {
 	Unsealed, UnsealedPages layout.BlockCount
 
 	Head          layout.Seq       // the log's last seq
-	Newest        layout.SegmentID // the newest that the volume or its snapshots refer to
+	Newest        layout.SegmentID // the newest segment that the volume or its snapshots refer to
 	Stripes       int64            // stripes written by the application; anything that creates garbage changes this or Stamp
 	Stamp         uint64           // changes whenever the volume's snapshots change
 	Busy          bool             // the application writes, so more garbage is tolerated
@@ -26,7 +26,7 @@ type Usage struct {
 	// Lost segments cannot be read in full. Evacuate lists the lost segments whose live blocks are all
 	// readable.
 	Lost, Evacuate []layout.SegmentID
-	// Former, FormerHeld and FormerPages are those of Own, Compactable and Pages that are to be
+	// Former, FormerHeld and FormerPages are the segments in Own, Compactable and Pages that are to be
 	// rewritten because the volume's geometry was changed.
 	Former, FormerHeld []Segment
 	FormerPages        []layout.SegmentID
@@ -75,7 +75,7 @@ func (c *Core) emptiable(u *Usage, soon bool) []Segment {
 	for i := range list {
 		if s := &list[i]; s.Shards > up {
 			s.Stored = s.Stored / int64(s.Shards) * int64(up)
-		} else if up == c.Geometry.Shards() { // Only the average is known.
+		} else if up == c.Geometry.Shards() { // Only the tier's average share on down devices is known.
 			s.Stored -= s.Stored / 1000 * c.answer.DownPermille
 		}
 	}
@@ -129,5 +129,5 @@ func (l skipList) readable(list []Segment) []Segment {
 	})
 }
 
-// dead reports whether a root alone frees the segment.
+// dead reports whether the next map root frees the segment without any relocation.
 func (s *Segment) dead() bool { return s.Live == 0 && !s.Compact }

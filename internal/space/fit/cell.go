@@ -77,7 +77,7 @@ func (c Cell) Room(g layout.Geometry) int64 {
 // precision bounds the search of Room: its result is too low by at most 1/precision.
 const precision = 1024
 
-// Fits reports whether the loads fit at their full width, beside what is promised.
+// Fits reports whether the loads fit at their full width, in addition to the promised data.
 func (c Cell) Fits(loads ...Load) bool {
 	for _, l := range loads {
 		if l.Bytes > 0 && l.Geometry.Shards() > c.Servers() {

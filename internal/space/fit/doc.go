@@ -1,10 +1,10 @@
-// Package fit answers whether data fits in a tier, and how much more would. Everything that
-// promises, admits or takes away space asks it.
+// Package fit answers whether data fits in a tier, and how much more would. All code that promises, admits
+// or removes space uses it.
 //
 // The sum of free bytes is not enough, because a segment needs the same room on k+m servers. The best
 // possible packing would be wrong too, because placement does not pack: it spreads a segment over the
-// widest failure domains that have room, and prefers the devices with the largest part free. [Cell.Room]
-// follows those two rules with segments of arbitrarily short shards.
+// widest failure domains that have room, and prefers the devices with the largest fraction of free space.
+// [Cell.Room] follows those two rules with segments of arbitrarily short shards.
 //
 // [Cell.OverwriteLimit] answers the same question for a cell that has lost a server.
 //
@@ -12,7 +12,7 @@
 //
 // # Accuracy
 //
-// Real placement draws at random, so a promise that depends on its choices counts with a margin
+// Real placement draws at random, so a safety margin is added to a promise that depends on its choices
 // (promise.go; docs/internals/space.md#what-fits). The tests in meta/internal/space run the real placement
 // on random uneven cells, and check that what is accepted is placed, and that what is refused did
 // not fit with much to spare.

@@ -12,7 +12,7 @@ const (
 	unlimited = math.MaxFloat64
 	// rounding is the number of bytes below which a difference comes from floating point.
 	rounding = layout.BlockSize / 4
-	// Placement treats devices as equally empty if their free parts differ by less than a quarter,
+	// Placement treats devices as equally empty if their free fractions differ by less than a quarter,
 	// or by less than a hundredth of the device. A fill lowers its free-space threshold, the mark, in steps
 	// of that size.
 	markStep   = 0.75
@@ -27,7 +27,7 @@ type fill struct {
 	free []float64 // by device
 }
 
-// topology is what placing does not change. Servers and domains are numbered from 0.
+// topology is the part of a fill that placing data does not change. Servers and domains are numbered from 0.
 type topology struct {
 	total   []float64 // by device
 	server  []int     // by device
@@ -161,7 +161,7 @@ func (f fill) offer(mark float64) {
 	}
 }
 
-// above returns what a device has free above a mark, which is a part of its size.
+// above returns what a device has free above a mark, which is a fraction of the device's size.
 func (f fill) above(device int, mark float64) float64 {
 	return max(0, f.free[device]-mark*f.total[device])
 }

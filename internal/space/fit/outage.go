@@ -36,9 +36,9 @@ func (c Cell) Largest() (largest layout.ServerID) {
 }
 
 // OverwriteLimit returns how much live data of a geometry the cell can go on overwriting. Call it on the
-// result of [Cell.Without] for the servers that are down. All of the data ends up on the servers that are
-// left, beside their headroom and what is promised. If they are fewer than k+m, its segments get narrower
-// and so larger; the result is what the data takes at its full width.
+// result of [Cell.Without] for the servers that are down. All of the data ends up on the remaining servers,
+// which must also hold their headroom and the promised data. If they are fewer than k+m, its segments get
+// narrower and so larger; the result is what the data takes at its full width.
 func (c Cell) OverwriteLimit(g layout.Geometry) uint64 {
 	empty := c.Emptied()
 	for i := range empty.Devices {

@@ -23,7 +23,7 @@ func (f fill) placeAll(loads []Load) (lacking float64) {
 		} else {
 			bytes *= 1 + f.margin(g)
 			left := bytes - f.placeSpread(g, bytes)
-			left -= f.placeCrowded(g, min(left, f.surely(width))) // its model is too rough for a promise
+			left -= f.placeCrowded(g, min(left, f.surely(width))) // placeCrowded's model is too rough for a promise
 			if left > rounding {
 				lacking += left
 			}
@@ -40,7 +40,7 @@ func (f fill) placeAll(loads []Load) (lacking float64) {
 	return lacking
 }
 
-// margin returns the part by which a promise is raised if it depends on the choices of placement.
+// margin returns the fraction by which a promise is raised if it depends on the choices of placement.
 func (f fill) margin(g layout.Geometry) float64 {
 	switch hosts := f.hosts().count; {
 	case f.servers <= g.Shards(): // Each server gets a shard of every segment.
@@ -60,8 +60,8 @@ func (f fill) crowded(g layout.Geometry) bool {
 	return hosts > 1 && hosts < f.servers && hosts < g.Shards()
 }
 
-// even reports whether all servers have about as much free, and the domains of each level have equally many
-// servers.
+// even reports whether all servers have about the same free space, and the domains of each level have
+// equally many servers.
 func (f fill) even() bool {
 	for _, level := range f.levels {
 		servers := make([]int, level.count)
@@ -76,10 +76,10 @@ func (f fill) even() bool {
 	return slices.Min(f.offered) >= slices.Max(f.offered)*7/8
 }
 
-// surely returns what fits whichever servers placement chooses. That is nearly everything on exactly
-// width servers and on very many. Segments fit until all but width-1 servers are full. At worst the full ones
-// are those with the least free. Filling those servers takes at least the sum of their free space, and at
-// least width times the largest free space among them.
+// surely returns the bytes that fit no matter which servers placement chooses. With exactly width servers,
+// or with very many, that is nearly all of the free space. Segments fit until all but width-1 servers are
+// full. At worst the full ones are those with the least free space. Filling those servers takes at least
+// the sum of their free space, and at least width times the largest free space among them.
 func (f fill) surely(width int) float64 {
 	if f.servers < width {
 		return 0
@@ -94,7 +94,7 @@ func (f fill) surely(width int) float64 {
 	return max(sum, float64(width)*slices.Max(smallest))
 }
 
-// stray places segments on the servers that have the least free, where they harm a promise most.
+// stray places segments on the servers that have the least free space, where they harm a promise most.
 func (f fill) stray(width int, bytes float64) {
 	f.offer(0)
 	var open []int

@@ -17,7 +17,7 @@ const (
 	ReportAge = 5 * time.Second
 )
 
-// Core holds what the leader knows of the collectors in one term. It is not safe for concurrent use.
+// Core holds the leader's knowledge of the collectors during one term. It is not safe for concurrent use.
 type Core struct {
 	reports map[layout.VolumeID]Reported
 	scopes  map[Scope]*scopeState
@@ -109,7 +109,7 @@ func (c *Core) Last(id layout.VolumeID, epoch layout.Epoch) (Reported, bool) {
 	return r, true
 }
 
-// Served notes that a volume's writer has got a segment for the application's writes.
+// Served records that a volume's writer was granted a segment for the application's writes.
 func (c *Core) Served(id layout.VolumeID) {
 	if r, ok := c.reports[id]; ok {
 		r.FullSince = time.Time{}

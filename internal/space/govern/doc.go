@@ -4,9 +4,8 @@
 // leader's state.
 //
 // A volume has a [Limit] for its tier, and another if its tenant has a quota. Space is short when
-// the room of either is less than its headroom. The volumes with the most garbage then bear the cost, and
-// are called payers: they collect their garbage, slow their writes, and are refused segments before other
-// volumes are.
+// the room of either is less than its headroom. The volumes with the most garbage then bear the cost: they
+// must collect their garbage, slow their writes, and are refused segments before other volumes are.
 //
 // A tier keeps room for reservations, and for the [Work] that was accepted: drains, changes of
 // geometry and moves. Writes get only the space that remains after both.

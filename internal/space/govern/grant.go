@@ -10,10 +10,11 @@ import (
 
 // Grant is what one allocation may take. Sizes are in bytes with parity.
 type Grant struct {
-	// Longest is the longest shard on the tier's devices. Data is the longest that the volume's
-	// room allows for data and map pages, and Least the shortest that is worth a segment.
+	// Longest is the longest shard on the tier's devices. Data is the longest shard that the volume's room
+	// allows for data and map pages. Least is the shortest shard for which a segment is worth allocating.
 	Longest, Data, Least layout.ShardOffset
-	// Bytes limits the new data segments. LimitedBy is the cause, or nil if nothing limits them.
+	// Bytes limits the new data segments. LimitedBy is the limit that determines Bytes, or nil if there is
+	// none.
 	Bytes     int64
 	LimitedBy *Limit
 	// Ahead limits the size of the volume's unsealed segments. Beyond it, the volume gets no spare segments
@@ -28,7 +29,7 @@ type Grant struct {
 	width     width
 	emergency bool  // data may use the emergency reserve
 	index     bool  // the data is the index of a file system
-	fullK     uint8 // the k that the servers allow once those that are down have returned
+	fullK     uint8 // the k that is possible once the servers that are down have returned
 	// lastResort lets relocations go below backpressure.RebuildFloor. It is set only if the collector's
 	// last answer showed no room, because only then does the collector choose victims that free as much as
 	// their copies take (I3 of package backpressure).
@@ -116,8 +117,8 @@ func (g *Grant) Enforced(purpose layout.Purpose, a Attempt, k uint8) layout.Purp
 	return max(purpose, a.Purpose)
 }
 
-// Widened returns the shard length at which a segment of k data shards holds what a writer has
-// asked for in its volume's geometry.
+// Widened returns the shard length at which a segment of k data shards holds as much data as the writer
+// requested in its volume's geometry.
 func Widened(length layout.ShardOffset, g layout.Geometry, k uint8) layout.ShardOffset {
 	rows := (int64(layout.Blocks(int64(length)))*int64(g.K) + int64(k) - 1) / int64(k)
 	return layout.ShardOffset(min(rows*layout.BlockSize, layout.MaxShardLength))

@@ -9,8 +9,9 @@ const (
 	// headroomShare is the part of a tier that collectors try to keep free for data. Any more
 	// would come out of the garbage, and less garbage makes collecting it more expensive.
 	headroomShare = 25
-	// payerShare says which volumes pay for a shortage: those that can reclaim at least 1/payerShare of the
-	// most that any one volume can. They also leave that fraction of the headroom to the other volumes.
+	// payerShare selects the volumes that must collect when space is short: those that can reclaim at least
+	// 1/payerShare of the most that any one volume can. They also leave that fraction of the headroom to
+	// the other volumes.
 	payerShare = 8
 	// segmentShare is the part of a volume's room that one new segment takes at most, so that
 	// several writers can each hold a few.
@@ -22,9 +23,9 @@ const (
 	shortestShard = 64 << 10
 )
 
-// Release is how many thirds of the emergency reserve a volume may use. The writes that wait in a
-// host's page cache may take all that they are given, and something must be left to replay the
-// journal and delete files. So the reserve is released in two steps.
+// Release is how many thirds of the emergency reserve a volume may use. Dirty data in a host's page cache
+// may consume everything that is released, and some space must be left to replay the journal and delete
+// files. So the reserve is released in two steps.
 type Release int64
 
 // The steps of a release.
@@ -36,22 +37,22 @@ const (
 
 func (r Release) of(reserve int64) int64 { return reserve * int64(r) / int64(FullRelease) }
 
-// Volume is what the decisions need to know of a volume.
+// Volume is what the decisions need to know about a volume.
 type Volume struct {
 	ID       layout.VolumeID
-	Epoch    layout.Epoch // of its writer's lease; 0 if it has no writer
+	Epoch    layout.Epoch // the epoch of its writer's lease; 0 if it has no writer
 	Tier     layout.Tier
 	Tenant   string
 	Geometry layout.Geometry
 	Release  Release
-	// Index says that it is the index of a file system. No quota or promise refuses it a segment. Instead,
-	// its name server stops adding to it when [Core.Exhausted] reports true.
+	// Index says that the volume is the index of a file system. No quota or promise refuses it a segment.
+	// Instead, its name server stops adding to it when [Core.Exhausted] reports true.
 	Index bool
-	// Rewriting says that it has segments of a former geometry.
+	// Rewriting says that the volume has segments of a former geometry.
 	Rewriting bool
 	// Slack is the room for garbage that comes with its reservation, or 0 if it has none.
 	Slack int64
-	// Unused and UnusedQuota are what the reservation still holds of the tier and of the tenant's quota.
+	// Unused and UnusedQuota are the unused parts of its reservation, in the tier and in the tenant's quota.
 	Unused, UnusedQuota int64
 }
 
@@ -68,11 +69,11 @@ func ScopesOf(tier layout.Tier, tenant string) [2]Scope {
 
 // Pool adds up the volumes of a scope, in bytes with parity.
 type Pool struct {
-	Coming      int64 // in segments that wait to be deleted or trimmed
-	Garbage     int64 // according to the collectors' reports
-	Reclaimable int64 // the part of that which they expect to free
+	Coming      int64 // space in segments that are waiting to be deleted or trimmed
+	Garbage     int64 // garbage according to the collectors' reports
+	Reclaimable int64 // the part of Garbage that the collectors expect to free
 	Largest     int64 // the most that one volume can reclaim
-	Reserved    int64 // for volumes that have not used it yet
+	Reserved    int64 // space that volumes have reserved but not used yet
 }
 
 // Limit is the space that one scope leaves to a volume, in bytes with parity.
@@ -84,13 +85,13 @@ type Limit struct {
 	Headroom int64
 	// Reserved is what a tier keeps for the reservations of other volumes.
 	Reserved int64
-	// ForWork says that a tier would leave more if it kept no room for its [Work].
+	// ForWork says that the limit was lowered to keep room for the tier's [Work].
 	ForWork bool
 
 	soon      int64 // what Free becomes once the pending deletions are done
 	collected int64 // for a quota: what Free becomes once all garbage is collected
 	reserve   int64 // the size of the emergency reserve
-	binding   bool  // only the leader enforces it, because the devices may have more
+	binding   bool  // only the leader enforces this limit, because the devices may have more free space
 	outgrown  bool  // for a tier: the live data has outgrown its smaller servers
 }
 
@@ -104,7 +105,7 @@ func (l *Limit) Refuses(g layout.Geometry) bool { return l.Free < l.minSegment(g
 // a volume with FirstRelease.
 func (l *Limit) FirstReleaseSpent() bool { return l.Free < FirstRelease.of(l.reserve)/2 }
 
-// freesSegment reports whether deletions and collectors are about to bring room for a segment.
+// freesSegment reports whether deletions and collectors are about to free enough space for a segment.
 func (l *Limit) freesSegment(g layout.Geometry) bool {
 	expected := l.soon + l.Pool.Reclaimable
 	return expected > l.Free && expected >= l.minSegment(g)
@@ -115,8 +116,8 @@ func (l *Limit) pays(reclaimable int64) bool {
 	return l.Level() == backpressure.Short && reclaimable > 0 && reclaimable*payerShare >= l.Pool.Largest
 }
 
-// minShard returns the length below which shards are not shortened. It is their length at the
-// room where payers are refused.
+// minShard returns the length below which shards are not shortened. That is the shard length at the point
+// where the volumes that must collect are refused segments.
 func (l *Limit) minShard(g layout.Geometry) layout.ShardOffset {
 	length := l.Headroom / payerShare / segmentShare / int64(g.Shards())
 	return backpressure.WholeBlocks(min(max(length, shortestShard), layout.FirstShardLength))

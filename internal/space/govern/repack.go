@@ -14,7 +14,7 @@ const steadyFor = time.Minute
 // healthySince says since when a tier has had at least i+1 healthy servers. It is zero while it has fewer.
 type healthySince [layout.MaxShards]time.Time
 
-// SawHealthy notes how many servers of a tier can take a shard, without those that placement avoids.
+// SawHealthy notes how many servers of a tier can take a shard, excluding those that placement avoids.
 func (c *Core) SawHealthy(now time.Time, tier layout.Tier, servers int) {
 	for i, since := range c.healthy[tier] {
 		if i >= servers {

@@ -16,7 +16,7 @@ type Tier struct {
 	// Coming is what each device of Cell gets back from the deletions that need no server which is
 	// down. It is nil if there are none.
 	Coming []int64
-	// Work is nil if no room is kept for any.
+	// Work is the accepted work for which room is kept, or nil if there is none.
 	Work *Work
 	// Down is the size of the devices that are down but not yet marked lost.
 	Down int64
@@ -49,7 +49,7 @@ func (t *Tier) limit(v *Volume) Limit {
 	r := t.roomsFor(q)
 	l := Limit{Scope: Scope{Tier: v.Tier}, Pool: t.Pool, Free: r.now, Room: r.soon, Headroom: r.capacity / headroomShare, Reserved: reserved,
 		reserve: emergencyReserve(r.capacity), binding: q.promises || v.Release != Unreleased, outgrown: r.outgrown}
-	if q.promises { // The volume's own promise is among those that were kept.
+	if q.promises { // The room was computed net of all promises, including the volume's own.
 		l.Free += v.Unused
 		l.Room += v.Unused
 	}
@@ -119,9 +119,9 @@ func (t *Tier) roomsFor(q question) rooms {
 	return r
 }
 
-// usableGeometry returns the geometry in which room is counted, and how much of it the devices
-// hold. That is the volume's own, unless the live data has outgrown some small servers: collecting
-// garbage would then never bring room at the full width, and placement narrows the segments.
+// usableGeometry returns the geometry in which room is counted, and the devices' capacity in that geometry.
+// It is the volume's own geometry, unless the live data has outgrown some small servers. Collecting garbage
+// would then never make room at the full width, and placement narrows the segments.
 func (t *Tier) usableGeometry(want layout.Geometry) (g layout.Geometry, capacity int64, outgrown bool) {
 	empty := t.with(func(_ int, d fit.Device) int64 { return int64(d.Total) }, nil)
 	live := -t.Pool.Garbage - t.Pool.Coming
@@ -155,7 +155,7 @@ func (t *Tier) with(free func(i int, d fit.Device) int64, promised []fit.Load) f
 }
 
 // counted returns a geometry with no more parity than the servers that are up could hold. No such
-// segment is ever placed, but a lack of servers must not be taken for a lack of space.
+// segment is ever placed, but a lack of servers must not be mistaken for a lack of space.
 func (t *Tier) counted(g layout.Geometry) layout.Geometry {
 	g.M = uint8(min(int(g.M), max(t.Cell.Servers()-1, 0)))
 	return g

@@ -13,8 +13,8 @@ const (
 	// settleFor is how long the free space statistics may lag: a heartbeat and a survey, of a
 	// second each, and a margin.
 	settleFor = 2500 * time.Millisecond
-	// sweptWithin is how long a server that has returned takes to delete the shards that were
-	// freed without it.
+	// sweptWithin is how long a server that has returned takes to delete the shards that were freed while
+	// it was down.
 	sweptWithin = 20 * time.Second
 	// unresponsiveAfter is how old a collector's last report may be before writers stop waiting for its
 	// next one. It is the longest delay of a collector after a failure.
@@ -35,11 +35,12 @@ func (c *Core) expectsRoom(now time.Time, all *Limits) bool {
 type Writer struct {
 	Volume layout.VolumeID
 	Epoch  layout.Epoch
-	Stamp  uint64 // changes whenever the volume's snapshots do
+	Stamp  uint64 // changes whenever the volume's snapshots change
 }
 
 // fitsOnReturn reports whether servers are down, and a stuck writer's data will fit once they are
-// back. Their garbage is of no use until then. stored is what the volumes of the refusing scope store.
+// back. The garbage on those servers cannot be reclaimed until then. stored is what the volumes of the
+// refusing scope store.
 func (all *Limits) fitsOnReturn(stored int64) bool {
 	l, size := all.Refusing(), all.Tier.Size()+all.Tier.Down
 	spare := l.collected
@@ -62,7 +63,7 @@ func (c *Core) Exhausted(now time.Time, all *Limits, stored func(Scope) int64) b
 }
 
 // KeepsWaiting makes the final decision for a stuck writer for which nothing is being freed. stored and
-// writers describe the scope that refuses it. The writer waits for servers whose return will bring room, and
+// writers describe the scope that refuses it. The writer waits for servers whose return will add room, and
 // for writers that may have garbage or unused space which no report shows yet. If remind is not 0,
 // the caller must wake that volume's collector. When no other reason to wait remains, the writer gets
 // one grace period of settleFor. Later writes then fail at once, until it has been granted a segment.

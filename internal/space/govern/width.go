@@ -7,10 +7,10 @@ import (
 	"strake/internal/space/backpressure"
 )
 
-// MaxWidth is the most segments that a writer may deal its large writes to.
+// MaxWidth is the maximum number of segments that a writer may spread its large writes over.
 const MaxWidth = 16
 
-// width is what limits a writer's open segments (I5 of package backpressure).
+// width holds the limits on a writer's open segments (I5 of package backpressure).
 type width struct {
 	devices int   // number of the tier's devices that are up
 	bytes   int64 // space that the segments beyond the first may take

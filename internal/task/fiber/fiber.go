@@ -15,7 +15,7 @@ type Loop interface {
 	Now() time.Duration
 	// After calls f from the loop once d has passed.
 	After(d time.Duration, f func())
-	// Draw returns a random number that follows from the seed.
+	// Draw returns a random number that the seed determines.
 	Draw() uint64
 }
 
@@ -104,7 +104,7 @@ func (r *Runtime) block(ready func() bool) {
 	}
 }
 
-// Go implements task.Runtime. Inside an event or a fiber, f starts when that has ended or
+// Go implements task.Runtime. Inside an event or a fiber, f starts when the event or fiber has ended or
 // blocked; otherwise it starts at once.
 func (r *Runtime) Go(f func()) {
 	r.Do(func() { r.fibers = append(r.fibers, &fiber{work: f}) })

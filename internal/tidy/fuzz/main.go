@@ -21,8 +21,8 @@ import (
 // would use up all of a short run.
 const minimize = "1s"
 
-// longRun is the number of seconds from which dependencies are instrumented for coverage
-// too. Compiling them for that takes minutes.
+// longRun is the shortest run, in seconds, in which dependencies are also instrumented for coverage.
+// Compiling them with instrumentation takes minutes.
 const longRun = 10
 
 // target is one fuzz function.

@@ -14,7 +14,7 @@ import (
 // iocb and ioEvent are the kernel's struct iocb and struct io_event.
 type iocb struct {
 	data    uint64
-	_       uint32 // the kernel's own
+	_       uint32 // reserved for the kernel
 	flags   uint32
 	opcode  uint16
 	_       int16 // priority
@@ -100,7 +100,7 @@ func (c *aioContext) submit(blocks ...*iocb) (int, syscall.Errno) {
 // ready reports whether there are completions to collect.
 func (c *aioContext) ready() bool { return c.ring.head.Load() != c.ring.tail.Load() }
 
-// collect returns the completions that are ready, in room. It makes no system call. Only one
+// collect copies the completions that are ready into room, and returns them. It makes no system call. Only one
 // goroutine collects at a time.
 func (c *aioContext) collect(room []ioEvent) []ioEvent {
 	events := unsafe.Slice((*ioEvent)(unsafe.Add(unsafe.Pointer(c.ring), c.ring.headerSize)), c.ring.size)
@@ -130,7 +130,8 @@ type aio struct {
 	woken       func(fd uintptr) bool // bound once
 }
 
-// AIOAllowed reports whether the kernel has Linux AIO and no policy forbids it. It takes none of fs.aio-max-nr.
+// AIOAllowed reports whether the kernel has Linux AIO and no policy forbids it. The check does not count
+// against fs.aio-max-nr.
 func AIOAllowed() bool {
 	var id uintptr
 	_, _, errno := unix.Syscall(unix.SYS_IO_SETUP, 0, uintptr(unsafe.Pointer(&id)), 0)

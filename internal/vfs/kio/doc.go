@@ -1,7 +1,7 @@
 // Package kio submits direct I/O to the kernel without a thread for each request.
 //
-// A Queue is completion-based: it submits batches through io_uring or Linux AIO and calls each
-// operation back. A Waiter is for callers that block until their own transfer is done.
+// A Queue is completion-based: it submits batches through io_uring or Linux AIO and invokes each
+// operation's callback. A Waiter is for callers that block until their own transfer is done.
 //
 // Invariants:
 //

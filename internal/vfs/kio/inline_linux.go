@@ -7,12 +7,12 @@ const (
 	// Queue's goroutine costs little.
 	maxInline      = 32
 	maxInlineBytes = 1 << 20
-	// tick is the period of the watchdog. A caller that waits for the device is replaced within two.
+	// tick is the period of the watchdog. A caller that waits for the device is replaced within two ticks.
 	tick = 10 * time.Millisecond
 	// busyCalls is the number of calls in a tick from which inline submission saves more wake-ups
 	// than the watchdog costs.
 	busyCalls = 4
-	// stallPause is how long no caller submits after one was replaced.
+	// stallPause is how long inline submission is disabled after a stalled caller was replaced.
 	stallPause = time.Second
 )
 
@@ -21,7 +21,7 @@ type inlineBackend interface {
 	// prepareInline describes the operations in at most maxInline slots. Queue.mu is held.
 	prepareInline(ops *[Depth]*Op, slots []slot)
 	// submitInline starts the n prepared operations, and returns how many the kernel took. It may run
-	// beside the backend's other methods.
+	// concurrently with the backend's other methods.
 	submitInline(n int) int
 }
 
@@ -41,7 +41,7 @@ type inline struct {
 
 // SubmitInline is like Submit, but on a busy Queue it may make the system call itself, which saves
 // waking another thread. That call can wait for the device. If it does, replace is started on a new
-// goroutine to go on with the caller's work, and SubmitInline returns false when the wait ends.
+// goroutine to continue the caller's work, and SubmitInline returns false when the wait ends.
 func (q *Queue) SubmitInline(replace func(), ops ...*Op) (kept bool) {
 	if q.inline.backend == nil || !q.beginInline(replace, ops) {
 		q.Submit(ops...)

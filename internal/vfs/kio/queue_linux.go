@@ -10,8 +10,8 @@ import (
 // Depth is how many operations a Queue has in the kernel at once. Others wait in the Queue.
 const Depth = 256
 
-// Op is one direct read or write. The caller leaves it alone, and keeps the descriptor open,
-// from Submit until Done.
+// Op is one direct read or write. From Submit until Done, the caller must not touch it and must keep the
+// descriptor open.
 type Op struct {
 	Fd    int
 	Write bool
@@ -58,14 +58,14 @@ type Queue struct {
 	pending  []*Op
 	running  bool
 	sleeping bool       // the goroutine is in backend.wait
-	ops      [Depth]*Op // whoever has taken a slot may read its entry without mu
+	ops      [Depth]*Op // the holder of a slot may read its entry without mu
 	free     []slot
 	inline   inline
 
 	// These belong to the goroutine.
 	batch []slot
 	done  []completion
-	then  []func() // what the Done calls have returned
+	then  []func() // follow-up work that the Done calls have returned
 }
 
 func newQueue(b backend, pinned bool) *Queue {

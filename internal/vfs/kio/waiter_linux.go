@@ -13,8 +13,8 @@ const waiterDepth = 64
 // transfer. The zero value is ready to use. A Waiter is safe for concurrent use.
 //
 // Each caller submits its own transfer, so a submission that waits for the file system's journal
-// holds up no other. One of the waiting callers is the reaper: it hands out completions until its
-// own has come, and then passes the role on. A lone transfer thus involves no other goroutine.
+// does not block the others. One of the waiting callers is the reaper: it dispatches completions until its
+// own arrives, and then passes the role on. A lone transfer thus involves no other goroutine.
 type Waiter struct {
 	once    sync.Once   // sets the fields up to the blank line
 	context *aioContext // nil means the kernel refused one

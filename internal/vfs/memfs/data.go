@@ -9,7 +9,7 @@ import (
 
 const (
 	pageSize   = 4096
-	sectorSize = 512 // what a disk writes whole or not at all
+	sectorSize = 512 // the unit that a disk writes atomically
 )
 
 type page [pageSize]byte
@@ -37,7 +37,7 @@ type change struct {
 	kind changeKind
 	off  int64
 	n    int64  // the length; 0 for a truncation, where off is the new size
-	data []byte // of a write
+	data []byte // the bytes of a write
 }
 
 type changeKind uint8

@@ -20,8 +20,8 @@ type setting struct {
 // the same slot or the same node, so a file that always had a name keeps one. The removal of a directory depends
 // on all changes within it. A name that came from another directory depends on the directories above it.
 //
-// This is weaker than what journaling file systems guarantee, and no weaker than SyncDir's contract. Code that
-// survives a power cut here also survives one there.
+// This is weaker than what journaling file systems guarantee, and no weaker than SyncDir's contract. Code
+// that survives a power cut on memfs therefore also survives one on those file systems.
 type dirChange struct {
 	sets  []setting
 	nodes []*node // the nodes whose names change

@@ -11,8 +11,8 @@ type node struct {
 	isDir      bool
 	entries    map[string]*node // a directory's current entries
 	synced     map[string]*node // a directory's durable entries: the worst case after a power cut
-	data       content          // of a file
-	mediaFault mediaFault       // of a file: what happens to its next write
+	data       content          // a file's content
+	mediaFault mediaFault       // the fault to inject into a file's next write
 	links      int              // its current number of names
 	opens      int              // open handles
 }

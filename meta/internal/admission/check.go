@@ -144,8 +144,8 @@ func (a *check) staleHint(d *state.Device) string {
 		"`strake device replace %[1]d` rebuilds its shards; if too few shards are left for that, --accept-stale %[1]d uses this copy", d.ID)
 }
 
-// checkUnknown refuses a device that has an id of this cell which the state lacks. In a
-// restored cell it may be younger than the backup, and joins as new.
+// checkUnknown refuses a device that has an id of this cell which the state lacks. In a restored cell the
+// device may have been added after the backup, so it joins as a new device.
 func checkUnknown(view *state.View, id uint64, path string) error {
 	if _, ok := view.Device(layout.DeviceID(id)); ok || id == 0 || view.Restoration() != 0 {
 		return nil
@@ -158,8 +158,8 @@ func checkUnknown(view *state.View, id uint64, path string) error {
 		WithHint("a server is removed only when no shard is left on it: the directory can be erased and added as a new device")
 }
 
-// refuseTwins refuses directories that hold the same device. Only the one at the
-// registered path stays: nothing else shows which is the original.
+// refuseTwins refuses directories that hold the same device. Only the directory at the registered path is
+// accepted, because nothing else shows which is the original.
 func (a *check) refuseTwins() {
 	accepted := a.accepted()
 	for _, d := range accepted {
@@ -176,8 +176,8 @@ func (a *check) accepted() []*directory {
 	return slices.DeleteFunc(slices.Clone(a.dirs), func(d *directory) bool { return d.blank() || d.refusal != nil })
 }
 
-// identity chooses which of the devices' servers the caller is; zero means a new one.
-// The devices of all other servers move to it.
+// identity decides which server the caller is, among the servers that own its devices. Zero means a new
+// server. The caller's devices that belong to other servers move to the chosen one.
 func (a *check) identity() (uuid layout.UUID) {
 	brought := map[layout.UUID]int{}
 	for _, d := range a.accepted() {

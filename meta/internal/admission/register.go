@@ -53,7 +53,7 @@ func (ch *Checker) RegisterServer(ctx context.Context, r *pb.RegisterServerReque
 	return reply, nil
 }
 
-// checkRegistration refuses a server that knows a later restore of the cell, and devices that were removed.
+// checkRegistration refuses a server that has seen a later restore of the cell, and devices that were removed.
 func checkRegistration(view *state.View, r *pb.RegisterServerRequest) error {
 	if uint64(view.Cell().ID) != r.GetCell() {
 		return nil // all devices are new, or the state refuses them
@@ -88,8 +88,8 @@ func arriving(view *state.View, c *state.RegisterServer) (list []state.Device) {
 	return list
 }
 
-// checkAlone refuses a server, or a device, that still runs at another address: the
-// caller runs on a copy.
+// checkAlone refuses a server, or a device, that is still running at another address, because the caller
+// must then be running on a copy.
 func (ch *Checker) checkAlone(ctx context.Context, view *state.View, c *state.RegisterServer) error {
 	srv, _ := view.ServerByUUID(c.UUID)
 	ids, arrivals := []layout.ServerID{srv.ID}, arriving(view, c)

@@ -44,7 +44,7 @@ type Allocator struct {
 	placers [len(layout.Tiers)]tierPlacer
 
 	mu       sync.Mutex
-	creating map[layout.SegmentID]*allocation // guarded by mu: segments that a call works on
+	creating map[layout.SegmentID]*allocation // guarded by mu: segments that a call is creating
 	// unavoidable has the first segment that each slow device got while it was slow. mu guards it.
 	unavoidable map[layout.DeviceID]layout.SegmentID
 }
@@ -149,7 +149,7 @@ type allocation struct {
 	again       bool                                   // the last attempt failed because of devices, so another may succeed
 	avoidedLate bool                                   // an attempt has excluded a server that was late
 	copies      bool                                   // for a compaction: the chunk servers treat them as the data segments that they become
-	anyGeometry bool                                   // the writer follows a change of the geometry
+	anyGeometry bool                                   // the writer can handle a change of the volume's geometry
 	wide        bool                                   // the writer keeps several segments open
 	purpose     layout.Purpose
 	createFor   layout.Purpose // how far into the reserve this attempt's shards may go

@@ -12,7 +12,7 @@ import (
 	"strake/meta/state"
 )
 
-// placeOne places a segment by the first of the grant's attempts that succeeds. It sets the
+// placeOne places a segment with the first of the grant's attempts that succeeds. It sets the
 // purpose for which the shards are created.
 func (a *allocation) placeOne(t *tierPlacer, view *state.View, req *placement.Request, source placement.Source) (p state.PlacedSegment, err error) {
 	shorter := *req

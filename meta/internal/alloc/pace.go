@@ -12,15 +12,16 @@ import (
 )
 
 const (
-	// spareSegments is how many segments a volume may have beyond what its data needs, before it is paced. That
-	// is twice the most that a collector leaves, nearly all of which are map segments.
+	// spareSegments is how many segments a volume may have beyond what its data needs, before it is paced.
+	// That is twice the number of extra segments that a collector may leave, nearly all of which are map
+	// segments.
 	spareSegments = 2304
 	// segmentsPerSnapshot are allowed in addition, because each snapshot may keep a few short ones.
 	segmentsPerSnapshot = 4
 	// paceInterval is the time between the segments of a paced volume. It is well below a writer's timeout.
 	paceInterval = time.Second
-	// excessPerDevice is how many segments the paced volumes of one tenant may gain, for each device of the cell.
-	// That is under 1% of the full segments that a drive of 16 TB accounts for.
+	// excessPerDevice is how many excess segments the paced volumes of one tenant may accumulate, for each
+	// device of the cell. That is under 1% of the number of full segments per 16 TB drive.
 	excessPerDevice = 256
 )
 

@@ -36,7 +36,7 @@ type tierPlacer struct {
 	placer  *placement.Placer // guarded by mu
 	deep    *placement.Placer // guarded by mu: for the reserve; it is kept only for its copysets
 	survey  reconcile.Survey  // guarded by mu: decides when placer is renewed
-	arrived uint64            // guarded by mu: Liveness.Arrivals at that time
+	arrived uint64            // guarded by mu: Liveness.Arrivals at the last renewal
 }
 
 // choose places the segments on devices that are up and have space according to their heartbeats. In a large cell
@@ -92,7 +92,7 @@ func (a *allocation) place(t *tierPlacer, view *state.View, v *state.Volume) (li
 			return nil, err
 		}
 		if err != nil {
-			break // fewer than asked for are better than none
+			break // return the segments that were placed, although more were requested
 		}
 		taken += uint64(p.ShardLength) * uint64(len(p.Devices))
 		putDataOnLeastUsed(p.Devices, dataLoad)

@@ -10,14 +10,15 @@ import (
 )
 
 const (
-	// maxNarrowing is how many data shards a segment gives up to avoid slow devices.
+	// maxNarrowing is the most data shards by which a segment may be narrowed to avoid slow devices.
 	maxNarrowing = 2
-	// sparesAfterLate bounds the spares that avoid a server merely because it was late once. They may be narrower.
+	// sparesAfterLate bounds the spares that avoid a server merely because it was late once. Such spares
+	// may be narrower than the volume's geometry.
 	sparesAfterLate = 2
 )
 
-// waiting says whether this attempt abandons a lone straggler. Only one attempt of an allocation may do so,
-// and only if a write waits for the segment.
+// waiting decides whether this attempt stops waiting for a single server that is much slower than the
+// others. Only one attempt of an allocation may do so, and only if a write waits for the segment.
 func (a *allocation) waiting() fleet.Waiting {
 	if a.grant.Ample && !a.avoidedLate && a.ahead < uint64(a.cmd.Count) && a.purpose != layout.ForUpkeep {
 		return fleet.LeaveStraggler

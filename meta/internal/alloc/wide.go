@@ -65,7 +65,7 @@ func (a *allocation) width() int {
 	if !exists || a.purpose != layout.ForData {
 		return 1
 	}
-	if a.grant.Data == 0 && a.wide { // The call was a repetition, and has placed nothing.
+	if a.grant.Data == 0 && a.wide { // The call was a retry, and has placed nothing.
 		a.grant = a.space.Grant(view, &v)
 	}
 	return a.grant.Width(v.Geometry, view.Cell().ShardLength)

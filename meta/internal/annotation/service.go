@@ -18,8 +18,8 @@ const (
 	maxName      = 128      // bytes
 	maxValue     = 60 << 10 // bytes
 	maxPerVolume = 256
-	pageBytes    = 1 << 20 // of a list; a page ends after the item that exceeds it
-	pruneRows    = 8       // examined by each change
+	pageBytes    = 1 << 20 // page size of a listing; a page ends after the item that exceeds it
+	pruneRows    = 8       // rows that each change examines for pruning
 )
 
 // rows has the keys TENANT/VOLUME/NAME.
@@ -56,7 +56,7 @@ func Value(view *state.View, v *state.Volume, name string) string {
 	return value
 }
 
-// Set gives a volume an annotation that the metadata service itself keeps.
+// Set gives a volume an annotation that the metadata service itself maintains.
 func Set(tx *consensus.Tx, v *state.Volume, name, value string) {
 	rows.Put(tx, prefixOf(*v)+name, row{Family: v.FamilyID(), Volume: v.ID, Value: value})
 }

@@ -33,7 +33,7 @@ var retryDelay = task.Backoff{First: time.Second, Max: 5 * time.Minute}
 // Controller implements pb.ArchivesServer. It is safe for concurrent use.
 type Controller struct {
 	pb.UnimplementedArchivesServer
-	// Standbys decides about the jobs of standbys, which the controller runs with its own.
+	// Standbys decides which standby jobs are needed. The controller runs them alongside its own jobs.
 	Standbys *standby.Service
 
 	leader *leader.Leader
@@ -72,27 +72,27 @@ const (
 	stepJob
 )
 
-// job is what this term knows of recurring work.
+// job is the state of a piece of recurring work during this leader term.
 type job struct {
 	running   bool
 	server    layout.ServerID   // the chunk server that runs it; 0 means the leader
 	level     formatlevel.Level // the newest level that this server supported when the last run started
 	cancel    context.CancelFunc
-	input     string // what the last run started from
-	err       error  // of the last run
+	input     string // the input of the last run
+	err       error  // the error of the last run
 	failures  int    // consecutive failures
 	retryAt   time.Time
 	wanted    bool // start was called for it in this round
-	announced bool // an event says that it is failing
+	announced bool // an event has reported that the job is failing
 	// launch starts the job on a server. It is set in each round in which the job is due. dueSince is
 	// when the job became due.
 	launch   func(layout.ServerID)
 	dueSince time.Time
 
-	access     access // of the last run
-	nextAccess access // for launch
+	access     access // the store access of the last run
+	nextAccess access // the store access of the run that launch starts
 	startedAt  time.Time
-	unanswered bool // the last run may have failed to reach the store, and startChecks has yet to see that
+	unanswered bool // the last run may have failed to reach the store, and startChecks has not handled that yet
 }
 
 func (j *job) route() route { return route{j.server, j.access} }
@@ -107,7 +107,7 @@ func New(l *leader.Leader) *Controller {
 
 func (c *Controller) nowUnix() uint64 { return uint64(c.rt.Now().Unix()) }
 
-// Run works for one term, until ctx ends.
+// Run runs the controller for one leader term, until ctx ends.
 func (c *Controller) Run(ctx context.Context) {
 	running := task.NewGroup(c.rt)
 	for c.rt.Sleep(ctx, c.leader.Timing.Control) == nil {
@@ -142,7 +142,7 @@ func (c *Controller) Run(ctx context.Context) {
 		c.dispatch(view)
 		c.dropUnwanted(view)
 	}
-	_ = running.Wait() // jobs keep their errors
+	_ = running.Wait() // each job records its own error
 	c.Standbys.EndTerm()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -219,7 +219,7 @@ func (c *Controller) takeSnapshot(ctx context.Context, p policy) error {
 // startJobs applies a policy if the policy or its input has changed, and verifies its archives.
 func (c *Controller) startJobs(ctx context.Context, running *task.Group, p policy, w work) {
 	c.startVerification(ctx, running, p)
-	if p.writes() { // A job also finds what the store has lost.
+	if p.writes() { // Rerun the job periodically, because it also detects archives that the store has lost.
 		w.input += fmt.Sprint(" ", c.rt.Now().Truncate(reviewInterval).Unix())
 	}
 	c.start(ctx, running, jobKey{policyJob, p.key()}, p.access(), fmt.Sprint(p.settings(), p.Damage, w.input), func(ctx context.Context, server layout.ServerID) error {
@@ -278,7 +278,8 @@ func (c *Controller) problemOf(p policy) string {
 	return p.Problem
 }
 
-// start queues a job for this round's dispatch, unless it is running, has succeeded with this input, or waits after a failure.
+// start queues a job for this round's dispatch, unless it is running, has succeeded with this input, or is
+// backing off after a failure.
 func (c *Controller) start(ctx context.Context, running *task.Group, key jobKey, to access, input string, run func(context.Context, layout.ServerID) error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 )
 
 // A chunk server runs one job of each kind, which bounds its memory and keeps policies from delaying staging. The first copy of a
-// large volume can take hours, so a backup or a standby's job that has waited for longWait may join others, up to maxSharing.
+// large volume can take hours, so a backup or a standby's job that has waited for longWait may share a
+// server with other jobs of its kind, up to maxSharing.
 const (
 	longWait   = 20 * time.Second
 	maxSharing = 3
@@ -48,8 +49,8 @@ func (c *Controller) dispatch(view *state.View) {
 	}
 }
 
-// chooseServer returns a chunk server with the fewest jobs of a kind, if that server has a free slot. Each
-// run of a job takes the next such server.
+// chooseServer returns a chunk server with the fewest jobs of a kind, if that server has a free slot.
+// Successive runs of a job rotate among such servers.
 func (c *Controller) chooseServer(view *state.View, kind jobKind, j *job, load map[slot]int) (best layout.ServerID, ok bool) {
 	if kind == snapshotJob {
 		return 0, load[slot{kind, 0}] < maxSnapshotsAtOnce

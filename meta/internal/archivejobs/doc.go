@@ -2,14 +2,14 @@
 // snapshots, records when tags are read, and has chunk servers do all work with object stores. That includes the jobs
 // of package standby.
 //
-// Policies, requests to stage and the times of reads are replicated tables, and the schedule
-// follows from the snapshots that exist, so a new leader simply continues. A job may therefore
-// run twice, or at the same time as its predecessor. Package client/archive makes that safe.
+// Policies, staging requests and read times are replicated tables, and the schedule is derived from the
+// snapshots that exist, so a new leader simply continues. A job may therefore run twice, or at the same
+// time as its predecessor. Package client/archive makes that safe.
 //
 // # Invariants
 //
 //   - I1. A policy counts only the snapshots that are in its volume's history, which are those that policies have taken.
-//   - I2. A volume comes under a retention that keeps less only by SetPolicy, whose caller can preview the loss. After any
+//   - I2. Only SetPolicy can reduce a volume's retention, and its caller can preview the loss. After any
 //     other change, retention keeps everything that the volume had before. Function governing decides that for every change.
 //   - I3. No job starts ahead of one of its kind that has been due for longer, so busy names cannot starve the others.
 //

@@ -35,7 +35,7 @@ func wantedFor(view *state.View, patterns []policy, v *state.Volume) policy {
 	stored, _ := policies.Get(view, policyKey(v.Tenant, v.Name))
 	own, isParked := parked.Get(view, familyKey(v.FamilyID()))
 	switch {
-	case stored.isPattern(): // a run has the name
+	case stored.isPattern(): // the policy of a training run is stored under this name
 		return policy{}
 	case standby.IsReplica(view, v):
 		return policy{}
@@ -48,7 +48,8 @@ func wantedFor(view *state.View, patterns []policy, v *state.Volume) policy {
 	return copyFromPatterns(patterns, v).continuing(stored)
 }
 
-// governing returns the policy that a volume should have, and its history under that policy. The tables may lag behind both.
+// governing returns the policy that a volume should have, and its history under that policy. The stored
+// policy and history may be out of date.
 func governing(view *state.View, patterns []policy, v *state.Volume) (policy, history) {
 	stored, wanted := storedFor(view, v), wantedFor(view, patterns, v)
 	if own, isParked := parked.Get(view, familyKey(v.FamilyID())); isParked && stored.isNone() {
@@ -104,7 +105,7 @@ func assign(tx *consensus.Tx, v *state.Volume, p policy, h history) {
 	}
 }
 
-// Rename makes a volume's policy follow it to a new name, and returns what the user should know.
+// Rename makes a volume's policy follow it to a new name, and returns warnings for the user.
 func Rename(tx *consensus.Tx, v *state.Volume, name string) (warnings []string) {
 	patterns, renamed := patternsOf(tx.View), *v
 	renamed.Name = name
@@ -122,7 +123,7 @@ func Rename(tx *consensus.Tx, v *state.Volume, name string) (warnings []string) 
 		next = policy{}
 	}
 	h = h.takenOver(old, next)
-	// Under a name that it had before, the volume has archives that no preview has covered since.
+	// If the volume returns to a former name, it may have archives there that no retention preview has covered.
 	if slices.Contains(h.FormerNames, name) || len(h.FormerNames) == maxFormerNames {
 		h.KeptUpTo = max(h.KeptUpTo, h.Checked)
 	}

@@ -25,11 +25,13 @@ const (
 // after a snapshot is taken. Only KeptUpTo prevents a rollback; see KeepsEarlierArchives.
 const histories table.Table[history] = "policy-histories"
 
-// history is what policies have done with a volume. A pattern's history uses only the last three fields.
+// history records the snapshots that policies have taken of a volume, and what retention must keep. A
+// pattern's history uses only the last three fields.
 type history struct {
-	// Snapshots are those that policies have taken and that still exist, oldest first.
+	// Snapshots lists the snapshots that policies have taken and that still exist, oldest first.
 	Snapshots []layout.SnapshotID `cbor:"1,keyasint,omitempty"`
-	// Checked is the newest snapshot that is named like those of a policy. It was added to Snapshots, or found to be a user's.
+	// Checked is the newest examined snapshot whose name looks like that of a scheduled snapshot. It was
+	// added to Snapshots, or found to be a user's.
 	Checked layout.SnapshotID `cbor:"2,keyasint,omitempty"`
 	// PeriodUnix is the start of the last period that got a snapshot. Removing that snapshot does not
 	// trigger another one in the same period. Otherwise a user could trigger enough snapshots to make the
@@ -38,11 +40,13 @@ type history struct {
 	// FormerNames are the volume's earlier names, under which archives may remain.
 	FormerNames []string `cbor:"4,keyasint,omitempty"`
 
-	// KeptUpTo is the newest snapshot that retention must leave, with all older ones and their archives.
+	// KeptUpTo is the newest snapshot that retention must not delete. All older snapshots and their
+	// archives are protected too.
 	KeptUpTo layout.SnapshotID `cbor:"5,keyasint,omitempty"`
 	// Restoration is the value of View.Restoration when the history was stored.
 	Restoration uint64 `cbor:"6,keyasint,omitempty"`
-	// NewlyPlain says that the policy has no key, and that its store has not been found free of encrypted archives since.
+	// NewlyPlain says that the policy has no encryption key, and that no review has yet confirmed that its
+	// store has no encrypted archives.
 	NewlyPlain bool `cbor:"7,keyasint,omitempty"`
 }
 
@@ -69,7 +73,7 @@ func (p policy) patternHistoryKey() string {
 
 // storedHistory returns the history stored under key. A metadata restore may have brought back a retention
 // that had since been raised or removed, so after a restore the history keeps all earlier snapshots.
-// Snapshots from before a restore have lower IDs than its Restoration.
+// Snapshots from before a restore have IDs below that restore's Restoration value.
 func storedHistory(view *state.View, key string) history {
 	h, exists := histories.Get(view, key)
 	if exists && h.Restoration != view.Restoration() {
@@ -133,7 +137,8 @@ func (h history) isDue(p policy, now time.Time) bool {
 	return p.Every > 0 && (h.PeriodUnix < now.Truncate(p.Every).Unix() || h.PeriodUnix > now.Unix())
 }
 
-// shortensHistoryOf reports whether p has a shorter period than old, and too few snapshots or archives to reach as far back.
+// shortensHistoryOf reports whether p has a shorter period than old, and keeps too few snapshots or
+// archives to cover the same span of time.
 func (p policy) shortensHistoryOf(old policy) bool {
 	if p.Every == 0 || p.Every >= old.Every {
 		return false

@@ -40,7 +40,7 @@ func (c *Controller) GetPolicyStore(ctx context.Context, r *pb.SetPolicyRequest)
 	if set.URL != "" {
 		reply, err = c.inspect(ctx, view, inspected)
 	}
-	if errors.Is(err, errs.Version) { // the chunk server is of an earlier release, and only counts
+	if errors.Is(err, errs.Version) { // the chunk server runs an earlier release, which can only count archives
 		older := c.policyOut(set.policy)
 		older.Warning, older.Unencrypted = "", false
 		reply, err = c.inspect(ctx, view, older)

@@ -13,7 +13,7 @@ import (
 )
 
 // Chunk servers before release 0.4.0 apply a retention to everything that looks as if a policy had created
-// it, and refuse a job that asks them to be selective. Backups must go on while a cell has such servers. A
+// it, and refuse a job that asks them to be selective. Backups must continue while a cell has such servers. A
 // job looks its policy up by name, so the leader reruns the job with an alias as the policy's name. A
 // lookup of the alias returns the policy with a retention that keeps everything. The next job on a newer
 // server deletes what expired.

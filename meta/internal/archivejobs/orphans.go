@@ -43,12 +43,12 @@ func (p policy) isOrphan(view *state.View) bool {
 	}
 }
 
-// orphanAttempts is how often the store of a policy is asked to mark its volume as removed. All attempts
+// orphanAttempts is how many times the store of a policy is asked to mark its volume as removed. All attempts
 // together take about 4 minutes.
 const orphanAttempts = 8
 
-// retireOrphan deletes a policy once its store knows that the volume is gone, because this may be the last
-// policy that names the store.
+// retireOrphan deletes a policy once the volume is marked as removed in the policy's store, because this
+// may be the last policy that names the store.
 func (c *Controller) retireOrphan(ctx context.Context, running *task.Group, view *state.View, p policy) {
 	key := jobKey{storeJob, "mark for the removal of " + p.key()}
 	c.mu.Lock()

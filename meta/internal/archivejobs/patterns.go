@@ -21,7 +21,7 @@ import (
 const (
 	// scanInterval is how soon a pattern finds a new volume or checkpoint.
 	scanInterval = 5 * time.Second
-	// maxPatterns bounds the work of a scan, and maxCopies that of one update.
+	// maxPatterns bounds the work of a scan, and maxCopies bounds the work of one update.
 	maxPatterns = 256
 	maxCopies   = 64
 )
@@ -30,7 +30,7 @@ const (
 type scan struct {
 	at        time.Time
 	published map[string]uint64 // by pattern's key: changes when a checkpoint of its tenants is published, held, released or removed
-	uncovered int               // volumes for whose policy there is no room
+	uncovered int               // volumes that get no policy because maxPolicies is reached
 	names     uint64            // a hash that changes when a volume is created, renamed, removed or undeleted
 }
 
@@ -117,7 +117,7 @@ func needsChange(view *state.View, patterns []policy, v *state.Volume) bool {
 	return wanted.settings() != stored.settings()
 }
 
-// scanVolumes brings the copies up to date, if a scan is due. A failure leaves it due.
+// scanVolumes brings the copies up to date, if a scan is due. After a failure, the scan is still due.
 func (c *Controller) scanVolumes(ctx context.Context) error {
 	if err := c.copying.Acquire(ctx); err != nil {
 		return err
@@ -203,7 +203,7 @@ func notePublished(view *state.View, patterns []policy, v *state.Volume, publish
 	f, err := view.FindSnapshot(state.VolumeRef{ID: v.ID}, "published")
 	for _, p := range patterns {
 		if err == nil && p.Checkpoints && (layout.Pattern{Tenant: p.Tenant, Volume: "*"}).Matches(layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}) {
-			held, _ := view.FindSnapshot(state.VolumeRef{ID: v.ID}, "held") // It has the holds of a checkpoint from an earlier release.
+			held, _ := view.FindSnapshot(state.VolumeRef{ID: v.ID}, "held") // Earlier releases keep the holds here.
 			hash := fnv.New64a()
 			fmt.Fprintln(hash, published[p.key()], uint64(f.ID), len(f.Holds)+len(held.Holds))
 			published[p.key()] = hash.Sum64()

@@ -42,9 +42,9 @@ type policy struct {
 
 	SetUnix      uint64 `cbor:"12,keyasint,omitempty"` // a tag's idle time starts no earlier than this
 	ArchivedUnix uint64 `cbor:"13,keyasint,omitempty"` // when the newest archived snapshot was taken
-	Problem      string `cbor:"14,keyasint,omitempty"` // of the last job
+	Problem      string `cbor:"14,keyasint,omitempty"` // the error of the last job
 
-	Family layout.VolumeID `cbor:"15,keyasint,omitempty"` // of the volume that it was set for; 0 means any
+	Family layout.VolumeID `cbor:"15,keyasint,omitempty"` // the family of the volume that it was set for; 0 means any
 
 	KeyFile      string        `cbor:"16,keyasint,omitempty" since:"10"` // a path on the chunk servers
 	Uncompressed bool          `cbor:"17,keyasint,omitempty" since:"10"`
@@ -58,7 +58,7 @@ type policy struct {
 	VerifyPPM    uint32        `cbor:"25,keyasint,omitempty" since:"10"` // millionths of the data; 0 means all
 	From         string        `cbor:"26,keyasint,omitempty" since:"10"` // the pattern that it is a copy of
 
-	Wildcard bool `cbor:"29,keyasint,omitempty" since:"10"` // older servers would take a pattern for an orphan
+	Wildcard bool `cbor:"29,keyasint,omitempty" since:"10"` // older servers would mistake a pattern for an orphan
 
 	VerifiedUnix uint64 `cbor:"27,keyasint,omitempty" since:"10"`
 	Damage       string `cbor:"28,keyasint,omitempty" since:"10"` // found by the last verification
@@ -93,7 +93,8 @@ func (p policy) settings() policy {
 	return p
 }
 
-// continuing returns the policy with the results of the one that it replaces, if they still hold.
+// continuing returns the policy with the results of the policy that it replaces, if those results are still
+// valid.
 func (p policy) continuing(old policy) policy {
 	if !p.isNone() && old.URL == p.URL && old.Endpoint == p.Endpoint && old.Family == p.Family {
 		p.ArchivedUnix, p.VerifiedUnix = old.ArchivedUnix, old.VerifiedUnix

@@ -15,7 +15,7 @@ import (
 
 const readSlack = 16
 
-// reads has, for tags under a policy that evicts, a Unix time that is not before the last read.
+// reads holds an upper bound on the Unix time of the last read, for each tag whose policy evicts.
 // It is set ahead by 1/readSlack of the policy's period, so that few reads change it.
 const reads table.Table[uint64] = "tag-reads"
 
@@ -108,7 +108,7 @@ func (c *Controller) readChanges(view *state.View, read map[layout.SnapshotID]bo
 		}
 	}
 	for key := range reads.All(view, "") {
-		id, _ := strconv.ParseUint(key, 10, 64) // tagKey made it
+		id, _ := strconv.ParseUint(key, 10, 64) // the key comes from tagKey, so it is valid
 		if _, exists := view.SnapshotByID(layout.SnapshotID(id)); !exists {
 			changes = append(changes, readChange{key: key})
 		}

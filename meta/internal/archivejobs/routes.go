@@ -17,7 +17,8 @@ import (
 // A job that takes long or fails does not show whether its store or its server is at fault. The leader finds out
 // by having that server and another one look up an object.
 const (
-	// suspectAfter is how long a job runs before its route is checked, and checkEvery the pause between checks.
+	// suspectAfter is how long a job runs before its route is checked, and checkEvery is the interval
+	// between checks.
 	suspectAfter = 5 * time.Second
 	checkEvery   = 10 * time.Second
 	// The second server (the witness) gets a shorter timeout than the suspect, so that no server is blamed
@@ -25,7 +26,7 @@ const (
 	suspectTimeout = 5 * time.Second
 	witnessTimeout = 2 * time.Second
 	maxWitnesses   = 3
-	// checkRounds is how often the suspect must fail and a witness then succeed. One round is not enough,
+	// checkRounds is how many times the suspect must fail and a witness then succeed. One round is not enough,
 	// because an outage of the store may end between the two lookups.
 	checkRounds = 2
 )
@@ -35,7 +36,7 @@ type access struct{ url, endpoint, region, profile, credentials string }
 
 func (p policy) access() access { return access{p.URL, p.Endpoint, p.Region, p.Profile, p.Credentials} }
 
-// route is the way from a chunk server to a store.
+// route is the path from a chunk server to a store.
 type route struct {
 	server layout.ServerID
 	to     access
@@ -111,7 +112,8 @@ func (c *Controller) anotherReaches(ctx context.Context, r route) bool {
 }
 
 // probe has a server look up one object, by inspecting a policy without a tenant. Its error is Unavailable if there
-// is no answer in time. A server before release 0.5.0 refuses the volume's name, so it is neither blamed nor a witness.
+// is no answer in time. A server before release 0.5.0 refuses the volume's name, so it is never blamed and
+// cannot serve as a witness.
 func (c *Controller) probe(ctx context.Context, r route, timeout time.Duration) error {
 	began := c.rt.Now()
 	ctx, cancel := c.rt.WithTimeout(ctx, timeout)

@@ -29,7 +29,7 @@ func (c *Controller) SetPolicy(ctx context.Context, r *pb.SetPolicyRequest) (*pb
 	return &pb.SetPolicyReply{}, err
 }
 
-// setting is a call of SetPolicy. Its caller could see what the policy deletes.
+// setting is a call of SetPolicy. Its caller had the chance to preview what the policy deletes.
 type setting struct {
 	policy
 	adopt  bool
@@ -65,7 +65,7 @@ func (s *setting) put(tx *consensus.Tx) error {
 	return nil
 }
 
-// admittedVolume returns a new policy's volume, if that can have the policy.
+// admittedVolume returns a new policy's volume, or an error if the volume cannot have the policy.
 func (p policy) admittedVolume(view *state.View) (state.Volume, error) {
 	v, err := view.Resolve(p.ref())
 	switch {
@@ -168,7 +168,7 @@ func (c *Controller) ListPolicies(ctx context.Context, r *pb.ListPoliciesRequest
 	return &pb.ListPoliciesReply{Policies: []*pb.Policy{out}}, nil
 }
 
-// withHistory is policyOut with all that a job needs.
+// withHistory is like policyOut, but adds the fields from the history that a job needs.
 func (c *Controller) withHistory(view *state.View, p policy, h history) *pb.Policy {
 	out := c.policyOut(p)
 	out.HasHistory, out.KeptUpTo, out.SnapshotDue = true, uint64(h.KeptUpTo), h.isDue(p, c.rt.Now())

@@ -16,7 +16,7 @@ import (
 	"strake/proto/pb"
 )
 
-// stagings are the evicted tags that were asked for, by tagKey.
+// stagings holds the requests to stage evicted tags, by tagKey.
 const stagings table.Table[staging] = "stagings"
 
 type staging struct {
@@ -77,7 +77,7 @@ func (c *Controller) AdoptSnapshot(ctx context.Context, r *pb.AdoptSnapshotReque
 	}
 	adopt := state.AdoptSnapshot{Snapshot: layout.SnapshotID(r.GetSnapshot()), Volume: r.GetVolume(), Name: r.GetName(), Stage: r.GetStage(),
 		Digest: hex.EncodeToString(r.GetDigest())}
-	if adopt.Digest != "" && !c.store.Knows(ctx, adopt) { // A restore must not wait for a member that is down. It goes on without a digest.
+	if adopt.Digest != "" && !c.store.Knows(ctx, adopt) { // A restore omits the digest rather than wait for a member that is down.
 		return nil, errs.New(errs.Version, "adopt snapshot", "a metadata server is older or unreachable, so the cell cannot record a digest")
 	}
 	err := c.store.Do(ctx, adopt)
@@ -132,7 +132,7 @@ func (c *Controller) GetStaging(ctx context.Context, r *pb.StagingRequest) (*pb.
 		return &pb.StagingReply{Ready: true}, err
 	}
 	s, queued := stagings.Get(view, tagKey(f.ID))
-	if caller := tenancy.Of(ctx); s.Problem != "" && caller != "" && caller != r.GetTenant() { // it names the owner's store
+	if caller := tenancy.Of(ctx); s.Problem != "" && caller != "" && caller != r.GetTenant() { // the text names the owner's store
 		s.Problem = "the cell could not copy it; its owner, tenant " + r.GetTenant() + ", can see why with `strake stage`"
 	}
 	if s.failed() {

@@ -18,7 +18,8 @@ import (
 // encrypted ones.
 const reviewInterval = time.Hour
 
-// startStoreJobs starts the work that concerns a store as a whole, once for each way in which policies reach it.
+// startStoreJobs starts the work that concerns a store as a whole, once for each combination of access
+// settings and key that policies use.
 func (c *Controller) startStoreJobs(ctx context.Context, running *task.Group, view *state.View) {
 	scan := c.lastScan()
 	if scan.names == 0 {
@@ -45,15 +46,15 @@ func (c *Controller) startStoreJobs(ctx context.Context, running *task.Group, vi
 	}
 }
 
-// listVolumes tells a policy's store the names that the volumes have now.
+// listVolumes records the current names of the volumes in a policy's store.
 func (c *Controller) listVolumes(ctx context.Context, server layout.ServerID, p policy) error {
 	_, err := c.call(ctx, server, &pb.RunArchiveJobRequest{ListVolumes: c.policyOut(p)})
 	return err
 }
 
 // review removes the archives whose expiry date has passed. If the store has no encrypted archives, review
-// clears NewlyPlain for the store's policies in the view earlier. Those policies may then keep writing
-// plaintext even if the store gets encrypted archives later.
+// clears NewlyPlain for the store's policies, as they were in the view that is passed as earlier. Those
+// policies may then keep writing plaintext even if the store gets encrypted archives later.
 func (c *Controller) review(ctx context.Context, server layout.ServerID, earlier *state.View, p policy) error {
 	reply, err := c.call(ctx, server, &pb.RunArchiveJobRequest{Policy: p.name(), Review: true})
 	if err != nil || p.KeyFile != "" {
@@ -88,7 +89,7 @@ func (c *Controller) noteEncrypted(p policy, encrypted bool) {
 	c.encrypted[p.storeID()] = encrypted
 }
 
-// warningOf returns what is wrong with a policy that runs nevertheless, or "".
+// warningOf returns a problem that does not stop the policy from running, or "".
 func (c *Controller) warningOf(p policy) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,14 +8,14 @@ import (
 	"strake/internal/identity"
 )
 
-// Issue is a request for certificates: a join, a login or a renewal. A refused one has only
-// the fields that were known by then.
+// Issue is a request for certificates: a join, a login or a renewal. A refused request has only the fields
+// that were known when it was refused.
 type Issue struct {
 	Call    string
 	Roles   identity.Role
 	Name    string
 	KeyIDs  []string
-	Creator string // of the join token
+	Creator string // the creator of the join token
 	Tenants []string
 }
 
@@ -39,7 +39,7 @@ func (l *Log) RecordIssue(ctx context.Context, tenant string, leader bool, issue
 			args.addText(field[0], field[1])
 		}
 	}
-	// Each call has its own ring, so that renewals push out neither joins nor other calls.
+	// Each call has its own ring, so that renewals evict neither joins nor other calls.
 	e := l.newEntry(ctx, tenant, issue.Call, issue.Call, &args, failure)
 	if l.announce(&e) && leader && l.on() {
 		notices := noticesOfRefusal(ctx, e)

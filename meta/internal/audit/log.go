@@ -41,7 +41,7 @@ const (
 const (
 	entries table.Table[entry]  = "audit"        // by ring and slot
 	counts  table.Table[uint64] = "audit-counts" // entries ever written, by ring; the key "" has the total
-	// notices repeats the entries of unconfined callers for the tenants that they concern.
+	// notices holds copies of the entries of unconfined callers for the tenants that they concern.
 	notices table.Table[entry] = "audit-notices"
 )
 
@@ -59,7 +59,7 @@ type entry struct {
 	Skipped   uint64    `cbor:"10,keyasint,omitempty"`
 
 	ring   string
-	notice bool // it follows the entry that it repeats
+	notice bool // the entry is a copy for a tenant, and follows its original in the batch
 }
 
 // Log is the audit log. It is safe for concurrent use.
@@ -102,7 +102,7 @@ func (l *Log) Enable() { l.enabled.Store(true) }
 func (l *Log) on() bool { return l.enabled.Load() || l.store.View().Version() >= firstVersion }
 
 // Record logs a finished call if it is administrative or was refused. tenant is the one that
-// the caller is confined to, and before the state before the call. Record returns the error
+// the caller is confined to, and before is the state before the call. Record returns the error
 // that the caller should get.
 func (l *Log) Record(ctx context.Context, before *state.View, tenant, method string, request any, failure error) error {
 	b := l.add(ctx, before, tenant, method, request, failure)
@@ -141,7 +141,7 @@ func (l *Log) Run(ctx context.Context) {
 	for {
 		select {
 		case b := <-l.unwritten:
-			_ = l.write(ctx, b) // it logs its error
+			_ = l.write(ctx, b) // write logs its own error
 		case <-ctx.Done():
 			return
 		}
@@ -162,7 +162,8 @@ func (l *Log) add(ctx context.Context, before *state.View, tenant, method string
 		tenant = ""
 	}
 	e := l.newEntry(ctx, tenant, path.Base(method), ring, args, failure)
-	// A chunk server may speak for the user of its name server, because it could write to every volume itself.
+	// A chunk server may report on behalf of the user of its name server, because it could write to every
+	// volume itself.
 	if r, ok := request.(*witnesspb.OpenReport); ok && c.caller.Role == identity.Chunk && r.GetUser() != "" {
 		e.Caller, e.From, e.Arguments = clean(r.GetUser()), clean(r.GetHost()), clean(e.Arguments+" reported_by="+e.Caller)
 	}
@@ -175,7 +176,7 @@ func (l *Log) add(ctx context.Context, before *state.View, tenant, method string
 	return l.enqueue(e, noticesOfRefusal(ctx, e)...)
 }
 
-// newEntry describes a call. ring names the caller's ring that takes it if it succeeded.
+// newEntry describes a call. ring names the caller's ring in which the entry is stored if the call succeeded.
 func (l *Log) newEntry(ctx context.Context, tenant, call, ring string, args *arguments, failure error) entry {
 	id := identity.FromContext(ctx)
 	if holder := claimantOf(ctx).Certificate; holder != "" {

@@ -42,7 +42,8 @@ type call struct {
 	denied  bool
 }
 
-// ringOfFailure keeps the errors that programs meet all the time from pushing out the calls that were denied.
+// ringOfFailure returns the ring for a failed call. Denials have their own ring, so that routine errors
+// cannot evict them.
 func ringOfFailure(failure error) string {
 	if isDenial(failure) {
 		return ringDenied
@@ -50,7 +51,8 @@ func ringOfFailure(failure error) string {
 	return ringFailed
 }
 
-// isRecorded reports whether a call of this kind goes into the log. It is cheap, because every call passes it.
+// isRecorded reports whether a call of this kind goes into the log. It must be cheap, because it runs for
+// every call.
 func (c call) isRecorded() bool {
 	if c.denied {
 		return true
@@ -76,7 +78,8 @@ func (c call) isRecorded() bool {
 }
 
 // describe returns the arguments of a call that is recorded, and its ring. The ring is empty if the call gets no entry after all.
-// The arguments name a volume as its users do, also if the request has its ID, or names a volume that strake has created for it.
+// The arguments include the name by which users know the volume, even if the request gives its ID or names
+// an internal volume that strake created for it.
 func (c call) describe() (args *arguments, ring string) {
 	fields, args := &arguments{}, &arguments{}
 	if m, ok := c.request.(proto.Message); ok {
@@ -134,7 +137,7 @@ func (c call) knownName(volume string) string {
 	return ""
 }
 
-// ring decides which entries can push this one out of the log.
+// ring chooses the call's ring, which determines the entries that can evict it from the log.
 func (c call) ring(volumes []string) string {
 	all := func(is func(string) bool) bool {
 		return len(volumes) > 0 && !slices.ContainsFunc(volumes, func(v string) bool { return !is(v) })

@@ -18,9 +18,9 @@ const (
 	peekTimeout = time.Second
 )
 
-// RecordMembers records which directory each metadata server runs on and how often it was
-// opened, so that an old copy is recognized if it is put back. It runs until ctx ends.
-// A cell with one metadata server needs no record.
+// RecordMembers records which directory each metadata server runs on and how many times the directory was
+// opened, so that an old copy is recognized if it is put back. It runs until ctx ends. A cell with one
+// metadata server needs no record.
 func (s *Store) RecordMembers(ctx context.Context) {
 	logged := map[string]bool{} // members on old copies
 	for {
@@ -48,7 +48,7 @@ func (s *Store) forgetMembers(ctx context.Context, members []replica.Member) {
 func (s *Store) recordMember(ctx context.Context, addr string, logged map[string]bool) {
 	p, err := s.ping(ctx, addr)
 	if err != nil || p.GetId() != addr || p.GetDirectory() == 0 {
-		return // not there; the next round retries
+		return // the member is not available; the next round retries
 	}
 	now := state.Member{Address: addr, Directory: p.GetDirectory(), Life: p.GetLife()}
 	if record := s.View().Cell(); record.Member(addr) == now {
@@ -114,7 +114,7 @@ func (s *Store) PeekMembers(ctx context.Context) ([]replica.Member, []*pb.PeekRe
 	return members, replies
 }
 
-// MembersBelow returns the members that support less than version, and those that do not answer.
+// MembersBelow returns the members whose state version is below version, and those that do not answer.
 func (s *Store) MembersBelow(ctx context.Context, version uint32) (older, unreachable []string) {
 	members, replies := s.PeekMembers(ctx)
 	for i, m := range members {
@@ -130,8 +130,8 @@ func (s *Store) MembersBelow(ctx context.Context, version uint32) (older, unreac
 }
 
 // CheckJoin refuses a new member unless it runs under this name, is empty, and can read the state.
-// Raft would count a server with two names twice, and would take another log's entries for
-// its own where index and term are equal.
+// Raft would count a server with two names twice, and would mistake another log's entries for its own where
+// index and term are equal.
 func (s *Store) CheckJoin(ctx context.Context, addr string) error {
 	if slices.ContainsFunc(s.Replica.Members(), func(m replica.Member) bool { return m.Address == addr }) {
 		return nil // a retry

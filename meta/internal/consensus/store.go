@@ -35,9 +35,9 @@ type Store struct {
 	// Peek describes this metadata server, and Dial connects to another.
 	Peek func(*pb.PeekRequest) *pb.PeekReply
 	Dial func(addr string) (grpc.ClientConnInterface, error)
-	// Caused, if set, is told of the events that a call has caused.
+	// Caused, if set, is called with the events that a call has caused.
 	Caused func(context.Context, state.Result)
-	// Updating has one slot, which Update holds.
+	// Updating is a semaphore with one slot, which Update holds.
 	Updating *task.Semaphore
 }
 
@@ -98,7 +98,7 @@ const formRetry = 100 * time.Millisecond
 func WantsObjective(id layout.CellID) bool { return id != 0 && id%2 == 0 }
 
 // Form gives a new cell its identity; see WantsObjective. If an earlier leader's command was committed
-// first, that one stands.
+// first, that command wins.
 func (s *Store) Form(ctx context.Context, shardLength int64, wantsObjective bool) error {
 	version := s.firstVersion(ctx)
 	for {

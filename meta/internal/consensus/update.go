@@ -17,7 +17,7 @@ type Tx struct {
 }
 
 // Update runs change on the current state and commits what it wrote. Updates are serializable:
-// no table changes between the read and the commit. Volumes and snapshots may, so a change
+// no table changes between the read and the commit. Volumes and snapshots may change, so a change
 // that depends on them sets Tx.Also. Updates run one at a time, so change must not block.
 //
 // If a command with this id was already carried out, Update returns nil without calling

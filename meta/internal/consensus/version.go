@@ -14,10 +14,10 @@ import (
 // founderWait is how long the first leader of a cell waits to learn the version of a member.
 const founderWait = 5 * time.Second
 
-// CheckVersion refuses a command that some metadata server does not know: that server could neither
-// apply nor skip it, and would stop for good once it is committed. All members know the
-// state's version; for a newer command each member is asked. Errors: Version if a member
-// is too old or the cell must be finalized first, Unavailable if one does not answer.
+// CheckVersion refuses a command that some metadata server does not support: that server could neither
+// apply nor skip it, and would stop permanently once it is committed. All members support the state's
+// current version; for a newer command each member is asked. Errors: Version if a member is too old or the
+// cell must be finalized first, Unavailable if one does not answer.
 func (s *Store) CheckVersion(ctx context.Context, cmd state.Command) error {
 	need := s.Since(cmd)
 	if need <= state.FirstCounted || need <= s.View().Version() {

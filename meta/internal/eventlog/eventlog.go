@@ -19,7 +19,7 @@ import (
 	"strake/proto/pb"
 )
 
-// keptEvents is how many events a Log keeps at least.
+// keptEvents is the minimum number of recent events that a Log keeps.
 const keptEvents = 4096
 
 // Log holds recent events. The zero value is ready, and safe for concurrent use.
@@ -33,7 +33,7 @@ type Log struct {
 // event's position, so it is the same on every server.
 const eventsOfEntry = 1 << 12
 
-// Add appends an event that has no command.
+// Add appends an event that does not come from a Raft command.
 func (l *Log) Add(name, text string) { l.addAt(0, time.Now(), eventOf(name, text)) }
 
 // AddOfVolume is Add for an event that concerns a volume, and that its tenant sees.

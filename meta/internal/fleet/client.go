@@ -25,7 +25,7 @@ const maxChunkCalls = 32
 type Client struct {
 	Runtime task.Runtime
 	Dial    func(addr string) (grpc.ClientConnInterface, error)
-	Timeout time.Duration // of one call that creates, finalizes or deletes shards
+	Timeout time.Duration // timeout of one call that creates, finalizes or deletes shards
 }
 
 // Chunk returns the control API of a chunk server.
@@ -75,7 +75,7 @@ type shardCall func(ctx context.Context, c pb.ChunkClient, shards []Shard) ([]*p
 type Failure struct {
 	Shard
 	Err      error
-	Answered bool // the server reported the error for this very shard
+	Answered bool // the server reported the error for this specific shard
 }
 
 // callAll calls the servers of the shards in parallel, and returns the failures in the
@@ -172,7 +172,7 @@ func (cl *Client) FinalizeShards(ctx context.Context, view *state.View, shards [
 	})
 }
 
-// DeleteShards deletes shards. A shard that is not there counts as deleted.
+// DeleteShards deletes shards. A shard that does not exist counts as deleted.
 func (cl *Client) DeleteShards(ctx context.Context, view *state.View, shards []Shard) []Failure {
 	failed := cl.callAll(ctx, view, shards, AwaitAll, func(ctx context.Context, c pb.ChunkClient, list []Shard) ([]*pb.ShardResult, error) {
 		req := &pb.DeleteShardsRequest{}

@@ -3,8 +3,8 @@
 //
 //   - [Liveness] tracks heartbeats and the device statistics that they carry.
 //   - [SlowDevices] decides which devices are slow.
-//   - [Prober] finds devices that get no shards although their heartbeats look fine.
-//   - [Rejections] remembers servers that were turned away.
+//   - [Prober] finds devices that cannot take new shards although their heartbeats look fine.
+//   - [Rejections] remembers servers whose calls were rejected.
 //   - [Client] makes the calls.
 //
 // All of it is soft state: a new leader learns it again. Each type has its own mutex, and

@@ -103,7 +103,7 @@ func (l *Liveness) Report(id layout.ServerID, devices []DeviceStats) {
 	now := l.rt.Now()
 	if last, heard := l.lastHeard[id]; !heard {
 		l.arrivals++
-	} else if now.Sub(last) > l.silence/3 { // That is more than the interval of heartbeats.
+	} else if now.Sub(last) > l.silence/3 { // The gap is longer than the heartbeat interval.
 		l.pauses.add(id, len(l.lastHeard), now)
 	}
 	l.lastHeard[id] = now
@@ -273,7 +273,8 @@ func (l *Liveness) Usage(id layout.DeviceID) (placement.Figures, bool) {
 }
 
 // ShortOfSpace reports whether less than a sixth of a tier's space is free, counting the
-// reserve as free. Garbage collection is urgent then. Every writer asks every few seconds.
+// reserve as free. Garbage collection is urgent then. The result is cached, because every writer asks every
+// few seconds.
 func (l *Liveness) ShortOfSpace(view *state.View, tier layout.Tier) bool {
 	return l.short[tier].Get(view, l.rt.Now(), func() bool {
 		var total, free uint64
@@ -329,7 +330,8 @@ func (l *Liveness) Await(ctx context.Context, newest func() *state.View, lacks f
 }
 
 // AwaitReadable waits until each segment has k shards on servers that are not awaited, and returns the
-// state of that moment. Addresses from before a restart of the whole cell are useless.
+// state at that moment. Waiting is necessary because the registered addresses may be stale after a restart
+// of the whole cell.
 func (l *Liveness) AwaitReadable(ctx context.Context, newest func() *state.View, segments func(*state.View) []state.Segment) *state.View {
 	var view *state.View
 	l.Await(ctx, newest, func(v *state.View) bool {

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// refusalSilences is for how many heartbeat timeouts a failed create is
-	// reported, unless a later one succeeds. Persistent causes are reported by heartbeats instead.
+	// refusalSilences is how long a failed create is reported, in heartbeat timeouts, unless a later create
+	// succeeds. Persistent causes are reported by heartbeats instead.
 	refusalSilences = 5
 	// probesPerSilence is the number of probe rounds per heartbeat timeout. Each round probes the control
 	// addresses that are new or have failed. All other addresses are probed once in probeAllEvery rounds.
@@ -21,7 +21,7 @@ const (
 	probeAllEvery    = 10
 )
 
-// Prober finds devices that get no shards although their heartbeats look fine: the leader
+// Prober finds devices that cannot take new shards although their heartbeats look fine: the leader
 // cannot reach their server, or they fail to create shards.
 type Prober struct {
 	rt     task.Runtime
@@ -93,8 +93,8 @@ func (r *Prober) of(d *state.Device) (create, control refusal) {
 	return r.creates[d.ID], r.control[d.Server]
 }
 
-// Run probes the control address of each server that is up, until ctx ends. Heartbeats
-// prove only the other direction.
+// Run probes the control address of each server that is up, until ctx ends. Heartbeats prove only that the
+// server can reach the leader.
 func (r *Prober) Run(ctx context.Context, newest func() *state.View) {
 	for round := 1; r.rt.Sleep(ctx, r.alive.silence/probesPerSilence) == nil; round++ {
 		view := newest()

@@ -18,13 +18,13 @@ import (
 const (
 	// maxRejections limits the records of each kind.
 	maxRejections = 256
-	// keptRejection is for how long a rejection is reported. A server that keeps running, or
-	// that systemd restarts, is rejected again well within it.
+	// keptRejection is how long a rejection is reported. A server that keeps running, or
+	// that systemd restarts, is rejected again well within that time.
 	keptRejection = 15 * time.Second
 )
 
 // Rejections records, from the calls of chunk servers, what the state does not hold: servers
-// that are rejected, and directories that a server runs without. The zero value is ready.
+// that are rejected, and configured directories that a running server does not use. The zero value is ready.
 type Rejections struct {
 	mu       sync.Mutex
 	rejected map[string]Rejection                   // guarded by mu: by data address
@@ -97,7 +97,7 @@ func (v *Rejections) Recent(now time.Time) (list []Rejection) {
 	return list
 }
 
-// UnusedDevices lists the directories that a server runs without.
+// UnusedDevices lists the configured directories that a running server does not use.
 func (v *Rejections) UnusedDevices(id layout.ServerID) []*pb.UnusedDevice {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 // supersededEvery is how often a leader asks the chunk servers that it does not hear from.
 const supersededEvery = 2 * time.Second
 
-// ErrSuperseded refuses a caller that knows a later restore than this server.
+// ErrSuperseded refuses a caller that has seen a later restore than this server has.
 func ErrSuperseded(op string) error {
 	return errs.New(errs.WrongCell, op, "it belongs to a later restore of the cell than this metadata server's state").
 		WithHint("point --cell at the metadata servers that were restored or recovered last")

@@ -49,8 +49,8 @@ func (s *SlowDevices) Begin() {
 	s.judge = limping.New(s.limits)
 }
 
-// Slow reports whether a device is slow, and why. Until the device has been evaluated in this term, its replicated
-// record decides. A device behind a faulty link is not evaluated, and is not slow.
+// Slow reports whether a device is slow, and why. Until the device has been evaluated in this term, the
+// state in its replicated record applies. A device behind a faulty link is not evaluated, and is not slow.
 func (s *SlowDevices) Slow(d *state.Device) (slow bool, why string) {
 	if s.links.Faulty(d.Server) {
 		return false, ""

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// The last server of a call is a straggler if it lags behind the others by stragglerFactor times what they
-	// needed, plus the call's timeout divided by stragglerShare.
+	// The last server of a call is a straggler if it lags behind the others by stragglerFactor times their
+	// latency, plus the call's timeout divided by stragglerShare.
 	stragglerFactor = 4
 	stragglerShare  = 40
 )
@@ -20,7 +20,7 @@ type Waiting bool
 const (
 	// AwaitAll gives every server the whole timeout.
 	AwaitAll Waiting = false
-	// LeaveStraggler gives up on a lone straggler, whose shards then fail as Canceled.
+	// LeaveStraggler cancels the call to a single straggler, whose shards then fail as Canceled.
 	LeaveStraggler Waiting = true
 )
 

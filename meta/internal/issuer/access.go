@@ -55,7 +55,7 @@ func (s *Service) ListAccess(ctx context.Context, r *opspb.ListAccessRequest) (*
 	return reply, nil
 }
 
-// holdersAfter returns a page of holders, with what only this leader knows of them.
+// holdersAfter returns a page of holders, merged with the recent uses that only this leader has in memory.
 func (s *Service) holdersAfter(view *state.View, after string) (page []holder) {
 	found := map[string]holder{}
 	for key, h := range holders.From(view, "", after+"\x00") {
@@ -77,7 +77,7 @@ func (s *Service) holdersAfter(view *state.View, after string) (page []holder) {
 	return page
 }
 
-// stateOf says whether a certificate works. signer is nil with an outside CA.
+// stateOf returns "valid", or the reason why a certificate is not. signer is nil with an external CA.
 func (s *Service) stateOf(view *state.View, h holder, signer *x509.Certificate, rotating bool) string {
 	now := time.Now()
 	issuedBy := func(ca *x509.Certificate) bool { return hex.EncodeToString(ca.SubjectKeyId) == h.Issuer }

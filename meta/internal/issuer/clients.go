@@ -19,7 +19,7 @@ import (
 // maxNamed bounds the clients that an error names.
 const maxNamed = 8
 
-// clients knows which CA has signed the certificate of each session's client.
+// clients tracks which CA has signed the certificate of each session's client.
 type clients struct {
 	mu        sync.Mutex
 	bySession map[layout.SessionID]connected // guarded by mu
@@ -27,7 +27,7 @@ type clients struct {
 
 type connected struct {
 	name, host string
-	leaf       *x509.Certificate // of its connection; nil without TLS
+	leaf       *x509.Certificate // the certificate of its connection; nil without TLS
 	issuer     string            // the authority key ID of its newest certificate
 }
 

@@ -19,7 +19,8 @@ import (
 
 const (
 	// holders has the certificates that the cell has issued or seen in use, by ROLE/NAME/KEY-ID.
-	// Access never depends on it: it lacks those that were signed elsewhere and not yet used.
+	// Access checks never depend on this table, because it lacks certificates that were signed elsewhere
+	// and not yet used.
 	holders table.Table[holder] = "key-holders"
 	// serverKeys has the certificates that servers have used, by place and key ID.
 	serverKeys table.Table[holder] = "server-keys"
@@ -50,8 +51,8 @@ type holder struct {
 	FirstIssued int64  `cbor:"9,keyasint,omitempty" since:"10"` // in Unix nanoseconds
 	LastUsed    int64  `cbor:"10,keyasint,omitempty" since:"10"`
 
-	creator []string // for the table of creators, or the sponsor of an agent's user
-	mapped  bool     // it is the user of an agent. Its certificate lasts an hour, so only the leader's memory has it.
+	creator []string // the value for the creators table, or the sponsor of an agent's user
+	mapped  bool     // the holder is an agent's user. Its certificate lasts an hour, so it is kept only in memory.
 }
 
 func holderOf(id identity.Identity, cert *x509.Certificate) holder {
@@ -76,7 +77,7 @@ func (h holder) merge(other holder) holder {
 	return other
 }
 
-// storable leaves out what would raise the version of the state, so that an upgrade can be rolled back.
+// storable omits the fields that would raise the version of the state, so that an upgrade can be rolled back.
 func (h holder) storable(view *state.View) holder {
 	if view.Version() < sponsorVersion {
 		return holder{Name: h.Name, KeyID: h.KeyID, Tenants: h.Tenants, Expires: h.Expires, creator: h.creator}
@@ -141,7 +142,8 @@ func (s *Service) noteHolder(h holder) {
 	}
 }
 
-// note queues a row unless it is stored. It may drop the row, because the holder's next call queues it again.
+// note queues a row for saving, unless the stored row is up to date. It may drop the row, because the
+// holder's next call queues it again.
 func (s *Service) note(at row, h holder) {
 	was, _ := at.table.Get(s.Store.View(), at.key)
 	h = was.merge(h)

@@ -198,7 +198,7 @@ func badToken() error {
 	return errs.New(errs.PermissionDenied, "", "the token is unknown, expired or already used").WithHint("ask an administrator for a new one: strake ca token")
 }
 
-// redeem lets use change a grant, and stores the result.
+// redeem calls use, which may change the grant, and stores the result.
 func (s *Service) redeem(ctx context.Context, key string, use func(*grant) error) error {
 	s.mu.Lock()
 	if g, ok := s.local[key]; ok {
@@ -214,11 +214,11 @@ func (s *Service) redeem(ctx context.Context, key string, use func(*grant) error
 	if err := s.Leading(); err != nil {
 		return err
 	}
-	if _, ok := grants.Get(s.Store.View(), key); !ok { // a guess must not queue behind real updates
+	if _, ok := grants.Get(s.Store.View(), key); !ok { // a guessed token must not enter the queue of real updates
 		return badToken()
 	}
 	return s.Store.Update(ctx, 0, func(tx *consensus.Tx) error {
-		g, _ := grants.Get(tx, key) // one that is gone counts as expired
+		g, _ := grants.Get(tx, key) // a missing grant counts as expired
 		err := use(&g)
 		grants.Put(tx, key, g)
 		return err
@@ -252,7 +252,7 @@ func (s *Service) sign(authority *ca.Authority, g grant, r *pb.JoinRequest) (*pb
 	return reply, nil
 }
 
-// checkReplaced refuses certificates that would take the place of another name's or tenant's.
+// checkReplaced refuses certificates that would overwrite the joiner's credentials for another name or tenant.
 func (s *Service) checkReplaced(uris []string, requests []ca.Request) error {
 	for _, uri := range uris {
 		old, err := identity.Parse(uri)

@@ -32,8 +32,9 @@ func ForgetTokens(view *state.View) state.Command {
 	return state.UpdateTables{Seen: view.RowsChanged(), Rows: rows}
 }
 
-// restoredFrom has, for a chunk server's key ID, the last restore after which the server gave
-// the cell its revocations. It may do so once, because it must not be able to revoke at will.
+// restoredFrom has, for a chunk server's key ID, the last restore after which the server sent its saved
+// revocations to the cell. It may do so only once per restore, because it must not be able to revoke at
+// will.
 const restoredFrom table.Table[uint64] = "revocations-restored"
 
 // owesRevocations reports whether the caller may know of revocations that a restore has undone.
@@ -46,7 +47,7 @@ func owesRevocations(ctx context.Context, view *state.View) bool {
 	return last != view.Restoration()
 }
 
-// RestoreRevocations implements pb.TrustServer. It leaves out what would lock a metadata server out.
+// RestoreRevocations implements pb.TrustServer. It skips revocations that would lock out a metadata server.
 func (s *Service) RestoreRevocations(ctx context.Context, r *pb.RestoreRevocationsRequest) (*pb.RestoreRevocationsReply, error) {
 	if !owesRevocations(ctx, s.Store.View()) {
 		return &pb.RestoreRevocationsReply{}, nil

@@ -18,7 +18,7 @@ import (
 const revocations table.Table[revocation] = "revocations"
 
 type revocation struct {
-	Unix int64 `cbor:"1,keyasint,omitempty"` // when
+	Unix int64 `cbor:"1,keyasint,omitempty"` // time of the revocation
 	// OneTenant marks a subject that older servers would not enforce.
 	OneTenant bool `cbor:"2,keyasint,omitempty" since:"10"`
 }
@@ -44,7 +44,7 @@ func (s *Service) RevokeCertificates(ctx context.Context, r *pb.RevokeCertificat
 	if err := s.checkRevocable(ctx, subject); err != nil {
 		return nil, err
 	}
-	if err := s.saveHolders(ctx); err != nil { // they decide who sees the name
+	if err := s.saveHolders(ctx); err != nil { // the holders determine who may see the revoked name
 		return nil, err
 	}
 	err = s.Store.Update(ctx, 0, func(tx *consensus.Tx) error { return putRevocation(tx, subject) })
@@ -82,14 +82,14 @@ func covers(subject string, p identity.Peer) bool {
 }
 
 // revokedFor returns the revocations without the names of other tenants' users and nodes. Any
-// caller may be a gateway that has to refuse those, so it gets their digests.
+// caller may be a gateway that has to refuse those users and nodes, so it gets digests of their names.
 func (s *Service) revokedFor(caller identity.Identity) (list []string) {
 	if len(caller.Tenants) == 0 || caller.ActsForAll() {
 		return s.revoked()
 	}
 	for _, subject := range s.revoked() {
 		parts := strings.Split(subject, "/")
-		role, _ := identity.ParseRole(parts[0]) // a key ID has none
+		role, _ := identity.ParseRole(parts[0]) // a key ID has no role
 		switch {
 		case len(parts) == 3 && !caller.ActsFor(parts[2]):
 		case len(parts) == 2 && role&(identity.Client|identity.Node) != 0 && !s.maySee(caller, subject):

@@ -19,13 +19,12 @@ import (
 )
 
 const (
-	// peerTimeout bounds one visit to another server.
+	// peerTimeout bounds one request to another server.
 	peerTimeout = 2 * time.Second
 	peersAtOnce = 64
 )
 
-// RotateCA implements pb.TrustServer. The leader changes its own CA first, so a repeat
-// distributes the same one.
+// RotateCA implements pb.TrustServer. The leader changes its own CA first, so a retry distributes the same CA.
 func (s *Service) RotateCA(ctx context.Context, r *pb.RotateCARequest) (*pb.RotateCAReply, error) {
 	if err := certified(ctx); err != nil {
 		return nil, err
@@ -145,7 +144,7 @@ func (s *Service) InstallCA(ctx context.Context, r *pb.InstallCARequest) (*pb.In
 func (s *Service) install(authority *ca.Authority) error {
 	own := s.Policy.Credentials
 	current, err := s.authority()
-	if errors.Is(err, errs.NotFound) { // the operator keeps the key off this server; it follows the bundle
+	if errors.Is(err, errs.NotFound) { // this server deliberately has no CA key, so update only its CA bundle
 		return own.Update(identity.Files{CA: authority.BundleWith(own.CAs())})
 	}
 	if err != nil || slices.Equal(current.Encode(), authority.Encode()) {

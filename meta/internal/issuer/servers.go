@@ -16,7 +16,7 @@ import (
 	"strake/proto/pb"
 )
 
-// memberInterval is how often the leader looks at the certificates of the metadata servers.
+// memberInterval is how often the leader checks the certificates of the metadata servers.
 const memberInterval = time.Minute
 
 // place names a server. It is stored, and appears in messages.
@@ -42,7 +42,7 @@ func (s *Service) notePlace(at place, p identity.Peer) {
 	}
 }
 
-// noteMembers records the certificates of the metadata servers that were not visited lately.
+// noteMembers records the certificates of the metadata servers that were not checked recently.
 func (s *Service) noteMembers(ctx context.Context, visited map[string]time.Time) {
 	maps.DeleteFunc(visited, func(_ string, at time.Time) bool { return time.Since(at) > memberInterval })
 	due := slices.DeleteFunc(s.members(), func(addr string) bool { return !visited[addr].IsZero() })
@@ -105,8 +105,8 @@ func (s *Service) MemberAccess(ctx context.Context, address string) *pb.RemoveMe
 	return r
 }
 
-// accessOf returns the valid keys that one server has used and none of all the others, and
-// warnings about the rest of its machine's access.
+// accessOf returns the valid keys that server has used and no other server in all has used. It also returns
+// warnings about the access that its machine keeps.
 func (s *Service) accessOf(view *state.View, server place, all []place) (keys, warnings []string) {
 	if serverKeys.Count(view, server.key("")) == 0 {
 		return nil, []string{"the cell does not know its certificate, which stays valid; find its key with `strake access ls`, and revoke that: strake ca revoke KEY-ID"}

@@ -34,7 +34,7 @@ type Service struct {
 	Store   *consensus.Store
 	Policy  network.Policy
 	Leading func() error // nil if this server is the leader
-	// Record takes each join and renewal, with its result. It must not block.
+	// Record is called for each join and renewal, with its result. It must not block.
 	Record func(context.Context, audit.Issue, error)
 	// RenewExpired also renews certificates that have expired, to revive a cell.
 	RenewExpired bool
@@ -116,7 +116,7 @@ func (s *Service) GetTrust(ctx context.Context, r *pb.GetTrustRequest) (*pb.GetT
 	s.noteCaller(ctx)
 	reply := &pb.GetTrustReply{Revocations: uint32(revocations.Count(s.Store.View(), "")), WantsRevocations: owesRevocations(ctx, s.Store.View())}
 	var withdrawn []string
-	if identity.FromContext(ctx).Role == identity.Chunk { // it keeps them for a restore of the metadata
+	if identity.FromContext(ctx).Role == identity.Chunk { // chunk servers save withdrawals in case the metadata is restored
 		withdrawn = tenancy.Withdrawals(s.Store.View())
 		reply.Revocations += crc32.ChecksumIEEE([]byte(strings.Join(withdrawn, ""))) // the caller only compares the number
 	}
@@ -139,8 +139,8 @@ func (s *Service) members() (list []string) {
 }
 
 // RenewCertificate implements pb.IssuerServer. The request carries the certificate, because the connection
-// may still use an older one. The holder of an expired certificate is anonymous, but only the holder of its
-// key can use the new one.
+// may still use an older one. A caller with an expired certificate is anonymous. That is safe, because only
+// the holder of the private key can use the renewed certificate.
 func (s *Service) RenewCertificate(ctx context.Context, r *pb.RenewCertificateRequest) (_ *pb.RenewCertificateReply, err error) {
 	caller, issue := network.Caller(ctx), audit.Issue{Call: "RenewCertificate"}
 	defer func() { s.Record(ctx, issue, err) }()

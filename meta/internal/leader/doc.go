@@ -16,9 +16,10 @@
 //
 // # Time
 //
-// The leader's monotonic clock times sessions and servers. A session stays open while it is renewed within its TTL,
-// and a chunk server is up while its heartbeats arrive in this term. A new leader restarts all timeouts. A server
-// whose first heartbeat has not arrived yet gets no new segment, but is not marked down.
+// The timeouts of sessions and servers use the leader's monotonic clock. A session stays open while it is
+// renewed within its TTL, and a chunk server is up while its heartbeats arrive in this term. A new leader
+// restarts all timeouts. A server whose first heartbeat has not arrived yet gets no new segment, but is not
+// marked down.
 //
 // # Tasks
 //

@@ -13,8 +13,9 @@ import (
 	"strake/proto/pb"
 )
 
-// heartbeatInterval returns the time between a server's heartbeats. Six in a row may be lost before
-// it is down, and four in a cell so large that heartbeats are most of the leader's work.
+// heartbeatInterval returns the time between a server's heartbeats. The server is marked down after six
+// missed heartbeats in a row, or after four in a cell so large that heartbeats are most of the leader's
+// work.
 func (l *Leader) heartbeatInterval(view *state.View) time.Duration {
 	if servers, _ := view.FleetSize(); servers > 500 {
 		return l.Timing.ServerSilence / 4

@@ -38,7 +38,7 @@ type Config struct {
 	// MinGarbage is how many bytes of garbage a volume without a writer must hold to be
 	// collected; 0 means the planner's default.
 	MinGarbage uint64
-	// Superseded is called when a chunk server knows a later restore of the cell.
+	// Superseded is called when a chunk server reports a later restore of the cell.
 	Superseded func(witness string)
 	// ProbesLinks says that there is a network to probe, which simulators lack. links.Config explains the rest.
 	ProbesLinks bool
@@ -73,7 +73,7 @@ type Leader struct {
 	Objectives *objective.Service
 	EventLog   eventlog.Log
 	endangered atomic.Bool   // at the last scan, a server was in maintenance and some segment had no redundancy
-	Relocated  atomic.Uint64 // bytes that garbage collection has moved on this server's orders
+	Relocated  atomic.Uint64 // bytes that garbage collection has moved at this server's request
 
 	rt          task.Runtime
 	log         *slog.Logger
@@ -169,8 +169,8 @@ func (l *Leader) TakesWork(srv *state.Server) bool {
 // Wake makes the control loop run soon.
 func (l *Leader) Wake() { task.Notify(l.wake) }
 
-// Applied takes the events of a command, on every metadata server. All keep the event log, so that
-// the next leader has one; only the leader acts on events. It does not block.
+// Applied handles the events of a command, on every metadata server. Every server keeps the event log, so
+// that the next leader has it; only the leader acts on events. It does not block.
 func (l *Leader) Applied(at time.Time, events []state.Event) {
 	if !at.IsZero() {
 		l.EventLog.Record(l.Store.View(), at, events)
@@ -233,14 +233,15 @@ func (l *Leader) linkFailed(id layout.ServerID) {
 	l.Wake()
 }
 
-// noteDown queues a notice to the writers on a server that is down, or has a device that is.
+// noteDown queues a notice to the writers on a server that is down or has a device that is down.
 func (l *Leader) noteDown(id layout.ServerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.down[id] = true
 }
 
-// notifyWriters tells the sessions with unsealed segments on failed devices or behind faulty links to move on.
+// notifyWriters tells the sessions with unsealed segments on failed devices or behind faulty links to fail
+// over.
 func (l *Leader) notifyWriters() {
 	l.mu.Lock()
 	ids := slices.Sorted(maps.Keys(l.down))

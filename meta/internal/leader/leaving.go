@@ -18,7 +18,7 @@ type leavers struct {
 }
 
 type leaver struct {
-	until time.Time // when it is forgotten, unless it asks again
+	until time.Time // when the entry expires, unless the server asks again
 	// segments lists the server's segments that were unsealed when it first asked to leave. Segments placed
 	// on it later had no alternative, so sealing them would not help.
 	segments []layout.SegmentID
@@ -68,7 +68,7 @@ func (l *Leader) Leaving() []layout.ServerID {
 	return slices.Sorted(maps.Keys(l.leavers.byID))
 }
 
-// forget ends the departure of a server that has started again.
+// forget removes the entry of a server that has restarted.
 func (s *leavers) forget(id layout.ServerID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -79,7 +79,7 @@ func (l *Leader) run(ctx context.Context) {
 }
 
 // scanForLoss passes the lost segments to the planner if that is due, and returns when it is due next.
-// It reads every segment of every missing device, so it gets 2 % of the time.
+// It reads every segment of every missing device, so it is limited to 2 % of the time.
 func (l *Leader) scanForLoss(due time.Time) time.Time {
 	began := l.rt.Now()
 	if began.Before(due) {
@@ -120,7 +120,7 @@ func (l *Leader) findSlowDevices() {
 	}
 }
 
-// recordDevices commits the statistics of devices that have changed much.
+// recordDevices commits the statistics of devices that have changed significantly.
 func (l *Leader) recordDevices(ctx context.Context) {
 	updates := l.Alive.Changed(l.Store.View(), l.Slow.Slow, maxDeviceUpdates)
 	if len(updates) == 0 {

@@ -66,7 +66,8 @@ func (l *Leader) carryOut(ctx context.Context, t reconcile.Task) (name string, e
 	return "unknown", errs.New(errs.Internal, "", "unknown task %T", t)
 }
 
-// freeing runs a task that frees space of a segment, and then passes its former record to freed.
+// freeing runs a task that frees some of a segment's space, and then passes the segment's earlier record to
+// freed.
 func (l *Leader) freeing(id layout.SegmentID, freed func(*state.Segment), run func() error) error {
 	seg, ok := l.Store.View().Segment(id)
 	err := run()
@@ -95,7 +96,7 @@ func (l *Leader) recover(ctx context.Context, t reconcile.Recover) error {
 	return nil
 }
 
-// slowestDigest is the least rate, in bytes per second, at which a janitor is expected to
+// slowestDigest is the minimum rate, in bytes per second, at which a janitor is expected to
 // read a tag in the background class.
 const slowestDigest = 8 << 20
 

@@ -14,14 +14,14 @@ type Timing struct {
 	SessionTTL    time.Duration // 6 s
 	ServerSilence time.Duration // 3 s: a server without a heartbeat for this long is down
 	Control       time.Duration // 1 s: how often the controllers check the state
-	ChunkCall     time.Duration // 2 s: for one call to a chunk server
-	RecoverCall   time.Duration // 60 s: for the recovery of one volume by a chunk server
+	ChunkCall     time.Duration // 2 s: timeout for one call to a chunk server
+	RecoverCall   time.Duration // 60 s: timeout for the recovery of one volume by a chunk server
 	RecoverAfter  time.Duration // 2 s: how long a volume may lack a writer before a chunk server recovers it
 	CleanAfter    time.Duration // 10 s: how long a volume with garbage may lack a writer before it is cleaned
 	RebuildAfter  time.Duration // 10 min: how long a server or device may be gone before its shards are rebuilt
 	DeleteAfter   time.Duration // 30 s: how long a server or device may be gone before segments are deleted without it
-	RebuildCall   time.Duration // 30 min: for the rebuild of one shard, and more if it is not urgent
-	PurgeAfter    time.Duration // 24 h: how long a removed volume can be brought back, unless the cell has a setting
+	RebuildCall   time.Duration // 30 min: timeout for the rebuild of one shard; longer if it is not urgent
+	PurgeAfter    time.Duration // 24 h: how long a removed volume can be undeleted, unless the cell has a setting
 	LimpingHold   time.Duration // 30 s: how long a slow device or a faulty link must work before it is used again
 }
 

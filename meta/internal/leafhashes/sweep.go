@@ -18,7 +18,7 @@ type Sweeper struct {
 	next layout.VolumeID // the family at which the next sweep begins
 }
 
-// Sweep does a bounded part of the work.
+// Sweep deletes a bounded number of unused hashes. The next call continues where it stopped.
 func (s *Sweeper) Sweep(ctx context.Context) error {
 	unused := s.unusedKeys(s.Store.View())
 	if len(unused) == 0 {

@@ -9,12 +9,13 @@ const (
 	disruptionWindow = 20 * time.Second
 )
 
-// disruptions has the times of a leader's last two disruptions. A disruption is a reelection, or a round that found its
-// link broken.
+// disruptions holds the times of a leader's last two disruptions. A disruption is a reelection, or a round
+// that found its link broken.
 //
-// A leader that loses packets keeps losing its lease, and wins the elections with the longest log. Its terms are
-// too short for a verdict, so it resigns in favor of a server that can reach one. Disruptions never make a link faulty,
-// because a shortage of CPU time causes elections too.
+// A leader that loses packets keeps losing its lease, and then wins the election because it has the longest
+// log. Its terms are too short for a verdict, so it resigns in favor of a server that can lead long enough
+// to reach a verdict. Disruptions never make a link faulty, because a shortage of CPU time causes elections
+// too.
 type disruptions struct{ previous, last time.Time }
 
 func (s *disruptions) add(now time.Time) { s.previous, s.last = s.last, now }

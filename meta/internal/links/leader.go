@@ -18,18 +18,19 @@ import (
 const (
 	// sampleSize is how many of the unresponsive servers the leader calls.
 	sampleSize = 7
-	// checksPerSilence is how often the leader counts the unresponsive servers within the heartbeat timeout.
+	// checksPerSilence is how many times per heartbeat timeout the leader counts the unresponsive servers.
 	checksPerSilence = 6
 )
 
-// resignDelay spaces a server's resignations, in case the other metadata servers are no better off.
+// resignDelay is the backoff between a server's resignations, in case the other metadata servers have the
+// same problem.
 var resignDelay = task.Backoff{First: 10 * time.Second, Max: 10 * time.Minute}
 
 // watchHeartbeats keeps an unreachable leader from declaring all other servers dead. When most
-// heartbeats stop, it stops the leader's timeouts until it knows that its own link is not the cause.
+// heartbeats stop, it suspends the leader's timeouts until it knows that its own link is not the cause.
 func (m *Monitor) watchHeartbeats(ctx context.Context) {
 	defer m.cfg.StopTimeouts(false)
-	cleared := false     // the present silence is not the leader's fault
+	cleared := false     // the current loss of heartbeats is not caused by the leader's link
 	lastOK := time.Now() // when the leader was last known not to be isolated
 	for wait := m.cfg.Silence / 2; task.Real.Sleep(ctx, wait) == nil; wait = m.cfg.Silence / checksPerSilence {
 		view := m.cfg.Store.View()
@@ -41,7 +42,7 @@ func (m *Monitor) watchHeartbeats(ctx context.Context) {
 		if !isolated {
 			lastOK = time.Now()
 		}
-		// Servers need a moment to find a new leader, or one that was paused.
+		// Servers need some time to reconnect to a new leader, or to one that was paused.
 		lasting := time.Since(lastOK) > m.cfg.Silence*3/2 && m.unresponsiveMajority(view) != nil
 		m.setIsolated(view, lasting)
 		if lasting || m.unstable() {

@@ -41,10 +41,10 @@ type Monitor struct {
 	mu       sync.Mutex // guards all below
 	judge    *verdict.Judge
 	faulty   []layout.ServerID          // the judge's verdicts on chunk servers
-	served   map[layout.ServerID]uint64 // bytes a second, with RDMA, which an interface's counters leave out
+	served   map[layout.ServerID]uint64 // bytes per second, including RDMA, which an interface's counters omit
 	isolated bool                       // the leader's own link is dropping the heartbeats
 
-	// These outlast a term.
+	// These fields persist across terms.
 	disruptions  disruptions
 	ledUntil     time.Time // the end of this server's last term
 	resignations int
@@ -67,7 +67,8 @@ func (m *Monitor) reset() {
 	m.served = map[layout.ServerID]uint64{}
 }
 
-// Run works for one term, until ctx ends. It commits nothing, because a leader with a faulty link may be unable to.
+// Run monitors the links for one term, until ctx ends. It proposes no commands, because a leader with a
+// faulty link may be unable to commit them.
 func (m *Monitor) Run(ctx context.Context) {
 	m.beginTerm()
 	defer m.endTerm()

@@ -19,7 +19,7 @@ const (
 	routineInterval = 5 * time.Second
 	urgentInterval  = 2 * time.Second
 	// stagger is the time over which the witnesses of a round start. Servers that share a host would otherwise
-	// take its CPUs all at once, and delay its inference.
+	// use its CPUs all at once, and delay its inference requests.
 	stagger = 200 * time.Millisecond
 	// callTimeout limits the call that asks a witness for its probes. It leaves time to resend lost packets.
 	callTimeout = linkprobe.Timeout + time.Second
@@ -48,7 +48,8 @@ func (m *Monitor) runRounds(ctx context.Context) {
 	}
 }
 
-// interval returns the time between rounds. A server that was killed must be down before two rounds can blame it.
+// interval returns the time between rounds. A server that was killed must be marked down before two rounds
+// can blame it.
 func (m *Monitor) interval() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -187,7 +188,7 @@ type findings struct {
 	traffic    map[verdict.Node]uint64
 	ports      map[verdict.Node]verdict.Port
 	unanswered map[verdict.Node]bool
-	abstained  map[verdict.Node]bool // witnesses without any known outcome, such as starved ones, which are not judged either
+	abstained  map[verdict.Node]bool // witnesses that report no known outcome, such as CPU-starved ones; they are not judged
 }
 
 // add takes the reply of the witness of some paths.
@@ -214,7 +215,7 @@ func (f *findings) add(paths []verdict.Path, reply *linkpb.ProbeReply, err error
 	}
 }
 
-// symptoms has the outcomes that say something about the network. It is immutable.
+// symptoms maps the probe outcomes that are evidence about the network to their symptoms. It is immutable.
 var symptoms = map[linkpb.Outcome]verdict.Symptom{
 	linkpb.Outcome_REACHED:          verdict.None,
 	linkpb.Outcome_NO_CONTROL:       verdict.NoControl,

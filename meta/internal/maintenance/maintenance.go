@@ -1,5 +1,5 @@
-// Package maintenance records the chunk servers whose planned restart should start no rebuild. A window ends by the
-// leader's wall clock, so a wrong clock only shifts it.
+// Package maintenance records the chunk servers whose planned restart should not trigger a rebuild. A
+// window ends by the leader's wall clock, so a wrong clock only shifts it.
 package maintenance
 
 import (
@@ -43,7 +43,7 @@ func Of(view *state.View, id layout.ServerID, now time.Time) (Window, bool) {
 func All(view *state.View, now time.Time) iter.Seq2[layout.ServerID, Window] {
 	return func(yield func(layout.ServerID, Window) bool) {
 		for key, w := range windows.All(view, "") {
-			id, _ := strconv.ParseUint(key, 10, 64) // key made it
+			id, _ := strconv.ParseUint(key, 10, 64) // function key formatted it, so it is valid
 			if now.Unix() < w.UntilUnix && !yield(layout.ServerID(id), w) {
 				return
 			}

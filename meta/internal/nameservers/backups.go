@@ -18,9 +18,10 @@ import (
 	"strake/meta/state/table"
 )
 
-// An index is rewritten all the time, so the segments that a metadata backup names would soon be deleted, and with them
-// every name. The leader therefore keeps them: state.View counts a segment with a row in backedUpSegments as needed. A
-// restore then finds each index as a crash at the time of the backup, or a little later, would have left it.
+// An index is rewritten all the time, so the index segments that a metadata backup refers to would soon be
+// deleted, and a restore would lose every file name. The leader therefore keeps them: state.View counts a
+// segment with a row in backedUpSegments as needed. A restore then finds each index as a crash at the time
+// of the backup, or a little later, would have left it.
 const (
 	backedUpSegments table.Table[backedUpSegment] = "backed-up-segments" // by rowKey
 	backedUpIndexes  table.Table[backedUpIndex]   = "backed-up-indexes"  // by volume ID
@@ -36,8 +37,8 @@ type backedUpIndex struct {
 }
 
 const (
-	// The segments of the newest minBackups are always kept. Older backups keep theirs while all that is kept
-	// takes less than 1/backupShare of the devices.
+	// The segments of the newest minBackups are always kept. The segments of older backups are kept as long
+	// as the total takes less than 1/backupShare of the devices.
 	minBackups  = 3
 	backupShare = 100
 	// flushTimeout is how long a backup waits for a name server to seal its segments.
@@ -48,7 +49,7 @@ const (
 
 func keyOf[ID ~uint64](id ID) string { return strconv.FormatUint(uint64(id), 10) }
 
-// openSuffix ends the key of a segment that a backup knows as unsealed.
+// openSuffix ends the key of a segment that was unsealed in a backup.
 const openSuffix = "-open"
 
 func rowKey(s *state.Segment) string {
@@ -58,7 +59,8 @@ func rowKey(s *state.Segment) string {
 	return keyOf(s.ID)
 }
 
-// ViewForBackup returns a state that includes everything acknowledged before the call, and whose indexes the cell keeps.
+// ViewForBackup returns a state that includes everything acknowledged before the call, and whose index
+// segments are protected from deletion.
 func (c *Controller) ViewForBackup(ctx context.Context) (*state.View, error) {
 	view, err := c.store.Read(ctx)
 	if err != nil || len(view.FileSystems()) == 0 {
@@ -107,7 +109,8 @@ func unprotected(view *state.View, backup uint64) (list []*state.Segment) {
 	return list
 }
 
-// recordSeqs records how far each index's log has got. An index whose name server does not say gets no record.
+// recordSeqs records the current position of each index's log. An index whose name server does not respond
+// gets no record.
 func (c *Controller) recordSeqs(ctx context.Context, view *state.View) error {
 	asking, cancel := c.rt.WithTimeout(ctx, flushTimeout)
 	defer cancel()
@@ -149,11 +152,12 @@ func (c *Controller) recordSeqs(ctx context.Context, view *state.View) error {
 }
 
 // seal has an index's writer seal its open segments, and returns a seq that is flushed. Until ctx ends, it then waits for
-// those segments to be finalized, because a restored cell finds only finalized shards that have moved.
+// those segments to be finalized, because a restored cell can find a shard that has moved only if the shard
+// is finalized.
 func (c *Controller) seal(ctx context.Context, view *state.View, index *state.Volume) (layout.Seq, error) {
 	last := view.LastSegment()
 	c.with(index.ID, func(fs *fileSystem) { fs.sealUpTo = max(fs.sealUpTo, last) })
-	seq, err := c.leader.Barriers.Flushed(ctx, *index) // the same reply to its session tells it what to seal
+	seq, err := c.leader.Barriers.Flushed(ctx, *index) // the reply that carries the barrier also lists the segments to seal
 	finalized := func() bool {
 		for s := range c.store.View().AllOfVolume(index.ID) {
 			if s.ID <= last && (s.State == state.Open || s.State == state.Sealed && s.Retired == 0) {

@@ -8,7 +8,7 @@ import (
 	"strake/meta/state"
 )
 
-// A cache shrinks in steps, because the space of what it has evicted takes some seconds to come back.
+// A cache shrinks in steps, because it takes some seconds to reclaim the space of evicted data.
 const (
 	// While a writer is refused space, a cache evicts 1/refusedSteps of its data every refusedStep.
 	refusedSteps = 16
@@ -19,9 +19,9 @@ const (
 	minShare    = 100
 	// freedWithin is how long writers wait after a cache's last step.
 	freedWithin = 20 * time.Second
-	// reportedWithin is how long they wait for a name server to say what its cache holds.
+	// reportedWithin is how long writers wait for a name server to report its cache's size.
 	reportedWithin = 10 * time.Second
-	// releaseAfter is how long a limit outlasts the need for it.
+	// releaseAfter is how long a limit stays in force after it was last needed.
 	releaseAfter = 10 * time.Second
 )
 
@@ -29,14 +29,14 @@ const (
 type spacePressure struct {
 	began, neededAt time.Time
 	steppedAt       time.Time // zero until the first step, which sets the fields below
-	first           uint64    // the bytes that the cache had then
+	first           uint64    // the cache's size at the first step, in bytes
 	limit           uint64
 }
 
 func (s *spacePressure) limited() bool { return !s.steppedAt.IsZero() }
 
 // step lowers the limit by the given number of bytes, but not below least, unless the last step was less than an
-// interval ago. used is 0 while the name server has not reported, and then sets no limit.
+// interval ago. used is 0 while the name server has not reported, and step then sets no limit.
 func (s *spacePressure) step(now time.Time, interval time.Duration, used, by, least uint64) {
 	if s.began.IsZero() {
 		s.began = now

@@ -46,13 +46,13 @@ type Controller struct {
 // fileSystem is what the leader has learned about a file system in this term.
 type fileSystem struct {
 	report *filespb.NameServer      // never changed in place
-	epoch  layout.Epoch             // of the report
+	epoch  layout.Epoch             // the epoch of the report
 	held   *filespb.HeldBySnapshots // from the report; may be nil
 
 	server    layout.ServerID // the server that was last asked to start it, or that reported
 	starts    int             // consecutive start attempts
 	startedAt time.Time
-	removals  int       // in progress
+	removals  int       // number of WhileStopped calls in progress
 	servedAt  time.Time // when it was last served, or when this term first saw it
 	damagedAt time.Time // since when its index has seemed damaged; zero if it does not
 
@@ -89,7 +89,7 @@ func (c *Controller) Server(index *state.Volume) (report *filespb.NameServer) {
 	return report
 }
 
-// Run works for one term, until ctx ends.
+// Run keeps the name servers running for one term, until ctx ends.
 func (c *Controller) Run(ctx context.Context) {
 	c.mu.Lock()
 	for _, fs := range c.known {
@@ -122,8 +122,9 @@ func (c *Controller) Run(ctx context.Context) {
 	}
 }
 
-// nextServer returns the chunk server to ask, or 0 if no start is due. It takes one with the fewest name
-// servers, and after a failure the next in turn, because the last may be of an older release.
+// nextServer returns the chunk server to ask, or 0 if no start is due. It chooses a server with the fewest
+// name servers. After a failure it goes round-robin instead, because the last server may run an older
+// release.
 func (c *Controller) nextServer(id layout.VolumeID, candidates []layout.ServerID) (best layout.ServerID) {
 	c.with(id, func(fs *fileSystem) {
 		waited := c.rt.Now().Sub(fs.startedAt)
@@ -137,7 +138,7 @@ func (c *Controller) nextServer(id layout.VolumeID, candidates []layout.ServerID
 		for _, other := range c.known {
 			load[other.server]++
 		}
-		if fs.report.GetProblem() == files.LogStalled || fs.server != 0 && fs.server == fs.witnesses.left { // That counts as a failure.
+		if fs.report.GetProblem() == files.LogStalled || fs.server != 0 && fs.server == fs.witnesses.left { // a failed start
 			fs.starts = max(fs.starts, 1)
 		}
 		for _, server := range candidates {

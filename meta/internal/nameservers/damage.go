@@ -14,7 +14,8 @@ import (
 // the same scale, so that the later of the two has the higher number.
 const rewindBase, rewindPerSecond = 1 << 40, 1000 << 10
 
-// rewind returns a number above every counter that an index may have forgotten, or 0 if it was never set back.
+// rewind returns a number above every counter value that an index may have lost, or 0 if no restore or
+// accepted loss has ever set the index back.
 func rewind(view *state.View, index *state.Volume) (n uint64) {
 	if index.Epoch >= files.RestoreEpochs {
 		n = view.Restoration()
@@ -25,8 +26,9 @@ func rewind(view *state.View, index *state.Volume) (n uint64) {
 	return n
 }
 
-// unchecked returns the rewind of an index that has passed no check since it was set back, or 0. Such an index can name
-// data that the cell has forgotten, and so does not count as lost.
+// unchecked returns the rewind of an index that has passed no check since it was set back, or 0. Such an
+// index can refer to data that the cell no longer has a record of, and that therefore is not reported as
+// lost.
 func unchecked(view *state.View, index *state.Volume) uint64 {
 	n := rewind(view, index)
 	if n == 0 || annotation.Value(view, index, files.CheckedAnnotation) == strconv.FormatUint(n, 10) {
@@ -47,7 +49,7 @@ func (c *Controller) indexWaitsFor(view *state.View, index *state.Volume) string
 // seems damaged until the next name server has recovered it.
 const damagedAfter = 30 * time.Second
 
-// indexDamage says why no name server can load an index, or returns "" if one may yet.
+// indexDamage says why no name server can load an index, or returns "" if a name server may still succeed.
 func (c *Controller) indexDamage(view *state.View, index *state.Volume) (damage string) {
 	report, now := c.Server(index), c.rt.Now()
 	failed := report.GetProblem() != "" && !report.GetReady()
@@ -78,7 +80,7 @@ func (c *Controller) addDamage(view *state.View, index *state.Volume, reply *fil
 		if v.Undecided != "" {
 			reply.BlockedVolumes = append(reply.BlockedVolumes, uint64(number))
 		}
-		// A volume that was set back would use its seqs again, and readers that have seen them could not follow it.
+		// A volume that was set back would reuse its seqs, and readers that have seen them could not follow it.
 		setBack := v.Epoch >= files.RestoreEpochs || len(v.Losses) > 0
 		unrecovered := !v.Closed || v.Holder == 0 && v.Unsealed > 0
 		if setBack || unrecovered || len(lost.InHead(v)) > 0 {

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// stallConfirmed is how long the leader must see a stalled log. The write may have waited for this leader's election.
+	// stallConfirmed is how long the leader must see a stalled log before it acts. The stalled write may
+	// only have been waiting for this leader's election.
 	stallConfirmed = 5 * time.Second
 	// stallRetry is the time between moves of a name server whose log stalls wherever it runs.
 	stallRetry = 2 * time.Minute

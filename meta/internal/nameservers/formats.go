@@ -17,8 +17,8 @@ import (
 	"strake/meta/state"
 )
 
-// isOld reports whether a chunk server runs release 0.3, whose name servers know neither shared locks nor files.LinksFormat.
-// Earlier releases run no name server at all.
+// isOld reports whether a chunk server runs release 0.3, whose name servers support neither shared locks
+// nor files.LinksFormat. Earlier releases run no name server at all.
 func isOld(s *state.Server) bool {
 	return strings.HasPrefix(strings.TrimPrefix(s.Version, "v"), "0.3.")
 }
@@ -83,10 +83,10 @@ func (c *Controller) candidates(view *state.View, index *state.Volume) (ids []la
 	return ids
 }
 
-// unsharedLocks warns if a node's locks do not keep the file system's other nodes out, or returns "".
+// unsharedLocks warns if a node's locks do not exclude the file system's other nodes, or returns "".
 func unsharedLocks(view *state.View, index *state.Volume, report *filespb.NameServer) string {
 	unshared := report.GetUnsharedNodes()
-	if report.GetReady() && report.Format == 0 { // The name server is old itself.
+	if report.GetReady() && report.Format == 0 { // The name server itself runs release 0.3.
 		unshared = report.Nodes
 	}
 	if unshared == 0 || report.Nodes < 2 {

@@ -142,7 +142,8 @@ func pruneQuotas(tx *consensus.Tx) {
 }
 
 // addQuotas tells a name server which quotas to enforce. A restore and a standby must copy even the
-// files of a user who is over the quota, so none applies until they have ended.
+// files of a user who is over the quota, so no quota applies while the file system is being restored or is
+// a standby's replica.
 func addQuotas(view *state.View, index *state.Volume, known uint64, reply *filespb.ReportFileSystemReply) {
 	stamp, found := quotaStamps.Get(view, quotaPrefix(index.ID))
 	if !found {

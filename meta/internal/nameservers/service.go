@@ -103,9 +103,9 @@ func (c *Controller) RemoveFileSystem(ctx context.Context, r *filespb.RemoveFile
 	return &filespb.RemoveFileSystemReply{}, c.WhileStopped(ctx, v, r.GetForce(), func() error { return c.store.Do(ctx, cmd) })
 }
 
-// WhileStopped makes a change that a name server must not see. Only a name server knows whether nodes use the file
-// system, so without force WhileStopped needs a running name server. If there is none, the error is
-// Unavailable, which the caller retries.
+// WhileStopped stops a file system's name server, and makes a change while none is running. Only a name
+// server knows whether nodes use the file system, so without force WhileStopped needs a running name
+// server. If there is none, the error is Unavailable, which the caller retries.
 func (c *Controller) WhileStopped(ctx context.Context, v *state.Volume, force bool, change func() error) error {
 	report := c.Server(v)
 	if report == nil && !force {
@@ -188,7 +188,7 @@ func (c *Controller) SetDataVolume(ctx context.Context, r *filespb.SetDataVolume
 	if err != nil {
 		return nil, err
 	}
-	if r.GetEpoch() != 0 && layout.Epoch(r.GetEpoch()) < index.Epoch { // Its successor may have purged the volume for good.
+	if r.GetEpoch() != 0 && layout.Epoch(r.GetEpoch()) < index.Epoch { // The caller's successor may have purged the volume.
 		return nil, errs.New(errs.LeaseLost, "", "the name server has lost the lease of %s", index.FullName())
 	}
 	name, command := files.DataVolume(r.GetId(), files.VolumeNumber(r.GetNumber())), state.CommandID(c.rt.Uint64()|1)

@@ -21,19 +21,22 @@ const (
 	// A host is stuck once it has reported for stuckAfter, without a pause of reportGap.
 	stuckAfter = 6 * time.Second
 	reportGap  = 4 * time.Second
-	// forgetAfter is how long a host must go without a report to count as served. It exceeds the pause that a move causes.
+	// forgetAfter is how long a host must go without a report to count as served. It is longer than the
+	// interruption that a move causes.
 	forgetAfter = 15 * time.Second
-	// minWitnesses is how many stuck hosts move a name server.
+	// minWitnesses is how many stuck hosts it takes to move a name server.
 	minWitnesses  = 2
-	maxWitnesses  = 1024 // of one file system
+	maxWitnesses  = 1024 // per file system
 	maxHostsNamed = 3
-	// avoidFor is how long a name server stays away from the chunk server that it has left, and status says so.
+	// avoidFor is how long a name server stays away from the chunk server that it has left, and how long
+	// the status reports the move.
 	avoidFor = 10 * time.Minute
 
 	clientNetworkHint = "\ncheck the firewalls and the network between those machines"
 )
 
-// moveDelay is the time between moves for hosts that no move has helped. Their own links are probably at fault.
+// moveDelay is the backoff between moves for hosts that earlier moves have not helped. Their own links are
+// probably at fault.
 var moveDelay = task.Backoff{First: 2 * time.Minute, Max: time.Hour}
 
 // witness is a client host that cannot connect to a chunk server.
@@ -94,7 +97,7 @@ func (ws *witnesses) demandMove(server layout.ServerID, now time.Time) bool {
 	return len(slices.DeleteFunc(ws.stuck(server, now), waits)) >= minWitnesses
 }
 
-// noteMove charges a move to all hosts that report, including those that are not yet stuck.
+// noteMove counts a move against all hosts that are reporting, including those that are not yet stuck.
 func (ws *witnesses) noteMove(from layout.ServerID, now time.Time) {
 	ws.left, ws.leftAt, ws.leftFor = from, now, slices.Sorted(maps.Keys(ws.byHost))
 	for host, w := range ws.byHost {
@@ -104,7 +107,8 @@ func (ws *witnesses) noteMove(from layout.ServerID, now time.Time) {
 	}
 }
 
-// noteUnreached takes the report that may come with a call. It ignores one about a server whose failure the cell knows.
+// noteUnreached records the connection failure that a call may report. It ignores reports about a server
+// that the cell already knows has failed.
 func (c *Controller) noteUnreached(ctx context.Context, view *state.View, index *state.Volume) {
 	id, reported := files.Unreached(ctx)
 	if server, _ := view.Server(id); reported && c.leader.TakesWork(&server) {

@@ -44,7 +44,7 @@ func (s *Service) ProtectInference(ctx context.Context) (wait func()) {
 	return retries.Close
 }
 
-// retry repeats a command until it succeeds, it is refused for good, or ctx ends.
+// retry repeats a command until it succeeds, it fails permanently, or ctx ends.
 func (s *Service) retry(ctx context.Context, cmd state.SetClass) {
 	for {
 		if err := s.store.Runtime.Sleep(ctx, defaultRetry); err != nil {

@@ -22,13 +22,13 @@ import (
 	"strake/proto/pb"
 )
 
-// announceEvery is the least time between two events about one class.
+// announceEvery is the minimum time between two events about one class.
 const announceEvery = 10 * time.Minute
 
 // Service implements pb.ObjectivesServer. It is safe for concurrent use.
 type Service struct {
 	pb.UnimplementedObjectivesServer
-	// Clients holds what applications saw of all objectives, whether they are enforced or not.
+	// Clients holds the latencies that applications observed for all objectives, whether enforced or not.
 	Clients clients.Ledger
 
 	store    *consensus.Store
@@ -48,7 +48,7 @@ type protected struct {
 	class qos.Class
 	// changed is the class's ClassRecord.Changed. It also shows a change that was undone between two reports.
 	changed uint64
-	// lower lists the classes that may be slowed for it, that of the lowest weight first.
+	// lower lists the classes that may be slowed to protect this class, lowest weight first.
 	lower []layout.Class
 	// controller is nil until the first report, because only a new controller adopts the previous leader's ceilings.
 	controller *feedback.Controller
@@ -144,7 +144,8 @@ func (s *Service) ReportLatency(_ context.Context, r *pb.ReportLatencyRequest) (
 	return reply, nil
 }
 
-// guard tells a chunk server what it may do for the class by itself.
+// guard tells a chunk server which classes it may slow on its own to protect the class, and which tenants
+// are excused.
 func (p *protected) guard() *objectivepb.Guard {
 	g := &objectivepb.Guard{Protected: uint32(p.class.Number)}
 	for _, class := range p.lower {

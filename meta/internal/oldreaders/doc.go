@@ -1,9 +1,9 @@
-// Package oldreaders keeps compaction away from the snapshots that clients of earlier releases read.
+// Package oldreaders prevents the compaction of snapshots that clients of earlier releases read.
 //
 // A session's pins end with the session, which expires after seconds. A current client that comes
-// back finds that its snapshot was compacted, and loads the new map. A client from before compaction
-// cannot, and would fail for good. So for a client that does not say that it follows compactions, the
-// leader records each open snapshot in a table, where it outlives the session.
+// back finds that its snapshot was compacted, and loads the new map. A client that predates compaction
+// cannot do that, and would fail permanently. So for a client that does not declare support for compaction,
+// the leader records each open snapshot in a table, where it outlives the session.
 //
 // # The rule
 //

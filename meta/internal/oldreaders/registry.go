@@ -33,8 +33,8 @@ type Reader struct {
 	Snapshot layout.SnapshotID `cbor:"1,keyasint"`
 	Session  layout.SessionID  `cbor:"2,keyasint"`
 	Owner    string            `cbor:"3,keyasint,omitempty"`
-	Tenant   string            `cbor:"4,keyasint,omitempty"` // of the session
-	// AwayUnix is when the session was found to have expired, and 0 while it lives.
+	Tenant   string            `cbor:"4,keyasint,omitempty"` // the session's tenant
+	// AwayUnix is when the session was found to have expired, and 0 while the session is open.
 	AwayUnix int64 `cbor:"5,keyasint,omitempty"`
 }
 
@@ -83,7 +83,7 @@ func New(store *consensus.Store) *Registry {
 	return &Registry{store: store, old: map[layout.SessionID]bool{}}
 }
 
-// Saw notes what a client says of itself when it opens or renews a session.
+// Saw records whether a client supports compaction, as it declares when it opens or renews a session.
 func (g *Registry) Saw(id layout.SessionID, followsCompaction bool) {
 	if followsCompaction {
 		return
@@ -141,7 +141,7 @@ func (g *Registry) Release(ctx context.Context, s *state.Session, snapshots ...l
 	return nil
 }
 
-// Sweep notes which readers are away, and deletes the records that have ended.
+// Sweep marks the readers whose sessions have expired, and deletes the records that have ended.
 func (g *Registry) Sweep(ctx context.Context) error {
 	g.mu.Lock()
 	view := g.store.View()

@@ -10,8 +10,8 @@ import (
 	"strake/meta/state"
 )
 
-// Planner guards the planner of the current term. Outside a term it drops what it is
-// told, because the next leader starts all timeouts again.
+// Planner guards the planner of the current term. Outside a term it ignores all input, because the next
+// leader starts all timeouts again.
 //
 // Its clock skips periods in which the process was paused (a suspended machine, SIGSTOP):
 // a server or session that seemed unresponsive during a pause may in fact have called.
@@ -78,7 +78,7 @@ func (c *Planner) Renewed(id layout.SessionID) {
 	c.With(func(p *reconcile.Planner, now time.Duration) { p.Kept(id, now) })
 }
 
-// TierChanged has the planner look for shards that are outside their volume's tier.
+// TierChanged makes the planner look for shards that are outside their volume's tier.
 func (c *Planner) TierChanged() {
 	c.With(func(p *reconcile.Planner, _ time.Duration) { p.TierChanged() })
 }
@@ -93,7 +93,7 @@ func (c *Planner) SnapshotOpened(view *state.View, id layout.SnapshotID) {
 	c.With(func(p *reconcile.Planner, now time.Duration) { p.SnapshotOpened(view, id, now) })
 }
 
-// Held returns what snapshots hold of a volume.
+// Held returns the parts of a volume that its snapshots hold.
 func (c *Planner) Held(view *state.View, id layout.VolumeID) (held layout.Held) {
 	c.With(func(p *reconcile.Planner, _ time.Duration) { held = p.Held(view, id) })
 	return held

@@ -18,7 +18,8 @@ const maxCopies = 8
 
 // oldCopies remembers older generations of shards that are marked lost. If a shard was rebuilt with holes,
 // the copy that it replaced may come back and supply the missing blocks. Chunk servers list what they hold
-// in their sweeps, so a new leader learns it again. The zero value is ready, and safe for concurrent use.
+// in their sweeps, so a new leader learns of the copies again. The zero value is ready, and safe for
+// concurrent use.
 type oldCopies struct {
 	mu sync.Mutex
 	by map[layout.SegmentID][]*pb.ShardRef // guarded by mu

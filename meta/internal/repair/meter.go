@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	rateWindow = 20 * time.Second // over which the rate is averaged
+	rateWindow = 20 * time.Second // the period over which the rate is averaged
 	burstGap   = 3 * time.Second  // the idle time that ends a burst of rebuilds
 )
 
@@ -28,11 +28,12 @@ type Meter struct {
 	mu     sync.Mutex // guards all below
 	totals Totals
 
-	// The rate counts shards by their length, like the remaining work: a repair writes little.
+	// The rate counts shards by their full length, as the remaining work does. Bytes written would
+	// understate it, because a repair writes little.
 	running          int       // tasks
-	ended            time.Time // of the last task
+	ended            time.Time // when the last task ended
 	burst            uint64    // bytes in the current burst
-	begun            time.Time // of the current window
+	begun            time.Time // when the current window began
 	window, previous uint64    // bytes in the current window and in the previous one
 }
 
@@ -88,9 +89,9 @@ func (m *Meter) rotate(now time.Time) {
 	}
 }
 
-// Read returns the totals, the recent rate in bytes a second, and the seconds that the bytes
-// left will take, or 0 if that is unknown. The rate ignores the shards in flight, and small
-// ones finish first, so there is no estimate until the burst has rebuilt half of inFlight.
+// Read returns the totals, the recent rate in bytes per second, and the estimated seconds for the remaining
+// bytes, or 0 if that is unknown. The rate ignores the shards in flight, and small ones finish first, so
+// there is no estimate until the burst has rebuilt half of inFlight.
 func (m *Meter) Read(now time.Time, left, inFlight uint64) (totals Totals, rate, eta uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

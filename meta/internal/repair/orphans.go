@@ -35,10 +35,10 @@ func NewOrphans(store *consensus.Store, alive *fleet.Liveness, planner *plan.Pla
 	return &Orphans{store: store, alive: alive, planner: planner}
 }
 
-// CheckShards classifies a server's shards, in two passes. The first finds candidates on which no task
-// works. Then the leader confirms its term and applies everything that was proposed before,
-// so the second pass cannot miss a placement that a finished task or an earlier leader
-// recorded. The caller starts no task on a shard that it asks about.
+// CheckShards classifies a server's shards, in two passes. The first pass finds candidates that no task is
+// working on. Then the leader confirms its term and applies everything that was proposed before, so the
+// second pass cannot miss a placement that a finished task or an earlier leader recorded. The caller starts
+// no task on a shard that it asks about.
 func (o *Orphans) CheckShards(ctx context.Context, r *pb.CheckShardsRequest) (*pb.CheckShardsReply, error) {
 	if len(r.GetShards()) > maxChecked {
 		return nil, errs.New(errs.TooLarge, "check shards", "%d shards, at most %d", len(r.GetShards()), maxChecked)
@@ -60,9 +60,9 @@ func (o *Orphans) CheckShards(ctx context.Context, r *pb.CheckShardsRequest) (*p
 }
 
 // Missing returns up to maxChecked finalized shards that are placed on the request's device
-// and are not in the request. The caller then looks for each. A shard is on its device before
-// the state places it there, and is deleted only after the state has moved it, so one that
-// is not found then is lost.
+// and are not in the request. The caller then looks for each of them on the device. A shard is on its
+// device before the state places it there, and is deleted only after the state has moved it, so a shard
+// that the caller does not find is lost.
 func Missing(view *state.View, r *pb.CheckShardsRequest) (list []*pb.ShardRef) {
 	dev := layout.DeviceID(r.GetDevice())
 	if d, ok := view.Device(dev); !ok || d.Server != layout.ServerID(r.GetServer()) || d.State == state.DeviceDead {

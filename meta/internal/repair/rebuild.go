@@ -28,7 +28,7 @@ type Rebuild struct {
 	Copies []*pb.ShardRef
 }
 
-// Run carries out a task. The result is the target's answer, also after a failure.
+// Run carries out a task. It returns the target's reply even after a failure.
 func (m Rebuild) Run(t reconcile.Rebuild) (*pb.RebuiltShard, error) {
 	view := m.View()
 	seg, ok := view.Segment(t.Segment)
@@ -82,7 +82,7 @@ func (m Rebuild) oldShardHasReturned(t reconcile.Rebuild) bool {
 }
 
 // placeIncomplete puts a new shard with holes in the old one's place, still marked lost. The
-// old one is not deleted: it stays until the segment is whole.
+// old one is not deleted: it stays until the segment is fully redundant.
 func (m Rebuild) placeIncomplete(t reconcile.Rebuild) error {
 	if t.InPlace {
 		return nil

@@ -26,7 +26,7 @@ type Rebuilder struct {
 	Chunks  *fleet.Client
 	Planner *plan.Planner
 	Orphans *Orphans      // knows older generations of lost shards
-	Timeout time.Duration // of an urgent rebuild; others get more
+	Timeout time.Duration // timeout of an urgent rebuild; other rebuilds get more time
 	Poll    time.Duration // how often a rebuild checks whether it is recalled
 
 	Meter Meter
@@ -80,7 +80,7 @@ func (rb *Rebuilder) steps(ctx context.Context, t reconcile.Rebuild) Rebuild {
 }
 
 // untilRecalled returns a context that ends with the cause errRecalled when the planner
-// recalls the task. It covers only the chunk server's work: a finished shard is recorded.
+// recalls the task. It covers only the chunk server's work, so a shard that has finished is still recorded.
 func (rb *Rebuilder) untilRecalled(ctx context.Context, t reconcile.Rebuild) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	watcher := task.NewGroup(rb.Store.Runtime)
@@ -117,9 +117,9 @@ func (rb *Rebuilder) callRebuild(ctx context.Context, id layout.ServerID, r *pb.
 	return reply.Results[0], nil
 }
 
-// slowestRebuilds is the least bandwidth, in bytes a second, that all non-urgent rebuilds together get of
-// a device. It is half of the scheduler's floor beside a latency target, because scrubs
-// share that floor and some sources are read more than others.
+// slowestRebuilds is the minimum bandwidth, in bytes per second, that all non-urgent rebuilds together get
+// on a device. It is half of the minimum that the scheduler grants while a latency target is active,
+// because scrubs share that minimum and some sources are read more than others.
 const slowestRebuilds = 2 << 20
 
 // timeout returns how long a rebuild may take. For each of its slots, a device reads the old

@@ -100,7 +100,7 @@ func Reported(view *state.View, reports []*pb.ShardReport) (lost []state.ShardAt
 }
 
 // segmentOf returns a report's segment, if the report counts. A report of a missing shard on a device that
-// is down does not count: the device may come back with it.
+// is down does not count: the device may return with the shard intact.
 func segmentOf(view *state.View, r *pb.ShardReport) (state.Segment, bool) {
 	seg, ok := placedIn(view, r.GetShard())
 	d, _ := view.Device(layout.DeviceID(r.GetShard().GetDevice()))

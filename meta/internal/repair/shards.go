@@ -94,8 +94,8 @@ func RecordFinalized(seg *state.Segment, asked []reconcile.Shard, failed map[lay
 }
 
 // lostOf returns the shards that a finalization leaves out. It fails if a server did not answer
-// for its shard, or fewer than k shards are healthy. An error about a shard itself costs
-// only that shard, which is rebuilt later.
+// for its shard, or fewer than k shards are healthy. An error about a specific shard loses only that shard,
+// which is rebuilt later.
 func lostOf(seg *state.Segment, asked []reconcile.Shard, failed map[layout.ShardIndex]error) (lost []state.ShardAt, err error) {
 	var healthy layout.Mask
 	for _, a := range asked {
@@ -164,8 +164,8 @@ func volumeName(view *state.View, id layout.SegmentID) string {
 	return v.FullName()
 }
 
-// recordBadParity puts the wrong parity that deep scrubs report into the replicated state.
-// Until all metadata servers can read that, the leader only counts the report.
+// recordBadParity records in the replicated state the parity mismatches that deep scrubs report. Until all
+// metadata servers support that command, the leader only counts the report.
 func (s *Shards) recordBadParity(ctx context.Context, r *pb.ReportShardsRequest) error {
 	for _, report := range r.GetReports() {
 		view, at := s.store.View(), wire.ShardAt(report.GetShard())

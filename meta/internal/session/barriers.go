@@ -17,7 +17,8 @@ import (
 const (
 	// barrierTimeout limits the wait for writers. After it the snapshot is refused.
 	barrierTimeout = 5 * time.Second
-	// barrierRetry is when a writer is asked again: it may still have been opening the volume.
+	// barrierRetry is the delay before a writer is asked again, because it may still have been opening the
+	// volume.
 	barrierRetry = 500 * time.Millisecond
 )
 
@@ -30,7 +31,7 @@ type Barriers struct {
 	rt       task.Runtime
 
 	mu   sync.Mutex
-	open map[uint64]*barrier // guarded by mu: unanswered
+	open map[uint64]*barrier // guarded by mu: the unanswered barriers
 }
 
 // barrier is one request to one volume's writer.

@@ -11,7 +11,7 @@ import (
 
 const (
 	blockedStale = 10 * time.Second // how long a writer's report is valid
-	maxBlocked   = 1 << 14          // reports that are kept
+	maxBlocked   = 1 << 14          // maximum number of reports that are kept
 )
 
 // BlockedWriters holds the recent reports of writers whose acknowledgements are delayed. Writers repeat
@@ -27,7 +27,7 @@ type BlockedWriters struct {
 // Blocked is one writer's report.
 type Blocked struct {
 	At     time.Time
-	Epoch  layout.Epoch    // of the writer
+	Epoch  layout.Epoch    // the writer's epoch
 	Server layout.ServerID // 0 means that it waits for a new segment
 	Wait   time.Duration
 	Reason string

@@ -7,7 +7,8 @@ import (
 	"strake/internal/layout"
 )
 
-// departures counts the moves away from each server in the current minute. The zero value is empty.
+// departures counts the writers' moves (failovers) away from each server in the current minute. The zero
+// value is empty.
 //
 // A wide writer uses most of a cell's servers, so one slow server makes most writers move. That is not an
 // overload, so the cell's budget is charged for only one of those moves. In an overload every server is

@@ -5,6 +5,6 @@
 //   - [MoveLimiter] limits how often writers may leave a slow server.
 //   - [BlockedWriters] remembers which writers wait, and for what.
 //
-// None of it grants a right: sessions and leases end only by commands. Each type has its
-// own mutex, which is never held during a wait.
+// None of this state is authoritative: sessions and leases end only through replicated commands. Each type
+// has its own mutex, which is never held during a wait.
 package session

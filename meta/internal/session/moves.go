@@ -23,9 +23,9 @@ const (
 	recountAfter = 10 * time.Second
 )
 
-// MoveBudget limits the moves that writers make after a timeout: one a second for each volume, and a
-// twentieth of the open segments a minute for the cell, but at least ten. It reads no
-// clock; the caller's must not go back. The zero value is a full budget.
+// MoveBudget limits the moves that writers make after a timeout: one per second for each volume, and a
+// twentieth of the open segments per minute for the cell, but at least ten. It reads no clock, and the
+// times that the caller passes must not decrease. The zero value is a full budget.
 type MoveBudget struct {
 	cell    *tokenbucket.Bucket // nil means full
 	open    int                 // open segments at the last count

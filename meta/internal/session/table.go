@@ -32,7 +32,7 @@ type Table struct {
 type mailbox struct {
 	queue    []*pb.SessionEvent
 	changed  chan struct{} // closed and replaced when the queue grows or the session ends
-	overflow bool          // it did not fetch its events, and is not renewed any more
+	overflow bool          // the session did not fetch its events, and can no longer be renewed
 }
 
 // NewTable returns a Table that is outside a term.
@@ -53,7 +53,7 @@ func (t *Table) Begin(term uint64, all []state.Session) {
 
 func newMailbox() *mailbox { return &mailbox{changed: make(chan struct{})} }
 
-// End ends the term, and sends waiting callers to the next leader.
+// End ends the term, and makes waiting callers fail with NotLeader, so that they retry at the next leader.
 func (t *Table) End() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -13,7 +13,7 @@ const maxBoosted = 64
 // load is a claimant's usage over all devices.
 type load struct {
 	usage
-	busiest qos.Rate // served by one device
+	busiest qos.Rate // the highest rate that one device served
 }
 
 func (l *load) add(u usage) {
@@ -35,7 +35,7 @@ func (l *load) of(reserved qos.Rate) regulate.Usage {
 	return regulate.Usage{Total: part(l.served), Busiest: part(l.busiest), Throttled: l.wanted.Bytes-l.served.Bytes >= minQueued}
 }
 
-// minQueued is what remains in the smoothed demand of one small request that was queued two seconds ago.
+// minQueued is the smoothed demand, in bytes, that remains two seconds after one small request was queued.
 const minQueued = 256
 
 func higher(a, b qos.Rate) qos.Rate {

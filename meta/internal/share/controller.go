@@ -52,14 +52,15 @@ func (ctl *Controller) Heartbeat(view *state.View, srv *state.Server, r *pb.Hear
 		reply.Classes = wire.ClassesOut(view)
 	}
 	if !ctl.knows(srv.Devices) && !ctl.knows(ctl.dividable(nil, view, srv)) {
-		ctl.divideShares(view) // to a server, no shares mean no reservation and no limit
+		ctl.divideShares(view) // a server would treat missing shares as no reservation and no limit
 	}
 	reply.Shares, reply.FlowLimits = ctl.of(srv.Devices), ctl.flows.heartbeat(srv.Devices, r)
 	ctl.jobs.heartbeat(view, srv.Devices, r, reply)
 }
 
-// classVersion numbers the classes that chunk servers are sent; 0 stands for the built-in ones. Leaders
-// of earlier releases used odd numbers for a temporary change, which the next heartbeat ends.
+// classVersion returns the version of the class settings that are sent to chunk servers; 0 stands for the
+// built-in classes. Leaders of earlier releases used odd numbers for a temporary change, which the next
+// heartbeat ends.
 func classVersion(changed uint64) uint64 { return changed << 1 }
 
 // dividable appends the devices of a server that get shares. A server that a new leader still

@@ -14,18 +14,18 @@ import (
 )
 
 const (
-	// regulateEvery is the least time between two steps. A step waits up to maxStep for a heartbeat about
-	// every device, because work that is not reported would raise the limits.
+	// regulateEvery is the minimum time between two control steps. A step waits up to maxStep for a
+	// heartbeat about every device, because work that is not reported would raise the limits.
 	regulateEvery = 900 * time.Millisecond
 	maxStep       = 3 * time.Second
-	// maxFlows bounds the regulated flows. Others keep their shares by demand.
+	// maxFlows bounds the regulated flows. Further flows keep their demand-based shares.
 	maxFlows = 1024
 )
 
 // flows regulates the limit of each tenant in each class. It is safe for concurrent use.
 type flows struct {
 	mu      sync.Mutex               // guards all below
-	limits  map[claimantKey]qos.Rate // of classes and tenants that have one
+	limits  map[claimantKey]qos.Rate // for the classes and tenants that have a limit
 	all     map[claimantKey]*flow
 	beats   map[layout.DeviceID]int64 // heartbeats since the last step
 	stepped time.Time

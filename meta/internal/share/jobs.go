@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// idleBeats is for how many heartbeats a job keeps its share of a device without using it.
+	// idleBeats is how many heartbeats a job keeps its share of a device without using it.
 	idleBeats = 10
 	// unusedSteps is the resolution of the unused part of a reservation. A finer one would
 	// change the tenant's shares on every device every second.
@@ -39,7 +39,7 @@ type jobTables struct {
 	byName  map[string]*job
 
 	uses    map[layout.DeviceID]map[*job]*use
-	boosted []*job // get a share of every device; at most maxBoosted
+	boosted []*job // jobs that get a share of every device; at most maxBoosted
 }
 
 // partID names a reservation's part in one class.
@@ -212,7 +212,7 @@ func (j *job) divide(uses []*use) {
 }
 
 // unused returns the part of a reservation that its job does not ask for. That is all of it
-// if the job's clients do not name it, or if the chunk servers do not know of jobs.
+// if the job's clients do not tag their I/O with it, or if the chunk servers do not support jobs.
 func (t *jobs) unused(r state.Reservation) qos.Rate {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -233,7 +233,7 @@ func (t *jobs) unused(r state.Reservation) qos.Rate {
 
 // JobStatus is what the leader knows of a reservation's job.
 type JobStatus struct {
-	Bound     bool // I/O has named the job lately
+	Bound     bool // recent I/O was tagged with the job
 	Delivered qos.Rate
 	Stall     time.Duration // reported in this term
 }

@@ -11,7 +11,8 @@ import (
 )
 
 // withTenantLimits adds the rate limits of tenants to claims. A limit covers all classes, so it is
-// first divided among them by the tenant's demand. Every class gets a part, or it would be unlimited.
+// first divided among them by the tenant's demand. Every class gets a nonzero part, because zero would mean
+// unlimited.
 func (s *Table) withTenantLimits(view *state.View, claims []claim) []claim {
 	classes, wanted := view.Classes(), sync.OnceValue(s.wantedInCell)
 	reserving := claims[:len(claims):len(claims)]

@@ -15,8 +15,8 @@ import (
 	"strake/proto/pb"
 )
 
-// Reserve admits a job's reservation. A dry run only reports whether it fits. confined says that
-// the tenant itself asks, not an administrator or a scheduler on its behalf.
+// Reserve admits a job's reservation. A dry run only reports whether it fits. confined says that the
+// request comes from the tenant itself, not from an administrator or a scheduler on its behalf.
 func (ctl *Controller) Reserve(ctx context.Context, r *pb.ReserveRequest, confined bool) (*pb.ReserveReply, error) {
 	if err := ctl.reserving.Acquire(ctx); err != nil {
 		return nil, err

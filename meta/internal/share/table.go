@@ -25,14 +25,14 @@ type Table struct {
 	mu         sync.Mutex // guards all below
 	devices    map[layout.DeviceID]*device
 	among      []layout.DeviceID // the devices that parts were divided among
-	parts      []division        // of the claimants with a reservation or a limit
+	parts      []division        // one for each claimant with a reservation or a limit
 	capacities map[layout.DeviceID]*pb.DeviceCapacity
 	renewed    map[state.ReservationID]renewal
 }
 
 // device is what is known of the work on one device.
 type device struct {
-	position int // in Table.among; -1 means not there
+	position int // index in Table.among; -1 if absent
 	usage    map[claimantKey]usage
 }
 
@@ -237,7 +237,7 @@ func (s *Table) Served(class layout.Class, tenant layout.TenantID) (sum qos.Rate
 	return sum
 }
 
-// left returns a reservation's remaining TTL. One that is seen for the first time has all of it.
+// left returns a reservation's remaining TTL. A reservation that is seen for the first time has its full TTL.
 func (s *Table) left(r state.Reservation) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -255,7 +255,7 @@ type claimant struct {
 	tenant layout.TenantID // 0 means the class as a whole
 }
 
-// claimantKey is a claimant without padding, which maps hash as one word.
+// claimantKey is a claimant without padding, so that Go's maps can hash it as one word.
 type claimantKey struct{ class, tenant uint32 }
 
 func (c claimant) key() claimantKey { return claimantKey{uint32(c.class), uint32(c.tenant)} }

@@ -11,7 +11,7 @@ import (
 	"strake/proto/pb"
 )
 
-// trafficAge is how long a server's last report counts.
+// trafficAge is how long a server's last report stays valid.
 const trafficAge = 5 * time.Second
 
 // traffic has each server's last report of what it served to the tenants.

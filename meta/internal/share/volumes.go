@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// demandTTL is how long a session's demand counts.
+	// demandTTL is how long a session's reported demand stays valid.
 	demandTTL = 3 * qos.ShareInterval
 	// A limit with more than manyUsers is divided at most every divideEvery, and not for each request.
 	manyUsers   = 32
@@ -43,7 +43,8 @@ type volumeDemand struct {
 	heard  time.Time
 }
 
-// VolumeShares records what a session wants of its volumes' limits, and returns their settings and its shares.
+// VolumeShares records a session's demand on volumes, and returns the volumes' QoS settings and the
+// session's shares of their limits.
 func (ctl *Controller) VolumeShares(view *state.View, session layout.SessionID, demands []*pb.VolumeDemand) (shares []*pb.VolumeShare) {
 	for _, d := range demands {
 		v, ok := view.Volume(layout.VolumeID(d.GetVolume()))

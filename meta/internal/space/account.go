@@ -9,7 +9,7 @@ import (
 	"strake/meta/state"
 )
 
-// Account says what holds a tenant's stored bytes, with parity. It leaves out garbage, and
+// Account breaks down a tenant's stored bytes, including parity. It leaves out garbage, and
 // segments that are being deleted.
 type Account struct {
 	Live        uint64
@@ -79,8 +79,8 @@ func accounts(view *state.View, name string, garbage Garbage, heldOf func(*state
 	return all
 }
 
-// most returns what a volume and its snapshots can refer to. The rest is garbage, even if no map
-// checkpoint has counted it yet.
+// most returns the maximum number of bytes that a volume and its snapshots can refer to. The rest is
+// garbage, even if no map checkpoint has counted it yet.
 func most(view *state.View, v *state.Volume) (bytes uint64) {
 	if !v.Purged {
 		bytes = withParity(v)
@@ -114,7 +114,8 @@ func heldBySnapshots(view *state.View, v *state.Volume) (bytes uint64) {
 
 func sealed(s *state.Segment) bool { return s.State == state.Sealed || s.State == state.Finalized }
 
-// branches iterates over a tenant's volumes, including removed and purged ones. "" is all tenants.
+// branches iterates over a tenant's volumes, including removed and purged ones. An empty name selects all
+// tenants.
 func branches(view *state.View, name string) iter.Seq[*state.Volume] {
 	return func(yield func(*state.Volume) bool) {
 		for _, next := range []func(last *state.Volume) ([]state.Volume, bool){

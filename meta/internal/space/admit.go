@@ -14,7 +14,7 @@ import (
 // CheckGeometry refuses a geometry in which the data that a volume has would not fit. Error: NoSpace.
 func (g *Governor) CheckGeometry(view *state.View, v *state.Volume, to layout.Geometry) error {
 	grows := Grows(v.Geometry, to)
-	if !grows && to.Shards() <= v.Geometry.Shards() { // it fits wherever the data is now
+	if !grows && to.Shards() <= v.Geometry.Shards() { // the rewritten data fits on the devices that hold it now
 		return nil
 	}
 	want := *v
@@ -43,7 +43,7 @@ func (g *Governor) CheckMove(view *state.View, v *state.Volume, to layout.Tier) 
 	return nil
 }
 
-// CheckDrain refuses to take devices away if their shards would find no room, or if a promise could no
+// CheckDrain refuses to remove devices if their shards would find no room, or if a promise could no
 // longer be kept. narrowed are the volumes that get another geometry with the drain. Error: NoSpace.
 func (g *Governor) CheckDrain(view *state.View, ids []layout.DeviceID, narrowed []state.Volume) error {
 	f := g.forecast(view, change{volumes: narrowed, leaving: ids})
@@ -82,7 +82,7 @@ func (g *Governor) worsensShortage(view *state.View, ids []layout.DeviceID, tier
 	return before == 0 || healthy && lacking > before
 }
 
-// Shortage says what a volume's change of geometry or tier lacks to finish, or returns "".
+// Shortage says what prevents a volume's change of geometry or tier from finishing, or returns "".
 func (g *Governor) Shortage(view *state.View, v *state.Volume) string {
 	f := g.forecast(view, change{})
 	if servers := TierOf(f.cluster, v.Tier).Servers(); servers < v.Geometry.Shards() {
@@ -100,8 +100,8 @@ func (g *Governor) Shortage(view *state.View, v *state.Volume) string {
 // Grows reports whether data takes more space in one geometry than in another.
 func Grows(from, to layout.Geometry) bool { return to.Shards()*int(from.K) > from.Shards()*int(to.K) }
 
-// checkRewrite refuses if the data that moves does not fit in the tier of v, beside the reservations.
-// A collector that makes data larger leaves the headroom alone.
+// checkRewrite refuses if the data that moves does not fit in the tier of v, in addition to the
+// reservations. If the rewrite makes the data larger, the headroom must also stay free.
 func (f *forecast) checkRewrite(v *state.Volume, grows bool) *errs.Error {
 	cell := f.tier(v.Tier, 0)
 	var headroom uint64

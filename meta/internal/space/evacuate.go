@@ -18,7 +18,7 @@ const maxSegments = 2048
 // leavingSegment is a segment with shards on devices that are draining or dead.
 type leavingSegment struct {
 	devices []layout.DeviceID  // by shard
-	length  layout.ShardOffset // of its longest shard, times the segments that it stands for
+	length  layout.ShardOffset // length of its longest shard, times the number of segments it represents
 	tier    layout.Tier
 }
 
@@ -59,8 +59,8 @@ func (f *forecast) leavingShards() []leavingSegment {
 	return list
 }
 
-// unsealedOn returns what a device holds beside its sealed shards. Only the device knows that amount, and
-// only as a total, so the forecast moves it in equal pieces that any server may take.
+// unsealedOn returns what a device holds in addition to its sealed shards. Only the device knows that
+// amount, and only as a total, so the forecast moves it in equal pieces that any server may take.
 func (f *forecast) unsealedOn(d *state.Device, inSealed uint64) []leavingSegment {
 	const pieces = 64
 	used := d.Used
@@ -75,15 +75,16 @@ func (f *forecast) unsealedOn(d *state.Device, inSealed uint64) []leavingSegment
 	return slices.Repeat([]leavingSegment{piece}, pieces)
 }
 
-// leaves reports whether the shards of a device will move. A dead one is not in the cluster, and so nil.
+// leaves reports whether the shards of a device will move. A dead device is not in the cluster, so d is nil
+// for it.
 func leaves(d *placement.Device) bool { return d == nil || d.State == state.DeviceDraining }
 
 // evacuate returns the cluster after the leaving shards have moved, and the bytes on draining devices
 // that found no room. One shard can go only to the servers that hold no other shard of its segment,
 // which a total of free space does not show. So this asks the real placement, shard by shard.
 //
-// A shard can take the only place of a later one, so the outcome depends on the order. It tries a few,
-// and returns the first that leaves a shard without room.
+// A shard can take the only space where a later shard would fit, so the outcome depends on the order.
+// evacuate tries a few random orders, and returns the first outcome that leaves a shard without room.
 func evacuate(cluster placement.Cluster, segments []leavingSegment) (after placement.Cluster, unplaceable uint64) {
 	const orders = 4
 	if len(segments) == 0 {

@@ -11,8 +11,8 @@ import (
 	"strake/meta/state/tenant"
 )
 
-// Refusal returns why the writes of a volume's writer are being refused, or nil. byQuota means that
-// the cell has the space.
+// Refusal returns why the writes of a volume's writer are being refused, or nil. byQuota means that the
+// tenant's quota is the cause, not the cell's space.
 func (g *Governor) Refusal(view *state.View, v *state.Volume) (byQuota bool, err error) {
 	r, ok := g.reportOf(v)
 	if !ok || r.FullSince.IsZero() || r.Reclaimable > 0 {

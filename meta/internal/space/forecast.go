@@ -11,8 +11,8 @@ import (
 
 // change is what an operator asks for. The zero value changes nothing.
 type change struct {
-	// volumes have the size, geometry and tier that they are to get. The geometry and tier also apply
-	// to their branches from before a rollback, and to a file system's data volumes.
+	// volumes lists the changed volumes with their requested size, geometry and tier. The geometry and tier
+	// also apply to their branches from before a rollback, and to a file system's data volumes.
 	volumes []state.Volume
 	// leaving are the devices that are to be drained or removed.
 	leaving []layout.DeviceID
@@ -88,7 +88,7 @@ func (f *forecast) planned(was *state.Volume) state.Volume {
 }
 
 // receivingTiers marks the tiers whose volumes store more than their devices hold, because data is on
-// its way there. That spares the other tiers a scan of all segments.
+// its way there. The other tiers then need no scan of all segments.
 func receivingTiers(view *state.View, cluster placement.Cluster) (receiving [len(layout.Tiers)]bool) {
 	if !view.Tiered() {
 		return receiving

@@ -40,7 +40,7 @@ func (g *Governor) FreesEach(view *state.View, id layout.VolumeID) map[layout.Sn
 }
 
 // heldAlone returns what each snapshot holds in segments that neither the head nor another one
-// needs. The holders of a segment are neighbours: by seq for data, and by root for map pages.
+// needs. The snapshots that hold a segment are adjacent in seq order for data, and in root order for map pages.
 func heldAlone(view *state.View, id layout.VolumeID, bySeq []*state.Frozen) map[layout.SnapshotID]uint64 {
 	byRoot := slices.Clone(bySeq)
 	slices.SortStableFunc(byRoot, func(a, b *state.Frozen) int { return cmp.Compare(a.Root.Number, b.Root.Number) })

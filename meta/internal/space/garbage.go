@@ -15,14 +15,15 @@ import (
 // Only a collector knows which blocks of its volume are live. The leader has the last report of a writer's
 // collector, or else the counts of the last map root. This file makes all estimates of garbage from them.
 
-// tally is what a volume's sealed segments and its last root say, in bytes with parity.
+// tally holds the sizes computed from a volume's sealed segments and its last root, in bytes with parity.
 type tally struct {
 	of tallyKey
 	// unheld is what the head stores in segments that no snapshot holds.
 	unheld uint64
-	// live is the most that the live blocks among those can need. It includes all that the root does not cover.
+	// live is an upper bound on the space that the live blocks in those segments need. Data that the root
+	// does not cover counts as live.
 	live uint64
-	// wider is what all segments take beyond what they would in the volume's geometry.
+	// wider is the space that would be saved if all segments had the volume's geometry.
 	wider uint64
 }
 
@@ -35,7 +36,8 @@ type tallyKey struct {
 	size, stored uint64
 }
 
-// tally reads a volume's segments, unless they are as they were at the last call. The caller holds g.mu.
+// tally computes a volume's tally from its segments, or returns the cached one if nothing has changed. The
+// caller holds g.mu.
 func (g *Governor) tally(view *state.View, v *state.Volume) tally {
 	t := tally{of: tallyKey{v.Root.Number, view.FrozenSeq(v.ID), v.Geometry, v.Purged, v.SizeBytes, v.StoredBytes}}
 	if last := g.tallies[v.ID]; last.of == t.of {
@@ -110,8 +112,9 @@ func (g *Governor) garbage(view *state.View, v *state.Volume) uint64 {
 	return t.unheld - t.live
 }
 
-// freeable returns the part of a volume's garbage that a promise may count as free. It leaves out what
-// collectors find too little to collect, and the parity that only a rewrite in a wider geometry would save.
+// freeable returns the part of a volume's garbage that a promise may count as free. It leaves out garbage
+// that is below the collectors' threshold, and the parity that only a rewrite in a wider geometry would
+// save.
 func (g *Governor) freeable(view *state.View, v *state.Volume) uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()

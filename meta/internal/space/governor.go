@@ -224,7 +224,7 @@ func (g *Governor) reportOf(v *state.Volume) (govern.Reported, bool) {
 	return g.core.Last(v.ID, writerEpoch(v))
 }
 
-// Short reports whether a volume competes for space that has just been short.
+// Short reports whether a volume competes for space that has recently been scarce.
 func (g *Governor) Short(v *state.Volume) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

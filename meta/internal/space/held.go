@@ -25,7 +25,7 @@ func holders(view *state.View, id layout.VolumeID) (list []*state.Frozen, descri
 		n, movable := view.Dependents(f)
 		movable = movable && !oldreaders.Keep(view, f)
 		described = append(described, &pb.HoldingSnapshot{Id: uint64(f.ID), Seq: uint64(f.Seq), InUse: !movable, Dependents: uint32(n)})
-		_ = binary.Write(hash, binary.LittleEndian, []uint64{uint64(f.ID), uint64(n)}) // a hash takes any write
+		_ = binary.Write(hash, binary.LittleEndian, []uint64{uint64(f.ID), uint64(n)}) // writing to a hash never fails
 		_ = binary.Write(hash, binary.LittleEndian, movable)
 		stamp = hash.Sum64() | 1
 	}

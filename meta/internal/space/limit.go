@@ -37,7 +37,7 @@ func (g *Governor) quota(s *usageSummary, view *state.View, name string) *govern
 	bytes, usage := min(record.QuotaStored, layout.MaxVolumeBytes), view.Usage(name)
 	q := &govern.Quota{Pool: s.pools[govern.Scope{Tenant: name}], Slack: int64(slack(bytes)),
 		Left: int64(bytes) - int64(usage.StoredBytes+usage.ReservedBytes)}
-	if q.Left-q.Pool.Reserved < q.Slack { // Only near the quota is it worth reading the tenant's volumes.
+	if q.Left-q.Pool.Reserved < q.Slack { // Reading the tenant's volumes is worthwhile only near the quota.
 		u := g.uncharged(s, view, name)
 		q.Pool.Garbage += u.garbage
 		q.Left += u.copies
@@ -45,7 +45,8 @@ func (g *Governor) quota(s *usageSummary, view *state.View, name string) *govern
 	return q
 }
 
-// uncharged is what a tenant stores without being charged for it, and no collector reports.
+// uncharged is what a tenant stores without being charged for it, apart from the garbage that collectors
+// report.
 type uncharged struct{ garbage, copies int64 }
 
 // uncharged reads a tenant's volumes, once for each usageSummary. The caller holds g.mu.

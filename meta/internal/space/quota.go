@@ -17,7 +17,7 @@ const (
 	finishingSnapshots = 6
 )
 
-// StoredLimit returns the stored bytes from which a tenant gets no new volumes and snapshots, or 0.
+// StoredLimit returns the stored bytes at which a tenant gets no new volumes and snapshots, or 0.
 func StoredLimit(r tenant.Record) uint64 {
 	if r.QuotaStored > 0 {
 		return r.QuotaStored

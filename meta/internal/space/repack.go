@@ -8,8 +8,8 @@ import (
 	"strake/meta/state"
 )
 
-// healthyServers counts the servers of a tier that are up and easy to reach, and have a device that is not slow.
-// It stops at the widest segment. In a cell of one server it counts devices.
+// healthyServers counts the servers of a tier that are up, have no faulty link, and have a device that is
+// not slow. It stops counting at the maximum segment width. In a cell of one server it counts devices.
 func (g *Governor) healthyServers(view *state.View, tier layout.Tier) int {
 	servers, _ := view.FleetSize()
 	var found []layout.ServerID

@@ -15,10 +15,10 @@ const VolumeSettings table.Table[Settings] = "volume-space"
 
 // Settings say which space a volume may take that others may not.
 type Settings struct {
-	// Tenant and Name find the volume, whose ID a rollback changes.
+	// Tenant and Name identify the volume, because a rollback changes its ID.
 	Tenant string `cbor:"1,keyasint,omitempty" since:"10"`
 	Name   string `cbor:"2,keyasint,omitempty" since:"10"`
-	// Reserved keeps space for the volume's whole size from other volumes.
+	// Reserved sets aside space for the volume's whole size, which other volumes cannot use.
 	Reserved bool `cbor:"3,keyasint,omitempty" since:"10"`
 	// EmergencyUntil is the Unix time until which the volume may use the emergency reserve.
 	EmergencyUntil int64 `cbor:"4,keyasint,omitempty" since:"10"`

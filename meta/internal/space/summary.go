@@ -67,7 +67,7 @@ func (g *Governor) countDevices(t *govern.Tier, cluster placement.Cluster, tier 
 	if w := &g.work.tiers[tier]; w.finishes {
 		t.Work = &govern.Work{Loads: w.loads, Grows: len(w.growth) > 0}
 	}
-	i := 0 // in cell.Devices, which has the order of the cluster
+	i := 0 // index in cell.Devices, which is in the same order as the cluster
 	for _, d := range cluster.Devices {
 		switch {
 		case d.Tier != tier || d.State == state.DeviceDraining:

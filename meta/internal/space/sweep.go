@@ -12,10 +12,11 @@ import (
 	"strake/meta/state/tenant"
 )
 
-// pendingFor is how long the exemption of a restore waits for its scratch volume.
+// pendingFor is how long a pending restore's quota exemption is kept while its scratch volume does not
+// exist yet.
 const pendingFor = time.Minute
 
-// Sweep deletes the records of volumes that are gone for good, and settings that have expired.
+// Sweep deletes the records of volumes that are permanently gone, and settings that have expired.
 func (g *Governor) Sweep(ctx context.Context) error {
 	if g.sweep(g.store.View(), new(table.Batch)) == 0 {
 		return nil
@@ -45,7 +46,7 @@ func (g *Governor) sweep(view *state.View, to table.Writer) (deleted int) {
 	return deleted
 }
 
-// exists reports whether the volume of some settings is in use, or can be undeleted.
+// exists reports whether the volume that s belongs to is in use, or can be undeleted.
 func exists(view *state.View, key string, s Settings) bool {
 	if v, ok := view.VolumeByName(s.Tenant, s.Name); ok && Key(&v) == key {
 		return true
@@ -53,7 +54,7 @@ func exists(view *state.View, key string, s Settings) bool {
 	return slices.ContainsFunc(RemovedAs(view, s.Tenant, s.Name), func(v state.Volume) bool { return Key(&v) == key })
 }
 
-// RemovedAs returns the removed volumes of a name.
+// RemovedAs returns the removed volumes that had the given name.
 func RemovedAs(view *state.View, tenant, name string) (list []state.Volume) {
 	for after, most := tenant+"/"+name+"/", 2; ; most = state.MaxPage {
 		page, more := view.RemovedVolumes(tenant, after, most)

@@ -8,7 +8,7 @@ import (
 )
 
 // TierOf returns the devices of a tier that take new shards, with the room that they have for
-// data. It holds no promises.
+// data. The result's Promised list is empty.
 func TierOf(cluster placement.Cluster, tier layout.Tier) fit.Cell {
 	cell := fit.Cell{Single: cluster.Single}
 	for i := range cluster.Devices {

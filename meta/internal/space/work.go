@@ -10,16 +10,18 @@ import (
 	"strake/meta/state"
 )
 
-// forecastPausePerSegment spaces the forecasts of a large cell, so that reading its segments takes a few percent of a core.
+// forecastPausePerSegment scales the interval between forecasts with the size of the cell, so that reading
+// its segments takes a few percent of a core.
 const forecastPausePerSegment = 20 * time.Microsecond
 
-// work is what the drains, rewrites and moves that were accepted still need, by a recent forecast. Writes
-// leave that room alone. An old forecast errs on the safe side, because what was done since counts twice.
+// work is the space that the accepted drains, rewrites and moves still need, according to a recent
+// forecast. Writes may not use that space. An old forecast errs on the safe side, because the work done
+// since then counts twice.
 type work struct {
-	applied uint64    // the index of the view that it is from
-	pending bool      // there was such work
+	applied uint64    // the log index of the view that the forecast used
+	pending bool      // the forecast found work in progress
 	next    time.Time // when another forecast is due
-	// takes is the change in the use of each device once shards have left it or have come.
+	// takes is the change in each device's used bytes once all shards have moved.
 	takes map[layout.DeviceID]int64
 	tiers [len(layout.Tiers)]tierWork
 }
@@ -27,7 +29,7 @@ type work struct {
 // tierWork is the zero value if the work in a tier cannot finish. No room is then withheld from writes.
 type tierWork struct {
 	finishes bool
-	loads    []fit.Load // the data that is written again, and the room that its collectors need
+	loads    []fit.Load // the data to be rewritten, and the room that its collectors need
 	growth   []fit.Load // the part of the data that a change of geometry adds
 }
 
@@ -102,7 +104,7 @@ func (f *forecast) takes() map[layout.DeviceID]int64 {
 	return takes
 }
 
-// work returns what the accepted work needs of a tier, and how far it is.
+// work returns the space that the accepted work needs in a tier, and the work's progress.
 func (f *forecast) work(tier layout.Tier) (tierWork, govern.Progress) {
 	if !f.mayFinish(tier, govern.LeftByRewrites) {
 		return tierWork{}, govern.Progress{}
@@ -115,9 +117,9 @@ func (f *forecast) work(tier layout.Tier) (tierWork, govern.Progress) {
 	return tierWork{finishes: true, loads: slices.Concat(f.moving[tier], kept), growth: f.added[tier]}, progress
 }
 
-// mayFinish reports whether the data that moves within or into a tier can find room, beside a part of the headroom.
-// It uses no safety margin, because writes may leave only the margin free, and the work must keep its
-// promised room even then.
+// mayFinish reports whether the data that moves within or into a tier can find room while the given
+// fraction of the headroom stays free. It uses no safety margin, because writes may leave only the margin
+// free, and the work must keep its promised room even then.
 func (f *forecast) mayFinish(tier layout.Tier, part float64) bool {
 	cell := f.tier(tier, 0)
 	tooWide := slices.ContainsFunc(f.moving[tier], func(l fit.Load) bool { return l.Geometry.Shards() > cell.Servers() })
@@ -133,7 +135,7 @@ func (f *forecast) headroom(cell fit.Cell, tier layout.Tier, part float64) []fit
 	return []fit.Load{{Geometry: f.added[tier][0].Geometry, Bytes: uint64(part * float64(cell.Headroom()))}}
 }
 
-// Promised returns the data that a tier is sure to get beyond what its volumes store: what reservations
+// Promised returns the data that a tier is committed to store beyond what its volumes store: what reservations
 // have not used, and what changes of geometry add.
 func (g *Governor) Promised(view *state.View, tier layout.Tier) []fit.Load {
 	g.mu.Lock()

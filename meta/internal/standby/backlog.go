@@ -53,8 +53,9 @@ func (s *Service) cacheOf(n layout.VolumeName) []byte {
 	return s.outcomeOf(n).cache
 }
 
-// backlogOf returns what a replica is known to lack. The last listing supplies the archives that no job has
-// examined, and the replica's row supplies an unfinished step even after a change of leader.
+// backlogOf returns the archives that a replica is known not to have copied yet. The last listing supplies
+// the archives that no job has examined, and the replica's row supplies an unfinished step even after a
+// change of leader.
 func backlogOf(view *state.View, r replica, o *outcome, listed offer) *standbypb.Backlog {
 	reported := o.report.GetVolume()
 	if r.isRun() || r.Kind == "" && reported.GetNewer() == "" {
@@ -77,7 +78,8 @@ func backlogOf(view *state.View, r replica, o *outcome, listed offer) *standbypb
 	return b
 }
 
-// withoutArrived returns a copy of a backlog, which may be nil, without an archive that has become the newest step since.
+// withoutArrived returns a copy of b, which may be nil. The copy omits the newer archive if that archive
+// has since become the newest step.
 func withoutArrived(b *standbypb.Backlog, newest *standbypb.Step) *standbypb.Backlog {
 	if b.GetNewer() == newest.GetArchive() && b.GetNewerTakenUnixNs() <= newest.GetTakenUnixNs() {
 		return &standbypb.Backlog{Older: b.GetOlder()}

@@ -2,8 +2,8 @@
 // store that the pattern matches, the cell keeps a replica, which jobs on chunk servers bring up to date in steps. Package archivejobs
 // schedules those jobs, and package client/archive/internal/standby has their code.
 //
-// A step changes the replica's volume in place, and ends with a snapshot. Users see only those snapshots, so a step appears whole
-// or not at all, and all steps of a volume share their blocks.
+// A step changes the replica's volume in place, and ends with a snapshot. Users see only those snapshots,
+// so a step appears atomically, and all steps of a volume share their blocks.
 //
 // # Invariants
 //

@@ -9,10 +9,10 @@ import (
 	"strake/meta/state"
 )
 
-// This file has what the leader and the name server of a replica tell each other. A file system cannot be rolled back as a volume
-// can, so its next name server sets the index back to the newest step.
+// This file holds the protocol between the leader and a replica's name server. Unlike a volume, a file
+// system cannot be rolled back, so its next name server reverts the index to the newest step.
 
-// requestReset has a file system's name server replaced by one that drops the unfinished steps.
+// requestReset asks that a file system's name server be replaced by one that drops the unfinished steps.
 func (r replica) requestReset(tx *consensus.Tx, index *state.Volume) {
 	if r.ResetFrom == 0 {
 		r.ResetFrom = index.Epoch + 1

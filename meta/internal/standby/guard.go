@@ -34,7 +34,7 @@ const (
 	removesSnapshot
 )
 
-// usesOf returns what a request does that concerns replicas.
+// usesOf returns the uses of volumes in a request that matter if the volume is a replica.
 func usesOf(view *state.View, request any) (uses []use) {
 	named := func(tenant, name string, a action) []use {
 		return []use{{volume: wire.RefIn(tenant, name, 0), action: a}}
@@ -63,7 +63,7 @@ func usesOf(view *state.View, request any) (uses []use) {
 		return named(r.Tenant, r.Name, changes)
 	case *pb.EvictTagRequest:
 		tag, _ := view.SnapshotByID(layout.SnapshotID(r.Tag))
-		branch, _ := view.Volume(tag.Volume) // After a rewind or staging, that is a hidden one with the same name.
+		branch, _ := view.Volume(tag.Volume) // After a rewind or staging, this is a hidden volume with the same name.
 		return named(branch.Tenant, branch.Name, changes)
 	case *pb.RemoveVolumeRequest:
 		return []use{{volume: wire.RefIn(r.Tenant, r.Name, r.Id), action: removes}}
@@ -79,7 +79,7 @@ func usesOf(view *state.View, request any) (uses []use) {
 	return uses
 }
 
-// Guard keeps users from changing replicas or reading half a step, and restricts each job to its own
+// Guard keeps users from changing replicas or reading a partly applied step, and restricts each job to its own
 // replica, for as long as the replica follows its source (S1).
 func (s *Service) Guard(handle grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, request any) (reply any, _ error) {
@@ -129,7 +129,8 @@ func (u use) checkJob(view *state.View, job Job) error {
 	v, missing := view.Resolve(u.volume)
 	switch isOwn := isReplica && r.Phase == following && r.name() == job.name; {
 	case isOwn && u.action == removesSnapshot && !r.isRun() && u.isSnapshotOpen(view):
-		// Its reader holds the data anyway, and a mount needs the name to outlive its process.
+		// The reader keeps the data alive anyway, and a mount needs the snapshot's name to survive a
+		// restart of its process.
 		return errs.New(errs.Busy, "", "the step %s is being read", u.snapshot)
 	case isOwn:
 		return nil
@@ -185,7 +186,7 @@ func (u use) isAllowed(view *state.View, r replica) bool {
 	case u.action == removesSnapshot && r.isRun():
 		return false
 	case u.action == removesSnapshot:
-		return u.snapshot != r.Newest.Snapshot // Without its snapshot, an older base at worst counts as unfinished again (S2).
+		return u.snapshot != r.Newest.Snapshot // An older base that loses its snapshot at worst counts as unfinished again (S2).
 	}
 	session, _ := view.Session(layout.SessionID(u.session))
 	return session.Janitor || layout.IsRecovery(session.Owner) || layout.IsJobNamed(session.Owner, layout.NameServerJob)

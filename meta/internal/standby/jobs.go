@@ -18,7 +18,8 @@ import (
 // were still being read during the previous run.
 const revisitInterval = time.Hour
 
-// Job is work for a chunk server. A standby has one that lists its store, and one for each name that it finds there.
+// Job is work for a chunk server. A standby has one job that lists its store, and one job for each name
+// that it finds there.
 type Job struct {
 	Key   string
 	Lists bool
@@ -34,10 +35,10 @@ type Job struct {
 // Standby returns the settings of the job's standby.
 func (j Job) Standby() *standbypb.Standby { return j.standby.message() }
 
-// offer is what a listing has shown of a name.
+// offer is what a listing of the store found for one name.
 type offer struct {
 	fingerprint uint64
-	newest      string // the archive that was written last, after the @; "" if the job did not say
+	newest      string // the archive that was written last, after the @; "" if the job did not report it
 }
 
 // scan is what the last listing of a store has found.
@@ -50,7 +51,8 @@ type scan struct {
 
 // outcome is what the jobs for a name have achieved.
 type outcome struct {
-	// upToDate is when a listing last showed nothing that the cell lacks, or else when this term first saw the name.
+	// upToDate is when a listing last showed that the cell had copied everything, or else when this term
+	// first saw the name.
 	upToDate time.Time
 
 	// These fields describe the last job that ended. input is empty if no job has ended yet.
@@ -103,7 +105,8 @@ func (s *Service) Jobs(view *state.View) (jobs []Job) {
 	return jobs
 }
 
-// localInput changes when something happens in this cell that a volume's job must look at. A job tells tags apart by their digests.
+// localInput changes when something happens in this cell that a volume's job must react to. It counts the
+// tags with digests, because a job identifies tags by their digests.
 func localInput(view *state.View, key string) string {
 	r, ok := find(view, key)
 	if !ok || r.Phase != following {
@@ -147,7 +150,7 @@ func (s *Service) names(view *state.View, list standbyList) []layout.VolumeName 
 	return slices.SortedFunc(maps.Keys(found), compareNames)
 }
 
-// Run gives a job a token for as long as call takes, and remembers how it has ended.
+// Run gives a job a token for the duration of call, and records the job's outcome.
 func (s *Service) Run(job Job, call func(token uint64) error) error {
 	token, r := s.store.Runtime.Uint64()|1, &running{Job: job}
 	s.mu.Lock()
@@ -190,7 +193,8 @@ func (o *outcome) end(job Job, err error) {
 	}
 }
 
-// revoke returns when no call with the job's token is in progress, and reports whether the token was revoked before.
+// revoke revokes the job's token, waiting until no call with the token is in progress. It reports whether
+// the token was already revoked.
 func (r *running) revoke() (was bool) {
 	r.calls.Lock()
 	defer r.calls.Unlock()
@@ -198,7 +202,7 @@ func (r *running) revoke() (was bool) {
 	return was
 }
 
-// revoke ends the tokens of the jobs for some names.
+// revoke revokes the tokens of the jobs whose names are selected.
 func (s *Service) revoke(selects func(layout.VolumeName) bool) {
 	s.mu.Lock()
 	jobs := slices.Collect(maps.Values(s.running))
@@ -210,7 +214,8 @@ func (s *Service) revoke(selects func(layout.VolumeName) bool) {
 	}
 }
 
-// asJob runs a call of the job with a token, unless that job may no longer work.
+// asJob runs call on behalf of the job that holds token. It fails if the token is revoked or the standby
+// was removed.
 func (s *Service) asJob(ctx context.Context, token uint64, call func(*state.View, Job) error) error {
 	ended := errs.New(errs.PermissionDenied, "", "the job of the standby has been ended")
 	s.mu.Lock()

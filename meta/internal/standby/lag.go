@@ -39,7 +39,7 @@ func problemText(err error) string {
 	return bounded(err.Error())
 }
 
-// describe returns the standbys and the replicas, with the names whose first step has not begun.
+// describe returns the standbys and the replicas, including the names whose first step has not begun.
 func (s *Service) describe(view *state.View) *standbypb.StandbyReply {
 	list, reply := standbysOf(view), &standbypb.StandbyReply{}
 	s.mu.Lock()

@@ -90,7 +90,8 @@ func withUncopied(list, before []*standbypb.Replica) []*standbypb.Replica {
 	return list
 }
 
-// finishPromotion goes as far as it can without waiting, and remembers why it has stopped.
+// finishPromotion advances a promotion as far as it can without waiting, and records the error that stopped
+// it, if any.
 func (s *Service) finishPromotion(ctx context.Context, r replica) {
 	s.revoke(func(n layout.VolumeName) bool { return n == r.name() })
 	var err error

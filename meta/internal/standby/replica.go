@@ -151,7 +151,8 @@ func (r *replica) begin(s step) {
 	r.Unfinished = append(others, s)
 }
 
-// rename follows a snapshot to its new name. A step that was to get that name gets the old one, so that it stays unfinished.
+// rename updates the steps after a snapshot was renamed. An unfinished step that was going to use the new
+// name gets the old name instead, so that it stays unfinished.
 func (r *replica) rename(from, to string) {
 	steps := []*step{&r.Newest, &r.Base}
 	for i := range r.Unfinished {

@@ -30,11 +30,11 @@ type Service struct {
 	leader *leader.Leader
 	store  *consensus.Store
 
-	// mu guards the rest, which lasts for a term.
+	// mu guards the fields below, which are reset for each term.
 	mu       sync.Mutex
 	running  map[uint64]*running
 	scans    map[string]scan                // by the key of the standby
-	outcomes map[layout.VolumeName]*outcome // of the last job for each name
+	outcomes map[layout.VolumeName]*outcome // the outcome of the last job for each name
 	stalls   map[string]error               // why promotions cannot finish, by the key of the replica
 }
 
@@ -59,7 +59,7 @@ func (s *Service) SetStandby(ctx context.Context, r *standbypb.Standby) (*standb
 		return nil, err
 	}
 	set.Setting = s.store.Runtime.Uint64()
-	if _, exists := standbys.Get(s.store.View(), set.key()); !exists { // A volume that was promoted before is now in the way.
+	if _, exists := standbys.Get(s.store.View(), set.key()); !exists { // Previously promoted volumes now count as name conflicts.
 		if err := s.forgetPromotions(ctx, set.pattern()); err != nil {
 			return nil, err
 		}
@@ -177,7 +177,7 @@ func (s *Service) ListStandbys(ctx context.Context, _ *standbypb.StandbyPattern)
 	return s.describe(view), nil
 }
 
-// viewOfTenant keeps a tenant's own replicas, without what concerns the store and the servers.
+// viewOfTenant keeps a tenant's own replicas, without any details about the store and the servers.
 func viewOfTenant(whole *standbypb.StandbyReply, tenant string) *standbypb.StandbyReply {
 	own := slices.DeleteFunc(whole.Replicas, func(r *standbypb.Replica) bool { return r.Tenant != tenant })
 	for _, r := range own {
@@ -229,7 +229,8 @@ func (s *Service) Maintain(ctx context.Context) error {
 	})
 }
 
-// isStale reports whether a row's volume is gone. One that can be undeleted keeps its row, because it may hold part of a step.
+// isStale reports whether a row's volume is gone. A volume that can be undeleted keeps its row, because it
+// may hold part of a step.
 func (r replica) isStale(view *state.View) bool {
 	if _, exists := r.volume(view); exists || r.isRun() {
 		return r.isEmptiedRun(view)

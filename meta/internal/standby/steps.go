@@ -12,7 +12,7 @@ import (
 	"strake/meta/state"
 )
 
-// This file has the calls of jobs.
+// This file holds the RPCs that standby jobs call.
 
 // GetStandbyJob implements standbypb.StandbysServer.
 func (s *Service) GetStandbyJob(ctx context.Context, _ *standbypb.GetStandbyJobRequest) (*standbypb.StandbyJob, error) {
@@ -71,7 +71,7 @@ func (s *Service) Create(ctx context.Context, cmd state.CreateVolume) (layout.Vo
 	return v.ID, err
 }
 
-// Creates reports whether a call that creates a volume is for Create.
+// Creates reports whether a request to create a volume must be handled by Create.
 func Creates(ctx context.Context, name string) bool {
 	return standbypb.StandbyJobOf(ctx) != 0 && layout.ReservedFor(name) == ""
 }

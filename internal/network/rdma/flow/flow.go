@@ -2,7 +2,7 @@ package flow
 
 import "strake/internal/errs"
 
-// The sizes are part of the protocol: both ends must use the same.
+// The sizes are part of the protocol: both ends must use the same values.
 const (
 	SlotSize = 32 << 10
 	Slots    = 32
@@ -55,7 +55,8 @@ func New() *State {
 	return s
 }
 
-// Room returns the send buffers that can be filled now. They are contiguous, and the caller's until Commit.
+// Room returns the send buffers that can be filled now. They are contiguous, and the caller owns them until
+// Commit.
 func (s *State) Room() Span {
 	return Span{s.next * SlotSize, min(s.credits, Slots-s.unsettled, Slots-s.next) * SlotSize}
 }

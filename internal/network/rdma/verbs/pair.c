@@ -8,7 +8,7 @@
 
 enum {
 	// A packet is sent again after 4.096 us * 2^16 = 268 ms, 6 times: a dead path fails after about 2 s.
-	// Soft-RoCE takes a count of 7 for unlimited.
+	// Soft-RoCE treats a count of 7 as unlimited.
 	ACK_TIMEOUT = 16,
 	RETRIES = 6,
 	// Credits keep a receiver from being "not ready". The count is finite (7 is not), so that a peer
@@ -140,7 +140,7 @@ int pair_post(struct pair *p, const struct pair_buffer *list, int receives, int 
 			.wr_id = sends,
 			.next = i + 1 < sends ? &out[i + 1] : NULL,
 			.sg_list = &parts[receives + i],
-			.num_sge = list[receives + i].length > 0, // some adapters take the length 0 for 2 GiB
+			.num_sge = list[receives + i].length > 0, // some adapters treat length 0 as 2 GiB
 			.opcode = IBV_WR_SEND_WITH_IMM,
 			.send_flags = i + 1 < sends ? 0 : IBV_SEND_SIGNALED,
 			.imm_data = htonl(list[receives + i].immediate),

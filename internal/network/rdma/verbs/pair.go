@@ -32,7 +32,7 @@ type pair struct {
 	events  *os.File // the completion channel, in Go's poller
 	poller  syscall.RawConn
 	unwatch func() bool        // keeps the device's removal from interrupting Wait; may be nil
-	errno   C.int              // of takeEvent
+	errno   C.int              // the result of takeEvent
 	take    func(uintptr) bool // takeEvent, made once so that Wait allocates nothing
 }
 
@@ -43,7 +43,7 @@ type shared struct {
 	completions [C.PAIR_BATCH]C.struct_pair_completion
 }
 
-// One post and one poll must hold both queues.
+// A single post or poll must have room for all entries of both queues.
 const _ = uint(C.PAIR_BATCH - flow.Sends - flow.Receives)
 
 // Open creates a queue pair and registers its memory. The error is ENOMEM or EPERM if too little memory may
@@ -168,7 +168,7 @@ func (p *pair) takeEvent(uintptr) bool {
 
 func (p *pair) Interrupt() { _ = p.events.Close() }
 
-// Close unmaps the memory only after the queue pair is gone, so late data lands nowhere.
+// Close unmaps the memory only after the queue pair is gone, so the adapter cannot write late data to it.
 func (p *pair) Close() {
 	if p.unwatch != nil {
 		p.unwatch()

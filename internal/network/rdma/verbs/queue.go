@@ -46,7 +46,8 @@ type Path struct {
 // Completion is either Sends sends that the peer has acknowledged, or one received message.
 type Completion struct{ Sends, Length, Credits int }
 
-// Queue is a queue pair. Wait and Interrupt may run beside the other methods, which run one at a time.
+// Queue is a queue pair. Wait and Interrupt may run concurrently with the other methods, which run one at a
+// time.
 type Queue interface {
 	// Memory is flow.Bytes long, and valid until Close.
 	Memory() []byte
@@ -54,7 +55,7 @@ type Queue interface {
 	// Connect makes the queue pair ready to send.
 	Connect(path Path) error
 	Post(work flow.Work) error
-	// Poll appends all completions to list. An error comes after those, and is final.
+	// Poll appends all completions to list. An error applies after those completions, and is permanent.
 	Poll(list []Completion) ([]Completion, error)
 	// Wait blocks until there may be completions that no Poll since the previous Wait has returned.
 	Wait() error

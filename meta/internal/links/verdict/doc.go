@@ -8,11 +8,12 @@
 // through others. A server is blamed if all its paths from the majority failed, or all its paths to the
 // majority, and there were at least two. Without a majority, no chunk server is blamed.
 //
-// The same rule is applied again with slow paths counted as failed. That pass spares a server whose link
+// The same rule is applied again with slow paths counted as failed. That pass exempts a server whose link
 // carries so much traffic that it must be busy rather than slow.
 //
-// Timing cannot tell a link of 1 Gbit/s from a busy processor. So a chunk server is also slow if its port
-// has negotiated a far lower speed than those of the majority, which no load affects.
+// Timing cannot distinguish a 1 Gbit/s link from a busy processor. So a chunk server is also slow if its
+// port has negotiated a far lower speed than the ports of the majority. Load does not affect the negotiated
+// speed.
 //
 // The leader is also blamed if most of the servers whose heartbeats it gets do not answer its calls.
 //

@@ -12,7 +12,7 @@ const (
 	slowPoints   = 1
 	brokenPoints = 2
 	faultyPoints = 4
-	// The hold doubles with each relapse within forgetAfter, up to maxHoldTimes the first.
+	// The hold doubles with each relapse within forgetAfter, up to maxHoldTimes times the first hold.
 	maxHoldTimes = 16
 	forgetAfter  = time.Hour
 )
@@ -51,7 +51,7 @@ type Judge struct {
 type record struct {
 	points   int
 	faulty   bool
-	fault    Fault // of the last blame
+	fault    Fault // the evidence from the last round that blamed the link
 	blamedAt time.Duration
 	hold     time.Duration
 }
@@ -99,7 +99,8 @@ func (j *Judge) Decide(round Round, now time.Duration) (changes []Change) {
 	return changes
 }
 
-// tooFewLeft reports whether half of the servers are faulty. The cell then cannot wait for their holds.
+// tooFewLeft reports whether half of the servers are faulty. The cell then cannot afford to wait for their
+// hold times to expire.
 func (j *Judge) tooFewLeft(servers []Node) bool {
 	faulty := 0
 	for _, n := range servers {
@@ -110,8 +111,9 @@ func (j *Judge) tooFewLeft(servers []Node) bool {
 	return 2*faulty >= len(servers)
 }
 
-// points weighs the blame of one round. Heavy packet loss stalls transfers. At a metadata server that counts
-// as broken, because two leaders in turn may have to find it, and because the verdict moves no data.
+// points returns the points that a link gains for a fault in one round. Heavy packet loss stalls transfers.
+// A metadata server with stalled transfers counts as broken rather than slow, because two successive
+// leaders may have to detect the fault, and because the verdict moves no data.
 func (a *analysis) points(n Node, fault Fault) int {
 	switch {
 	case fault.Symptom == None:

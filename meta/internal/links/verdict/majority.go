@@ -35,7 +35,7 @@ func (a *analysis) majority(bad func(Path) bool) map[Node]bool {
 			backward[p.To] = append(backward[p.To], p.From)
 		}
 	}
-	// A majority must include one of the first half.
+	// A majority must include a server from the first half of the list.
 	for _, start := range a.servers[:(len(a.servers)+1)/2] {
 		component, sources := reachable(start, forward), reachable(start, backward)
 		maps.DeleteFunc(component, func(n Node, _ bool) bool { return !sources[n] })

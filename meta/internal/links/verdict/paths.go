@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// A path gains a point when its probe fails, and loses one in a round that says nothing about it. It is
-	// blocked from blockedPoints on, and is forgotten at its first success.
+	// A path gains a point when its probe fails, and loses one in a round that does not probe it. It counts
+	// as blocked at blockedPoints or more, and is forgotten at its first success.
 	blockedPoints = 3
 	maxPoints     = blockedPoints + 1
 	// maxWatched is how many failed paths one server probes again in each round.

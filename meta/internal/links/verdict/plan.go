@@ -15,12 +15,13 @@ const (
 	// fullTransfers is how many transfers a full round may time on a path.
 	fullTransfers = 3
 
-	// Routine rounds time transfers so rarely that a path spends about transferBudget a round on them,
-	// but the interval stays between minTimedEvery and maxTimedEvery rounds.
+	// Routine rounds time transfers only occasionally, so that a path spends on average about
+	// transferBudget per round on them, but the interval stays between minTimedEvery and maxTimedEvery
+	// rounds.
 	transferBudget = 5 * time.Millisecond
 	minTimedEvery  = 2
 	maxTimedEvery  = 12
-	// maxRepeats is for how many rounds the schedule waits for a missing host.
+	// maxRepeats is how many rounds the schedule waits for a missing host.
 	maxRepeats = 3
 )
 
@@ -35,7 +36,7 @@ func (j *Judge) Plan(servers, members []Node, leader Node) (plan []Path) {
 	random := rand.New(rand.NewPCG(j.rounds, 0))
 	ring := slices.Clone(servers)
 	random.Shuffle(n, func(a, b int) { ring[a], ring[b] = ring[b], ring[a] })
-	steps := []int{1} // which connects all servers
+	steps := []int{1} // a step of 1 connects all servers in a ring
 	for _, step := range random.Perm(n - 2)[:min(witnesses-1, n-2)] {
 		steps = append(steps, step+2)
 	}
@@ -46,7 +47,7 @@ func (j *Judge) Plan(servers, members []Node, leader Node) (plan []Path) {
 	}
 	for i, member := range members {
 		attempts := transfers
-		if member == leader && replicated { // Its fault must be found early, to leave time for an election.
+		if member == leader && replicated { // Detect a faulty leader early, to leave time for an election.
 			attempts = max(transfers, 1)
 		}
 		for w := range witnesses {
@@ -59,9 +60,9 @@ func (j *Judge) Plan(servers, members []Node, leader Node) (plan []Path) {
 // effort returns how many witnesses each node has in the next round, and how many transfers each may time.
 func (j *Judge) effort(replicated bool) (witnesses, transfers int) {
 	switch {
-	case j.rounds == 0 && !replicated: // At first only a former leader is suspected, and there is none.
+	case j.rounds == 0 && !replicated: // Only a former leader is suspected at first, and this cell has none.
 		return fullWitnesses, 0
-	case j.full && j.usual >= j.limits.FastTransfer: // Every path would use all its attempts, on links with little to spare.
+	case j.full && j.usual >= j.limits.FastTransfer: // The links are slow, and every path would use all its attempts.
 		return fullWitnesses, 1
 	case j.full:
 		return fullWitnesses, fullTransfers

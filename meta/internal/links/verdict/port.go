@@ -2,8 +2,8 @@ package verdict
 
 import "slices"
 
-// A port is slow if most others are more than slowPortTimes as fast. That finds 1 Gbit/s among 25,
-// and lets a cell mix 10 Gbit/s with 100, or 25 with 400.
+// A port is slow if most others are more than slowPortTimes as fast. That detects a 1 Gbit/s port among 25
+// Gbit/s ports, but lets a cell mix 10 with 100 Gbit/s, or 25 with 400 Gbit/s.
 const slowPortTimes = 16
 
 // Port is the network port of a chunk server. Its speeds are in bytes a second, and 0 if unknown.
@@ -12,7 +12,7 @@ type Port struct {
 	Configured int64 // what the operator expects
 }
 
-// intended reports whether the operator expects no more of the port.
+// intended reports whether the port runs at least as fast as the operator has configured.
 func (p Port) intended() bool { return p.Configured > 0 && p.Speed >= p.Configured }
 
 // slowPorts returns the chunk servers whose ports came up at a far lower speed than those of the majority.

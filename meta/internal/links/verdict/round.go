@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// minWitnesses is how many paths must fail.
+	// minWitnesses is how many paths must fail before a node is blamed.
 	minWitnesses = 2
-	// A transfer is slow if it takes more than slowTimes as long as is usual.
+	// A transfer is slow if it takes more than slowTimes times the usual duration.
 	slowTimes = 8
 	// Distance and a busy processor delay small messages too. So a slow transfer must also take more than
 	// roundTrips round trips of a small message, each counted as at most maxRoundTrip.
@@ -74,14 +74,14 @@ type Fault struct {
 	Rate, Usual int64
 }
 
-// analysis is a Round with what follows from it.
+// analysis is a Round plus the values derived from it.
 type analysis struct {
 	Round
 	repeats []Path // the repeated paths, which are not in Paths
 	limits  Limits
 	hosts   map[Node]Host
 	servers []Node        // the chunk servers
-	usual   time.Duration // the lower quartile of the transfers, because one link is in many paths
+	usual   time.Duration // the lower quartile of the transfer times, because one slow link affects many paths
 	timed   bool          // usual was measured in this round
 }
 
@@ -124,14 +124,14 @@ func (a *analysis) has(n Node) bool {
 
 func failed(p Path) bool { return p.Symptom != None }
 
-// slowAfter returns the time from which a transfer is slow.
+// slowAfter returns the duration above which a transfer is slow.
 func (a *analysis) slowAfter() time.Duration { return max(a.limits.FastTransfer, slowTimes*a.usual) }
 
 func (a *analysis) slow(p Path) bool {
 	return p.Transfer > max(a.slowAfter(), roundTrips*min(p.RoundTrip, maxRoundTrip))
 }
 
-// busy reports whether a link carries more than a slow one could.
+// busy reports whether a link carries more traffic than a slow link could.
 func (a *analysis) busy(n Node) bool { return a.hosts[n].Traffic >= uint64(a.rate(a.slowAfter())) }
 
 func (a *analysis) rate(transfer time.Duration) int64 {
@@ -225,5 +225,5 @@ type SelfCheck struct {
 	Followers, Failed int
 }
 
-// Isolated reports whether the leader's own link explains the silence.
+// Isolated reports whether the leader's own link explains the missing heartbeats.
 func (c SelfCheck) Isolated() bool { return most(c.Answered, c.Asked) || most(c.Failed, c.Followers) }

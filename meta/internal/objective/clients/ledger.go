@@ -12,7 +12,8 @@ import (
 	"strake/meta/state"
 )
 
-// maxFlows bounds the windows of a Ledger. The calls of further flows count only in the totals.
+// maxFlows bounds the number of flows for which a Ledger keeps a window. The calls of further flows count
+// only in the totals.
 const maxFlows = 16 << 10
 
 // Ledger holds the clients' reports. Call Begin before the first one. It is safe for concurrent use.
@@ -20,11 +21,11 @@ type Ledger struct {
 	// mu guards all fields.
 	mu       sync.Mutex
 	version  uint64                  // the View.QoSChanged from which periods was built
-	periods  map[layout.Class]period // of the classes that have an objective
+	periods  map[layout.Class]period // one for each class that has an objective
 	swept    uint64                  // the minute of the last sweep
 	windows  map[flow]*window
 	sessions map[layout.SessionID]reporter
-	totals   [256]Calls // by class; they outlast a term, because they are exported as counters
+	totals   [256]Calls // by class; kept across terms, because they are exported as counters
 }
 
 // flow is a tenant's calls in one class.
@@ -36,10 +37,10 @@ type flow struct {
 // reporter is what the Ledger knows of a session.
 type reporter struct {
 	last uint64 // the number of its newest count
-	old  bool   // its release does not time calls
+	old  bool   // the client's release does not measure call latency
 }
 
-// Objectives returns what clients measure their calls against.
+// Objectives returns the objectives against which clients measure their calls.
 func Objectives(view *state.View) (list []*objectivepb.Objective) {
 	for _, c := range view.Classes() {
 		if slo := c.Class().SLO; slo.P99 > 0 {
@@ -59,7 +60,8 @@ func (l *Ledger) Begin(now time.Time, view *state.View) {
 	l.follow(now, view)
 }
 
-// Report adds the counts that a session has not reported before. old says that its release does not time calls.
+// Report adds the counts that a session has not reported before. old says that the client's release does
+// not measure call latency.
 func (l *Ledger) Report(now time.Time, view *state.View, id layout.SessionID, old bool, counts []*objectivepb.CallCount) {
 	session, open := view.Session(id)
 	if !open {
@@ -116,7 +118,7 @@ func (l *Ledger) sweep(minute uint64, view *state.View) {
 	})
 }
 
-// Summary returns the figures of one tenant, or of all if tenant is empty.
+// Summary returns the call counts of one tenant, or of all if tenant is empty.
 func (l *Ledger) Summary(now time.Time, view *state.View, tenant string) *objectivepb.GetClientLatencyReply {
 	l.mu.Lock()
 	defer l.mu.Unlock()

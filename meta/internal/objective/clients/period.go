@@ -49,7 +49,7 @@ func (l *Ledger) isCurrent(o *objectivepb.Objective) bool {
 	return exists && p.objective.P99Ns == o.GetP99Ns() && p.objective.Bytes == o.GetBytes()
 }
 
-// shortestPeriod returns the time that the figures of all objectives cover. The caller holds l.mu.
+// shortestPeriod returns the duration that the counts of every objective cover. The caller holds l.mu.
 func (l *Ledger) shortestPeriod(now time.Time) time.Duration {
 	shortest := longMinutes * time.Minute
 	for _, p := range l.periods {

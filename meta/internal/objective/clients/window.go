@@ -31,7 +31,7 @@ func (w *window) add(minute uint64, calls Calls) {
 	bucket.calls = bucket.calls.plus(calls)
 }
 
-// sum adds up a number of minutes, of which now is the last.
+// sum adds up the calls of the given number of minutes, ending with minute now.
 func (w *window) sum(now, minutes uint64) (sum Calls) {
 	for _, bucket := range w {
 		if bucket.minute+minutes > now {

@@ -26,18 +26,20 @@ type class struct {
 	Ceiling
 	// load is the class's current load on the servers that are involved.
 	load qos.Load
-	// recent is the sum of load and that of the step before. A burst that has just ended can still be the cause of late requests.
+	// recent is the sum of load and the previous step's load. A burst that has just ended can still be the
+	// cause of late requests.
 	recent qos.Load
-	// peak and peakWork follow load.Busiest and load.Work up at once and down slowly, so that a short pause does not look like a low rate.
+	// peak and peakWork track load.Busiest and load.Work. They rise immediately and decay slowly, so that a
+	// short pause does not look like a low rate.
 	peak, peakWork int64
-	// lastThrottled is when its requests last waited for the ceiling, or the ceiling was cut or adopted.
+	// lastThrottled is when its requests were last throttled by the ceiling, or the ceiling was cut or adopted.
 	lastThrottled time.Duration
 	descent       descent
 }
 
 func (cl *class) slowed() bool { return cl.Work > 0 }
 
-// throttled reports whether the class has a ceiling, and its requests wait for it.
+// throttled reports whether the class has a ceiling, and the ceiling is delaying its requests.
 func (cl *class) throttled() bool { return cl.slowed() && cl.load.Throttled }
 
 // release removes the ceiling, and forgets the rates from before it.
@@ -120,8 +122,8 @@ func (c *Controller) canBeSlowed(cl *class) bool {
 	return cl.recent.Work != 0 && cl.level() > c.floor(cl)
 }
 
-// suspect returns the class to slow: the one of the lowest weight that can still be slowed, and is large enough to be the cause.
-// It returns nil if there is none.
+// suspect returns the class to slow: the lowest-weight class that can still be slowed, and is large enough
+// to be the cause. It returns nil if there is none.
 func (c *Controller) suspect() *class {
 	var largest int64
 	for _, cl := range c.lower {
@@ -138,7 +140,7 @@ func (c *Controller) suspect() *class {
 }
 
 // cut multiplies the suspect's ceiling by a factor below 1. large says that the controller must wait for the cut's effect.
-// isSteep says that the miss lasts, and is clearly beyond the objective.
+// isSteep says that the miss is sustained, and is clearly beyond the objective.
 func (c *Controller) cut(now time.Duration, factor float64, large, isSteep bool) {
 	cl := c.suspect()
 	// Another class is slowed only once the debt has reached engageAt, so that a few randomly late requests
@@ -167,8 +169,8 @@ func (c *Controller) cut(now time.Duration, factor float64, large, isSteep bool)
 	cl.lastThrottled = now
 }
 
-// raise multiplies a ceiling by a factor above 1. It takes the class of the highest weight that waits
-// for its ceiling, and releases that class once the ceiling is far above what it ever used.
+// raise multiplies a ceiling by a factor above 1. It chooses the highest-weight class that is throttled by
+// its ceiling, and releases that class once the ceiling is far above what it ever used.
 func (c *Controller) raise(factor float64) {
 	for _, cl := range slices.Backward(c.lower) {
 		if !cl.throttled() {

@@ -45,12 +45,13 @@ type Controller struct {
 	// settledAt is when the last large cut will show in the servers' reports.
 	settledAt time.Duration
 
-	// debt counts the late requests beyond those that were harmless, from 0 to engageAt.
-	// Timely requests pay it off.
+	// debt accumulates the late requests in excess of sample.harmless, clamped between 0 and engageAt.
+	// Timely requests reduce it.
 	debt float64
 	// confirmed says that the servers' own clocks have shown a miss since slowing began. That lowers the floors.
 	confirmed bool
-	// timelyRun counts the requests since the last step that had a late one, in the steps in which a class waited for its ceiling.
+	// timelyRun counts the requests since the last step that had a late one, but only in steps in which a
+	// class was throttled by its ceiling.
 	timelyRun float64
 	// previous has the excess of the last steps that were not skipped, the older one first.
 	previous [stallSteps]float64
@@ -156,7 +157,7 @@ type Status struct {
 	Slowed  []Slowdown
 }
 
-// Slowdown describes a class whose requests wait for its ceiling.
+// Slowdown describes a class that is throttled by its ceiling.
 type Slowdown struct {
 	Class layout.Class
 	// Work is the class's rate on the servers where the ceiling applies, and Before its rate before it was slowed.

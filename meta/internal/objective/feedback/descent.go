@@ -2,31 +2,34 @@ package feedback
 
 import "time"
 
-// A mild miss lowers a ceiling step by step. If the class is not its cause, that would go on down to the floor, and cost nearly all
-// of the class's bandwidth for nothing. So the controller compares the late requests at the higher and at the lower ceiling. If the
-// descent has not helped, it restores the ceiling, and spares the class for as long as the miss stays mild.
+// A mild miss of the objective lowers a ceiling step by step, which is called a descent. If the class did
+// not cause the miss, the descent would continue to the floor, and waste nearly all of the class's
+// bandwidth. So the controller compares the late requests at the higher and at the lower ceiling. If the
+// descent has not helped, it restores the ceiling, and exempts the class from further cuts for as long as
+// the miss stays mild.
 
 const (
 	// mild is the highest late share of a mild miss. A worse miss drives the ceiling to the floor quickly,
-	// where the tenant gets its verdict.
+	// where the controller reaches a verdict on the tenant (see tenant).
 	mild = 2 * allowed
-	// steepExcess is the excess from which a miss that lasts is known at once not to be mild.
+	// steepExcess is the excess above which a sustained miss immediately counts as not mild.
 	steepExcess = 1.5
 	// Requests count as being at the lower ceiling once the ceiling is below lowerAt times the rate at
-	// which the descent began. The descent is evaluated from evaluateAt on.
+	// which the descent began. The descent is evaluated once the ceiling is at most evaluateAt times that rate.
 	lowerAt    = 0.75
 	evaluateAt = 0.65
 	// comparedLate is how many late requests at the lower ceiling are needed to evaluate a descent.
 	comparedLate = 6
 	// reviewedLate is how many late requests are enough to tell whether a miss is mild.
 	reviewedLate = 24
-	// A descent has helped if no more than this part of the late share remains.
+	// A descent has helped if no more than this fraction of the late share remains.
 	helpful = 0.5
-	// sparedFor is how long a descent that has not helped is not repeated.
+	// sparedFor is the backoff before a descent that did not help may be repeated.
 	sparedFor = 4 * time.Minute
 )
 
-// descent is what has happened to a class since a mild miss began to slow it. It is zero if the miss was or became worse.
+// descent tracks the effect of slowing a class, since a mild miss began to slow it. It is zero if the miss
+// is worse than mild.
 type descent struct {
 	// from is the rate at which the descent began, or 0.
 	from int64

@@ -27,7 +27,7 @@
 //   - No ceiling is below its floor. The floor is high unless the servers themselves have measured a miss.
 //   - A mild miss does not keep lowering a ceiling if the lower ceiling has as many late requests as the higher one.
 //   - A miss that only clients see counts in full only once it has lasted for a second.
-//   - A tenant that still misses the objective with every class at its floor stops holding them there.
+//   - A tenant that still misses the objective with every class at its floor no longer keeps them slowed.
 //   - Ceilings apply only on servers at which the objective was missed.
-//   - A ceiling does not change while its class pauses, so the next burst starts at it.
+//   - A ceiling does not change while its class pauses, so it applies to the next burst from the start.
 package feedback

@@ -18,18 +18,19 @@ const (
 	// engageAt is the debt, in late requests, at which one more class may be slowed.
 	engageAt = 3
 	// stallSteps is the number of steps in which one stall can show, because the servers report at different times.
-	// A miss counts as lasting only if it is longer.
+	// A miss counts as lasting only if it spans more steps than that.
 	stallSteps = 2
-	// clientSteps is for how many steps a miss that only clients see must last before it counts in full.
+	// clientSteps is how many steps a miss that only clients see must last before it counts in full.
 	clientSteps = 5
 	// stepDebt is the most that one step adds to the debt. A stall can make any number of requests late, and must not slow a class.
 	stepDebt = (engageAt - 0.2) / stallSteps
-	// minTimelyRun is the number of timely requests in a row that shows that there is room to spare.
+	// minTimelyRun is the number of timely requests in a row that indicates spare capacity.
 	minTimelyRun = 3 / budget
-	// minStepRun is the least that a step without a late request adds to a run. A trickle of requests therefore
-	// holds a ceiling down for only half a minute.
+	// minStepRun is the minimum that a step without a late request adds to a run of timely requests. A
+	// trickle of requests therefore holds a ceiling down for only half a minute.
 	minStepRun = 5
-	// maxStepRun is the most that it adds. Late requests come in clusters, so a run must also last a few seconds.
+	// maxStepRun is the maximum that such a step adds. Late requests come in clusters, so a run must also
+	// last a few seconds.
 	maxStepRun = 60
 )
 
@@ -60,8 +61,9 @@ type sample struct {
 // tolerated returns how many requests may be late before the step misses the objective.
 func (s sample) tolerated() float64 { return max(s.budgeted, allowed*s.requests) }
 
-// harmless returns how many requests may be late without adding to the debt. It is below what is tolerated, because the
-// guards alone hold the late share near that, and would keep the controller from ever starting.
+// harmless returns how many requests may be late without adding to the debt. It is lower than tolerated,
+// because the chunk servers' guards alone hold the late share near the tolerated level, so the controller
+// would otherwise never engage.
 func (s sample) harmless() float64 { return (s.budgeted + s.tolerated()) / 2 }
 
 // budgetFactor returns the factor by which verdicts have raised the budget. A run of timely requests needs

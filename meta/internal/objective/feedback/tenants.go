@@ -63,20 +63,22 @@ type tenant struct {
 
 	// baseline is the share of late requests that slowing cannot remove. It is 0 while no verdict holds.
 	baseline float64
-	// verdictEnd is when the last verdict expires, and backoff the length of the last one that was not brief.
+	// verdictEnd is when the last verdict expires, and backoff is the duration of the last verdict that was
+	// not brief.
 	verdictEnd, backoff time.Duration
 	// keptObjective says that its timelyRun has exceeded minTimelyRun since that verdict.
 	keptObjective bool
 }
 
-// ignored reports whether so many of the tenant's requests are late in any case that they say nothing about the ceilings.
+// ignored reports whether so many of the tenant's requests are late regardless of slowing that they say
+// nothing about the ceilings.
 func (t *tenant) ignored() bool { return t.baseline >= ignoredBaseline }
 
 // outOfReach reports whether the tenant misses the objective however far the lower classes are slowed.
 func (t *tenant) outOfReach() bool { return t.baseline >= allowed }
 
 // budget returns the share of late requests to steer to. It lies above the baseline, so that the lower
-// classes speed up as far as slowing them does not help.
+// classes are slowed only as far as that helps.
 func (t *tenant) budget() float64 {
 	switch {
 	case t.baseline == 0:
@@ -117,7 +119,7 @@ func (t *tenant) updateVerdict(now time.Duration, atFloor bool) {
 	t.endTrial()
 }
 
-// excuse gives the verdict that slowing cannot remove a share of late requests.
+// excuse records the verdict that slowing cannot remove a share of late requests.
 func (t *tenant) excuse(now time.Duration, share float64) {
 	t.baseline = share
 	isNew := t.keptObjective && t.outOfReach()

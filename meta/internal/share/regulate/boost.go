@@ -9,7 +9,8 @@ const (
 	idleBelow = 0.02
 )
 
-// Boost is the least fraction of a reservation that every device grants, whatever its share by demand.
+// Boost is the minimum fraction of a reservation that every device grants, regardless of its demand-based
+// share.
 type Boost float64
 
 // Next returns the Boost after a step. The usage is a fraction of the reservation, and Throttled means that
@@ -28,7 +29,7 @@ func (b Boost) Next(u Usage) Boost {
 	default:
 		fraction *= decay
 	}
-	if fraction < u.Busiest/u.Total/16 { // the shares by demand are enough
+	if fraction < u.Busiest/u.Total/16 { // the demand-based shares are enough
 		return 0
 	}
 	return Boost(min(fraction, 1))

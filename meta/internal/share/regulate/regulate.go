@@ -1,10 +1,10 @@
-// Package regulate delivers a cell-wide limit or reservation to any access pattern. It is pure.
+// Package regulate makes a cell-wide limit or reservation accurate for any access pattern. It is pure.
 //
 // Dividing a limit by past demand starves a stream that moves on to other devices, and a shallow queue that
 // uses only a few at a time. So every device gets the same fraction of the limit, whatever it served before,
 // and a [Regulator] adjusts that fraction until the cell-wide rate matches the limit. The fractions add up to
-// more than one, so a load that suddenly spreads exceeds its limit. It then repays the excess.
-// A [Boost] does the same for a reservation that its shares by demand do not deliver.
+// more than one, so a load that suddenly spreads exceeds its limit. It is then held below the limit until
+// the excess is offset. A [Boost] does the same for a reservation that its demand-based shares do not deliver.
 package regulate
 
 import "math"
@@ -44,10 +44,11 @@ type Regulator struct {
 	skip     bool // the next usage predates the last change
 }
 
-// Idle reports whether the flow has stopped, and owes nothing.
+// Idle reports whether the flow has stopped, and has no debt.
 func (r *Regulator) Idle() bool { return r.idle >= idleSteps && r.debt <= 0 }
 
-// Step takes the usage of the last seconds, in a cell with the given number of devices.
+// Step runs one control step. u is the usage over the given number of seconds, in a cell with the given
+// number of devices.
 func (r *Regulator) Step(u Usage, seconds float64, devices int) {
 	r.idle++
 	if u.Total > 0 {
