@@ -7,13 +7,13 @@ import (
 
 // peerView is what one metadata server reported about itself, or the reason why it did not respond.
 type peerView struct {
-	address string
-	silent  string // why it did not respond; empty if it did
-	id      string
-	empty   bool
-	wiped   bool
-	formed  bool // it knows a cell, or its log holds a cell's commands
-	peers   []string
+	address     string
+	unreachable string // why it did not respond; empty if it did
+	id          string
+	empty       bool
+	wiped       bool
+	formed      bool // it knows a cell, or its log holds a cell's commands
+	peers       []string
 }
 
 // step is what a server without raft state does next.
@@ -43,15 +43,15 @@ func decide(self peerView, others []peerView) (step, string) {
 		return stepAsk, "this server is not among the peers that form the cell"
 	}
 	for _, o := range others {
-		if o.silent == "" && o.formed {
+		if o.unreachable == "" && o.formed {
 			return stepAsk, o.address + " is a member of a cell already and this server's directory is empty"
 		}
 	}
 	forming := false
 	for _, o := range others {
 		switch {
-		case o.silent != "":
-			return stepWait, "waiting for " + o.address + ": " + o.silent
+		case o.unreachable != "":
+			return stepWait, "waiting for " + o.address + ": " + o.unreachable
 		case o.id != o.address:
 			return stepWait, o.address + " identifies itself as " + o.id + ": each server must advertise the address that the others list"
 		case o.wiped:

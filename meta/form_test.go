@@ -11,7 +11,7 @@ func TestWhatAServerWithoutStateDoes(t *testing.T) {
 		change(&v)
 		return v
 	}
-	silent := func(v *peerView) { v.silent = "refused" }
+	silent := func(v *peerView) { v.unreachable = "refused" }
 	formed := func(v *peerView) { v.empty, v.formed = false, true }
 	state := func(v *peerView) { v.empty = false }
 	wiped := func(v *peerView) { v.empty, v.wiped = false, true }

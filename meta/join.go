@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// joinPause is the interval at which the peers are polled.
-	joinPause = 200 * time.Millisecond
+	// joinPollInterval is the interval at which the peers are polled.
+	joinPollInterval = 200 * time.Millisecond
 	// peekTimeout bounds one query of one peer.
 	peekTimeout = 2 * time.Second
 )
@@ -25,7 +25,7 @@ func (s *Server) join(ctx context.Context) {
 		return // ctx ended
 	}
 	for {
-		step, why := decide(s.selfView(), s.lookAround(ctx))
+		step, why := decide(s.selfView(), s.queryPeers(ctx))
 		if step == stepAsk {
 			step, why = s.ask(ctx, why)
 		}
@@ -46,7 +46,7 @@ func (s *Server) join(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(joinPause):
+		case <-time.After(joinPollInterval):
 		}
 	}
 }
@@ -77,7 +77,7 @@ func (s *Server) rejoin(ctx context.Context) {
 }
 
 // askAll queries the addresses, and returns the replies of those that respond.
-func (s *Server) askAll(ctx context.Context, addresses []string) (said []*pb.PeekReply) {
+func (s *Server) askAll(ctx context.Context, addresses []string) (answers []*pb.PeekReply) {
 	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
 	defer cancel()
 	replies := make(chan *pb.PeekReply, len(addresses))
@@ -96,10 +96,10 @@ func (s *Server) askAll(ctx context.Context, addresses []string) (said []*pb.Pee
 	}
 	for range addresses {
 		if p := <-replies; p != nil {
-			said = append(said, p)
+			answers = append(answers, p)
 		}
 	}
-	return said
+	return answers
 }
 
 func (s *Server) selfView() peerView {
@@ -109,7 +109,7 @@ func (s *Server) selfView() peerView {
 
 func viewOf(address string, p *pb.PeekReply, err error) peerView {
 	if err != nil {
-		return peerView{address: address, silent: err.Error()}
+		return peerView{address: address, unreachable: err.Error()}
 	}
 	return peerView{
 		address: address, id: p.GetId(), empty: p.GetEmpty(), wiped: p.GetWiped(),
@@ -117,12 +117,12 @@ func viewOf(address string, p *pb.PeekReply, err error) peerView {
 	}
 }
 
-// lookAround queries the state of all other peers concurrently.
-func (s *Server) lookAround(ctx context.Context) []peerView {
+// queryPeers queries the state of all other peers concurrently.
+func (s *Server) queryPeers(ctx context.Context) []peerView {
 	others := slices.DeleteFunc(slices.Clone(s.founders()), func(a string) bool { return a == s.cfg.Advertise })
 	views := make(chan peerView, len(others))
 	for _, addr := range others {
-		go func() { views <- s.look(ctx, addr) }()
+		go func() { views <- s.queryPeer(ctx, addr) }()
 	}
 	var list []peerView
 	for range others {
@@ -132,7 +132,7 @@ func (s *Server) lookAround(ctx context.Context) []peerView {
 	return list
 }
 
-func (s *Server) look(ctx context.Context, addr string) peerView {
+func (s *Server) queryPeer(ctx context.Context, addr string) peerView {
 	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
 	defer cancel()
 	p, err := s.ping(ctx, addr)

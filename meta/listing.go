@@ -8,8 +8,8 @@ import (
 	"strake/internal/errs"
 )
 
-// knownPause is the interval at which the state is polled for the cell's id.
-const knownPause = 200 * time.Millisecond
+// cellIDPollInterval is the interval at which the state is polled for the cell's id.
+const cellIDPollInterval = 200 * time.Millisecond
 
 // list registers the server in etcd, if that is configured. It records the cell's id there as soon as
 // the id is known.
@@ -33,7 +33,7 @@ func (s *Server) list(ctx context.Context) error {
 			}
 			select {
 			case <-ctx.Done():
-			case <-time.After(knownPause):
+			case <-time.After(cellIDPollInterval):
 			}
 		}
 	})

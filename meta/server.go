@@ -26,8 +26,8 @@ import (
 	"strake/proto/rpc"
 )
 
-// graceful bounds how long Close waits for calls in flight.
-const graceful = time.Second
+// shutdownTimeout bounds how long Close waits for calls in flight.
+const shutdownTimeout = time.Second
 
 // Server is a running metadata server.
 type Server struct {
@@ -106,7 +106,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 
 // build connects state machine, replica and API.
 func (s *Server) build(fs vfs.FS) (err error) {
-	s.machine = server.NewMachine(s.happened)
+	s.machine = server.NewMachine(s.onApplied)
 	resign := make(chan struct{}, 1)
 	s.replica, err = replica.Open(replica.Options{
 		ID: s.cfg.Advertise, FS: fs, Machine: s.machine, Listener: s.mux.Raft(), Dial: s.dialPeer,
@@ -154,8 +154,8 @@ func (s *Server) run() error {
 	return nil
 }
 
-// happened passes the events of an applied command to the API, and records the cell's id in the marker.
-func (s *Server) happened(at time.Time, events []state.Event) {
+// onApplied passes the events of an applied command to the API, and records the cell's id in the marker.
+func (s *Server) onApplied(at time.Time, events []state.Event) {
 	for _, e := range events {
 		if formed, ok := e.(state.CellFormed); ok {
 			if err := s.replica.SetCell(uint64(formed.Cell)); err != nil {
@@ -257,7 +257,7 @@ func (s *Server) Close() error {
 	}()
 	select {
 	case <-done:
-	case <-time.After(graceful):
+	case <-time.After(shutdownTimeout):
 		s.grpc.Stop()
 		<-done
 	}

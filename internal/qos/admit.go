@@ -5,8 +5,8 @@ import "math/bits"
 const (
 	// Whole is the total time of all devices, in the unit that Part returns.
 	Whole = 1_000_000
-	// far is larger than any real share of time, and twice its value still fits in an int64.
-	far = 1 << 60
+	// infinite is larger than any real share of time, and twice its value still fits in an int64.
+	infinite = 1 << 60
 )
 
 // Part returns the share of the devices' time that work at the rate want takes, in millionths, rounded up. capacity
@@ -20,8 +20,8 @@ func partOf(want, have int64) int64 {
 	switch {
 	case want <= 0:
 		return 0
-	case have <= 0 || want/have >= far/Whole:
-		return far
+	case have <= 0 || want/have >= infinite/Whole:
+		return infinite
 	}
 	hi, lo := bits.Mul64(uint64(want%have), Whole)
 	part, rest := bits.Div64(hi, lo, uint64(have))
@@ -51,7 +51,7 @@ func Short(want, capacity, reserved Rate) Rate {
 	switch {
 	case part <= left:
 		return Rate{}
-	case part >= far:
+	case part >= infinite:
 		return want
 	}
 	return Rate{Bytes: want.Bytes - scaled(want.Bytes, left, part), Ops: want.Ops - scaled(want.Ops, left, part)}

@@ -52,10 +52,10 @@ func (r Rate) Divide(demand []Rate) []Rate {
 	return parts
 }
 
-// Toward smooths a demand: it returns the rate halfway between r and the reported rate heard.
-func (r Rate) Toward(heard Rate) Rate {
+// Toward smooths a demand: it returns the rate halfway between r and the reported rate.
+func (r Rate) Toward(reported Rate) Rate {
 	half := func(a, b int64) int64 { return a/2 + min(max(0, b), MaxBytes)/2 }
-	return Rate{Bytes: half(r.Bytes, heard.Bytes), Ops: half(r.Ops, heard.Ops)}
+	return Rate{Bytes: half(r.Bytes, reported.Bytes), Ops: half(r.Ops, reported.Ops)}
 }
 
 // Near reports whether two shares differ by at most an eighth, which is too little to be worth a change.

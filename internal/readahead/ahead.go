@@ -61,7 +61,7 @@ type Detector struct {
 type stream struct {
 	first  layout.BlockNumber // where it began
 	next   layout.BlockNumber // the end of what was read
-	given  layout.BlockNumber // the end of what was returned for fetching
+	issued layout.BlockNumber // the end of what was returned for fetching
 	window layout.BlockCount  // the size of the ordinary window
 	wide   growth
 	reads  int
@@ -118,7 +118,7 @@ func (d *Detector) Read(r Request, start Start, k int, size layout.BlockNumber) 
 	ordinary, end := min(rows*row, Most), d.boundary(s, start, size)
 	progress := s.progress(r, ordinary)
 	s.wide.advance(progress)
-	if wide := s.giveWide(r.Room, d.sliceEnd(s, end)); wide.Count > 0 {
+	if wide := s.nextWideRange(r.Room, d.sliceEnd(s, end)); wide.Count > 0 {
 		return Fetch{Range: wide, Wide: true}
 	}
 	if r.Count >= row || r.Busy*2 >= max(s.window, start.First) {
@@ -127,7 +127,7 @@ func (d *Detector) Read(r Request, start Start, k int, size layout.BlockNumber) 
 	if r.Crowded { // I7
 		ordinary = min(ordinary, progress.most-progress.most%Chunk)
 	}
-	return Fetch{Range: s.give(max(start.First, 2*r.Count), ordinary, end)}
+	return Fetch{Range: s.nextRange(max(start.First, 2*r.Count), ordinary, end)}
 }
 
 // extend adds a read to its stream, and returns the stream. It returns nil for a read that begins a new
@@ -136,11 +136,11 @@ func (d *Detector) extend(r Request) *stream {
 	d.tick++
 	s := d.find(r.Range)
 	if s == nil {
-		*d.oldest(r.Now) = stream{first: r.Start, next: r.End(), given: r.End(), reads: 1, born: d.tick, used: d.tick, readAt: r.Now}
+		*d.oldest(r.Now) = stream{first: r.Start, next: r.End(), issued: r.End(), reads: 1, born: d.tick, used: d.tick, readAt: r.Now}
 		return nil
 	}
 	if r.Now-s.readAt >= Idle { // The caller has dropped what it had fetched.
-		s.first, s.given, s.wide = s.next, s.next, growth{}
+		s.first, s.issued, s.wide = s.next, s.next, growth{}
 	}
 	s.used, s.readAt = d.tick, r.Now
 	if r.End() <= s.next {
@@ -187,34 +187,34 @@ func (s *stream) progress(r Request, ordinary layout.BlockCount) progress {
 	return p
 }
 
-// giveWide returns the part of the wide window that has not been fetched yet, up to the end of a WideChunk
+// nextWideRange returns the part of the wide window that has not been fetched yet, up to the end of a WideChunk
 // or to limit.
-func (s *stream) giveWide(room layout.BlockCount, limit layout.BlockNumber) layout.Range {
-	from := max(s.given, s.next)
+func (s *stream) nextWideRange(room layout.BlockCount, limit layout.BlockNumber) layout.Range {
+	from := max(s.issued, s.next)
 	end := min(s.next+layout.BlockNumber(s.wide.window), from+layout.BlockNumber(room))
 	end = min(end-end%layout.BlockNumber(WideChunk), limit)
 	if end <= from {
 		return layout.Range{}
 	}
-	s.given = end
+	s.issued = end
 	return layout.Range{Start: from, Count: layout.BlockCount(end - from)}
 }
 
 // Awaits reports whether an active stream has yet to read a range that was fetched for it.
 func (d *Detector) Awaits(r layout.Range, now time.Duration) bool {
 	for i := range d.list {
-		if s := &d.list[i]; now-s.readAt < Idle && r.Start < s.given && s.next < r.End()+layout.BlockNumber(Most) {
+		if s := &d.list[i]; now-s.readAt < Idle && r.Start < s.issued && s.next < r.End()+layout.BlockNumber(Most) {
 			return true
 		}
 	}
 	return false
 }
 
-// give returns the next range of the ordinary window, once the reader has consumed half of it. The window grows each
-// time. If it is larger than a chunk, the range ends at a chunk boundary.
-func (s *stream) give(first, most layout.BlockCount, size layout.BlockNumber) layout.Range {
-	s.given = max(s.given, s.next)
-	if s.window > 0 && layout.BlockCount(s.given-s.next) > s.window/2 {
+// nextRange returns the next range of the ordinary window, once the reader has consumed half of it. The
+// window grows each time. If it is larger than a chunk, the range ends at a chunk boundary.
+func (s *stream) nextRange(first, most layout.BlockCount, size layout.BlockNumber) layout.Range {
+	s.issued = max(s.issued, s.next)
+	if s.window > 0 && layout.BlockCount(s.issued-s.next) > s.window/2 {
 		return layout.Range{}
 	}
 	window := min(max(2*s.window, first), most)
@@ -222,11 +222,11 @@ func (s *stream) give(first, most layout.BlockCount, size layout.BlockNumber) la
 	if window > Chunk && end < size {
 		end -= end % layout.BlockNumber(Chunk)
 	}
-	if end <= s.given {
+	if end <= s.issued {
 		return layout.Range{}
 	}
-	r := layout.Range{Start: s.given, Count: layout.BlockCount(end - s.given)}
-	s.given, s.window = end, window
+	r := layout.Range{Start: s.issued, Count: layout.BlockCount(end - s.issued)}
+	s.issued, s.window = end, window
 	return r
 }
 
@@ -262,7 +262,7 @@ func (d *Detector) join(s *stream, slack layout.BlockNumber) {
 		if t.first < s.first {
 			s.first, s.wide = t.first, t.wide
 		}
-		s.next, s.given, s.window, s.reads = max(s.next, t.next), max(s.given, t.given), max(s.window, t.window), s.reads+t.reads
+		s.next, s.issued, s.window, s.reads = max(s.next, t.next), max(s.issued, t.issued), max(s.window, t.window), s.reads+t.reads
 		*t = stream{}
 	}
 }
@@ -270,7 +270,7 @@ func (d *Detector) join(s *stream, slack layout.BlockNumber) {
 // oldest returns the least recently read stream. It avoids streams with a lot of prefetched data, so
 // that a few random reads do not waste a wide window.
 func (d *Detector) oldest(now time.Duration) *stream {
-	spared := func(s *stream) bool { return s.given > s.next+layout.BlockNumber(Most) && now-s.readAt < Idle }
+	spared := func(s *stream) bool { return s.issued > s.next+layout.BlockNumber(Most) && now-s.readAt < Idle }
 	oldest := &d.list[0]
 	for i := range d.list {
 		s := &d.list[i]

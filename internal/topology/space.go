@@ -6,9 +6,9 @@ import (
 	"strake/internal/layout"
 )
 
-// muchFuller is the margin, in percentage points, by which a device must be fuller than the mean to be
+// overfullMargin is the margin, in percentage points, by which a device must be fuller than the mean to be
 // Overfull.
-const muchFuller = 10
+const overfullMargin = 10
 
 // Space is the size and usage of a device, in bytes. The zero value is a device that must not get a shard.
 type Space struct {
@@ -29,7 +29,7 @@ func Overfull(devices []Space, shard layout.ShardOffset) []bool {
 	}
 	marks := make([]bool, len(devices))
 	for i, d := range devices {
-		isFuller := float64(d.Taken) > (taken/capacity+muchFuller/100.0)*float64(d.capacity())
+		isFuller := float64(d.Taken) > (taken/capacity+overfullMargin/100.0)*float64(d.capacity())
 		marks[i] = isFuller && layout.Warn(d.capacity(), d.Taken+uint64(shard))
 	}
 	return marks

@@ -228,7 +228,7 @@ func (o *osFile) WriteDirect(p []byte, off int64, durable bool) (int, error) {
 // if the kernel's queue is full.
 func (o *osFile) writeDirect(d *osFile, p []byte, off int64, durable bool) (n int, err error) {
 	if o.memory {
-		n = promptly(d.conn, unix.SYS_PWRITEV2, p, off)
+		n = tryRawTransfer(d.conn, unix.SYS_PWRITEV2, p, off)
 		if n == len(p) {
 			return n, nil
 		}

@@ -33,7 +33,7 @@ func newOSFile(f *os.File, memory bool, shared *directIO) (*osFile, error) {
 // RWF_NOWAIT may wait for the file system's metadata.
 func (o *osFile) ReadAt(p []byte, off int64) (n int, err error) {
 	if o.memory {
-		n = promptly(o.conn, unix.SYS_PREADV2, p, off)
+		n = tryRawTransfer(o.conn, unix.SYS_PREADV2, p, off)
 		if n == len(p) && n > 0 {
 			return n, nil
 		}

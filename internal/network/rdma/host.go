@@ -23,9 +23,9 @@ const (
 	// searchEvery is the minimum interval between searches for a missing port. One search reads thousands
 	// of files on a GPU node.
 	searchEvery = time.Second
-	// firstRetry and lastRetry bound the wait before RDMA to a server is tried again.
-	firstRetry = 2 * time.Second
-	lastRetry  = 2 * time.Minute
+	// minRetryDelay and maxRetryDelay bound the wait before RDMA to a server is tried again.
+	minRetryDelay = 2 * time.Second
+	maxRetryDelay = 2 * time.Minute
 )
 
 // Adapters are a machine's RDMA devices.
@@ -183,7 +183,7 @@ func (h *Host) Due(server string) bool {
 	if now.Before(f.retry) {
 		return false
 	}
-	f.pause = min(2*f.pause, lastRetry)
+	f.pause = min(2*f.pause, maxRetryDelay)
 	f.retry = now.Add(f.pause)
 	return true
 }
@@ -206,7 +206,7 @@ func (h *Host) record(server string, why *Fallback) {
 		}
 		return
 	}
-	f := cmp.Or(h.failures[server], &failure{pause: firstRetry, retry: time.Now().Add(firstRetry)})
+	f := cmp.Or(h.failures[server], &failure{pause: minRetryDelay, retry: time.Now().Add(minRetryDelay)})
 	f.why, h.failures[server] = why, f
 	if h.warn != nil && !h.warned[why.Reason] && (why.Reason != Loopback || why.Refuser != "") {
 		h.warned[why.Reason] = true

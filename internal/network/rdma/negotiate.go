@@ -210,7 +210,7 @@ func (c *Conn) probe(peer verbs.Endpoint) *Fallback {
 		_, err = io.ReadFull(c, back)
 	}
 	if own := c.queue.Endpoint(); err != nil || !bytes.Equal(out, back) {
-		return fallback(NoPath, "test packets of %d bytes from %s to %s did not come back%s", min(own.MTU, peer.MTU), own.GID, peer.GID, partitionTrouble(own, peer))
+		return fallback(NoPath, "test packets of %d bytes from %s to %s did not come back%s", min(own.MTU, peer.MTU), own.GID, peer.GID, describePartitionProblem(own, peer))
 	}
 	return nil
 }

@@ -33,9 +33,9 @@ func (s Settings) choosePath(port verbs.Port, own, peer verbs.Endpoint, dscp uin
 	return path
 }
 
-// partitionTrouble says what in the partition keys of two ends may explain a failed probe, or returns "".
+// describePartitionProblem says what in the partition keys of two ends may explain a failed probe, or returns "".
 // The result continues a sentence.
-func partitionTrouble(client, server verbs.Endpoint) string {
+func describePartitionProblem(client, server verbs.Endpoint) string {
 	switch {
 	case client.PKey == 0:
 		return ""

@@ -9,18 +9,18 @@ import (
 	"strake/internal/space/backpressure"
 )
 
-// The pause after a collection that left segments to repack doubles from firstPause up to longestPause.
+// The pause after a collection that left segments to repack doubles from minRepackDelay up to maxRepackDelay.
 const (
-	firstPause   = time.Minute
-	longestPause = time.Hour
+	minRepackDelay = time.Minute
+	maxRepackDelay = time.Hour
 )
 
 // repacking holds the backoff state of each kind of repacking.
-type repacking struct{ merge, widen, seal effort }
+type repacking struct{ merge, widen, seal repackBackoff }
 
-// effort is the backoff state of one kind of work. It delays the next attempt if the work fails or creates
+// repackBackoff is the backoff state of one kind of work. It delays the next attempt if the work fails or creates
 // more work of the same kind. It is reset to its zero value when nothing is left to do.
-type effort struct {
+type repackBackoff struct {
 	collection int              // number of the collection that last started the work
 	newest     layout.SegmentID // the newest segment at that time; the work skips later segments
 	began      time.Time
@@ -29,11 +29,11 @@ type effort struct {
 
 // resume restarts the work in the current collection if its backoff has expired, and reports whether it
 // restarted.
-func (c *Core) resume(now time.Time, e *effort, u *Usage) bool {
+func (c *Core) resume(now time.Time, e *repackBackoff, u *Usage) bool {
 	if e.collection == c.run.number || c.run.background && now.Before(e.began.Add(e.pause)) {
 		return false
 	}
-	*e = effort{collection: c.run.number, newest: u.Newest, began: now, pause: min(max(2*e.pause, firstPause), longestPause)}
+	*e = repackBackoff{collection: c.run.number, newest: u.Newest, began: now, pause: min(max(2*e.pause, minRepackDelay), maxRepackDelay)}
 	return true
 }
 
@@ -94,7 +94,7 @@ func (c *Core) SealNarrow(now time.Time, u *Usage, list []Unsealed) (ids []layou
 		}
 	}
 	if len(ids) == 0 && c.repacking.seal.collection != c.run.number { // Their successors may be narrow too.
-		c.repacking.seal = effort{}
+		c.repacking.seal = repackBackoff{}
 	}
 	if len(ids) == 0 || u.Busy {
 		return nil
@@ -135,14 +135,14 @@ func (c *Core) planWidening(now time.Time, u *Usage) Round {
 
 // planRepacking plans a round for some map segments, and for the data segments that pick selects: first
 // those that the head alone needs, then those that snapshots hold.
-func (c *Core) planRepacking(now time.Time, u *Usage, e *effort, pick func([]Segment) []Segment, pages []Pages) Round {
+func (c *Core) planRepacking(now time.Time, u *Usage, e *repackBackoff, pick func([]Segment) []Segment, pages []Pages) Round {
 	r := Round{kind: repack}
 	own, held := pick(c.skipped.filter(Free(u.Own), now, false)), pick(c.skipped.filter(u.Repackable, now, false))
 	if storedIn(held) <= u.MapCost {
 		held = nil
 	}
 	if len(own)+len(held)+len(pages) == 0 {
-		*e = effort{}
+		*e = repackBackoff{}
 		return r
 	}
 	c.resume(now, e, u)

@@ -64,7 +64,7 @@ func (c Cell) Room(g layout.Geometry) int64 {
 	for most-least > max(layout.BlockSize, least/precision) {
 		try, expected, worst := (least+most)/2, now.clone(), now.clone()
 		expected.place(g, try)
-		worst.stray(g.Shards(), try*strayShare)
+		worst.placeWorstCase(g.Shards(), try*worstCaseShare)
 		if expected.placeAll(promised) > 0 || worst.placeAll(promised) > 0 {
 			most = try
 		} else {

@@ -10,20 +10,20 @@ import (
 // This file holds the safety margins that a promise needs on top of the model in fill.go, because real
 // placement is random. The constants come from the test that compares the model with real placement.
 
-// strayShare is the fraction of a load that is assumed to land on the servers where it most harms a later
+// worstCaseShare is the fraction of a load that is assumed to land on the servers where it most harms a later
 // promise. It is also the largest fraction of its room that a volume may take in one allocation.
-const strayShare = 1.0 / 8
+const worstCaseShare = 1.0 / 8
 
 // placeAll places promised loads in order, and returns the bytes that are not guaranteed to fit.
 func (f fill) placeAll(loads []Load) (lacking float64) {
 	for i, l := range loads {
 		g, width, bytes := l.Geometry, l.Geometry.Shards(), float64(l.Bytes)
-		if bytes <= f.surely(width)+rounding {
+		if bytes <= f.guaranteedFit(width)+rounding {
 			f.place(g, bytes)
 		} else {
 			bytes *= 1 + f.margin(g)
 			left := bytes - f.placeSpread(g, bytes)
-			left -= f.placeCrowded(g, min(left, f.surely(width))) // placeCrowded's model is too rough for a promise
+			left -= f.placeCrowded(g, min(left, f.guaranteedFit(width))) // placeCrowded's model is too rough for a promise
 			if left > rounding {
 				lacking += left
 			}
@@ -32,9 +32,9 @@ func (f fill) placeAll(loads []Load) (lacking float64) {
 			continue
 		}
 		if f.crowded(g) {
-			f.stray(width, bytes)
+			f.placeWorstCase(width, bytes)
 		} else {
-			f.stray(width, bytes*strayShare)
+			f.placeWorstCase(width, bytes*worstCaseShare)
 		}
 	}
 	return lacking
@@ -76,11 +76,11 @@ func (f fill) even() bool {
 	return slices.Min(f.offered) >= slices.Max(f.offered)*7/8
 }
 
-// surely returns the bytes that fit no matter which servers placement chooses. With exactly width servers,
+// guaranteedFit returns the bytes that fit no matter which servers placement chooses. With exactly width servers,
 // or with very many, that is nearly all of the free space. Segments fit until all but width-1 servers are
 // full. At worst the full ones are those with the least free space. Filling those servers takes at least
 // the sum of their free space, and at least width times the largest free space among them.
-func (f fill) surely(width int) float64 {
+func (f fill) guaranteedFit(width int) float64 {
 	if f.servers < width {
 		return 0
 	}
@@ -94,8 +94,8 @@ func (f fill) surely(width int) float64 {
 	return max(sum, float64(width)*slices.Max(smallest))
 }
 
-// stray places segments on the servers that have the least free space, where they harm a promise most.
-func (f fill) stray(width int, bytes float64) {
+// placeWorstCase places segments on the servers that have the least free space, where they harm a promise most.
+func (f fill) placeWorstCase(width int, bytes float64) {
 	f.offer(0)
 	var open []int
 	for server, free := range f.offered {

@@ -92,9 +92,9 @@ func (c *Core) Answer(now time.Time, all *Limits) (a backpressure.Answer, shorta
 	for _, of := range own.scopes {
 		a.Shortage = max(a.Shortage, c.scopes[of].shortage(now))
 	}
-	pays := l.pays(own.Reclaimable)
-	a.Unpaced = !pays && own.Reclaimable > 0 && (own.Waiting || a.Shortage != 0)
-	a.Collect = pays || a.Unpaced
+	mustCollect := l.mustCollect(own.Reclaimable)
+	a.Unpaced = !mustCollect && own.Reclaimable > 0 && (own.Waiting || a.Shortage != 0)
+	a.Collect = mustCollect || a.Unpaced
 	own.room = a.Room
 	c.reports[v.ID] = own
 	return a, shortageBegins
@@ -143,7 +143,7 @@ func (c *Core) Tick(now time.Time) (anyShort bool) {
 		switch {
 		case now.Sub(s.shortAt) < shortFor:
 			anyShort = true
-		case now.Sub(s.downAt) >= sweptWithin:
+		case now.Sub(s.downAt) >= sweepDuration:
 			delete(c.scopes, of)
 		}
 	}

@@ -86,7 +86,7 @@ func TestAStuckWriterWaitsForAServerOnlyIfItsDataFitsThen(t *testing.T) {
 		c, tier := New(), tierOf(0, 0)
 		tier.Servers, tier.Down = 3, 1000*mib
 		var wait bool
-		for _, now := range []time.Time{start, start.Add(settleFor)} {
+		for _, now := range []time.Time{start, start.Add(statsLag)} {
 			_, limits := answer(c, now, tier, backpressure.Report{Waiting: true})
 			wait, _ = c.KeepsWaiting(now, limits, stored, nil)
 		}
@@ -103,7 +103,7 @@ func TestAShortageWaitsOnlyForALimitedTimeForAWriterThatSendsNoReports(t *testin
 		_, limits := answer(c, now, tierOf(0, 0, 0), backpressure.Report{Waiting: true})
 		wait, _ = c.KeepsWaiting(now, limits, 0, old)
 	}
-	if waited := now.Sub(start); waited < answerWithin+settleFor || waited > answerWithin+settleFor+2*time.Second {
+	if waited := now.Sub(start); waited < reportTimeout+statsLag || waited > reportTimeout+statsLag+2*time.Second {
 		t.Errorf("the write waited for %v", waited)
 	}
 }

@@ -45,11 +45,11 @@ func (c *Core) Grant(now time.Time, all *Limits) Grant {
 		width: widthOf(all), index: v.Index, lastResort: own.room == 0 && !tier.outgrown, fullK: DataShards(v.Geometry, all.Tier.Servers)}
 	for i := range all.List {
 		l := &all.List[i]
-		free, pays := l.Free, l.pays(own.Reclaimable)
-		if pays {
-			free = min(free, l.Room-l.Headroom/payerShare)
+		free, mustCollect := l.Free, l.mustCollect(own.Reclaimable)
+		if mustCollect {
+			free = min(free, l.Room-l.Headroom/collectorShare)
 		}
-		if (l.binding && !v.Index || pays) && free < g.Bytes {
+		if (l.binding && !v.Index || mustCollect) && free < g.Bytes {
 			g.Bytes, g.LimitedBy = free, l
 		}
 		least := l.minShard(v.Geometry)

@@ -9,10 +9,10 @@ const (
 	// headroomShare is the part of a tier that collectors try to keep free for data. Any more
 	// would come out of the garbage, and less garbage makes collecting it more expensive.
 	headroomShare = 25
-	// payerShare selects the volumes that must collect when space is short: those that can reclaim at least
-	// 1/payerShare of the most that any one volume can. They also leave that fraction of the headroom to
+	// collectorShare selects the volumes that must collect when space is short: those that can reclaim at least
+	// 1/collectorShare of the most that any one volume can. They also leave that fraction of the headroom to
 	// the other volumes.
-	payerShare = 8
+	collectorShare = 8
 	// segmentShare is the part of a volume's room that one new segment takes at most, so that
 	// several writers can each hold a few.
 	segmentShare = 8
@@ -111,15 +111,15 @@ func (l *Limit) freesSegment(g layout.Geometry) bool {
 	return expected > l.Free && expected >= l.minSegment(g)
 }
 
-// pays reports whether a volume with the given reclaimable bytes must collect them now.
-func (l *Limit) pays(reclaimable int64) bool {
-	return l.Level() == backpressure.Short && reclaimable > 0 && reclaimable*payerShare >= l.Pool.Largest
+// mustCollect reports whether a volume with the given reclaimable bytes must collect them now.
+func (l *Limit) mustCollect(reclaimable int64) bool {
+	return l.Level() == backpressure.Short && reclaimable > 0 && reclaimable*collectorShare >= l.Pool.Largest
 }
 
 // minShard returns the length below which shards are not shortened. That is the shard length at the point
 // where the volumes that must collect are refused segments.
 func (l *Limit) minShard(g layout.Geometry) layout.ShardOffset {
-	length := l.Headroom / payerShare / segmentShare / int64(g.Shards())
+	length := l.Headroom / collectorShare / segmentShare / int64(g.Shards())
 	return backpressure.WholeBlocks(min(max(length, shortestShard), layout.FirstShardLength))
 }
 

@@ -23,19 +23,19 @@ type Tier struct {
 	// Servers counts the servers of Cell and those that are down.
 	Servers int
 
-	rooms map[question]rooms
+	rooms map[roomKey]rooms
 }
 
-// question holds all inputs to the computation of a volume's room. It is the cache key by which volumes
+// roomKey holds all inputs to the computation of a volume's room. It is the cache key by which volumes
 // share the result.
-type question struct {
+type roomKey struct {
 	geometry layout.Geometry
 	release  Release
 	promises bool // the promises must be kept
 	work     bool // the room for the tier's Work must be kept
 }
 
-// rooms is the cached result for a question: the tier's room if it were empty, its room now, and its room
+// rooms is the cached result for a roomKey: the tier's room if it were empty, its room now, and its room
 // after Coming is freed.
 type rooms struct {
 	capacity, now, soon int64
@@ -45,7 +45,7 @@ type rooms struct {
 // limit returns what the tier leaves to a volume.
 func (t *Tier) limit(v *Volume) Limit {
 	reserved := t.Pool.Reserved - v.Unused
-	q := question{geometry: v.Geometry, release: v.Release, promises: reserved > 0}
+	q := roomKey{geometry: v.Geometry, release: v.Release, promises: reserved > 0}
 	r := t.roomsFor(q)
 	l := Limit{Scope: Scope{Tier: v.Tier}, Pool: t.Pool, Free: r.now, Room: r.soon, Headroom: r.capacity / headroomShare, Reserved: reserved,
 		reserve: emergencyReserve(r.capacity), binding: q.promises || v.Release != Unreleased, outgrown: r.outgrown}
@@ -66,7 +66,7 @@ func (t *Tier) limit(v *Volume) Limit {
 // keepForWork lowers a limit by the room that the tier's work needs. A reservation was counted when the
 // work was accepted, and stays as it is. The collector of a volume that is being rewritten may use that
 // room, but its writes may not.
-func (t *Tier) keepForWork(l *Limit, v *Volume, q question) {
+func (t *Tier) keepForWork(l *Limit, v *Volume, q roomKey) {
 	q.work = true
 	if after := t.roomsFor(q); v.Slack == 0 && after.now < l.Free {
 		l.Free, l.soon = after.now, min(l.soon, after.soon)
@@ -88,7 +88,7 @@ func emergencyReserve(bytes int64) int64 {
 	return int64(backpressure.DataFloor.Bytes(uint64(bytes)) - backpressure.EmergencyFloor.Bytes(uint64(bytes)))
 }
 
-func (t *Tier) roomsFor(q question) rooms {
+func (t *Tier) roomsFor(q roomKey) rooms {
 	r, known := t.rooms[q]
 	if known {
 		return r
@@ -113,7 +113,7 @@ func (t *Tier) roomsFor(q question) rooms {
 		r.soon = t.with(func(i int, d fit.Device) int64 { return free(i, d) + t.Coming[i] }, promised).Room(g)
 	}
 	if t.rooms == nil {
-		t.rooms = map[question]rooms{}
+		t.rooms = map[roomKey]rooms{}
 	}
 	t.rooms[q] = r
 	return r

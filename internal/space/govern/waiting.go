@@ -7,15 +7,15 @@ import (
 )
 
 const (
-	// answerWithin is how long the leader waits for the writers' reports after a shortage has begun.
+	// reportTimeout is how long the leader waits for the writers' reports after a shortage has begun.
 	// Clients of the first release send none.
-	answerWithin = 2 * ReportAge
-	// settleFor is how long the free space statistics may lag: a heartbeat and a survey, of a
+	reportTimeout = 2 * ReportAge
+	// statsLag is how long the free space statistics may lag: a heartbeat and a survey, of a
 	// second each, and a margin.
-	settleFor = 2500 * time.Millisecond
-	// sweptWithin is how long a server that has returned takes to delete the shards that were freed while
+	statsLag = 2500 * time.Millisecond
+	// sweepDuration is how long a server that has returned takes to delete the shards that were freed while
 	// it was down.
-	sweptWithin = 20 * time.Second
+	sweepDuration = 20 * time.Second
 	// unresponsiveAfter is how old a collector's last report may be before writers stop waiting for its
 	// next one. It is the longest delay of a collector after a failure.
 	unresponsiveAfter = time.Minute
@@ -26,7 +26,7 @@ const (
 // expectsRoom reports whether a stuck writer can expect space for a segment, without further reports.
 func (c *Core) expectsRoom(now time.Time, all *Limits) bool {
 	v, l := &all.Volume, all.Refusing()
-	sweeping := all.Tier.Down == 0 && now.Sub(c.scope(l.Scope).downAt) < sweptWithin
+	sweeping := all.Tier.Down == 0 && now.Sub(c.scope(l.Scope).downAt) < sweepDuration
 	measuredOtherWidth := c.reports[v.ID].DataShards != all.Tier.Cell.Geometry(v.Geometry).K
 	return sweeping || measuredOtherWidth || l.freesSegment(v.Geometry) || c.workProceeds(now, l)
 }
@@ -66,7 +66,7 @@ func (c *Core) Exhausted(now time.Time, all *Limits, stored func(Scope) int64) b
 // writers describe the scope that refuses it. The writer waits for servers whose return will add room, and
 // for writers that may have garbage or unused space which no report shows yet. If remind is not 0,
 // the caller must wake that volume's collector. When no other reason to wait remains, the writer gets
-// one grace period of settleFor. Later writes then fail at once, until it has been granted a segment.
+// one grace period of statsLag. Later writes then fail at once, until it has been granted a segment.
 func (c *Core) KeepsWaiting(now time.Time, all *Limits, stored int64, writers []Writer) (wait bool, remind layout.VolumeID) {
 	if all.fitsOnReturn(stored) {
 		return true, 0
@@ -78,7 +78,7 @@ func (c *Core) KeepsWaiting(now time.Time, all *Limits, stored int64, writers []
 		if outdated && now.Sub(r.At) >= remindAfter {
 			return true, w.Volume
 		}
-		unanswered := r.Shortage < s.shortage(now) && now.Sub(s.began) < answerWithin
+		unanswered := r.Shortage < s.shortage(now) && now.Sub(s.began) < reportTimeout
 		if outdated || unanswered {
 			return true, 0
 		}
@@ -88,5 +88,5 @@ func (c *Core) KeepsWaiting(now time.Time, all *Limits, stored int64, writers []
 		own.FullSince = now
 		c.reports[all.Volume.ID] = own
 	}
-	return now.Sub(own.FullSince) < settleFor, 0
+	return now.Sub(own.FullSince) < statsLag, 0
 }

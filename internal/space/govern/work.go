@@ -50,7 +50,7 @@ type workState struct {
 func (c *Core) SawWork(now time.Time, tier layout.Tier, p Progress) {
 	switch w := &c.work[tier]; {
 	case w.left == 0: // The work is new, and may be held up from the start.
-		*w = workState{left: p.Left, until: now.Add(answerWithin)}
+		*w = workState{left: p.Left, until: now.Add(reportTimeout)}
 	case p.Left < w.left:
 		*w = workState{left: p.Left, until: now.Add(unresponsiveAfter)}
 	}

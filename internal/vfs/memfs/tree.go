@@ -142,14 +142,14 @@ func (m *FS) link(from, to string) error {
 	case n.isDir:
 		return syscall.EPERM
 	}
-	m.enter(dirChange{sets: []setting{{at, n}}, nodes: []*node{n}, needs: m.way(from, to)})
+	m.enter(dirChange{sets: []setting{{at, n}}, nodes: []*node{n}, needs: m.parentClaims(from, to)})
 	return nil
 }
 
-// way returns claims on the names of all directories above the clean path to. A file that arrives from another
-// directory depends on them, or a power cut could remove its last name. Within one directory there are no such
-// dependencies.
-func (m *FS) way(from, to string) []claim {
+// parentClaims returns claims on the names of all directories above the clean path to. A file that arrives
+// from another directory depends on them, or a power cut could remove its last name. Within one directory
+// there are no such dependencies.
+func (m *FS) parentClaims(from, to string) []claim {
 	if path.Dir(from) == path.Dir(to) {
 		return nil
 	}
@@ -180,7 +180,7 @@ func (m *FS) rename(from, to string) error {
 	case old != nil && old.isDir:
 		return syscall.EISDIR
 	}
-	c := dirChange{sets: []setting{{a, nil}, {b, n}}, nodes: []*node{n}, needs: m.way(from, to)}
+	c := dirChange{sets: []setting{{a, nil}, {b, n}}, nodes: []*node{n}, needs: m.parentClaims(from, to)}
 	if old != nil {
 		c.nodes = append(c.nodes, old)
 	}

@@ -65,7 +65,7 @@ func (ch *Checker) CheckDevices(ctx context.Context, r *pb.CheckDevicesRequest) 
 			d.refusal = a.checkFormatted(d)
 		}
 	}
-	a.refuseTwins()
+	a.refuseDuplicates()
 	identity := a.identity()
 	for _, d := range a.dirs {
 		if d.blank() && !r.GetAllowFormat() {
@@ -158,9 +158,9 @@ func checkUnknown(view *state.View, id uint64, path string) error {
 		WithHint("a server is removed only when no shard is left on it: the directory can be erased and added as a new device")
 }
 
-// refuseTwins refuses directories that hold the same device. Only the directory at the registered path is
+// refuseDuplicates refuses directories that hold the same device. Only the directory at the registered path is
 // accepted, because nothing else shows which is the original.
-func (a *check) refuseTwins() {
+func (a *check) refuseDuplicates() {
 	accepted := a.accepted()
 	for _, d := range accepted {
 		twin := slices.IndexFunc(accepted, func(o *directory) bool { return o != d && slices.Equal(o.GetUuid(), d.GetUuid()) })

@@ -28,7 +28,7 @@ func (ch *Checker) RegisterServer(ctx context.Context, r *pb.RegisterServerReque
 	}
 	named := slices.Clone(cmd.Devices)
 	cmd.Devices = slices.DeleteFunc(cmd.Devices, func(d state.DeviceReport) bool { return movedAway(view, cmd.UUID, &d) })
-	if err := ch.checkAlone(ctx, view, &cmd); err != nil {
+	if err := ch.checkNotRunningElsewhere(ctx, view, &cmd); err != nil {
 		return nil, err
 	}
 	arrivals := arriving(view, &cmd)
@@ -88,9 +88,9 @@ func arriving(view *state.View, c *state.RegisterServer) (list []state.Device) {
 	return list
 }
 
-// checkAlone refuses a server, or a device, that is still running at another address, because the caller
-// must then be running on a copy.
-func (ch *Checker) checkAlone(ctx context.Context, view *state.View, c *state.RegisterServer) error {
+// checkNotRunningElsewhere refuses a server, or a device, that is still running at another address, because
+// the caller must then be running on a copy.
+func (ch *Checker) checkNotRunningElsewhere(ctx context.Context, view *state.View, c *state.RegisterServer) error {
 	srv, _ := view.ServerByUUID(c.UUID)
 	ids, arrivals := []layout.ServerID{srv.ID}, arriving(view, c)
 	for _, d := range arrivals {

@@ -16,7 +16,7 @@ import (
 func (a *check) checkBlank(d *directory, identity layout.UUID) error {
 	former := a.formerlyAt(d, identity)
 	for _, known := range former {
-		if missing, ok := a.missingFor(&known); ok && !a.succeeded(&missing, former) {
+		if missing, ok := a.missingFor(&known); ok && !a.superseded(&missing, former) {
 			return errs.New(errs.Conflict, "use "+d.GetPath(), "no device was found in it, and device %d of server %d is missing from %s: is its drive mounted?",
 				missing.ID, missing.Server, missing.Path).
 				WithHint("mount the drive and start the server again; to format a replacement drive, start it once with --allow-format, or restart it after `strake device replace %d`", missing.ID)
@@ -61,9 +61,9 @@ func (a *check) presented(id layout.DeviceID) bool {
 	return slices.ContainsFunc(a.dirs, func(d *directory) bool { return d.device.ID == id })
 }
 
-// succeeded reports whether a device is empty and was superseded at its path by a later device, which has
+// superseded reports whether a device is empty and was superseded at its path by a later device, which has
 // itself been removed.
-func (a *check) succeeded(d *state.Device, atPath []state.Device) bool {
+func (a *check) superseded(d *state.Device, atPath []state.Device) bool {
 	return a.view.Empty(d.ID) && slices.ContainsFunc(atPath, func(o state.Device) bool { return o.ID > d.ID && o.Wish == state.WishRemoved })
 }
 

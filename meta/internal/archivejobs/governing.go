@@ -55,7 +55,7 @@ func governing(view *state.View, patterns []policy, v *state.Volume) (policy, hi
 	if own, isParked := parked.Get(view, familyKey(v.FamilyID())); isParked && stored.isNone() {
 		stored = own
 	}
-	return wanted, historyOf(view, v, stored).takenOver(stored, wanted)
+	return wanted, historyOf(view, v, stored).afterUnpreviewedChange(stored, wanted)
 }
 
 // KeepsEarlierArchives reports whether a policy leaves snapshots or archives that the retention of
@@ -122,7 +122,7 @@ func Rename(tx *consensus.Tx, v *state.Volume, name string) (warnings []string) 
 	if storedFor(tx.View, v).isNone() && policies.Count(tx, "") >= maxPolicies {
 		next = policy{}
 	}
-	h = h.takenOver(old, next)
+	h = h.afterUnpreviewedChange(old, next)
 	// If the volume returns to a former name, it may have archives there that no retention preview has covered.
 	if slices.Contains(h.FormerNames, name) || len(h.FormerNames) == maxFormerNames {
 		h.KeptUpTo = max(h.KeptUpTo, h.Checked)

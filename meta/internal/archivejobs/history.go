@@ -151,8 +151,9 @@ func (p policy) shortensHistoryOf(old policy) bool {
 		p.URL != "" && old.URL != "" && tooFew(max(now.Snapshots, now.Archives), max(before.Snapshots, before.Archives))
 }
 
-// takenOver returns the history of a volume whose policy changes without an administrator having seen the effect (I2).
-func (h history) takenOver(old, next policy) history {
+// afterUnpreviewedChange returns the history of a volume whose policy changes without an administrator
+// having seen the effect (I2).
+func (h history) afterUnpreviewedChange(old, next policy) history {
 	if !next.rule().KeepsSnapshotsOf(old.rule()) || !next.rule().KeepsArchivesOf(old.rule()) || next.shortensHistoryOf(old) {
 		h.KeptUpTo = max(h.KeptUpTo, h.Checked)
 	}
@@ -172,26 +173,27 @@ func (s *setting) historyOf(view *state.View, v *state.Volume) history {
 	if s.Every > 0 && int64(h.newest(view).AtUnix) < h.PeriodUnix {
 		h.PeriodUnix = 0 // the last snapshot was removed, and a new policy should not wait a period for its first
 	}
-	seen := s.seen(view, old, h)
+	next := s.afterPreviewedChange(view, old, h)
 	if s.isPattern() {
-		seen.NewlyPlain = h.takenOver(old, s.policy).NewlyPlain // the pattern's own history records this change for its copies
+		next.NewlyPlain = h.afterUnpreviewedChange(old, s.policy).NewlyPlain // the pattern's own history records this change for its copies
 	}
-	return seen
+	return next
 }
 
 // historyOfPattern is historyOf for the pattern itself.
 func (s *setting) historyOfPattern(view *state.View) history {
 	old, _ := policies.Get(view, s.key())
-	h := s.seen(view, old, storedHistory(view, patternKey(s.key())))
+	h := s.afterPreviewedChange(view, old, storedHistory(view, patternKey(s.key())))
 	if !s.Checkpoints {
 		h.KeptUpTo = 0 // each of its volumes has its own KeptUpTo
 	}
 	return h
 }
 
-// seen is like takenOver, but for a change whose effect an administrator could see. What was kept before
-// stays kept unless the call adopts it, so that setting the same policy again never deletes anything.
-func (s *setting) seen(view *state.View, old policy, h history) history {
+// afterPreviewedChange is like afterUnpreviewedChange, but for a change whose effect an administrator could
+// see. What was kept before stays kept unless the call adopts it, so that setting the same policy again
+// never deletes anything.
+func (s *setting) afterPreviewedChange(view *state.View, old policy, h history) history {
 	if s.adopt {
 		h.KeptUpTo = 0
 	} else if s.shortensHistoryOf(old) { // a preview shows only what the first job deletes

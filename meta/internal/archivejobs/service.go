@@ -111,7 +111,7 @@ func (c *Controller) RemovePolicy(ctx context.Context, r *pb.RemovePolicyRequest
 			policies.Delete(tx, p.key())
 		default:
 			next := copyFromPatterns(patternsOf(tx.View), &v)
-			assign(tx, &v, next.continuing(p), historyOf(tx.View, &v, p).takenOver(p, next))
+			assign(tx, &v, next.continuing(p), historyOf(tx.View, &v, p).afterUnpreviewedChange(p, next))
 		}
 		return nil
 	})

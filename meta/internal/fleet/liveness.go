@@ -22,7 +22,7 @@ const Forever = time.Duration(1<<63 - 1)
 // start of the term. Until either happens, the server is awaited. A server that reports its own stop is down at once.
 type Liveness struct {
 	rt      task.Runtime
-	silence time.Duration
+	timeout time.Duration
 	short   [len(layout.Tiers)]Summary[bool] // see ShortOfSpace
 
 	mu         sync.Mutex
@@ -73,9 +73,10 @@ type refusal struct {
 	text string
 }
 
-// NewLiveness returns a Liveness that considers a server down once it has sent no heartbeat for the duration silence.
-func NewLiveness(rt task.Runtime, silence time.Duration) *Liveness {
-	l := &Liveness{rt: rt, silence: silence}
+// NewLiveness returns a Liveness that considers a server down once it has sent no heartbeat for the given
+// timeout.
+func NewLiveness(rt task.Runtime, timeout time.Duration) *Liveness {
+	l := &Liveness{rt: rt, timeout: timeout}
 	l.Begin()
 	return l
 }
@@ -96,14 +97,14 @@ func (l *Liveness) Begin() {
 func (l *Liveness) Report(id layout.ServerID, devices []DeviceStats) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if at, stopped := l.stoppedAt[id]; stopped && l.rt.Now().Sub(at) < l.silence {
+	if at, stopped := l.stoppedAt[id]; stopped && l.rt.Now().Sub(at) < l.timeout {
 		return // This heartbeat was in flight when the server stopped.
 	}
 	delete(l.stoppedAt, id)
 	now := l.rt.Now()
 	if last, heard := l.lastHeard[id]; !heard {
 		l.arrivals++
-	} else if now.Sub(last) > l.silence/3 { // The gap is longer than the heartbeat interval.
+	} else if now.Sub(last) > l.timeout/3 { // The gap is longer than the heartbeat interval.
 		l.pauses.add(id, len(l.lastHeard), now)
 	}
 	l.lastHeard[id] = now
@@ -182,7 +183,7 @@ func (l *Liveness) Up(id layout.ServerID) bool {
 	defer l.mu.Unlock()
 	at, heard := l.lastHeard[id]
 	_, stopped := l.stoppedAt[id]
-	return heard && !stopped && l.rt.Now().Sub(at) < l.silence
+	return heard && !stopped && l.rt.Now().Sub(at) < l.timeout
 }
 
 // newsPoll is the polling interval of AwaitNews.
@@ -206,7 +207,7 @@ func (l *Liveness) awaited(id layout.ServerID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_, heard := l.lastHeard[id]
-	return !heard && l.rt.Now().Sub(l.begun) < l.silence
+	return !heard && l.rt.Now().Sub(l.begun) < l.timeout
 }
 
 // Present reports whether a server is up or awaited.

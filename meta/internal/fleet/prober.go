@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// refusalSilences is how long a failed create is reported, in heartbeat timeouts, unless a later create
+	// refusalTimeouts is how long a failed create is reported, in heartbeat timeouts, unless a later create
 	// succeeds. Persistent causes are reported by heartbeats instead.
-	refusalSilences = 5
-	// probesPerSilence is the number of probe rounds per heartbeat timeout. Each round probes the control
+	refusalTimeouts = 5
+	// probesPerTimeout is the number of probe rounds per heartbeat timeout. Each round probes the control
 	// addresses that are new or have failed. All other addresses are probed once in probeAllEvery rounds.
-	probesPerSilence = 3
+	probesPerTimeout = 3
 	probeAllEvery    = 10
 )
 
@@ -96,7 +96,7 @@ func (r *Prober) of(d *state.Device) (create, control refusal) {
 // Run probes the control address of each server that is up, until ctx ends. Heartbeats prove only that the
 // server can reach the leader.
 func (r *Prober) Run(ctx context.Context, newest func() *state.View) {
-	for round := 1; r.rt.Sleep(ctx, r.alive.silence/probesPerSilence) == nil; round++ {
+	for round := 1; r.rt.Sleep(ctx, r.alive.timeout/probesPerTimeout) == nil; round++ {
 		view := newest()
 		var due []layout.ServerID
 		for _, srv := range view.Servers() {
@@ -107,7 +107,7 @@ func (r *Prober) Run(ctx context.Context, newest func() *state.View) {
 			}
 		}
 		r.chunks.parallel(len(due), func(i int) {
-			ctx, cancel := r.rt.WithTimeout(ctx, r.alive.silence)
+			ctx, cancel := r.rt.WithTimeout(ctx, r.alive.timeout)
 			defer cancel()
 			_, err := r.chunks.status(ctx, view, due[i])
 			r.probed(due[i], err)
@@ -127,11 +127,11 @@ func (r *Prober) Refusing(d *state.Device) (why string, wholeServer bool) {
 	}
 	stats, _ := r.alive.Stats(d.ID)
 	switch create, control := r.of(d); {
-	case control.text != "" && r.rt.Now().Sub(control.at) > r.alive.silence:
+	case control.text != "" && r.rt.Now().Sub(control.at) > r.alive.timeout:
 		return control.text, true
 	case stats.Fault != "":
 		return stats.Fault, false
-	case r.rt.Now().Sub(create.at) < refusalSilences*r.alive.silence:
+	case r.rt.Now().Sub(create.at) < refusalTimeouts*r.alive.timeout:
 		return create.text, false
 	}
 	return "", false

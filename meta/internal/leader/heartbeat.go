@@ -78,7 +78,7 @@ func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
 	l.Alive.SetTransport(srv.ID, r.GetTransport())
 	l.Alive.SetLevels(srv.ID, r)
 	l.Links.Heartbeat(srv.ID, r)
-	l.heard(srv.ID, append(updates, omitted(view, &srv, updates)...))
+	l.recordHeartbeat(srv.ID, append(updates, omitted(view, &srv, updates)...))
 	if !srv.Up {
 		l.Wake()
 	}
@@ -89,8 +89,8 @@ func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
 	return reply, nil
 }
 
-// heard records that a chunk server is alive.
-func (l *Leader) heard(id layout.ServerID, devices []fleet.DeviceStats) {
+// recordHeartbeat records that a chunk server is alive.
+func (l *Leader) recordHeartbeat(id layout.ServerID, devices []fleet.DeviceStats) {
 	l.Alive.Report(id, devices)
 	l.Planner.With(func(p *reconcile.Planner, now time.Duration) {
 		p.Heard(id, now)

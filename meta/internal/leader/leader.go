@@ -195,7 +195,7 @@ func (l *Leader) Applied(at time.Time, events []state.Event) {
 			l.Links.Forget(srv.ID)
 			l.Alive.Restarted(srv.ID)
 			l.leavers.forget(srv.ID)
-			l.heard(e.Server, nil)
+			l.recordHeartbeat(e.Server, nil)
 		case state.ServerWentDown:
 			l.noteDown(e.Server)
 		case state.DeviceStateChanged:

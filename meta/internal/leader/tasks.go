@@ -17,7 +17,7 @@ const cleanTimeout = time.Hour
 // runTask carries out a task and reports its end to the planner. It is the one place that logs a
 // task's error.
 func (l *Leader) runTask(ctx context.Context, t reconcile.Task) {
-	name, err := l.carryOut(ctx, t)
+	name, err := l.execute(ctx, t)
 	switch {
 	case err == nil || ctx.Err() != nil:
 	case errs.KindOf(err) == errs.Busy:
@@ -31,8 +31,8 @@ func (l *Leader) runTask(ctx context.Context, t reconcile.Task) {
 	}
 }
 
-// carryOut dispatches a task, and returns its name for the log.
-func (l *Leader) carryOut(ctx context.Context, t reconcile.Task) (name string, err error) {
+// execute dispatches a task, and returns its name for the log.
+func (l *Leader) execute(ctx context.Context, t reconcile.Task) (name string, err error) {
 	switch t := t.(type) {
 	case reconcile.MarkServer:
 		return "mark server", l.Store.Do(ctx, state.SetServerState{Server: t.Server, Up: t.Up, Registered: t.Registered})

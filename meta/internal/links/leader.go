@@ -18,8 +18,8 @@ import (
 const (
 	// sampleSize is how many of the unresponsive servers the leader calls.
 	sampleSize = 7
-	// checksPerSilence is how many times per heartbeat timeout the leader counts the unresponsive servers.
-	checksPerSilence = 6
+	// checksPerTimeout is how many times per heartbeat timeout the leader counts the unresponsive servers.
+	checksPerTimeout = 6
 )
 
 // resignDelay is the backoff between a server's resignations, in case the other metadata servers have the
@@ -32,13 +32,13 @@ func (m *Monitor) watchHeartbeats(ctx context.Context) {
 	defer m.cfg.StopTimeouts(false)
 	cleared := false     // the current loss of heartbeats is not caused by the leader's link
 	lastOK := time.Now() // when the leader was last known not to be isolated
-	for wait := m.cfg.Silence / 2; task.Real.Sleep(ctx, wait) == nil; wait = m.cfg.Silence / checksPerSilence {
+	for wait := m.cfg.Silence / 2; task.Real.Sleep(ctx, wait) == nil; wait = m.cfg.Silence / checksPerTimeout {
 		view := m.cfg.Store.View()
-		silent := m.unresponsiveMajority(view)
-		m.cfg.StopTimeouts(silent != nil && !cleared)
-		isolated := silent != nil && m.checkSelf(ctx, view, silent).Isolated()
+		unresponsive := m.unresponsiveMajority(view)
+		m.cfg.StopTimeouts(unresponsive != nil && !cleared)
+		isolated := unresponsive != nil && m.checkSelf(ctx, view, unresponsive).Isolated()
 		m.cfg.StopTimeouts(isolated)
-		cleared = silent != nil && !isolated
+		cleared = unresponsive != nil && !isolated
 		if !isolated {
 			lastOK = time.Now()
 		}
@@ -52,7 +52,7 @@ func (m *Monitor) watchHeartbeats(ctx context.Context) {
 }
 
 // unresponsiveMajority returns the control addresses of the servers that are about to go down, if they are the majority.
-func (m *Monitor) unresponsiveMajority(view *state.View) (silent []string) {
+func (m *Monitor) unresponsiveMajority(view *state.View) (unresponsive []string) {
 	up := 0
 	for _, srv := range view.Servers() {
 		if !srv.Up {
@@ -60,27 +60,27 @@ func (m *Monitor) unresponsiveMajority(view *state.View) (silent []string) {
 		}
 		up++
 		if m.cfg.Alive.Silence(srv.ID) >= m.cfg.Silence/2 {
-			silent = append(silent, srv.ControlAddress)
+			unresponsive = append(unresponsive, srv.ControlAddress)
 		}
 	}
-	if 2*len(silent) <= up {
+	if 2*len(unresponsive) <= up {
 		return nil
 	}
-	return silent
+	return unresponsive
 }
 
 // checkSelf calls some unresponsive servers, and probes the other metadata servers.
-func (m *Monitor) checkSelf(ctx context.Context, view *state.View, silent []string) verdict.SelfCheck {
+func (m *Monitor) checkSelf(ctx context.Context, view *state.View, unresponsive []string) verdict.SelfCheck {
 	ctx, cancel := context.WithTimeout(ctx, linkprobe.Timeout)
 	defer cancel()
-	rand.Shuffle(len(silent), func(a, b int) { silent[a], silent[b] = silent[b], silent[a] })
-	silent = silent[:min(len(silent), sampleSize)]
+	rand.Shuffle(len(unresponsive), func(a, b int) { unresponsive[a], unresponsive[b] = unresponsive[b], unresponsive[a] })
+	unresponsive = unresponsive[:min(len(unresponsive), sampleSize)]
 	members, leader := m.members()
 	followers := slices.DeleteFunc(members, func(n verdict.Node) bool { return n == leader })
 
 	var answered, failed atomic.Int32
 	var checks sync.WaitGroup
-	for _, address := range silent {
+	for _, address := range unresponsive {
 		checks.Go(func() {
 			if _, err := m.ask(ctx, address, &linkpb.ProbeRequest{}); err == nil {
 				answered.Add(1)
@@ -96,7 +96,7 @@ func (m *Monitor) checkSelf(ctx context.Context, view *state.View, silent []stri
 		})
 	}
 	checks.Wait()
-	return verdict.SelfCheck{Asked: len(silent), Answered: int(answered.Load()), Followers: len(followers), Failed: int(failed.Load())}
+	return verdict.SelfCheck{Asked: len(unresponsive), Answered: int(answered.Load()), Followers: len(followers), Failed: int(failed.Load())}
 }
 
 func (m *Monitor) setIsolated(view *state.View, isolated bool) {

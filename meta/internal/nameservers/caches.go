@@ -13,10 +13,10 @@ const (
 	// While a writer is refused space, a cache evicts 1/refusedSteps of its data every refusedStep.
 	refusedSteps = 16
 	refusedStep  = 2 * time.Second
-	// While its tier is so full that status warns, it evicts the excess every crowdedStep. In that case it
+	// While its tier is so full that status warns, it evicts the excess every nearlyFullStep. In that case it
 	// keeps at least 1/minShare of the tier, which is also the smallest step.
-	crowdedStep = 10 * time.Second
-	minShare    = 100
+	nearlyFullStep = 10 * time.Second
+	minShare       = 100
 	// freedWithin is how long writers wait after a cache's last step.
 	freedWithin = 20 * time.Second
 	// reportedWithin is how long writers wait for a name server to report its cache's size.
@@ -81,7 +81,7 @@ func (c *Controller) cacheLimit(view *state.View, v *state.Volume, used uint64) 
 		if layout.Warn(fill.room, fill.taken) {
 			least := withoutParity(fill.room / minShare)
 			excess := withoutParity(fill.taken - fill.room/20*17)
-			s.step(now, crowdedStep, used, excess+least, least)
+			s.step(now, nearlyFullStep, used, excess+least, least)
 		}
 		if now.Sub(s.neededAt) > releaseAfter {
 			*s = spacePressure{}

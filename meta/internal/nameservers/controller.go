@@ -56,9 +56,9 @@ type fileSystem struct {
 	servedAt  time.Time // when it was last served, or when this term first saw it
 	damagedAt time.Time // since when its index has seemed damaged; zero if it does not
 
-	flowedAt     time.Time // when its log was last seen not to be stalled
-	stallMovedAt time.Time // when a stalled log last moved its name server
-	witnesses    witnesses
+	lastUnstalledAt time.Time // when its log was last seen not to be stalled
+	stallMovedAt    time.Time // when a stalled log last moved its name server
+	witnesses       witnesses
 
 	spacePressure spacePressure    // used only if the file system is a cache
 	sealUpTo      layout.SegmentID // the last segment that a backup wants sealed
@@ -93,7 +93,7 @@ func (c *Controller) Server(index *state.Volume) (report *filespb.NameServer) {
 func (c *Controller) Run(ctx context.Context) {
 	c.mu.Lock()
 	for _, fs := range c.known {
-		fs.servedAt, fs.flowedAt = time.Time{}, time.Time{} // discard the times of an earlier term
+		fs.servedAt, fs.lastUnstalledAt = time.Time{}, time.Time{} // discard the times of an earlier term
 	}
 	c.mu.Unlock()
 	calls := task.Scope{RT: c.rt}

@@ -32,7 +32,7 @@ func (c *Controller) evictIfUnfit(ctx context.Context, view *state.View, index *
 	var unreached bool
 	c.with(index.ID, func(fs *fileSystem) {
 		host = fs.server
-		unreached = fs.witnesses.demandMove(host, c.rt.Now())
+		unreached = fs.witnesses.shouldMove(host, c.rt.Now())
 		if fs.stallIsDue(stalled, c.rt.Now()) {
 			reason = files.LogStalled
 		}
@@ -62,10 +62,10 @@ func (c *Controller) evictIfUnfit(ctx context.Context, view *state.View, index *
 
 // stallIsDue records whether the log is stalled, and reports whether the name server should move now.
 func (fs *fileSystem) stallIsDue(stalled bool, now time.Time) bool {
-	if !stalled || fs.flowedAt.IsZero() {
-		fs.flowedAt = now
+	if !stalled || fs.lastUnstalledAt.IsZero() {
+		fs.lastUnstalledAt = now
 	}
-	if now.Sub(fs.flowedAt) < stallConfirmed || now.Sub(fs.stallMovedAt) < stallRetry {
+	if now.Sub(fs.lastUnstalledAt) < stallConfirmed || now.Sub(fs.stallMovedAt) < stallRetry {
 		return false
 	}
 	fs.stallMovedAt = now

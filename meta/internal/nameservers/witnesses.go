@@ -91,8 +91,8 @@ func (ws *witnesses) stuck(server layout.ServerID, now time.Time) (hosts []strin
 	return hosts
 }
 
-// demandMove reports whether the name server should leave a chunk server.
-func (ws *witnesses) demandMove(server layout.ServerID, now time.Time) bool {
+// shouldMove reports whether the name server should leave a chunk server.
+func (ws *witnesses) shouldMove(server layout.ServerID, now time.Time) bool {
 	waits := func(host string) bool { return now.Before(ws.byHost[host].countsFrom) }
 	return len(slices.DeleteFunc(ws.stuck(server, now), waits)) >= minWitnesses
 }

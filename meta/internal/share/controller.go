@@ -46,7 +46,7 @@ func (ctl *Controller) Begin() {
 // Heartbeat takes the demand from a heartbeat. It adds the devices' shares to the reply, and the
 // classes if they have changed.
 func (ctl *Controller) Heartbeat(view *state.View, srv *state.Server, r *pb.HeartbeatRequest, reply *pb.HeartbeatReply) {
-	ctl.heard(srv.Devices, r)
+	ctl.recordDemand(srv.Devices, r)
 	reply.QosVersion = classVersion(view.QoSChanged())
 	if reply.QosVersion != r.GetQosVersion() {
 		reply.Classes = wire.ClassesOut(view)

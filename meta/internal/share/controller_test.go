@@ -35,7 +35,7 @@ func TestASharedDiskCountsOnce(t *testing.T) {
 		table := newTable(store.Runtime)
 		for i, disk := range disks {
 			c := &pb.DeviceCapacity{Device: uint64(i + 1), Disk: disk, Rate: &pb.Rate{Bytes: int64(i + 1)}}
-			table.heard([]layout.DeviceID{layout.DeviceID(c.Device)}, &pb.HeartbeatRequest{Capacities: []*pb.DeviceCapacity{c}})
+			table.recordDemand([]layout.DeviceID{layout.DeviceID(c.Device)}, &pb.HeartbeatRequest{Capacities: []*pb.DeviceCapacity{c}})
 		}
 		if total, _, _ := table.Capacity(store.View(), layout.Hot, func(layout.ServerID) bool { return true }); total.Bytes != want {
 			t.Errorf("rates of 1 to 4 on the disks %q give %d, want %d", disks, total.Bytes, want)

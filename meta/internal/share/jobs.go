@@ -133,7 +133,7 @@ func (t *jobs) heartbeat(view *state.View, own []layout.DeviceID, r *pb.Heartbea
 		}
 	}
 	for _, device := range own {
-		t.heard(device, demands[device])
+		t.recordDemand(device, demands[device])
 		for j, u := range t.uses[device] {
 			add(device, j, u.share)
 		}
@@ -145,8 +145,8 @@ func (t *jobs) heartbeat(view *state.View, own []layout.DeviceID, r *pb.Heartbea
 	}
 }
 
-// heard takes one device's report, which leaves out the jobs that were idle.
-func (t *jobTables) heard(device layout.DeviceID, demands []*pb.JobDemand) {
+// recordDemand takes one device's report, which leaves out the jobs that were idle.
+func (t *jobTables) recordDemand(device layout.DeviceID, demands []*pb.JobDemand) {
 	for _, u := range t.uses[device] {
 		u.idle++
 	}

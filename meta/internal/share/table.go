@@ -88,8 +88,8 @@ func (s *Table) device(id layout.DeviceID) *device {
 	return d
 }
 
-// heard records the demand and the capacity of a server's own devices.
-func (s *Table) heard(own []layout.DeviceID, r *pb.HeartbeatRequest) {
+// recordDemand records the demand and the capacity of a server's own devices.
+func (s *Table) recordDemand(own []layout.DeviceID, r *pb.HeartbeatRequest) {
 	s.traffic.note(r, s.rt.Now())
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -137,7 +137,7 @@ func (s *Table) divide(claims []claim, ids []layout.DeviceID) {
 		for i := range parts {
 			parts[i] = part{reservation[i], limit[i]}
 		}
-		if old := before[c.claimant].parts; slices.EqualFunc(old, parts, near) && adds(c, old) {
+		if old := before[c.claimant].parts; slices.EqualFunc(old, parts, near) && addsUp(c, old) {
 			parts = old
 		}
 		s.parts = append(s.parts, division{c, parts, sum, before[c.claimant].boost})
@@ -180,8 +180,8 @@ func (s *Table) knows(devices []layout.DeviceID) bool {
 	return !slices.ContainsFunc(devices, func(id layout.DeviceID) bool { return s.position(id) < 0 })
 }
 
-// adds reports whether shares add up to a claim.
-func adds(c claim, parts []part) bool {
+// addsUp reports whether shares add up to a claim.
+func addsUp(c claim, parts []part) bool {
 	var sum part
 	for _, p := range parts {
 		sum.reservation = sum.reservation.Plus(p.reservation)

@@ -17,7 +17,7 @@ func limited(bytes int64) []claim {
 
 // demand has a device say what training asks of it and gets.
 func (s *Table) demand(d layout.DeviceID, wanted, served int64) {
-	s.heard([]layout.DeviceID{d}, &pb.HeartbeatRequest{Demands: []*pb.ClassDemand{
+	s.recordDemand([]layout.DeviceID{d}, &pb.HeartbeatRequest{Demands: []*pb.ClassDemand{
 		{Device: uint64(d), Class: uint32(layout.ClassTraining), Wanted: &pb.Rate{Bytes: wanted}, Served: &pb.Rate{Bytes: served}},
 		{Device: 99, Class: uint32(layout.ClassTraining), Wanted: &pb.Rate{Bytes: 1 << 40}, Served: &pb.Rate{Bytes: 1 << 40}}, // not its own
 		{Device: uint64(d), Class: 300},
@@ -77,7 +77,7 @@ func TestPartsFollowDemandAndStayWhereTheyHardlyMove(t *testing.T) {
 func TestATenantsPartsFollowItsOwnDemand(t *testing.T) {
 	s, all := newTable(task.Real), []layout.DeviceID{1, 2, 3}
 	s.demand(1, 1<<30, 1<<30)
-	s.heard(all[2:], &pb.HeartbeatRequest{Demands: []*pb.ClassDemand{{Device: 3, Class: uint32(layout.ClassTraining), Tenant: 7, Wanted: &pb.Rate{Ops: 100}, Served: &pb.Rate{Ops: 50}}}})
+	s.recordDemand(all[2:], &pb.HeartbeatRequest{Demands: []*pb.ClassDemand{{Device: 3, Class: uint32(layout.ClassTraining), Tenant: 7, Wanted: &pb.Rate{Ops: 100}, Served: &pb.Rate{Ops: 50}}}})
 	s.divide(limited(3000), all)
 	got, sum := map[uint64]int64{}, int64(0)
 	for _, p := range s.of(all) {

@@ -37,15 +37,15 @@ func AccountOf(view *state.View, name string, garbage Garbage) Account {
 // Accounts returns the accounts of all tenants without reading segments. Segments that are being deleted
 // from a volume with snapshots therefore still count.
 func Accounts(view *state.View, garbage Garbage) map[string]Account {
-	return accounts(view, "", garbage, func(_ *state.View, v *state.Volume) uint64 { return unnamed(v) })
+	return accounts(view, "", garbage, func(_ *state.View, v *state.Volume) uint64 { return outsideHead(v) })
 }
 
 func accounts(view *state.View, name string, garbage Garbage, heldOf func(*state.View, *state.Volume) uint64) map[string]Account {
 	all, restored := map[string]Account{}, map[string]copies{}
 	for v := range branches(view, name) {
-		own, held := v.StoredBytes-unnamed(v), uint64(0)
+		own, held := v.StoredBytes-outsideHead(v), uint64(0)
 		snapshots := view.FrozenSeq(v.ID) != 0
-		if snapshots && unnamed(v) > 0 {
+		if snapshots && outsideHead(v) > 0 {
 			held = heldOf(view, v)
 		}
 		a, total := all[v.Tenant], own+held
@@ -94,15 +94,15 @@ func most(view *state.View, v *state.Volume) (bytes uint64) {
 	return bytes
 }
 
-// unnamed returns what a branch stores in segments that no head refers to.
-func unnamed(v *state.Volume) uint64 {
+// outsideHead returns what a branch stores in segments that no head refers to.
+func outsideHead(v *state.Volume) uint64 {
 	if v.Purged {
 		return v.StoredBytes
 	}
 	return v.RetiredBytes
 }
 
-// heldBySnapshots returns the part of unnamed that snapshots need.
+// heldBySnapshots returns the part of outsideHead that snapshots need.
 func heldBySnapshots(view *state.View, v *state.Volume) (bytes uint64) {
 	for s := range view.AllOfVolume(v.ID) {
 		if sealed(s) && (v.Purged || s.Retired != 0) && view.Needed(s) {

@@ -26,7 +26,7 @@ type use struct {
 type action int
 
 const (
-	looks action = iota
+	inspects action = iota
 	reads
 	changes
 	creates
@@ -41,7 +41,7 @@ func usesOf(view *state.View, request any) (uses []use) {
 	}
 	switch r := request.(type) {
 	case *filespb.GetFileSystemRequest:
-		return []use{{volume: wire.RefIn(r.Tenant, r.Volume, r.Id), action: looks}}
+		return []use{{volume: wire.RefIn(r.Tenant, r.Volume, r.Id), action: inspects}}
 	case *pb.OpenVolumeRequest:
 		return named(r.Tenant, r.Name, reads)
 	case *pb.AcquireLeaseRequest:
@@ -179,7 +179,7 @@ func (u use) isAllowed(view *state.View, r replica) bool {
 		return false
 	case r.isRun() && (u.action == reads || !covered):
 		return true
-	case u.action == looks || u.action == creates: // A create fails later, because the name is taken.
+	case u.action == inspects || u.action == creates: // A create fails later, because the name is taken.
 		return true
 	case u.action == removes:
 		return r.Phase == following && (!covered || r.Gone != "")

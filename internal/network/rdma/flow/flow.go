@@ -36,9 +36,9 @@ type State struct {
 	credits int // data messages that the peer can take
 	owed    int // credits that the peer has not been given back
 
-	next      int        // the send buffer to fill next
-	inFlight  ring[bool] // the sends that have not completed, oldest first; true for data
-	unsettled int        // how many of them have data
+	next         int        // the send buffer to fill next
+	inFlight     ring[bool] // the sends that have not completed, oldest first; true for data
+	dataInFlight int        // how many of them have data
 
 	posted ring[int]  // the offsets of the receive buffers that the adapter has, in order
 	unread ring[Span] // received data
@@ -58,7 +58,7 @@ func New() *State {
 // Room returns the send buffers that can be filled now. They are contiguous, and the caller owns them until
 // Commit.
 func (s *State) Room() Span {
-	return Span{s.next * SlotSize, min(s.credits, Slots-s.unsettled, Slots-s.next) * SlotSize}
+	return Span{s.next * SlotSize, min(s.credits, Slots-s.dataInFlight, Slots-s.next) * SlotSize}
 }
 
 // Commit sends the first n bytes of what Room returned.
@@ -67,7 +67,7 @@ func (s *State) Commit(n int) {
 		s.send(Span{s.next * SlotSize, min(n, SlotSize)})
 		s.next = (s.next + 1) % Slots
 		s.credits--
-		s.unsettled++
+		s.dataInFlight++
 	}
 }
 
@@ -81,13 +81,13 @@ func (s *State) send(data Span) {
 func (s *State) Sent(n int) {
 	for range n {
 		if s.inFlight.pop() {
-			s.unsettled--
+			s.dataInFlight--
 		}
 	}
 }
 
 // Flushed reports whether the peer's adapter has all committed data.
-func (s *State) Flushed() bool { return s.unsettled == 0 }
+func (s *State) Flushed() bool { return s.dataInFlight == 0 }
 
 // Received reports that the oldest posted buffer has a message. Error: Corrupt if the peer has broken the
 // protocol, after which the connection must end.
@@ -142,7 +142,7 @@ func (s *State) repost(offset int) {
 // Work returns what is to be posted. The caller calls it after Commit, Sent, Received and Consume, or
 // several of them. The result is valid until the next of those.
 func (s *State) Work() Work {
-	if s.owed >= Batch && s.inFlight.len-s.unsettled < maxUpdates {
+	if s.owed >= Batch && s.inFlight.len-s.dataInFlight < maxUpdates {
 		s.send(Span{})
 	}
 	work := s.work
