@@ -19,7 +19,7 @@
 //   - Many probes in a row were slow.
 //   - A much larger share of its recent probes was slow than on the other servers (see history).
 //   - Two witnesses agree. The device's own server is a witness after a few slow probes in a row. All
-//     sessions of a tenant count as one witness, and a session that blames more than a quarter of the
+//     sessions of a tenant count as one witness, and a session that reports more than a quarter of the
 //     devices does not count.
 //
 // # Recovery

@@ -200,7 +200,7 @@ func medianOf(others []*record, of func(Measure) time.Duration) (time.Duration, 
 	return list[(len(list)-1)/2], true
 }
 
-// busy reports whether a device moves much more data than the others, which excuses its latency.
+// busy reports whether a device moves much more data than the others, which explains its higher latency.
 func (j *Judge) busy(m Measure, others []*record) bool {
 	var list []uint64
 	for _, o := range others {

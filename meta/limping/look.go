@@ -63,8 +63,8 @@ func (j *Judge) track(devices []Device, now time.Duration) {
 	})
 }
 
-// trustedSessions drops expired reports, and returns the sessions that count. One that blames more
-// than a quarter of the devices does not.
+// trustedSessions drops expired reports, and returns the sessions whose reports count. A session that
+// reports more than a quarter of the devices is not trusted.
 func (j *Judge) trustedSessions(now time.Duration) map[uint64]bool {
 	blames := map[uint64]int{}
 	for _, r := range j.devices {
@@ -98,7 +98,7 @@ func (r *record) against(trusted map[uint64]bool, l *Limits) (parts []string) {
 	return parts
 }
 
-// markSlow marks a device as slow, and sets its hold.
+// markSlow marks a device as slow, and sets its hold time.
 func (j *Judge) markSlow(r *record, parts []string, now time.Duration) {
 	if now-r.upAt >= j.limits.Forget {
 		r.hold = 0
@@ -107,7 +107,7 @@ func (j *Judge) markSlow(r *record, parts []string, now time.Duration) {
 	r.limps, r.cleanSince, r.fast, r.why = true, now, 0, strings.Join(parts, "; ")
 }
 
-// tryRecover marks a slow device as up if its hold has passed, and reports whether it did.
+// tryRecover marks a slow device as up if its hold time has passed, and reports whether it did.
 func (j *Judge) tryRecover(r *record, blamed bool, now time.Duration) bool {
 	unmeasured := now-r.measuredAt > j.limits.Fresh // its server sends no probes
 	if blamed || r.fast < j.limits.Quick && !unmeasured {

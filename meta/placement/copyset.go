@@ -38,8 +38,8 @@ type group struct {
 // cut builds the copysets of width n. They include devices that can't take shards now, so that the groups are
 // unchanged when those devices return. It returns no groups if there are too few domains.
 //
-// Under a cap, a permutation of uneven racks gives more groups, because it uses the devices of small
-// racks repeatedly. Fewer permutations make up for that.
+// When the shards per zone or rack are capped and the racks are uneven, a permutation gives more groups,
+// because it uses the devices of small racks repeatedly. cut then uses fewer permutations to compensate.
 func cut(c *Cluster, sep separation, n, scatter int) copysets {
 	var sets copysets
 	if sep.apart.count < n {
@@ -86,8 +86,8 @@ func mix(x uint64) uint64 {
 }
 
 // partition splits a permutation into groups of n. Each group takes the first remaining devices that fit. Incomplete
-// groups at the end are filled from the start of the permutation. Under a cap there can be many of those, so the
-// devices that fill them are rotated.
+// groups at the end are filled from the start of the permutation. When the shards per zone or rack are
+// capped, there can be many incomplete groups, so the devices that fill them are rotated.
 func partition(order []int, sep separation, n int) (groups [][]int) {
 	left, fillers := slices.Clone(order), slices.Clone(order)
 	for len(left) > 0 {

@@ -8,12 +8,12 @@
 //
 // # Failure domains
 //
-// Package topology has the rule: at most m shards in a zone or else in a rack wherever that is
-// possible, and distinct domains of the widest level that has enough of them. Only a cell of one
-// server, which is a development cell, goes down to devices. No segment is narrowed, refused or
-// put on a slow device just to spread it over racks.
-// Where shards have to share hosts, no host gets more than m of them if the other hosts
-// can take the rest, so that the segment survives the loss of any one host.
+// Package topology defines the rule. Wherever possible, a zone, or else a rack, gets at most m shards; this
+// limit is called the cap. The shards go to distinct domains of the widest level that has enough of them.
+// Only a cell of one server, which is a development cell, uses devices as failure domains. No segment is
+// narrowed, refused or put on a slow device just to spread it over racks. Where shards have to share hosts,
+// no host gets more than m of them if the other hosts can take the rest, so that the segment survives the
+// loss of any one host.
 //
 // # Narrowing
 //
@@ -27,7 +27,7 @@
 // any loss of m+1 devices at once loses data. Following A. Cidon et al.,
 // "Copysets: Reducing the Frequency of Data Loss in Cloud Storage" (USENIX ATC
 // 2013), segments are placed on few sets of devices instead: P permutations of
-// all devices are each cut into groups of k+m that keep the rule, and a
+// all devices are each cut into groups of k+m that satisfy the rule, and a
 // segment takes one group. A device then shares segments with at most about
 // P*(k+m-1) others (its scatter width), which is also how many servers rebuild
 // it in parallel; and only the sets of m+1 devices inside one of P*N/(k+m) groups

@@ -79,7 +79,8 @@ func (s *separation) admits(members []int, device int) bool {
 	return !sharesDomain(members, device, s.apart.of) && !s.atCap(members, device)
 }
 
-// atCap reports whether the members have all the shards that a device's zone or rack may get.
+// atCap reports whether the members already include the maximum number of shards allowed in a device's zone
+// or rack.
 func (s *separation) atCap(members []int, device int) bool {
 	return s.Most > 0 && s.tree.Sharing(s.Capped, members, device) >= s.Most
 }
@@ -129,7 +130,8 @@ func (p *Placer) overfull(shard layout.ShardOffset, counts func(*Device) bool) [
 	return topology.Overfull(spaces, shard)
 }
 
-// spareOverfull takes the overfull devices out of the usable ones, if a cap would fill them and the others are enough.
+// spareOverfull removes the overfull devices from the usable ones, if the cap per zone or rack would force
+// more shards onto them and enough other devices remain.
 func (p *Placer) spareOverfull(req *Request, usable []bool) []bool {
 	if s, ok := p.tree.Widest(req.Geometry, usable); !ok || s.Apart == s.Capped {
 		return usable

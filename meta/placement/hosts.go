@@ -11,7 +11,7 @@ import (
 type Hosts struct {
 	// Of numbers each device's host, from 0.
 	Of map[layout.DeviceID]int
-	// Names are the hosts' failure domains by number; a server without one has none.
+	// Names are the hosts' failure domains by number; the name is empty for a server without a domain.
 	Names []string
 	// servers counts, by host, the servers that have a device which is not draining.
 	servers []int

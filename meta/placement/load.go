@@ -21,7 +21,7 @@ func (p *Placer) prefers(req *Request, group, best []int, emptier bool) bool {
 	return best == nil || load < least || load == least && emptier
 }
 
-// load adds up the squares of the members' loads, because the busiest device is the limit.
+// load adds up the squares of the members' loads, because the busiest device is the bottleneck.
 func (p *Placer) load(req *Request, members []int) (sum int) {
 	for _, i := range members {
 		shards := req.Load[p.c.Devices[i].ID]

@@ -34,7 +34,7 @@ type Request struct {
 	Hopeful bool
 	Scatter int // minimum scatter width; 0 selects ScatterFor
 	// Load counts, by device, the shards of the segments that will be in use together with this one.
-	// Among the groups that are drawn, the one with the least of it is preferred to the emptiest.
+	// Among the groups that are drawn, the least loaded one is preferred to the emptiest.
 	Load map[layout.DeviceID]int
 }
 
@@ -72,7 +72,7 @@ func New(c Cluster) *Placer {
 }
 
 // Renew returns a Placer that chooses as New(c) does. If c has the same devices in the same
-// failure domains, it takes over the copysets, which are costly to cut. p may be nil, and
+// failure domains, it takes over the copysets, which are costly to build. p may be nil, and
 // is not used afterwards.
 func (p *Placer) Renew(c Cluster) *Placer {
 	same := func(a, b Device) bool { return a.ID == b.ID && a.Server == b.Server && a.Domain == b.Domain }
@@ -212,7 +212,7 @@ func (req *Request) tooLong(d *Device) bool {
 	return !req.Hopeful && d.free(req.Purpose) < uint64(req.ShardLength)
 }
 
-// withoutSlow removes the slow devices from the usable ones, if the segment can do without them.
+// withoutSlow removes the slow devices from the usable ones, if the segment can be placed without them.
 func (p *Placer) withoutSlow(req *Request, usable []bool) []bool {
 	return p.without(req, usable, func(i int) bool { return p.c.Devices[i].isSlow() })
 }

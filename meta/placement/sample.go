@@ -9,10 +9,11 @@ import (
 )
 
 const (
-	// sampleFrom is the least number of devices among which places are sampled.
+	// sampleFrom is the minimum number of devices for which placement uses sampling.
 	sampleFrom = 512
-	// cappedSampleFrom is the least number of servers, for each shard, among which places under a cap are sampled.
-	// With fewer, the cap could leave the free space to too few servers, which only a full search notices.
+	// cappedSampleFrom is the minimum number of servers per shard for sampling when the shards per zone or
+	// rack are capped. With fewer, the cap could leave the free space to too few servers, which only a full
+	// search notices.
 	cappedSampleFrom = 4
 	// evenSample is how many devices are drawn for each shard, to find much emptier ones.
 	// A new device thus gets several times its share of the writes, but not all.
@@ -139,8 +140,8 @@ func (p *Placer) sampleSubstitutes(req *Substitution, rnd Source) (fit []int) {
 	return fit
 }
 
-// levelBeside returns the widest level, down to hosts, at which a segment's other shards are
-// apart and a live domain is left.
+// levelBeside returns the widest level, down to hosts, at which a segment's other shards are in distinct
+// domains and another live domain is available.
 func (p *Placer) levelBeside(others []int, req *Substitution) (level, bool) {
 	for l := range levelHost + 1 {
 		of, live := p.domains[l].of, p.liveAt(liveKey{level: l, tier: req.Tier})

@@ -19,9 +19,9 @@ type Substitution struct {
 	AvoidDevices []layout.DeviceID
 	// Only, unless it is empty, lists the devices that may get it.
 	Only []layout.DeviceID
-	// Tier is the only one whose devices get it.
+	// Tier restricts the choice to the devices of this tier.
 	Tier layout.Tier
-	// KeepReserve refuses a device on which it would take space that is kept for rebuilds.
+	// KeepReserve refuses a device on which the shard would take space that is kept for rebuilds.
 	KeepReserve bool
 	// Keep is the shard's current device if the shard is only being moved, and 0 if it is lost. A move keeps the
 	// shards in distinct domains of the widest level at which they are now.
@@ -73,7 +73,8 @@ func (p *Placer) Substitute(req Substitution, rnd Source) (layout.DeviceID, erro
 }
 
 // belowCap keeps the candidates that let the segment survive the loss of a zone, or else of a rack.
-// It keeps all if only slow or overfull ones would, or if the cluster's shape protects no segment.
+// It keeps all candidates if only slow or overfull ones qualify, or if no segment can survive such a loss
+// with the cluster's zones and racks.
 func (p *Placer) belowCap(candidates []int, req *Substitution) []int {
 	spacing, others := p.liveSpacing(spacingKey{geometry: req.Geometry, tier: req.Tier}), p.positions(req.Others)
 	if spacing.Most == 0 {

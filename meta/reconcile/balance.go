@@ -75,7 +75,7 @@ func (p *Planner) Fills(view *state.View) (list []Fill) {
 	return list
 }
 
-// Balance is what a rebalance has to do.
+// Balance describes how unevenly the devices are filled, and how much a rebalance must move.
 type Balance struct {
 	Spread int64  // between the fullest device and the emptiest, in thousandths
 	Mean   int64  // the overall fill, in thousandths
@@ -124,8 +124,8 @@ func balanceOfTier(fills []Fill) (b Balance) {
 }
 
 // rebalance moves sealed segments from full devices to empty ones while a rebalance is requested. It pauses while
-// shards are lost or draining, or a device is awaited. It ends the rebalance when the devices are even, or when no
-// segment of a full device can move.
+// shards are lost or draining, or while awaitsDevice is true. It ends the rebalance when the devices are
+// even, or when no segment of a full device can move.
 func (pl *plan) rebalance() {
 	b, began := &pl.p.balance, pl.view.Cell().Rebalancing
 	if began == 0 {

@@ -14,7 +14,7 @@ import (
 // clean it. The cleaning job decides how much to collect.
 const garbageShare = 10 // a tenth
 
-// shortFactor is how many times less garbage is worth collecting while space is short.
+// shortFactor divides the garbage thresholds for cleaning while space is short.
 const shortFactor = 8
 
 // catchUpRetry is the delay before the next cleaning, if the last one left a clone behind its origin or left segments
@@ -55,7 +55,7 @@ type cleanState struct {
 	flattening bool
 	geometry   layout.Geometry
 	evacuate   int  // number of lost segments
-	short      bool // it was collected as far as a shortage of space requires
+	short      bool // space was short, so the lower garbage thresholds applied
 	compact    compactState
 	at         time.Duration
 	former     uint64 // FormerBytes when the cleaning was first planned
@@ -67,7 +67,7 @@ type compactState struct {
 	movable int               // number of snapshots that can be compacted
 	newest  layout.SnapshotID // the newest of those
 	cloned  layout.SegmentID  // changes when a snapshot with clones, or the branch's origin, gets a new map
-	release string            // of the server that cleans it; older ones do not compact
+	release string            // the release of the server that cleans it; older releases do not compact
 }
 
 func (c cleanState) unchanged(now cleanState) bool {
@@ -289,7 +289,7 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 	if v.Purged { // its garbage depends only on its snapshots
 		dirty = v.StoredBytes >= least && pl.compactState(v).movable > 0
 		uncounted = dirty
-	} else if v.Removed { // it is about to go anyway
+	} else if v.Removed { // it will soon be purged anyway
 		dirty = dirty && short
 	}
 	switch left, cleaned := pl.p.cleaning.left[v.ID]; {

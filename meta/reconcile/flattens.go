@@ -26,8 +26,9 @@ type stand struct {
 // outweighs the copies. That data is what a rollback left behind, and what the branches have overwritten since.
 // Nothing else reclaims it.
 //
-// The branches' snapshots keep the origin beside the copies until they are removed. So while a branch has a
-// tag that is not expected to be removed, the copies must be small compared with the origin.
+// Until the branches' snapshots are removed, they keep the origin's data in addition to the copies. So
+// while a branch has a tag that is not expected to be removed, the copies must be small compared with the
+// origin.
 func (pl *plan) flattens(page []state.Volume) {
 	for i := range page {
 		v := &page[i]
@@ -70,8 +71,8 @@ func (pl *plan) worthFlattening(branches []state.Volume, released []state.Frozen
 	return held >= copied+max(copied/flattenShare, pl.p.limits.GarbageLeast)
 }
 
-// mayDouble reports whether a branch has a snapshot, and no root of its own. What it inherits is
-// then unknown, and may seem to be nothing although it is all of the origin.
+// mayDouble reports whether a branch has a snapshot, and no root of its own. The amount of data that it
+// inherits is then unknown. It may appear to be zero although the branch inherits all of the origin.
 func (pl *plan) mayDouble(v state.Volume) bool {
 	return !v.Purged && !v.Counted() && v.Flat == 0 && pl.snapshotsOn(v.ID) > 0
 }

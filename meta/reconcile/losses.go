@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// maxLoss limits the lost segments that are remembered of one volume.
+	// maxLoss limits the lost segments that are tracked for one volume.
 	maxLoss = 256
 	// lossTries is how often in a row a cleaning for lost segments may fail.
 	lossTries = 2
@@ -46,7 +46,7 @@ func (p *Planner) NoteLost(view *state.View, lost []*state.Segment) {
 	}
 }
 
-// LossOf gives a volume's lost segments as they were noted last.
+// LossOf returns a volume's lost segments as of the last call of NoteLost.
 func (p *Planner) LossOf(id layout.VolumeID) Loss { return p.losses[id] }
 
 // mayBeReadable reports whether a chunk server should check that a volume still needs its lost

@@ -113,7 +113,7 @@ func (pl *plan) scanLost() {
 	}
 }
 
-// noteEmptying notes the devices whose shards must go elsewhere.
+// noteEmptying records the dead or draining devices that still hold shards.
 func (pl *plan) noteEmptying() {
 	r := &pl.p.rebuilds
 	r.emptying = nil

@@ -29,7 +29,7 @@ func (m *mover) aim(fills []Fill) {
 }
 
 // busy reports whether a server runs too many moves and rebuilds for a rebalance to add one. No data is
-// at risk, so a rebalance takes only one device's slots at a server.
+// at risk, so a rebalance uses only as many of a server's rebuild slots as one device has.
 func (m *mover) busy(id layout.ServerID) bool {
 	busy := m.pl.p.slots.At(id) >= m.pl.p.limits.PerTarget
 	m.waits = m.waits || busy
@@ -98,7 +98,7 @@ func (m *mover) move(s *state.Segment, from *Fill) bool {
 
 // target chooses a shard's new device among the targets. It must be below the mean, still be emptier
 // than the source after the move, and be no closer to the segment's other shards in failure domains.
-// target returns nil if none suits.
+// target returns nil if no device qualifies.
 func (m *mover) target(s *state.Segment, t *Rebuild, from Fill) *Fill {
 	below := m.goal.Mean
 	if from.share() <= m.goal.Mean+BalanceGoal/2 {

@@ -25,7 +25,7 @@ type Planner struct {
 	KeepsMap func(*state.View, *state.Frozen) bool
 
 	// FaultyLink, if set, reports whether a server is up but hard to reach. It gets no jobs, and a rebuilt
-	// shard only if no other server can take it. Its shards still count as whole.
+	// shard only if no other server can take it. Its shards still count as intact.
 	FaultyLink func(layout.ServerID) bool
 
 	// MovesPaused, if set, reports whether shards should stay in zones and racks that have too many of them.
@@ -46,7 +46,7 @@ type Planner struct {
 	placer *placement.Placer // nil until a task needs one
 	stale  bool              // the placer is from before the last full scan
 
-	tries    map[key]try // tasks in flight, and those that failed lately
+	tries    map[key]try // tasks in flight, and those that failed recently
 	inFlight [kinds]int
 
 	// These record since when each object has been waiting for its task.
@@ -90,8 +90,9 @@ type try struct {
 	failures int
 	ended    time.Duration // when the last one failed or was recalled
 
-	// These are for rebuilds. incomplete has the shards that are complete except for rows with more losses than
-	// parity. holes says that the running task has left its shard in that state. See Incomplete.
+	// These are for rebuilds. incomplete has the shards that are rebuilt except for the rows that have lost
+	// more than m blocks. holes says that the running task has left its shard in that state. See
+	// Incomplete.
 	incomplete layout.Mask
 	holes      bool
 	// suspects are the devices that the incomplete shards were on before. A device that has damaged one shard should
@@ -137,7 +138,7 @@ func (p *Planner) figuresOf(id layout.DeviceID) (placement.Figures, bool) {
 	return f, ok
 }
 
-// Kept notes that a session was renewed.
+// Kept records that a session was renewed.
 func (p *Planner) Kept(id layout.SessionID, now time.Duration) { p.kept[id] = now }
 
 // Done reports the outcome of a task that ended at now. Every task that was issued must be reported, even one that

@@ -9,13 +9,13 @@ import (
 	"strake/meta/state"
 )
 
-// racks is what the last full scan found of a cell's zones and racks. Its methods say which shards
+// racks describes a cell's zones and racks as of the last full scan. Its methods say which shards
 // should move so that their segments survive the loss of one; see package topology.
 type racks struct {
 	devices []placement.Device      // the devices that are not dead
 	index   map[layout.DeviceID]int // each device's position in devices and in tree
 	tree    *topology.Tree
-	room    [len(layout.Tiers)][]uint64 // of each device; 0 if it may not get a moved shard of that tier now
+	room    [len(layout.Tiers)][]uint64 // room for moved shards, by tier and device; 0 if the device may get none now
 	goals   map[goalKey]goal
 }
 
@@ -29,8 +29,8 @@ type goal struct {
 	exists bool
 }
 
-// noteRacks renews what is known of the racks. It triggers a scan of all volumes if misplaced shards may
-// now have somewhere to move.
+// noteRacks refreshes the planner's view of the zones and racks. It triggers a scan of all volumes if
+// misplaced shards may now have somewhere to move.
 func (pl *plan) noteRacks() {
 	r := &pl.p.racks
 	devices := placement.Of(pl.view, func(id layout.ServerID) bool { return !pl.silent(id) && !pl.faultyLink(id) }, pl.p.figuresOf).Devices
@@ -98,7 +98,8 @@ func (r *racks) members(list []int, s *state.Segment) []int {
 	return list
 }
 
-// excess returns the shards of a segment of which one should leave its zone or rack.
+// excess returns the shards of a segment that are in a zone or rack with too many of them. One of these
+// shards should move.
 func (r *racks) excess(s *state.Segment, tier layout.Tier) (shards layout.Mask) {
 	goal := r.goalOf(tier, s.Geometry)
 	if !goal.exists {

@@ -108,7 +108,7 @@ func (pl *plan) rebuild() {
 // builder creates the rebuild tasks of one plan.
 type builder struct {
 	pl      *plan
-	anyRack bool // a rebuilt shard may go to a zone or rack that has m others
+	anyRack bool // a rebuilt shard may go to a zone or rack that already has m shards of the segment
 }
 
 // placerNow returns a placer that is no older than the last full scan.
@@ -175,8 +175,8 @@ func (b *builder) task(s *state.Segment, j *segmentHealth) bool {
 	return b.pl.startRebuild(t) || !t.Move && !b.anyRack && b.taskInAnyRack(s, j)
 }
 
-// taskInAnyRack rebuilds a shard although the servers of the rack that should get it are busy. Redundancy
-// comes first, and the shard is moved there later.
+// taskInAnyRack rebuilds a shard in any rack, because the servers of the preferred rack are busy. Restoring
+// redundancy comes first, and the shard is moved to the preferred rack later.
 func (b *builder) taskInAnyRack(s *state.Segment, j *segmentHealth) bool {
 	v, _ := b.pl.view.Volume(s.Volume)
 	if goal := b.pl.p.racks.goalOf(v.Tier, s.Geometry); goal.Apart == goal.Capped { // No cap has narrowed the choice.
@@ -237,7 +237,7 @@ func (b *builder) place(t *Rebuild, s *state.Segment, j *segmentHealth) bool {
 
 // elsewhere chooses another device. The random seed derives from the segment, the shard and the failure count, so
 // equal histories produce equal plans and a retry makes a new choice. Redundancy matters more than the tier: if the
-// volume's tier has no suitable device, the other tier is used until it has one.
+// volume's tier has no suitable device, the shard goes to the other tier until such a device is available.
 func (b *builder) elsewhere(t *Rebuild, s *state.Segment, failures int) (layout.DeviceID, bool) {
 	req := b.substitution(s, t)
 	if b.anyRack {

@@ -28,7 +28,7 @@ func (pl *plan) takesRebuild(urgent bool) bool {
 }
 
 // startRebuild issues a task if its server and devices have free slots, and reports whether it did.
-// The caller has checked takesRebuild, and that the segment's task does not wait.
+// The caller has checked takesRebuild, and that the segment's task is neither running nor backing off.
 func (pl *plan) startRebuild(t Rebuild) bool {
 	claim := claimOf(&t)
 	if !pl.p.slotsFor(t.Urgent).Fits(claim) {
@@ -42,7 +42,7 @@ func (pl *plan) startRebuild(t Rebuild) bool {
 	return true
 }
 
-// freeSlots undoes the count of startRebuild.
+// freeSlots releases the slots that startRebuild took.
 func (p *Planner) freeSlots(t *Rebuild) {
 	claim := claimOf(t)
 	p.slots.Remove(claim)

@@ -43,7 +43,7 @@ func (p *Planner) Crowded() int { return max(p.spreading.last, p.spreading.found
 // spreader is the part of a plan that separates such shards.
 type spreader struct {
 	builder
-	locations      []location // of the devices that are not dead, by id
+	locations      []location // the locations of the devices that are not dead, by id
 	hosts, servers int        // how many hosts and servers have such a device
 }
 
@@ -130,7 +130,8 @@ func (sp *spreader) together(s *state.Segment, a, b location) bool {
 	return a.server == b.server || a.host == b.host && sp.hosts >= s.Geometry.Shards() && !sp.sharesHostsForRacks(s)
 }
 
-// sharesHostsForRacks reports whether a segment can survive a zone or a rack only with two shards on one host.
+// sharesHostsForRacks reports whether a segment can survive the loss of a zone or a rack only with two
+// shards on one host.
 func (sp *spreader) sharesHostsForRacks(s *state.Segment) bool {
 	v, _ := sp.pl.view.Volume(s.Volume)
 	goal := sp.pl.p.racks.goalOf(v.Tier, s.Geometry)
@@ -147,7 +148,7 @@ func (sp *spreader) crowds(s *state.Segment, id layout.DeviceID) bool {
 	}) && sp.pl.view.Needed(s)
 }
 
-// move issues the move of a shard, if its segment is whole and there is a place for it.
+// move issues the move of a shard, if its segment has all its shards and there is a place for it.
 func (sp *spreader) move(s *state.Segment, from layout.DeviceID) {
 	pl := sp.pl
 	if s.State != state.Finalized || sp.servers < s.Geometry.Shards() || pl.full(kindRebuild) || pl.waits(key{kindRebuild, uint64(s.ID)}) {

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// surveyAlways is the number of devices up to which a survey is cheap enough for every use.
+	// surveyAlways is the number of devices up to which a survey is cheap enough to run on every call.
 	surveyAlways = 512
 	// surveyPerDevice is the pause between surveys for each device, which keeps their
 	// cost at a few percent of a core.

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// tierScanEvery is the time between scans of all volumes, which find whatever no event has announced.
+	// tierScanEvery is the time between scans of all volumes, which find the misplaced shards that no event
+	// has triggered a pass for.
 	tierScanEvery = 10 * time.Minute
 	// tierRetry is the pause before the volumes that still have shards to move are scanned again.
 	tierRetry = 250 * time.Millisecond
@@ -21,7 +22,8 @@ const (
 	vacateEvery = 30 * time.Second
 )
 
-// tiering is the search for shards that are outside their volume's tier, or too many for their zone or rack.
+// tiering is the search for misplaced shards: those outside their volume's tier, and those in a zone or
+// rack that has too many shards of their segment.
 type tiering struct {
 	warm     []layout.DeviceID // the warm tier's devices at the last plan
 	scanAt   time.Duration     // when all volumes are next scanned
@@ -56,7 +58,7 @@ func (pl *plan) noteNewSegments() {
 	}
 }
 
-// TierChanged has all volumes scanned at the next plan.
+// TierChanged schedules a scan of all volumes for the next plan.
 func (p *Planner) TierChanged() { p.tiering.scanAt = 0 }
 
 // moveToTiers continues the current pass by at most Scan records. Lost shards and drains
@@ -134,7 +136,7 @@ func (pl *plan) spreadsOverRacks() bool {
 	return pl.p.racks.grouped() && (pl.p.MovesPaused == nil || !pl.p.MovesPaused(pl.view))
 }
 
-// noteWarm has all volumes scanned if the warm tier's devices have changed.
+// noteWarm schedules a scan of all volumes if the warm tier's devices have changed.
 func (pl *plan) noteWarm() {
 	var warm []layout.DeviceID
 	for d := range pl.view.AllDevices() {

@@ -65,11 +65,11 @@ func (pl *plan) heard(id layout.ServerID) bool {
 	return heard && pl.now-h.last <= pl.p.limits.DownAfter
 }
 
-// clockSettles is the share of PurgeAfter (5 min of 24 h) for which a leader must have seen
+// clockSettles divides PurgeAfter to give the time (5 min for 24 h) for which a leader must have seen
 // a removed volume before it trusts the wall clock, which may be wrong just after a boot.
 const clockSettles = 288
 
-// WallClock notes the time since the Unix epoch. Only purges use it, and they take the
+// WallClock records the time since the Unix epoch. Only purges use it, and they take the
 // earliest reading of the term: a clock that jumps ahead purges nothing early.
 func (p *Planner) WallClock(unix, now time.Duration) {
 	if began := unix - now; p.began == 0 || began < p.began {
@@ -80,8 +80,8 @@ func (p *Planner) WallClock(unix, now time.Duration) {
 // SetPurgeAfter changes Limits.PurgeAfter, also for the volumes that are removed already.
 func (p *Planner) SetPurgeAfter(keep time.Duration) { p.limits.PurgeAfter = keep }
 
-// expired reports whether a removed volume has been kept long enough: by this leader's
-// own count, or since the time of its removal, which outlasts leaders.
+// expired reports whether a removed volume has been kept long enough. That is measured either on this
+// leader's monotonic clock, or from the recorded time of the removal, which survives a change of leader.
 func (pl *plan) expired(v *state.Volume) bool {
 	seen, keep := pl.p.removed.observe(v.ID, pl.now), pl.p.limits.PurgeAfter
 	removed := time.Duration(v.RemovedAtUnix+1) * time.Second // it was rounded down

@@ -138,8 +138,8 @@ func (r *Replica) Leading() error {
 }
 
 // Follows returns nil if this server knows the leader and has applied the entries that it knows to be committed, to
-// within promoteLag. Otherwise it returns the reason. While a server is in that state, stopping another one may cost
-// the group its majority.
+// within promoteLag. Otherwise it returns the reason. While Follows returns an error, stopping another
+// server may cost the group its majority.
 func (r *Replica) Follows() error {
 	rf, err := r.started()
 	if err != nil {

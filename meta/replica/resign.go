@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// muteHeartbeats is for how many heartbeat timeouts a server that resigns sends no requests.
+// muteHeartbeats is the number of heartbeat timeouts during which a server that has resigned sends no requests.
 const muteHeartbeats = 8
 
 var errResigned = errors.New("this server has given up the leadership")

@@ -13,8 +13,8 @@ import (
 // the file system frees and discards blocks: 100 ms for a snapshot of 4 million segments.
 const snapShrink = 16 << 20
 
-// remove removes a snapshot file. A large one is shrunk step by step first, unless
-// somebody may still read it.
+// remove removes a snapshot file. A large one is shrunk step by step first, unless a reader may still have
+// it open or it has other hard links.
 func (s *snapshots) remove(path string) error {
 	info, err := s.fs.Stat(path)
 	if err != nil {
@@ -23,7 +23,7 @@ func (s *snapshots) remove(path string) error {
 	if st, ok := info.Sys().(*syscall.Stat_t); info.Size() <= snapShrink || ok && st.Nlink > 1 {
 		return s.fs.Remove(path)
 	}
-	// Under this name nobody opens it any more, and the next start removes what a crash leaves.
+	// No reader opens the file under its temporary name, and the next start removes it after a crash.
 	temp := strings.TrimSuffix(path, snapSuffix) + snapTemp
 	if err := s.fs.Rename(path, temp); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 // backupPart is how much of a backup goes in one message, in bytes.
 const backupPart = 256 << 10
 
-// Backup implements pb.MetaServer. It sends the state of one moment, which includes
+// Backup implements pb.MetaServer. It sends a point-in-time copy of the state, which includes
 // everything that was acknowledged before the call.
 func (s *Server) Backup(_ *pb.BackupRequest, to grpc.ServerStreamingServer[pb.BackupPart]) error {
 	view, err := s.names.ViewForBackup(to.Context())
@@ -31,7 +31,7 @@ func (s *Server) Backup(_ *pb.BackupRequest, to grpc.ServerStreamingServer[pb.Ba
 	return w.Close()
 }
 
-// parts sends what is written, in parts.
+// parts is an io.Writer that sends the data as a stream of BackupPart messages.
 type parts struct {
 	to grpc.ServerStreamingServer[pb.BackupPart]
 }

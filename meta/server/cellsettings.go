@@ -13,7 +13,7 @@ import (
 	"strake/proto/pb"
 )
 
-// namedOverdue is how many volumes the refusal of a shorter retention names.
+// namedOverdue limits the volumes that are named in the error for a shorter retention that would purge them.
 const namedOverdue = 5
 
 func (p spaceService) GetCellSettings(ctx context.Context, _ *pb.GetCellSettingsRequest) (*pb.CellSettings, error) {

@@ -28,8 +28,8 @@ func (s *Server) MarkTagReady(ctx context.Context, r *pb.MarkTagReadyRequest) (*
 }
 
 // tagByDigest finds the oldest tag with a digest. A version 1 digest covers checksums only,
-// so other tags may have it and hold other data. If their version 2 digests prove that, the
-// lookup fails; tags that the metadata cannot decide are left to the client to compare.
+// so other tags may have it and hold other data. If their version 2 digests differ, the lookup fails. If
+// the metadata cannot tell whether two tags hold the same data, the client must compare them.
 func tagByDigest(view *state.View, r *pb.GetSnapshotRequest) (*pb.GetSnapshotReply, error) {
 	tags := view.TagsByDigest(r.GetTenant(), r.GetVolume(), r.GetDigest())
 	if len(tags) == 0 {

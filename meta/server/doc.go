@@ -18,7 +18,7 @@
 //	    servers answer not-leader, with the leader's address.
 //	I2  Leases, epochs, seals, cuts and roots change only by commands. A reply
 //	    shows them as of its command, or after a confirmed read.
-//	I3  Soft state grants no right. An old leader that still renews sessions or
+//	I3  Soft state confers no authority. An old leader that still renews sessions or
 //	    answers heartbeats changes nothing, because expiry, marking down and
 //	    takeover are commands.
 //	I4  A retry under the same command id has no further effect.

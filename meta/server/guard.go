@@ -34,13 +34,13 @@ func (s *Server) guarded(method string, handle grpc.UnaryHandler) grpc.UnaryHand
 }
 
 // Confine is an interceptor that only confines a handler to the caller's tenant. It is for the
-// simulator, which has no gRPC server to take [Server.Options].
+// simulator, which has no gRPC server to pass [Server.Options] to.
 func (s *Server) Confine(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	return tenancy.Guard(ctx, s.store, info.FullMethod, req, handle)
 }
 
 // Refused records a call that the caller's role or certificate does not allow. It does not
-// block. Only the leader records; clients find it before they make other calls.
+// block. Only the leader records refusals, because clients locate the leader before they make other calls.
 func (s *Server) Refused(ctx context.Context, method string, err error) {
 	s.recordRefusal(ctx, method, nil, err)
 }
@@ -52,10 +52,10 @@ func (s *Server) recordRefusal(ctx context.Context, method string, request any, 
 	}
 }
 
-// WriteRefusals writes the calls that Refused has taken to the audit log, until ctx ends.
+// WriteRefusals writes the calls that Refused has queued to the audit log, until ctx ends.
 func (s *Server) WriteRefusals(ctx context.Context) { s.audit.Run(ctx) }
 
-// recordIssue records a join or a renewal. Any server may serve those.
+// recordIssue records a join or a certificate renewal. Followers may serve these calls too.
 func (s *Server) recordIssue(ctx context.Context, issue audit.Issue, err error) {
 	if err != nil {
 		ctx = s.withClaimant(ctx, issue.Tenants)
@@ -63,7 +63,7 @@ func (s *Server) recordIssue(ctx context.Context, issue audit.Issue, err error) 
 	s.audit.RecordIssue(ctx, tenancy.LogOf(ctx, s.store.View()), s.leader.Leading(), issue, err)
 }
 
-// withClaimant tells the audit log who is behind a refused call without a valid certificate: the holder of
+// withClaimant tells the audit log who made a refused call without a valid certificate: the holder of
 // a revoked or expired certificate, or of a token for some tenants. A later tenant of the same name does
 // not learn of an earlier one's users.
 func (s *Server) withClaimant(ctx context.Context, ofToken []string) context.Context {

@@ -26,7 +26,7 @@ func (s *Server) OpenVolume(ctx context.Context, r *pb.OpenVolumeRequest) (*pb.O
 	var open state.OpenVolume
 	view := s.leader.Alive.AwaitReadable(ctx, s.store.View, func(v *state.View) []state.Segment {
 		open, err = v.Open(wire.RefIn(r.GetTenant(), r.GetName(), 0))
-		// A segment that no writer has got yet holds no stripe, and its shards may not exist.
+		// A segment that no writer has received yet holds no stripe, and its shards may not exist.
 		open.Segments = slices.DeleteFunc(open.Segments, func(s state.Segment) bool { return s.State == state.Allocated })
 		return open.Segments
 	})
@@ -138,7 +138,8 @@ func (s *Server) checkWriter(r writerRequest) (layout.VolumeID, error) {
 	return volume, session.CheckWriter(s.store.View(), volume, layout.SessionID(r.GetSession()), layout.Epoch(r.GetEpoch()))
 }
 
-// RequestMove implements pb.MetaServer. Leaving a server that is down, or whose link is faulty, is always granted.
+// RequestMove implements pb.MetaServer. A request to fail over from a server that is down, or whose link is
+// faulty, is always granted.
 func (s *Server) RequestMove(_ context.Context, r *pb.RequestMoveRequest) (*pb.RequestMoveReply, error) {
 	volume, err := s.checkWriter(r)
 	if err != nil {

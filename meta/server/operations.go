@@ -108,9 +108,9 @@ func (s *Server) setGeometry(ctx context.Context, ref state.VolumeRef, g layout.
 	return err
 }
 
-// placeable reports whether a geometry is valid, and a tier has the servers for it. If not, the command
-// reports the error, which a failed space check would only hide. CheckSize refuses a size beyond the tier
-// in just that case.
+// placeable reports whether a geometry is valid, and a tier has enough servers for it. If not, the command
+// reports the error, which a failed space check would only hide. placeable probes CheckSize with an
+// oversized volume, which CheckSize refuses only if the tier has enough servers.
 func placeable(view *state.View, g layout.Geometry, tier layout.Tier) bool {
 	return g.Valid() && view.CheckSize("", layout.MaxVolumeBytes, g, tier, 1) != nil
 }
@@ -123,7 +123,8 @@ func (s *Server) narrow(ctx context.Context, view *state.View, ids []layout.Devi
 		return nil, err
 	}
 	for _, c := range changes {
-		// Overcommit concerns the volume's size, which is thin. Its data was found to fit.
+		// Overcommit skips only the check of the volume's thin-provisioned size. Narrowing has checked that
+		// its data fits.
 		cmd := state.SetGeometry{Volume: state.VolumeRef{ID: c.Volume.ID}, K: c.To.K, M: c.To.M, Overcommit: true}
 		if err := s.store.Do(ctx, cmd); err != nil {
 			return narrowed, errs.Wrap(err, "narrow %s", c.Volume.FullName())

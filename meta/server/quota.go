@@ -17,7 +17,8 @@ import (
 const maxRestores = 64
 
 // admitStored refuses a new volume of a tenant that stores too much. The check runs on the leader rather
-// than in the state machine, because only the leader knows the garbage. A repeated command passes.
+// than in the state machine, because only the leader knows the amount of garbage. A retried command is not
+// checked again.
 func (s *Server) admitStored(command uint64, name, volume string) error {
 	view, name := s.store.View(), cmp.Or(name, layout.DefaultTenant)
 	if view.Remembers(state.CommandID(command)) {
@@ -83,7 +84,7 @@ func (s *Server) proposeVolume(ctx context.Context, cmd state.CreateVolume) (lay
 		return 0, err
 	}
 	if err := record(false, cmd); err != nil {
-		_ = record(false, nil) // or else the sweep ends the exemption
+		_ = record(false, nil) // if this fails, the periodic sweep ends the exemption
 		return 0, err
 	}
 	v, err := s.store.View().Resolve(state.VolumeRef{Tenant: name, Name: cmd.Name})
@@ -111,7 +112,8 @@ type archives struct {
 	s *Server
 }
 
-// AdoptSnapshot checks the quotas if an exempt scratch volume is to become a volume after all.
+// AdoptSnapshot checks the quotas if a scratch volume that was exempt from them becomes a new volume,
+// because the restore's target no longer exists.
 func (a archives) AdoptSnapshot(ctx context.Context, r *pb.AdoptSnapshotRequest) (*pb.AdoptSnapshotReply, error) {
 	view, name := a.s.store.View(), cmp.Or(r.GetTenant(), layout.DefaultTenant)
 	f, _ := view.SnapshotByID(layout.SnapshotID(r.GetSnapshot()))

@@ -15,7 +15,8 @@ import (
 	"strake/proto/pb"
 )
 
-// version10 stands for any change of the tables about space, in a version check.
+// version10 is a placeholder command for version checks. It needs the same version as any update of the
+// space tables.
 var version10 = state.UpdateTables{Needs: 10}
 
 func (p spaceService) ReserveSpace(ctx context.Context, r *pb.ReserveSpaceRequest) (*pb.VolumeSpaceReply, error) {
@@ -114,7 +115,7 @@ func (s *Server) createReserved(ctx context.Context, cmd state.CreateVolume) (la
 }
 
 // proposeIfItFits proposes a command that needs space, unless check refuses it. Such commands run one
-// at a time, so that each check counts what the others were promised. A repeated command passes.
+// at a time, so that each check counts what the others were promised. A retried command is not checked again.
 func (s *Server) proposeIfItFits(ctx context.Context, cmd state.Command, check func(*state.View) error) (state.Result, error) {
 	if err := s.reserving.Acquire(ctx); err != nil {
 		return state.Result{}, err
@@ -139,8 +140,8 @@ func (s *Server) proposeReserved(ctx context.Context, cmd state.Command, after f
 	})
 }
 
-// checkReserved refuses a change that a volume's reservation would not survive, if it has one. want is
-// the volume as it would be.
+// checkReserved refuses a change after which a volume's reserved space, if it has any, could not be
+// guaranteed. want is the volume after the change.
 func (s *Server) checkReserved(view *state.View, want *state.Volume) error {
 	if settings, _ := space.VolumeSettings.Get(view, space.Key(want)); !settings.Reserved {
 		return nil

@@ -61,7 +61,8 @@ type Options struct {
 	Pool    *rpc.Pool // connections to chunk servers; the caller closes it
 	Peek    func(*pb.PeekRequest) *pb.PeekReply
 	Waiting func() string // why this server is in no cell yet
-	// Superseded is called when a witness knows a later restore of the cell: this server must stop.
+	// Superseded is called when another server, the witness, reports a later restore of the cell. This
+	// server must then stop.
 	Superseded func(witness string)
 	// Resign, if set, is called when this leader's network link is faulty. It must not block.
 	Resign func()
@@ -156,7 +157,7 @@ func (s *Server) Lead(ctx context.Context, term uint64) {
 	s.leader.Lead(ctx, term)
 }
 
-// Happened takes the events of an applied command. It does not block.
+// Happened handles the events of an applied command. It does not block.
 func (s *Server) Happened(at time.Time, events []state.Event) { s.leader.Applied(at, events) }
 
 // Figures returns the server's metrics.

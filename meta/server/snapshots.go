@@ -35,7 +35,7 @@ func (s *Server) CreateSnapshots(ctx context.Context, r *pb.CreateSnapshotsReque
 	return reply, nil
 }
 
-// snapshotInFull describes a snapshot, including what takes a scan of the volume's segments.
+// snapshotInFull describes a snapshot, including the fields that require a scan of the volume's segments.
 func (s *Server) snapshotInFull(view *state.View, f *state.Frozen) *pb.Snapshot {
 	out := wire.SnapshotOut(view, f)
 	branches, read := view.StandOn(f.ID)
@@ -111,7 +111,8 @@ func (s *Server) addFreed(view *state.View, list []*pb.Snapshot) {
 	}
 }
 
-// filesHeldAlone returns the data of files that only one snapshot of a file system has. It is 0 for other snapshots.
+// filesHeldAlone returns the size of the file data that only this snapshot of a file system references. It
+// is 0 for other snapshots.
 func (s *Server) filesHeldAlone(view *state.View, f *state.Frozen) uint64 {
 	v, _ := view.Volume(f.Volume)
 	_, alone := s.names.HeldBySnapshots(&v, f.ID)

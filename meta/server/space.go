@@ -88,11 +88,12 @@ func withCompaction(root state.RecordRoot, c *pb.Compaction) (state.Command, err
 	return cmd, err
 }
 
-// checkOldReaders refuses a compaction under a reader of an earlier release whose session has expired
-// since the collector listed the snapshots. The command itself knows only the pins of sessions.
+// checkOldReaders refuses to compact a snapshot that a reader of an earlier release may still be using,
+// although that reader's session has expired since the collector listed the snapshots. The command itself
+// knows only the pins of sessions.
 func checkOldReaders(view *state.View, cmd state.Command) error {
 	c, compacts := cmd.(state.CompactSnapshots)
-	if v, _ := view.Volume(c.Root.Volume); !compacts || c.Root.Root.Number <= v.Root.Number { // a repeat passes
+	if v, _ := view.Volume(c.Root.Volume); !compacts || c.Root.Root.Number <= v.Root.Number { // a retried command is not checked again
 		return nil
 	}
 	for _, m := range c.Snapshots {
@@ -103,8 +104,8 @@ func checkOldReaders(view *state.View, cmd state.Command) error {
 	return nil
 }
 
-// endCleaning takes a removed volume from the chunk server that collects its garbage, and waits
-// until it can be purged. Clients do that themselves for a volume that has a name.
+// endCleaning revokes the lease of the chunk server that is collecting a removed volume's garbage, and
+// waits until the volume can be purged. Clients do that themselves for a volume that has a name.
 func (s *Server) endCleaning(ctx context.Context, id layout.VolumeID) error {
 	for ended := false; ; {
 		view := s.store.View()

@@ -13,7 +13,7 @@ import (
 // maxReason limits the reason for the removal of an archive, in bytes.
 const maxReason = 256
 
-// witness implements witnesspb.WitnessServer. Its calls get into the audit log like any other.
+// witness implements witnesspb.WitnessServer. Its calls are recorded in the audit log like any other.
 type witness struct {
 	witnesspb.UnimplementedWitnessServer
 	s *Server

@@ -393,7 +393,8 @@ type RemoveServer struct {
 // so it skips every ID and epoch that may have been issued in that time.
 type RestoreCell struct {
 	ID CommandID `cbor:"1,keyasint,omitempty"`
-	// AtUnixMs is all that distinguishes this restore from earlier ones that the backup does not record.
+	// AtUnixMs is the only thing that distinguishes this restore from earlier ones that the backup does not
+	// record.
 	AtUnixMs uint64 `cbor:"2,keyasint,omitempty" since:"6"`
 }
 

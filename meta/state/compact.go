@@ -15,18 +15,18 @@ import (
 // volume and its snapshots at once. It is refused with Busy if a snapshot that holds one of them
 // has no new map, or is not movable (see View.Dependents).
 //
-// The clones of a snapshot that gets a new map are then Behind, and the segments that it holds
-// are kept for them. Each catches up by this command with Rebased. A later compaction finds those
-// segments Unused, and frees them.
+// The clones of a snapshot that gets a new map are then marked Behind, and the segments that the snapshot
+// holds are kept for them. Each clone catches up by sending this command with Rebased set. A later
+// compaction lists those segments in Unused, and frees them.
 //
 // The new segments were allocated as map segments, so that recovery does not mistake them for part of the
 // log. Copies become data segments here. Their stripes reuse seqs from the time when the blocks were
-// written, so the usual intervals say which snapshots hold them. Every map that refers to them covers those
-// seqs, so they are never replayed.
+// written, so the usual born and retired intervals say which snapshots hold them. Every map that refers to
+// them covers those seqs, so they are never replayed.
 type CompactSnapshots struct {
 	Root      RecordRoot         `cbor:"1,keyasint,omitempty" since:"10"` // refers to none of the Released segments
 	Shared    []Seal             `cbor:"2,keyasint,omitempty" since:"10"` // copies to which Root may refer
-	Unshared  []Seal             `cbor:"3,keyasint,omitempty" since:"10"` // copies for snapshots alone
+	Unshared  []Seal             `cbor:"3,keyasint,omitempty" since:"10"` // copies that only snapshots refer to
 	Pages     []Seal             `cbor:"4,keyasint,omitempty" since:"10"` // the snapshots' new map pages
 	Snapshots []SnapshotMap      `cbor:"5,keyasint,omitempty" since:"10"`
 	Released  []layout.SegmentID `cbor:"6,keyasint,omitempty" since:"10"`
@@ -115,7 +115,7 @@ func (c CompactSnapshots) keptForClones(t *machine, changed map[layout.SnapshotI
 }
 
 // dropKept drops the retired segments that a new snapshot would appear to hold, though their
-// deletion may have begun. The caller puts v.
+// deletion may have begun. The caller must store v afterwards.
 func (t *machine) dropKept(v *Volume, r *Result) {
 	if v.KeptUntil <= v.Root.Covers {
 		return

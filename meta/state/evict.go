@@ -15,7 +15,8 @@ type EvictTag struct {
 	Archive Eviction          `cbor:"3,keyasint,omitempty" since:"9"`
 }
 
-// CancelEviction ends a tag's eviction epoch, unless the tag is evicted in it.
+// CancelEviction advances a tag's eviction epoch, which fences an eviction in progress. It fails if the tag
+// was already evicted in that epoch.
 type CancelEviction struct {
 	Tag   layout.SnapshotID `cbor:"1,keyasint,omitempty" since:"9"`
 	Epoch uint64            `cbor:"2,keyasint,omitempty" since:"9"`

@@ -70,8 +70,9 @@ func (c ResizeVolume) resizeFileSystem(t *machine, v *Volume, r *Result) error {
 	return nil
 }
 
-// checkFileSystem keeps an index volume for its name server and a data volume for the nodes, and both for recovery
-// and garbage collection. A user may have to accept a loss in a recovery that is undecided.
+// checkFileSystem restricts the lease of an index volume to its name server, and that of a data volume to
+// the nodes. Recovery and garbage collection may lease both. Any session may lease a volume whose recovery
+// is undecided, because a user may have to accept a loss.
 func (c AcquireLease) checkFileSystem(op string, v *Volume, s *Session) error {
 	own := v.IsIndex() && layout.IsJobNamed(s.Owner, layout.NameServerJob) || v.IsData() && c.Files
 	if own || s.Janitor || layout.IsRecovery(s.Owner) || v.Undecided != "" {

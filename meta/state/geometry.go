@@ -8,8 +8,8 @@ import (
 	"strake/meta/state/internal/catalog"
 )
 
-// SetGeometry gives a volume's new segments another geometry, also those of its former branches and of a file
-// system's data volumes. Garbage collection then rewrites the old ones.
+// SetGeometry changes the geometry for a volume's new segments. The change also applies to its former
+// branches and to a file system's data volumes. Garbage collection then rewrites the existing segments.
 type SetGeometry struct {
 	Volume     VolumeRef `cbor:"2,keyasint,omitempty" since:"10"`
 	K          uint8     `cbor:"3,keyasint,omitempty" since:"10"`

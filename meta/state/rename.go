@@ -50,7 +50,8 @@ func (c RenameVolume) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// admit refuses while something depends on the old name: a writer reconnects by it, and an archive is found by it.
+// admit refuses the rename while something depends on the old name. A writer uses the name to reconnect,
+// and an evicted tag's archive is looked up by it.
 func (c RenameVolume) admit(t *machine, v *Volume) error {
 	if v.IsData() {
 		return v.NotInFileSystem("")

@@ -91,7 +91,7 @@ type Result struct {
 	Open     *OpenVolume        // AcquireLease: as of this command
 
 	Events []Event
-	Index  uint64 // of the log entry, if there are events
+	Index  uint64 // the index of the log entry, if there are events
 }
 
 func refused(err error) Result { return Result{Err: err} }
@@ -109,8 +109,8 @@ type reader = catalog.View
 
 func newView(t *catalog.Tables) *View { return &View{t.View(), t} }
 
-// Repeats reports whether the command's job already has exactly this reservation. If it has
-// another, the error is Conflict.
+// Repeats reports whether the command's job already has exactly this reservation. If it has a different
+// one, the error is Conflict.
 func (v *View) Repeats(c Reserve) (bool, error) { return c.repeats(v.t) }
 
 // Snapshot returns this state in a form that can be written.

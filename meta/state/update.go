@@ -5,7 +5,7 @@ import (
 	"strake/meta/state/internal/catalog"
 )
 
-// UpdateTables changes records of package table: all of them or none. A repeat is
+// UpdateTables atomically changes records of package table. A retry is
 // recognized by its ID alone, because the leader computes the rest.
 type UpdateTables struct {
 	ID    CommandID `cbor:"1,keyasint,omitempty" since:"9"`
@@ -55,7 +55,8 @@ func (c UpdateTables) apply(t *machine, r *Result) error {
 }
 
 // RetireTenant changes nothing, and is refused while the tenant has volumes, even removed
-// ones. As the Also of the update that removes a tenant, it excludes a concurrent create.
+// ones. The update that removes a tenant carries it in UpdateTables.Also, so that no volume can be created
+// concurrently.
 type RetireTenant struct {
 	Tenant string `cbor:"1,keyasint,omitempty" since:"9"`
 }

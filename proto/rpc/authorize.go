@@ -18,7 +18,7 @@ import (
 )
 
 // ServerOptions authorize each call by the caller's role, and put the caller into the handler's context for
-// identity.FromContext. Each refusal is passed to the functions refused, which must not block.
+// identity.FromContext. Each refusal is passed to the callbacks in refused, which must not block.
 //
 // A call is refused before its request is read, unless it is for the metadata service and its caller has a valid certificate.
 // The last interceptor refuses such a call, so that an earlier one can record its arguments.
@@ -70,7 +70,7 @@ func authorize(ctx context.Context, call *tap.Info) (context.Context, error) {
 		return identity.NewContext(ctx, caller.Peer.Identity), nil
 	case caller.Refusal != nil:
 		return nil, pb.ToStatus(caller.Refusal)
-	case !known: // as gRPC words it, so that a newer client recognizes an older server
+	case !known: // uses gRPC's own wording, so that a newer client recognizes an older server
 		return nil, status.Errorf(codes.Unimplemented, "unknown method %.100s", call.FullMethodName)
 	}
 	return nil, pb.ToStatus(errs.New(errs.PermissionDenied, "", "%s may not call %s", caller.Peer, path.Base(call.FullMethodName)).

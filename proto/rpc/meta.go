@@ -282,7 +282,7 @@ type reasons struct {
 type reason struct {
 	addr       string
 	text       string
-	leaderless bool   // it answered, and knows no leader
+	leaderless bool   // the server answered, but knows no leader
 	advice     string // the error's hint, if the server rejected the caller's certificate
 }
 

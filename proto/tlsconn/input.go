@@ -14,7 +14,7 @@ type input struct {
 	read func([]byte) (int, error)
 	// wanted is how much plaintext the caller of the current Read has asked for.
 	wanted int
-	// flowing says that the last read has returned a record's worth, or all that it was asked for.
+	// flowing says that the last read returned at least a full record, or filled the buffer that it was given.
 	flowing bool
 
 	buffer *inputBuffer // nil while unread is empty

@@ -11,8 +11,8 @@ import (
 const (
 	// Lifetime is how long a token is valid.
 	Lifetime = 30 * time.Minute
-	// RenewEvery is how often clients renew their tokens. The rest of the Lifetime is the
-	// metadata outage that they ride out.
+	// RenewEvery is how often clients renew their tokens. They can therefore tolerate a metadata outage for
+	// the rest of the Lifetime.
 	RenewEvery = 5 * time.Minute
 )
 
@@ -26,7 +26,7 @@ type Claims struct {
 	// Limit hides what the volume has written since a snapshot. It is zero in the tokens of
 	// the volume's own tenant.
 	Limit Limit
-	// Tenant is who the I/O is accounted to. 0 lets a holder that serves all tenants choose.
+	// Tenant is the tenant that the I/O is accounted to. 0 lets a holder that serves all tenants choose.
 	Tenant layout.TenantID
 	// Classes are the allowed QoS classes, the preferred one first. Empty allows all.
 	Classes []layout.Class

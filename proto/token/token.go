@@ -103,7 +103,7 @@ func decode(b []byte) (*pb.BlockToken, Claims, error) {
 	if len(b) > frame.MaxTokenBytes || proto.Unmarshal(b, t) != nil || proto.Unmarshal(t.Claims, c) != nil || len(t.Chain) == 0 {
 		return nil, Claims{}, errMalformed()
 	}
-	if len(c.ProtoReflect().GetUnknown()) > 0 { // it may be a restriction
+	if len(c.ProtoReflect().GetUnknown()) > 0 { // an unknown claim may be a restriction
 		return nil, Claims{}, errs.New(errs.Version, "decode the block token", "it has a claim that this program does not know").WithHint("upgrade this program")
 	}
 	return t, fromPB(c), nil

@@ -41,7 +41,7 @@ type conn struct {
 	idle        time.Duration
 	counters    *counters
 	peer        frame.HelloReply // set before Dial returns
-	keyLifetime int64            // likewise; 0 unless the connection is encrypted
+	keyLifetime int64            // also set before Dial returns; 0 unless the connection is encrypted
 
 	send      sender
 	recv      receiver
@@ -92,7 +92,7 @@ func newConn(l link, addr string, r *route, s Settings, n *counters) *conn {
 // Submit sends a call.
 func (c *conn) Submit(call *Call) error {
 	f, _ := call.conn.(*flight)
-	if f == nil || f.state.Load() == sending { // answered early: a batch still holds it
+	if f == nil || f.state.Load() == sending { // the last call was answered early, and a batch still holds its flight
 		f = &flight{}
 		call.conn = f
 	}

@@ -2,9 +2,10 @@ package transport
 
 import "time"
 
-// duty says which goroutine reads a connection's replies and runs their Done functions. Usually that is the
-// connection's own. Handing each result to the waiting caller then wakes a second goroutine, and in an idle
-// process a second processor. For a small read, that costs more than all other client work.
+// duty says which goroutine reads a connection's replies and runs their Done functions.
+// Usually that is the connection's own. Handing each result to the waiting caller then wakes a second
+// goroutine, and in an idle process a second processor. For a small read, that costs more than all other
+// client work.
 //
 // So after several consecutive inline calls with no other call in flight, the connection's goroutine parks and
 // each caller reads its own reply. The duty returns to the connection's goroutine when a caller leaves while other

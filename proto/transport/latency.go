@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// lateReplies counts the replies that met an enforced objective at the server, and missed it by the time
-// that they arrived. The next request reports them. Connections of other classes never read the clock.
+// lateReplies counts the replies that met an enforced objective at the server, but had missed it by the
+// time that they reached the client. The next request reports them. Connections of classes without an
+// enforced objective never read the clock.
 type lateReplies struct {
 	timed atomic.Bool // a reply has named an objective
 	count atomic.Uint32

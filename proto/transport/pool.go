@@ -64,7 +64,7 @@ type lane struct {
 	conn    Conn          // nil before the first success
 	dialing chan struct{} // closed when the attempt in flight has ended; nil means none
 	cancel  func()        // ends the attempt
-	err     error         // of the last attempt
+	err     error         // the error of the last attempt
 	pause   time.Duration // the backoff after the last attempt
 	retry   time.Time     // the earliest time for the next attempt
 	used    time.Time

@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// replaceCheck is how often a lane with an outdated connection asks whether to replace it.
+	// replaceCheck is how often a lane with an outdated connection checks whether to replace it.
 	replaceCheck = time.Second
 	// keyLifetime is the number of bytes after which an encrypted connection is replaced, because
 	// crypto/tls never changes its keys. RFC 8446 allows AES-GCM about 360 GiB. This leaves time to replace
@@ -14,12 +14,12 @@ const (
 	keyLifetime = 96 << 30
 )
 
-// keysExpired reports whether the connection has carried enough under its TLS keys.
+// keysExpired reports whether the connection has carried keyLifetime bytes under its TLS keys.
 func (c *conn) keysExpired() bool {
 	return c.keyLifetime > 0 && c.received.Load()+c.sent.Load() >= c.keyLifetime
 }
 
-// replacement is a lane's move to a better connection. Guarded by Pool.mu.
+// replacement is the state of a lane's switch to a new connection. Guarded by Pool.mu.
 type replacement struct {
 	due     time.Time
 	cancel  func() // ends the dial in flight; nil means none

@@ -6,24 +6,23 @@ import (
 	"strake/internal/errs"
 )
 
-// sendTurn bounds how many system calls a submitter makes for others before a
+// sendTurn bounds how many system calls a submitter makes on behalf of other callers before a
 // goroutine of the connection takes over.
 const sendTurn = 8
 
 // sender is the writing half of a connection.
 //
 // A caller that submits while no write is in progress becomes the writer and writes from its
-// own goroutine, so a lone call costs no hop. Other callers queue their calls, and the writer
-// sends them together in one system call. When the socket is full, or after sendTurn calls for
-// others, the writer hands over to a goroutine that waits for room and ends when the queue is
-// empty.
+// own goroutine, so a single call needs no goroutine switch. Other callers queue their calls, and the writer
+// sends them together in one system call. When the socket is full, or after sendTurn system calls on behalf
+// of others, the writer hands over to a goroutine that waits for room and ends when the queue is empty.
 type sender struct {
 	mu     sync.Mutex // held across one non-blocking writev; Cancel may remove a frame between two of them
 	batch  []*flight  // frames being written, in order; guarded by mu
 	pieces [][]byte   // scratch; guarded by mu
 	turns  int        // system calls made by the current writer
 	state  sendState  // the result of the current writer's last attempt
-	err    error      // with sendFailed
+	err    error      // the error, if state is sendFailed
 }
 
 type sendState uint8

@@ -68,7 +68,7 @@ func NewTCPOver(dial func(ctx context.Context, addr string) (net.Conn, error), s
 	return &TCP{dial: dial, settings: s, link: func(c net.Conn) link { return newLink(c, s.Yield) }}
 }
 
-// Dial connects and says hello.
+// Dial connects and sends the hello.
 func (t *TCP) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Conn, error) {
 	raw, err := t.dial(ctx, addr)
 	if err != nil {

@@ -14,19 +14,19 @@ import (
 	"strake/proto/frame"
 )
 
-// route is what carries a connection.
+// route records whether a connection uses RDMA or TCP, and why.
 type route struct {
 	host   *rdma.Host
 	why    *rdma.Fallback // nil means that RDMA is in use
 	class  layout.Class   // the class whose DSCP an RDMA connection uses
 	dscp   uint8
-	closed func() // ends its count in rdma.Dialed
-	// outdated says that a new connection may be better: this one fell back to TCP for a reason that
-	// can end, or its class has another DSCP now.
+	closed func() // removes the connection from the count in rdma.Dialed
+	// outdated says that a new connection may be better: this one fell back to TCP for a temporary reason,
+	// or its class now has a different DSCP.
 	outdated atomic.Bool
 }
 
-// observe takes note of the DSCP in the reply to a request.
+// observe marks an RDMA connection as outdated if a reply shows that its class now has a different DSCP.
 func (r *route) observe(request *frame.Request, dscp uint8) {
 	if dscp != r.dscp && r.why == nil && request.Class == r.class && request.Kind != frame.Hello && request.Kind != frame.Ping {
 		r.outdated.Store(true)
@@ -36,7 +36,7 @@ func (r *route) observe(request *frame.Request, dscp uint8) {
 // retryKey marks the context of a dial that replaces a working connection.
 type retryKey struct{}
 
-// upgrade says hello and negotiates RDMA, before the connection has any goroutine. It returns the
+// upgrade sends the hello and negotiates RDMA, before the connection has any goroutine. It returns the
 // connection to use.
 func (t *TCP) upgrade(ctx context.Context, c net.Conn, addr string, hello frame.HelloBody, r *route) (_ net.Conn, peer frame.HelloReply, err error) {
 	l := rdma.Link{Messages: c, TCP: network.Raw(c)}
@@ -44,7 +44,7 @@ func (t *TCP) upgrade(ctx context.Context, c net.Conn, addr string, hello frame.
 		l.Messages = l.TCP
 	}
 	abort := context.AfterFunc(ctx, func() {
-		if ctx.Err() == context.DeadlineExceeded { // only a timeout is evidence against the server
+		if ctx.Err() == context.DeadlineExceeded { // only a timeout counts as a failure of the server
 			l.TCP.SetDeadline(time.Unix(1, 0))
 		} else {
 			l.TCP.Close()

@@ -12,7 +12,7 @@ import (
 	"strake/proto/rpc"
 )
 
-// Joined is what a token was exchanged for.
+// Joined holds the credentials that a token was exchanged for.
 type Joined struct {
 	Files     map[identity.Role]identity.Files
 	Authority *ca.Authority // for a metadata server, else nil
@@ -25,8 +25,8 @@ func Join(ctx context.Context, n network.Network, token ca.Token, name string) (
 	return JoinReplacing(ctx, n, token, name, nil)
 }
 
-// JoinReplacing is Join for a caller that will replace the certificates with some URIs. If the
-// token is for another holder, it stays unused. Errors: also AlreadyExists, Version.
+// JoinReplacing is Join for a caller that will replace its existing certificates, which have the given
+// URIs. If the token is for another holder, it stays unused. Errors: also AlreadyExists, Version.
 func JoinReplacing(ctx context.Context, n network.Network, token ca.Token, name string, uris []string) (j Joined, err error) {
 	request, roles := &pb.JoinRequest{Secret: token.Secret[:], Name: name, Replaces: uris}, token.Roles.Each()
 	var keys [][]byte

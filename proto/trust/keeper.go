@@ -75,7 +75,8 @@ func lasting(err error) error {
 	return err
 }
 
-// follow returns the CA that signs, or nil if that is unknown.
+// follow fetches and applies the cell's CAs and revocations. It returns the CA that signs new certificates,
+// or nil if that is unknown.
 func (k *Keeper) follow(ctx context.Context) (*x509.Certificate, error) {
 	reply, err := call(ctx, pb.NewTrustClient(k.Leader).GetTrust, &pb.GetTrustRequest{Revocations: k.revocations})
 	if err != nil {
@@ -115,7 +116,7 @@ func Renew(ctx context.Context, cell string, policy network.Policy, log *slog.Lo
 	if err := k.renew(ctx); err != nil || slices.ContainsFunc(own.CAs(), signs) {
 		return err
 	}
-	_, err = k.follow(ctx) // without the new CA, the holder would not outlast the rotation
+	_, err = k.follow(ctx) // without the new CA, the holder would lose access after the rotation
 	return err
 }
 
@@ -156,7 +157,7 @@ func call[Q, R any](ctx context.Context, method func(context.Context, Q, ...grpc
 // Warning logs the failures of a periodic refresh, at most once an hour.
 type Warning struct{ next time.Time }
 
-// Log logs err unless it is nil, or the previous refresh failed too and was logged lately.
+// Log logs err unless it is nil, or the previous refresh failed too and was logged recently.
 func (w *Warning) Log(log *slog.Logger, err error) {
 	if err == nil {
 		w.next = time.Time{}

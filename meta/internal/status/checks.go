@@ -13,10 +13,10 @@ import (
 	"strake/meta/state"
 )
 
-// longBlocked is the wait from which a blocked writer is a problem of the cell.
+// longBlocked is how long a writer must be blocked before status reports it as a problem.
 const longBlocked = 10 * time.Second
 
-// Warnings lists what the creator of a volume should know.
+// Warnings lists the problems and warnings that affect a volume, to show when it is created or changed.
 func (rp *Reporter) Warnings(id layout.VolumeID) []string {
 	view, c := rp.Store.View(), &conditions{}
 	o := rp.overview(view)
@@ -28,7 +28,7 @@ func (rp *Reporter) Warnings(id layout.VolumeID) []string {
 	return summarize(slices.Concat(c.problems, o.placement.problems, c.warnings, o.placement.warnings))
 }
 
-// checkRejections reports rejected servers, and directories that a server runs without.
+// checkRejections reports rejected servers, and device directories that a server does not use.
 func (rp *Reporter) checkRejections(view *state.View, c *conditions) {
 	for _, r := range rp.Rejections.Recent(time.Now()) {
 		c.problem(kindServerRejected, "the chunk server at %s is being rejected: %s%s", r.Address, r.Why, nextLine(r.Hint))
@@ -86,7 +86,7 @@ func (rp *Reporter) checkBlocked(view *state.View, c *conditions) {
 }
 
 // checkSlowed reports a volume whose writes are refused, or slowed to the pace of garbage collection.
-// A tenant at its quota is no problem of the cell.
+// A tenant that has reached its quota causes only a warning.
 func (rp *Reporter) checkSlowed(view *state.View, v *state.Volume, c *conditions) {
 	const refused = "writes to %s get no space: %v\n%s"
 	if byQuota, err := rp.Space.Refusal(view, v); byQuota {
@@ -164,7 +164,7 @@ func nearlyFull(d placement.Device) bool {
 
 func percent(part, of uint64) uint64 { return part * 100 / max(1, of) }
 
-// geometries are those of the cell's volumes.
+// geometries returns the distinct geometries of a tier's volumes.
 func geometries(view *state.View, tier layout.Tier) (list []layout.Geometry) {
 	view.EachVolume(func(v *state.Volume) {
 		if v.Tier == tier && !slices.Contains(list, v.Geometry) {

@@ -69,7 +69,7 @@ var (
 // A sentence may be followed by a newline and what to do about it.
 type conditions struct {
 	problems []condition // make the cell degraded: status exits 1
-	warnings []condition // leave its health alone
+	warnings []condition // do not affect the cell's health
 	tenant   string      // set while the method about runs a check
 }
 

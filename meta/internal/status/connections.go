@@ -7,7 +7,8 @@ import (
 	"strake/meta/state"
 )
 
-// checkConnections warns of the chunk servers that have lately had no room for a connection.
+// checkConnections warns of the chunk servers that have recently refused connections because of their
+// connection limit.
 func (rp *Reporter) checkConnections(view *state.View, c *conditions) {
 	var first string
 	var servers, refused int

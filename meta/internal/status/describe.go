@@ -15,7 +15,7 @@ import (
 	"strake/proto/pb"
 )
 
-// Brief describes a volume by its records and its garbage alone.
+// Brief describes a volume using only its metadata records and the amount of its garbage.
 func (rp *Reporter) Brief(view *state.View, v *state.Volume) *pb.Volume {
 	out := wire.VolumeOut(view, v)
 	out.GarbageBytes = rp.Space.Garbage(v)
@@ -29,8 +29,8 @@ func (rp *Reporter) Brief(view *state.View, v *state.Volume) *pb.Volume {
 	return out
 }
 
-// Volume describes a volume with what only the leader knows. With full it adds what takes
-// a scan of all the volume's segments.
+// Volume describes a volume, including the information that only the leader has. If full is set, it adds
+// the fields that require a scan of all the volume's segments.
 func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Volume {
 	out := rp.Brief(view, v)
 	out.Pressed, out.OutlivedSeq = rp.Alive.ShortOfSpace(view, v.Tier), uint64(rp.Planner.Held(view, v.ID).Outlived)

@@ -52,7 +52,8 @@ func (s *shape) room(l topology.Level, tier layout.Tier, m uint8, usable func(*p
 	return s.tree.Room(topology.Spacing{Apart: topology.Server, Capped: l, Most: int(m)}, marks)
 }
 
-// shortage says what the cell's shape lacks for a geometry to survive a domain of a level, or returns "".
+// shortage explains why the cell has too few domains or servers for a geometry to survive the loss of one
+// domain at level l. It returns "" if there are enough.
 func (s *shape) shortage(l topology.Level, tier layout.Tier, g layout.Geometry) string {
 	m := int(g.M)
 	room := s.room(l, tier, g.M, func(*placement.Device) bool { return true })
@@ -119,7 +120,7 @@ func checkCrowdedDomains(view *state.View, found *survival, l topology.Level, c 
 
 func isHealthy(d *placement.Device) bool { return d.Up && d.State == state.DeviceUp }
 
-// hasRoomToMove reports whether the planner would move such segments into place.
+// hasRoomToMove reports whether the planner would move the crowded segments that key describes.
 func (s *shape) hasRoomToMove(view *state.View, key crowdedKey) bool {
 	spaces := make([]topology.Space, len(s.devices))
 	for i := range s.devices {

@@ -12,7 +12,8 @@ import (
 	"strake/meta/state"
 )
 
-// staysTooWide reports whether a segment needs more places than are left, and no change of its geometry will mend that.
+// staysTooWide reports whether a segment has more shards than there are places (servers or devices) left,
+// and no pending change of geometry will make it narrow enough.
 func staysTooWide(view *state.View, seg *state.Segment, places int) bool {
 	if seg.Geometry.Shards() <= places {
 		return false
@@ -27,7 +28,8 @@ type Narrowed struct {
 	To     layout.Geometry
 }
 
-// Narrowing returns the changes that let devices be drained. They keep m. Error: Frozen or NoSpace if none would.
+// Narrowing returns the changes that let devices be drained. They keep m. It returns Frozen or NoSpace if
+// no such change would allow the drain.
 func (rp *Reporter) Narrowing(view *state.View, ids []layout.DeviceID) (list []Narrowed, _ error) {
 	left, byFamily := rp.without(view, ids), map[layout.VolumeID]state.Volume{}
 	add := func(part *state.Volume) {

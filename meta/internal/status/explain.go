@@ -20,7 +20,7 @@ const maxExplained = 1 << 17
 
 const noRecoveryNeeded, allShardsPresent = "it needs no recovery", "all its segments have all their shards"
 
-// Explain lists what is wrong with a volume, and what is not.
+// Explain lists the problems of a volume, and the checks that it passes.
 func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeReply {
 	return rp.explain(view, v, rp.damage(view), append(view.DataVolumes(v.ID), &v))
 }

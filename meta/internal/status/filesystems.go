@@ -11,7 +11,7 @@ import (
 	"strake/proto/pb"
 )
 
-// usage is a number of bytes by what they are used for.
+// usage breaks down a number of bytes by what they are used for.
 type usage struct{ total, used, reserved, other uint64 }
 
 func (u *usage) add(v usage) {
@@ -27,8 +27,8 @@ type fileSystem struct {
 	claimed  usage          // the sum of what the devices report
 }
 
-// usage counts the file system once. Devices that are limited to a part of it count as
-// they are, unless the parts add up to more than the whole.
+// usage counts the file system once. If each device is limited to a part of it, the result is the sum of
+// the devices, unless that sum exceeds the size of the file system.
 func (f *fileSystem) usage() usage {
 	u, whole := f.claimed, f.reported.GetTotalBytes()
 	if len(f.devices) > 1 && u.total > whole {
@@ -60,8 +60,8 @@ func (rp *Reporter) fileSystems(view *state.View, tiers ...layout.Tier) (list []
 	return list
 }
 
-// space is the usage of some tiers. shared reports that it is less than the sum of
-// its devices.
+// space returns the usage of some tiers. shared reports that the total is less than the sum of the devices,
+// because some share a file system.
 func (rp *Reporter) space(view *state.View, tiers ...layout.Tier) (sum usage, shared bool) {
 	for _, f := range rp.fileSystems(view, tiers...) {
 		u := f.usage()

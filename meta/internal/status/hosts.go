@@ -22,7 +22,7 @@ const (
 	scanPauseFactor = 50
 )
 
-// exposure is the result of a scan of all segments: what the loss of one host would lose.
+// exposure is the result of a scan of all segments: the data that would be lost if one host failed.
 type exposure struct {
 	volumes map[layout.VolumeID]int // segments with more than m shards on one host
 	hosts   []string                // the hosts that hold those shards
@@ -33,7 +33,7 @@ type exposure struct {
 type exposureCache struct {
 	mu      sync.Mutex
 	last    exposure      // guarded by mu
-	applied uint64        // guarded by mu: the log index of the state that last describes
+	applied uint64        // guarded by mu: the log index of the state that was scanned for last
 	next    time.Time     // guarded by mu: the earliest start of the next scan
 	running chan struct{} // guarded by mu: closed when the running scan ends; nil if none is running
 }

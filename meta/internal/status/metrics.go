@@ -124,7 +124,7 @@ func (f *metrics) leader(view *state.View, gauge func(d *prometheus.Desc, v floa
 	}
 }
 
-// jobs exports what each reservation's job gets.
+// jobs exports the delivered rate and the stall time of each reservation's job.
 func (f *metrics) jobs(ch chan<- prometheus.Metric, view *state.View) {
 	for _, r := range view.ReservationsByClass() {
 		class, _ := view.ClassByNumber(r.Class)
@@ -135,7 +135,8 @@ func (f *metrics) jobs(ch chan<- prometheus.Metric, view *state.View) {
 	}
 }
 
-// objectives exports what the enforced objectives cost.
+// objectives exports how much other classes are slowed for each enforced objective, and whether it is out
+// of reach.
 func (f *metrics) objectives(view *state.View, gauge func(d *prometheus.Desc, v float64, labels ...string)) {
 	for _, e := range f.s.Objectives.Enforcements(view) {
 		var outOfReach float64

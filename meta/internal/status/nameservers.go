@@ -14,8 +14,9 @@ import (
 // NameServers is the controller of the file systems.
 type NameServers interface {
 	Health(view *state.View) []FileSystemHealth
-	// HeldBySnapshots returns the data of files that only a file system's snapshots have, and the part of
-	// it that only the given snapshot has. Both are as the name server last reported, in bytes with parity.
+	// HeldBySnapshots returns the size of the file data that only a file system's snapshots reference, and
+	// the part of it that only the given snapshot references. Both are as the name server last reported, in
+	// bytes with parity.
 	HeldBySnapshots(index *state.Volume, snapshot layout.SnapshotID) (total, alone uint64)
 }
 
@@ -63,7 +64,7 @@ func (rp *Reporter) addFiles(view *state.View, v *state.Volume, out *pb.Volume) 
 const fileSnapshotSteps = "\n  1. copy what can be read: strake mount NAME@SNAPSHOT DIR --salvage" +
 	"\n  2. remove the snapshot (the file system itself is intact): strake snapshot rm NAME@SNAPSHOT"
 
-// fileSystemSteps returns what to do about some volumes of file systems that are damaged for good.
+// fileSystemSteps returns what to do about some volumes of file systems that are permanently damaged.
 func fileSystemSteps(view *state.View, volumes []state.Volume) string {
 	name := wire.UserName(view, &volumes[0])
 	if slices.ContainsFunc(volumes, func(v state.Volume) bool { return wire.UserName(view, &v) != name }) {
@@ -81,7 +82,8 @@ func fileSystemSteps(view *state.View, volumes []state.Volume) string {
 	return numberedSteps(steps)
 }
 
-// IndexDamage says why no name server can load an index, or returns "" if that may end when a server returns.
+// IndexDamage says why no name server can load an index, or returns "" if the index may become readable
+// when a server returns.
 func (rp *Reporter) IndexDamage(view *state.View, index *state.Volume) string {
 	segments, damage := rp.unreadableIndex(view, index)
 	if len(segments) == 0 || rp.awayWith(view, segments) != "" || rp.IndexUnreached(view, index) != "" {

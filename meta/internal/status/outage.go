@@ -23,7 +23,7 @@ type outage struct {
 	promised uint64            // promised space in addition to live; it lowers the limit
 }
 
-// outageOf returns the outage of a tier of which only some devices are left.
+// outageOf evaluates an outage in a tier. whole has all of the tier's devices, and left those that remain up.
 func (rp *Reporter) outageOf(view *state.View, tier layout.Tier, whole, left fit.Cell) (o outage) {
 	for _, d := range whole.Devices {
 		o.total += d.Total
@@ -106,7 +106,8 @@ func (rp *Reporter) allUp(view *state.View) placement.Cluster {
 	return cluster
 }
 
-// checkOutage adds to a status how full each tier may be with a server down, and notes one that is fuller.
+// checkOutage adds to a status how full each tier may be for overwrites to continue with a server down. It
+// warns of a tier that exceeds this limit.
 func (rp *Reporter) checkOutage(view *state.View, r *pb.StatusReply, c *conditions) {
 	cluster := rp.allUp(view)
 	var texts []string

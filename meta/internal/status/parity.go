@@ -7,9 +7,9 @@ import (
 	"strake/meta/state"
 )
 
-// badParityRemedy is what to do about rows in which a deep scrub could blame no single block. A copy
-// gets the data blocks, and only the parity may hold the right content. So it names no command that
-// removes anything.
+// badParityRemedy is the advice for rows in which a deep scrub could not identify the corrupt block.
+// Copying a volume reads only its data blocks, but the right content may survive only in the parity. The
+// advice therefore names no command that removes anything.
 const badParityRemedy = "either the data or its parity may be wrong, so keep the original until you have a verified copy;\n" +
 	"compare its content with the source or a backup, and restore from there under a new name;\n" +
 	"if an earlier release found this, a new deep scrub may repair it: strake scrub start --deep"

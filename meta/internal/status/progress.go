@@ -16,7 +16,7 @@ import (
 // Rebuilds returns the progress of rebuilds.
 func (rp *Reporter) Rebuilds(view *state.View) *pb.RebuildStatusReply {
 	r := rp.rebuildProgress()
-	// The planner counts nothing of a device until it is marked lost.
+	// The planner does not count a device's shards until the device is marked lost.
 	health := view.Health(rp.Alive.Present)
 	r.AtRisk, r.Lacking = max(r.AtRisk, uint64(health.AtRisk)), max(r.Lacking, uint64(health.Lost))
 	r.Waiting = rp.downDevices(view)

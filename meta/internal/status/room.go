@@ -29,7 +29,7 @@ type holdings struct {
 	sealedData, openData  uint64 // without parity and garbage
 }
 
-// holdingsOf returns what a tenant has in a tier, or all tenants if owner is empty.
+// holdingsOf sums up a tenant's segments in a tier, or those of all tenants if owner is empty.
 func (rp *Reporter) holdingsOf(view *state.View, tier layout.Tier, owner string) (h holdings) {
 	for _, id := range view.VolumeIDs() {
 		v, _ := view.Volume(id)
@@ -46,7 +46,7 @@ func (rp *Reporter) holdingsOf(view *state.View, tier layout.Tier, owner string)
 	return h
 }
 
-// addRoom adds the data and the room to the status of the cell or of a tenant.
+// addRoom adds the amount of stored data and the remaining capacity to the status of the cell or of a tenant.
 func (rp *Reporter) addRoom(view *state.View, r *pb.StatusReply) {
 	cluster := placement.Of(view, rp.Alive.Present, rp.Alive.Usage)
 	record, _ := tenant.Records.Get(view, r.Tenant)

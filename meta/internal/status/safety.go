@@ -10,7 +10,8 @@ import (
 	"strake/meta/state"
 )
 
-// MayDrain refuses to drain devices whose shards would have nowhere to go, or that a promise needs.
+// MayDrain refuses to drain devices whose shards would have nowhere to go, or whose space is promised to
+// volumes.
 func (rp *Reporter) MayDrain(view *state.View, ids []layout.DeviceID) error {
 	left := rp.without(view, ids)
 	short := volumesOn(view, ids, func(seg *state.Segment) bool { return staysTooWide(view, seg, left.places) })
@@ -38,7 +39,7 @@ func (rp *Reporter) checkDrainRoom(view *state.View, ids []layout.DeviceID, narr
 
 // MayRemove refuses to remove devices without which a segment would be lost. Unless atRisk is set,
 // it also refuses if a segment would have no redundancy, if its shards would have nowhere to go, or if
-// a promise needs the space. Removing a device that is already down does not count as a further loss.
+// the space is promised to volumes. Removing a device that is already down does not count as a further loss.
 func (rp *Reporter) MayRemove(view *state.View, ids []layout.DeviceID, atRisk bool) error {
 	const op = "remove devices"
 	lost := volumesOn(view, ids, func(seg *state.Segment) bool {
@@ -77,8 +78,8 @@ func (rp *Reporter) MayRemove(view *state.View, ids []layout.DeviceID, atRisk bo
 	return nil
 }
 
-// MayForget refuses to remove a server that is still needed. It adds to the state's advice
-// what only the leader knows.
+// MayForget refuses to remove a server that is still needed. It extends the hint from View.MayForget with
+// information that only the leader has.
 func (rp *Reporter) MayForget(view *state.View, srv *state.Server) error {
 	err := view.MayForget(srv)
 	if err == nil {
@@ -122,7 +123,7 @@ func (rp *Reporter) missing(view *state.View, seg *state.Segment, ids []layout.D
 	return before, after
 }
 
-// remainder is what a cell has left without some devices and those that are draining.
+// remainder counts where shards can still be placed if some devices, and all that are draining, are excluded.
 type remainder struct {
 	places  int  // servers that can take a segment's shards, or devices in a cell of one server
 	devices bool // places counts devices
@@ -135,7 +136,7 @@ func (r *remainder) what() string {
 	return layout.CountText(r.places, "server", "servers")
 }
 
-// without returns what is left without some devices.
+// without returns the remainder of the cell if the given devices are excluded.
 func (rp *Reporter) without(view *state.View, ids []layout.DeviceID) (left remainder) {
 	servers := map[layout.ServerID]bool{}
 	left.devices = len(view.Servers()) == 1

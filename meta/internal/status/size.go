@@ -108,7 +108,7 @@ func guaranteed(view *state.View, tenant string) (bytes uint64) {
 	return bytes
 }
 
-// garbage returns the known garbage of the volumes that have recorded a root, and are not removed.
+// garbage returns the known garbage of the volumes that have recorded a root and are not removed.
 func (rp *Reporter) garbage(view *state.View) (bytes uint64) {
 	view.EachVolume(func(v *state.Volume) {
 		if v.Counted() {

@@ -5,7 +5,7 @@ import (
 	"strake/meta/state"
 )
 
-// checkSlowDevice names a device that limps, and says what to do about it.
+// checkSlowDevice reports a limping device, and says what to do about it.
 func (rp *Reporter) checkSlowDevice(d *state.Device, c *conditions) {
 	effect := "writers avoid it while the cell has room"
 	if rp.Allocator.WasUnavoidable(d.ID) {
@@ -18,7 +18,7 @@ func (rp *Reporter) checkSlowDevice(d *state.Device, c *conditions) {
 		"which leaves its segments one shard short until the rebuild", d.ID, d.Server, effect, why, d.Path)
 }
 
-// slowDevices warns of the devices that limp and hold shards of the volume.
+// slowDevices warns of the limping devices that hold shards of the volume.
 func (e *explanation) slowDevices(shards map[layout.DeviceID]int) {
 	for d := range e.view.AllDevices() {
 		if n := shards[d.ID]; n > 0 {

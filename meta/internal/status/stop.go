@@ -110,8 +110,8 @@ func count(yes bool) int {
 	return 0
 }
 
-// StopWarnings says which writes may wait while some servers are away, with those that are down or
-// in maintenance already.
+// StopWarnings says which writes may wait while some servers are stopped, in addition to those that are
+// already down or in maintenance.
 func (rp *Reporter) StopWarnings(view *state.View, servers []layout.ServerID) (list []string) {
 	away := slices.Clone(servers)
 	for id := range maintenance.All(view, rp.Store.Runtime.Now()) {

@@ -134,7 +134,8 @@ func (c *survivalCache) renew(view *state.View, sh *shape) {
 	c.last, c.next, c.running = found, time.Now().Add(scanPauseFactor*time.Since(began)), false
 }
 
-// checkSurvival adds to a status what the cell can lose now, and warns of zones and racks that it would not survive.
+// checkSurvival adds to a status how many failure domains the cell can lose now. It warns if data would not
+// survive the loss of a zone or a rack.
 func (rp *Reporter) checkSurvival(view *state.View, o *overview, r *pb.StatusReply, c *conditions) {
 	found := rp.survivals.of(view, o.shape)
 	checkDomains(view, o.shape, found, c)

@@ -29,10 +29,12 @@ func origins(view *state.View, v *state.Volume) iter.Seq2[*state.Frozen, *state.
 }
 
 // weakest returns the geometry of the segment with the fewest parity shards that a volume or its
-// snapshots read, or the volume's own if none has fewer. inherited says that it is another volume's.
+// snapshots read, or the volume's own if none has fewer. inherited reports that the segment belongs to
+// another volume.
 func weakest(view *state.View, v *state.Volume) (g layout.Geometry, inherited bool) {
 	g = v.Geometry
-	// Without segments of a former geometry, all of a branch's have its m, and need no scan.
+	// If a branch has no segments of a former geometry, all its segments have the branch's m, so it may
+	// need no scan.
 	lower := func(branch *state.Volume, reads func(*state.Segment) bool) (lowered bool) {
 		for s := range view.AllOfVolume(branch.ID) {
 			if branch.FormerSegments == 0 && branch.Geometry.M >= g.M {

@@ -154,7 +154,7 @@ func hasFormerGeometry(view *state.View, s *state.Segment) bool {
 	return v.HasFormerGeometry(s)
 }
 
-// headOf returns the volume that users know a branch or a data volume by. It may be removed.
+// headOf returns the volume that users know a branch or a data volume by. The result may be a removed volume.
 func headOf(view *state.View, part *state.Volume) state.Volume {
 	v := *part
 	if index, ok := view.Volume(v.FileSystem.Of); ok {

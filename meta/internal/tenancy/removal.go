@@ -24,7 +24,8 @@ const removals table.Table[int64] = "tenant-removals"
 // sweepRows bounds the rows that one update of a Sweeper changes.
 const sweepRows = 256
 
-// Sweeper takes a tenant out of at most some rows, and returns how many it changed.
+// Sweeper removes the references to a tenant from table rows. It changes no more rows than the argument
+// most allows, and returns how many it changed.
 type Sweeper func(tx *consensus.Tx, tenant string, most int) int
 
 // removedAt returns the Unix epoch for a name that was never removed.
@@ -46,7 +47,7 @@ func checkCurrent(view *state.View, p identity.Peer, name string) error {
 	return nil
 }
 
-// LogOf returns the tenant whose audit log takes a caller's calls. It returns no tenant for the users of a
+// LogOf returns the tenant whose audit log records a caller's calls. It returns no tenant for the users of a
 // removed tenant, because a later tenant of the same name must not learn their names.
 func LogOf(ctx context.Context, view *state.View) string {
 	if name := Of(ctx); name != "" && checkCurrent(view, network.Caller(ctx).Peer, name) == nil {
@@ -115,7 +116,7 @@ func (s *Service) cleanUp(ctx context.Context, name string, sweepers ...Sweeper)
 	return nil
 }
 
-// dateRemoval is the Sweeper for a tenant that an older release has removed.
+// dateRemoval is a Sweeper that records a removal time for a tenant that an older release removed without one.
 func (s *Service) dateRemoval(tx *consensus.Tx, name string, _ int) int {
 	if _, dated := removals.Get(tx, name); dated {
 		return 0

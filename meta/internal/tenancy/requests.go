@@ -84,7 +84,7 @@ func (c *call) checkTarget(name string) error {
 	return nil
 }
 
-// class returns the class that the tenant uses in place of one that it may not use.
+// class returns wanted if the tenant may use that class, and otherwise the tenant's default class.
 func (c *call) class(wanted layout.Class) layout.Class {
 	if allowed := allowedClasses(c.view, c.record); allowed != nil && !slices.Contains(allowed, wanted) {
 		return allowed[0]

@@ -26,8 +26,8 @@ type Service struct {
 
 	cancelTokens Sweeper
 
-	// FilesHeld returns the data of a tenant's files that only snapshots have, which the metadata alone counts as live.
-	// It may be nil, and is set before the first call.
+	// FilesHeld returns the size of a tenant's file data that only snapshots reference, which the metadata
+	// alone counts as live. It may be nil, and is set before the first call.
 	FilesHeld func(tenant string) uint64
 }
 
@@ -218,7 +218,8 @@ func assign[T any](to, from *T) {
 	}
 }
 
-// checkRoom refuses a record that does not fit beside those of the other tenants.
+// checkRoom refuses a record that would exceed the limits on the number of tenants, or whose name hashes to
+// the number of another tenant.
 func checkRoom(view *state.View, name string, record tenant.Record) error {
 	var others, limited int
 	for other, r := range tenant.Records.All(view, "") {

@@ -18,7 +18,7 @@ import (
 
 const (
 	maxShares     = 512 // shared tags of one tenant; fewer than the rows of one update
-	maxRecipients = 256 // of one tag
+	maxRecipients = 256 // recipients of one tag
 )
 
 // shares holds the shared tags by shareKey. The rows of removed tags have no effect, and are

@@ -45,7 +45,7 @@ type clientReport struct {
 	at            time.Time
 }
 
-// Renewed takes a session's renewal.
+// Renewed records the release that a client reports when it renews its session.
 func (c *Clients) Renewed(ctx context.Context, r *pb.KeepSessionRequest, now time.Time) {
 	older := "before 0.5.0"
 	if r.GetTimesCalls() {
@@ -54,7 +54,7 @@ func (c *Clients) Renewed(ctx context.Context, r *pb.KeepSessionRequest, now tim
 	c.put(clientKey{session: layout.SessionID(r.GetSession())}, clientReport{hostOf(ctx, r.GetHost()), cmp.Or(wire.Clip(r.GetRelease(), maxText), older), now})
 }
 
-// ReportMounts takes an agent's report.
+// ReportMounts records the releases of the mounts that an agent reports.
 func (c *Clients) ReportMounts(ctx context.Context, r *opspb.ReportMountsRequest, now time.Time) {
 	host := hostOf(ctx, r.GetHost())
 	for _, m := range r.GetMounts() {

@@ -25,7 +25,7 @@ type volumeReader interface {
 	VolumeByName(tenant, name string) (catalog.Volume, bool)
 }
 
-// Admit checks the quotas for an exempt scratch volume that is to become a volume after all.
+// Admit checks the quotas for an exempt scratch volume that becomes a volume of its own instead of a snapshot.
 func (r Restore) Admit(view volumeReader, op, name string) error {
 	return admit(view, op, name, 1, r.Bytes)
 }

@@ -20,7 +20,7 @@ func silent(req frame.Request, meta, payload []byte, reply ReplyFunc) {
 	}
 }
 
-// settle waits until the server has seen all that was submitted before.
+// settle waits until the server has received all calls that were submitted earlier.
 func settle(t testing.TB, c transport.Conn) {
 	t.Helper()
 	call, done := readCall(0, make([]byte, 4096))

@@ -5,14 +5,16 @@ import (
 	"strconv"
 )
 
-// backedUpRows begins the keys of the table in which the leader lists the segments of index volumes that metadata
-// backups name. Package nameservers writes it. The key of a segment that was unsealed then ends in openSuffix.
+// backedUpRows is the key prefix of the table that lists the index volumes' segments that metadata backups
+// refer to. Package nameservers writes it. The key of a segment that was unsealed at the time of the backup
+// ends in openSuffix.
 const backedUpRows, openSuffix = "backed-up-segments/", "-open"
 
 // keptForBackup reports whether the leader must keep a segment that nothing else needs. No command looks at this, so
 // a leader of an earlier release just deletes the segment.
 //
-// A segment is not kept if it is of no use, or if a drain or a change of geometry would wait for it for ever.
+// A segment is not kept if it is lost or its volume is purged, or if it would block a drain or a change of
+// geometry forever.
 func (v *View) keptForBackup(s *Segment, of *Volume) bool {
 	if !of.IsIndex() || of.Purged || of.HasFormerGeometry(s) || s.Lost.Count() > int(s.Geometry.M) {
 		return false

@@ -20,7 +20,7 @@ const (
 	MaxSnapshots     = 1 << 14 // snapshots of one volume
 	MaxHolds         = 64      // holds of one tag
 	MaxPins          = 4096    // snapshots that one session has open
-	DigestBytes      = 32      // of a tag's digest
+	DigestBytes      = 32      // length of a tag's digest
 	MaxPage          = 1000    // entries of one page of a listing
 )
 

@@ -16,8 +16,9 @@
 //	    one, and Covers never decreases.
 //	I5  Cuts increase strictly in epoch and seq. No sealed data segment of an epoch below a cut ends
 //	    beyond that cut. An old cut therefore adds nothing to the seals.
-//	I6  A segment's volume and devices exist, and its shards are on distinct devices. Its epoch and k are
-//	    at most the volume's, and its m equals the volume's.
+//	I6  A segment's volume and devices exist, and its shards are on distinct devices. Its epoch is at
+//	    most the volume's. Unless the volume's geometry was ever changed, the segment's k is at most the
+//	    volume's, and its m equals the volume's.
 //	I7  A seal describes a valid stripe list (see Seal.Fits) and never changes. An empty segment is
 //	    dropped. A retired data segment has Seal.Last <= Retired <= Root.Covers+1.
 //	I8  Once a volume is Closed, no lower epoch has an unsealed segment. Before that, the only unsealed

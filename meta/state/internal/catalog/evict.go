@@ -17,7 +17,8 @@ import (
 // maxArchiveURL limits Eviction.URL, in bytes.
 const maxArchiveURL = 1024
 
-// Eviction says where the data of an evicted tag is. The zero value means on flash.
+// Eviction says where the data of an evicted tag is. The zero value means that the data is in the cell ("on
+// flash").
 type Eviction struct {
 	URL    string `cbor:"1,keyasint,omitempty" since:"9"`
 	Digest []byte `cbor:"2,keyasint,omitempty" since:"9"` // version 2, which the tag itself may lack
@@ -90,13 +91,13 @@ func (t *Tables) MoveToEmptyBranch(f Frozen, head *Volume, to Eviction) {
 	t.PutSnapshot(&f)
 }
 
-// takePlace gives a snapshot the data of another.
+// takePlace makes f refer to the data of another snapshot.
 func (f *Frozen) takePlace(of *Frozen) {
 	f.Volume, f.Seq, f.Epoch, f.Root, f.Cuts, f.First, f.Last = of.Volume, of.Seq, of.Epoch, of.Root, of.Cuts, of.First, of.Last
 	f.Compacted, f.LastCopy = of.Compacted, of.LastCopy
 }
 
-// MakeBranch makes v a hidden branch of head, and puts both.
+// MakeBranch makes v a hidden branch of head, and stores both records.
 func (t *Tables) MakeBranch(v, head *Volume) {
 	head.Family = head.FamilyID() // a volume whose Family is 0 is assumed to have no other branches
 	v.Tenant, v.Name, v.Class, v.Family, v.Removed, v.Purged = head.Tenant, head.Name, head.Class, head.Family, true, true

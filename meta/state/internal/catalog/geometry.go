@@ -43,7 +43,7 @@ func (t *Tables) SetGeometry(of *Volume, g layout.Geometry) {
 	}
 }
 
-// countGeometry is count for the segments with a narrow or a former geometry.
+// countGeometry is the part of Volume.count that counts the segments with a narrow or a former geometry.
 func (v *Volume) countGeometry(s *Segment, one uint64) {
 	if s.State == Dropped {
 		return

@@ -65,7 +65,7 @@ type DeviceState uint8
 // States of a device. The numbers are stored, and never change.
 const (
 	DeviceUp       DeviceState = 0 // takes new shards
-	DeviceLimping  DeviceState = 1 // slow; serves, but takes no new shards
+	DeviceLimping  DeviceState = 1 // slow; serves, but takes new shards only as a last resort
 	DeviceDraining DeviceState = 2 // being emptied, takes no new shards
 	DeviceDown     DeviceState = 3 // does not serve; may come back
 	DeviceDead     DeviceState = 4 // its shards are lost; registering revives it, unless it was removed
@@ -154,7 +154,7 @@ type Cut struct {
 
 // Loss records that an operator abandoned stripes that a recovery could not decide.
 type Loss struct {
-	Epoch  layout.Epoch `cbor:"1,keyasint"`           // of the recovery
+	Epoch  layout.Epoch `cbor:"1,keyasint"`           // the epoch of the recovery
 	Cut    layout.Seq   `cbor:"2,keyasint,omitempty"` // where the log ended
 	After  layout.Seq   `cbor:"3,keyasint,omitempty"` // the operator accepted loss after this seq
 	By     string       `cbor:"4,keyasint,omitempty"` // the owner of the session

@@ -36,7 +36,7 @@ func (t *Tables) depth(v *Volume) (n int) {
 // a branch, which then does not keep f from being evicted.
 //
 // The copy has the highest ID, so it is the last of the snapshots at its seq. They all have the
-// same content, and it takes the newest of their roots to keep I12.
+// same content, and the copy takes the newest of their roots to preserve invariant I12.
 func (t *Tables) HiddenCopy(f *Frozen) *Frozen {
 	place := f
 	for id := range t.SnapshotTree.BySeq.From(f.Volume, uint64(f.Seq)) {

@@ -37,7 +37,7 @@ type Frozen struct {
 	Kind   SnapshotKind      `cbor:"5,keyasint,omitempty"`
 
 	Seq       layout.Seq   `cbor:"6,keyasint,omitempty"` // all stripes up to it are flushed
-	Epoch     layout.Epoch `cbor:"7,keyasint,omitempty"` // of the volume when it was taken
+	Epoch     layout.Epoch `cbor:"7,keyasint,omitempty"` // the volume's epoch when the snapshot was taken
 	Root      Root         `cbor:"8,keyasint"`           // the newest with covers <= Seq
 	Cuts      []Cut        `cbor:"9,keyasint,omitempty"` // those between Root.Covers and Seq
 	SizeBytes uint64       `cbor:"10,keyasint"`
@@ -86,12 +86,12 @@ func (t *Tables) InUse(id layout.SnapshotID) bool {
 	return t.Branches.Owns(uint64(id)) || t.Pinned.Owns(uint64(id))
 }
 
-// maxDependents bounds the maps that must follow when one snapshot is compacted.
+// maxDependents bounds the dependent maps that must be updated when one snapshot is compacted.
 const maxDependents = 256
 
 // Dependents counts the branches that descend from a snapshot, and their snapshots. movable means that the snapshot
 // may get a new map. That requires that no reader has the snapshot or a descendant open, and that each branch has
-// caught up with its origin and has tokens for the copies.
+// caught up with its origin and belongs to the same tenant, so that its block tokens cover the copied segments.
 func (v *View) Dependents(f *Frozen) (n int, movable bool) {
 	var visit func(f *Frozen) bool
 	visit = func(f *Frozen) bool {

@@ -31,7 +31,7 @@ type Tables struct {
 	Segments  *btree.Map[layout.SegmentID, string] // packed
 	Recent    *btree.Map[CommandID, *Remembered]
 
-	Rows        *btree.Map[string, string] // of package table: encoded values by table and key
+	Rows        *btree.Map[string, string] // the records of package table: encoded values by table and key
 	RowsChanged uint64                     // log index of the last change of Rows
 
 	RecentOrder   *btree.Map[uint64, CommandID] // by log index
@@ -80,7 +80,7 @@ type LastIDs struct {
 	Snapshot layout.SnapshotID `cbor:"6,keyasint,omitempty"`
 
 	Reservation ReservationID `cbor:"20,keyasint,omitempty"`
-	Class       layout.Class  `cbor:"21,keyasint,omitempty" since:"3"` // of the last class added; wraps around
+	Class       layout.Class  `cbor:"21,keyasint,omitempty" since:"3"` // the last class added; wraps around
 
 	VolumeQoS uint64 `cbor:"22,keyasint,omitempty" since:"10"` // numbers the changes of any volume's class or limit
 }

@@ -45,7 +45,8 @@ func (v *View) Device(id layout.DeviceID) (Device, bool) { return value(v.t.Devi
 // Devices returns all devices in id order.
 func (v *View) Devices() []Device { return values(v.t.Devices) }
 
-// AllDevices is Devices without the list, which takes megabytes in a large cell.
+// AllDevices iterates over the devices without allocating the list that Devices returns, which takes
+// megabytes in a large cell.
 func (v *View) AllDevices() iter.Seq[Device] {
 	return func(yield func(Device) bool) {
 		v.t.Devices.Scan(func(_ layout.DeviceID, d *Device) bool { return yield(*d) })
@@ -243,7 +244,7 @@ func (v *View) StandOn(id layout.SnapshotID) (branches []Volume, read bool) {
 // CountSnapshots counts a family's snapshots that are not removed.
 func (v *View) CountSnapshots(family layout.VolumeID) int { return v.t.CountSnapshots(family) }
 
-// DevicesInService lists a server's devices, without those that were removed for good.
+// DevicesInService lists a server's devices, without those that were permanently removed.
 func (v *View) DevicesInService(srv *Server) (ids []layout.DeviceID) {
 	for _, id := range srv.Devices {
 		if d, _ := v.Device(id); d.Wish != WishRemoved {
