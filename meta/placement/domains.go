@@ -130,9 +130,9 @@ func (p *Placer) overfull(shard layout.ShardOffset, counts func(*Device) bool) [
 	return topology.Overfull(spaces, shard)
 }
 
-// spareOverfull removes the overfull devices from the usable ones, if the cap per zone or rack would force
+// withoutOverfull removes the overfull devices from the usable ones, if the cap per zone or rack would force
 // more shards onto them and enough other devices remain.
-func (p *Placer) spareOverfull(req *Request, usable []bool) []bool {
+func (p *Placer) withoutOverfull(req *Request, usable []bool) []bool {
 	if s, ok := p.tree.Widest(req.Geometry, usable); !ok || s.Apart == s.Capped {
 		return usable
 	}

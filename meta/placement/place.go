@@ -92,12 +92,12 @@ func (p *Placer) Place(req Request, rnd Source) ([]layout.DeviceID, layout.Geome
 		return nil, req.Geometry, errs.New(errs.InvalidArgument, "place segment", "geometry %v with shards of %d bytes", req.Geometry, req.ShardLength)
 	}
 	if members := p.sample(&req, rnd); members != nil {
-		return p.settle(members, &req, rnd), req.Geometry, nil
+		return p.reserveAndShuffle(members, &req, rnd), req.Geometry, nil
 	}
 	for _, avoid := range req.avoidance() {
 		if usable := p.withoutSlow(&req, p.usable(&req, avoid, true)); usable != nil {
-			if members, g, ok := p.choose(&req, p.spareOverfull(&req, usable), rnd); ok {
-				return p.settle(members, &req, rnd), g, nil
+			if members, g, ok := p.choose(&req, p.withoutOverfull(&req, usable), rnd); ok {
+				return p.reserveAndShuffle(members, &req, rnd), g, nil
 			}
 		}
 	}
@@ -110,7 +110,7 @@ func (p *Placer) Place(req Request, rnd Source) ([]layout.DeviceID, layout.Geome
 // geometry that any length allows, and then the longest shards for that geometry. It sets req.ShardLength.
 func (p *Placer) PlaceShorter(req *Request, atLeast layout.ShardOffset, rnd Source) ([]layout.DeviceID, layout.Geometry, error) {
 	if members := p.sample(req, rnd); members != nil {
-		return p.settle(members, req, rnd), req.Geometry, nil
+		return p.reserveAndShuffle(members, req, rnd), req.Geometry, nil
 	}
 	least := max(atLeast, min(layout.ShardOffset(layout.FirstShardLength), req.ShardLength))
 	least = (least + layout.BlockSize - 1) / layout.BlockSize * layout.BlockSize
@@ -345,9 +345,9 @@ func (p *Placer) copysets(sep separation, n, scatter int) copysets {
 	return sets
 }
 
-// settle accounts for the segment's space and returns its devices in random order, so that parity
+// reserveAndShuffle accounts for the segment's space and returns its devices in random order, so that parity
 // spreads over the members.
-func (p *Placer) settle(members []int, req *Request, rnd Source) []layout.DeviceID {
+func (p *Placer) reserveAndShuffle(members []int, req *Request, rnd Source) []layout.DeviceID {
 	out := make([]layout.DeviceID, len(members))
 	for i, m := range members {
 		p.c.Devices[m].Reserved += uint64(req.ShardLength)

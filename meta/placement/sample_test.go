@@ -53,8 +53,8 @@ func TestASampleIsAsFarApartAsAFullSearch(t *testing.T) {
 			}
 		}
 		searched, _, _ := p.choose(&req, p.usable(&req, req.AvoidServers, true), rnd)
-		ids := p.settle(members, &req, rnd)
-		want := widestApart(p, p.settle(searched, &req, rnd))
+		ids := p.reserveAndShuffle(members, &req, rnd)
+		want := widestApart(p, p.reserveAndShuffle(searched, &req, rnd))
 		if got := widestApart(p, ids); got > want {
 			t.Fatalf("%v in %d racks: the sample is in distinct %v, a full search in distinct %v", req.Geometry, racks, got, want)
 		}

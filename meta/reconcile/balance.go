@@ -168,7 +168,7 @@ func (pl *plan) rebalance() {
 func (pl *plan) awaitsDevice() bool {
 	return slices.ContainsFunc(pl.view.Devices(), func(d state.Device) bool {
 		_, known := pl.p.balance.holds[d.ID]
-		return d.State != state.DeviceDead && d.Wish == state.WishNone && !(known && pl.answers(&d))
+		return d.State != state.DeviceDead && d.Wish == state.WishNone && !(known && pl.reachable(&d))
 	})
 }
 

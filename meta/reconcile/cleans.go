@@ -42,9 +42,9 @@ type cleaning struct {
 	// it was the branch's oldest. Data that is not covered here is not cleaned. A new leader learns the
 	// seq from the next removal.
 	outlived map[layout.VolumeID]state.Outlived
-	// weighed has the clones of removed snapshots that were evaluated for flattening, with the inputs
+	// flattenChecked has the clones of removed snapshots that were evaluated for flattening, with the inputs
 	// of that decision.
-	weighed map[layout.VolumeID]stand
+	flattenChecked map[layout.VolumeID]flattenInputs
 }
 
 // cleanState holds the inputs of a cleaning, so that a change to any of them can be detected.
@@ -87,7 +87,7 @@ func (c cleanState) retry(v *state.Volume) time.Duration {
 func newCleaning() cleaning {
 	return cleaning{idle: newAgeTracker[layout.VolumeID](), ended: map[layout.VolumeID]bool{}, left: map[layout.VolumeID]cleanState{},
 		began: map[layout.VolumeID]compactState{}, former: map[layout.VolumeID]uint64{}, repackable: map[layout.VolumeID]repackState{},
-		outlived: map[layout.VolumeID]state.Outlived{}, weighed: map[layout.VolumeID]stand{}}
+		outlived: map[layout.VolumeID]state.Outlived{}, flattenChecked: map[layout.VolumeID]flattenInputs{}}
 }
 
 // SnapshotRemoved records that a snapshot was removed. A snapshot that others depend on is only hidden. view is the
@@ -271,7 +271,7 @@ func (p *Planner) WillClean(view *state.View, v *state.Volume) bool {
 
 // wantsCleaning returns the reason why a chunk server should clean a volume, or "" if there is none.
 func (pl *plan) wantsCleaning(v *state.Volume) string {
-	if !atRest(v) {
+	if !isIdle(v) {
 		return ""
 	}
 	garbage, least, share, short := v.Garbage(), pl.p.limits.GarbageLeast, uint64(garbageShare), pl.p.short(v)

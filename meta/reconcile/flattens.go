@@ -11,8 +11,8 @@ import (
 // quarter of the copied bytes.
 const flattenShare = 4
 
-// stand holds the inputs of the decision whether to flatten a branch.
-type stand struct {
+// flattenInputs holds the inputs of the decision whether to flatten a branch.
+type flattenInputs struct {
 	origin    layout.SnapshotID
 	root      layout.RootNumber
 	snapshots int  // in the origin's family; other snapshots may need the same data
@@ -34,23 +34,23 @@ func (pl *plan) flattens(page []state.Volume) {
 		v := &page[i]
 		f, ok := pl.view.SnapshotByID(v.Origin)
 		if v.Origin == 0 || !ok || !f.Removed || v.Flat != 0 || v.Flattening {
-			delete(pl.p.cleaning.weighed, v.ID)
+			delete(pl.p.cleaning.flattenChecked, v.ID)
 			continue
 		}
 		branches, read := pl.view.StandOn(f.ID)
-		if read || slices.ContainsFunc(branches, pl.mayDouble) {
+		if read || slices.ContainsFunc(branches, pl.inheritsUnknownAmount) {
 			continue
 		}
 		released := pl.releasedWith(f)
-		now := stand{
+		now := flattenInputs{
 			origin: v.Origin, root: v.Root.Number, snapshots: pl.view.CountSnapshots(f.Family), branches: len(branches),
 			released: len(released), neighbors: pl.snapshotsOn(released[len(released)-1].Volume),
 			lasting: slices.ContainsFunc(branches, pl.hasLastingTag),
 		}
-		if pl.p.cleaning.weighed[v.ID] == now {
+		if pl.p.cleaning.flattenChecked[v.ID] == now {
 			continue
 		}
-		pl.p.cleaning.weighed[v.ID] = now
+		pl.p.cleaning.flattenChecked[v.ID] = now
 		if pl.worthFlattening(branches, released, now.lasting) {
 			pl.add(Flatten{Volume: v.ID})
 		}
@@ -71,9 +71,9 @@ func (pl *plan) worthFlattening(branches []state.Volume, released []state.Frozen
 	return held >= copied+max(copied/flattenShare, pl.p.limits.GarbageLeast)
 }
 
-// mayDouble reports whether a branch has a snapshot, and no root of its own. The amount of data that it
+// inheritsUnknownAmount reports whether a branch has a snapshot, and no root of its own. The amount of data that it
 // inherits is then unknown. It may appear to be zero although the branch inherits all of the origin.
-func (pl *plan) mayDouble(v state.Volume) bool {
+func (pl *plan) inheritsUnknownAmount(v state.Volume) bool {
 	return !v.Purged && !v.Counted() && v.Flat == 0 && pl.snapshotsOn(v.ID) > 0
 }
 

@@ -43,11 +43,11 @@ func (pl *plan) healthOf(s *state.Segment) (j segmentHealth, needs bool) {
 		at := layout.ShardIndex(i)
 		d, _ := pl.view.Device(p.Device)
 		lost := s.Lost.Has(at) || d.State == state.DeviceDead
-		answers := pl.answers(&d)
+		reachable := pl.reachable(&d)
 		switch {
-		case lost && answers:
+		case lost && reachable:
 			j.lostButReachable = j.lostButReachable.With(at)
-		case answers:
+		case reachable:
 			j.readable = j.readable.With(at)
 		}
 		if lost {
@@ -55,7 +55,7 @@ func (pl *plan) healthOf(s *state.Segment) (j segmentHealth, needs bool) {
 		} else if isEmptying(&d) {
 			j.moving = j.moving.With(at)
 		}
-		if lost || !answers {
+		if lost || !reachable {
 			missing++
 		}
 	}
@@ -76,8 +76,8 @@ func (pl *plan) needsRebuild(id layout.SegmentID) (needs bool) {
 	return needs
 }
 
-// answers reports whether shards on a device can be read now.
-func (pl *plan) answers(d *state.Device) bool {
+// reachable reports whether shards on a device can be read now.
+func (pl *plan) reachable(d *state.Device) bool {
 	server, _ := pl.view.Server(d.Server)
-	return d.State != state.DeviceDead && d.State != state.DeviceDown && server.Up && !pl.silent(server.ID)
+	return d.State != state.DeviceDead && d.State != state.DeviceDown && server.Up && !pl.unresponsive(server.ID)
 }

@@ -12,11 +12,11 @@ import (
 type rebuilds struct {
 	waiting waiting
 
-	// answered has the devices that were reachable at the last plan, and unreachable those that have stopped answering
+	// wasReachable has the devices that were reachable at the last plan, and unreachable those that have stopped answering
 	// since. The segments on those are now more urgent, and are examined before the pass continues.
-	answered    map[layout.DeviceID]bool
-	unreachable []layout.DeviceID
-	seen        layout.SegmentID // where the scan of unreachable[0] resumes
+	wasReachable map[layout.DeviceID]bool
+	unreachable  []layout.DeviceID
+	seen         layout.SegmentID // where the scan of unreachable[0] resumes
 
 	emptying []layout.DeviceID        // dead or draining, and not empty, at the last full scan
 	listings []listing                // listings that the current pass has yet to read, round-robin
@@ -43,7 +43,7 @@ func (l listing) next(view *state.View, most int) (page []state.Segment, more bo
 }
 
 func newRebuilds(most int) rebuilds {
-	return rebuilds{waiting: newWaiting(most), answered: map[layout.DeviceID]bool{}}
+	return rebuilds{waiting: newWaiting(most), wasReachable: map[layout.DeviceID]bool{}}
 }
 
 // scanUnreachable examines up to Scan segments on devices that have become unreachable. Those that had already lost a
@@ -69,11 +69,11 @@ func (pl *plan) scanUnreachable() {
 // priorities and is not added to unreachable.
 func (pl *plan) recordUnreachable() {
 	r := &pl.p.rebuilds
-	before := r.answered
-	r.answered = make(map[layout.DeviceID]bool, len(before))
+	before := r.wasReachable
+	r.wasReachable = make(map[layout.DeviceID]bool, len(before))
 	for d := range pl.view.AllDevices() {
-		r.answered[d.ID] = pl.answers(&d)
-		if before[d.ID] && !r.answered[d.ID] && r.waiting.count() > 0 && !slices.Contains(r.unreachable, d.ID) {
+		r.wasReachable[d.ID] = pl.reachable(&d)
+		if before[d.ID] && !r.wasReachable[d.ID] && r.waiting.count() > 0 && !slices.Contains(r.unreachable, d.ID) {
 			r.unreachable = append(r.unreachable, d.ID)
 		}
 	}

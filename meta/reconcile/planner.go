@@ -188,7 +188,7 @@ func (p *Planner) Plan(view *state.View, now time.Duration) []Task {
 	pl.servers()
 	pl.onFullScan(pl.sessions, pl.declareDeadDevices)
 	pl.recoveries()
-	pl.giveBacks()
+	pl.dropUnopened()
 	pl.finalizes()
 	pl.rebuild()
 	pl.onFullScan(pl.noteRacks, pl.spread)

@@ -33,7 +33,7 @@ type goal struct {
 // misplaced shards may now have somewhere to move.
 func (pl *plan) noteRacks() {
 	r := &pl.p.racks
-	devices := placement.Of(pl.view, func(id layout.ServerID) bool { return !pl.silent(id) && !pl.faultyLink(id) }, pl.p.figuresOf).Devices
+	devices := placement.Of(pl.view, func(id layout.ServerID) bool { return !pl.unresponsive(id) && !pl.faultyLink(id) }, pl.p.figuresOf).Devices
 	samePlace := func(a, b placement.Device) bool { return a.ID == b.ID && a.Server == b.Server && a.Domain == b.Domain }
 	if r.tree == nil || !slices.EqualFunc(r.devices, devices, samePlace) {
 		*r = newRacks(devices)

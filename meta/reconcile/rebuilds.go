@@ -115,7 +115,7 @@ type builder struct {
 func (b *builder) placerNow() *placement.Placer {
 	p := b.pl.p
 	if p.stale {
-		up := func(id layout.ServerID) bool { return !b.pl.silent(id) }
+		up := func(id layout.ServerID) bool { return !b.pl.unresponsive(id) }
 		cluster := placement.Of(b.pl.view, up, p.figuresOf)
 		for i, d := range cluster.Devices {
 			if d.State == state.DeviceUp && b.pl.faultyLink(d.Server) {

@@ -20,7 +20,7 @@ type repackState struct{ due, pause time.Duration }
 // noteRepackable records whether a volume has segments that could be repacked now.
 func (pl *plan) noteRepackable(v *state.Volume) {
 	all := pl.p.cleaning.repackable
-	if !atRest(v) {
+	if !isIdle(v) {
 		return
 	}
 	kept := !v.Removed && !v.Purged || v.Purged && pl.view.FrozenSeq(v.ID) != 0
@@ -41,11 +41,11 @@ func (pl *plan) postponeRepacking(id layout.VolumeID) {
 
 // wantsRepacking is wantsCleaning for repacking. It is separate because no write should wait for repacking.
 func (pl *plan) wantsRepacking(v *state.Volume) string {
-	if s, ok := pl.p.cleaning.repackable[v.ID]; !ok || pl.now < s.due || !atRest(v) {
+	if s, ok := pl.p.cleaning.repackable[v.ID]; !ok || pl.now < s.due || !isIdle(v) {
 		return ""
 	}
 	return "it has narrow segments, or many small ones"
 }
 
-// atRest reports whether a volume has no writer, and needs no recovery.
-func atRest(v *state.Volume) bool { return v.Holder == 0 && v.Unsealed == 0 && v.Closed }
+// isIdle reports whether a volume has no writer, and needs no recovery.
+func isIdle(v *state.Volume) bool { return v.Holder == 0 && v.Unsealed == 0 && v.Closed }

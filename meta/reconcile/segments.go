@@ -7,9 +7,9 @@ import (
 	"strake/meta/state"
 )
 
-// giveBacks drops segments whose shards were not created in time. If the creation succeeds later, OpenSegments is
+// dropUnopened drops segments whose shards were not created in time. If the creation succeeds later, OpenSegments is
 // refused, so no writer ever learns of them.
-func (pl *plan) giveBacks() {
+func (pl *plan) dropUnopened() {
 	page, more := pl.view.Allocated(pl.p.allocatedAfter, pl.p.limits.Scan)
 	for _, s := range page {
 		pl.p.allocatedAfter = s.ID
@@ -149,7 +149,7 @@ func (pl *plan) shards(s *state.Segment) (shards []Shard, all bool) {
 		if d.State == state.DeviceDead {
 			continue
 		}
-		if server, _ := pl.view.Server(d.Server); !server.Up || d.State == state.DeviceDown || pl.silent(server.ID) {
+		if server, _ := pl.view.Server(d.Server); !server.Up || d.State == state.DeviceDown || pl.unresponsive(server.ID) {
 			all = false
 			continue
 		}

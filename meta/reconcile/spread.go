@@ -30,10 +30,10 @@ type spreading struct {
 
 // location is where a device is.
 type location struct {
-	device  layout.DeviceID
-	server  layout.ServerID
-	host    string
-	answers bool
+	device    layout.DeviceID
+	server    layout.ServerID
+	host      string
+	reachable bool
 }
 
 // Crowded counts the shards that share a host with another shard of their segment although
@@ -91,7 +91,7 @@ func (pl *plan) newSpreader() *spreader {
 			continue
 		}
 		srv, _ := pl.view.Server(d.Server)
-		at := location{device: d.ID, server: srv.ID, host: layout.CleanDomain(srv.Domain), answers: pl.answers(&d)}
+		at := location{device: d.ID, server: srv.ID, host: layout.CleanDomain(srv.Domain), reachable: pl.reachable(&d)}
 		if at.host == "" {
 			at.host = fmt.Sprint("/", srv.ID)
 		}

@@ -42,7 +42,7 @@ func (pl *plan) upServers() []layout.ServerID {
 	}
 	pl.up = []layout.ServerID{}
 	for _, s := range pl.view.Servers() {
-		if s.Up && !pl.silent(s.ID) && !pl.faultyLink(s.ID) {
+		if s.Up && !pl.unresponsive(s.ID) && !pl.faultyLink(s.ID) {
 			pl.up = append(pl.up, s.ID)
 		}
 	}
@@ -53,8 +53,8 @@ func (pl *plan) faultyLink(id layout.ServerID) bool {
 	return pl.p.FaultyLink != nil && pl.p.FaultyLink(id)
 }
 
-// silent reports whether a server has missed its heartbeats for longer than DownAfter, even if it is still marked up.
-func (pl *plan) silent(id layout.ServerID) bool {
+// unresponsive reports whether a server has missed its heartbeats for longer than DownAfter, even if it is still marked up.
+func (pl *plan) unresponsive(id layout.ServerID) bool {
 	h, heard := pl.p.heard[id]
 	return heard && pl.now-h.last > pl.p.limits.DownAfter
 }
@@ -65,9 +65,9 @@ func (pl *plan) heard(id layout.ServerID) bool {
 	return heard && pl.now-h.last <= pl.p.limits.DownAfter
 }
 
-// clockSettles divides PurgeAfter to give the time (5 min for 24 h) for which a leader must have seen
+// wallClockTrustDivisor divides PurgeAfter to give the time (5 min for 24 h) for which a leader must have seen
 // a removed volume before it trusts the wall clock, which may be wrong just after a boot.
-const clockSettles = 288
+const wallClockTrustDivisor = 288
 
 // WallClock records the time since the Unix epoch. Only purges use it, and they take the
 // earliest reading of the term: a clock that jumps ahead purges nothing early.
@@ -85,7 +85,7 @@ func (p *Planner) SetPurgeAfter(keep time.Duration) { p.limits.PurgeAfter = keep
 func (pl *plan) expired(v *state.Volume) bool {
 	seen, keep := pl.p.removed.observe(v.ID, pl.now), pl.p.limits.PurgeAfter
 	removed := time.Duration(v.RemovedAtUnix+1) * time.Second // it was rounded down
-	return seen >= keep || v.RemovedAtUnix != 0 && pl.p.began != 0 && seen >= keep/clockSettles && pl.p.began+pl.now-removed >= keep
+	return seen >= keep || v.RemovedAtUnix != 0 && pl.p.began != 0 && seen >= keep/wallClockTrustDivisor && pl.p.began+pl.now-removed >= keep
 }
 
 // purges purges the removed volumes whose retention has expired.

@@ -11,8 +11,8 @@ import (
 // listings finds again.
 type waiting struct {
 	limit  int
-	places map[layout.SegmentID]*list.Element // each segment's element in lines
-	lines  [priorityLevels]list.List          // a list of waiter for each priority level
+	places map[layout.SegmentID]*list.Element // each segment's element in queues
+	queues [priorityLevels]list.List          // a list of waiter for each priority level
 }
 
 type waiter struct {
@@ -38,13 +38,13 @@ func (w *waiting) put(id layout.SegmentID, priority int) {
 	if len(w.places) >= w.limit && !w.evictBelow(priority) {
 		return
 	}
-	w.places[id] = w.lines[priority].PushBack(waiter{id, priority})
+	w.places[id] = w.queues[priority].PushBack(waiter{id, priority})
 }
 
 // evictBelow evicts one segment that is less urgent than the given level, and reports whether there was one.
 func (w *waiting) evictBelow(priority int) bool {
 	for level := priorityLevels - 1; level > priority; level-- {
-		if last := w.lines[level].Back(); last != nil {
+		if last := w.queues[level].Back(); last != nil {
 			w.drop(last.Value.(waiter).segment)
 			return true
 		}
@@ -54,7 +54,7 @@ func (w *waiting) evictBelow(priority int) bool {
 
 func (w *waiting) drop(id layout.SegmentID) {
 	if at, ok := w.places[id]; ok {
-		w.lines[at.Value.(waiter).priority].Remove(at)
+		w.queues[at.Value.(waiter).priority].Remove(at)
 		delete(w.places, id)
 	}
 }
@@ -62,7 +62,7 @@ func (w *waiting) drop(id layout.SegmentID) {
 // each visits the segments of one level in order, until visit returns false. visit may put or drop the
 // segment that it is given.
 func (w *waiting) each(priority int, visit func(layout.SegmentID) bool) {
-	for at := w.lines[priority].Front(); at != nil; {
+	for at := w.queues[priority].Front(); at != nil; {
 		next := at.Next()
 		if !visit(at.Value.(waiter).segment) {
 			return

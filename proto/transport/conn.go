@@ -72,11 +72,11 @@ type conn struct {
 
 	writers sync.WaitGroup // Add under mu while err is nil
 	reader  chan struct{}  // closed when the reader has ended
-	turn    chan struct{}  // capacity 1; hands the duty to the reader
+	resume  chan struct{}  // capacity 1; hands the duty to the reader
 }
 
 func newConn(l link, addr string, r *route, s Settings, n *counters) *conn {
-	c := &conn{link: l, addr: addr, route: r, window: s.Window, idle: s.Idle, counters: n, reader: make(chan struct{}), turn: make(chan struct{}, 1)}
+	c := &conn{link: l, addr: addr, route: r, window: s.Window, idle: s.Idle, counters: n, reader: make(chan struct{}), resume: make(chan struct{}, 1)}
 	if !s.IgnoreQuick {
 		c.yield = s.Yield
 	}
@@ -150,8 +150,8 @@ func (c *conn) admit(f *flight, call *Call, out, in int) error {
 	return nil
 }
 
-// land removes a flight from the table. mu is held.
-func (c *conn) land(f *flight) {
+// removeFlight removes a flight from the table. mu is held.
+func (c *conn) removeFlight(f *flight) {
 	c.table.remove(f.id)
 	c.outBytes -= f.out
 	c.inBytes.Add(int64(-f.in))
@@ -166,17 +166,17 @@ func (c *conn) Cancel(call *Call) {
 	c.recv.mu.Lock()
 	c.mu.Lock()
 	f, _ := call.conn.(*flight)
-	flying := f != nil && f.call == call && c.table.get(f.id) == f
-	if flying {
+	inFlight := f != nil && f.call == call && c.table.get(f.id) == f
+	if inFlight {
 		c.detach(f)
 	}
 	c.recv.mu.Unlock()
 	c.send.mu.Unlock()
-	for !flying && f != nil && c.running == f.id {
+	for !inFlight && f != nil && c.running == f.id {
 		c.ended.Wait()
 	}
 	c.mu.Unlock()
-	if flying {
+	if inFlight {
 		call.Err = errs.New(errs.Canceled, "call to "+c.addr, "")
 		call.Done(call)
 	}
@@ -188,10 +188,10 @@ func (c *conn) detach(f *flight) {
 	switch {
 	case f.state.Load() == waiting:
 		c.queue = drop(c.queue, f)
-		c.land(f)
+		c.removeFlight(f)
 	case f.state.Load() == sending && f.done == 0:
 		c.send.batch = drop(c.send.batch, f)
-		c.land(f)
+		c.removeFlight(f)
 	case f.state.Load() == sending && !f.own:
 		f.keepRest()
 	}

@@ -59,7 +59,7 @@ func (c *conn) Wake() { c.link.wake() }
 func (c *conn) wakeReader() {
 	if c.duty == unassigned {
 		c.duty = byReader
-		c.turn <- struct{}{} // never blocks: only the receiver of this value has the duty
+		c.resume <- struct{}{} // never blocks: only the receiver of this value has the duty
 	}
 }
 
@@ -91,7 +91,7 @@ func (c *conn) await() {
 	defer look.Stop()
 	for {
 		select {
-		case <-c.turn:
+		case <-c.resume:
 			return
 		case <-look.C:
 		}

@@ -193,7 +193,7 @@ func (c *conn) finish(f *flight, reply *frame.Reply) {
 func (c *conn) take(f *flight) *Call {
 	call := f.call
 	f.call = nil
-	c.land(f)
+	c.removeFlight(f)
 	if call != nil {
 		c.running = f.id
 	}

@@ -6,21 +6,21 @@ import (
 	"strake/internal/errs"
 )
 
-// sendTurn bounds how many system calls a submitter makes on behalf of other callers before a
+// maxInlineWrites bounds how many system calls a submitter makes on behalf of other callers before a
 // goroutine of the connection takes over.
-const sendTurn = 8
+const maxInlineWrites = 8
 
 // sender is the writing half of a connection.
 //
 // A caller that submits while no write is in progress becomes the writer and writes from its
 // own goroutine, so a single call needs no goroutine switch. Other callers queue their calls, and the writer
-// sends them together in one system call. When the socket is full, or after sendTurn system calls on behalf
+// sends them together in one system call. When the socket is full, or after maxInlineWrites system calls on behalf
 // of others, the writer hands over to a goroutine that waits for room and ends when the queue is empty.
 type sender struct {
 	mu     sync.Mutex // held across one non-blocking writev; Cancel may remove a frame between two of them
 	batch  []*flight  // frames being written, in order; guarded by mu
 	pieces [][]byte   // scratch; guarded by mu
-	turns  int        // system calls made by the current writer
+	writes int        // system calls made by the current writer
 	state  sendState  // the result of the current writer's last attempt
 	err    error      // the error, if state is sendFailed
 }
@@ -37,7 +37,7 @@ const (
 // write is run by the goroutine that has set c.writing and holds the ticket.
 func (c *conn) write(ticket uint64) {
 	s := &c.send
-	s.turns, s.state = 0, sendBlocked
+	s.writes, s.state = 0, sendBlocked
 	if c.link.direct() {
 		if err := c.link.send(c.tryStep); err != nil {
 			c.fail(lost(c.addr, err))
@@ -84,8 +84,8 @@ func (c *conn) handOver(ticket uint64) {
 
 // tryOnce writes without ever waiting.
 func (c *conn) tryOnce() bool {
-	for c.attempt() == sendMore && c.send.turns < sendTurn {
-		c.send.turns++
+	for c.attempt() == sendMore && c.send.writes < maxInlineWrites {
+		c.send.writes++
 	}
 	return true
 }

@@ -79,8 +79,8 @@ func (t *TCP) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Con
 		return nil, errs.As(err, errs.Unavailable, "handshake with %s", addr)
 	}
 	r := &route{host: t.settings.RDMA, why: t.settings.RDMA.Disabled(), class: hello.Class}
-	greeted, peer := r.why == nil, frame.HelloReply{}
-	if greeted {
+	helloSent, peer := r.why == nil, frame.HelloReply{}
+	if helloSent {
 		if raw, peer, err = t.upgrade(ctx, raw, addr, hello, r); err != nil {
 			return nil, err
 		}
@@ -92,7 +92,7 @@ func (t *TCP) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Con
 	if _, encrypted := c.link.(*tlsLink); encrypted {
 		c.keyLifetime = keyLifetime
 	}
-	if greeted {
+	if helloSent {
 		return c, nil
 	}
 	if err := c.hello(ctx, helloHeader(raw, hello), hello); err != nil {

@@ -51,7 +51,7 @@ func (t *TCP) upgrade(ctx context.Context, c net.Conn, addr string, hello frame.
 		}
 	})
 	defer abort()
-	peer, negotiates, err := greet(l.Messages, helloHeader(c, hello), hello)
+	peer, negotiates, err := exchangeHello(l.Messages, helloHeader(c, hello), hello)
 	if !negotiates {
 		l.Messages = nil
 	}
@@ -75,8 +75,8 @@ func (t *TCP) upgrade(ctx context.Context, c net.Conn, addr string, hello frame.
 	return c, peer, errs.Wrap(err, "handshake with %s", addr)
 }
 
-// greet makes the first call. A server that knows frame.Upgrade appends rdma.Version to its reply.
-func greet(c io.ReadWriter, request frame.Request, hello frame.HelloBody) (peer frame.HelloReply, negotiates bool, err error) {
+// exchangeHello makes the first call. A server that knows frame.Upgrade appends rdma.Version to its reply.
+func exchangeHello(c io.ReadWriter, request frame.Request, hello frame.HelloBody) (peer frame.HelloReply, negotiates bool, err error) {
 	request.Flags |= frame.Upgrade
 	header, meta := make([]byte, frame.HeaderLen), hello.AppendTo(nil)
 	request.Encode(header, meta)

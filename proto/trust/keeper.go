@@ -63,12 +63,12 @@ func (k *Keeper) Refresh(ctx context.Context) {
 		renewed = k.renew(ctx)
 	}
 	if ctx.Err() == nil {
-		k.warning.Log(k.Log, errors.Join(reloaded, lasting(followed), lasting(renewed)))
+		k.warning.Log(k.Log, errors.Join(reloaded, ignoreTransient(followed), ignoreTransient(renewed)))
 	}
 }
 
-// lasting returns nil for errors that an outage or an older cell causes, because those are reported elsewhere.
-func lasting(err error) error {
+// ignoreTransient returns nil for errors that an outage or an older cell causes, because those are reported elsewhere.
+func ignoreTransient(err error) error {
 	if kind := errs.KindOf(err); kind == errs.Unavailable || kind == errs.Version {
 		return nil
 	}

@@ -34,7 +34,7 @@ func (rp *Reporter) explain(view *state.View, v state.Volume, d damage, counted 
 		reply.Blocked = e.blocked(w)
 	}
 	if err := rp.Space.UsedUp(view, v.Tenant); err != nil {
-		e.wrong(errs.HintOf(err), "writes that need more space are refused: %v", err)
+		e.addProblem(errs.HintOf(err), "writes that need more space are refused: %v", err)
 	}
 	e.recovery()
 	e.segments(reply.Volume, d, counted)
@@ -66,16 +66,16 @@ type explanation struct {
 	bad, warnings, good []*pb.Finding
 }
 
-func (e *explanation) wrong(hint, format string, args ...any) {
+func (e *explanation) addProblem(hint, format string, args ...any) {
 	e.bad = append(e.bad, &pb.Finding{Bad: true, Text: fmt.Sprintf(format, args...), Hint: hint})
 }
 
-// warn adds a finding that leaves the volume healthy.
-func (e *explanation) warn(hint, format string, args ...any) {
+// addWarning adds a finding that leaves the volume healthy.
+func (e *explanation) addWarning(hint, format string, args ...any) {
 	e.warnings = append(e.warnings, &pb.Finding{Warning: true, Text: fmt.Sprintf(format, args...), Hint: hint})
 }
 
-func (e *explanation) well(format string, args ...any) {
+func (e *explanation) addHealthy(format string, args ...any) {
 	e.good = append(e.good, &pb.Finding{Text: fmt.Sprintf(format, args...)})
 }
 
@@ -85,7 +85,7 @@ func (e *explanation) blocked(w session.Blocked) *pb.Blocked {
 	if srv, ok := e.view.Server(w.Server); ok {
 		out.Address = srv.DataAddress
 	}
-	e.wrong("", "acknowledgement has been blocked %s", w.Text(e.view))
+	e.addProblem("", "acknowledgement has been blocked %s", w.Text(e.view))
 	return out
 }
 
@@ -94,12 +94,12 @@ func (e *explanation) recovery() {
 	switch {
 	case e.v.Undecided != "":
 		text, hint := blockedRecovery(e.view, e.v, "it")
-		e.wrong(hint, "%s", text)
+		e.addProblem(hint, "%s", text)
 	case e.v.Holder == 0 && e.v.Unsealed > 0:
-		e.wrong("the next writer or reader recovers it immediately; otherwise the cell does within a minute",
+		e.addProblem("the next writer or reader recovers it immediately; otherwise the cell does within a minute",
 			"its last writer left %s unsealed", layout.CountText(e.v.Unsealed, "segment", "segments"))
 	default:
-		e.well(noRecoveryNeeded)
+		e.addHealthy(noRecoveryNeeded)
 	}
 }
 
@@ -143,20 +143,20 @@ func (e *explanation) segments(described *pb.Volume, d damage, volumes []*state.
 		e.countShortfall(v, d, sum)
 	}
 	if described.Lost != "" && len(d.lost.InHead(e.v)) > 0 { // else explainData names the loss
-		e.wrong(described.LostHint, "%s", described.Lost)
+		e.addProblem(described.LostHint, "%s", described.Lost)
 	}
 	if sum.risk > 0 {
-		e.wrong("strake rebuild status", "%s", atRiskText(sum.risk))
+		e.addProblem("strake rebuild status", "%s", atRiskText(sum.risk))
 	}
 	if sum.degraded > 0 {
-		e.wrong("strake rebuild status", "%s", degradedText(sum.degraded))
+		e.addProblem("strake rebuild status", "%s", degradedText(sum.degraded))
 	}
 	if sum.lost+sum.risk+sum.degraded == 0 && described.Lost == "" {
-		e.well(allShardsPresent)
+		e.addHealthy(allShardsPresent)
 	}
 	for _, srv := range e.view.Servers() {
 		if n := sum.missing[srv.ID]; n > 0 {
-			e.wrong("", "%s missing on chunk server %d at %s, which is %s", layout.CountText(n, "of its shards is", "of its shards are"), srv.ID, srv.DataAddress, e.stateOf(&srv))
+			e.addProblem("", "%s missing on chunk server %d at %s, which is %s", layout.CountText(n, "of its shards is", "of its shards are"), srv.ID, srv.DataAddress, e.stateOf(&srv))
 		}
 	}
 	e.slowDevices(sum.onSlow)
@@ -198,13 +198,13 @@ func (e *explanation) servers(accepting int) bool {
 	}
 	switch g := e.v.Geometry; {
 	case accepting < int(g.M)+1:
-		e.wrong("bring servers back or add some; writes then resume automatically",
+		e.addProblem("bring servers back or add some; writes then resume automatically",
 			"writes are stalled: %s shards, and m=%d needs at least %d", count, g.M, g.M+1)
 		return false
 	case accepting < g.Shards():
-		e.wrong("bring servers back or add some", "new segments are narrower than %v: %s shards", g, count)
+		e.addProblem("bring servers back or add some", "new segments are narrower than %v: %s shards", g, count)
 	default:
-		e.well("%s shards, enough for new segments of %v", count, g)
+		e.addHealthy("%s shards, enough for new segments of %v", count, g)
 	}
 	return true
 }
@@ -214,36 +214,36 @@ func (e *explanation) servers(accepting int) bool {
 func (e *explanation) conditions(own, cell *conditions) {
 	for _, c := range own.problems {
 		text, hint, _ := strings.Cut(c.text, "\n")
-		e.wrong(hint, "%s", text)
+		e.addProblem(hint, "%s", text)
 	}
 	for _, sentence := range summarize(slices.Concat(cell.problems, own.warnings, cell.warnings)) {
 		text, hint, _ := strings.Cut(sentence, "\n")
-		e.warn(hint, "%s", text)
+		e.addWarning(hint, "%s", text)
 	}
 }
 
 // writer names the volume's writer.
 func (e *explanation) writer() {
 	if e.v.IsIndex() {
-		e.well("it is a file system; `strake fs show %s` lists the nodes that write it", e.name)
+		e.addHealthy("it is a file system; `strake fs show %s` lists the nodes that write it", e.name)
 		return
 	}
 	if holder, ok := e.view.Session(e.v.Holder); ok {
-		e.well("it is open for writing by %s, in epoch %d", holder.Owner, e.v.Epoch)
+		e.addHealthy("it is open for writing by %s, in epoch %d", holder.Owner, e.v.Epoch)
 		return
 	}
-	e.well("it has no writer")
+	e.addHealthy("it has no writer")
 }
 
 func (e *explanation) limit() {
 	if limit := (qos.Rate{Bytes: e.v.LimitBytes, Ops: e.v.LimitOps}); !limit.IsZero() {
-		e.well("it is limited to %v", limit)
+		e.addHealthy("it is limited to %v", limit)
 	}
 }
 
 // losses lists the losses that operators have accepted.
 func (e *explanation) losses() {
 	for _, l := range e.v.Losses {
-		e.well("loss was accepted by %s on %s: the log ended at seq %d", l.By, time.Unix(int64(l.AtUnix), 0).UTC().Format(time.DateTime), l.Cut)
+		e.addHealthy("loss was accepted by %s on %s: the log ended at seq %d", l.By, time.Unix(int64(l.AtUnix), 0).UTC().Format(time.DateTime), l.Cut)
 	}
 }

@@ -87,7 +87,7 @@ func (rp *Reporter) lossText(view *state.View, segments []*state.Segment) string
 	offline := 0
 	for _, seg := range segments {
 		offline += count(slices.ContainsFunc(seg.Placements, func(p state.Placement) bool {
-			server, device := rp.isAway(view, p.Device)
+			server, device := rp.isOffline(view, p.Device)
 			return server || device
 		}))
 	}
@@ -149,27 +149,27 @@ func abandonSteps(name string, volumes ...state.Volume) string {
 
 // lossHint describes what could bring lost segments back, followed by the steps to abandon them.
 func (rp *Reporter) lossHint(view *state.View, lost []*state.Segment, out string) string {
-	var hopes []string
-	if away := rp.awayWith(view, lost); away != "" {
-		hopes = append(hopes, "bring back "+away)
+	var remedies []string
+	if away := rp.offlineHolders(view, lost); away != "" {
+		remedies = append(remedies, "bring back "+away)
 	}
 	if len(view.Cell().Restored) > 0 {
-		hopes = append(hopes, "the cell was restored, and the shards may have moved since its backup:",
+		remedies = append(remedies, "the cell was restored, and the shards may have moved since its backup:",
 			"  start every chunk server, also those that the backup does not know,",
 			"  and wait until they have scanned and reported their shards")
 	}
-	if len(hopes) == 0 {
+	if len(remedies) == 0 {
 		return "the shards are damaged or missing, and no offline server has them:" + out
 	}
-	return strings.Join(hopes, "\n") + "\n" + goneForGood + out
+	return strings.Join(remedies, "\n") + "\n" + lastResortIntro + out
 }
 
-// awayWith names the offline servers and devices that hold shards of the segments.
-func (rp *Reporter) awayWith(view *state.View, lost []*state.Segment) string {
+// offlineHolders names the offline servers and devices that hold shards of the segments.
+func (rp *Reporter) offlineHolders(view *state.View, lost []*state.Segment) string {
 	servers, devices := map[uint64]bool{}, map[uint64]bool{}
 	for _, seg := range lost {
 		for _, p := range seg.Placements {
-			switch server, device := rp.isAway(view, p.Device); {
+			switch server, device := rp.isOffline(view, p.Device); {
 			case server:
 				d, _ := view.Device(p.Device)
 				servers[uint64(d.Server)] = true
@@ -188,9 +188,9 @@ func (rp *Reporter) awayWith(view *state.View, lost []*state.Segment) string {
 	return strings.Join(away, " and ")
 }
 
-// isAway reports whether a device's server is offline, and whether the device is. A replaced
+// isOffline reports whether a device's server is offline, and whether the device is. A replaced
 // device never returns, so it counts as neither.
-func (rp *Reporter) isAway(view *state.View, id layout.DeviceID) (server, device bool) {
+func (rp *Reporter) isOffline(view *state.View, id layout.DeviceID) (server, device bool) {
 	d, _ := view.Device(id)
 	if d.Wish == state.WishRemoved {
 		return false, false

@@ -86,7 +86,7 @@ func fileSystemSteps(view *state.View, volumes []state.Volume) string {
 // when a server returns.
 func (rp *Reporter) IndexDamage(view *state.View, index *state.Volume) string {
 	segments, damage := rp.unreadableIndex(view, index)
-	if len(segments) == 0 || rp.awayWith(view, segments) != "" || rp.IndexUnreached(view, index) != "" {
+	if len(segments) == 0 || rp.offlineHolders(view, segments) != "" || rp.IndexUnreached(view, index) != "" {
 		return ""
 	}
 	return damage
@@ -94,14 +94,14 @@ func (rp *Reporter) IndexDamage(view *state.View, index *state.Volume) string {
 
 // IndexUnreached names the servers that are up, but did not answer the last recovery of an index, or returns "".
 func (rp *Reporter) IndexUnreached(view *state.View, index *state.Volume) string {
-	running, _ := silentServers(view, index)
+	running, _ := unresponsiveServers(view, index)
 	return running
 }
 
 // IndexWaitsFor names the servers and devices whose return could make an index readable, or returns "".
 func (rp *Reporter) IndexWaitsFor(view *state.View, index *state.Volume) string {
 	segments, _ := rp.unreadableIndex(view, index)
-	return rp.awayWith(view, segments)
+	return rp.offlineHolders(view, segments)
 }
 
 // unreadableIndex returns the segments that keep an index from being loaded, and describes them.
@@ -138,11 +138,11 @@ const maxDataExplained = 3
 // fileSystem adds what the controller of the file systems has found.
 func (e *explanation) fileSystem(h FileSystemHealth) {
 	if text, hint, _ := strings.Cut(h.Problem, "\n"); text != "" {
-		e.wrong(hint, "%s", text)
+		e.addProblem(hint, "%s", text)
 	}
 	for _, warning := range []string{h.Unchecked, h.Warning, h.UnsharedLocks} {
 		if text, hint, _ := strings.Cut(warning, "\n"); text != "" {
-			e.warn(hint, "%s", text)
+			e.addWarning(hint, "%s", text)
 		}
 	}
 }
@@ -172,7 +172,7 @@ func (rp *Reporter) explainData(e *explanation, d damage) {
 			text := "in the data of its files: " + f.Text
 			repeated := slices.ContainsFunc(e.bad, func(old *pb.Finding) bool { return old.Text == text })
 			if f.Bad && !repeated {
-				e.wrong(f.Hint, "%s", text)
+				e.addProblem(f.Hint, "%s", text)
 			}
 		}
 		explained++

@@ -71,10 +71,10 @@ func (rp *Reporter) liveData(view *state.View, tier layout.Tier, cell fit.Cell) 
 	return list
 }
 
-func (o outage) past() bool { return o.limited && o.live > o.limit }
+func (o outage) overLimit() bool { return o.limited && o.live > o.limit }
 
-// beside returns the text to append to a limit, which names the promised space that lowers it.
-func (o outage) beside() string {
+// promisedText returns the text to append to a limit, which names the promised space that lowers it.
+func (o outage) promisedText() string {
 	if o.promised == 0 {
 		return ""
 	}
@@ -84,12 +84,12 @@ func (o outage) beside() string {
 // text completes "with a server down, ".
 func (o outage) text() string {
 	var parts []string
-	if o.past() {
+	if o.overLimit() {
 		parts = append(parts, fmt.Sprintf("overwrites continue up to %d %% full (%s of live data with parity%s; now %d %%)",
-			percent(o.limit, o.total), layout.SizeText(o.limit), o.beside(), percent(o.live, o.total)))
+			percent(o.limit, o.total), layout.SizeText(o.limit), o.promisedText(), percent(o.live, o.total)))
 	} else if o.limited { // A share of the raw size would look alarming on a shared disk or uneven drives.
 		parts = append(parts, fmt.Sprintf("overwrites continue (for up to %s of live data with parity%s; now %s)",
-			layout.SizeText(o.limit), o.beside(), layout.SizeText(o.live)))
+			layout.SizeText(o.limit), o.promisedText(), layout.SizeText(o.live)))
 	}
 	for _, g := range o.stopped {
 		parts = append(parts, fmt.Sprintf("writes to %v volumes wait for it", g))
@@ -125,9 +125,9 @@ func (rp *Reporter) checkOutage(view *state.View, r *pb.StatusReply, c *conditio
 		} else {
 			texts = append(texts, o.text())
 		}
-		if o.past() {
+		if o.overLimit() {
 			c.warning(kindOutageBlocksWrites, "%s is %d %% full, and with one server down overwrites continue only up to %d %%%s: writes may then wait until it returns\n"+
-				"add a server, or delete data", tierName(view, tier), percent(o.live, o.total), percent(o.limit, o.total), o.beside())
+				"add a server, or delete data", tierName(view, tier), percent(o.live, o.total), percent(o.limit, o.total), o.promisedText())
 		}
 	}
 	r.Overwrites = strings.Join(texts, "; ")

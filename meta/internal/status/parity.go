@@ -25,8 +25,8 @@ func disputed(view *state.View, v *state.Volume) []layout.SegmentID {
 	return list
 }
 
-// disputeInTheWay says that a change of geometry waits for disputed segments, or returns "".
-func disputeInTheWay(view *state.View, branch *state.Volume) string {
+// blockingDispute says that a change of geometry waits for disputed segments, or returns "".
+func blockingDispute(view *state.View, branch *state.Volume) string {
 	count := 0
 	for _, id := range branch.BadParity {
 		if s, ok := view.Segment(id); ok && view.Needed(&s) && branch.HasFormerGeometry(&s) {
@@ -54,9 +54,9 @@ func badParityText(segments int) string {
 // damage adds wrong parity, and losses that only snapshots suffer, to an explanation.
 func (e *explanation) damage(lost state.LostSegments) {
 	if bad := e.view.BadParity().Of(e.v); len(bad) > 0 {
-		e.wrong(badParityRemedy, "%s", badParityText(len(bad)))
+		e.addProblem(badParityRemedy, "%s", badParityText(len(bad)))
 	}
 	if list := lost.Snapshots(e.v); len(list) > 0 && len(lost.InHead(e.v)) == 0 {
-		e.wrong("see what could bring the data back: strake status", "its current content is intact, but data is unreadable in %s", listed("snapshot", list))
+		e.addProblem("see what could bring the data back: strake status", "its current content is intact, but data is unreadable in %s", listed("snapshot", list))
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"strake/meta/state"
 )
 
-// goneForGood is printed between the advice for getting data back and the steps that abandon the data.
-const goneForGood = "only if that is impossible:"
+// lastResortIntro is printed between the advice for getting data back and the steps that abandon the data.
+const lastResortIntro = "only if that is impossible:"
 
 // checkRecoveries reports the volumes whose recovery is blocked.
 func checkRecoveries(view *state.View, c *conditions) {
@@ -34,8 +34,8 @@ func blockedRecovery(view *state.View, v *state.Volume, subject string) (text, h
 	if v.IsIndex() {
 		subject = "the index of " + wire.Subject(view, v)
 	}
-	const bringBack = "bring back the servers named, with their devices; " + goneForGood
-	switch running, down := silentServers(view, v); {
+	const bringBack = "bring back the servers named, with their devices; " + lastResortIntro
+	switch running, down := unresponsiveServers(view, v); {
 	case running != "":
 		return subject + " waits for its recovery: " + v.Undecided, "the recovery is repeated by itself; if this stays, check the network and the firewall of " + running
 	case down != "":
@@ -44,10 +44,10 @@ func blockedRecovery(view *state.View, v *state.Volume, subject string) (text, h
 	return subject + " can't be recovered: " + v.Undecided, bringBack + lastResort
 }
 
-// silentServers names the servers that did not answer a volume's last recovery, by whether they are up now. It
+// unresponsiveServers names the servers that did not answer a volume's last recovery, by whether they are up now. It
 // leaves out those whose devices in the volume's unsealed segments were replaced, because those servers
 // will never answer for the replaced devices.
-func silentServers(view *state.View, v *state.Volume) (running, down string) {
+func unresponsiveServers(view *state.View, v *state.Volume) (running, down string) {
 	silent := layout.SilentServers(v.Undecided)
 	byState := map[bool]map[uint64]bool{true: {}, false: {}}
 	for seg := range view.AllUnsealed(v.ID) {

@@ -22,7 +22,7 @@ func (rp *Reporter) checkSlowDevice(d *state.Device, c *conditions) {
 func (e *explanation) slowDevices(shards map[layout.DeviceID]int) {
 	for d := range e.view.AllDevices() {
 		if n := shards[d.ID]; n > 0 {
-			e.warn("`strake status` says what to do", "device %d of chunk server %d is slow, and holds %s; readers use other servers where they can",
+			e.addWarning("`strake status` says what to do", "device %d of chunk server %d is slow, and holds %s; readers use other servers where they can",
 				d.ID, d.Server, layout.CountText(n, "of its shards", "of its shards"))
 		}
 	}
@@ -35,7 +35,7 @@ func (e *explanation) narrowSegments(volumes []*state.Volume) {
 		narrow += v.NarrowSegments
 	}
 	if narrow > 0 {
-		e.well("%s narrower than %v, which takes more space; garbage collection widens such segments once enough servers are up and fast",
+		e.addHealthy("%s narrower than %v, which takes more space; garbage collection widens such segments once enough servers are up and fast",
 			layout.CountText(narrow, "of its segments is", "of its segments are"), e.v.Geometry)
 	}
 }

@@ -172,7 +172,7 @@ func (rp *Reporter) checkServers(view *state.View, loss bool, c *conditions) {
 		case !srv.Up && rp.maintenanceNote(view, srv.ID) != "":
 			c.problem(kindServerDown, "chunk server %d at %s is down; %s", srv.ID, srv.DataAddress, rp.maintenanceNote(view, srv.ID))
 		case !srv.Up || !rp.Alive.Present(srv.ID):
-			c.problem(kindServerDown, "chunk server %d at %s is down%s", srv.ID, srv.DataAddress, afterServer(view, &srv, loss))
+			c.problem(kindServerDown, "chunk server %d at %s is down%s", srv.ID, srv.DataAddress, serverAdvice(view, &srv, loss))
 		case !rp.Alive.Up(srv.ID):
 			c.problem(kindServerDown, "chunk server %d at %s has not sent a heartbeat to the new leader yet", srv.ID, srv.DataAddress)
 		}
@@ -216,7 +216,7 @@ func (rp *Reporter) checkDevices(view *state.View, loss bool, c *conditions) {
 			rp.checkSlowDevice(&d, c)
 		}
 		if d.State == state.DeviceDown || d.State == state.DeviceDead && !replaced(view, &d) {
-			text := fmt.Sprintf("device %d of server %d is %s%s", d.ID, d.Server, d.State, afterDevice(view, &d, loss))
+			text := fmt.Sprintf("device %d of server %d is %s%s", d.ID, d.Server, d.State, deviceAdvice(view, &d, loss))
 			if stats, _ := rp.Alive.Stats(d.ID); stats.Fault != "" {
 				text += "\nits server reports: " + stats.Fault
 			}
@@ -234,9 +234,9 @@ func (rp *Reporter) unplaceable() (n int) {
 	return n
 }
 
-// afterServer returns the next step for a server that is down. While segments are lost, it returns nothing and leaves
+// serverAdvice returns the next step for a server that is down. While segments are lost, it returns nothing and leaves
 // the advice to the loss report, because a restored cell does not know everything that a server holds.
-func afterServer(view *state.View, srv *state.Server, loss bool) string {
+func serverAdvice(view *state.View, srv *state.Server, loss bool) string {
 	switch {
 	case loss:
 		return ""
@@ -246,8 +246,8 @@ func afterServer(view *state.View, srv *state.Server, loss bool) string {
 	return "\nstart it again, or follow the rebuild of its shards: strake rebuild status"
 }
 
-// afterDevice returns the next step for a device that is down or dead, unless the step for its server covers it.
-func afterDevice(view *state.View, d *state.Device, loss bool) string {
+// deviceAdvice returns the next step for a device that is down or dead, unless the step for its server covers it.
+func deviceAdvice(view *state.View, d *state.Device, loss bool) string {
 	switch srv, _ := view.Server(d.Server); {
 	case loss || !srv.Up:
 		return ""

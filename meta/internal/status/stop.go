@@ -129,9 +129,9 @@ func (rp *Reporter) StopWarnings(view *state.View, servers []layout.ServerID) (l
 		for _, g := range o.stopped {
 			list = append(list, fmt.Sprintf("writes to %v volumes will wait until the server returns: they need %d servers\nadd a server first", g, g.M+1))
 		}
-		if o.past() {
+		if o.overLimit() {
 			list = append(list, fmt.Sprintf("writes may run out of space and wait until the server returns: %s is %d %% full, and without the server overwrites continue only up to %d %%%s\n"+
-				"keep the maintenance short, pause the writers, or add a server first", tierName(view, tier), percent(o.live, o.total), percent(o.limit, o.total), o.beside()))
+				"keep the maintenance short, pause the writers, or add a server first", tierName(view, tier), percent(o.live, o.total), percent(o.limit, o.total), o.promisedText()))
 		} else if len(o.stopped) == 0 && !rp.Space.Tier(view, tier).Without(away...).Fits() {
 			list = append(list, "volumes with reserved space may wait for room until the server returns\nkeep the maintenance short, or add a server first")
 		}

@@ -33,8 +33,8 @@ func shapeOf(cluster placement.Cluster, cutOff []layout.ServerID) *shape {
 	return s
 }
 
-// answers reports whether the shards of a device can be read.
-func (s *shape) answers(i int) bool {
+// reachable reports whether the shards of a device can be read.
+func (s *shape) reachable(i int) bool {
 	d := &s.devices[i]
 	return d.Up && d.State != state.DeviceDown && !slices.Contains(s.cutOff, d.Server)
 }
@@ -76,7 +76,7 @@ func scanSurvival(view *state.View, sh *shape) *survival {
 				if known {
 					all = append(all, i)
 				}
-				if known && sh.answers(i) && !s.Lost.Has(layout.ShardIndex(shard)) {
+				if known && sh.reachable(i) && !s.Lost.Has(layout.ShardIndex(shard)) {
 					readable = append(readable, i)
 				}
 			}

@@ -63,12 +63,12 @@ func (e *explanation) tolerance() {
 	servers := layout.CountText(int(g.M), "server", "servers")
 	switch {
 	case g.M == e.v.Geometry.M:
-		e.well("with all its shards, each segment that it reads tolerates the loss of %s", servers)
+		e.addHealthy("with all its shards, each segment that it reads tolerates the loss of %s", servers)
 	case inherited:
-		e.warn("copy that data in its own geometry: strake volume flatten "+e.name,
+		e.addWarning("copy that data in its own geometry: strake volume flatten "+e.name,
 			"it survives the loss of %s, not %d: data that it shares with its origin is %v", servers, e.v.Geometry.M, g)
 	default:
-		e.warn("", "it survives the loss of %s, not %d, until its %v data is rewritten", servers, e.v.Geometry.M, g)
+		e.addWarning("", "it survives the loss of %s, not %d, until its %v data is rewritten", servers, e.v.Geometry.M, g)
 	}
 }
 

@@ -22,7 +22,7 @@ func (rp *Reporter) waitsFor(view *state.View, v *state.Volume, offTier uint64) 
 		if part.FormerSegments == 0 {
 			continue
 		}
-		if why := cmp.Or(disputeInTheWay(view, part), snapshotInTheWay(view, part)); why != "" {
+		if why := cmp.Or(blockingDispute(view, part), blockingSnapshot(view, part)); why != "" {
 			return why
 		}
 	}
@@ -37,8 +37,8 @@ func (rp *Reporter) waitsFor(view *state.View, v *state.Volume, offTier uint64) 
 	return ""
 }
 
-// snapshotInTheWay says which snapshot holds segments of a former geometry and cannot be rewritten.
-func snapshotInTheWay(view *state.View, branch *state.Volume) string {
+// blockingSnapshot says which snapshot holds segments of a former geometry and cannot be rewritten.
+func blockingSnapshot(view *state.View, branch *state.Volume) string {
 	for f := range view.NewestFirst(branch.ID) {
 		if _, movable := view.Dependents(f); movable && !oldreaders.Keep(view, f) {
 			continue
@@ -127,10 +127,10 @@ func (rp *Reporter) explainChange(e *explanation) {
 	}
 	why, hint, _ := strings.Cut(rp.waitsFor(e.view, e.v, offTier), "\n")
 	if why == "" {
-		e.well("%s is in progress", left)
+		e.addHealthy("%s is in progress", left)
 		return
 	}
-	e.warn(hint, "%s cannot finish: %s", left, why)
+	e.addWarning(hint, "%s cannot finish: %s", left, why)
 }
 
 // awaitRewrite reports whether only a change of geometry will take some segments off their device.

@@ -116,8 +116,8 @@ func (s *Service) cleanUp(ctx context.Context, name string, sweepers ...Sweeper)
 	return nil
 }
 
-// dateRemoval is a Sweeper that records a removal time for a tenant that an older release removed without one.
-func (s *Service) dateRemoval(tx *consensus.Tx, name string, _ int) int {
+// backfillRemovalTime is a Sweeper that records a removal time for a tenant that an older release removed without one.
+func (s *Service) backfillRemovalTime(tx *consensus.Tx, name string, _ int) int {
 	if _, dated := removals.Get(tx, name); dated {
 		return 0
 	}

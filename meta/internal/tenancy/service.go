@@ -121,7 +121,7 @@ func (s *Service) ListTenants(ctx context.Context, _ *pb.ListTenantsRequest) (*p
 
 // CreateTenant implements pb.TenantsServer.
 func (s *Service) CreateTenant(ctx context.Context, r *pb.SetTenantRequest) (*pb.Tenant, error) {
-	if err := s.cleanUp(ctx, r.GetTenant(), s.dateRemoval, leaveShares); err != nil {
+	if err := s.cleanUp(ctx, r.GetTenant(), s.backfillRemovalTime, leaveShares); err != nil {
 		return nil, err
 	}
 	return s.set(ctx, r, func(view *state.View) error {

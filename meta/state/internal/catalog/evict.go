@@ -86,13 +86,13 @@ func (t *Tables) MoveToEmptyBranch(f Frozen, head *Volume, to Eviction) {
 	t.Last.Volume++
 	branch := &Volume{ID: t.Last.Volume, SizeBytes: f.SizeBytes, Geometry: head.Geometry, Closed: true}
 	t.MakeBranch(branch, head)
-	f.takePlace(&Frozen{Volume: branch.ID})
+	f.shareDataOf(&Frozen{Volume: branch.ID})
 	f.Evicted = Eviction{to.URL, bytes.Clone(to.Digest)}
 	t.PutSnapshot(&f)
 }
 
-// takePlace makes f refer to the data of another snapshot.
-func (f *Frozen) takePlace(of *Frozen) {
+// shareDataOf makes f refer to the data of another snapshot.
+func (f *Frozen) shareDataOf(of *Frozen) {
 	f.Volume, f.Seq, f.Epoch, f.Root, f.Cuts, f.First, f.Last = of.Volume, of.Seq, of.Epoch, of.Root, of.Cuts, of.First, of.Last
 	f.Compacted, f.LastCopy = of.Compacted, of.LastCopy
 }
@@ -158,7 +158,7 @@ func (t *Tables) Stage(f *Frozen, scratch *Volume, volume, name string) (layout.
 	t.MakeBranch(scratch, head)
 	f.Family = head.Family
 	placeholder := tag.Volume
-	tag.takePlace(f)
+	tag.shareDataOf(f)
 	tag.Evicted, tag.EvictionEpoch = Eviction{}, tag.EvictionEpoch+1
 	t.PutSnapshot(tag)
 	return placeholder, nil

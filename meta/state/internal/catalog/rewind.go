@@ -50,7 +50,7 @@ func (t *Tables) HiddenCopy(f *Frozen) *Frozen {
 	}
 	t.Last.Snapshot++
 	hidden := &Frozen{ID: t.Last.Snapshot, Family: f.Family, Name: f.Name, SizeBytes: f.SizeBytes, AtUnix: f.AtUnix, Removed: true}
-	hidden.takePlace(place)
+	hidden.shareDataOf(place)
 	t.PutSnapshot(hidden)
 	return hidden
 }
