@@ -1,7 +1,8 @@
 // Package chunkd is the chunk server process. It assembles the devices, the data plane and the control
 // service, and reports to the metadata service.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // It owns the order of startup and shutdown. Package store owns data on disk; package server owns connections.
 //

@@ -2,7 +2,8 @@
 // client library or a server's Run function. The package owns the command line, its
 // output and its exit codes.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // Every command makes these promises, on which the docs and tests rely:
 //

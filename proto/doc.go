@@ -1,6 +1,7 @@
 // Package proto is the root of the packages that define strake's wire protocols.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // The data plane consists of package frame (requests and replies between clients and chunk servers) and package
 // stripe (the stripe header, which has the same encoding on the wire and on disk). The control plane is package pb

@@ -2,7 +2,8 @@
 // (superblock.go), the index keys and values (key.go, shard.go, mark.go) and the append
 // log's records (logrecord.go).
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // The package is pure: it converts between bytes and values. Each format starts with a drawing, followed by its
 // encoder, decoder and validation. Numbers are little-endian in values, and big-endian in keys so that keys sort.

@@ -2,7 +2,8 @@
 // the control service (Control, gRPC). It owns connections, buffers and the order of replies. It does not own
 // devices: the caller passes in the stores, and the package opens no file.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // Invariants:
 //

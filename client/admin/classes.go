@@ -28,9 +28,9 @@ type Class struct {
 	// Target is the latency target for one request at a device while the class is in use; 0 means none.
 	Target   time.Duration `json:"target_ns"`
 	SLO      time.Duration `json:"slo_p99_ns"`
-	SLOBytes int64         `json:"slo_bytes"` // the SLO applies to requests up to this size; 0: any size
+	SLOBytes int64         `json:"slo_bytes"` // the SLO applies to requests up to this size; 0 means any size
 	Changed  uint64        `json:"changed"`   // the version of these settings; 0 for the built-in ones
-	DSCP     uint32        `json:"dscp"`      // marks the packets of its data connections, 0 to 63; 0: unmarked
+	DSCP     uint32        `json:"dscp"`      // marks the packets of its data connections, 0 to 63; 0 means unmarked
 	Enforce  bool          `json:"enforce"`   // classes of lower weight are throttled to meet the SLO
 }
 

@@ -3,7 +3,8 @@
 // uses the client library as any program does, and knows the servers only by their processes and their
 // control API.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // This package coordinates, in one goroutine, and is idle while a case runs. Below it,
 // cases defines the loads, worker generates them, host accounts for processes, report

@@ -214,7 +214,7 @@ func (b *bench) undoFault(ctx context.Context, name string, p *cluster.Process, 
 		again = p.Resume
 	}
 	if err := again(); err != nil {
-		return errs.As(err, errs.Unavailable, "let the server go on")
+		return errs.As(err, errs.Unavailable, "resume the server")
 	}
 	for name == cases.GapKill && b.incarnations(ctx, p) <= before {
 		select {

@@ -186,7 +186,7 @@ func (l *rebuildRun) waitRebuilt(ctx context.Context) (uint64, error) {
 		case s.RebuiltShards > shards:
 			shards, moved = s.RebuiltShards, time.Now()
 		case time.Since(moved) > rebuildStall:
-			return 0, errs.New(errs.Unavailable, "wait for the rebuild", "none of %d lost shards was made in %v: %s", s.LostShards, rebuildStall, s.LastError)
+			return 0, errs.New(errs.Unavailable, "wait for the rebuild", "none of %d lost shards was rebuilt in %v: %s", s.LostShards, rebuildStall, s.LastError)
 		}
 	}
 }

@@ -2,7 +2,8 @@
 // directories, symbolic links, block and character devices, FIFOs, standard input and
 // output, and inherited descriptors (/dev/fd/N). It knows nothing of volumes.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // I1. Opening checks everything that can be known in advance and changes no existing data.
 //

@@ -1,6 +1,7 @@
 // Package bench forwards released names to strake/ctl/bench and its subpackages.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // Deprecated: use strake/ctl/bench and its subpackages.
 package bench

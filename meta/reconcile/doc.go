@@ -1,7 +1,8 @@
 // Package reconcile decides what the metadata leader does next. It compares the replicated state with the heartbeats
 // and renewals that the leader receives, and returns tasks.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // It decides which servers are down, which sessions have expired, which segments to finalize, drop or
 // delete, which volumes to recover or purge, and how long to wait before a retry. It has no clock,

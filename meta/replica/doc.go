@@ -2,7 +2,8 @@
 // member's directory (log, snapshots, marker), its raft connections and its leadership. It knows nothing about the
 // meaning of commands (see Machine), about gRPC, or about when a cell forms.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // # Invariants
 //

@@ -1,6 +1,7 @@
 // Package server is the metadata API (pb.Meta).
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // A handler converts its request, and then proposes a command, reads a view of the state,
 // or calls one of the leader's controllers. Decisions are made elsewhere: by the state

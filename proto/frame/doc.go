@@ -1,6 +1,7 @@
 // Package frame encodes the data plane protocol between clients and chunk servers.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // A connection carries frames both ways. Requests are numbered by the client
 // and answered in any order; each is answered exactly once. A frame is a fixed

@@ -2,7 +2,8 @@
 // the segments of one volume, so that a chunk server can authorize requests without asking
 // the metadata service.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // A metadata server signs with the key of its own certificate and attaches the certificate.
 // There is therefore no other key to store or distribute: a chunk server that trusts the

@@ -1,7 +1,8 @@
 // Package mclock decides in which order a device serves the work of all tenants
 // and classes, and how much of it at once.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // It implements mClock (Gulati, Merchant, Varman: mClock: Handling Throughput Variability for Hypervisor IO
 // Scheduling, OSDI 2010), with one Core for each device. The work of one tenant in one class is a flow, regardless

@@ -1,6 +1,7 @@
 // Package mount shows a dataset as a read-only directory tree, through FUSE.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // A dataset never changes, so the kernel may cache names, attributes, listings and data
 // without limit. A node's ID is the entry's ID in the dataset, and a directory offset is

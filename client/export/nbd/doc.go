@@ -1,7 +1,8 @@
 // Package nbd serves disks over the Network Block Device protocol, to any client
 // (Server) or to this machine's kernel (Driver).
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // It implements fixed newstyle negotiation, STARTTLS (see Guard), structured replies and the
 // base:allocation context. All connections to an export share one Disk, so a flush on any of

@@ -4,7 +4,8 @@
 //
 //	initiator --TCP or RDMA--> nvmet --> /dev/ublkbN or /dev/nbdN --> gate --> export.Volume
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // Each volume is a subsystem with one namespace. With multipath, several gateways export
 // the same subsystem, and the one that holds the volume's lease is the active path.

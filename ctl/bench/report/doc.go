@@ -2,5 +2,6 @@
 // page with plots. The JSON names and their meanings do not change; new ones may be added.
 // The same result always renders to the same bytes.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 package report

@@ -71,7 +71,7 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 		if err := requests.Decode(&req); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
-			return errs.As(err, errs.InvalidArgument, "read an order")
+			return errs.As(err, errs.InvalidArgument, "read a request")
 		}
 		r, err := w.do(ctx, req)
 		if err != nil {

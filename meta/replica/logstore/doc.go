@@ -2,7 +2,8 @@
 // the entry that was written at that index or an error. The package owns the log files in one directory, and the
 // caller stores the list of them (see Catalogue). It does not interpret terms or decide how errors are handled.
 //
-// This package is frozen and not for users: released names stay, and new code goes under internal.
+// This package is frozen and not for users. Its released names are kept for compatibility, but new code
+// belongs in an internal package.
 //
 // # Format
 //

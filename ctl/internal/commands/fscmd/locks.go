@@ -53,7 +53,7 @@ func (a *app) locksCommand() *cobra.Command {
 that wait for it, in order. The kinds are:
 
   flock, fcntl   the locks that programs take
-  write          a node's turn to write the file; it is listed only while another waits for it
+  write          a node's write lease on the file; it is listed only while another node waits for it
   shared-memory  keeps an SQLite database in WAL mode, or an LMDB database, to one node
   lmdb           keeps LMDB's writers apart from its readers on other nodes
   unknown        a node that does not answer has used the file's locks, and may hold any`,
