@@ -64,7 +64,7 @@ func (d *Dataset) ByID(ctx context.Context, id uint64) (Entry, error) {
 // Redundant slashes and "." parts are ignored. Errors: ErrNotFound.
 func (d *Dataset) Lookup(ctx context.Context, name string) (Entry, error) {
 	clean := cleanName(name)
-	if !strings.Contains(clean, "\x00") { // it would match the separator in a node's key
+	if !strings.Contains(clean, "\x00") { // NUL is the separator in the index keys of directories and links
 		if r, found, err := d.index.Find(ctx, d.trailer.Files, clean); found || err != nil {
 			return d.fileEntry(r, err)
 		}
@@ -114,8 +114,8 @@ func (d *Dataset) resolve(ctx context.Context, name string, strict bool) (Entry,
 	return e, nil
 }
 
-// Range yields the regular files numbered from up to but excluding to, and reads the index
-// ahead. An error ends the sequence. Errors: ErrOutOfRange.
+// Range yields the regular files whose numbers are in [from, to), and prefetches index pages. An error ends
+// the sequence. Errors: ErrOutOfRange.
 func (d *Dataset) Range(ctx context.Context, from, to int64) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		if from < 0 || from > to || to > d.Len() {
@@ -131,8 +131,8 @@ func (d *Dataset) Range(ctx context.Context, from, to int64) iter.Seq2[Entry, er
 }
 
 // List yields the entries of a directory in order of ID: subdirectories and symbolic links
-// by name, then regular files by name. It starts after the entry with the ID after; pass 0
-// to get all. An error ends the sequence. Errors: ErrInvalidArgument.
+// by name, then regular files by name. It yields only the entries whose IDs are greater than the argument
+// after; pass 0 to get all. An error ends the sequence. Errors: ErrInvalidArgument.
 func (d *Dataset) List(ctx context.Context, dir Entry, after uint64) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		if !dir.Mode.IsDir() {

@@ -14,7 +14,8 @@ type (
 )
 
 // bulkTarget is the latency target while no class in use has a smaller one.
-// Throughput does not need a larger one: see congested.
+// It does not limit the throughput of a slow device, where a request may take a multiple of the unloaded
+// latency (see the constant congested).
 const bulkTarget = time.Millisecond
 
 // Defaults returns the default parameters of a class.
@@ -27,12 +28,12 @@ func orDefaults(p Params) Params {
 	return p
 }
 
-// Options holds the bounds of a core. A field that is zero takes its default.
+// Options holds the limits of a Core. A field that is zero takes its default.
 type Options struct {
-	MinWidth, MaxWidth int   // requests at the device at once; default 1 and 64
+	MinWidth, MaxWidth int   // bounds on the requests in flight at the device; default 1 and 64
 	Depth              int   // queued requests of all flows; default 16384
-	FlowDepth          int   // queued requests of one flow, and those at its gate; default 2048
-	GateBytes          int64 // admitted payload of one flow; default 32 MiB
+	FlowDepth          int   // requests of one flow that are queued or await admission; default 2048
+	GateBytes          int64 // payload that one flow may have admitted at once; default 32 MiB
 	Flows              int   // flows tracked at once; default 4096
 }
 

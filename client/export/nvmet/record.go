@@ -16,11 +16,11 @@ import (
 // survive a reboot.
 const recordDir = "/run/strake-nvme"
 
-// record lists the nodes that a gateway has created, one path per line. The gateway holds a
+// record lists the configfs directories that a gateway has created, one path per line. The gateway holds a
 // lock on the file, so an unlocked record belongs to a gateway that has died.
 type record struct{ file *os.File }
 
-// lockTarget excludes other gateways and cleanups from creating or removing nodes.
+// lockTarget excludes other gateways and cleanups from creating or removing configfs directories.
 func lockTarget() (unlock func(), err error) {
 	if err := os.MkdirAll(recordDir, 0o700); err != nil {
 		return nil, err
@@ -100,11 +100,11 @@ func undo(path string) (nqns []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := inv.withdraw(); err != nil { // first, so that no initiator sees the errors below (N3)
+	if err := inv.withdraw(); err != nil { // first, so that no initiator sees I/O errors while the devices are removed (N3)
 		return nil, err
 	}
 	// A subsystem waits for its device to fail the requests in flight, and the removal
-	// of a device may wait for the subsystem to close it.
+	// of a device may wait for the subsystem to close it. Removing both concurrently avoids a deadlock.
 	var group errgroup.Group
 	for _, s := range inv.subsystems {
 		device := s.namespace().get("device_path")
@@ -119,7 +119,7 @@ func undo(path string) (nqns []string, err error) {
 	for _, h := range inv.hosts {
 		_ = h.remove() // stays while another export uses it
 	}
-	// A second attempt could remove nodes that have been created again by then.
+	// A second attempt could remove directories that have been created again by then.
 	return nqns, errors.Join(err, os.Remove(path))
 }
 

@@ -18,17 +18,17 @@ import (
 	"strake/proto/transport"
 )
 
-// classifyTimeout bounds the time that one attempt spends on second reads of its wrong blocks.
+// classifyTimeout bounds the time that one attempt spends on rereading the blocks that failed verification.
 const classifyTimeout = 2 * time.Second
 
-// suspect is the first block of a shard that failed its checks during an attempt.
+// suspect is a block that failed verification. An attempt keeps only the first one for each shard.
 type suspect struct {
 	recheck.Suspect
 	segment *session.Segment
 	report  read.Action
 }
 
-// addSuspect keeps a report of a wrong block until the attempt has ended.
+// addSuspect queues a block that failed verification, to be reread after the attempt.
 func (f *fetcher) addSuspect(a *read.Action) {
 	sameShard := func(old suspect) bool { return old.segment.ID == a.Segment && old.report.Shard == a.Shard }
 	if slices.ContainsFunc(f.suspects, sameShard) {
@@ -39,9 +39,10 @@ func (f *fetcher) addSuspect(a *read.Action) {
 	f.suspects = append(f.suspects, suspect{block, c.segment, *a})
 }
 
-// classifySuspects reads each suspect block again and records the result. It reports a shard unless
-// the block is right this time, because a report makes the cell repair the shard. The read waits for
-// all this, since a program may exit as soon as its read returns.
+// classifySuspects reads each suspect block again and records the result. Reporting a shard as corrupt
+// triggers a repair. So it does that only if the block fails verification again, or if the reread fails and
+// no other process could have changed the buffer. The application's read waits for the result, since a
+// program may exit as soon as its read returns.
 func (f *fetcher) classifySuspects(ctx context.Context) {
 	ctx, cancel := f.rt.WithTimeout(ctx, classifyTimeout)
 	defer cancel()

@@ -30,9 +30,9 @@ const maxDirectoryLifetime = time.Second
 // lifetimes say how long the kernel may use the name and the attributes in a reply.
 type lifetimes struct{ name, attributes time.Duration }
 
-// nameLifetime returns the lifetime of a name that was looked up. An open of a cached file needs a
-// call of its own, so a file is cached only from its second lookup on. The caller holds mu, and has
-// not yet reported the attributes.
+// nameLifetime returns the lifetime of a name that was looked up. Opening a file through a cached name
+// costs an extra call to the name server. So a file's name is cached only if its attributes were already
+// reported within the duration cacheNames. The caller holds mu, and has not yet reported the attributes.
 func (c *inodes) nameLifetime(in *inode, a node.Attr) time.Duration {
 	if isLink(a) || isRegular(a) && c.rt.Now().Sub(in.describedAt) >= c.cacheNames {
 		return 0
@@ -64,13 +64,13 @@ func (c *inodes) cacheName(in *inode, a node.Attr) time.Duration {
 func isDirectory(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFDIR }
 
 // isLink reports whether an inode is a symbolic link. A link's name is never cached: programs
-// publish a new version by replacing a link, and only its lookup shows that the path of an open has
-// followed it.
+// publish a new version by replacing a link, and the mount learns that an open went through a link only if
+// the kernel looks the link up.
 func isLink(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFLNK }
 
 // listed records an entry of a listing, as the method found does for a lookup. left is how much
-// longer the kernel may cache it. It reports false, and records nothing, if the kernel may know
-// more than the listing: a write through this mount changes the size without a call.
+// longer the kernel may cache it. It reports false, and records nothing, for a symbolic link, or if the
+// kernel may have newer attributes than the listing, as after a write through this mount.
 func (c *inodes) listed(name entryName, a node.Attr, left time.Duration) (_ lifetimes, ok bool) {
 	if isLink(a) {
 		return lifetimes{}, false
@@ -118,7 +118,7 @@ func (c *inodes) skippedLookups(number files.Inode, dirs ...files.Inode) (skippe
 	return skipped
 }
 
-// settled reports whether an inode has stopped changing behind the kernel.
+// settled reports whether an inode has had no recent change that is unknown to the kernel.
 func (c *inodes) settled(number files.Inode) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -129,8 +129,9 @@ func (c *inodes) settled(number files.Inode) bool {
 // reports whether every cached path to an inode still leads there, and to a file with the
 // attributes that the kernel has seen. dirs are as for skippedLookups.
 //
-// Threads whose IDs the mount cannot see all have the ID 0, so they can consume each other's restarts, and
-// an open that is restarted twice fails. So their opens restart only for the file's own names.
+// The kernel retries an open only once after ESTALE, and the mount recognizes the retry by its thread ID.
+// Threads whose IDs are hidden all appear as 0, so their retries can be confused. For them, only the file's
+// own names are checked, and not those of its ancestors.
 func (f *fileSystem) verifyCached(ctx context.Context, thread uint32, seen node.Attr, dirs ...files.Inode) (current bool, err error) {
 	if f.inodes.cacheNames == 0 || !f.policy.Follows(coherence.VerifiedPath) {
 		return true, nil

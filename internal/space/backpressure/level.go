@@ -59,7 +59,7 @@ type Answer struct {
 	Headroom     int64  // the room that collectors try to keep; 0 if the leader predates reports
 	Collect      bool   // this volume's garbage is needed now
 	Unpaced      bool   // with Collect: the volume holds too small a share of the garbage for its writes to be slowed
-	Shortage     uint64 // not 0 while some writer is stuck
+	Shortage     uint64 // while some writer is stuck, the number of this out-of-space episode; otherwise 0
 	Reclaiming   bool   // for a stuck writer: space may still be freed elsewhere
 	DataShards   uint8  // the k that fits the servers that are up (only the healthy ones while space is ample)
 	DownPermille int64  // the fraction of the tier that is on devices which are down

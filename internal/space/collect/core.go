@@ -12,15 +12,16 @@ const (
 	// RetryDelay is the pause after a round that found no room. The segments that the last root
 	// has retired are usually deleted by then.
 	RetryDelay = 100 * time.Millisecond
-	// briefWait is how long a collection waits for room: as long as the leader's statistics may lag.
-	// It then reports that it is stuck, so that all writers return their unused space.
+	// briefWait is how long a collection retries when it is out of space. That covers the lag of the
+	// leader's statistics. The collector then reports that it cannot free space, which makes all writers
+	// seal their open segments and release the unused space.
 	briefWait = 3 * time.Second
 	// longWait replaces briefWait if no write is waiting, but a caller waits for the collection and would
 	// get an error.
 	longWait = 10 * time.Second
-	// idleShare is the part of the headroom that an unsealed segment may leave unused while space is
-	// short. It equals the part that the leader keeps for the volumes that are not throttled during a shortage.
-	idleShare = 8
+	// While space is short, an open segment is sealed if its unused space exceeds 1/idleDivisor of the
+	// headroom. The value matches collectorShare in package govern.
+	idleDivisor = 8
 )
 
 // Config is the policy of a Core.
@@ -34,20 +35,20 @@ type Config struct {
 // To run a collection, call Begin. Then call Target, Report, Answered, Plan, Start and Finished for each
 // round, and finally call End.
 type Core struct {
-	// Geometry is the volume's geometry. The shell changes it between rounds.
+	// Geometry is the volume's geometry. The caller changes it between rounds.
 	Geometry layout.Geometry
 
-	cfg       Config
-	target    layout.Geometry     // the geometry that relocated blocks get
-	report    backpressure.Report // the last report, corrected to what was actually reclaimable
-	answer    backpressure.Answer // the leader's answer to that report
-	returned  uint64              // the shortage for which all unused space was returned
-	stuck     bool                // writes depended on the last collection, and no round has succeeded since it failed
-	limit     int64               // throttles the application's writes, in bytes per second; 0 means unlimited
-	pace      Pace
-	skipped   skipList
-	repacking repacking
-	run       collection
+	cfg          Config
+	target       layout.Geometry     // the geometry that relocated blocks get
+	report       backpressure.Report // the last report, corrected to what was actually reclaimable
+	answer       backpressure.Answer // the leader's answer to that report
+	lastShortage uint64              // the number of the last shortage for which the writer sealed its open segments
+	stuck        bool                // the last collection failed at the level Urgent, and no round has succeeded since
+	limit        int64               // throttles the application's writes, in bytes per second; 0 means unlimited
+	pace         Pace
+	skipped      skipList
+	repacking    repacking
+	run          collection
 }
 
 // collection is the state that one collection keeps between rounds.
@@ -57,11 +58,11 @@ type collection struct {
 	rounds     int  // number of rounds started
 	pass       pass
 	tried      map[attempt]bool // attempts made by the rounds that are not part of a pass
-	compacted  int              // maximum number of victims in one compaction
+	maxVictims int              // maximum number of victims in one compaction
 	// refusedAt is when allocations began to be refused for lack of space. Any progress resets it to zero.
-	// While the refusals last, only a victim with at most fits live blocks may still fit.
+	// While the refusals last, victims with at most maxLive live blocks are preferred.
 	refusedAt time.Time
-	fits      layout.BlockCount
+	maxLive   layout.BlockCount
 }
 
 // New returns the Core of a volume.
@@ -71,7 +72,7 @@ func New(cfg Config, g layout.Geometry) *Core {
 
 // Begin starts a collection.
 func (c *Core) Begin(background bool) {
-	c.run = collection{number: c.run.number + 1, background: background, tried: map[attempt]bool{}, compacted: maxCompacted}
+	c.run = collection{number: c.run.number + 1, background: background, tried: map[attempt]bool{}, maxVictims: maxCompacted}
 }
 
 // Level returns how scarce space is, according to the leader's last answer.
@@ -84,7 +85,8 @@ func (c *Core) Level() backpressure.Level {
 	return level
 }
 
-// Target returns the geometry that relocated blocks can expect, and assumes it from now on.
+// Target updates and returns the geometry for relocated blocks. It is the volume's geometry, with k capped
+// by the leader's last answer.
 func (c *Core) Target() layout.Geometry {
 	c.target = c.Geometry
 	if c.answer.DataShards > 0 {
@@ -101,11 +103,12 @@ type Unsealed struct {
 	Shards          int
 }
 
-// Unneeded returns the unsealed segments that hold space which other volumes need. In a new shortage it
-// returns all of them. A writer that waits needs its data sealed, because only then can it be collected.
+// Unneeded returns the open segments that the writer should seal. When the leader announces a new shortage,
+// these are all of them. If writes are blocked, they include the data segments, because only sealed
+// segments can be collected. While space is short, they include the segments with much unused space.
 func (c *Core) Unneeded(list []Unsealed, waiting bool) (ids []layout.SegmentID) {
 	for _, s := range list {
-		idle := c.answer.Level() == backpressure.Short && s.Unused > c.answer.Headroom/idleShare
+		idle := c.answer.Level() == backpressure.Short && s.Unused > c.answer.Headroom/idleDivisor
 		if c.OwesSpace() || waiting && !s.Map || idle {
 			ids = append(ids, s.ID)
 		}
@@ -113,11 +116,11 @@ func (c *Core) Unneeded(list []Unsealed, waiting bool) (ids []layout.SegmentID) 
 	return ids
 }
 
-// OwesSpace reports whether there is a shortage for which the writer has not returned its segments.
-func (c *Core) OwesSpace() bool { return c.answer.Shortage != 0 && c.answer.Shortage != c.returned }
+// OwesSpace reports whether the writer has yet to seal its open segments for the current shortage.
+func (c *Core) OwesSpace() bool { return c.answer.Shortage != 0 && c.answer.Shortage != c.lastShortage }
 
 // Returned notes that the segments which Unneeded has named are sealed.
-func (c *Core) Returned() { c.returned = c.answer.Shortage }
+func (c *Core) Returned() { c.lastShortage = c.answer.Shortage }
 
 // Wasteful returns the unsealed segments of an idle volume, if they hold enough garbage.
 func (c *Core) Wasteful(u *Usage, list []Unsealed) (ids []layout.SegmentID) {
@@ -152,7 +155,7 @@ func (c *Core) Report(u *Usage, waiting bool) backpressure.Report {
 		reclaimable = 0
 	}
 	c.report = backpressure.Report{Needed: needed, Garbage: garbage, Reclaimable: reclaimable, WriteLimit: c.limit, Waiting: waiting,
-		Unmeasured: u.FailedSurveys > 0 && u.FailedSurveys <= transientFailures, Shortage: c.returned, Stamp: u.Stamp, DataShards: c.target.K}
+		Unmeasured: u.FailedSurveys > 0 && u.FailedSurveys <= transientFailures, Shortage: c.lastShortage, Stamp: u.Stamp, DataShards: c.target.K}
 	sent := c.report
 	if c.stuck {
 		sent.Reclaimable = 0
@@ -193,18 +196,18 @@ type Outcome struct {
 }
 
 // Finished records the outcome of round r. If planning failed, r is nil. It reports whether the
-// collection continues. After an error the shell first waits for RetryDelay.
+// collection continues. After an error the caller first waits for RetryDelay.
 func (c *Core) Finished(now time.Time, r *Round, o Outcome) (again bool) {
 	if r != nil && r.Level == backpressure.Urgent {
 		c.pace.Moved(o.Moved, o.Took)
 	}
 	if o.Err == nil || o.Moved > 0 {
-		c.run.refusedAt, c.run.fits = time.Time{}, 0
+		c.run.refusedAt, c.run.maxLive = time.Time{}, 0
 	}
 	if o.Err == nil {
 		c.stuck = false
 		if r != nil && r.Compact { // Each compaction writes new maps, so let the batch grow again after a failure.
-			c.run.compacted = min(2*c.run.compacted, maxCompacted)
+			c.run.maxVictims = min(2*c.run.maxVictims, maxCompacted)
 		}
 		return true
 	}
@@ -230,7 +233,7 @@ func (c *Core) Finished(now time.Time, r *Round, o Outcome) (again bool) {
 // refused notes that there was no room for the first victim of a round.
 func (c *Core) refused(r *Round) {
 	if len(r.Victims) > 0 {
-		c.run.fits = r.Victims[0].Live / 2
+		c.run.maxLive = r.Victims[0].Live / 2
 	}
 }
 
@@ -239,13 +242,13 @@ func (c *Core) refused(r *Round) {
 func (c *Core) Retry(r *Round) {
 	c.mark(r, false)
 	if r.Compact {
-		c.run.compacted = 1
+		c.run.maxVictims = 1
 	}
 }
 
 // End ends a collection with its error. If the garbage that was reported cannot be freed now, it
-// returns a report that says so, which the shell must send. It returns no report while the writer is
-// avoiding a server, because that condition is temporary.
+// returns a report that says so, which the caller must send. It returns no report while the writer excludes
+// a server after a failover, because that condition is temporary.
 func (c *Core) End(err error, waiting, avoiding bool) (_ backpressure.Report, send bool) {
 	c.limit = 0
 	failed := errs.KindOf(err) == errs.NoSpace || c.run.background && c.run.pass.number > maxPasses
@@ -253,6 +256,6 @@ func (c *Core) End(err error, waiting, avoiding bool) (_ backpressure.Report, se
 		return backpressure.Report{}, false
 	}
 	c.stuck = c.Level() == backpressure.Urgent
-	c.report.Reclaimable, c.report.Waiting, c.report.Shortage = 0, waiting, c.returned
+	c.report.Reclaimable, c.report.Waiting, c.report.Shortage = 0, waiting, c.lastShortage
 	return c.report, true
 }

@@ -107,8 +107,8 @@ func (c *Core) planCleaning(now time.Time, u *Usage, p *pass) Round {
 	}
 	list = slices.DeleteFunc(list, func(s Segment) bool { return p.skips(s.ID) })
 	// After a refusal, a smaller victim may still fit.
-	small := slices.DeleteFunc(slices.Clone(list), func(s Segment) bool { return s.Live > c.run.fits })
-	if c.run.fits > 0 && Reclaimable(small, c.target) > 0 {
+	small := slices.DeleteFunc(slices.Clone(list), func(s Segment) bool { return s.Live > c.run.maxLive })
+	if c.run.maxLive > 0 && Reclaimable(small, c.target) > 0 {
 		list = small
 	}
 	if best := Choose(list, c.target, u.Head, excess, 0); len(best) > 0 { // A round has victims of one kind.
@@ -117,7 +117,7 @@ func (c *Core) planCleaning(now time.Time, u *Usage, p *pass) Round {
 	}
 	victims := Choose(list, c.target, u.Head, excess, layout.Blocks(c.roundBytes()))
 	if r.Compact {
-		victims = victims[:min(len(victims), c.run.compacted)]
+		victims = victims[:min(len(victims), c.run.maxVictims)]
 	} else {
 		r.MapSegments = slices.DeleteFunc(Vacate(u.Pages, c.target, c.cfg.MaxMapSegments, goal.Least), p.skips)
 	}
@@ -224,7 +224,7 @@ func (c *Core) addFormer(r *Round, u *Usage, list []Segment) {
 			continue
 		}
 		tooLarge := live > c.roundBytes() || c.answer.Headroom > 0 && needs > available/2
-		if len(r.Victims) > 0 && (tooLarge || r.Compact && len(r.Victims) == c.run.compacted) {
+		if len(r.Victims) > 0 && (tooLarge || r.Compact && len(r.Victims) == c.run.maxVictims) {
 			return
 		}
 		r.add(s)

@@ -153,7 +153,7 @@ func (c *Core) planRepacking(now time.Time, u *Usage, e *repackBackoff, pick fun
 	room := c.answer.Room - c.answer.Headroom
 	takes := func(id layout.SegmentID, blocks layout.BlockCount) bool {
 		live := r.live + blocks.Bytes()
-		full := r.live > 0 && live > c.roundBytes() || len(r.Victims) >= c.run.compacted && r.Compact
+		full := r.live > 0 && live > c.roundBytes() || len(r.Victims) >= c.run.maxVictims && r.Compact
 		return !full && live*int64(1+c.Geometry.M) <= room && id <= e.newest && c.untried(&r, id) && !slices.Contains(u.Lost, id)
 	}
 	addAll := func(list []Segment) {

@@ -10,16 +10,17 @@ import (
 const (
 	// A pause loses half of its weight in pauseHalfLife.
 	pauseHalfLife = time.Minute
-	// A server is pausing once it has minPauses, and pauseFactor times the mean of the other servers. If
-	// the leader stalls, all of them seem to pause. A server is steady again once its count falls below
-	// steadyBelow.
+	// A server is flagged once its decayed count of pauses reaches minPauses, and pauseFactor times the
+	// other servers' mean. The test is relative, because a leader that stalls sees a pause from every
+	// server. A server is steady again once its count falls below steadyBelow.
 	minPauses   = 5
 	pauseFactor = 4
 	steadyBelow = 2
 )
 
 // pauses finds the servers whose heartbeats stop repeatedly, although each pause may be too short to mark them down.
-// The probes of their devices do not show that, because they leave out the time in which the process does not run.
+// Device probes miss these pauses, because a probe's latency excludes the time for which the process was
+// paused.
 type pauses struct {
 	all      decayingCount
 	byServer map[layout.ServerID]serverPauses

@@ -20,7 +20,7 @@ import (
 // maxChecked limits the shards of one request.
 const maxChecked = 4096
 
-// Orphans compares the shards that chunk servers hold with the state. It is safe for
+// Orphans checks the chunk servers' shards against the placements in the metadata. It is safe for
 // concurrent use.
 type Orphans struct {
 	store   *consensus.Store
@@ -37,8 +37,8 @@ func NewOrphans(store *consensus.Store, alive *fleet.Liveness, planner *plan.Pla
 
 // CheckShards classifies a server's shards, in two passes. The first pass finds candidates that no task is
 // working on. Then the leader confirms its term and applies everything that was proposed before, so the
-// second pass cannot miss a placement that a finished task or an earlier leader recorded. The caller starts
-// no task on a shard that it asks about.
+// second pass cannot miss a placement that a finished task or an earlier leader recorded. The calling chunk
+// server must not start a task on these shards during the check.
 func (o *Orphans) CheckShards(ctx context.Context, r *pb.CheckShardsRequest) (*pb.CheckShardsReply, error) {
 	if len(r.GetShards()) > maxChecked {
 		return nil, errs.New(errs.TooLarge, "check shards", "%d shards, at most %d", len(r.GetShards()), maxChecked)
@@ -60,9 +60,9 @@ func (o *Orphans) CheckShards(ctx context.Context, r *pb.CheckShardsRequest) (*p
 }
 
 // Missing returns up to maxChecked finalized shards that are placed on the request's device
-// and are not in the request. The caller then looks for each of them on the device. A shard is on its
-// device before the state places it there, and is deleted only after the state has moved it, so a shard
-// that the caller does not find is lost.
+// and are not in the request. The caller then looks for each of them on the device. A shard is written
+// before its placement is committed, and deleted only after its placement has changed, so a shard that the
+// caller does not find is lost.
 func Missing(view *state.View, r *pb.CheckShardsRequest) (list []*pb.ShardRef) {
 	dev := layout.DeviceID(r.GetDevice())
 	if d, ok := view.Device(dev); !ok || d.Server != layout.ServerID(r.GetServer()) || d.State == state.DeviceDead {
@@ -102,10 +102,10 @@ func (o *Orphans) withStanding(server uint64, refs []*pb.ShardRef, wanted ...Sta
 // Standing is the status of a shard on a chunk server's disk.
 type Standing uint8
 
-// The standings.
+// The values of Standing.
 const (
 	Keep      Standing = iota // it is placed there, or may still be needed
-	Orphan                    // the state can never place it again
+	Orphan                    // no placement can ever refer to it again
 	Abandoned                 // a rebuild wrote it, and no task works on its segment
 )
 
@@ -148,7 +148,7 @@ func Classify(view *state.View, p *reconcile.Planner, up func(layout.ServerID) b
 }
 
 // redundant reports whether a segment has k+m good shards: it is finalized, its data and parity are
-// not known to disagree, no shard is marked lost, and each is on a device that serves.
+// not known to disagree, no shard is marked lost, and each is on an available device.
 func redundant(view *state.View, up func(layout.ServerID) bool, seg *state.Segment) bool {
 	v, _ := view.Volume(seg.Volume)
 	if seg.State != state.Finalized || seg.Lost != 0 || slices.Contains(v.BadParity, seg.ID) {

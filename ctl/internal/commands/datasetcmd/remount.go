@@ -51,7 +51,7 @@ func (a *app) remountCommand() *cobra.Command {
 	return c
 }
 
-// selectMounts returns the mounts on the given directories. If there are none, it returns all mounts that
+// selectMounts returns the mounts on the given directories. If dirs is empty, it returns all mounts that
 // the user may restart. It returns each once, even if it is on several directories.
 func selectMounts(dirs []string) (selected []remount.Mount, _ error) {
 	mounts, err := remount.Mounts()
@@ -78,7 +78,8 @@ func selectMounts(dirs []string) (selected []remount.Mount, _ error) {
 	return selected, nil
 }
 
-// mountPointOf returns a directory as the mount table would name it. Even root cannot look into another user's mount.
+// mountPointOf returns a directory as the mount table would name it. If dir itself cannot be resolved, it
+// resolves only the parent, because FUSE denies even root access to another user's mount.
 func mountPointOf(dir string) string {
 	dir, _ = filepath.Abs(dir) // If that fails, no mount is found.
 	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
