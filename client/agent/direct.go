@@ -26,7 +26,7 @@ func (s *Shared) OpenDirect(ctx context.Context, cfg client.Config) (*client.Cel
 	}
 	vol, err := cell.Open(ctx, s.open.Name, client.OpenOptions{Class: s.options.Class})
 	if err == nil && idOf(cell, vol) != s.open.ExpectID {
-		err = errs.New(errs.Conflict, "", "the name means other data to this user than to the agent")
+		err = errs.New(errs.Conflict, "", "the name resolves to different data for this user than for the agent")
 	}
 	if err != nil {
 		return nil, nil, errs.Wrap(errors.Join(err, cell.Close()), "%s", op)

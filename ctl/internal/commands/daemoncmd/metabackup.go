@@ -133,10 +133,10 @@ func checkNewDirectory(dir string) error {
 // afterRestore lists what an administrator must do again once the restored server runs.
 func afterRestore() []string {
 	return []string{
-		"Start the chunk servers before you let users in. With TLS, they bring back the later revocations, removals of tenants and ends of shares.",
+		"Start the chunk servers before you let users in. With TLS, they restore the revocations, tenant removals and withdrawn shares that followed the backup.",
 		"Make new tokens for those who have not used theirs yet: all tokens are canceled (strake ca token).",
 		"Repeat the later changes to tenants, shares and policies (strake tenant ls, strake tag shares, strake policy ls).",
-		"Check each policy, and then set it again with --adopt. Until then, it leaves all snapshots and archives from before the restore.",
+		"Check each policy, and then set it again with --adopt. Until then, it deletes no snapshot or archive from before the restore.",
 	}
 }
 
