@@ -6,7 +6,7 @@ import (
 )
 
 // levelFile records the highest format level that a device's data may use, encoded like restoredFile. It exists
-// once the cell is finalized, so that the level outlasts a restore of older metadata. If it is
+// once the cell's upgrade is finalized, so that the level outlasts a restore of older metadata. If it is
 // missing or damaged, the server relies on its other devices and on the leader.
 const levelFile = "LEVEL"
 

@@ -45,7 +45,7 @@ func (s *Server) startRDMA() error {
 func (s *Server) checkRDMA(local netip.Addr) *rdma.Fallback {
 	check, old := s.cfg.Policy.RDMA.Check, s.rdma.Load()
 	if old != nil && old.fallback == nil {
-		check = s.cfg.Policy.RDMA.Port // any other failure is reported by the connections
+		check = s.cfg.Policy.RDMA.Port // RDMA works, so skip Check's test connection; real ones report their failures
 	}
 	port, why := check(local)
 	now := &rdmaState{local: local, fallback: why}

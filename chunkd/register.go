@@ -242,7 +242,7 @@ func (s *Server) probe(ids []uint64) {
 	}
 }
 
-// stopRefused stops the devices for which the leader knows a later incarnation (I4).
+// stopRefused stops the devices for which the leader knows a later incarnation (I4 in doc.go).
 func (s *Server) stopRefused(refused []*pb.RefusedDevice) {
 	for _, r := range refused {
 		if st := s.device(layout.DeviceID(r.Device)); st != nil && st.Err() == nil {

@@ -36,7 +36,8 @@ type OpenOptions struct {
 
 // Open opens a volume, or a snapshot (volume@snapshot) for reading. If the previous
 // writer did not close the volume, opening it for writing recovers it first; every
-// flushed write is preserved. Reading a standby's replica opens its newest step.
+// flushed write is preserved. Reading a standby's replica opens its newest step, which is the latest
+// snapshot or tag that the standby has copied.
 //
 // Errors: ErrNotFound, ErrLeaseHeld (names the holder), ErrUndecided (names the server
 // and shard that must come back), ErrUnavailable. If ctx ends before the metadata

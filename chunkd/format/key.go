@@ -39,9 +39,10 @@ const (
 // Kinds lists all kinds of keys in ascending order.
 const Kinds = "dmrst"
 
-// AppendMarkKey appends the key of a mark. There are two marks, because a batch that runs concurrently with a move
-// could overwrite a newer `freed` with an older one. Only the last move's `freed` is valid, and `durable` is the
-// higher of the two values.
+// AppendMarkKey appends the key of a Mark. A move copies units from the append log to the data files, and
+// its index batch has a key of its own. With a single key, a batch that runs concurrently with a move could
+// overwrite a newer Mark.Freed with an older one. Only the last move's Freed is valid, and Durable is the
+// higher of the two marks' values.
 func AppendMarkKey(b []byte, move bool) []byte {
 	if move {
 		return append(b, KindMark)

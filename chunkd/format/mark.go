@@ -9,7 +9,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// The mark, little-endian, frozen with its version:
+// A mark is the index's checkpoint of the append log. It is little-endian, and frozen with its version:
 //
 //	 0  1  version (1)     1  7  zero
 //	 8 16  device UUID
@@ -18,7 +18,8 @@ import (
 //	40  8  durable: log records up to this LSN are known to be synced
 //	48  4  CRC32C of all bytes before
 //
-// A tombstone: generation (4), CRC32C (4). A doubt: unit length (4), CRC32C (4).
+// A tombstone records a deleted shard: generation (4), CRC32C (4). A doubt records a stripe that was
+// durable and is now damaged: unit length (4), CRC32C (4).
 const (
 	// MarkLen is the length of a mark in bytes.
 	MarkLen = 52

@@ -297,7 +297,7 @@ func (q *QoS) Release(tag Tag) {
 	q.admitted(key)
 }
 
-// admitted wakes the writes at a flow's gate that now fit. mu is held.
+// admitted wakes a flow's writes that wait for admission (see Admit) and now fit. mu is held.
 func (q *QoS) admitted(key mclock.Key) {
 	now := q.now()
 	for r := q.core.Admitted(now, key); r != nil; r = q.core.Admitted(now, key) {

@@ -12,8 +12,9 @@ import (
 	"strake/proto/stripe"
 )
 
-// append stores one unit. It does so inline if the unit is small, the lane is empty and the device is fast and
-// has a free dispatch slot. Otherwise it uses the lane. The sync of a durable append is never inline.
+// append stores one unit. It does so inline if the unit is small, the connection's append queue is empty,
+// and the device is fast and has a free dispatch slot. Otherwise it uses that queue. The sync of a durable
+// append is never inline.
 func (c *conn) append(r *request) error {
 	if err := c.allowed(r); err != nil {
 		return c.refuseAppend(r, err)

@@ -43,7 +43,7 @@ type conn struct {
 	// hasWorked is set once the connection has carried a request other than a list or a probe.
 	hasWorked bool
 
-	slots chan struct{}  // request slots: one element per request that was handed over
+	slots chan struct{}  // request slots: one element per asynchronous request; see handOver
 	jobs  sync.WaitGroup // counts asynchronous reads and goroutines
 	lane  lane
 	reads reads
@@ -146,7 +146,8 @@ func (c *conn) receive() error {
 	return nil
 }
 
-// checkLengths checks a frame's lengths against the limits of its kind, before memory is allocated (I2).
+// checkLengths checks a frame's lengths against the limits of its kind, before memory is allocated (I2 in
+// doc.go).
 func (c *conn) checkLengths(h *frame.Request) error {
 	meta, payload := metaCaps[h.Kind], 0
 	switch {

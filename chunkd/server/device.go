@@ -37,7 +37,7 @@ type device struct {
 	plug     plug
 	memory   *admission.Memory
 	lookups  admission.Workers[*request]
-	writes   latencyEstimate // decides whether appends run inline or in the lane
+	writes   latencyEstimate // decides whether appends run inline or through the append queue
 	lastRead atomic.Int64    // time of a recent foreground read, in ns since made
 	made     time.Time
 	yield    *cpuyield.Yielder // the server's

@@ -30,8 +30,8 @@
 // All other requests are handed over to run asynchronously. Each holds one of the connection's
 // Limits.ConnRequests request slots. A read has no goroutine: see reading. A Sync, a List and the sync of a
 // durable Append each get a goroutine, which writes the reply. Large appends, appends to a slow
-// (device.writes) or busy device, and the appends and syncs behind them go through the connection's lane.
-// Replies can therefore be sent in any order. conn.writing keeps their bytes from interleaving.
+// (device.writes) or busy device, and the appends and syncs behind them go through the connection's append
+// queue. Replies can therefore be sent in any order. conn.writing keeps their bytes from interleaving.
 //
 // Scheduling. Every device read and append runs in a dispatch slot, which the device's scheduler grants by
 // tenant and class (package sched). Requests wait for dispatch off the connection's goroutine. A large read

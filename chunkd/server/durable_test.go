@@ -15,7 +15,7 @@ import (
 
 // TestDurableAppendSurvivesAPowerCut: no Sync follows it, and the disk keeps nothing that
 // was not synced. It is a device's first append, so its way does not depend on how long
-// others took: the connection's own goroutine, or the lane of a device that counts as slow.
+// others took: the connection's own goroutine, or the append queue for a device that counts as slow.
 func TestDurableAppendSurvivesAPowerCut(t *testing.T) {
 	for _, slow := range []bool{false, true} {
 		for _, n := range []int{4096, 128 << 10} { // through the store's log, and past it

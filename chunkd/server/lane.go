@@ -14,9 +14,9 @@ const (
 )
 
 // lane queues a connection's appends that are large or go to a slow or busy device, so that they do not block
-// its other requests. While it is active, later appends and syncs join it too (I4). The connection's goroutine
-// pushes requests. One worker goroutine pops them, and exits when the queue is empty. Each request holds one
-// of the connection's request slots, which bounds the queue.
+// its other requests. While it is active, later appends and syncs join it too, to keep their order (I4 in
+// doc.go). The connection's goroutine pushes requests. One worker goroutine pops them, and exits when the
+// queue is empty. Each request holds one of the connection's request slots, which bounds the queue.
 //
 // Large appends run concurrently, each on a goroutine, because a write to a sparse file may block while it
 // allocates. A small append, a sync, and the reply or sync of a large append all wait until every earlier
@@ -32,8 +32,8 @@ type lane struct {
 	newest int                      // index in window
 }
 
-// active reports whether a request is in the lane. Only the connection's goroutine calls active and push, so a
-// false result stays valid until that goroutine pushes.
+// active reports whether a request is queued or being stored. Only the connection's goroutine calls active
+// and push, so a false result stays valid until that goroutine pushes.
 func (l *lane) active() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -62,7 +62,7 @@ func (l *lane) pop() *request {
 	return r
 }
 
-// enqueue hands the current request over to the lane.
+// enqueue hands the current request over to the append queue.
 func (c *conn) enqueue() error {
 	r, err := c.handOver()
 	if err != nil {
@@ -75,7 +75,7 @@ func (c *conn) enqueue() error {
 	return nil
 }
 
-// runLane serves the lane until it is empty.
+// runLane serves the append queue until it is empty.
 func (c *conn) runLane() {
 	l := &c.lane
 	for r := l.pop(); r != nil; r = l.pop() {
@@ -122,7 +122,7 @@ func await(done chan struct{}) {
 	}
 }
 
-// stored answers an append of the lane, or starts its sync.
+// stored answers a queued append, or starts its sync.
 func (c *conn) stored(r *request, err error) {
 	if err == nil && r.Flags&frame.Durable != 0 {
 		c.runAsync(r, (*conn).serveSync)

@@ -9,7 +9,7 @@ import (
 	"strake/internal/vfs"
 )
 
-// reads tracks a connection's reads that were handed over and are not yet answered. Each holds a request slot.
+// reads tracks a connection's asynchronous reads that are not yet answered. Each holds a request slot.
 // One writer at a time sends the replies in batches: see startReplies.
 type reads struct {
 	conn  *conn
@@ -109,8 +109,9 @@ type readEngine interface {
 // startReads submits the reads in c.starting, with one scheduler call and one engine call per device.
 func (c *conn) startReads() { c.submitReads(c.dispatchReads()) }
 
-// startReadsInline is like startReads, but lets the last device's engine use this goroutine. If that drive
-// stalls, the engine replaces the goroutine, and the result is false.
+// startReadsInline is like startReads, but may make the system call that submits the last device's reads on
+// this goroutine. If the drive stalls that call, a new goroutine takes over the connection. The result is
+// then false, and the caller must not touch the connection again.
 func (c *conn) startReadsInline() (kept bool) {
 	dev, ios := c.dispatchReads(), c.ios
 	if len(ios) == 0 {

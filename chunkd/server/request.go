@@ -33,7 +33,7 @@ type request struct {
 	incarnation layout.Incarnation
 	admitted    bool    // the scheduler admitted the unit, so Sched.Release must be called
 	held        *buffer // holds the unit's payload, unless that is in the input buffer
-	header      []byte  // copy of the unit's header, for the lane
+	header      []byte  // copy of the unit's header, for the append queue
 	unit        store.Append
 	sums        []uint32 // checksums of the unit's blocks
 	hashes      []uint32 // and their hashes

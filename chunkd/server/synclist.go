@@ -5,7 +5,8 @@ import (
 	"strake/proto/frame"
 )
 
-// sync starts an asynchronous Sync, which runs after the connection's earlier appends are stored (I4).
+// sync starts an asynchronous Sync, which runs after the connection's earlier appends are stored (I4 in
+// doc.go).
 func (c *conn) sync(r *request) error {
 	body, err := frame.DecodeSync(r.meta)
 	if err != nil {

@@ -71,8 +71,8 @@ func staleEpoch(r *shardtable.Row, epoch layout.Epoch) error {
 	return errs.New(errs.StaleEpoch, "", "epoch %d is over: shard %v answers to %d and above", epoch, r.Key(), r.MinEpoch())
 }
 
-// fits checks I4: stripes do not overlap, and their offsets ascend with their seqs. This lets an
-// index that is sorted by offset be listed by seq. i is e's insertion point in sh.Entries.
+// fits checks that stripes do not overlap, and that their offsets ascend with their seqs (I4 in doc.go).
+// This lets an index that is sorted by offset be listed by seq. i is e's insertion point in sh.Entries.
 //
 // Only a late stripe, one that precedes the index's tail, is looked up in the index. sh.Mu stays
 // held during that I/O, so that a conflicting stripe cannot be admitted meanwhile.

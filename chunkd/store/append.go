@@ -165,7 +165,7 @@ func (s *Store) appendLarge(sh *shardtable.Shard, a *Append, h *stripe.Header) e
 		err = datafile.WriteUnit(file, a.Payload[:layout.BlockSize], int64(h.Offset)+layout.BlockSize, nil)
 	}
 	if err != nil {
-		// No stripe covers a partly written unit, so its range must read as zeros (I8).
+		// No stripe covers a partly written unit, so its range must read as zeros (I8 in doc.go).
 		_ = file.PunchHole(int64(h.Offset), int64(h.Shape.Unit))
 	}
 	s.finishWrite(sh, h, file, err)

@@ -9,7 +9,8 @@ import (
 	"strake/internal/layout"
 )
 
-// addDoubts adds the doubts to a fenced shard's list.
+// addDoubts adds a fenced shard's doubts to its stripe list, each with an error. A doubt is an index record
+// that marks a stripe as once durable and now damaged.
 func (s *Store) addDoubts(sh *shardtable.Shard, list []Fenced) ([]Fenced, error) {
 	if !s.table.Row(sh.Slot).Doubts {
 		return list, nil

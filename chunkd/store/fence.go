@@ -18,7 +18,7 @@ import (
 )
 
 // Fence permanently rejects epochs below the given one, makes the shard's stripes durable, and
-// lists them. The order of its steps ensures that no append can add to the list afterwards (I3):
+// lists them. The order of its steps ensures that no append can add to the list afterwards (I3 in doc.go):
 //  1. Reject new requests of lower epochs, and wait for those in flight.
 //  2. Sync the data file.
 //  3. Commit the stripe records and the fence in one synced index batch.

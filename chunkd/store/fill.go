@@ -46,7 +46,7 @@ func (s *Store) Fill(ref frame.ShardRef, units []Unit, turns Turns) error {
 }
 
 // Record makes the units of any number of Fill calls durable. It syncs the data file and then
-// commits their records in one synced batch (I1). It needs only their headers and hashes, and skips
+// commits their records in one synced batch (I1 in doc.go). It needs only their headers and hashes, and skips
 // records that are unchanged. It returns the same errors as Fill.
 func (s *Store) Record(ref frame.ShardRef, units []Unit) error {
 	err := s.withCheckedUnits(ref, units, func(sh *shardtable.Shard, file *datafile.File, views []format.View) error {
@@ -163,7 +163,8 @@ func (s *Store) writeUnits(sh *shardtable.Shard, file *datafile.File, units []Un
 	return nil
 }
 
-// putRecords commits the stripe records that are missing or differ, and clears the stripes' doubts.
+// putRecords commits the stripe records that are missing or differ, and clears the stripes' doubts, which
+// are the index records that mark them as damaged.
 func (s *Store) putRecords(sh *shardtable.Shard, units []Unit, views []format.View) error {
 	b := s.index.NewBatch()
 	var blocks, stripes uint32

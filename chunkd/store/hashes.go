@@ -13,7 +13,7 @@ import (
 )
 
 // recordOf returns the value of a stripe record. It leaves the hashes out until the cell permits
-// them, and raises the superblock's version before it first includes them (I12).
+// them, and raises the superblock's version before it first includes them (I12 in doc.go).
 func (s *Store) recordOf(header []byte, hashes []uint32) ([]byte, error) {
 	if !s.super.Load().BlockHashes {
 		if s.opts.BlockHashes == nil || !s.opts.BlockHashes() {

@@ -47,8 +47,9 @@ func (s *Store) load() error {
 }
 
 // count totals the indexed stripes of a shard that is not finalized. If the list is unreadable, it
-// marks the shard doubtful. A record of another format version is a Version error, because skipping
-// it would make a durable write look as if it had never arrived.
+// marks the shard doubtful, which means that it may have lost durable stripes. A record of another format
+// version is a Version error, because skipping it would make a durable write look as if it had never
+// arrived.
 func (s *Store) count(r *shardtable.Row) error {
 	r.Stored, r.Stripes = 0, 0
 	err := s.index.StripesOf(r.Key(), func(offset layout.ShardOffset, seq layout.Seq, value []byte) error {

@@ -14,7 +14,7 @@ import (
 	"strake/internal/plantedbug"
 )
 
-// mover empties full log files in the background, one at a time.
+// mover empties full log files in the background, one at a time, by moving their units to the data files.
 func (s *Store) mover() {
 	defer s.done.Done()
 	defer s.log.Halt()
@@ -89,8 +89,8 @@ func (s *Store) moveAll() error {
 }
 
 // moveFile moves a log file's units: it writes and syncs the data files, and then commits the
-// records in one synced batch (I1, I5). Only then may the log file be reused. A reader with a stale
-// log position detects the move and retries. freed is false if a shard was skipped because another
+// records in one synced batch (I1 and I5 in doc.go). Only then may the log file be reused. A reader with a
+// stale log position detects the move and retries. freed is false if a shard was skipped because another
 // operation has exclusive access to it.
 func (s *Store) moveFile(f *applog.File) (freed bool, err error) {
 	live := s.log.LiveIn(f)
@@ -134,7 +134,7 @@ func (s *Store) moveFile(f *applog.File) (freed bool, err error) {
 type shardMove struct {
 	sh      *shardtable.Shard
 	entries []shardtable.Entry
-	lost    []shardtable.Entry // the entries that were unreadable and became doubts
+	lost    []shardtable.Entry // the entries that were unreadable, and were recorded as damaged; see putDoubt
 }
 
 // moveShard writes a shard's units to its data file, syncs it, and adds their

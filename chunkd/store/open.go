@@ -185,8 +185,9 @@ func (s *Store) makeDirs() error {
 	return s.data.SyncDir(".")
 }
 
-// loadMark reads the marks and checks that the index is this device's and is current. Open writes a new
-// incarnation to the index before the superblock, so an index that is behind must be stale (I9).
+// loadMark reads the index's checkpoints of the log (format.Mark), and checks that the index is this
+// device's and is current. Open writes a new incarnation to the index before the superblock, so an index
+// that is behind must be stale (I9 in doc.go).
 func (s *Store) loadMark(sb *format.Superblock, fresh bool) (format.Mark, error) {
 	var m format.Mark
 	for _, move := range [...]bool{true, false} {

@@ -16,7 +16,7 @@ import (
 //
 //   - The last batch may be torn. Unless the index marks it durable, it is assumed never to have been
 //     synced or acknowledged, and its damaged records are ignored.
-//   - Any other damaged record was durable, so its stripe gets a doubt.
+//   - Any other damaged record was durable, so its stripe is marked as damaged; see putDoubt.
 //   - Any other missing LSN was durable too, but its shard is unknown. All open shards become doubtful.
 //
 // Fenced shards are skipped, because the fence put all their stripes in the index.
@@ -85,7 +85,7 @@ func (s *Store) restore(f *applog.Found, b *pebble.Batch) error {
 	return nil
 }
 
-// markAllDoubtful marks every open, unfenced shard doubtful.
+// markAllDoubtful marks every open, unfenced shard doubtful: it may have lost durable stripes.
 func (s *Store) markAllDoubtful(b *pebble.Batch) error {
 	for k, i := range s.table.All() {
 		if r := s.table.Row(i); r.State != format.ShardOpen || r.Fence != 0 {

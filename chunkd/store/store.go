@@ -87,7 +87,8 @@ func (s *Store) changeSuperblock(change func(*format.Superblock)) error {
 	return nil
 }
 
-// Failed returns a channel that is closed when the device fails (I10). Later calls return Unavailable.
+// Failed returns a channel that is closed when the device fails (I10 in doc.go). Later calls return
+// Unavailable.
 func (s *Store) Failed() <-chan struct{} { return s.dev.Failed }
 
 // Refuse takes the device out of service as if it had failed. It is used when a later incarnation

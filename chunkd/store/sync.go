@@ -119,7 +119,7 @@ func leaveAll(shards []*shardtable.Shard) {
 	}
 }
 
-// syncFiled syncs the data files, and then commits their units' records in one synced batch (I1).
+// syncFiled syncs the data files, and then commits their units' records in one synced batch (I1 in doc.go).
 func (s *Store) syncFiled(work []shardtable.SyncWork) error {
 	var g errgroup.Group
 	g.SetLimit(maxParallelSyncs)

@@ -90,7 +90,7 @@ func (s *Shared) connect(ctx context.Context) (l *lane, err error) {
 
 func (s *Shared) dial(ctx context.Context) (*Conn, error) {
 	quiet := s.options
-	quiet.Logger = nil // a read may wait for more than one request
+	quiet.Logger = nil // the callers log the wait themselves, because it may span several requests
 	return Dial(ctx, quiet)
 }
 

@@ -93,9 +93,11 @@ func queryWaitReason(ctx context.Context, o Options, name string) string {
 	return cmp.Or(result.Reason, "the agent gave no reason")
 }
 
-// doExcludingLimit is like Do, for a context of package iotimeout, whose timeout excludes time spent
-// waiting for the volume's rate limit. Only the agent knows when a request waits for that limit, so the
-// agent enforces the timeout, and this side only checks that the agent still answers.
+// doExcludingLimit is like Conn.Do, for a request whose timeout must not count the time spent waiting for
+// the volume's rate limit. ctx must come from package iotimeout. Only the agent knows when a request waits
+// for that limit, so this function pauses the timeout of ctx, and has the agent enforce it. To detect a
+// hung agent meanwhile, it probes the agent over new connections, and fails the request if a probe times
+// out.
 func (s *Shared) doExcludingLimit(ctx context.Context, conn *Conn, r wire.Request, body []byte) (result []byte, err error) {
 	resume := iotimeout.Pause(ctx)
 	defer func() { resume(errors.Is(err, errs.Deadline)) }()
@@ -103,7 +105,7 @@ func (s *Shared) doExcludingLimit(ctx context.Context, conn *Conn, r wire.Reques
 	interval := max(time.Until(deadline)/2, replyGrace)
 	watching, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	probing, stopProbing := context.WithCancel(context.Background()) // its timeouts must run while that of ctx is paused
+	probing, stopProbing := context.WithCancel(context.Background()) // not derived from ctx, whose timeout is paused
 	defer stopProbing()
 	defer time.AfterFunc(interval, func() { stop(s.waitUntilUnresponsive(probing, interval)) }).Stop()
 	r.Flags |= wire.ExcludeLimit

@@ -91,7 +91,7 @@ func (m *Memory) Try(c Claim) (g Grant, admitted bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	a := m.shares.accountOf(c)
-	if !m.shares.admits(a) { // By I4, admitting this request cannot overtake an admissible waiter.
+	if !m.shares.admits(a) { // No waiting request is admissible (I4 in doc.go), so none is overtaken unfairly.
 		return Grant{}, false
 	}
 	return m.grant(a, c.Bytes), true

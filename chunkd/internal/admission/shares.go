@@ -5,20 +5,22 @@ import "container/list"
 // Memory is shared by dynamic thresholds, like the packet buffer of a network switch: the more memory a
 // user holds, the more it must leave free. A request is admitted while
 //
-//	held by its class + by its flow + by its Line + by its connection < alpha × free
+//	classBytes + flowBytes + queueBytes + connectionBytes < alpha * freeBytes
 //
-// So no class gets more than two thirds of the memory that the other classes do not use. Within a class, a
-// tenant that holds little memory is still admitted when a tenant that holds a lot must wait. The same
-// applies to jobs and connections. Nothing needs to be set aside for classes or tenants that are idle. The
-// request's own size does not count, or small requests could starve a large one.
+// The terms on the left are the bytes already held by the request's class, flow, queue and connection.
+// There is one queue for each Line, which is a combination of flow, job and kind of request. So no class
+// gets more than two thirds of the memory that the other classes do not use. Within a class, a tenant that
+// holds little memory is still admitted when a tenant that holds a lot must wait. The same applies to jobs
+// and connections. Nothing needs to be set aside for classes or tenants that are idle. The request's own
+// size does not count, or small requests could starve a large one.
 
 const (
 	alpha = 2
 	// maxReadBytes bounds the reads that one Line has in the scheduler, which serves a flow in the order of
 	// arrival. It is enough to keep a drive busy. Further reads wait here, where connections are served
-	// round-robin. The scheduler's own gate puts a similar bound on writes.
+	// round-robin. The scheduler's own admission limit puts a similar bound on writes.
 	maxReadBytes = 16 << 20
-	// In each round, a connection gets turnBytes, in at most turnRequests requests.
+	// In each round of deficit round robin, a connection gets turnBytes, in at most turnRequests requests.
 	turnBytes, turnRequests = 256 << 10, 16
 	// crowdedAt is the number of waiting connections at which a Line counts as crowded. It is high enough for a
 	// few clients with several connections each, which they need to keep a fast drive busy.
@@ -65,8 +67,8 @@ type account struct {
 	queue   *queue
 	held    int64
 	tickets []*Ticket
-	// used is how much of its turn the account has used. An account that overruns its turn skips later
-	// turns to compensate.
+	// used is how many of this round's turnBytes the account has used. An account that exceeds them skips
+	// later rounds to compensate.
 	used  int
 	place *list.Element // in queue.turns, while there are tickets
 }
@@ -128,7 +130,7 @@ func (s *shares) charge(a *account, bytes int64) {
 func (s *shares) threshold(q *queue) int64 {
 	switch {
 	case s.byClass[q.Class] == 0:
-		return 1 // I3
+		return 1 // A class that holds no memory is always admitted (I3 in doc.go).
 	case q.reads >= s.maxReads || q.readBytes >= maxReadBytes:
 		return 0
 	}

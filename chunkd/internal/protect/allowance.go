@@ -3,14 +3,15 @@ package protect
 import "strake/internal/qos"
 
 const (
-	// firstAllowance is the initial allowance of a class that has never run alongside the protected class
-	// on this server. It is a hundredth of a fast drive's throughput.
+	// firstAllowance is the initial rate limit (see allowance) of a class that has never run alongside the
+	// protected class on this server. It is a hundredth of a fast drive's throughput.
 	firstAllowance = 4 * qos.MinCeiling
 	// maxAllowance exceeds the rate of any device, and keeps a growing allowance from overflowing.
 	maxAllowance = 1 << 40
 )
 
-// rate is the work per second that each tenant of a class may do on each device.
+// rate is the work per second that each tenant of a class may do on each device. Work is measured in bytes,
+// with a minimum for each request; see qos.Work.
 type rate struct {
 	work int64
 	// writes is the rate for writing, which is at most work. It is separate because a harmless read rate,
@@ -18,7 +19,8 @@ type rate struct {
 	writes int64
 }
 
-// allowance is the rate that a guard grants to a class.
+// allowance is the rate limit that this server's controller (see guard) imposes on a class, to protect
+// another class's latency.
 type allowance struct {
 	rate
 	// busiest is the highest rate at which the class was seen.
@@ -27,7 +29,8 @@ type allowance struct {
 
 func (a *allowance) floor(maxSlowdown int64) int64 { return max(qos.MinCeiling, a.busiest/maxSlowdown) }
 
-// observe keeps the allowance at or above the floor that a load implies.
+// observe updates the class's peak rate, and keeps the allowance at or above its floor. The floor is the
+// peak rate divided by maxSlowdown, but at least qos.MinCeiling.
 func (a *allowance) observe(load qos.Load, maxSlowdown int64) {
 	a.busiest = max(a.busiest, load.Busiest)
 	a.work = max(a.work, a.floor(maxSlowdown))
@@ -60,8 +63,8 @@ func (a *allowance) grow(load qos.Load, ceiling int64, hasRoom bool) {
 }
 
 // reduceWriteRate lowers the write rate of a throttled load by up to a quarter. The first late request is the
-// only warning before a drive's buffer is full. The cut is proportional to the excess of late requests, so
-// the few late requests that the objective allows cost little throughput.
+// only warning before a drive's buffer is full. The reduction is proportional to the excess of late
+// requests, so the few late requests that the objective allows cost little throughput.
 func (a *allowance) reduceWriteRate(load qos.Load, excess float64, maxSlowdown int64) {
 	if load.Throttled && load.Written > 0 {
 		cut := int64(float64(a.writes) * min(excess/3, 0.25))
@@ -73,7 +76,8 @@ func (a *allowance) reduceWriteRate(load qos.Load, excess float64, maxSlowdown i
 func (a *allowance) halve(load qos.Load, maxSlowdown int64) {
 	level := load.Busiest
 	if load.Throttled && 2*load.Written > load.Work {
-		// Writes reach a device in bursts, which run at the allowance however low their mean is.
+		// Writes arrive in bursts that run at the full allowance, however low their mean rate is. So halve
+		// the allowance rather than the mean rate, but start from at most four times the mean.
 		level = min(a.writes, 4*load.Busiest)
 	}
 	a.work = max(min(a.work, level)/2, a.floor(maxSlowdown))

@@ -14,8 +14,9 @@ import (
 const (
 	// idleAfter is the time without a request after which a class counts as idle.
 	idleAfter = 2 * time.Second
-	// fullLinkMemory is how long requests that were late at clients count as a sign of a saturated link. After
-	// that, the link's queue builds up again briefly.
+	// fullLinkMemory is how long the network link is assumed to be saturated after clients have reported
+	// late requests that were on time at the server. When it expires, TCP windows return to their normal
+	// size (see Window.size), and the link's queue builds up again briefly.
 	fullLinkMemory = time.Minute
 	// maxFlows bounds the pairs of a tenant and a class that are counted.
 	maxFlows = 4096

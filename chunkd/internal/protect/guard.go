@@ -9,10 +9,13 @@ import (
 	"strake/proto/pb"
 )
 
-// cutAt is the debt, in late requests, at which an allowance is halved. A smaller debt often arises by chance.
+// cutAt is the number of excess late requests (guard.debt) at which a class's rate limit is halved. A
+// smaller number often arises by chance.
 const cutAt = 3
 
-// guard protects one class on one server. It is pure: time passes only in steps.
+// guard is one server's feedback controller for the latency objective of one class, the protected class. It
+// sets a rate limit, called an allowance, for each class of lower weight. It reads no clock and does no
+// I/O: the Reporter calls step at the end of each reporting interval.
 type guard struct {
 	// settings and ceilings are from the leader's last reply. settings is nil if that
 	// leader runs a release without guards.
@@ -23,14 +26,14 @@ type guard struct {
 	// armed says that the allowances apply. Arming takes one step, which detects the classes that are
 	// already running.
 	armed bool
-	// debt counts the late requests beyond those that the objective allows. Timely requests pay it off.
+	// debt counts the late requests beyond those that the objective allows. Timely requests reduce it.
 	debt float64
 	// justCut means that the last step halved an allowance. The next step still sees requests from
-	// before the cut.
+	// before that change.
 	justCut bool
 }
 
-// outcome sums the requests of the protected class, without those of excused tenants.
+// outcome sums the requests of the protected class, except those of tenants that the leader has exempted.
 func (g *guard) outcome(counts []count) (sum Outcome) {
 	for _, n := range counts {
 		if uint32(n.class) == g.settings.GetProtected() && !slices.Contains(g.settings.GetExcusedTenants(), uint32(n.tenant)) {
@@ -46,7 +49,7 @@ func (g *guard) excess(counts []count) float64 {
 	return float64(sum.Late) - qos.AllowedLate*float64(sum.Requests)
 }
 
-// hasRoom reports whether the counts would meet an objective that is tightPart times as strict.
+// hasRoom reports whether the counts would also meet a latency objective that is divided by tightPart.
 func (g *guard) hasRoom(counts []count) bool {
 	sum := g.outcome(counts)
 	return float64(sum.Tight) <= qos.AllowedLate*float64(sum.Requests)

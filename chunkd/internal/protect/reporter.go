@@ -18,11 +18,13 @@ const (
 	reportTimeout = time.Second
 	// ceilingTTL is how long ceilings stay in effect without a leader. It outlasts an election.
 	ceilingTTL = 10 * time.Second
-	// alarmInterval is how often the guards look for late requests between two reports.
+	// alarmInterval is how often the server checks for late requests between two reports.
 	alarmInterval = qos.ReportInterval / 4
 )
 
-// Reporter connects a Counter and the schedulers to the guards and the leader. Set the exported fields, and call Run.
+// Reporter sends the Counter's counts and the devices' load to the leader, and runs a local controller (see
+// guard) for each protected class. It applies the rate limits from both to the schedulers: the leader's
+// ceilings and the guards' allowances. Set the exported fields, and call Run.
 type Reporter struct {
 	Server  layout.ServerID
 	Counter *Counter
@@ -70,7 +72,7 @@ func (r *Reporter) Forget(class layout.Class) {
 	}
 }
 
-// tick closes the reporting interval if its time is up or a guard must cut a rate, and returns the report
+// tick closes the reporting interval if its time is up or a guard must halve a rate, and returns the report
 // for that interval. active means that a protected class is in use.
 func (r *Reporter) tick(now time.Time) (report *pb.ReportLatencyRequest, active bool) {
 	r.mu.Lock()

@@ -20,8 +20,8 @@ const (
 	WindowValid = 50 * time.Millisecond
 	// minQueueDelay covers the time that busy hosts take to acknowledge a packet.
 	minQueueDelay = time.Millisecond
-	// paceGain keeps the pacing rate above the ceiling, because an allowance grows only while the scheduler
-	// is what throttles the requests.
+	// paceGain keeps the pacing rate above the ceiling, because the server raises its own rate limit (see
+	// allowance) only while the scheduler is what throttles the requests.
 	paceGain = 1.25
 )
 

@@ -34,7 +34,7 @@ func (t *operation) readOwnBlocks(ctx context.Context, ref frame.ShardRef, at la
 	return err
 }
 
-// hashesOf returns the hashes of a unit's blocks, except those of its holes.
+// hashesOf returns the hashes of a unit's blocks, except those of its holes, which could not be decoded.
 func hashesOf(unit []byte, holes []int) []uint32 {
 	hashes := blocksum.AppendHashes(nil, unit)
 	for _, row := range holes {

@@ -10,7 +10,8 @@ import (
 	"strake/proto/pb"
 )
 
-// ShardCheck is what CheckParity found in one shard.
+// ShardCheck is what CheckParity found in one shard. A row is the blocks at one offset in all shards, and
+// its culprit is the one block that makes it inconsistent; see culprit.go.
 type ShardCheck struct {
 	Shard    *pb.ShardRef
 	Corrupt  bool     // it returned data that fails its checksums

@@ -21,7 +21,7 @@ type operation struct {
 
 	written    uint64
 	stripes    uint32
-	crossCheck bool // the target's own units are compared with the rest of their rows
+	crossCheck bool // the target's own blocks are checked against the other shards; see culprit.go
 	disputed   bool // one of the target's blocks matches its checksums, but differs from the decoded block
 
 	holes     map[layout.Seq][]int // blocks that could not be decoded, by stripe

@@ -24,7 +24,8 @@ func (t *operation) keepDamaged(w *stripeFetch, shard layout.ShardIndex, unit []
 	w.damagedUnits[shard] = unit
 }
 
-// rows are the blocks of a stripe that match their checksums.
+// rows holds the blocks of a stripe that match their checksums. A row is the blocks at one offset in all
+// shards.
 type rows struct {
 	header *stripe.Header
 	blocks [][][]byte // by row and shard

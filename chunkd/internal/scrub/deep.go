@@ -17,7 +17,8 @@ import (
 // placementTimeout bounds the lookup of a segment's shard locations.
 const placementTimeout = 30 * time.Second
 
-// errDamaged says why a segment's rows could not all be compared.
+// errDamaged says why a segment's rows could not all be compared. A row is the data and parity blocks at
+// one offset in all shards.
 var errDamaged = errs.New(errs.Corrupt, "", "the segment has damaged blocks; repeat the deep scrub once they are repaired")
 
 // compares reports whether the scrub compares a segment's parity when it reaches this shard. It does so only at the

@@ -13,9 +13,10 @@ import (
 	"strake/proto/frame"
 )
 
-// Shards from before a cell was finalized lack block hashes. Once hashes are permitted, a scan finds those
-// shards in the index, and each cycle adds hashes to the ones that it reads. No new shard lacks them, so
-// once all of a device's shards have hashes, its history records that, and it is never scanned again.
+// Shards written before a cell's upgrade was finalized lack block hashes. Once hashes are permitted, a scan
+// finds those shards in the index, and each cycle adds hashes to the ones that it reads. No new shard lacks
+// them, so once all of a device's shards have hashes, its history records that, and it is never scanned
+// again.
 
 const (
 	// permitPoll is how often a device checks whether hashes are permitted yet.

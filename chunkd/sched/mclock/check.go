@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Check verifies the core's invariants. The error names the one that is broken.
+// Check verifies the core's invariants, I1 to I6 in doc.go. The error names the one that is broken.
 func (c *Core) Check() error {
 	waiting, running := 0, 0
 	for _, f := range c.order {

@@ -45,7 +45,7 @@ func (c *Core) Next(now time.Duration) (r *Request, wait time.Duration) {
 	return r, 0
 }
 
-// promote makes flows eligible once their limit tags are due.
+// promote makes throttled flows eligible again once their limit and ceiling allow their next request.
 func (c *Core) promote(now time.Duration) {
 	for f, at := c.heaps[byLimit].top(); f != nil && at <= int64(now); f, at = c.heaps[byLimit].top() {
 		c.place(now, f)
@@ -83,7 +83,7 @@ func (c *Core) isSoleNext(now time.Duration, f *flow) bool {
 }
 
 // pick chooses the flow to serve. That is the flow whose reservation has been due longest, or else the one with
-// the smallest P among those within their limits. It returns nil if all flows must wait.
+// the smallest weight tag (P in doc.go) among those within their limits. It returns nil if all flows must wait.
 func (c *Core) pick(now time.Duration) (f *flow, reserved bool) {
 	due, at := c.heaps[byReserve].top()
 	share, _ := c.heaps[byWeight].top()
@@ -100,8 +100,9 @@ func (c *Core) pick(now time.Duration) (f *flow, reserved bool) {
 	return due, true
 }
 
-// lag shifts the clock of all R tags when the earliest one is more than catchUp in the past. All tags shift
-// equally, so that reservations shrink in proportion if they cannot all be met.
+// lag sets back the clock against which reservation tags are compared, so that first, the earliest tag, is
+// overdue by at most catchUp. All tags shift equally, so that reservations shrink in proportion if they
+// cannot all be met.
 func (c *Core) lag(now, first time.Duration) {
 	c.behind = max(c.behind, now-first-catchUp)
 }

@@ -59,8 +59,9 @@ func (c *Core) ParamsOf(k Key) Params {
 	return c.classes[k.Class].params
 }
 
-// adopt changes a flow's parameters, and carries over its debt and credit. Shares of cell-wide rates change
-// every second, and a reset would let an extra piece through each time.
+// adopt changes a flow's parameters, and rescales its tags (see doc.go) so that it stays as far ahead of or
+// behind its rates as it was. A device's share of a cell-wide rate changes every second, and resetting the
+// tags would let an extra piece through each time.
 func (c *Core) adopt(now time.Duration, f *flow, p Params) {
 	if f.params == p {
 		c.place(now, f) // the class's target may have changed

@@ -23,11 +23,12 @@ const (
 	// retargetEvery is how often the target and quanta are recomputed while they derive from a class's
 	// target, so that the core notices when the class becomes idle.
 	retargetEvery = 100 * time.Millisecond
-	// rebaseAt keeps P tags from overflowing.
+	// rebaseAt keeps weight tags from overflowing.
 	rebaseAt = 1 << 60
 )
 
-// Core schedules one device. See the package documentation.
+// Core schedules one device. The package documentation explains each flow's three start tags: R for its
+// reservation, L for its limit and P for its weight.
 type Core struct {
 	opts      Options
 	classes   [256]class
@@ -315,7 +316,7 @@ func (c *Core) ended(now time.Duration, r *Request) *flow {
 	return f
 }
 
-// Cancel removes a request that is queued or waiting at the gate. It returns false if the request is neither.
+// Cancel removes a request that is queued or waiting for admission. It returns false if the request is neither.
 func (c *Core) Cancel(now time.Duration, r *Request) bool {
 	f := r.flow
 	switch r.state {

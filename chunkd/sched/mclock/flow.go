@@ -15,18 +15,18 @@ type Key struct {
 }
 
 const (
-	// slack is how far R tags may lag behind the clock for a flow that was busy a
-	// moment ago. It makes up for late timers and for the gap between a reply and
-	// the next request.
+	// slack is how far the reservation tag (R in doc.go) may lag behind the clock for a flow that was busy
+	// a moment ago. It makes up for late timers and for the gap between a reply and the next request.
 	slack = 10 * time.Millisecond
-	// burst is how far L tags may lag. A load with a low queue depth moves from device to device, and would
-	// otherwise lose each device's share of its limit between visits.
+	// burst is how far the limit tag (L) may lag. A load with a low queue depth moves from device to
+	// device, and would otherwise lose each device's share of its limit between visits.
 	burst = 250 * time.Millisecond
 	// A flow that was idle for burstExpiry resumes without a burst.
 	burstExpiry = time.Second
 	// catchUp bounds how far back a flow may catch up on a reservation that could not be met.
 	catchUp = 100 * time.Millisecond
-	// A flow that was idle for debtExpiry resumes without debt in its P tag.
+	// A flow that was idle for debtExpiry resumes with its weight tag (P) at the current virtual time, even
+	// if it had received more than its share.
 	debtExpiry = 100 * time.Millisecond
 	// maxCredit bounds a flow's credit: the device time that it missed while its queue was briefly empty,
 	// and may catch up on. The credit pays for up to creditPart quarters of each request's cost.
@@ -41,12 +41,12 @@ type flow struct {
 	key   Key
 	pos   [heaps + 1]int // 1 + the index in each heap, or 0 if the flow is not in it
 	queue list
-	gate  list
+	gate  list // writes that wait for admission; see gate.go
 
 	params      Params
 	queuedBytes int64         // the total size of queue
 	queuedCost  time.Duration // the total cost of queue, as estimated when each request arrived
-	held        int64         // bytes admitted through the gate and not released
+	held        int64         // bytes of admitted writes that are not released yet
 
 	reserve, limit tag
 	paced          time.Duration // start tag under its class's ceiling

@@ -2,10 +2,10 @@ package mclock
 
 // These are the heaps that hold flows with queued requests.
 const (
-	byReserve = iota // by R: flows with a reservation
-	byLimit          // by L: flows that are waiting for their limit
-	byWeight         // by P: flows that may be served
-	byUrgency        // by P: flows in byWeight whose class has a latency target
+	byReserve = iota // by reservation tag: flows with a reservation
+	byLimit          // by limit tag: flows that are waiting for their limit
+	byWeight         // by weight tag: flows that may be served
+	byUrgency        // by weight tag: flows in byWeight whose class has a latency target
 	heaps
 	bySiblingTag = heaps // kept in each flow rather than in the core: its jobs with queued requests
 )

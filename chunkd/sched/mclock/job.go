@@ -7,9 +7,10 @@ import (
 	"strake/internal/qos"
 )
 
-// A job has a flow inside the flow of its tenant and class, its parent. It has its own queue, gate
-// and reservation. It shares the parent's weight and limit, so a tenant gains nothing by having many
-// jobs. The parent's dispatch slots are shared evenly among its jobs and its own queue.
+// A job has a flow inside the flow of its tenant and class, its parent. It has its own queue, reservation
+// and gate, which limits its buffered writes (see gate.go). It shares the parent's weight and limit, so a
+// tenant gains nothing by having many jobs. The parent's dispatch slots are shared evenly among its jobs
+// and its own queue.
 
 const (
 	// jobGates is the capacity of a tenant's gate divided by the capacity of a job's gate.
@@ -18,7 +19,7 @@ const (
 	jobDepths = 4
 	// jobIdle is the minimum time for which an idle job's flow keeps its statistics.
 	jobIdle = time.Minute
-	// jobDebt bounds how far reservations of jobs push their parent's L tag ahead. The reservations may
+	// jobDebt bounds how far reservations of jobs push their parent's limit tag ahead. The reservations may
 	// exceed a limit that was set later, and must not block the tenant after they end.
 	jobDebt = time.Second
 )

@@ -3,16 +3,17 @@ package mclock
 import "time"
 
 const (
-	// A piece's latency counts as contention above the higher of two thresholds. One is latency.best for
-	// its size, plus contendedAfter times the latency target. The other is jitter times its unloaded
-	// latency, which allows for the device's own variation. Pacing cannot reduce that.
+	// A piece's latency counts as contention above the higher of two thresholds. One is a low percentile of
+	// the latency for its size (latency.best), plus contendedAfter times the latency target. The other is
+	// jitter times its unloaded latency, which allows for the device's own variation. Pacing cannot reduce
+	// that.
 	contendedAfter = 2
 	jitter         = 3
 	// 1/contendedShare of the time may be contended, in bursts of up to contendedBurst.
 	contendedShare = 25
 	contendedBurst = 10 * time.Millisecond
-	// When the bucket exceeds contendedBurst by maxContended, maintenance is throttled to minMaintenanceRate bytes
-	// a second, or to its reservation if that is higher.
+	// When the leaky bucket below exceeds contendedBurst by maxContended, maintenance is throttled to
+	// minMaintenanceRate bytes a second, or to its reservation if that is higher.
 	maxContended       = 20 * time.Millisecond
 	minMaintenanceRate = 4 << 20
 	// maxMaintenanceDelay bounds one wait, so that no request times out, however many are waiting.

@@ -55,7 +55,7 @@ type state uint8
 const (
 	idle state = iota
 	queued
-	gated // waits at the gate of its flow
+	gated // a write that waits for admission; see gate.go
 	running
 )
 

@@ -62,7 +62,7 @@ type FlowStats struct {
 	Reserved              uint64        // dispatched by reservation
 	Late                  uint64        // refused because of their deadline
 	Refused               uint64        // refused because a queue was full
-	Gated                 uint64        // had to wait at the gate
+	Gated                 uint64        // writes that had to wait for admission; see gate.go
 	GateTime              time.Duration // total wait at the gate, which Queue does not include
 	Throttled             time.Duration
 	LimitWaits            uint64        // grows while the flow is throttled by its limit, as opposed to a ceiling

@@ -35,8 +35,8 @@ type width struct {
 	// These count the completions of this round: all of them, those slower than allowed, and those that would have
 	// been fast enough with one more request in flight.
 	seen, slow, withHeadroom int
-	wanted                   bool
-	probe                    int // the number of requests that must still run alone
+	wanted                   bool // requests have waited for the device in this round
+	probe                    int  // the number of requests that must still run alone
 	probed                   time.Duration
 	lone                     *Request // the request that has had the device to itself so far, if any
 }

@@ -7,10 +7,10 @@ import (
 	"strake/proto/frame"
 )
 
-// A log file cycles through three states: free -> active (receives batches) -> full (awaits the mover).
+// A log file cycles through three states: free -> active (receives batches) -> full. A full file waits for
+// the mover, the store's goroutine that copies its records to the data files and then frees it.
 
-// OldestFull returns the full file with the lowest LSNs, once all its records are
-// published.
+// OldestFull returns the full file with the lowest LSNs, once Publish has been called for all its records.
 func (l *Log) OldestFull() *File {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -53,7 +53,8 @@ type File struct {
 }
 
 // Log makes small appends durable, with one write and one fdatasync for all waiting records of any
-// volume. It never grows: when no file is free, Commit waits for the mover.
+// volume. It never grows: when no file is free, Commit waits for the mover, the store's goroutine that
+// copies the records of full files to the data files.
 type Log struct {
 	fs        vfs.FS
 	dev       *device.Device
@@ -283,7 +284,7 @@ func (l *Log) Marks() (freed, durable format.LSN) {
 }
 
 // Read reads a record and checks its LSN, because the file may be reused at any time. It retries a
-// failed read once, because the store persists a doubt for an unreadable record.
+// failed read once, because the store durably marks an unreadable record's stripe as damaged.
 func (l *Log) Read(file *File, pos int64, lsn format.LSN, b []byte) (header, payload []byte, err error) {
 	_, err = file.File.ReadAt(b, pos)
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 	"strake/internal/vfs"
 )
 
-// Check verifies that the log is within its size limit and that its marks are in order (I5).
+// Check verifies that the log is within its size limit and that its freed, durable and next LSNs are in
+// order (I5 in package store).
 func (l *Log) Check() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -50,7 +50,7 @@ func CheckRecord(key layout.ShardKey, offset layout.ShardOffset, seq layout.Seq,
 }
 
 // SeekSeq moves to the first stripe whose seq is at least from. Keys are sorted by offset and seqs
-// ascend with offsets (I4), so it does a binary search over offsets.
+// ascend with offsets (I4 in package store), so it does a binary search over offsets.
 func SeekSeq(it Iterator, key layout.ShardKey, length layout.ShardOffset, from layout.Seq) (ok bool, err error) {
 	seek := func(offset layout.ShardOffset, seq layout.Seq) (layout.ShardOffset, layout.Seq, bool) {
 		if !it.SeekGE(format.AppendStripeKey(nil, format.KindStripe, key, offset, seq)) {

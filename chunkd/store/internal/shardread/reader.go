@@ -81,8 +81,8 @@ func (r *Reader) Unpin(sh Pinned) {
 	}
 }
 
-// check refuses a range outside the shard, and one that touches a doubtful stripe: its place in
-// the data file was never written and would read as zeros.
+// check refuses a range outside the shard, and one that touches a stripe whose log record was damaged: its
+// place in the data file was never written and would read as zeros.
 func (r *Reader) check(row *shardtable.Row, g frame.ReadRange) error {
 	if err := row.CheckRange(g); err != nil || !row.Doubts {
 		return err

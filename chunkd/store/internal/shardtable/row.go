@@ -54,7 +54,7 @@ type Row struct {
 	State      format.ShardState // 0 means that the slot is free
 	Flags      format.ShardFlags
 	Fenced     bool // the fence is durable
-	Doubts     bool // some stripes have a doubt in the index
+	Doubts     bool // the index marks some stripes as damaged
 }
 
 func (r *Row) Key() layout.ShardKey { return layout.ShardKey{Segment: r.Segment, Shard: r.Shard} }

@@ -58,10 +58,10 @@ func (e *Entry) HeaderBytes() []byte {
 
 // Shard is the in-memory state of a shard that is in use.
 //
-// Large appends, syncs (Enter) and the mover (TryEnter) run concurrently and count in Inflight. A fence,
-// finalize, delete or repair calls EnterExclusive, which keeps new callers out and waits until Inflight is
-// zero. Only that caller can then change Entries, so it does its I/O without holding Mu. Reads are never
-// excluded.
+// Large appends, syncs (Enter) and the mover, which empties the append log (TryEnter), run concurrently and
+// count in Inflight. A fence, finalize, delete or repair calls EnterExclusive, which keeps new callers out
+// and waits until Inflight is zero. Only that caller can then change Entries, so it does its I/O without
+// holding Mu. Reads are never excluded.
 type Shard struct {
 	Slot Slot
 	Ref  frame.ShardRef

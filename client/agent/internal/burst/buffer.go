@@ -28,7 +28,8 @@ type Config struct {
 	Log  *slog.Logger
 }
 
-// Buffer holds parts until they are drained. It is safe for concurrent use.
+// Buffer holds parts, each one rank's data of a checkpoint, on a local drive until they are drained (copied
+// to the cell). It is safe for concurrent use.
 type Buffer struct {
 	cfg   Config
 	dir   *os.File // locked

@@ -20,7 +20,7 @@ const (
 // errLost marks data that is missing or corrupt on the local drive.
 var errLost = errors.New("the buffered data is lost")
 
-// drainAll drains a tenant's queue until ctx ends.
+// drainAll copies a tenant's queued parts to the cell, until ctx ends.
 func (b *Buffer) drainAll(ctx context.Context, t *tenant) {
 	for pause := firstRetry; ; {
 		var retry <-chan time.Time

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// tenant is one tenant's use of the buffer. Each has a drain of its own, because a rate limit
-// or a quota can delay a drain indefinitely.
+// tenant is one tenant's use of the buffer. Each has its own goroutine that drains its data to the cell,
+// because a rate limit or a quota can delay a drain indefinitely.
 type tenant struct {
 	space *semaphore.Weighted // the buffer's space, as if there were no other tenant
 	wake  chan struct{}

@@ -27,7 +27,7 @@ type flow struct {
 }
 
 // limiter holds each flow's backlog in the agent rather than in the disk's queue, where other flows would wait
-// behind it (C4). The zero value is ready for use.
+// behind it (C4 in doc.go). The zero value is ready for use.
 type limiter struct {
 	mu          sync.Mutex          // guards all below, and the users of each flowQueue
 	flowQueues  map[flow]*flowQueue // for the flows that have reads, and for the most recent flow
