@@ -211,7 +211,7 @@ func (s *Server) checkMetricsAddress(ctx context.Context) error {
 // serve starts all goroutines.
 func (s *Server) serve() {
 	cfg := server.Config{Cell: s.identity.cell, Server: s.id, Limits: s.cfg.Limits, Policy: s.cfg.Policy, Logger: s.log, Yield: s.cfg.yield}
-	keep := janitor.Config{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: transport.Dialer(s.cfg.Policy), RDMA: s.cfg.Policy.RDMA, Logger: s.log, Yield: s.cfg.yield, BlockHashes: s.storesBlockHashes,
+	janitorCfg := janitor.Config{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: transport.Dialer(s.cfg.Policy), RDMA: s.cfg.Policy.RDMA, Logger: s.log, Yield: s.cfg.yield, BlockHashes: s.storesBlockHashes,
 		Unhashed:    s.noteUnhashed,
 		RebuildRate: s.cfg.Upkeep.RebuildRate, ScrubRate: s.cfg.Upkeep.ScrubRate, ScrubCycle: s.cfg.Upkeep.ScrubCycle, SweepEvery: s.cfg.Upkeep.SweepEvery}
 	for _, d := range s.devices {
@@ -226,10 +226,10 @@ func (s *Server) serve() {
 	s.classes.reporter = reporter
 	for i, d := range cfg.Devices {
 		s.classes.disks[d.ID] = s.devices[i].disk
-		keep.Devices = append(keep.Devices, janitor.Device{ID: d.ID, Store: s.device(d.ID), Sched: s.plane.Sched(d.ID), Dir: s.devices[i].fs, Logger: s.log})
+		janitorCfg.Devices = append(janitorCfg.Devices, janitor.Device{ID: d.ID, Store: s.device(d.ID), Sched: s.plane.Sched(d.ID), Dir: s.devices[i].fs, Logger: s.log})
 	}
-	keep.Made, keep.Gone = s.plane.Made, s.plane.Gone
-	s.janitor = janitor.New(keep)
+	janitorCfg.Made, janitorCfg.Gone = s.plane.Made, s.plane.Gone
+	s.janitor = janitor.New(janitorCfg)
 	s.nameCalls = newNameCalls()
 	options := append(rpc.ServerOptions(s.cfg.Policy), server.Typed(s.identity.cell)...)
 	s.grpc = grpc.NewServer(append(options, grpc.ChainUnaryInterceptor(s.nameCalls.intercept), grpc.NumStreamWorkers(callWorkers))...)

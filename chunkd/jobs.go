@@ -11,8 +11,8 @@ import (
 // jobs reports the demand of jobs to the metadata leader, and applies the reservation shares in its reply to
 // the schedulers. Only the heartbeat goroutine uses it.
 type jobs struct {
-	served map[layout.DeviceID]map[mclock.Key]done // totals at the last heartbeat
-	set    map[jobOn]qos.Rate                      // reservations that the schedulers have
+	served map[layout.DeviceID]map[mclock.Key]workTotals // totals at the last heartbeat
+	set    map[jobOn]qos.Rate                            // reservations that the schedulers have
 }
 
 // jobOn is a job's work on a device.
@@ -29,19 +29,19 @@ type jobShare struct {
 
 // demands lists the jobs that had work on a device in the seconds since the last call.
 func (j *jobs) demands(d server.DeviceStats, seconds float64) (list []*pb.JobDemand) {
-	totals := make(map[mclock.Key]done, len(d.Jobs))
+	totals := make(map[mclock.Key]workTotals, len(d.Jobs))
 	for _, s := range d.Jobs {
 		if s.Job == qos.ServiceJob {
 			continue
 		}
-		totals[s.Key] = done{served: s.Served, hits: s.Hits, waiting: s.Waiting}
+		totals[s.Key] = workTotals{served: s.Served, hits: s.Hits, waiting: s.Waiting}
 		if served, hits, wanted := totals[s.Key].since(j.served[d.Device][s.Key], seconds); !wanted.IsZero() || !hits.IsZero() {
 			key := &pb.JobKey{Class: uint32(s.Class), Tenant: uint32(s.Tenant), Id: uint64(s.Job)}
 			list = append(list, &pb.JobDemand{Device: uint64(d.Device), Key: key, Served: rateOut(served.Plus(hits)), Wanted: rateOut(wanted)})
 		}
 	}
 	if j.served == nil {
-		j.served = map[layout.DeviceID]map[mclock.Key]done{}
+		j.served = map[layout.DeviceID]map[mclock.Key]workTotals{}
 	}
 	j.served[d.Device] = totals
 	return list

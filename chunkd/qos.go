@@ -28,7 +28,7 @@ type classes struct {
 	version    uint64                     // version of known
 	known      map[layout.Class]qos.Class // definitions from the leader; empty means built-in defaults
 	set        map[workOn]qos.Params      // parameters that were applied in place of the defaults
-	before     map[workOn]done            // totals at the last heartbeat
+	before     map[workOn]workTotals      // totals at the last heartbeat
 	active     map[workOn]bool            // tenants that had work between the last two heartbeats
 	own        map[workOn]bool            // tenants with shares of their own
 	jobs       jobs
@@ -46,15 +46,16 @@ type workOn struct {
 	tenant layout.TenantID // 0 means all tenants
 }
 
-// done holds work totals. Read cache hits are reported as served, but are not demand on the device.
-type done struct {
+// workTotals holds cumulative counts of work. Read cache hits are reported as served, but are not demand on
+// the device.
+type workTotals struct {
 	served, hits, waiting qos.Rate
 	limitWaits            uint64
 }
 
 // since returns the rates between the earlier totals was and d, which are the given number of seconds
 // apart. wanted is the served work plus the queued work.
-func (d done) since(was done, seconds float64) (served, hits, wanted qos.Rate) {
+func (d workTotals) since(was workTotals, seconds float64) (served, hits, wanted qos.Rate) {
 	rate := func(now, was qos.Rate) qos.Rate {
 		return qos.Rate{Bytes: perSecond(now.Bytes-was.Bytes, seconds), Ops: perSecond(now.Ops-was.Ops, seconds)}
 	}
@@ -69,7 +70,7 @@ type peak struct {
 }
 
 func newClasses(plane *server.Server, found func(layout.DeviceID) (calibrated, bool)) *classes {
-	c := &classes{plane: plane, found: found, known: map[layout.Class]qos.Class{}, set: map[workOn]qos.Params{}, before: map[workOn]done{}, peaks: map[layout.DeviceID]peak{}, capacities: map[layout.DeviceID]qos.Rate{}}
+	c := &classes{plane: plane, found: found, known: map[layout.Class]qos.Class{}, set: map[workOn]qos.Params{}, before: map[workOn]workTotals{}, peaks: map[layout.DeviceID]peak{}, capacities: map[layout.DeviceID]qos.Rate{}}
 	c.disks = map[layout.DeviceID]disk.Disk{}
 	c.publish()
 	return c
@@ -82,7 +83,7 @@ func (c *classes) report(r *pb.HeartbeatRequest, now time.Time) {
 	first := c.at.IsZero()
 	c.at = now
 	before := c.before
-	c.before, c.active = map[workOn]done{}, map[workOn]bool{}
+	c.before, c.active = map[workOn]workTotals{}, map[workOn]bool{}
 	tenants := map[layout.TenantID]qos.Rate{}
 	for _, d := range c.plane.Stats() {
 		c.sumUp(d)

@@ -15,9 +15,9 @@ const (
 	// rdmaCheckEvery is how often the RDMA device is checked. A faulty one can block, so the heartbeat loop
 	// does not query it directly.
 	rdmaCheckEvery = 2 * time.Second
-	// keptFallback is how long a fallback is reported after its connection began, so that fallbacks of
+	// fallbackRetention is how long a fallback is reported after its connection began, so that fallbacks of
 	// short-lived commands are visible too.
-	keptFallback = 10 * time.Minute
+	fallbackRetention = 10 * time.Minute
 )
 
 // rdmaState is the RDMA device of the server's data address, or the reason why there is none.
@@ -48,16 +48,16 @@ func (s *Server) checkRDMA(local netip.Addr) *rdma.Fallback {
 		check = s.cfg.Policy.RDMA.Port // RDMA works, so skip Check's test connection; real ones report their failures
 	}
 	port, why := check(local)
-	now := &rdmaState{local: local, fallback: why}
+	state := &rdmaState{local: local, fallback: why}
 	if why == nil {
-		now.device = port.String()
-		now.link = link.FindRDMA(os.DirFS("/"), port.Device, port.Number, port.GIDIndex)
+		state.device = port.String()
+		state.link = link.FindRDMA(os.DirFS("/"), port.Device, port.Number, port.GIDIndex)
 	}
-	s.rdma.Store(now)
+	s.rdma.Store(state)
 	switch {
-	case old != nil && old.device == now.device:
+	case old != nil && old.device == state.device:
 	case why == nil:
-		s.log.Info("RDMA is ready", "device", now.device, "gid", port.GID)
+		s.log.Info("RDMA is ready", "device", state.device, "gid", port.GID)
 	case !why.Reason.Lasting():
 		s.log.Warn("cannot use RDMA", "reason", why.Detail, "hint", why.Reason.Hint())
 	}
@@ -91,7 +91,7 @@ func (s *Server) transport(now time.Time) *pb.Transport {
 		}
 		t.TcpConnections += uint32(c.Open)
 		unremarkable := c.Reason == rdma.NotOffered && s.cfg.Policy.RDMA.Disabled() != nil // neither end wants RDMA
-		if !unremarkable && (c.Open > 0 || now.Sub(c.At) < keptFallback) {
+		if !unremarkable && (c.Open > 0 || now.Sub(c.At) < fallbackRetention) {
 			t.Fallbacks = append(t.Fallbacks, &pb.RdmaCause{Reason: string(c.Reason), Detail: c.Detail, Peer: c.Peer, Open: uint32(c.Open)})
 		}
 	}

@@ -26,7 +26,7 @@ func (c *conn) append(r *request) error {
 	if err != nil {
 		return c.refuseAppend(r, err)
 	}
-	slow := r.Payload > smallAppend || c.lane.active() || r.dev.writes.estimate(r.Payload) > inlineWrite || !r.canDispatch(true, r.Payload)
+	slow := r.Payload > smallAppend || c.appends.active() || r.dev.writes.estimate(r.Payload) > inlineWrite || !r.canDispatch(true, r.Payload)
 	inPlace := !slow && len(c.in.buffered()) >= r.Payload
 	if !inPlace {
 		if err := c.takeMemory(r); err != nil {

@@ -59,7 +59,7 @@ func (b *batch) add(rep *frame.Reply, meta []byte, pieces []piece) {
 	rep.Encode(at, meta)
 	b.commit(n)
 	for _, p := range pieces {
-		b.cut()
+		b.endRun()
 		b.runs, b.held = append(b.runs, p.bytes), append(b.held, p.buf)
 		b.bytes += len(p.bytes)
 	}
@@ -77,8 +77,8 @@ func (b *batch) addError(rep *frame.Reply, err error) {
 // errorLen is the longest error reply.
 const errorLen = frame.HeaderLen + 2 + 2*2048
 
-// cut ends the run of slab bytes that large payloads will follow.
-func (b *batch) cut() {
+// endRun ends the run of slab bytes that large payloads will follow.
+func (b *batch) endRun() {
 	if b.used > b.taken {
 		b.runs = append(b.runs, b.slab.bytes[b.taken:b.used])
 		b.taken = b.used

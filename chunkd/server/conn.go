@@ -22,8 +22,8 @@ import (
 	"strake/proto/tlsconn"
 )
 
-// conn is one connection. The goroutine that runs serve owns its mutable fields, except that slots, jobs, lane
-// and reads synchronize themselves, and writing guards socket writes.
+// conn is one connection. The goroutine that runs serve owns its mutable fields, except that slots, jobs,
+// appends and reads synchronize themselves, and writing guards socket writes.
 type conn struct {
 	srv     *Server
 	nc      net.Conn
@@ -43,10 +43,10 @@ type conn struct {
 	// hasWorked is set once the connection has carried a request other than a list or a probe.
 	hasWorked bool
 
-	slots chan struct{}  // request slots: one element per asynchronous request; see handOver
-	jobs  sync.WaitGroup // counts asynchronous reads and goroutines
-	lane  lane
-	reads reads
+	slots   chan struct{}  // request slots: one element per asynchronous request; see handOver
+	jobs    sync.WaitGroup // counts asynchronous reads and goroutines
+	appends appendQueue
+	reads   reads
 
 	starting []*request      // reads that are prepared, see startReads
 	tickets  []*sched.Ticket // scratch space for startReads, as is ios
@@ -201,7 +201,7 @@ func (c *conn) flush(b *batch) error {
 	if len(b.runs) == 0 {
 		err = c.sock.Write(b.slab.bytes[:b.used])
 	} else {
-		b.cut()
+		b.endRun()
 		err = c.sock.Writev(b.runs)
 	}
 	if err != nil {
@@ -216,7 +216,7 @@ func (c *conn) tryFlush(b *batch) bool {
 	if !c.writing.TryLock() {
 		return false
 	}
-	b.cut()
+	b.endRun()
 	if rest := c.sock.TryWritev(b.runs); len(rest) > 0 {
 		b.runs, b.begun = rest, true
 		return false

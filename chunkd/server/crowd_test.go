@@ -78,7 +78,7 @@ func TestACrowdThatWaitsForItsLimitHoldsUpNobodyElse(t *testing.T) {
 			t.Run(fmt.Sprint(kind, "-", bytes), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					s, connect := serveInMemory(t, Limits{Memory: 32 << 20}, Device{ID: testDevice, Store: storeForCrowd(t)})
-					defer s.cut()
+					defer s.closeConns()
 					limitCrowd(t, s, mclock.Rate{Ops: 1})
 					connect().flood(frame.Read, 4096, 1) // This uses up the limit for a second.
 					synctest.Wait()
@@ -101,7 +101,7 @@ func limitCrowd(t *testing.T, s *Server, limit mclock.Rate) {
 func TestACrowdThatTakesNoRepliesHoldsUpNobodyElse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, connect := serveInMemory(t, Limits{Memory: 32 << 20}, Device{ID: testDevice, Store: storeForCrowd(t)})
-		defer s.cut()
+		defer s.closeConns()
 		for range 8 {
 			connect().flood(frame.Read, 1<<20, 16)
 		}
@@ -165,7 +165,7 @@ func TestMoreReadsThanTheSchedulerHoldsAllSucceed(t *testing.T) {
 func TestAReadThatWaitsForMemoryKeepsItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, connect := serveInMemory(t, Limits{Memory: 32 << 20}, Device{ID: testDevice, Store: storeForCrowd(t)})
-		defer s.cut()
+		defer s.closeConns()
 		limitCrowd(t, s, mclock.Rate{Ops: 1})
 		for range 4 {
 			connect().flood(frame.Read, 1<<20, 16)
@@ -252,7 +252,7 @@ func TestInferenceDoesNotWaitBehindTheProbesOfACrowd(t *testing.T) {
 		store.holdRead = make(chan struct{})
 		defer close(store.holdRead)
 		s, connect := serveInMemory(t, Limits{}, Device{ID: testDevice, Store: store, Sched: sched.NewQoS(mclock.Options{MaxWidth: 1})})
-		defer s.cut()
+		defer s.closeConns()
 		read := frame.Request{Kind: frame.Read, Class: layout.ClassInference}
 		probe, block := read, readMeta(crowdShard, frame.ReadRange{Length: 4096})
 		probe.Flags = frame.NoCRCs

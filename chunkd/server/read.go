@@ -36,7 +36,7 @@ func (c *conn) read(r *request) (err error) {
 	}
 	prepared := false
 	if admitted || r.read.Bytes() <= smallRead { // A small cache hit holds no memory after this call.
-		r.allot()
+		r.allocBuffers()
 		prepared = r.tryOpen()
 	}
 	if prepared && r.fromCache() {
@@ -71,9 +71,9 @@ func (r *request) gotMemory(memory admission.Grant) {
 	r.dev.lookups.Add(r.flow(), r)
 }
 
-// allot allocates the buffers for the read's ranges, as pieces. Short ranges share a buffer, so that the
+// allocBuffers allocates the buffers for the read's ranges, as pieces. Short ranges share a buffer, so that the
 // buffers take little more than the memory that was granted.
-func (r *request) allot() {
+func (r *request) allocBuffers() {
 	var room []byte
 	wanted := r.read.Bytes()
 	for _, g := range r.read.Ranges {
@@ -134,7 +134,7 @@ func (r *request) open() (err error) {
 func (r *request) lookUp() {
 	opened := false
 	if len(r.pieces) == 0 {
-		r.allot()
+		r.allocBuffers()
 		opened = r.tryOpen()
 	}
 	var err error
@@ -298,7 +298,7 @@ func (r *request) dropRead() {
 	r.headers, r.conn = nil, nil
 }
 
-// dropBuffers undoes allot and open.
+// dropBuffers undoes allocBuffers and open.
 func (r *request) dropBuffers() {
 	for _, p := range r.pieces {
 		r.conn.srv.pool.put(p.buf)

@@ -230,20 +230,20 @@ func TestQueuedReadsEndWithTheirConnection(t *testing.T) {
 func TestLargeAppendsOfOneConnectionAreAtTheDeviceTogether(t *testing.T) {
 	const size = 128 << 10
 	c := start(t, Limits{})
-	c.store.holdAppend, c.store.entered = make(chan struct{}), make(chan struct{}, 2*laneWidth)
+	c.store.holdAppend, c.store.entered = make(chan struct{}), make(chan struct{}, 2*maxLargeAppends)
 	shard(t, c.store, ref(9, 0), 4<<20)
 	p := c.connect(t)
-	for seq := range layout.Seq(laneWidth) {
+	for seq := range layout.Seq(maxLargeAppends) {
 		meta, payload := unit(ref(9, 0), seq+1, layout.ShardOffset(seq)*size, size)
 		p.send(frame.Request{Kind: frame.Append, Epoch: 1}, meta, payload)
 	}
 	p.send(frame.Request{Kind: frame.Sync, Epoch: 1}, syncMeta(1, ref(9, 0)), nil)
-	waitFor(t, func() bool { return len(c.store.entered) == laneWidth })
-	for range laneWidth - 1 {
+	waitFor(t, func() bool { return len(c.store.entered) == maxLargeAppends })
+	for range maxLargeAppends - 1 {
 		c.store.holdAppend <- struct{}{}
 	}
 	p.send(frame.Request{Kind: frame.Ping, ID: 500}, nil, nil)
-	replies := laneWidth + 1
+	replies := maxLargeAppends + 1
 	for rep, _, _ := p.receive(); rep.ID != 500; rep, _, _ = p.receive() {
 		replies--
 	}

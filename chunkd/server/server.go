@@ -237,14 +237,14 @@ func (s *Server) Close(ctx context.Context) {
 		c.in.stop()
 	}
 	s.mu.Unlock()
-	cut := context.AfterFunc(ctx, s.cut)
+	cut := context.AfterFunc(ctx, s.closeConns)
 	s.running.Wait()
 	cut()
 	s.cancel()
 }
 
-// cut ends all connections at once.
-func (s *Server) cut() {
+// closeConns ends all connections at once.
+func (s *Server) closeConns() {
 	s.cancel()
 	s.mu.Lock()
 	defer s.mu.Unlock()

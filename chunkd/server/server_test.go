@@ -122,7 +122,7 @@ func TestManyShortRangesTakeNoMoreMemoryThanTheirBytes(t *testing.T) {
 		r.read.Ranges = append(r.read.Ranges, frame.ReadRange{Offset: layout.ShardOffset(i * 8192), Length: 4096})
 	}
 	r.conn = &conn{srv: &Server{}}
-	r.allot()
+	r.allocBuffers()
 	held := 0
 	for _, p := range r.pieces {
 		if p.buf != nil {

@@ -18,7 +18,7 @@ func (c *conn) sync(r *request) error {
 			WithHint("ask for the placement"))
 	}
 	r.shards, r.incarnation = body.Shards, body.Incarnation
-	if c.lane.active() {
+	if c.appends.active() {
 		return c.enqueue()
 	}
 	return c.spawn((*conn).serveSync)

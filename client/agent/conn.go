@@ -120,7 +120,7 @@ func (c *Conn) exchange(ctx context.Context, r wire.Request, body, rights []byte
 	if ctx.Done() != nil {
 		defer c.closeWhenDone(ctx)()
 	}
-	defer noticeWait(ctx, c.dialed, "")()
+	defer logWhileWaiting(ctx, c.dialed, "")()
 	if deadline, ok := ctx.Deadline(); ok && r.TimeoutMS == 0 {
 		r.TimeoutMS = uint32(min(max(time.Until(deadline).Milliseconds()+1, 1), math.MaxUint32))
 	}

@@ -60,7 +60,7 @@ func OpenShared(ctx context.Context, name string, o Options) (*Shared, error) {
 	s := &Shared{options: o, open: wire.Open{Name: name, Dataset: true},
 		reads: make(chan struct{}, sharedConnections), idle: make(chan *lane, sharedConnections), reporter: make(chan *Conn, 1)}
 	s.reporter <- nil
-	defer noticeWait(ctx, o, name)()
+	defer logWhileWaiting(ctx, o, name)()
 	l, err := s.connect(ctx)
 	if err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func (s *Shared) ReadBatch(ctx context.Context, ranges []client.Range) (err erro
 		s.timedOut.Store(errors.Is(err, errs.Deadline) || err != nil && task.Expired(ctx, task.Real))
 		<-s.reads
 	}()
-	defer noticeWait(ctx, s.options, s.open.Name)()
+	defer logWhileWaiting(ctx, s.options, s.open.Name)()
 	for began := time.Now(); ; {
 		l, err := s.take(ctx)
 		if err == nil {

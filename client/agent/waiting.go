@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// A Conn with a logger reports a request after firstNotice, and then every noticeInterval.
-	firstNotice    = 10 * time.Second
-	noticeInterval = time.Minute
+	// A Conn with a logger reports a request after firstWaitLog, and then every waitLogInterval.
+	firstWaitLog    = 10 * time.Second
+	waitLogInterval = time.Minute
 	// replyGrace is how long after a deadline the agent may take to report it.
 	replyGrace = 250 * time.Millisecond
 	// askTimeout bounds the call that asks the agent what a request is waiting for.
@@ -49,21 +49,21 @@ func asTimeout(ctx context.Context, err error) error {
 	return err
 }
 
-// noticeWait logs what the caller is waiting for, until it calls stop.
-func noticeWait(ctx context.Context, o Options, name string) (stop func()) {
+// logWhileWaiting logs what the caller is waiting for, until it calls stop.
+func logWhileWaiting(ctx context.Context, o Options, name string) (stop func()) {
 	if o.Logger == nil {
 		return func() {}
 	}
 	began := time.Now()
 	ctx, cancel := context.WithCancel(ctx)
-	timer := time.AfterFunc(firstNotice, func() {
+	timer := time.AfterFunc(firstWaitLog, func() {
 		for ctx.Err() == nil {
 			if reason := queryWaitReason(ctx, o, name); ctx.Err() == nil {
 				o.Logger.Warn("waiting", "dur", time.Since(began).Round(time.Second), "err", reason)
 			}
 			select {
 			case <-ctx.Done():
-			case <-time.After(noticeInterval):
+			case <-time.After(waitLogInterval):
 			}
 		}
 	})
@@ -103,15 +103,15 @@ func (s *Shared) doExcludingLimit(ctx context.Context, conn *Conn, r wire.Reques
 	defer func() { resume(errors.Is(err, errs.Deadline)) }()
 	deadline, _ := ctx.Deadline()
 	interval := max(time.Until(deadline)/2, replyGrace)
-	watching, stop := context.WithCancelCause(ctx)
+	requestCtx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	probing, stopProbing := context.WithCancel(context.Background()) // not derived from ctx, whose timeout is paused
+	probeCtx, stopProbing := context.WithCancel(context.Background()) // not derived from ctx, whose timeout is paused
 	defer stopProbing()
-	defer time.AfterFunc(interval, func() { stop(s.waitUntilUnresponsive(probing, interval)) }).Stop()
+	defer time.AfterFunc(interval, func() { stop(s.waitUntilUnresponsive(probeCtx, interval)) }).Stop()
 	r.Flags |= wire.ExcludeLimit
-	_, result, err = conn.Do(watching, r, body)
-	if ctx.Err() == nil && watching.Err() != nil {
-		return nil, context.Cause(watching) // even after a reply, because the connection may be closed
+	_, result, err = conn.Do(requestCtx, r, body)
+	if ctx.Err() == nil && requestCtx.Err() != nil {
+		return nil, context.Cause(requestCtx) // even after a reply, because the connection may be closed
 	}
 	return result, err
 }

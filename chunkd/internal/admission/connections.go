@@ -109,9 +109,9 @@ func (t *Connections) Assign(c *Connection, flow Flow, now time.Time) (dropped *
 	if c.state == gone { // It was dropped, and is being closed.
 		return nil, false
 	}
-	hadPlace := c.state == counted
+	wasCounted := c.state == counted
 	t.remove(c)
-	if !hadPlace && int(t.count.Load()) >= t.limitFor(c) {
+	if !wasCounted && int(t.count.Load()) >= t.limitFor(c) {
 		dropped, idle = t.victim(flow, now)
 		if dropped == nil {
 			return c, false

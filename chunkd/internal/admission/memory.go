@@ -71,10 +71,10 @@ type Memory struct {
 
 	mu     sync.Mutex // guards all below
 	shares shares
-	// reads counts the reads that are admitted and not yet served. movedAt is when one was last served, or when
-	// the first began.
-	reads   int
-	movedAt time.Time
+	// reads counts the reads that are admitted and not yet served. progressAt is when one was last served,
+	// or when the first began.
+	reads      int
+	progressAt time.Time
 }
 
 // NewMemory returns the memory of a device, all of it free.
@@ -143,7 +143,7 @@ func (m *Memory) Usage() (held int64, waiting int) {
 func (m *Memory) Progress(flow Flow) (crowded, stalled bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.shares.crowded(flow), m.reads > 0 && time.Since(m.movedAt) >= stalledAfter
+	return m.shares.crowded(flow), m.reads > 0 && time.Since(m.progressAt) >= stalledAfter
 }
 
 // grant charges a request to its account. mu is held.
@@ -156,7 +156,7 @@ func (m *Memory) grant(a *account, bytes int) Grant {
 		a.queue.readBytes += g.scheduled
 		m.reads++
 		if m.reads == 1 {
-			m.movedAt = time.Now()
+			m.progressAt = time.Now()
 		}
 	}
 	return g
@@ -182,12 +182,12 @@ func (m *Memory) admitAndUnlock() {
 // Served records that a read has left the scheduler and the device. It keeps its memory until Release, but a
 // client that is slow to receive the reply no longer keeps other reads from the device. Served reports whether
 // many connections are waiting in the same Line.
-func (g *Grant) Served() (crowded bool) { return g.giveBack(0) }
+func (g *Grant) Served() (crowded bool) { return g.release(0) }
 
 // Release frees the memory. A second call does nothing.
-func (g *Grant) Release() { g.giveBack(g.charge) }
+func (g *Grant) Release() { g.release(g.charge) }
 
-func (g *Grant) giveBack(bytes int64) (crowded bool) {
+func (g *Grant) release(bytes int64) (crowded bool) {
 	if bytes == 0 && g.scheduled == 0 {
 		return false
 	}
@@ -197,7 +197,7 @@ func (g *Grant) giveBack(bytes int64) (crowded bool) {
 		g.account.queue.reads--
 		g.account.queue.readBytes -= g.scheduled
 		g.memory.reads--
-		g.memory.movedAt = time.Now()
+		g.memory.progressAt = time.Now()
 	}
 	g.charge, g.scheduled = g.charge-bytes, 0
 	crowded = g.account.queue.crowded()

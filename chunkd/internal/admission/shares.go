@@ -20,8 +20,8 @@ const (
 	// arrival. It is enough to keep a drive busy. Further reads wait here, where connections are served
 	// round-robin. The scheduler's own admission limit puts a similar bound on writes.
 	maxReadBytes = 16 << 20
-	// In each round of deficit round robin, a connection gets turnBytes, in at most turnRequests requests.
-	turnBytes, turnRequests = 256 << 10, 16
+	// In each round of deficit round robin, a connection gets roundBytes, in at most roundRequests requests.
+	roundBytes, roundRequests = 256 << 10, 16
 	// crowdedAt is the number of waiting connections at which a Line counts as crowded. It is high enough for a
 	// few clients with several connections each, which they need to keep a fast drive busy.
 	crowdedAt = 12
@@ -40,7 +40,7 @@ type shares struct {
 	queues   map[Line]*queue
 	accounts map[accountKey]*account
 	sweepAt  int
-	turns    list.List // the queues with waiting tickets, as *queue
+	active   list.List // the queues with waiting tickets, as *queue
 }
 
 type flowShare struct{ held int64 }
@@ -53,8 +53,8 @@ type queue struct {
 	// reads and readBytes count what is admitted and not yet served.
 	reads     int
 	readBytes int64
-	turns     list.List     // the accounts with waiting tickets, as *account
-	place     *list.Element // in shares.turns, while turns is not empty
+	active    list.List     // the accounts with waiting tickets, as *account
+	elem      *list.Element // in shares.active, while active is not empty
 }
 
 type accountKey struct {
@@ -67,18 +67,18 @@ type account struct {
 	queue   *queue
 	held    int64
 	tickets []*Ticket
-	// used is how many of this round's turnBytes the account has used. An account that exceeds them skips
+	// used is how many of this round's roundBytes the account has used. An account that exceeds them skips
 	// later rounds to compensate.
-	used  int
-	place *list.Element // in queue.turns, while there are tickets
+	used int
+	elem *list.Element // in queue.active, while there are tickets
 }
 
-func (q *queue) crowded() bool { return q.turns.Len() >= crowdedAt }
+func (q *queue) crowded() bool { return q.active.Len() >= crowdedAt }
 
 // crowded reports whether any Line of a flow is crowded.
 func (s *shares) crowded(flow Flow) bool {
-	for place := s.turns.Front(); place != nil; place = place.Next() {
-		if q := place.Value.(*queue); q.Flow == flow && q.crowded() {
+	for elem := s.active.Front(); elem != nil; elem = elem.Next() {
+		if q := elem.Value.(*queue); q.Flow == flow && q.crowded() {
 			return true
 		}
 	}
@@ -142,11 +142,11 @@ func (s *shares) admits(a *account) bool { return a.held < s.threshold(a.queue) 
 func (s *shares) enqueue(t *Ticket) {
 	a := s.accountOf(t.Claim)
 	q := a.queue
-	if q.turns.Len() == 0 {
-		q.place = s.turns.PushBack(q)
+	if q.active.Len() == 0 {
+		q.elem = s.active.PushBack(q)
 	}
 	if len(a.tickets) == 0 {
-		a.place, a.used = q.turns.PushBack(a), 0
+		a.elem, a.used = q.active.PushBack(a), 0
 	}
 	t.waitsIn, a.tickets = a, append(a.tickets, t)
 	s.waiting++
@@ -157,19 +157,19 @@ func (s *shares) dequeue(t *Ticket) {
 	t.waitsIn, a.tickets = nil, without(a.tickets, t)
 	s.waiting--
 	if len(a.tickets) == 0 {
-		q.turns.Remove(a.place)
+		q.active.Remove(a.elem)
 	}
-	if q.turns.Len() == 0 {
-		s.turns.Remove(q.place)
+	if q.active.Len() == 0 {
+		s.active.Remove(q.elem)
 	}
 }
 
 // next returns the ticket to admit, or nil if all must wait. The queues are served round-robin.
 func (s *shares) next() *Ticket {
-	for place := s.turns.Front(); place != nil; place = place.Next() {
-		q := place.Value.(*queue)
+	for elem := s.active.Front(); elem != nil; elem = elem.Next() {
+		q := elem.Value.(*queue)
 		if t := q.next(s.threshold(q)); t != nil {
-			s.turns.MoveToBack(place)
+			s.active.MoveToBack(elem)
 			return t
 		}
 	}
@@ -178,20 +178,20 @@ func (s *shares) next() *Ticket {
 
 // next chooses among the accounts below a threshold by deficit round robin, which gives them equal bytes.
 func (q *queue) next(threshold int64) *Ticket {
-	for skipped := 0; threshold > 0 && skipped < q.turns.Len(); {
-		a := q.turns.Front().Value.(*account)
+	for skipped := 0; threshold > 0 && skipped < q.active.Len(); {
+		a := q.active.Front().Value.(*account)
 		switch {
 		case a.held >= threshold:
 			skipped++
-		case a.used >= turnBytes:
-			a.used -= turnBytes
+		case a.used >= roundBytes:
+			a.used -= roundBytes
 			skipped = 0
 		default:
 			t := a.tickets[0]
-			a.used += max(t.Bytes, turnBytes/turnRequests)
+			a.used += max(t.Bytes, roundBytes/roundRequests)
 			return t
 		}
-		q.turns.MoveToBack(a.place)
+		q.active.MoveToBack(a.elem)
 	}
 	return nil
 }

@@ -48,13 +48,13 @@ func (a *allowance) admit(load qos.Load) {
 // The write rate grows only by the rate that was actually used, because a short burst overlaps too few
 // requests to show its effect. Unless the objective is met with headroom, it grows by only an eighth of
 // that amount.
-func (a *allowance) grow(load qos.Load, ceiling int64, hasRoom bool) {
+func (a *allowance) grow(load qos.Load, ceiling int64, hasHeadroom bool) {
 	if load.Work > load.Written && a.work < ceiling {
 		a.work = min(2*a.work, maxAllowance)
 	}
 	if load.Written > 0 {
 		growth := min(a.writes, load.Busiest, load.Written)
-		if !hasRoom {
+		if !hasHeadroom {
 			growth /= 8
 		}
 		a.writes = min(a.writes+growth, ceiling)
@@ -67,8 +67,8 @@ func (a *allowance) grow(load qos.Load, ceiling int64, hasRoom bool) {
 // requests, so the few late requests that the objective allows cost little throughput.
 func (a *allowance) reduceWriteRate(load qos.Load, excess float64, maxSlowdown int64) {
 	if load.Throttled && load.Written > 0 {
-		cut := int64(float64(a.writes) * min(excess/3, 0.25))
-		a.writes = max(a.writes-cut, a.floor(maxSlowdown))
+		reduction := int64(float64(a.writes) * min(excess/3, 0.25))
+		a.writes = max(a.writes-reduction, a.floor(maxSlowdown))
 	}
 }
 

@@ -14,10 +14,10 @@ import (
 const (
 	// idleAfter is the time without a request after which a class counts as idle.
 	idleAfter = 2 * time.Second
-	// fullLinkMemory is how long the network link is assumed to be saturated after clients have reported
+	// fullLinkTTL is how long the network link is assumed to be saturated after clients have reported
 	// late requests that were on time at the server. When it expires, TCP windows return to their normal
 	// size (see Window.size), and the link's queue builds up again briefly.
-	fullLinkMemory = time.Minute
+	fullLinkTTL = time.Minute
 	// maxFlows bounds the pairs of a tenant and a class that are counted.
 	maxFlows = 4096
 	// A request that takes more than 1/tightPart of its objective is tight: it leaves no headroom for
@@ -100,7 +100,7 @@ func (c *Counter) LinkMayBeFull(now time.Time) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return now.Sub(c.clientsLateAt) < fullLinkMemory
+	return now.Sub(c.clientsLateAt) < fullLinkTTL
 }
 
 // peek returns the counts since the last take.

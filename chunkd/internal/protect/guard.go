@@ -9,9 +9,9 @@ import (
 	"strake/proto/pb"
 )
 
-// cutAt is the number of excess late requests (guard.debt) at which a class's rate limit is halved. A
+// halveAt is the number of excess late requests (guard.debt) at which a class's rate limit is halved. A
 // smaller number often arises by chance.
-const cutAt = 3
+const halveAt = 3
 
 // guard is one server's feedback controller for the latency objective of one class, the protected class. It
 // sets a rate limit, called an allowance, for each class of lower weight. It reads no clock and does no
@@ -28,9 +28,9 @@ type guard struct {
 	armed bool
 	// debt counts the late requests beyond those that the objective allows. Timely requests reduce it.
 	debt float64
-	// justCut means that the last step halved an allowance. The next step still sees requests from
+	// justHalved means that the last step halved an allowance. The next step still sees requests from
 	// before that change.
-	justCut bool
+	justHalved bool
 }
 
 // outcome sums the requests of the protected class, except those of tenants that the leader has exempted.
@@ -49,15 +49,15 @@ func (g *guard) excess(counts []count) float64 {
 	return float64(sum.Late) - qos.AllowedLate*float64(sum.Requests)
 }
 
-// hasRoom reports whether the counts would also meet a latency objective that is divided by tightPart.
-func (g *guard) hasRoom(counts []count) bool {
+// hasHeadroom reports whether the counts would also meet a latency objective that is divided by tightPart.
+func (g *guard) hasHeadroom(counts []count) bool {
 	sum := g.outcome(counts)
 	return float64(sum.Tight) <= qos.AllowedLate*float64(sum.Requests)
 }
 
-// shouldCut reports whether a step with these counts would halve an allowance, if any class is the cause.
-func (g *guard) shouldCut(counts []count) bool {
-	return g.armed && !g.justCut && g.debt+g.excess(counts) >= cutAt
+// shouldHalve reports whether a step with these counts would halve an allowance, if any class is the cause.
+func (g *guard) shouldHalve(counts []count) bool {
+	return g.armed && !g.justHalved && g.debt+g.excess(counts) >= halveAt
 }
 
 // step adjusts the allowances for the requests and the loads since the last step. No class is slowed by a
@@ -66,7 +66,7 @@ func (g *guard) step(counts []count, loads map[layout.Class]qos.Load, maxSlowdow
 	if g.settings == nil {
 		return
 	}
-	excess, shouldCut := g.excess(counts), g.shouldCut(counts)
+	excess, shouldHalve := g.excess(counts), g.shouldHalve(counts)
 	for _, number := range g.settings.Lower {
 		class := layout.Class(number)
 		a, load := g.allowanceOf(class), loads[class]
@@ -74,28 +74,28 @@ func (g *guard) step(counts []count, loads map[layout.Class]qos.Load, maxSlowdow
 		switch {
 		case !g.armed:
 			a.admit(load)
-		case shouldCut || g.justCut:
-			// cutRate responds to these late requests.
+		case shouldHalve || g.justHalved:
+			// halveRate responds to these late requests.
 		case excess > 0:
 			a.reduceWriteRate(load, excess, maxSlowdown)
 		case load.Throttled:
-			a.grow(load, g.ceilingOf(class), g.hasRoom(counts))
+			a.grow(load, g.ceilingOf(class), g.hasHeadroom(counts))
 		}
 	}
-	if shouldCut {
-		g.cutRate(loads, maxSlowdown)
+	if shouldHalve {
+		g.halveRate(loads, maxSlowdown)
 	}
-	if shouldCut || g.justCut {
+	if shouldHalve || g.justHalved {
 		g.debt = 0
 	} else {
-		g.debt = min(max(0, g.debt+excess), cutAt)
+		g.debt = min(max(0, g.debt+excess), halveAt)
 	}
-	g.armed, g.justCut = true, shouldCut
+	g.armed, g.justHalved = true, shouldHalve
 }
 
-// cutRate halves the rate of one class. Among the classes that can still be slowed and whose load is large
+// halveRate halves the rate of one class. Among the classes that can still be slowed and whose load is large
 // enough to be the cause, it picks the one with the lowest weight.
-func (g *guard) cutRate(loads map[layout.Class]qos.Load, maxSlowdown int64) {
+func (g *guard) halveRate(loads map[layout.Class]qos.Load, maxSlowdown int64) {
 	var suspects []layout.Class
 	var largest int64
 	for _, number := range g.settings.Lower {

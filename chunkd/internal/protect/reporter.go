@@ -77,7 +77,7 @@ func (r *Reporter) Forget(class layout.Class) {
 func (r *Reporter) tick(now time.Time) (report *pb.ReportLatencyRequest, active bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if now.Sub(r.meter.at) < qos.ReportInterval && !r.shouldCut() {
+	if now.Sub(r.meter.at) < qos.ReportInterval && !r.shouldHalve() {
 		return nil, true
 	}
 	defer r.apply()
@@ -97,9 +97,9 @@ func (r *Reporter) tick(now time.Time) (report *pb.ReportLatencyRequest, active 
 	return r.newReport(counts, loads), true
 }
 
-func (r *Reporter) shouldCut() bool {
+func (r *Reporter) shouldHalve() bool {
 	counts := r.Counter.peek()
-	return slices.ContainsFunc(r.active, func(class uint32) bool { return r.guards[class].shouldCut(counts) })
+	return slices.ContainsFunc(r.active, func(class uint32) bool { return r.guards[class].shouldHalve(counts) })
 }
 
 // setActive finds the protected classes that are in use, and disarms the guards of the others.

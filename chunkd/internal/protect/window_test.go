@@ -34,7 +34,7 @@ func TestAWindowFollowsItsConnectionsPeakWhileClientsAreLate(t *testing.T) {
 		want("after two", 0, 17)
 		want("at 40 MiB/s", 40, 41)
 		want("after a pause", 0, 41)
-		time.Sleep(fullLinkMemory)
+		time.Sleep(fullLinkTTL)
 		want("once clients are on time", 0, 501)
 	})
 }

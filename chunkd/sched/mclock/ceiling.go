@@ -94,7 +94,7 @@ func (f *flow) eligibleAt() time.Duration {
 func (c *Core) WritesSlowed(now time.Duration) bool { return now < c.slowedUntil }
 
 func (c *Core) noteSlowed(now time.Duration, f *flow, r *Request) {
-	if r.Write && now < f.heldUntil && (c.hasTarget || c.ceilingOf(f.key) > 0) {
-		c.slowedUntil = now + heldFor
+	if r.Write && now < f.throttledUntil && (c.hasTarget || c.ceilingOf(f.key) > 0) {
+		c.slowedUntil = now + throttledFor
 	}
 }

@@ -7,7 +7,7 @@ import "time"
 // any other call, call Next until it returns nil.
 func (c *Core) Next(now time.Duration) (r *Request, wait time.Duration) {
 	if c.waiting == 0 {
-		c.watch(now, false)
+		c.noteSaturation(now, false)
 		return nil, 0
 	}
 	c.promote(now)
@@ -22,13 +22,13 @@ func (c *Core) Next(now time.Duration) (r *Request, wait time.Duration) {
 		}
 	}
 	if f == nil {
-		c.watch(now, extra)
+		c.noteSaturation(now, extra)
 		return nil, wait
 	}
 	from := f.served()
 	r = from.queue.first
 	c.dequeue(from, r)
-	if lat := c.latency(r); r.Deadline != 0 && now+lat.usual > r.Deadline {
+	if lat := c.latency(r); r.Deadline != 0 && now+lat.average > r.Deadline {
 		c.refuseLate(now, r, f, lat)
 		r.state, r.flow, r.Late = idle, nil, true
 		c.noteIdle(now, from)
@@ -79,7 +79,7 @@ func (c *Core) stuckFrom(now time.Duration) time.Duration {
 func (c *Core) isSoleNext(now time.Duration, f *flow) bool {
 	share, _ := c.heaps[byWeight].top()
 	due, at := c.heaps[byReserve].top()
-	return f == share && f.backlog+f.running == 1 && c.extra == 0 && (due == nil || due.root() == f || at > int64(now-c.behind))
+	return f == share && f.backlog+f.running == 1 && c.extra == 0 && (due == nil || due.root() == f || at > int64(now-c.reserveLag))
 }
 
 // pick chooses the flow to serve. That is the flow whose reservation has been due longest, or else the one with
@@ -87,24 +87,24 @@ func (c *Core) isSoleNext(now time.Duration, f *flow) bool {
 func (c *Core) pick(now time.Duration) (f *flow, reserved bool) {
 	due, at := c.heaps[byReserve].top()
 	share, _ := c.heaps[byWeight].top()
-	if due == nil || at > int64(now-c.behind) {
+	if due == nil || at > int64(now-c.reserveLag) {
 		return share, false
 	}
-	c.lag(now, time.Duration(at))
+	c.updateReserveLag(now, time.Duration(at))
 	if share != nil && share != due {
 		first := share.served().queue.first
-		if c.owed >= (floorShare-1)*c.costs.of(first.Write, first.Bytes) {
+		if c.reservedTime >= (floorShare-1)*c.costs.of(first.Write, first.Bytes) {
 			return share, false
 		}
 	}
 	return due, true
 }
 
-// lag sets back the clock against which reservation tags are compared, so that first, the earliest tag, is
-// overdue by at most catchUp. All tags shift equally, so that reservations shrink in proportion if they
-// cannot all be met.
-func (c *Core) lag(now, first time.Duration) {
-	c.behind = max(c.behind, now-first-catchUp)
+// updateReserveLag sets back the clock against which reservation tags are compared, so that first, the
+// earliest tag, is overdue by at most catchUp. All tags shift equally, so that reservations shrink in
+// proportion if they cannot all be met.
+func (c *Core) updateReserveLag(now, first time.Duration) {
+	c.reserveLag = max(c.reserveLag, now-first-catchUp)
 }
 
 // soonest returns the earliest time at which a waiting flow becomes eligible.
@@ -114,7 +114,7 @@ func (c *Core) soonest() time.Duration {
 		at = key
 	}
 	if f, key := c.heaps[byReserve].top(); f != nil {
-		at = min(at, key+int64(c.behind))
+		at = min(at, key+int64(c.reserveLag))
 	}
 	return time.Duration(at)
 }

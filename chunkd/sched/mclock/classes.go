@@ -16,7 +16,7 @@ func (c *Core) SetClass(now time.Duration, cl layout.Class, p Params) error {
 	c.classes[cl].params = orDefaults(p)
 	for _, f := range c.order {
 		if f.key.Class == cl {
-			c.adopt(now, f, c.ParamsOf(f.key))
+			c.applyParams(now, f, c.ParamsOf(f.key))
 		}
 	}
 	c.retarget(now)
@@ -35,7 +35,7 @@ func (c *Core) SetFlow(now time.Duration, k Key, p Params) error {
 	}
 	c.overrides[k] = orDefaults(p)
 	if f := c.flows[k]; f != nil {
-		c.adopt(now, f, c.overrides[k])
+		c.applyParams(now, f, c.overrides[k])
 	}
 	return nil
 }
@@ -44,7 +44,7 @@ func (c *Core) SetFlow(now time.Duration, k Key, p Params) error {
 func (c *Core) ResetFlow(now time.Duration, k Key) {
 	delete(c.overrides, k)
 	if f := c.flows[k]; f != nil {
-		c.adopt(now, f, c.ParamsOf(k))
+		c.applyParams(now, f, c.ParamsOf(k))
 	}
 }
 
@@ -59,15 +59,15 @@ func (c *Core) ParamsOf(k Key) Params {
 	return c.classes[k.Class].params
 }
 
-// adopt changes a flow's parameters, and rescales its tags (see doc.go) so that it stays as far ahead of or
-// behind its rates as it was. A device's share of a cell-wide rate changes every second, and resetting the
-// tags would let an extra piece through each time.
-func (c *Core) adopt(now time.Duration, f *flow, p Params) {
+// applyParams changes a flow's parameters, and rescales its tags (see doc.go) so that it stays as far ahead
+// of or behind its rates as it was. A device's share of a cell-wide rate changes every second, and
+// resetting the tags would let an extra piece through each time.
+func (c *Core) applyParams(now time.Duration, f *flow, p Params) {
 	if f.params == p {
 		c.place(now, f) // the class's target may have changed
 		return
 	}
-	at := now - c.behind
+	at := now - c.reserveLag
 	f.reserve.raise(at)
 	f.limit.raise(now - burst)
 	f.reserve, f.limit = f.reserve.rescaled(at, f.params.Reservation, p.Reservation), f.limit.rescaled(now, f.params.Limit, p.Limit)
@@ -112,7 +112,7 @@ func (c *Core) newFlow(now time.Duration, k Key) *flow {
 
 // evictIdle drops all evictable flows.
 func (c *Core) evictIdle(now time.Duration) {
-	c.drop(func(f *flow) bool { return f.evictable(now, c.behind) })
+	c.drop(func(f *flow) bool { return f.evictable(now, c.reserveLag) })
 }
 
 // retarget finds the smallest latency target in use, and the longest quantum that takes at most half of it.
@@ -141,20 +141,20 @@ func (c *Core) retarget(now time.Duration) {
 func (c *Core) tooLong(kind, n int) bool {
 	l := &c.latencies[kind][sizeOf(n)]
 	target := c.pieceTarget(n)
-	return c.costs.of(kind == 1, n) > target/2 || max(l.alone, l.best) > target || c.untried(kind, n)
+	return c.costs.of(kind == 1, n) > target/2 || max(l.unloaded, l.best) > target || c.untried(kind, n)
 }
 
 // Every piece costs a wake-up, whatever its size. Below cheapQuantum the wake-up takes more CPU time than
 // moving the bytes, so a piece that small is split only if it misses the target by a wide margin.
 const (
-	cheapQuantum = 128 << 10
-	farMiss      = 16
+	cheapQuantum     = 128 << 10
+	smallPieceMargin = 16
 )
 
 // pieceTarget is how long a piece of n bytes may take before it is split.
 func (c *Core) pieceTarget(n int) time.Duration {
 	if n <= cheapQuantum {
-		return farMiss * c.target
+		return smallPieceMargin * c.target
 	}
 	return c.target
 }
@@ -179,7 +179,7 @@ const retrySizeAfter = time.Second
 func (c *Core) retryLargerSize(now time.Duration, r *Request, lat *latency) {
 	lat.at = now
 	kind := kindOf(r.Write)
-	if r.Bytes != c.quanta[kind] || r.Bytes >= MaxQuantum || 2*max(lat.alone, lat.best) > c.pieceTarget(2*r.Bytes) {
+	if r.Bytes != c.quanta[kind] || r.Bytes >= MaxQuantum || 2*max(lat.unloaded, lat.best) > c.pieceTarget(2*r.Bytes) {
 		return
 	}
 	if longer := &c.latencies[kind][sizeOf(2*r.Bytes)]; now-longer.at >= retrySizeAfter {
@@ -198,7 +198,7 @@ func (c *Core) splitIsUseless(kind, n int) bool {
 		if l.best > shorter && l.best/time.Duration(long/n) <= c.target/2 {
 			return true
 		}
-		if l.seen == settled {
+		if l.seen == warmupRequests {
 			shorter = max(shorter, l.best)
 		}
 	}

@@ -34,12 +34,12 @@ type Core struct {
 	classes   [256]class
 	overrides map[Key]Params // the parameters of flows that override their class's
 
-	flows   map[Key]*flow
-	order   []*flow // all flows, in order of creation
-	heaps   [heaps]heap
-	virtual int64         // the P tag of the request last served by weight
-	behind  time.Duration // how far R tags lag behind wall time; see lag
-	owed    time.Duration // device time spent on reservations while other flows waited; see floorShare
+	flows        map[Key]*flow
+	order        []*flow // all flows, in order of creation
+	heaps        [heaps]heap
+	virtual      int64         // the P tag of the request last served by weight
+	reserveLag   time.Duration // how far R tags lag behind wall time; see updateReserveLag
+	reservedTime time.Duration // device time spent on reservations while other flows waited; see floorShare
 
 	running, waiting int
 	extra            int           // the running requests that are beyond the width
@@ -99,7 +99,7 @@ func (c *Core) Enqueue(now time.Duration, r *Request) error {
 		root.stat.refused++
 		return c.full
 	}
-	if lat := c.latency(r); r.Deadline != 0 && f.earliest(now)+lat.usual > r.Deadline {
+	if lat := c.latency(r); r.Deadline != 0 && f.earliest(now)+lat.average > r.Deadline {
 		c.refuseLate(now, r, f, lat)
 		return c.late
 	}
@@ -110,7 +110,7 @@ func (c *Core) Enqueue(now time.Duration, r *Request) error {
 	}
 	for g := f; g != nil; g = g.parent {
 		if g.backlog == 0 {
-			g.activate(now, c.behind, c.virtual)
+			g.activate(now, c.reserveLag, c.virtual)
 		}
 		g.backlog++
 	}
@@ -165,8 +165,8 @@ func (c *Core) use(now time.Duration, class layout.Class) {
 // stall cannot cause refusals for ever.
 func (c *Core) refuseLate(now time.Duration, r *Request, f *flow, lat *latency) {
 	f.root().stat.late++
-	if now+lat.usual > r.Deadline {
-		lat.usual -= lat.usual / 8
+	if now+lat.average > r.Deadline {
+		lat.average -= lat.average / 8
 	}
 }
 
@@ -180,7 +180,7 @@ func (c *Core) dispatch(now time.Duration, f *flow, r *Request, reserved bool) {
 			f.root().stat.reserved++
 		}
 		if f, _ := c.heaps[byWeight].top(); f != nil {
-			c.owed += r.cost
+			c.reservedTime += r.cost
 		}
 	} else {
 		c.pace(now, f, r)
@@ -189,7 +189,7 @@ func (c *Core) dispatch(now time.Duration, f *flow, r *Request, reserved bool) {
 			served = min(served, p) // an urgent flow runs early, but must not advance virtual time
 		}
 		c.virtual = max(c.virtual, served)
-		c.owed = max(0, c.owed-(floorShare-1)*r.cost)
+		c.reservedTime = max(0, c.reservedTime-(floorShare-1)*r.cost)
 	}
 	if f.parent != nil {
 		f.chargeJob(now, r)
@@ -286,7 +286,7 @@ func (c *Core) measure(now time.Duration, r *Request, took time.Duration) {
 	}
 	c.width.done(r, took, lat.allowed(c.target, c.hasTarget), lat)
 	c.retryLargerSize(now, r, lat)
-	missedTarget := lat.alone > c.pieceTarget(r.Bytes) && r.Bytes == c.quanta[kindOf(r.Write)] && r.Bytes > MinQuantum
+	missedTarget := lat.unloaded > c.pieceTarget(r.Bytes) && r.Bytes == c.quanta[kindOf(r.Write)] && r.Bytes > MinQuantum
 	if c.hasTarget && (missedTarget || lat.seen == 1) {
 		c.retarget(now)
 	}
@@ -340,8 +340,8 @@ func (c *Core) noteIdle(now time.Duration, f *flow) {
 	}
 }
 
-// watch records whether the device is saturated, once nothing more can be dispatched.
-func (c *Core) watch(now time.Duration, saturated bool) {
+// noteSaturation records whether the device is saturated, once nothing more can be dispatched.
+func (c *Core) noteSaturation(now time.Duration, saturated bool) {
 	c.costs.setSaturated(now, saturated)
 	if saturated {
 		c.width.saturated(now, c.hasTarget)

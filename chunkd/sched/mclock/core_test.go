@@ -378,13 +378,13 @@ func TestRestraintBlamesALimitOnlyForItsOwnDelays(t *testing.T) {
 	is(0, Within, "with one request at the device")
 	c.Done(0, first, 0)
 	second, others := send(1), send(2)
-	is(stuck-1, Throttled, "with a request that waits for the limit")
-	is(stuck, Stuck, "while another's request hangs")
-	c.Done(stuck, others, stuck)
-	c.Next(stuck)
-	c.Done(stuck, second, 0)
-	is(stuck, Throttled, "when what waited is answered")
-	is(stuck+heldFor, Within, "a while later")
+	is(stuckAfter-1, Throttled, "with a request that waits for the limit")
+	is(stuckAfter, Stuck, "while another's request hangs")
+	c.Done(stuckAfter, others, stuckAfter)
+	c.Next(stuckAfter)
+	c.Done(stuckAfter, second, 0)
+	is(stuckAfter, Throttled, "when what waited is answered")
+	is(stuckAfter+throttledFor, Within, "a while later")
 }
 
 // TestQuantaShrinkOnlyWhereThatHelps covers a device with a high fixed cost per operation, such as a network disk.

@@ -197,30 +197,30 @@ func correct(coefficient *float64, fraction, lower, upper float64) {
 
 // latency tracks how long requests of one kind and size take at the device.
 type latency struct {
-	// usual is a moving average of all requests.
-	usual time.Duration
-	// alone is the median of lone, or 0 if it is unknown.
-	alone time.Duration
+	// average is a moving average of all requests.
+	average time.Duration
+	// unloaded is the median of recentUnloaded, or 0 if it is unknown.
+	unloaded time.Duration
 	// best tracks a low percentile: the requests that did not wait for a CPU. 0 means unknown.
 	best time.Duration
-	// seen counts the requests, and stops at settled.
+	// seen counts the requests, and stops at warmupRequests.
 	seen int
 	// at is when the latest request completed.
 	at time.Duration
-	// lone holds the latencies of the latest requests that had the device to themselves, with the
+	// recentUnloaded holds the latencies of the latest requests that had the device to themselves, with the
 	// newest last. Unused elements are 0.
-	lone [loneKept]time.Duration
+	recentUnloaded [unloadedSamples]time.Duration
 }
 
-// settled is the number of requests after which a slow first one no longer affects best.
-const settled = 64
+// warmupRequests is the number of requests after which a slow first one no longer affects best.
+const warmupRequests = 64
 
 // observe records a request's latency. A faster request lowers best quickly, but a slower one
 // raises it only by a small step, however slow it was. So best settles where few requests are
 // faster.
 func (l *latency) observe(d time.Duration) {
-	smooth(&l.usual, d)
-	l.seen = min(l.seen+1, settled)
+	smooth(&l.average, d)
+	l.seen = min(l.seen+1, warmupRequests)
 	if l.best == 0 || d < l.best {
 		smooth(&l.best, d)
 	} else {
@@ -228,19 +228,19 @@ func (l *latency) observe(d time.Duration) {
 	}
 }
 
-// loneKept is the number of requests over which the median latency.alone is taken.
-const loneKept = 5
+// unloadedSamples is the number of requests over which the median latency.unloaded is taken.
+const unloadedSamples = 5
 
-// observeAlone records the latency of a request that had the device to itself. It uses a median,
+// observeUnloaded records the latency of a request that had the device to itself. It uses a median,
 // because one stall would inflate an average, and the queue depth would then grow until all
 // requests were that slow.
-func (l *latency) observeAlone(d time.Duration) {
-	copy(l.lone[:], l.lone[1:])
-	l.lone[loneKept-1] = max(1, d)
-	sorted := l.lone
+func (l *latency) observeUnloaded(d time.Duration) {
+	copy(l.recentUnloaded[:], l.recentUnloaded[1:])
+	l.recentUnloaded[unloadedSamples-1] = max(1, d)
+	sorted := l.recentUnloaded
 	slices.Sort(sorted[:])
 	unused, _ := slices.BinarySearch(sorted[:], 1)
-	l.alone = sorted[(unused+loneKept-1)/2]
+	l.unloaded = sorted[(unused+unloadedSamples-1)/2]
 }
 
 // smooth moves an average an eighth of the way to a sample.

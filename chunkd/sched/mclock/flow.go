@@ -56,7 +56,7 @@ type flow struct {
 	running        int           // running requests, including those of its jobs
 	idleSince      time.Duration // valid while running and backlog are both 0
 	throttledFrom  time.Duration // when it began to wait for its limit, or -1 if it is not waiting
-	heldUntil      time.Duration // it counts as throttled until then
+	throttledUntil time.Duration // it counts as throttled until then
 
 	parent     *flow // nil unless this is a job's flow
 	children   int   // the number of flows that have this one as their parent
@@ -122,19 +122,19 @@ func (r *Request) ops() int64 {
 func (f *flow) idle() bool { return f.backlog == 0 && f.running == 0 }
 
 // evictable reports whether dropping the flow would lose nothing but its statistics.
-func (f *flow) evictable(now, behind time.Duration) bool {
+func (f *flow) evictable(now, reserveLag time.Duration) bool {
 	return f.idle() && f.children == 0 && f.gate.n == 0 && f.held == 0 && now-f.idleSince > debtExpiry &&
-		f.reserve.at() <= now-behind && f.limit.at() <= now
+		f.reserve.at() <= now-reserveLag && f.limit.at() <= now
 }
 
 // activate prepares the tags of a flow whose queue was empty. Idle time earns no credit beyond slack, burst and
 // maxCredit.
-func (f *flow) activate(now, behind time.Duration, virtual int64) {
+func (f *flow) activate(now, reserveLag time.Duration, virtual int64) {
 	floor := now
 	if f.running > 0 || now-f.idleSince <= slack {
 		floor = now - slack
 	}
-	f.reserve.raise(floor - behind)
+	f.reserve.raise(floor - reserveLag)
 	if f.running == 0 && now-f.idleSince > burstExpiry {
 		f.limit.raise(now)
 		f.credit = 0

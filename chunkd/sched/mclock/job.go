@@ -46,7 +46,7 @@ func (f *flow) root() *flow {
 // newJob creates the flow of a job, or returns nil if there are too many flows.
 func (c *Core) newJob(now time.Duration, k Key) *flow {
 	c.drop(func(f *flow) bool {
-		return f.parent != nil && now-max(f.idleSince, f.stat.hitAt) > jobIdle && f.evictable(now, c.behind)
+		return f.parent != nil && now-max(f.idleSince, f.stat.hitAt) > jobIdle && f.evictable(now, c.reserveLag)
 	})
 	parent := c.flowOf(now, k.tenantKey())
 	if parent == nil {

@@ -46,8 +46,8 @@ func (c *Core) recordMaintenance(now time.Duration, r *Request, took time.Durati
 	if !r.Write {
 		lat.observe(took)
 	}
-	usual := max(lat.best+contendedAfter*c.target, jitter*c.latency(r).alone)
-	if over := now - r.dispatched - usual; c.hasTarget && over > 0 {
+	threshold := max(lat.best+contendedAfter*c.target, jitter*c.latency(r).unloaded)
+	if over := now - r.dispatched - threshold; c.hasTarget && over > 0 {
 		c.contention.add(now, over)
 	}
 }

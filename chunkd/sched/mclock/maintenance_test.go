@@ -167,14 +167,14 @@ func TestATargetExpiresOnAnUnsaturatedDevice(t *testing.T) {
 func TestAStallDoesNotInflateUnloadedLatency(t *testing.T) {
 	s := newSingle(t)
 	for _, took := range []time.Duration{ms, 20 * ms, ms, ms, 30 * ms} {
-		if s.infer(took); s.latencies[0][0].alone != ms {
-			t.Fatalf("%v after one of %v", s.latencies[0][0].alone, took)
+		if s.infer(took); s.latencies[0][0].unloaded != ms {
+			t.Fatalf("%v after one of %v", s.latencies[0][0].unloaded, took)
 		}
 	}
-	for range loneKept {
+	for range unloadedSamples {
 		s.infer(5 * ms)
 	}
-	if got := s.latencies[0][0].alone; got != 5*ms {
+	if got := s.latencies[0][0].unloaded; got != 5*ms {
 		t.Errorf("%v on a device that takes %v by now", got, 5*ms)
 	}
 }

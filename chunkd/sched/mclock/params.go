@@ -15,7 +15,7 @@ type (
 
 // bulkTarget is the latency target while no class in use has a smaller one.
 // It does not limit the throughput of a slow device, where a request may take a multiple of the unloaded
-// latency (see the constant congested).
+// latency (see maxLatencyFactor).
 const bulkTarget = time.Millisecond
 
 // Defaults returns the default parameters of a class.

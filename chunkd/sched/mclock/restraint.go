@@ -14,11 +14,11 @@ const (
 )
 
 const (
-	// heldFor is how long a flow still counts as throttled after its last wait. Replies to the delayed requests
-	// are still in flight, and the next request will wait again.
-	heldFor = time.Second
-	// stuck is how long a busy device may complete nothing before a limit no longer explains a delay.
-	stuck = time.Second
+	// throttledFor is how long a flow still counts as throttled after its last wait. Replies to the delayed
+	// requests are still in flight, and the next request will wait again.
+	throttledFor = time.Second
+	// stuckAfter is how long a busy device may complete nothing before a limit no longer explains a delay.
+	stuckAfter = time.Second
 )
 
 // Restraint reports whether a flow's limit explains its delay. Only Throttled rules out a slow device.
@@ -27,9 +27,9 @@ func (c *Core) Restraint(now time.Duration, k Key) Restraint {
 	switch f := c.flows[k]; {
 	case c.ParamsOf(k).Limit.IsZero() && c.ceilingOf(k) == 0:
 		return Unlimited
-	case c.running > 0 && now-c.progressAt >= stuck:
+	case c.running > 0 && now-c.progressAt >= stuckAfter:
 		return Stuck
-	case f != nil && (f.throttledFrom >= 0 || now < f.heldUntil):
+	case f != nil && (f.throttledFrom >= 0 || now < f.throttledUntil):
 		return Throttled
 	}
 	return Within

@@ -111,7 +111,7 @@ func (s *script) tags(now time.Duration, out *strings.Builder) {
 			fmt.Fprintf(out, ", %s %v", name, at.Round(10*time.Microsecond))
 		}
 		if !f.params.Reservation.IsZero() {
-			printTag("R", f.reserve.at()+s.core.behind)
+			printTag("R", f.reserve.at()+s.core.reserveLag)
 		}
 		if !f.params.Limit.IsZero() {
 			printTag("L", f.limit.at())

@@ -126,7 +126,7 @@ func (s *flowStat) done(r *Request, took time.Duration) {
 func (f *flow) throttled(now time.Duration, yes bool) {
 	if f.throttledFrom >= 0 {
 		f.stat.throttled += now - f.throttledFrom
-		f.throttledFrom, f.heldUntil = -1, now+heldFor
+		f.throttledFrom, f.throttledUntil = -1, now+throttledFor
 	}
 	if yes {
 		f.throttledFrom = now

@@ -4,11 +4,12 @@ import "time"
 
 const (
 	firstWidth = 16
-	// congested is the factor by which a request may exceed its unloaded latency, whatever the target. Consider a
-	// device that serves one request at a time for s, and replies l later. It takes (s+l)/s requests in flight to
-	// keep it busy. With twice as many, each takes 2(s+l), or twice the unloaded latency. So this factor always
-	// keeps the device busy, with at most twice the requests it needs.
-	congested = 2
+	// maxLatencyFactor is the factor by which a request may exceed its unloaded latency, whatever the
+	// target. Consider a device that serves one request at a time for s, and replies l later. It takes
+	// (s+l)/s requests in flight to keep it busy. With twice as many, each takes 2(s+l), or twice the
+	// unloaded latency. So this factor always keeps the device busy, with at most twice the requests it
+	// needs.
+	maxLatencyFactor = 2
 	// slackTargets is how far a request may exceed its unloaded latency while a class has a target, in
 	// multiples of that target. It matters for long pieces: one keeps the device busy, and a second would
 	// double the wait of a small read.
@@ -69,9 +70,9 @@ func (w *width) began(r *Request, n int) {
 // allowed returns how long a request may take: the target, or the latency of a busy device if that is longer.
 // hasTarget says whether the target comes from a class.
 func (l *latency) allowed(target time.Duration, hasTarget bool) time.Duration {
-	busy := congested * l.alone
+	busy := maxLatencyFactor * l.unloaded
 	if hasTarget {
-		busy = min(busy, l.alone+slackTargets*target)
+		busy = min(busy, l.unloaded+slackTargets*target)
 	}
 	return max(target, busy)
 }
@@ -83,7 +84,7 @@ func (w *width) skipped() { w.probe = max(0, w.probe-1) }
 func (w *width) done(r *Request, took, allowed time.Duration, lat *latency) {
 	if w.lone == r {
 		w.lone = nil
-		lat.observeAlone(took)
+		lat.observeUnloaded(took)
 	}
 	if w.probe > 0 {
 		w.probe--
