@@ -11,11 +11,12 @@ import (
 )
 
 // directory holds the archives that were made under one volume's name, or only those that a given snapshot
-// name could refer to.
+// name could refer to. An archive's stored name is the one that it was created under. Its listed name
+// differs from that if a later snapshot or tag with other data has reused the name (see package versions).
 type directory struct {
 	name    layout.VolumeName
 	stored  []string                 // the archives, in the order of their first records
-	records map[string][]repo.Record // by stored name; holds and concurrent archivers add records
+	records map[string][]repo.Record // by stored name; an eviction's hold, or a concurrent archiver, adds a record
 	// summaries and versions describe the complete archives, in the same order.
 	summaries []versions.Archive
 	versions  []versions.Version

@@ -18,7 +18,8 @@ import (
 	"strake/internal/layout"
 )
 
-// This file records a cell's versions in a store. Package versions interprets the records.
+// This file records a cell's versions (its snapshots, tags and checkpoints) in a store. Package versions
+// interprets the records.
 
 // createVersion archives a snapshot or a tag so that its name resolves to it. If an archive of another version has that name, the new
 // one is stored as NAME.ID. If the existing archive has different data, only a policy may do that.
@@ -79,9 +80,11 @@ func (s *Store) needsOwnManifest(ctx context.Context, src *source, m *format.Man
 	return m.Kind != format.KindTag || own.Volume != other.Volume && own.Family != cmp.Or(other.Family, other.Oldest, other.Volume)
 }
 
-// tagSetback returns the setback that orders a tag before the snapshot from which its volume's content
-// descends. It applies if the tag arrived later than that snapshot, and on another branch. Staging also
-// moves a tag to another branch, so a tag that may have been evicted gets no setback.
+// tagSetback returns a tag's setback: the amount that is subtracted from its snapshot ID when archives are
+// sorted. It applies if the tag is on another branch, and arrived later than the snapshot from which the
+// volume's content descends, as when an old tag is restored. The setback makes the tag sort before that
+// snapshot. Staging also moves a tag to another branch, so a tag that may have been evicted gets no
+// setback.
 func tagSetback(ctx context.Context, cell *client.Cell, v client.VolumeInfo, tag client.SnapshotInfo) uint64 {
 	isAncestor := func(s client.SnapshotInfo) bool { return s.VolumeID == v.ID || s.Name == v.Origin }
 	if tag.Kind != format.KindTag || tag.EvictionEpoch > 0 || isAncestor(tag) {
@@ -96,8 +99,8 @@ func tagSetback(ctx context.Context, cell *client.Cell, v client.VolumeInfo, tag
 	return 0
 }
 
-// checkpointSetback places a checkpoint before the more recent ones of its run. id is the ID of the
-// snapshot that holds its metadata.
+// checkpointSetback returns the setback that sorts a checkpoint before the more recent ones of its run,
+// even if those have lower IDs. id is the ID of the snapshot that holds its metadata.
 func checkpointSetback(ctx context.Context, cell *client.Cell, c *checkpoint.Checkpoint, id uint64) (setback uint64) {
 	saves, _ := checkpoint.List(ctx, cell, c.Run) // A failure only affects ordering, so it must not fail the archive.
 	own := slices.IndexFunc(saves, func(s checkpoint.Info) bool { return s.ID == c.ID })
@@ -111,7 +114,8 @@ func checkpointSetback(ctx context.Context, cell *client.Cell, c *checkpoint.Che
 	return setback
 }
 
-// recordVersions updates the catalog after an archive was made by hand. A failure is only a warning.
+// recordVersions updates the store's catalog of the cell's versions, after an archive was made without a
+// policy. A failure is only a warning.
 func (s *Store) recordVersions(ctx context.Context, src *source, made repo.Record, result *Result) {
 	root := s.root()
 	root.Known = made

@@ -44,13 +44,15 @@ func (im *importer) alignWithBase(ctx context.Context, tag string) error {
 }
 
 func (b *base) needsRewind(ctx context.Context, t *target, tag string) bool {
-	// Appending a file changes the block in which the last file ends.
+	// Leave out the block in which the base's last file ends, because merely appending a file changes that
+	// block.
 	intact := b.shares(0, b.trailer.FilesEnd-blockSize)
 	resumes := t.trailer.State != index.Complete && t.trailer.TagName() == tag
 	if !b.inVolume || intact || resumes {
 		return false
 	}
-	// A snapshot that no import made may have other writes, which inspect would then refuse.
+	// If the base is a snapshot that no import took, it may contain writes by other programs. Do not rewind
+	// to such a base, because inspect would then refuse the volume as modified.
 	rewound := &target{cell: t.cell, vol: b.tag, trailer: b.trailer}
 	return rewound.checkUnmodified(ctx) == nil
 }

@@ -7,7 +7,7 @@ import (
 	"strake/client"
 )
 
-// spaceWait holds the requests that wait for space (E4). They retry one at a time, so that
+// spaceWait holds the requests that wait for space (E4 in doc.go). They retry one at a time, so that
 // they neither flood the metadata service nor keep discards waiting behind them in the writer.
 type spaceWait struct {
 	retrySlot chan struct{} // a semaphore, held by the one request that is backing off before its retry

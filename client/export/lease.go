@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// leaseWindow is how long a writable export may serve reads after it last confirmed its lease (E5).
+	// leaseWindow is how long a writable export may serve reads after it last confirmed its lease (E5 in
+	// doc.go).
 	leaseWindow = 15 * time.Second
 	// renewAfter is how long after the last confirmation a read starts a new one in the background, so that
 	// reads do not block on it, even during an election.

@@ -33,7 +33,7 @@ func (v *Volume) do(ctx context.Context, request func(context.Context, *client.V
 	return err
 }
 
-// retry repeats a request while servers are unreachable (E1). That is safe
+// retry repeats a request while servers are unreachable (E1 in doc.go). That is safe
 // because a request that was not acknowledged may be applied any number of times.
 func (v *Volume) retry(ctx context.Context, request func(context.Context, *client.Volume) error) error {
 	if v.opts.IOTimeout > 0 {
@@ -94,8 +94,9 @@ func pause(ctx context.Context, err error) error {
 	return nil
 }
 
-// reopen replaces a handle that has lost its lease, or fences the export (E2, E3).
-// It returns nil when the request can be repeated.
+// reopen replaces a handle that has lost its lease, or fences the export if another writer has opened the
+// volume or an acknowledged write is missing (E2 and E3 in doc.go). It returns nil when the request can be
+// repeated.
 func (v *Volume) reopen(ctx context.Context, old *client.Volume, cause error) error {
 	select {
 	case v.reopening <- struct{}{}:

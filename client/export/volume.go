@@ -31,9 +31,10 @@ type Options struct {
 	// WaitForSpace repeats a change that fails with ErrNoSpace, until IOTimeout if that is set.
 	WaitForSpace bool
 	// Reconnect continues after the session has expired, as it does in a long network
-	// outage, under the conditions of E3. Without it an expired session fences the export.
+	// outage, provided that no other writer has opened the volume and every acknowledged write is still
+	// there. Without it an expired session fences the export.
 	Reconnect bool
-	// Resume continues the export that had reached this position, under the conditions of E3.
+	// Resume continues the export that had reached this position, under the same conditions as Reconnect.
 	Resume *client.Position
 	// Acknowledged receives the position before each change is acknowledged. Calls may
 	// be concurrent and out of order. It must not block.

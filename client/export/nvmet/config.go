@@ -47,8 +47,9 @@ type Config struct {
 	IOTimeout time.Duration
 	// OnFull is what writes do without space: "wait" or "fail". "" is wait.
 	OnFull string
-	// Guard returns a command that calls the function Guard with this record and its
-	// standard input. It is required.
+	// Guard returns the command for a watchdog process that cleans up if the gateway dies. The command must
+	// call the function Guard with record, which is a file's path, and with its standard input. It is
+	// required.
 	Guard func(record string) *exec.Cmd
 	// Logger receives changes of state. It is required.
 	Logger *slog.Logger
@@ -112,7 +113,7 @@ func preferIPv4(ips []netip.Addr) netip.Addr {
 	return ips[0]
 }
 
-// chooseDriver never picks loop, whose devices fail their I/O when the gateway dies (N3).
+// chooseDriver never picks loop, whose devices fail their I/O when the gateway dies (N3 in doc.go).
 func (c Config) chooseDriver() (export.Driver, error) {
 	fast, resizable := ublk.Driver{}, nbd.Driver{}
 	switch {

@@ -8,7 +8,9 @@
 // belongs in an internal package.
 //
 // Each volume is a subsystem with one namespace. With multipath, several gateways export
-// the same subsystem, and the one that holds the volume's lease is the active path.
+// the same subsystem, and the one that holds the volume's lease is the active path. The others are
+// standbys. A gateway that has lost the lease is deposed. The gate passes I/O on only while its path is
+// active.
 //
 //	N1  Every acknowledged write is durable. An initiator reconnects without learning
 //	    that a cache was lost, so there must be none.

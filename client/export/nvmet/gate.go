@@ -12,7 +12,7 @@ import (
 	"strake/internal/task"
 )
 
-// leaseWindow is how long a multipath gateway may serve I/O after it last confirmed its lease (N4).
+// leaseWindow is how long a multipath gateway may serve I/O after it last confirmed its lease (N4 in doc.go).
 // It is frozen: gateways of different releases rely on each other's value.
 const leaseWindow = 4 * time.Second
 
@@ -22,8 +22,9 @@ type volume interface {
 	Err() error
 }
 
-// gate is the Disk behind a namespace. It exists without the lease, so that a standby can
-// present its path, and passes requests on only while it is open.
+// gate is the Disk behind an NVMe namespace. While it is open, it forwards requests to the volume, and
+// otherwise it fails them. It exists even if the gateway lacks the volume's lease, so that initiators can
+// connect to a standby gateway.
 type gate struct {
 	name string
 	size atomic.Int64
@@ -32,7 +33,8 @@ type gate struct {
 	blank atomic.Bool
 	// timed limits I/O to leaseWindow after each confirmation of the lease.
 	timed bool
-	// fenced is called before a request fails because the volume is fenced (N3).
+	// fenced is called before a request fails because the volume is fenced, so that a multipath gateway can
+	// drop its connections first. Initiators then retry on another path (N3 in doc.go).
 	fenced func(error)
 
 	mu          sync.Mutex

@@ -262,9 +262,9 @@ func (g *Gateway) Exports() []Export {
 	return list
 }
 
-// Failed delivers an error when the gateway can't continue and should be closed. A deposed path is not
-// reported here, because a supervisor would restart the gateway, which could then take the lease again
-// (N2).
+// Failed delivers an error when the gateway can't continue and should be closed. A deposed path, which has
+// lost its volume, is not reported here, because a supervisor would restart the gateway, which could then
+// take the lease again (N2 in doc.go).
 func (g *Gateway) Failed() <-chan error { return g.failed }
 
 // Close drops the connections, removes the exports and releases the leases. Call it once.

@@ -18,8 +18,9 @@ const (
 	stalledAfter = 10
 )
 
-// Guard watches the gateway that owns a record (N5). It drops the gateway's connections
-// when the heartbeats stall, and removes its exports when they end. Then it returns.
+// Guard is the watchdog of a gateway, and runs in a separate process (N5 in doc.go). record is the path of
+// the file that lists the gateway's configfs directories. Guard drops the gateway's connections when the
+// heartbeats stall, and removes its exports when they end. Then it returns.
 func Guard(record string, heartbeats io.Reader, log *slog.Logger) error {
 	beats := make(chan struct{})
 	go func() {

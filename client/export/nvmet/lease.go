@@ -14,9 +14,11 @@ import (
 
 const (
 	pollEvery = time.Second
-	// handover is leaseWindow with a margin for clocks that run at different rates.
+	// handover is how long a gateway that has taken the lease waits before it serves I/O. It is
+	// leaseWindow, with a margin for clocks that run at different rates.
 	handover = leaseWindow + leaseWindow/8
-	// closeTimeout bounds the release of a lease. No write depends on it (N1).
+	// closeTimeout bounds the release of a lease. No write depends on it, because every acknowledged write
+	// is already durable (N1 in doc.go).
 	closeTimeout = 10 * time.Second
 )
 
@@ -55,7 +57,7 @@ func (p *path) acquire(ctx context.Context, force bool) error {
 			return errors.Join(cmp.Or(err, errReplaced()), p.release())
 		}
 	}
-	if p.shared() && p.epoch > 1 && task.Real.Sleep(ctx, handover) != nil { // N4
+	if p.shared() && p.epoch > 1 && task.Real.Sleep(ctx, handover) != nil { // the previous holder may still serve reads (N4 in doc.go)
 		return ctx.Err()
 	}
 	p.activate()
@@ -103,7 +105,7 @@ func (p *path) poll(ctx context.Context, polls int) {
 	}
 }
 
-// confirm looks the volume up, and either confirms the lease or deposes the path.
+// confirm looks the volume up, and either confirms the lease or deposes (permanently disables) the path.
 func (p *path) confirm(ctx context.Context) (client.VolumeInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaseWindow)
 	defer cancel()

@@ -88,7 +88,8 @@ func (p *path) publish() error {
 	return p.syncLocked()
 }
 
-// sync brings the kernel up to date. It also undoes the guard's withdrawal after a stall.
+// sync brings the kernel up to date. If the guard process (see Guard) has dropped the connections because
+// the gateway stalled, sync lets initiators connect again.
 func (p *path) sync() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -138,7 +139,9 @@ func (p *path) activate() {
 	p.gate.open(p.volume)
 }
 
-// depose disables the path permanently (N2). When it returns, requests may fail (N3).
+// depose disables the path permanently (N2 in doc.go). A multipath gateway first drops its connections, so
+// that initiators retry on another path instead of seeing errors (N3). Requests may fail once it has
+// returned.
 func (p *path) depose(cause error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -100,7 +100,7 @@ func undo(path string) (nqns []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := inv.withdraw(); err != nil { // first, so that no initiator sees I/O errors while the devices are removed (N3)
+	if err := inv.withdraw(); err != nil { // first, so that no initiator sees I/O errors while the devices are removed (N3 in doc.go)
 		return nil, err
 	}
 	// A subsystem waits for its device to fail the requests in flight, and the removal

@@ -36,7 +36,7 @@ type Compactor struct {
 
 	// The last listing, and the version of the volume for which it is valid; 0 means none.
 	snapshots []*pb.HoldingSnapshot
-	origin    *pb.HoldingSnapshot // nil unless the volume is behind its origin
+	origin    *pb.HoldingSnapshot // nil unless the volume must catch up with its origin (see rebase)
 	segments  []*pb.HeldSegment
 	covers    layout.Seq
 	stamp     uint64
@@ -100,7 +100,8 @@ func (c *Compactor) newerSnapshots(ctx context.Context, id uint64) (newer []*pb.
 	return newer, err
 }
 
-// head is the index of the view that is the volume itself.
+// head returns the view of the volume's current content. A view is one of the volume's snapshots,
+// identified by its index in c.snapshots, or the head, which follows the newest snapshot.
 func (c *Compactor) head() int { return len(c.snapshots) }
 
 // withView calls use with the map of a view.
@@ -131,10 +132,10 @@ func (c *Compactor) holders(s *pb.HeldSegment) []*pb.HoldingSnapshot {
 	return c.snapshots[s.FirstHolder:][:s.Holders]
 }
 
-// witnesses returns the views that together hold every reference to a data segment. These are the snapshots
-// that hold the segment, up to the first that is newer than the segment's last stripe. If there is no such
-// snapshot, they are all its holders and the head. If next is set, it also returns the following view,
-// which shows the blocks that only the last witness refers to.
+// witnesses returns the views whose maps must be read to find all live blocks of a data segment. These are
+// the snapshots that hold the segment, up to the first that is newer than the segment's last stripe. If
+// there is no such snapshot, they are all its holders and the head. If next is set, it also returns the
+// following view, which the caller needs to find the blocks that only the last of those views refers to.
 func (c *Compactor) witnesses(s *pb.HeldSegment, next bool) (views []int) {
 	end := int(s.FirstHolder + s.Holders)
 	for view := int(s.FirstHolder); view < end; view++ {

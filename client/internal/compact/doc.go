@@ -18,8 +18,8 @@
 //   - Nothing changes until the command is applied, so a Compactor may stop at any point. The
 //     metadata service refuses the command if a reader has a copy of an old map.
 //   - Of its ancestors' segments, a clone needs only those that its origin's map refers to, unless
-//     it is marked as behind. The origin then keeps its map and the replaced segments until the
-//     clone's own Compactor has caught up.
+//     it is marked as behind, which means that its maps predate the origin's compaction. The origin
+//     then keeps its map and the replaced segments until the clone's own Compactor has caught up.
 //
 // A Compactor has one caller at a time. The package follows the rules of package task.
 package compact

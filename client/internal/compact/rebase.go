@@ -10,8 +10,9 @@ import (
 	"strake/proto/pb"
 )
 
-// rebase catches a clone up with the new map of its origin. It copies no data: a block that a
-// clone has inherited is the origin's block at the same address.
+// rebase updates a clone's maps after compaction has moved the blocks of its origin, the snapshot that it
+// was cloned from. Until then the clone is behind: it refers to the old segments, which cannot be freed. A
+// rebase copies no data: a block that a clone has inherited is the origin's block at the same address.
 type rebase struct {
 	*round
 	origin *volmap.Map

@@ -19,12 +19,12 @@ import (
 // lateRounds bounds how often a round includes snapshots that were taken while it ran.
 const lateRounds = 3
 
-// Round says how to empty some segments of the last Survey.
+// Round describes one round of compaction, which empties some segments of the last Survey.
 type Round struct {
 	Victims     []layout.SegmentID
 	Class       layout.Class      // the QoS class of its writes
 	BatchBlocks layout.BlockCount // the most that one stripe holds
-	FullWidth   bool              // the round fails with Frozen rather than write narrow copies
+	FullWidth   bool              // the round fails with Frozen rather than write copies with fewer data shards
 	Read        Reader
 }
 
@@ -133,15 +133,16 @@ func (r *round) prepare(ctx context.Context) error {
 		snapshots = append(snapshots, r.snapshots[view])
 	}
 	r.result.Unused = slices.Clone(r.Victims)
-	// The hidden copy that a rewind makes of an older snapshot has a higher ID than the newest.
+	// The last snapshot in the list need not have the highest ID: a rewind of the volume makes a hidden
+	// copy of an older snapshot, and that copy gets a new ID.
 	lastAdded := slices.MaxFunc(r.snapshots, func(a, b *pb.HoldingSnapshot) int { return cmp.Compare(a.Id, b.Id) })
 	return r.rewriteAll(ctx, snapshots, lastAdded.Id, func(context.Context, []layout.SegmentID) ([]layout.SegmentID, []volmap.Move, error) {
 		return r.Victims, r.result.Moves, nil
 	})
 }
 
-// copyAll copies the segments' live blocks, grouped by the oldest view that refers to them.
-// Copies for the head get seqs up to last.
+// copyAll copies the segments' live blocks, grouped by the oldest view (a snapshot, or the head) that
+// refers to them. Copies for the head get seqs up to last.
 func (r *round) copyAll(ctx context.Context, segments []*pb.HeldSegment, last layout.Seq) error {
 	traces, err := r.traceAll(ctx, segments, false)
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// traceStep is how many segments are traced at once, which bounds the memory used for tracing.
+	// traceStep is how many segments are traced (see trace.go) at once, which bounds the memory used for
+	// tracing.
 	traceStep = 16
 	// maxHolders is how many snapshots one command can give new maps.
 	maxHolders = 1024
@@ -28,13 +29,14 @@ type Request struct {
 	Least       int64                // garbage of up to this many bytes is not worth measuring
 	Geometry    layout.Geometry      // the widest geometry that copies can get now
 	Busy        bool                 // the application is writing: do not remeasure segments merely because the head changed
-	Reshaping   bool                 // measure even if there is little garbage
-	Shape       collect.Shape        // also measure if this selects any segments
+	Reshaping   bool                 // the volume is changing its geometry: measure even if there is little garbage
+	Shape       collect.Shape        // also measure if this selects any segments for repacking
 }
 
 // Survey describes the segments that snapshots hold.
 type Survey struct {
-	// Segments lists the segments that can be compacted. Live counts the blocks that any view needs.
+	// Segments lists the segments that can be compacted. Live counts the blocks that any view needs. A view
+	// is a snapshot or the head.
 	Segments []collect.Segment
 	// Former lists the compactable segments that have a former geometry of the volume.
 	Former []collect.Segment
@@ -53,7 +55,7 @@ type Survey struct {
 // measure counts the blocks of a data segment that the views refer to.
 type measure struct {
 	witnesses []uint64 // the IDs of the views that the measure depends on; 0 is the head
-	headLive  uint64   // the head's live count, if the head is a witness
+	headLive  uint64   // the head's live count, if the head is one of those views
 	live      layout.BlockCount
 	exclusive map[uint64]layout.BlockCount // by snapshot
 }
@@ -149,8 +151,9 @@ func (c *Compactor) mapCost(pages []extent.SegmentLive, g layout.Geometry) int64
 	return views * collect.Needs(layout.BlockCount(blocks), g)
 }
 
-// measureData measures the data segments whose witnesses have changed. A segment that is older than all its
-// holders needs only their live counts. The others must be traced.
+// measureData measures each data segment, unless the views that its last measure depends on are unchanged.
+// A segment that is older than all the snapshots that hold it needs only their live counts. The others must
+// be traced block by block.
 func (c *Compactor) measureData(ctx context.Context, head map[layout.SegmentID]uint64, busy bool) error {
 	var counted, traced []*pb.HeldSegment
 	for _, s := range c.segments {
@@ -195,7 +198,8 @@ func (c *Compactor) unmeasured(s *pb.HeldSegment, head map[layout.SegmentID]uint
 	return m
 }
 
-// count measures segments by the live counts of their oldest holder and the view after it.
+// count measures segments without tracing. The oldest snapshot that holds a segment refers to all its live
+// blocks, and those that the next view lacks are exclusive to that snapshot.
 func (c *Compactor) count(ctx context.Context, segments []*pb.HeldSegment, head map[layout.SegmentID]uint64) error {
 	byView, counts := map[int][]uint64{}, map[uint64][]uint64{}
 	for _, s := range segments {
@@ -296,8 +300,9 @@ func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout
 }
 
 // largestCopy returns an upper bound on the space that a copy of a segment's live blocks takes. Each block
-// of a map page may take a whole row, and the data of each view may end in a partial row. Catching up a
-// snapshot's clones starts another collection, so a copy that gains nothing would be repeated for ever.
+// of a map page may take a whole row, and the data of each view may end in a partial row. The caller skips
+// a segment that clones share unless it is larger than this bound. Updating the clones' maps starts another
+// collection, so a copy that gains nothing would be repeated for ever.
 func (c *Compactor) largestCopy(s *pb.HeldSegment, live layout.BlockCount) int64 {
 	row := layout.BlockSize * int64(s.Shards)
 	if s.Map {

@@ -12,7 +12,8 @@ import (
 	"strake/proto/pb"
 )
 
-// span is the oldest and the newest view that refer to a block, each plus one. Zero means none.
+// span holds the indexes of the oldest and the newest view that refer to a block, each plus one. Zero means
+// none. The views are the volume's snapshots, oldest first, followed by its head.
 type span struct{ first, last int32 }
 
 // trace says which views refer to each block that was written to a data segment.
@@ -21,7 +22,8 @@ type trace struct {
 	spans   [][]span // by extent of written, and block
 }
 
-// traceAll traces segments through their witnesses. It loads each view once.
+// traceAll finds which views refer to each block of some segments. It reads only the maps of the views that
+// witnesses selects, and loads each of them once.
 func (c *Compactor) traceAll(ctx context.Context, segments []*pb.HeldSegment, next bool) ([]trace, error) {
 	traces, byView := make([]trace, len(segments)), map[int][]*trace{}
 	for i, s := range segments {

@@ -7,8 +7,9 @@ import (
 )
 
 // Apply maps the header's ranges. Headers must arrive in seq order without gaps. A header at or below Applied is
-// already in the map and is skipped. Apply never needs a page, so a write never waits for the map: if the old location
-// of a block is not loaded, the block stays unsettled. An error indicates a bug in the caller and leaves the map
+// already in the map and is skipped. Apply never needs a page, so a write never waits for the map: if the
+// page with a block's old location is not loaded, the block is marked unsettled, and is subtracted from its
+// old segment's live count later (see Settle). An error indicates a bug in the caller and leaves the map
 // unchanged.
 //
 // A relocation stripe needs no special handling, because it takes its seq under the map lock and holds only blocks that
@@ -88,7 +89,9 @@ func (m *Map) beneath(p run, lo, hi uint64) {
 	})
 }
 
-// overBase settles [lo, hi) immediately if the leaf is loaded and the range is small enough to scan under the lock.
+// overBase accounts for the blocks that p overwrites in [lo, hi) of the base, the checkpointed pages below
+// all layers. It subtracts them from the live counts immediately if the leaf is loaded and the range is
+// small enough to scan under the lock. Otherwise it marks the range as unsettled.
 func (m *Map) overBase(p run, lo, hi uint64) {
 	l := m.active()
 	if hi-lo <= layout.MaxStripeBlocks {

@@ -78,8 +78,9 @@ func (m *Map) Aborted(c *Checkpoint) {
 }
 
 // absorb merges a newer layer into l, the layer directly below it. The blocks of l that the newer layer overwrites are
-// already accounted for. The blocks of the base that l hid are now hidden by the newer runs, and stay settled or
-// unsettled as before.
+// already accounted for. The blocks of the base that l hid are now hidden by the newer runs, which inherit
+// l's unsettled flag. That flag means that the hidden blocks have not been subtracted from the live counts
+// yet.
 func (l *layer) absorb(newer *layer) {
 	var pieces []run
 	for p := (position{}); newer.runs.at(p) != nil; p = newer.runs.next(p) {

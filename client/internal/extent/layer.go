@@ -1,7 +1,9 @@
 package extent
 
 // layer holds the changes applied since some root. These are runs that hide the layers below, including tombstones
-// (segment 0), and the resulting changes to the live counts.
+// (segment 0), and the resulting changes to the live counts. A run is unsettled while the blocks that it
+// overwrites in the base, the checkpointed pages below all layers, have not been subtracted from those
+// counts.
 type layer struct {
 	runs      sorted[run]
 	delta     sorted[change]

@@ -1,8 +1,9 @@
 package extent
 
-// pass builds the new pages of one level of one tree. It visits the changed parts of the level in key order. Adjacent
-// changed parts under one parent form a stretch, which is repacked. A stretch that turns out nearly empty absorbs the
-// next part. A stretch ends where its parent ends, because a page must not extend beyond its parent's key range.
+// pass builds the new pages of one level of one tree. A part is the key range that one page covers (see
+// tree.go). The pass visits the changed parts of the level in key order. Adjacent changed parts under one
+// parent form a stretch, which is repacked. A stretch that turns out nearly empty absorbs the next part. A
+// stretch ends where its parent ends, because a page must not extend beyond its parent's key range.
 type pass struct {
 	m     *Map
 	c     *Checkpoint

@@ -6,11 +6,12 @@ import "sort"
 type source interface {
 	// next returns the first changed key that is not less than from.
 	next(from uint64) (key uint64, ok bool)
-	// merge feeds the rows of a part to the packer, with the changes applied.
+	// merge feeds the rows of a part (one page's key range) to the packer, with the changes applied.
 	merge(p part, out *packer) error
 }
 
-// runSource applies a layer's runs to extent leaves. It also settles the runs that it merges.
+// runSource applies a layer's runs to extent leaves. It also settles the runs that it merges: it subtracts
+// the blocks that they overwrite from the live counts.
 type runSource struct{ l *layer }
 
 func (s runSource) next(from uint64) (uint64, bool) {

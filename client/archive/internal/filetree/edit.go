@@ -11,7 +11,8 @@ import (
 	"strake/internal/files/node"
 )
 
-// This file implements how an Updater edits the data of a paired file.
+// This file implements how an Updater edits the data of a paired file: a local file that it has matched
+// with a file in the archive, called its source (see Updater).
 
 // change is a piece that may need to be written.
 type change struct {

@@ -7,7 +7,8 @@ import (
 	"strake/client/internal/pipeline"
 )
 
-// hardLinks tracks the inodes that have several names. The first name that is visited gets the content.
+// hardLinks tracks the inodes that have several directory entries. The first entry that is visited gets the
+// content.
 type hardLinks struct {
 	first map[uint64]item // by the archived inode
 	extra []item

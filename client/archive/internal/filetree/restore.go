@@ -29,7 +29,7 @@ type Restorer struct {
 	To   *node.FS
 	// Read reads from the image of a data volume. It is called concurrently.
 	Read func(ctx context.Context, volume uint64, p []byte, off int64) error
-	// Progress gets the bytes that are done, on the caller's goroutine.
+	// Progress gets the number of additional bytes that are done, on the caller's goroutine.
 	Progress func(bytes int64)
 	// Salvage leaves out the files whose data is corrupt, instead of failing.
 	Salvage bool
@@ -38,14 +38,15 @@ type Restorer struct {
 	lost []string // guarded by mu
 }
 
-// item is a name to restore.
+// item is a directory entry to restore.
 type item struct {
 	dir        files.Inode // in the new file system
 	name, path string
 	attr       *filespb.Attr
 }
 
-// Run restores all names, and returns the paths that Salvage has left out. It calls filled when all names exist.
+// Run restores all directory entries, and returns the paths that Salvage has left out. It calls filled once
+// all entries exist, before it sets the attributes of the directories.
 func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string, _ error) {
 	root := r.From.Read(&filespb.Request{Op: &filespb.Request_GetAttr{GetAttr: &filespb.GetAttr{Inode: files.RootInode}}})
 	dirs := []item{{dir: files.RootInode, attr: root.Attr}} // in this list, dir is the directory's own new inode

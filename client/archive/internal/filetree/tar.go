@@ -19,7 +19,7 @@ import (
 // xattrRecord begins the PAX record of an extended attribute, as GNU tar and bsdtar read it.
 const xattrRecord = "SCHILY.xattr."
 
-// WriteTar writes all names as a tar stream, instead of into a file system. Files with holes are sparse in
+// WriteTar writes the whole tree as a tar stream, instead of into a file system. Files with holes are sparse in
 // it. It omits sockets, which the format cannot represent. With Salvage, corrupt data becomes zeros, and it
 // returns the paths of those files.
 func (r *Restorer) WriteTar(ctx context.Context, w io.Writer) (lost []string, _ error) {

@@ -15,8 +15,9 @@ import (
 // Updater makes a file system match an index. It downloads and writes only what differs. Nothing else may
 // change the file system meanwhile.
 //
-// It first pairs the file system's inodes with those of the index, so that what was renamed is moved and not copied. It then removes
-// the names that are no longer wanted, adds the new ones, and edits the files. Last, it compares the result with the index.
+// It first pairs the file system's inodes with those of the index, so that what was renamed is moved and
+// not copied. It then removes the directory entries that are no longer wanted, adds the new ones, and edits
+// the files. Last, it compares the result with the index.
 type Updater struct {
 	Restorer
 	// Base is an earlier index of the same source, whose content the file system has. If it is nil, the file system may hold anything.
@@ -30,7 +31,8 @@ type Updater struct {
 	local    *names.View       // before the update
 	localOf  map[uint64]uint64 // maps each inode of From to the local inode that is paired with it
 	sourceOf map[uint64]uint64 // the inverse
-	// A paired inode that loses all its names is parked in a temporary directory until it gets a new name.
+	// A paired inode that loses all its directory entries is parked in a temporary directory until it gets
+	// a new one.
 	parking     files.Inode
 	parkingName string
 	isParked    map[uint64]bool // by local inode
@@ -101,9 +103,9 @@ func reachable(index *names.View) map[uint64]bool {
 	return found
 }
 
-// sortNames returns the names that must be removed from the file system, with a directory's entries before
-// the directory itself. It also returns the paired inodes that keep a name, and the paired files that are
-// too long, both keyed by inode.
+// sortNames returns the directory entries that must be removed from the file system, with a directory's
+// contents before the directory itself. It also returns the paired inodes that keep an entry, and the
+// paired files that are too long, both keyed by inode.
 func (u *Updater) sortNames() (leaving []item, stays map[uint64]bool, tooLong map[uint64]item) {
 	stays, tooLong = map[uint64]bool{}, map[uint64]item{}
 	var visit func(dir uint64, path string)
@@ -128,7 +130,8 @@ func (u *Updater) sortNames() (leaving []item, stays map[uint64]bool, tooLong ma
 	return leaving, stays, tooLong
 }
 
-// removeUnwanted removes names and shortens files. It comes first, so that the file system never needs the room for both contents.
+// removeUnwanted removes directory entries and truncates files. It comes first, so that the file system
+// never needs the room for both contents.
 func (u *Updater) removeUnwanted(ctx context.Context) error {
 	leaving, stays, tooLong := u.sortNames()
 	u.isParked = map[uint64]bool{}
@@ -177,7 +180,7 @@ func (u *Updater) park(ctx context.Context, it item) error {
 	return u.To.Rename(ctx, it.dir, it.name, u.parking, strconv.FormatUint(it.attr.Inode, 10), true)
 }
 
-// addWanted makes the names that are missing, and edits the paired files.
+// addWanted creates the directory entries that are missing, and edits the paired files.
 func (u *Updater) addWanted(ctx context.Context) error {
 	dirs := []item{{dir: files.RootInode, attr: getAttr(u.From, files.RootInode).Attr}} // dir is each one's own local inode
 	links, edited := hardLinks{first: map[uint64]item{}}, map[uint64]bool{}
@@ -218,7 +221,7 @@ func (u *Updater) addWanted(ctx context.Context) error {
 	return u.addNames(ctx, &links)
 }
 
-// place gives a paired inode a name.
+// place creates a directory entry for a paired inode.
 func (u *Updater) place(ctx context.Context, inode uint64, it item) error {
 	if u.isParked[inode] {
 		delete(u.isParked, inode)

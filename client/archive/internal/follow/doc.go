@@ -1,6 +1,12 @@
 // Package follow makes the decisions of a standby's job. Given the archives in a store and the contents of a replica,
 // it determines what happened to the source, and what to rename, copy, evict and prune. It is pure; package standby
-// carries out the decisions. A job that stops after any action leaves a state from which the next plan continues.
+// carries out the decisions. A job that stops after any action leaves a state from which the next plan
+// continues.
+//
+// The source is the volume, file system or training run in the other cell, and a version is one of its
+// snapshots, tags or checkpoints. A version is live if the source has neither evicted nor removed it. A step
+// is one archive that was copied to the replica, where it becomes a snapshot, a tag or a checkpoint. (The Step
+// field of a checkpoint is its training step.)
 //
 // # Invariants
 //

@@ -12,7 +12,8 @@ import (
 // maxFallbacks is how many archives a standby tries if the newest ones are damaged.
 const maxFallbacks = 3
 
-// Step is the newest archive that a replica has. The zero value is none.
+// Step describes an archive that was copied to a replica. A replica's newest step records how far it has
+// caught up with its source. The zero value means that nothing has been copied yet.
 type Step struct {
 	Snapshot    string // its name in the replica
 	Dir, Stored string // as in versions.Archive
@@ -22,7 +23,7 @@ type Step struct {
 	TakenAt     time.Time
 }
 
-// Precedes reports whether an archive of the same cell is newer than the step.
+// Precedes reports whether v, an archive from the same source cell, is newer than the step.
 func (s Step) Precedes(v versions.Version) bool {
 	return s.Snapshot == "" || cmp.Or(cmp.Compare(v.Rank(), s.Rank), v.TakenAt.Compare(s.TakenAt)) > 0
 }
@@ -59,7 +60,8 @@ func (r Replica) mayHold(s Snapshot, v versions.Version) bool {
 	return s.Digest == v.Digest && s.Size == v.Size && versions.MayStore(s.Name, v.Source)
 }
 
-// identify returns the version of each of the replica's tags that has an archive, by the tag's ID.
+// identify matches the replica's tags with the archived versions that they are copies of. The result is
+// keyed by the tag's ID, and omits the tags that have no archive.
 func (r Replica) identify(list []versions.Version) map[uint64]versions.Version {
 	byStem := map[string][]versions.Version{}
 	for _, v := range slices.Backward(list) {

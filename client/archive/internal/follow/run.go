@@ -6,7 +6,7 @@ import (
 	"strake/client/archive/internal/versions"
 )
 
-// Run is a standby's copy of a run.
+// Run is a standby's copy of the checkpoints of a training run.
 type Run struct {
 	Newest      Step
 	Checkpoints []Checkpoint // the most recent is last
@@ -15,8 +15,8 @@ type Run struct {
 // Checkpoint is a checkpoint that a standby has saved.
 type Checkpoint struct {
 	Step int64
-	// Source is the ID of its version. It is 0 if release 0.4.0 saved the checkpoint. In that case no later
-	// save can be ordered before it.
+	// Source is the checkpoint's snapshot ID in the source cell. It is 0 if release 0.4.0 saved the copy.
+	// In that case, a checkpoint that is copied later always counts as more recent than this one.
 	Source uint64
 	Hold   Hold
 }
@@ -34,8 +34,8 @@ const (
 // RunPlan lists the checkpoints that bring a run up to date.
 type RunPlan struct {
 	Source Source
-	// Latest is the checkpoint that must become the most recent, followed by its fallbacks. It is empty if
-	// that checkpoint is already the run's most recent.
+	// Latest is the checkpoint that must become the most recent, followed by earlier ones to try if its
+	// archive is damaged. It is empty if that checkpoint is already the run's most recent.
 	Latest []versions.Version
 	Older  []versions.Version // newest first; they wait until the first of Latest has arrived
 }
@@ -63,7 +63,8 @@ func (r Run) isCopyOf(c Checkpoint, v versions.Version) bool {
 	return c.Step == v.Step && (c.Source == v.Origin.Snapshot || c.Source == 0 && !r.Newest.Precedes(v))
 }
 
-// PlanRun decides which checkpoints a run copies: the source's most recent ones, and those that it holds (F5).
+// PlanRun decides which checkpoints a run copies: the source's most recent ones, and those that are held
+// there. The copy's most recent checkpoint must end up being the source's (F5 in doc.go).
 func PlanRun(r Run, list []versions.Version, keep int) RunPlan {
 	chosen := wanted(list, keep)
 	if len(chosen) == 0 {

@@ -84,7 +84,9 @@ const (
 	OtherVolume // the name now has archives of another volume
 )
 
-// SourceOf returns the state of a replica's source, and one archive of each of its versions, oldest first (F1).
+// SourceOf returns the state of a replica's source, and one archive of each of its versions (snapshots and
+// tags), oldest first. It omits the archives of other cells and volumes that have had the name (F1 in
+// doc.go).
 func (s Store) SourceOf(r Replica) (Source, []versions.Version) {
 	list := s.volumes[r.Name]
 	switch {
@@ -112,7 +114,8 @@ func (s Store) SourceOf(r Replica) (Source, []versions.Version) {
 	return Active, own
 }
 
-// relationTo returns Active if an archive can follow the step. Otherwise it returns OtherCell or OtherVolume.
+// relationTo returns Active if an archive has the same source as s, the replica's newest copied archive, or
+// if nothing has been copied yet. Otherwise it returns OtherCell or OtherVolume.
 func (s Step) relationTo(v versions.Version) Source {
 	switch {
 	case s.Snapshot == "":
@@ -124,7 +127,8 @@ func (s Step) relationTo(v versions.Version) Source {
 	return Active
 }
 
-// onePerName prefers the archives in a directory to those of the same versions under former names.
+// onePerName drops duplicates. A renamed volume may have archives of one version under several of its
+// names, and the archive in the directory dir is then preferred.
 func onePerName(list []versions.Version, dir string) []versions.Version {
 	chosen := map[string]string{}
 	for _, v := range list {

@@ -27,11 +27,11 @@ type Rename struct {
 	To       string
 }
 
-// Copy is a step that copies one version to the replica.
+// Copy is the action of copying one version (a snapshot or a tag of the source) to the replica.
 type Copy struct {
 	versions.Version
 	As string // its name in the replica
-	// Optional says that it is needed only if all copies before it have failed.
+	// Optional marks a fallback, which is needed only if all copies before it have failed.
 	Optional bool
 }
 
@@ -49,8 +49,8 @@ func PlanVolume(r Replica, list []versions.Version, canRename bool) (p Plan) {
 	}
 	p.Copies = r.missing(list, present)
 
-	// These names must not refer to any other version (F3). Snapshots that are only fallbacks do not claim
-	// their names.
+	// claims maps names to the versions that must have them in the replica. Any other snapshot with such a
+	// name is renamed first (F3 in doc.go). Snapshots that are only fallbacks do not claim their names.
 	claims := map[string]versions.Version{}
 	for _, v := range list {
 		if v.Kind == format.KindTag && (v.State != versions.Removed || present[v.Name] || r.Newest.Precedes(v)) {
@@ -78,7 +78,8 @@ func PlanVolume(r Replica, list []versions.Version, canRename bool) (p Plan) {
 	return p
 }
 
-// missing returns the live tags that are not present, and the newest snapshots that are ahead of the replica (F2).
+// missing returns the tags that the source has on flash and the replica lacks (F2 in doc.go), and the
+// latest snapshots that are newer than anything in the replica.
 func (r Replica) missing(list []versions.Version, present map[string]bool) (copies []Copy) {
 	snapshots := 0
 	for _, v := range slices.Backward(list) {

@@ -10,8 +10,9 @@ import (
 	"strake/internal/layout"
 )
 
-// LacksLast reports whether the manifest that was written last is gone, and there is neither a later
-// manifest nor a hold for the same archive. The roots must have been listed after the catalog was read.
+// LacksLast reports whether the manifest that the catalog records as written last is gone, and there is
+// neither a later manifest nor a hold (the second manifest that an eviction writes) for the same archive.
+// roots are the directory's manifests and drafts. They must have been listed after the catalog was read.
 func LacksLast(c versions.Catalog, roots []repo.Root) bool {
 	return c.Last.ID != "" && !slices.ContainsFunc(roots, func(r repo.Root) bool {
 		return !r.Draft && repo.Generation(r.ID) >= repo.Generation(c.Last.ID) && (!r.IsHold() || versions.MayStore(c.Last.Name, r.Snapshot))

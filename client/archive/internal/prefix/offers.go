@@ -20,7 +20,8 @@ import (
 // maxOffers keeps a list of offers within the size of a request.
 const maxOffers = 16 << 10
 
-// Offer summarizes the archives of one name, as far as a listing of the store shows them.
+// Offer tells a standby that the store has something to replicate under a name. It summarizes that name's
+// archives, as far as a listing of the store shows them.
 type Offer struct {
 	Name layout.VolumeName
 	// Fingerprint changes when an archive is completed or removed, and when the source renames, evicts or removes something.

@@ -12,9 +12,10 @@ import (
 	"strake/internal/layout"
 )
 
-// trace finds the names under which the live volumes have archives, in the cases that the stored list does
-// not cover. It reads the manifests of each directory once, and again if a volume has been undeleted. It adds
-// those names to live as former ones.
+// trace finds former names that the stored list of volumes may lack. It reads the manifests in each
+// directory. If they refer to a volume in live, it adds the directory's name to that volume's former names.
+// The result records which directories were read, so that later calls skip them, unless a volume has been
+// undeleted.
 func (p Prefix) trace(ctx context.Context, cell string, stored lineage.List, directories []layout.VolumeName, live []lineage.Entry) (lineage.Trace, error) {
 	t, again := lineage.Trace{HighestID: stored.HighestID}, stored.HasLeftOut(live)
 	position := map[uint64]int{}

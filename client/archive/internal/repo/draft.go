@@ -75,8 +75,8 @@ func (r Repo) Begin(ctx context.Context, snapshot string, plan Plan) (*Draft, er
 	if err == nil {
 		err = r.Objects.PutNew(ctx, r.rootKey(d.root), encoded) // a store that would refuse the commit fails before the upload
 	}
-	if err == nil || errors.Is(err, errs.Conflict) { // only this process writes the key (I1)
-		roots, err = r.Roots(ctx) // I3
+	if err == nil || errors.Is(err, errs.Conflict) { // only this process writes the key (I1 in doc.go)
+		roots, err = r.Roots(ctx) // check that what the draft reuses still exists (I3 in doc.go)
 	}
 	if err != nil {
 		return nil, err
@@ -121,7 +121,8 @@ func Generation(id string) int64 {
 	return generation
 }
 
-// newID returns an ID that sorts after those of the roots (I4).
+// newID returns an ID that sorts after those of the roots, which are the existing drafts and manifests (I4
+// in doc.go).
 func newID(roots []Root, hold bool) string {
 	var newest int64
 	for _, root := range roots {
@@ -229,7 +230,7 @@ func (d *Draft) Discard(ctx context.Context) error {
 }
 
 // decide commits or aborts a draft, by writing a manifest or an abort mark. It fails with ErrAborted if the
-// opposite outcome was written first (I5).
+// opposite outcome was written first (I5 in doc.go).
 func (r Repo) decide(ctx context.Context, root Root, m *format.Manifest) error {
 	encoded, err := r.encode(*m)
 	if err != nil {

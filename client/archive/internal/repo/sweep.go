@@ -15,7 +15,7 @@ import (
 	"strake/internal/errs"
 )
 
-// marks is the set of objects that the roots reach.
+// marks is the set of objects that are reachable from the roots, which are the drafts and manifests.
 type marks struct {
 	uploads map[string]bool     // all objects of these IDs
 	pages   map[format.Ref]bool // the pages that have been read
@@ -31,7 +31,7 @@ func fingerprint(ref format.Ref) uint64 {
 // Sweep deletes the objects that no root reaches, and returns their size.
 func (r Repo) Sweep(ctx context.Context) (freed int64, _ error) {
 	// List the uploads before the roots. Each listed upload's draft was then written before the roots are
-	// listed (I2).
+	// listed (I2 in doc.go).
 	var uploads []string
 	for o, err := range r.Objects.List(ctx, r.Dir+dataDir, false) {
 		if err != nil {
@@ -98,7 +98,7 @@ func (r Repo) mark(ctx context.Context) (*marks, error) {
 
 func (r Repo) markRecord(ctx context.Context, m *marks, record Record) error {
 	if record.Err != nil {
-		return record.Err // I6
+		return record.Err // an unreadable root might need any object (I6 in doc.go)
 	}
 	if record.Draft {
 		for _, id := range append(record.Manifest.Resumes, record.ID) {

@@ -54,7 +54,7 @@ func Run(ctx context.Context, cell *client.Cell, token uint64, open func(client.
 // job is one call of Run.
 type job struct {
 	target
-	order   *standbypb.StandbyJob // has the replicas as they were when the job began
+	order   *standbypb.StandbyJob // from the leader; has the replicas as they were when the job began
 	leader  standbypb.StandbysClient
 	store   prefix.Prefix
 	pattern layout.Pattern
@@ -131,13 +131,14 @@ func (j *job) backlogFrom(newer versions.Version, older int) *standbypb.Backlog 
 	return &standbypb.Backlog{Newer: j.nameOf(newer.Archive), NewerTakenUnixNs: newer.TakenAt.UnixNano(), Older: uint32(older)}
 }
 
-// stepOut returns the step that copies an archive to a replica under the given snapshot name.
+// stepOut returns the leader's record of a step: the copying of one archive to a replica, under the given
+// snapshot name.
 func (j *job) stepOut(a versions.Archive, snapshot string) *standbypb.Step {
 	return &standbypb.Step{Archive: j.nameOf(a), Snapshot: snapshot, TakenUnixNs: a.TakenAt.UnixNano(), SourceCell: a.Origin.Cell,
 		SourceSnapshot: uint64(max(a.Rank(), 0)), SourceFamily: a.Origin.Family, SourceEveryNs: int64(a.Every)}
 }
 
-// stepIn converts a step, which may be nil.
+// stepIn converts the leader's record of a step, which may be nil.
 func stepIn(s *standbypb.Step) follow.Step {
 	if s == nil {
 		return follow.Step{}

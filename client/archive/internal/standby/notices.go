@@ -13,8 +13,8 @@ import (
 // maxNamesBytes keeps a message with a list of names within the length that the leader stores.
 const maxNamesBytes = 700
 
-// describe adds the notices for a plan. It returns an error if a tag's name will refer to different data
-// than it does in the source.
+// describe adds a plan's notices, which are messages for the user, to the job's report to the leader. It
+// returns an error if a tag's name will refer to different data than it does in the source.
 func (j *job) describe(r follow.Replica, list []versions.Version, plan follow.Plan) error {
 	if v, ok := follow.LeftOut(r, list); ok {
 		j.notice(fmt.Sprintf("its newest archive, %s@%s, is evicted or removed in the source cell, and is not copied; `strake archive restore --as` gets it",
@@ -41,7 +41,8 @@ func (j *job) describe(r follow.Replica, list []versions.Version, plan follow.Pl
 		WithHint("finish this cell's upgrade with `strake cell finalize`, which lets the standby rename tags")
 }
 
-// leftoverNotices describes leftovers, which are "tags" or "checkpoints".
+// leftoverNotices describes what the replica keeps although its source may no longer have it. kind is
+// "tags" or "checkpoints".
 func leftoverNotices(kind string, l follow.Leftovers) (notices []string) {
 	if len(l.Removed) > 0 {
 		notices = append(notices, "it keeps "+kind+" that the source has removed: "+namesText(l.Removed))

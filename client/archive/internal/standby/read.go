@@ -141,7 +141,8 @@ func (j *job) load(ctx context.Context, a versions.Archive) (archived, error) {
 	return archived{r, records[0].Manifest}, nil
 }
 
-// loadSteps returns the archives of some steps, or none if one of them is nil, is gone or has lost its key.
+// loadSteps returns the archives that some earlier steps have copied to the replica, or none if one of them
+// is nil, is gone or has lost its key.
 func (j *job) loadSteps(ctx context.Context, steps ...*standbypb.Step) (list []archived, _ error) {
 	for _, step := range steps {
 		was := stepIn(step)

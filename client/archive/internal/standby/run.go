@@ -26,7 +26,7 @@ const (
 	holdMark = "@held-by-source"
 )
 
-// run is the job's run, with the IDs of its saves by step.
+// run is the standby's copy of a training run, with the IDs of its checkpoints by training step.
 type run struct {
 	follow.Run
 	saves map[int64]string
@@ -47,7 +47,8 @@ func (j *job) followRun(ctx context.Context, list []versions.Version) error {
 	}
 	j.report.Run = j.backlogOf(r.Newest, slices.Concat(plan.Latest[:min(len(plan.Latest), 1)], plan.Older))
 	ofVolume := j.report.Notices
-	j.report.Notices = append(leftoverNotices("checkpoints", r.Leftovers(list)), ofVolume...) // A promotion may come during a copy.
+	// Report these now, because the replica may be promoted during a copy.
+	j.report.Notices = append(leftoverNotices("checkpoints", r.Leftovers(list)), ofVolume...)
 	err := j.copyLatest(ctx, r, plan.Latest)
 	if r.Newest.Snapshot == "" {
 		return err
@@ -89,7 +90,8 @@ func (j *job) readRun(ctx context.Context, r *run) error {
 // copyLatest makes the first candidate that is intact the run's most recent checkpoint. It returns the first failure.
 func (j *job) copyLatest(ctx context.Context, r *run, candidates []versions.Version) (failure error) {
 	for _, v := range candidates {
-		// The rank of the newest step never decreases, so if the source has reverted to an earlier
+		// A rank is a checkpoint's position in the source's order (see versions.Archive.Rank). The rank
+		// that is recorded for the replica never decreases, so if the source has reverted to an earlier
 		// checkpoint, that checkpoint still sorts last.
 		request := &standbypb.StepRequest{Run: true, Step: j.stepOut(v.Archive, format.StepName(v.Step))}
 		rank := max(v.Rank(), r.Newest.Rank)
@@ -127,8 +129,8 @@ func (j *job) copyOlder(ctx context.Context, r *run, list []versions.Version) er
 	return errors.Join(failures...)
 }
 
-// save copies a checkpoint. All copies count as the saves of one process, so their call numbers determine
-// their order.
+// save copies a checkpoint. All copies count as the saves of one process, so their call numbers (see
+// checkpoint.Caller) determine their order.
 func (j *job) save(ctx context.Context, r *run, v versions.Version, call uint64) error {
 	j.sendReport(ctx)
 	a, err := j.load(ctx, v.Archive)

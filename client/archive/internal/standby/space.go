@@ -14,7 +14,7 @@ import (
 	"strake/internal/pb/standbypb"
 )
 
-// freeSpace prunes the old steps of the job's volume, and evicts the tags that need not stay on flash.
+// freeSpace removes the old snapshots of the job's replica, and evicts the tags that need not stay on flash.
 func (j *job) freeSpace(ctx context.Context, list []versions.Version, lacksRoom bool) error {
 	r, err := j.replica(ctx)
 	if err != nil {
@@ -65,8 +65,8 @@ func (j *job) evict(ctx context.Context, e follow.Eviction) error {
 	return j.cell.EvictTag(ctx, tag, client.Eviction{URL: j.url(), Digest: a.Images[0].Digest.String()})
 }
 
-// rewind returns a volume to its newest step if that saves space for the next one. It ignores failures,
-// which only make the next step copy more.
+// rewind rolls the replica's volume back to its copy of the newest archive, if copying next then takes less
+// space (see follow.ShouldRewind). It ignores failures, which only make that copy larger.
 func (j *job) rewind(ctx context.Context, next archived) {
 	r := j.order.Volume
 	if r.GetBase().GetSnapshot() == r.GetNewest().GetSnapshot() || len(r.GetUnfinished()) > 0 {

@@ -15,12 +15,15 @@ import (
 )
 
 const (
-	// resetTimeout bounds the wait for a file system to drop a step that was interrupted.
+	// resetTimeout bounds the wait for a file system to drop a step (the copying of one archive) that was
+	// interrupted.
 	resetTimeout = 5 * time.Minute
 	resetPoll    = 200 * time.Millisecond
 )
 
-// takeStep gives the replica the content of an archive. It creates the replica if there is none.
+// takeStep copies one archive: it gives the replica the archive's content, and then takes a snapshot or a
+// tag of that. It creates the replica if there is none. isAhead says that the archive is newer than
+// anything in the replica.
 func (j *job) takeStep(ctx context.Context, c follow.Copy, isAhead bool) error {
 	a, err := j.load(ctx, c.Archive)
 	if err != nil {
@@ -78,7 +81,7 @@ func (j *job) createReplica(ctx context.Context, a archived) error {
 	return err
 }
 
-// begin records a step, and returns the replica's previous state.
+// begin tells the leader that a step begins, and returns the replica's previous state.
 func (j *job) begin(ctx context.Context, request *standbypb.StepRequest) (*standbypb.Replica, error) {
 	waiting, cancel := context.WithTimeout(ctx, resetTimeout)
 	defer cancel()

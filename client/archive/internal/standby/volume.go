@@ -85,7 +85,8 @@ func (j *job) replica(ctx context.Context) (follow.Replica, error) {
 	return r, err
 }
 
-// setNote records why no further steps are expected. An empty note means that steps are expected.
+// setNote records why the replica expects no further archives from its source. An empty note means that it
+// expects more.
 func (j *job) setNote(ctx context.Context, note string) error {
 	if j.order.Volume == nil || note == j.order.Volume.Gone {
 		return nil

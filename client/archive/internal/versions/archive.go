@@ -59,7 +59,9 @@ func (a Archive) WithoutID() string {
 	return strings.TrimSuffix(a.Stored, fmt.Sprint(".", a.Origin.Snapshot))
 }
 
-// Rank orders the versions of one cell (V3).
+// Rank is the sort key for the versions of one cell (V3 in doc.go). It is the snapshot ID minus the
+// setback, which is not zero only for an old version that reached its cell after a newer one, as in a
+// restore.
 func (a Archive) Rank() int64 { return int64(a.Origin.Snapshot - a.Setback) }
 
 // HasDataOf reports whether two archives are known to hold tags with the same data.

@@ -10,5 +10,5 @@
 //
 //	V1  A name refers to the version that has it in the source cell, or else to the last version that had it.
 //	V2  Every other version gets a name of its own.
-//	V3  A cell's versions are ordered by their IDs and setbacks, and not by a clock.
+//	V3  A cell's versions are ordered by their IDs minus their setbacks (see format.Manifest), and not by a clock.
 package versions

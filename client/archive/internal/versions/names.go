@@ -41,8 +41,9 @@ func MayStore(stored, name string) bool {
 	return extends && (rest == "" || rest[0] == '.') || mayBeShortened
 }
 
-// Filed returns the position of the archive that is stored or listed under a name, or -1. NAME.ID always works, so that a name
-// from a listing stays valid. The list is from ResolveDirectory.
+// Filed resolves a name for listings and removals. It returns the index of the archive whose Stored or
+// Listed name it is, or -1. NAME.ID always works, so that a name from a listing stays valid. The list is
+// from ResolveDirectory.
 func Filed(list []Version, name string) int {
 	if i := slices.IndexFunc(list, func(v Version) bool { return v.Stored == name || v.Listed == name }); i >= 0 {
 		return i
@@ -52,8 +53,9 @@ func Filed(list []Version, name string) int {
 	})
 }
 
-// Meant returns the position of the archive that a name resolves to for reading, or -1. If the version that
-// now has the name has no archive, Meant returns the result of Filed, for which IsReplacedAs is then true.
+// Meant resolves a name for reading. It returns the index of the version that has that name in the source
+// cell, or had it last, or -1. If the version that now has the name has no archive, Meant returns the
+// result of Filed, for which IsReplacedAs is then true.
 func Meant(list []Version, name string) int {
 	if i := slices.IndexFunc(list, func(v Version) bool { return v.Name == name }); i >= 0 {
 		return i

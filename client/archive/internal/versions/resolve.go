@@ -38,7 +38,7 @@ type Version struct {
 	MayReplace string
 }
 
-// claim is the strength of a version's claim to its name.
+// claim is a version's priority when several versions have had the same name. The highest one gets the name.
 type claim int
 
 const (
@@ -134,7 +134,7 @@ func (r *resolver) claimOf(v *Version) claim {
 	return claimOtherVolume
 }
 
-// compete makes a version the holder of its name, unless another has a better claim (V1).
+// compete makes a version the holder of its name, unless another has a better claim (V1 in doc.go).
 func (r *resolver) compete(v *Version) {
 	incumbent, strength := r.holders[v.Source], r.claimOf(v)
 	if strength == claimLost {
@@ -152,7 +152,7 @@ func compareCreation(a, b *Version) int {
 	return a.TakenAt.Compare(b.TakenAt)
 }
 
-// name gives each version its name (V2).
+// name gives each holder its name, and every other version a unique name of its own (V2 in doc.go).
 func (r *resolver) name(list []*Version) {
 	maps.Copy(r.taken, r.inUse)
 	for name := range r.holders {

@@ -30,8 +30,8 @@ func MostRecent(checkpoints []Version) Version {
 }
 
 // Call returns the call number (see checkpoint.Caller) that orders the copy of a checkpoint within its run,
-// regardless of when the copy is saved. cell and rank are those of the run's most recent checkpoint. No
-// other checkpoint gets a higher number than that one.
+// regardless of when the copy is saved. cell and rank (see Archive.Rank) are those of the run's most recent
+// checkpoint. No other checkpoint gets a higher number than that one.
 func (a Archive) Call(cell string, rank int64) uint64 {
 	if a.Origin.Cell != cell || a.Rank() > rank {
 		return 1
@@ -41,6 +41,6 @@ func (a Archive) Call(cell string, rank int64) uint64 {
 
 // CallOf is Call for the most recent checkpoint itself.
 func CallOf(rank int64) uint64 {
-	const offset = 1 << 20 // A setback can make a rank negative.
+	const offset = 1 << 20 // A rank can be negative, because Setback is subtracted from the ID.
 	return uint64(max(rank+offset, 2))
 }
