@@ -37,12 +37,12 @@ type gate struct {
 	// drop its connections first. Initiators then retry on another path (N3 in doc.go).
 	fenced func(error)
 
-	mu          sync.Mutex
-	volume      volume        // nil while the gate is shut
-	confirmedAt time.Time     // when the lease was last known to be held
-	changed     chan struct{} // closed to wake the waiting requests; nil if none waits
-	period      context.Context
-	end         context.CancelFunc // cancels period, which fails the requests that began in it
+	mu             sync.Mutex
+	volume         volume        // nil while the gate is shut
+	confirmedAt    time.Time     // when the lease was last known to be held
+	changed        chan struct{} // closed to wake the waiting requests; nil if none waits
+	requestsCtx    context.Context
+	cancelRequests context.CancelFunc // cancels requestsCtx, which fails the requests that began in it
 }
 
 var _ export.Disk = (*gate)(nil)
@@ -50,7 +50,7 @@ var _ export.Disk = (*gate)(nil)
 func newGate(name string, size int64, timed bool, fenced func(error)) *gate {
 	g := &gate{name: name, timed: timed, fenced: fenced}
 	g.size.Store(size)
-	g.period, g.end = context.WithCancel(context.Background())
+	g.requestsCtx, g.cancelRequests = context.WithCancel(context.Background())
 	return g
 }
 
@@ -71,8 +71,8 @@ func (g *gate) shut() {
 func (g *gate) abort() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.end()
-	g.period, g.end = context.WithCancel(context.Background())
+	g.cancelRequests()
+	g.requestsCtx, g.cancelRequests = context.WithCancel(context.Background())
 }
 
 // confirmLease records that the lease was held at some moment from start on.
@@ -99,24 +99,24 @@ func (g *gate) sinceConfirmed() time.Duration {
 }
 
 // admit returns the volume, if there is one, or a channel that is closed when the lease is next confirmed.
-func (g *gate) admit() (v volume, period context.Context, wait <-chan struct{}) {
+func (g *gate) admit() (v volume, requestsCtx context.Context, wait <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.volume == nil || !g.timed || task.Real.LeaseNow().Sub(g.confirmedAt) < leaseWindow {
-		return g.volume, g.period, nil
+		return g.volume, g.requestsCtx, nil
 	}
 	if g.changed == nil {
 		g.changed = make(chan struct{})
 	}
-	return nil, g.period, g.changed
+	return nil, g.requestsCtx, g.changed
 }
 
 func (g *gate) do(ctx context.Context, request func(context.Context, volume) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	v, period, wait := g.admit()
-	defer context.AfterFunc(period, cancel)()
-	for wait != nil && period.Err() == nil {
+	v, requestsCtx, wait := g.admit()
+	defer context.AfterFunc(requestsCtx, cancel)()
+	for wait != nil && requestsCtx.Err() == nil {
 		select {
 		case <-wait:
 			v, _, wait = g.admit()
@@ -124,7 +124,7 @@ func (g *gate) do(ctx context.Context, request func(context.Context, volume) err
 			return ctx.Err()
 		}
 	}
-	if v == nil || period.Err() != nil {
+	if v == nil || requestsCtx.Err() != nil {
 		return client.NewError(client.ErrLeaseLost, "export "+g.name, "this gateway is not the active path")
 	}
 	err := request(ctx, v)

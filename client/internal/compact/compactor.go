@@ -132,11 +132,11 @@ func (c *Compactor) holders(s *pb.HeldSegment) []*pb.HoldingSnapshot {
 	return c.snapshots[s.FirstHolder:][:s.Holders]
 }
 
-// witnesses returns the views whose maps must be read to find all live blocks of a data segment. These are
+// viewsToScan returns the views whose maps must be read to find all live blocks of a data segment. These are
 // the snapshots that hold the segment, up to the first that is newer than the segment's last stripe. If
 // there is no such snapshot, they are all its holders and the head. If next is set, it also returns the
 // following view, which the caller needs to find the blocks that only the last of those views refers to.
-func (c *Compactor) witnesses(s *pb.HeldSegment, next bool) (views []int) {
+func (c *Compactor) viewsToScan(s *pb.HeldSegment, next bool) (views []int) {
 	end := int(s.FirstHolder + s.Holders)
 	for view := int(s.FirstHolder); view < end; view++ {
 		views = append(views, view)

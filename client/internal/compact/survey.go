@@ -54,7 +54,7 @@ type Survey struct {
 
 // measure counts the blocks of a data segment that the views refer to.
 type measure struct {
-	witnesses []uint64 // the IDs of the views that the measure depends on; 0 is the head
+	views     []uint64 // the IDs of the views that the measure depends on; 0 is the head
 	headLive  uint64   // the head's live count, if the head is one of those views
 	live      layout.BlockCount
 	exclusive map[uint64]layout.BlockCount // by snapshot
@@ -159,7 +159,7 @@ func (c *Compactor) measureData(ctx context.Context, head map[layout.SegmentID]u
 	for _, s := range c.segments {
 		old, now := c.measured[s.Id], c.unmeasured(s, head)
 		switch {
-		case s.Map || slices.Equal(old.witnesses, now.witnesses) && (busy || old.headLive == now.headLive):
+		case s.Map || slices.Equal(old.views, now.views) && (busy || old.headLive == now.headLive):
 		case c.snapshots[s.FirstHolder].Seq >= s.LastSeq:
 			counted = append(counted, s)
 		default:
@@ -185,14 +185,14 @@ func (c *Compactor) measureData(ctx context.Context, head map[layout.SegmentID]u
 	return c.count(ctx, counted, head)
 }
 
-// unmeasured returns a measure that has only its dependencies set: witnesses and headLive.
+// unmeasured returns a measure that has only its dependencies set: views and headLive.
 func (c *Compactor) unmeasured(s *pb.HeldSegment, head map[layout.SegmentID]uint64) measure {
 	m := measure{exclusive: map[uint64]layout.BlockCount{}}
-	for _, view := range c.witnesses(s, true) {
+	for _, view := range c.viewsToScan(s, true) {
 		if view == c.head() {
-			m.witnesses, m.headLive = append(m.witnesses, 0), head[layout.SegmentID(s.Id)]
+			m.views, m.headLive = append(m.views, 0), head[layout.SegmentID(s.Id)]
 		} else {
-			m.witnesses = append(m.witnesses, c.snapshots[view].Id)
+			m.views = append(m.views, c.snapshots[view].Id)
 		}
 	}
 	return m
@@ -203,7 +203,7 @@ func (c *Compactor) unmeasured(s *pb.HeldSegment, head map[layout.SegmentID]uint
 func (c *Compactor) count(ctx context.Context, segments []*pb.HeldSegment, head map[layout.SegmentID]uint64) error {
 	byView, counts := map[int][]uint64{}, map[uint64][]uint64{}
 	for _, s := range segments {
-		for _, view := range c.witnesses(s, true) {
+		for _, view := range c.viewsToScan(s, true) {
 			byView[view] = append(byView[view], s.Id)
 		}
 	}
@@ -224,7 +224,7 @@ func (c *Compactor) count(ctx context.Context, segments []*pb.HeldSegment, head 
 	}
 	for _, s := range segments {
 		m, n := c.unmeasured(s, head), append(counts[s.Id], 0)
-		m.live, m.exclusive[m.witnesses[0]] = layout.BlockCount(n[0]), layout.BlockCount(n[0]-min(n[0], n[1]))
+		m.live, m.exclusive[m.views[0]] = layout.BlockCount(n[0]), layout.BlockCount(n[0]-min(n[0], n[1]))
 		c.measured[s.Id] = m
 	}
 	return nil

@@ -23,7 +23,7 @@ type trace struct {
 }
 
 // traceAll finds which views refer to each block of some segments. It reads only the maps of the views that
-// witnesses selects, and loads each of them once.
+// viewsToScan selects, and loads each of them once.
 func (c *Compactor) traceAll(ctx context.Context, segments []*pb.HeldSegment, next bool) ([]trace, error) {
 	traces, byView := make([]trace, len(segments)), map[int][]*trace{}
 	for i, s := range segments {
@@ -35,7 +35,7 @@ func (c *Compactor) traceAll(ctx context.Context, segments []*pb.HeldSegment, ne
 		for _, e := range t.written {
 			t.spans = append(t.spans, make([]span, e.Count))
 		}
-		for _, view := range c.witnesses(s, next) {
+		for _, view := range c.viewsToScan(s, next) {
 			byView[view] = append(byView[view], t)
 		}
 	}

@@ -52,8 +52,8 @@ func placeOf(h *stripe.Header) run {
 // put maps p in the active layer and updates the live counts.
 func (m *Map) put(p run) {
 	l := m.active()
-	m.pieces = append(m.pieces[:0], before())
-	at := l.touch(p.start)
+	m.pieces = append(m.pieces[:0], placeholder())
+	at := l.seekRun(p.start)
 	l.walkAt(at, p.start, p.end(), func(old *run, lo, hi uint64) {
 		if old == nil {
 			m.beneath(p, lo, hi)

@@ -85,8 +85,8 @@ func (l *layer) absorb(newer *layer) {
 	var pieces []run
 	for p := (position{}); newer.runs.at(p) != nil; p = newer.runs.next(p) {
 		r := *newer.runs.at(p)
-		pieces = append(pieces[:0], before())
-		at := l.touch(r.start)
+		pieces = append(pieces[:0], placeholder())
+		at := l.seekRun(r.start)
 		l.walkAt(at, r.start, r.end(), func(old *run, lo, hi uint64) {
 			piece := r.clip(lo, hi)
 			if old != nil {

@@ -39,8 +39,8 @@ func add(s *sorted[change], segment uint64, n int64) *change {
 	return s.find(segment)
 }
 
-// touch returns the position of the first run that ends after key.
-func (l *layer) touch(key uint64) position {
+// seekRun returns the position of the first run that ends after key.
+func (l *layer) seekRun(key uint64) position {
 	p := l.runs.seek(key)
 	if q, ok := l.runs.prev(p); ok && l.runs.at(q).end() > key {
 		return q
@@ -50,10 +50,10 @@ func (l *layer) touch(key uint64) position {
 
 // walk visits [from, to) in order: each run, and nil for each gap.
 func (l *layer) walk(from, to uint64, visit func(r *run, lo, hi uint64)) {
-	l.walkAt(l.touch(from), from, to, visit)
+	l.walkAt(l.seekRun(from), from, to, visit)
 }
 
-// walkAt is like walk, for a caller that already has p = touch(from).
+// walkAt is like walk, for a caller that already has p = seekRun(from).
 func (l *layer) walkAt(p position, from, to uint64, visit func(r *run, lo, hi uint64)) {
 	for ; from < to; p = l.runs.next(p) {
 		r := l.runs.at(p)
@@ -71,12 +71,12 @@ func (l *layer) walkAt(p position, from, to uint64, visit func(r *run, lo, hi ui
 	}
 }
 
-// before returns a placeholder for the first element of a list of pieces. It reserves room for the remainder of a run
+// placeholder returns a dummy first element of a list of pieces. It reserves room for the remainder of a run
 // that precedes them. No run joins it.
-func before() run { return run{start: keyEnd} }
+func placeholder() run { return run{start: keyEnd} }
 
-// replace replaces the runs in [from, to) with pieces[1:], which must fill that range. first must be touch(from), and
-// pieces[0] must be before().
+// replace replaces the runs in [from, to) with pieces[1:], which must fill that range. first must be seekRun(from), and
+// pieces[0] must be placeholder().
 func (l *layer) replace(first position, from, to uint64, pieces []run) {
 	last := first
 	var head, tail run
@@ -114,7 +114,7 @@ func (l *layer) replace(first position, from, to uint64, pieces []run) {
 // subtracts them from the live counts.
 func (l *layer) settle(n *node, lo, hi uint64) {
 	for l.unsettled > 0 {
-		p := l.touch(lo)
+		p := l.seekRun(lo)
 		r := l.runs.at(p)
 		for r != nil && r.start < hi && !r.unsettled {
 			p = l.runs.next(p)
@@ -132,7 +132,7 @@ func (l *layer) settle(n *node, lo, hi uint64) {
 			r.unsettled = false
 			continue
 		}
-		l.replace(l.touch(part.start), part.start, part.end(), []run{before(), part})
+		l.replace(l.seekRun(part.start), part.start, part.end(), []run{placeholder(), part})
 	}
 }
 

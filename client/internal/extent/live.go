@@ -132,7 +132,7 @@ func (m *Map) Settle(most int) (need []PageRef) {
 
 func (m *Map) settleLayer(l *layer, most int, need []PageRef) []PageRef {
 	for at := uint64(0); l.unsettled > 0 && len(need) < most; {
-		p := l.touch(at)
+		p := l.seekRun(at)
 		r := l.runs.at(p)
 		for r != nil && !r.unsettled {
 			p = l.runs.next(p)

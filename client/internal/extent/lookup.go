@@ -46,7 +46,7 @@ func (g *gather) layer(depth int, from, to uint64) {
 		return
 	}
 	l := g.m.layers[depth]
-	for p := l.touch(from); from < to; p = l.runs.next(p) {
+	for p := l.seekRun(from); from < to; p = l.runs.next(p) {
 		r := l.runs.at(p)
 		if r == nil || r.start >= to {
 			g.layer(depth+1, from, to)

@@ -39,7 +39,7 @@ func (m *Map) Moved(old, new *stripe.Header) error {
 // moveIn changes the place of the old stripe's runs in one layer.
 func (m *Map) moveIn(layer int, from, to run, lo, hi uint64) {
 	l := m.layers[layer]
-	for p := l.touch(lo); ; p = l.runs.next(p) {
+	for p := l.seekRun(lo); ; p = l.runs.next(p) {
 		r := l.runs.at(p)
 		if r == nil || r.start >= hi {
 			return

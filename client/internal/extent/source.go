@@ -15,7 +15,7 @@ type source interface {
 type runSource struct{ l *layer }
 
 func (s runSource) next(from uint64) (uint64, bool) {
-	r := s.l.runs.at(s.l.touch(from))
+	r := s.l.runs.at(s.l.seekRun(from))
 	if r == nil {
 		return 0, false
 	}

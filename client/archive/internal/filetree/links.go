@@ -29,12 +29,12 @@ func (l *hardLinks) isExtraLink(it item) bool {
 	return seen
 }
 
-// addNames creates the extra hard links, once the files are complete under their first names.
-func (r *Restorer) addNames(ctx context.Context, links *hardLinks) error {
+// createHardLinks creates the extra hard links, once the files are complete under their first names.
+func (r *Restorer) createHardLinks(ctx context.Context, links *hardLinks) error {
 	return pipeline.Run(ctx, workers, 0, func(p *pipeline.Pipeline) error {
 		for _, it := range links.extra {
 			add := func(ctx context.Context, _ []byte) error {
-				return it.wrap(r.addName(ctx, links.first[it.attr.Inode], it))
+				return it.wrap(r.createHardLink(ctx, links.first[it.attr.Inode], it))
 			}
 			if err := p.Go(add, nil); err != nil {
 				return err
@@ -44,7 +44,7 @@ func (r *Restorer) addNames(ctx context.Context, links *hardLinks) error {
 	})
 }
 
-func (r *Restorer) addName(ctx context.Context, first, it item) error {
+func (r *Restorer) createHardLink(ctx context.Context, first, it item) error {
 	a, err := r.To.Lookup(ctx, first.dir, first.name)
 	if err == syscall.ENOENT && r.Salvage { // Its data is corrupt.
 		r.noteLost(it.path)

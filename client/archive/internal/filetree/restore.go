@@ -66,7 +66,7 @@ func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string,
 		return nil
 	})
 	if err == nil {
-		err = r.addNames(ctx, &links)
+		err = r.createHardLinks(ctx, &links)
 	}
 	if err == nil {
 		err = filled()
@@ -90,7 +90,7 @@ func (r *Restorer) Run(ctx context.Context, filled func() error) (lost []string,
 // directory's own inode.
 func (r *Restorer) create(ctx context.Context, p *pipeline.Pipeline, it *item, links *hardLinks) (err error) {
 	switch special := *it; {
-	case links.isExtraLink(*it): // addNames creates it.
+	case links.isExtraLink(*it): // createHardLinks creates it.
 	case isDirectory(it.attr):
 		it.dir, err = r.directory(ctx, *it)
 	case kindOf(it.attr) == syscall.S_IFREG:

@@ -103,10 +103,10 @@ func reachable(index *names.View) map[uint64]bool {
 	return found
 }
 
-// sortNames returns the directory entries that must be removed from the file system, with a directory's
+// findUnwanted returns the directory entries that must be removed from the file system, with a directory's
 // contents before the directory itself. It also returns the paired inodes that keep an entry, and the
 // paired files that are too long, both keyed by inode.
-func (u *Updater) sortNames() (leaving []item, stays map[uint64]bool, tooLong map[uint64]item) {
+func (u *Updater) findUnwanted() (leaving []item, stays map[uint64]bool, tooLong map[uint64]item) {
 	stays, tooLong = map[uint64]bool{}, map[uint64]item{}
 	var visit func(dir uint64, path string)
 	visit = func(dir uint64, path string) {
@@ -133,7 +133,7 @@ func (u *Updater) sortNames() (leaving []item, stays map[uint64]bool, tooLong ma
 // removeUnwanted removes directory entries and truncates files. It comes first, so that the file system
 // never needs the room for both contents.
 func (u *Updater) removeUnwanted(ctx context.Context) error {
-	leaving, stays, tooLong := u.sortNames()
+	leaving, stays, tooLong := u.findUnwanted()
 	u.isParked = map[uint64]bool{}
 	var directories []item // They are removed once they are empty.
 	err := pipeline.Run(ctx, workers, 0, func(p *pipeline.Pipeline) (err error) {
@@ -218,7 +218,7 @@ func (u *Updater) addWanted(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return u.addNames(ctx, &links)
+	return u.createHardLinks(ctx, &links)
 }
 
 // place creates a directory entry for a paired inode.

@@ -24,11 +24,11 @@ const backgroundClass = "background"
 func Run(ctx context.Context, cell *client.Cell, token uint64, open func(client.Policy) (prefix.Prefix, func(), error)) error {
 	ctx = standbypb.AsStandbyJob(ctx, token)
 	leader := standbypb.NewStandbysClient(leaderlink.Of(cell))
-	order, err := leader.GetStandbyJob(ctx, &standbypb.GetStandbyJobRequest{})
+	spec, err := leader.GetStandbyJob(ctx, &standbypb.GetStandbyJobRequest{})
 	if err != nil {
 		return err
 	}
-	from := order.GetStandby()
+	from := spec.GetStandby()
 	store, closeStore, err := open(client.Policy{URL: from.Url, Endpoint: from.Endpoint, Region: from.Region, Profile: from.Profile,
 		CredentialsFile: from.CredentialsFile, KeyFile: from.KeyFile})
 	if err != nil {
@@ -36,13 +36,13 @@ func Run(ctx context.Context, cell *client.Cell, token uint64, open func(client.
 	}
 	defer closeStore()
 	store.Objects = repo.ReadOnly{Objects: store.Objects}
-	j := &job{target: target{cell: cell.ForJob("", backgroundClass), token: token}, order: order, leader: leader, store: store,
+	j := &job{target: target{cell: cell.ForJob("", backgroundClass), token: token}, spec: spec, leader: leader, store: store,
 		keep: int(from.Keep), report: &standbypb.BacklogReport{}}
 	j.pattern, _ = layout.ParsePattern(from.Pattern) // The leader has validated the pattern and the name.
-	if order.Name == "" {
+	if spec.Name == "" {
 		return j.list(ctx)
 	}
-	j.name, _ = layout.ParseVolumeName(order.Name)
+	j.name, _ = layout.ParseVolumeName(spec.Name)
 	err = j.follow(ctx)
 	if errs.KindOf(err) == errs.NoSpace && errs.ReasonOf(err) != errs.OverQuota { // The usual hint is about a volume that users can write.
 		err = &errs.Error{Kind: errs.NoSpace, Cause: err,
@@ -54,7 +54,7 @@ func Run(ctx context.Context, cell *client.Cell, token uint64, open func(client.
 // job is one call of Run.
 type job struct {
 	target
-	order   *standbypb.StandbyJob // from the leader; has the replicas as they were when the job began
+	spec    *standbypb.StandbyJob // from the leader; has the replicas as they were when the job began
 	leader  standbypb.StandbysClient
 	store   prefix.Prefix
 	pattern layout.Pattern
@@ -73,7 +73,7 @@ func (j *job) list(ctx context.Context) error {
 	for _, o := range found {
 		key := o.Name.Tenant + "/" + o.Name.Volume
 		offers.Fingerprints[key] = o.Fingerprint
-		if j.order.TracksBacklog && len(offers.Newest) < standbypb.MaxReplicas { // That keeps the request within its limit.
+		if j.spec.TracksBacklog && len(offers.Newest) < standbypb.MaxReplicas { // That keeps the request within its limit.
 			offers.Newest[key] = o.Newest
 		}
 	}
@@ -86,10 +86,10 @@ func (j *job) follow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !j.order.Volume.IsPromoted() {
+	if !j.spec.Volume.IsPromoted() {
 		failures = append(failures, j.followVolume(ctx, store))
 	}
-	if !j.order.Run.IsPromoted() {
+	if !j.spec.Run.IsPromoted() {
 		failures = append(failures, j.followRun(ctx, store.Checkpoints))
 	}
 	j.sendReport(ctx)
@@ -98,7 +98,7 @@ func (j *job) follow(ctx context.Context) error {
 
 // sendReport ignores a failure, which must not stop the replication. The next report replaces this one.
 func (j *job) sendReport(ctx context.Context) {
-	if !j.order.TracksBacklog {
+	if !j.spec.TracksBacklog {
 		return
 	}
 	if _, err := j.leader.ReportBacklog(ctx, j.report); err == nil {
@@ -131,15 +131,15 @@ func (j *job) backlogFrom(newer versions.Version, older int) *standbypb.Backlog 
 	return &standbypb.Backlog{Newer: j.nameOf(newer.Archive), NewerTakenUnixNs: newer.TakenAt.UnixNano(), Older: uint32(older)}
 }
 
-// stepOut returns the leader's record of a step: the copying of one archive to a replica, under the given
+// newStepProto returns the leader's record of a step: the copying of one archive to a replica, under the given
 // snapshot name.
-func (j *job) stepOut(a versions.Archive, snapshot string) *standbypb.Step {
+func (j *job) newStepProto(a versions.Archive, snapshot string) *standbypb.Step {
 	return &standbypb.Step{Archive: j.nameOf(a), Snapshot: snapshot, TakenUnixNs: a.TakenAt.UnixNano(), SourceCell: a.Origin.Cell,
 		SourceSnapshot: uint64(max(a.Rank(), 0)), SourceFamily: a.Origin.Family, SourceEveryNs: int64(a.Every)}
 }
 
-// stepIn converts the leader's record of a step, which may be nil.
-func stepIn(s *standbypb.Step) follow.Step {
+// stepFromProto converts the leader's record of a step, which may be nil.
+func stepFromProto(s *standbypb.Step) follow.Step {
 	if s == nil {
 		return follow.Step{}
 	}

@@ -31,7 +31,7 @@ type storeScan struct {
 
 // read returns what the store has for the job's name, and the faults that affect only a part of it.
 func (j *job) read(ctx context.Context) (_ follow.Store, faults []error, _ error) {
-	r := &storeScan{store: j.store, cached: decodeCache(j.order.Cache)}
+	r := &storeScan{store: j.store, cached: decodeCache(j.spec.Cache)}
 	lists, err := j.store.Lists(ctx, j.name.Tenant)
 	if err != nil && !repo.IsUnreadable(err) {
 		return follow.Store{}, nil, err
@@ -145,7 +145,7 @@ func (j *job) load(ctx context.Context, a versions.Archive) (archived, error) {
 // is nil, is gone or has lost its key.
 func (j *job) loadSteps(ctx context.Context, steps ...*standbypb.Step) (list []archived, _ error) {
 	for _, step := range steps {
-		was := stepIn(step)
+		was := stepFromProto(step)
 		i := slices.IndexFunc(j.archives, func(a versions.Archive) bool { return a.Dir == was.Dir && a.Stored == was.Stored })
 		if i < 0 {
 			return nil, nil

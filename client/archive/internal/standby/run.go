@@ -33,8 +33,8 @@ type run struct {
 }
 
 func (j *job) followRun(ctx context.Context, list []versions.Version) error {
-	r := &run{Run: follow.Run{Newest: stepIn(j.order.Run.GetNewest())}}
-	if j.order.Run != nil { // Otherwise a run of this name does not belong to the standby.
+	r := &run{Run: follow.Run{Newest: stepFromProto(j.spec.Run.GetNewest())}}
+	if j.spec.Run != nil { // Otherwise a run of this name does not belong to the standby.
 		if err := j.readRun(ctx, r); err != nil {
 			return err
 		}
@@ -93,7 +93,7 @@ func (j *job) copyLatest(ctx context.Context, r *run, candidates []versions.Vers
 		// A rank is a checkpoint's position in the source's order (see versions.Archive.Rank). The rank
 		// that is recorded for the replica never decreases, so if the source has reverted to an earlier
 		// checkpoint, that checkpoint still sorts last.
-		request := &standbypb.StepRequest{Run: true, Step: j.stepOut(v.Archive, format.StepName(v.Step))}
+		request := &standbypb.StepRequest{Run: true, Step: j.newStepProto(v.Archive, format.StepName(v.Step))}
 		rank := max(v.Rank(), r.Newest.Rank)
 		request.Step.SourceSnapshot = uint64(rank)
 		_, err := j.begin(ctx, request)
@@ -104,7 +104,7 @@ func (j *job) copyLatest(ctx context.Context, r *run, candidates []versions.Vers
 			_, err = j.leader.EndStep(ctx, request)
 		}
 		if err == nil {
-			r.Newest = stepIn(request.Step)
+			r.Newest = stepFromProto(request.Step)
 		}
 		failure = cmp.Or(failure, errs.Wrap(err, "copy %s", j.nameOf(v.Archive)))
 		if !repo.IsUnreadable(err) {

@@ -68,7 +68,7 @@ func (j *job) evict(ctx context.Context, e follow.Eviction) error {
 // rewind rolls the replica's volume back to its copy of the newest archive, if copying next then takes less
 // space (see follow.ShouldRewind). It ignores failures, which only make that copy larger.
 func (j *job) rewind(ctx context.Context, next archived) {
-	r := j.order.Volume
+	r := j.spec.Volume
 	if r.GetBase().GetSnapshot() == r.GetNewest().GetSnapshot() || len(r.GetUnfinished()) > 0 {
 		return
 	}

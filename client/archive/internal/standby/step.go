@@ -35,7 +35,7 @@ func (j *job) takeStep(ctx context.Context, c follow.Copy, isAhead bool) error {
 	if isAhead {
 		j.rewind(ctx, a)
 	}
-	step := j.stepOut(c.Archive, c.As)
+	step := j.newStepProto(c.Archive, c.As)
 	step.Digest = a.Images[0].Digest.String()
 	before, err := j.begin(ctx, &standbypb.StepRequest{Step: step})
 	if err != nil {

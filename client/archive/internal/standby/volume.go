@@ -24,7 +24,7 @@ const (
 )
 
 func (j *job) followVolume(ctx context.Context, store follow.Store) error {
-	r := replicaIn(j.name.Volume, j.order.Volume)
+	r := replicaFromProto(j.name.Volume, j.spec.Volume)
 	newName := j.sibling(store.RenamedTo(r))
 	if newName.Volume != "" && j.pattern.Covers(newName) {
 		if err := j.rename(ctx, newName); !errors.Is(err, errs.AlreadyExists) && !errors.Is(err, errs.InvalidArgument) {
@@ -55,20 +55,20 @@ func (j *job) followVolume(ctx context.Context, store follow.Store) error {
 	return errors.Join(j.setNote(ctx, ""), j.catchUp(ctx, list))
 }
 
-// replicaIn converts a replica, which may be nil, without its snapshots.
-func replicaIn(name string, r *standbypb.Replica) follow.Replica {
-	return follow.Replica{Name: name, Exists: r != nil, Ended: r.GetGone() != "", Newest: stepIn(r.GetNewest())}
+// replicaFromProto converts a replica, which may be nil, without its snapshots.
+func replicaFromProto(name string, r *standbypb.Replica) follow.Replica {
+	return follow.Replica{Name: name, Exists: r != nil, Ended: r.GetGone() != "", Newest: stepFromProto(r.GetNewest())}
 }
 
 // replica returns the job's volume as it is now. It removes the snapshots that a rewind has left behind.
 func (j *job) replica(ctx context.Context) (follow.Replica, error) {
 	now, err := j.leader.GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: j.name.Tenant, Volume: j.name.Volume})
 	if errors.Is(err, errs.NotFound) {
-		return replicaIn(j.name.Volume, nil), nil
+		return replicaFromProto(j.name.Volume, nil), nil
 	} else if err != nil {
 		return follow.Replica{}, err
 	}
-	r := replicaIn(j.name.Volume, now)
+	r := replicaFromProto(j.name.Volume, now)
 	list, err := prefix.Snapshots(ctx, j.cell, j.name.String(), false)
 	for _, info := range list {
 		_, name, _ := strings.Cut(info.Name, "@")
@@ -88,7 +88,7 @@ func (j *job) replica(ctx context.Context) (follow.Replica, error) {
 // setNote records why the replica expects no further archives from its source. An empty note means that it
 // expects more.
 func (j *job) setNote(ctx context.Context, note string) error {
-	if j.order.Volume == nil || note == j.order.Volume.Gone {
+	if j.spec.Volume == nil || note == j.spec.Volume.Gone {
 		return nil
 	}
 	_, err := j.leader.ReportSource(ctx, &standbypb.SourceReport{Gone: note})
@@ -124,7 +124,7 @@ func (j *job) awaitsRename(ctx context.Context, store follow.Store) bool {
 	return slices.ContainsFunc(store.FormerNames(), func(former string) bool {
 		r, err := j.leader.GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: j.name.Tenant, Volume: former})
 		isFollowed := err == nil && j.pattern.Covers(j.sibling(former)) && (r.Gone == "" || r.Gone == dormantNote)
-		return isFollowed && store.RenamedTo(replicaIn(former, r)) == j.name.Volume
+		return isFollowed && store.RenamedTo(replicaFromProto(former, r)) == j.name.Volume
 	})
 }
 
@@ -134,7 +134,7 @@ func (j *job) catchUp(ctx context.Context, list []versions.Version) error {
 	if err != nil {
 		return err
 	}
-	plan := follow.PlanVolume(r, list, j.order.RenamesSteps)
+	plan := follow.PlanVolume(r, list, j.spec.RenamesSteps)
 	misnamed := j.describe(r, list, plan)
 	if err := j.remove(ctx, plan.Drops...); err != nil {
 		return err
@@ -178,7 +178,7 @@ func (j *job) copyAll(ctx context.Context, newest follow.Step, copies []follow.C
 			continue
 		}
 		if isAhead {
-			newest = stepIn(j.stepOut(c.Archive, c.As))
+			newest = stepFromProto(j.newStepProto(c.Archive, c.As))
 		}
 		hasCopied, missing = true, slices.DeleteFunc(missing, func(v versions.Version) bool { return v.Root == c.Root })
 		j.report.Volume = j.backlogOf(newest, missing)
