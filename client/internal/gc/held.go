@@ -14,9 +14,9 @@ import (
 	"strake/proto/pb"
 )
 
-// survey finds the segments that can be compacted, adds them to u, and removes them from the candidates for
-// cleaning. A failure only postpones compaction. If the volume first had to catch up with its origin,
-// survey only reports that u is outdated.
+// survey finds the segments that snapshots hold and that can be compacted, adds them to u, and removes them
+// from the candidates for cleaning. A failure only postpones compaction. If a clone first had to stop using
+// segments that its origin no longer uses (Compactor.CatchUp), survey only reports that u is outdated.
 func (c *Collector) survey(ctx context.Context, u *usage, s *collection, info *pb.Volume, target layout.Geometry) (outdated bool) {
 	if info.SnapshotsStamp == 0 || plantedbug.Is(plantedbug.SnapshotsKeepGarbage) {
 		c.failedSurveys = 0
@@ -47,7 +47,7 @@ func (c *Collector) survey(ctx context.Context, u *usage, s *collection, info *p
 		}
 	}
 	// Cleaning a held segment moves only the current volume's blocks, which are then stored twice. So a
-	// held segment remains a candidate only if the survey lists it as InUse.
+	// held segment remains a candidate only if it cannot be compacted now, which the survey reports as InUse.
 	u.Own = slices.DeleteFunc(u.Own, func(segment collect.Segment) bool {
 		held := segment.Held && !u.survey.InUse[segment.ID]
 		if held {

@@ -22,7 +22,8 @@ type batch struct {
 }
 
 // mover appends a list of blocks to the log, in groups of batches. It reads each group while the previous
-// group is in flight. A group has one batch, or several if the writer is wide.
+// group is in flight. A group has one batch, or several if the writer is wide (spreads its writes over
+// several open segments).
 type mover struct {
 	*Collector
 	round    *round

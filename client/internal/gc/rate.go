@@ -96,9 +96,9 @@ func (c *Collector) wroteWithin(d time.Duration) bool {
 	return c.writes.changedWithin(c.cfg.RT.Now(), c.cfg.Writer.Writes(), d)
 }
 
-// busy reports whether the volume counts as being written. A volume with a wide writer counts as busy until
-// the writer narrows. Its segments mix the data of successive bursts, so cleaning to the idle goal would
-// move much data that is about to be deleted.
+// busy reports whether the volume counts as being written. A volume whose writer spreads large writes over
+// several open segments counts as busy until the writer is back to one. Those segments mix the data of
+// successive bursts, so cleaning to the idle goal would move much data that is about to be deleted.
 func (c *Collector) busy() bool {
 	wide := c.wideBursts.changedWithin(c.cfg.RT.Now(), uint64(c.cfg.Writer.Consumed().Wide), write.NarrowAfter)
 	return c.wroteWithin(c.cfg.Interval) || wide

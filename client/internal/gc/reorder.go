@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// A step ends once it has found stepBytes to move, or has examined stepExtents extents. Between steps the
-	// Collector checks again that it may reorder.
+	// Reordering scans the volume in steps. A step ends once it has found stepBytes to move, or has
+	// examined stepExtents extents. Between steps the Collector checks again that it may reorder.
 	stepBytes   = 16 << 20
 	stepExtents = 1 << 16
 	// maxSkip is how many blocks of a hole one lookup skips at most: 64 GiB.
@@ -45,8 +45,9 @@ func mayReorder(info *pb.Volume) bool {
 	return !info.Pressed && !info.Flattening && !info.Reshaping && len(info.LostSegments) == 0
 }
 
-// reorder rewrites the windows whose order is poor, until the scan ends or the application
-// writes. It returns only errors that would make cleaning fail too.
+// reorder defragments the volume, until the scan ends or the application writes. It judges one window (a
+// range of blocks of fixed length) at a time, and rewrites those that are fragmented; see clean.Order. It
+// returns only errors that would make cleaning fail too.
 func (c *Collector) reorder(ctx context.Context, report *Report) (interrupted bool, err error) {
 	writes := c.cfg.Writer.Writes()
 	for more := true; more && err == nil; {
@@ -138,7 +139,7 @@ func (c *Collector) seal(ctx context.Context, ids []layout.SegmentID) error {
 	return nil
 }
 
-// findPoor advances a scan by one step, and returns the unshared blocks of its poor windows.
+// findPoor advances a scan by one step, and returns the unshared blocks of its fragmented windows.
 func (c *Collector) findPoor(ctx context.Context, s *scan, info *pb.Volume) (list []clean.Live, err error) {
 	order, held := clean.NewOrder(c.core.Geometry, c.cfg.BatchRows), layout.Held{Newest: layout.Seq(info.FrozenSeq)}
 	order.Pack = info.HoldsFiles // each small file was flushed by itself

@@ -46,9 +46,10 @@ func (b *hedgeBudget) reserve(bytes int) bool {
 	return true
 }
 
-// trial allows a hedge beyond the budget now and then. A reader that waits for a dead server would otherwise
-// earn nothing, and would get no reply from another server to compare the dead one with. Trials get rarer
-// until a hedge wins.
+// trial occasionally allows a hedge although the budget is empty. A reader that waits for a dead server
+// sends no normal requests, so its budget would never refill, and it would get no reply from another server
+// to compare the dead one with. The interval between trials doubles until a hedge finishes before the
+// request that it replaces.
 func (b *hedgeBudget) trial(waited time.Duration, now time.Time) bool {
 	if waited < trialAfter || now.Sub(b.trialAt) < b.trialGap {
 		return false

@@ -43,7 +43,7 @@ type Verdict struct {
 	Suspect bool
 	// Fresh is set if this request has just made the device suspect.
 	Fresh bool
-	// Excused is set if a healthy device could take just as long.
+	// Excused is set during the grace period for first replies, when a healthy device could take just as long.
 	Excused bool
 }
 

@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// aheadCap limits the bytes that one volume keeps for ordinary windows: 1.5 times the longest window.
-	// Wide windows borrow their memory from the process's budget.
+	// aheadCap limits the bytes that one volume keeps for ordinary windows: 1.5 times the longest window. A
+	// long stream may get a larger, wide window (see package readahead), which borrows its memory from the
+	// process's budget.
 	aheadCap = 24 << 20
 	// aheadIdle is how often chunks that no stream needs any more are dropped.
 	aheadIdle = 2 * time.Second

@@ -38,7 +38,7 @@ type shardCall struct {
 	req  *read.Request
 	to   peers.Target
 	own  []byte // receives a degraded request's bytes; a part of room
-	room []byte // kept for reuse; receives the gaps of any other request
+	room []byte // kept for reuse; receives the gaps (unwanted bytes between runs) of any other request
 	body frame.ReadBody
 
 	// Owned by the reading goroutine.

@@ -28,7 +28,8 @@ type fetcher struct {
 	flat     *buffer.Buffer     // for decoding when dest is in several buffers; nil until needed
 	ids      []layout.SegmentID // scratch space
 	batching bool               // many reads of its class were in progress when it began
-	// mapUnchecked says that the pieces come from the map of a follower, which this read has not reloaded.
+	// mapUnchecked says that the pieces come from a map that may be stale: another client may be writing
+	// the volume, and this read has not reloaded the map.
 	mapUnchecked bool
 
 	// The current attempt.

@@ -15,13 +15,13 @@ import (
 // maximum is well below the time that a read waits for unreachable servers.
 var recheckBackoff = task.Backoff{First: 10 * time.Millisecond, Max: 2 * time.Second}
 
-// Recheck schedules a background lookup of a segment whose servers do not answer. A
-// server that is gone cannot answer not-here. Without rechecks, a reader would keep
-// decoding shards that were rebuilt long ago, and would fail once more than m of the
-// servers that it knows have been replaced.
+// Recheck schedules a background lookup of a segment whose servers do not answer. A reader normally learns
+// that a shard has moved from the old server's NotHere error, but a dead server sends none. Without
+// rechecks, the reader would go on reconstructing data from parity long after the shard was rebuilt
+// elsewhere, and would fail once more than m of the servers that it knows have been replaced.
 func (s *Session) Recheck(id layout.SegmentID) { s.recheck.add(s.ctx, id) }
 
-// rechecker keeps at most one lookup in flight, however many reads miss a shard.
+// rechecker keeps at most one lookup in flight, however many reads fail to reach a shard.
 type rechecker struct {
 	rt    task.Runtime
 	tasks *task.Scope
@@ -31,7 +31,7 @@ type rechecker struct {
 	pending map[layout.SegmentID]bool // guarded by mu; nil while no task runs
 }
 
-// add queues a segment. It drops it if the queue is full: the next miss adds it again.
+// add queues a segment. It drops it if the queue is full: the next failed read adds it again.
 func (r *rechecker) add(ctx context.Context, id layout.SegmentID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -44,7 +44,8 @@ func (r *rechecker) add(ctx context.Context, id layout.SegmentID) {
 	}
 }
 
-// run looks segments up until none was added during the longest delay.
+// run looks up the queued segments in batches, with a growing delay in between. It returns once the delay
+// has reached its maximum and the queue is empty.
 func (r *rechecker) run(ctx context.Context) {
 	for n := 1; ctx.Err() == nil; _ = r.rt.Sleep(ctx, recheckBackoff.Delay(n)) {
 		list, done := r.take(recheckBackoff.Delay(n) == recheckBackoff.Max)

@@ -15,7 +15,7 @@ import (
 // rebuild of it. Without that limit, each read of a lost block would list the whole volume several times.
 const minRebuildInterval = 5 * time.Second
 
-// fallback is the state with which a follower keeps reading when its volume's log or map is lost.
+// fallback is the state with which a read-only Map keeps working when its volume's log or map is lost.
 //
 // Every stripe header names the blocks that its stripe holds. If no block is ever overwritten with
 // different content, any header that survives therefore leads to the right bytes, whatever else is lost.

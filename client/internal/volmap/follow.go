@@ -14,7 +14,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// follower is a read-only Map's position in the log, so that it can continue where it stopped.
+// follower is a read-only Map's position in the log, so that it can continue where it stopped. A view is
+// the metadata service's list of the volume's map root, cuts and later segments; see Log.View.
 type follower struct {
 	updating *task.Semaphore // guards all below, and is held while the tree is updated
 
@@ -23,7 +24,7 @@ type follower struct {
 	last    map[layout.SegmentID]layout.Seq // per open segment, the tree's last stripe, if a seal could exclude it
 	newest  layout.SegmentID                // the segment of the last stripe that CatchUp applied
 	flushed layout.Seq                      // the highest seq that CatchUp was given
-	epoch   layout.Epoch                    // this epoch flushed before the last view, so older epochs get no new cuts
+	epoch   layout.Epoch                    // its writer flushed before the last view, so recovery can no longer cut older epochs
 
 	fallback fallback
 }

@@ -46,9 +46,10 @@ func (w *Writer) unlockAndPerform() {
 	}
 }
 
-// waitUntil calls try after each event until it returns true or an error, the writer ends or
-// ctx ends. The lock is held during try, which may itself give a core an event. An error from
-// failed, which is called after the resulting actions, takes precedence over all other outcomes.
+// waitUntil blocks until try returns true or an error, the writer ends, or ctx ends. It calls try at once
+// and after each event, with the lock held. try may itself give a core an event, so the cores' actions are
+// collected after each call. Then failed is called, if it is not nil, and its error takes precedence over
+// all other outcomes.
 func (w *Writer) waitUntil(ctx context.Context, what string, try func() (bool, error), failed func() error) error {
 	for {
 		w.m.Lock()
@@ -148,7 +149,7 @@ func (w *Writer) cut(s *write.Stripe) {
 	w.checkIfCheckpointDue()
 }
 
-// stripeJob returns the job that sends a data stripe. Its flight keeps the payload's buffers
+// stripeJob returns the job that sends a data stripe. Its flight (see flight.go) keeps the payload's buffers
 // until the last participant has replied.
 func (w *Writer) stripeJob(a *write.Action) job {
 	f := w.newFlight(w.core, a.Kind, a.Stripe, a.Shards)

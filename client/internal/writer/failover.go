@@ -9,7 +9,9 @@ import (
 	"strake/internal/layout"
 )
 
-// A failover sends all unflushed stripes again, and uses up segments. So the rules are:
+// A failover sends all unflushed stripes again, and uses up segments. So the metadata service has a budget
+// that limits the rate of failovers in the cell. A server is suspect if it is much slower than its peers;
+// see package lateness. The rules are:
 //
 //   - New stripes go to segments without a suspect server, as soon as there are any. No stripe is resent.
 //   - A late request to a suspect server fails over at once, if little data is unflushed and a spare is ready.

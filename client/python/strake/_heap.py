@@ -3,9 +3,10 @@
 A page fault for every 4 KiB of a batch costs several times more than reading the data. This
 module avoids those faults in two ways.
 
-When a batch is freed, glibc shrinks the heap, so that the next one faults again. glibc adapts to
-large blocks only: once it has freed one of up to 32 MiB, it keeps twice as much (mallopt(3),
-"dynamic mmap threshold"). Unlike a call of mallopt, this respects a user's MALLOC_* settings.
+When a batch is freed, glibc trims the heap, so that the next one faults again. But once glibc has
+freed a single large block of up to 32 MiB, it keeps twice that much free memory (mallopt(3),
+"dynamic mmap threshold"). So this module allocates and frees one such block. Unlike a call of
+mallopt, that respects a user's MALLOC_* settings.
 
 A process's first batch still needs new memory. It gets huge pages where the system allows them,
 as NumPy's large arrays do.
@@ -18,7 +19,7 @@ _LARGEST = 31 << 20
 _HUGE_PAGE = 2 << 20
 _MADV_HUGEPAGE = 14
 
-_announced = 64 << 10  # glibc keeps twice this from the start
+_announced = 64 << 10  # the size of that block; glibc keeps twice this even by default
 
 
 def expect(size: int) -> None:
@@ -27,7 +28,7 @@ def expect(size: int) -> None:
     if _announced < min(size, _LARGEST):
         _announced = min(2 * size, _LARGEST)
         bytes(_announced)  # mapped and unmapped; its pages are never touched
-        # Blocks smaller than the announced one come from the heap.
+        # Blocks smaller than the one just freed now come from the heap, not from mmap.
         _prefer_huge_pages(min(size, _LARGEST - _HUGE_PAGE))
 
 

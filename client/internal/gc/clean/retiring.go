@@ -10,7 +10,9 @@ import (
 )
 
 // Retiring remembers data segments that hold no live block and that the metadata
-// service has not retired yet: most were not sealed yet when their retirement was requested.
+// service has not retired yet. Retiring a segment records that the newest map root no longer uses it, so
+// that it is deleted unless a snapshot needs it. Most of these segments were not sealed yet when their
+// retirement was requested.
 type Retiring struct {
 	waiting map[layout.SegmentID]bool
 	asked   []layout.SegmentID // requested for the root in progress

@@ -13,20 +13,21 @@
 //	    same reason, a small write among large writes gets the same time limit as they do.
 //	R2  A request is late when its clock exceeds several times the peers' recent worst latency,
 //	    and several times the worst recent wait in a server's queue.
-//	R3  A late request is charged to its device only if there is a witness: a fast peer that has answered
+//	R3  A late request penalizes its device only if there is a witness: a fast peer that has answered
 //	    a request that was sent no earlier. If several servers are unresponsive, the witness's request must
 //	    have been sent well after they stopped answering.
-//	R4  Charges accumulate, and decay. A device is suspect when it has several times the charges of its peers.
-//	R5  A suspect device is avoided for a hold period, which doubles with each quick relapse. Its small requests
-//	    during the hold do not count toward the baseline for its peers. If a writer has failed over from it, its
-//	    charges do not count either, and it is avoided until it answers.
-//	R6  A suspect device is cleared by a read that has mostly waited in the server's queue, and was then served in
+//	R4  A device's penalty is the time that it has kept such requests waiting, and decays exponentially.
+//	    The device is suspect when its penalty is several times that of its peers.
+//	R5  A suspect device is avoided for a quarantine period, which doubles with each quick relapse. Its small
+//	    requests during the quarantine do not count toward the baseline for its peers. If a writer has failed
+//	    over from it, its penalty does not count either, and it is avoided until it answers.
+//	R6  A quarantine ends early after a read that mostly waited in the server's queue, and was then served in
 //	    time. Hedges cancel the reads that would show that, so a reader repeats one when a device becomes suspect.
-//	R7  A read is charged without a witness if its drive alone has taken several times as long as the peers' drives,
-//	    and longer than their whole requests. A stream that waits for its own link or CPU would hide that from R2.
+//	R7  A read needs no witness if its drive alone has taken several times as long as the peers' drives, and
+//	    longer than their whole requests. A stream that waits for its own link or CPU would hide that from R2.
 //
-// After the hold, ordinary requests use the device again. If it is still slow, detecting that again delays
-// them by at most the charge threshold.
+// After the quarantine, ordinary requests use the device again. If it is still slow, detecting that again
+// delays them by at most the penalty threshold.
 //
 // The callers decide what follows. A reader hedges a late request within a budget, and reads around a suspect
 // device without a budget (package peers). A writer fails over from a suspect device (package writer).

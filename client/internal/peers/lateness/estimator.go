@@ -7,14 +7,14 @@ import (
 )
 
 const (
-	// factor is the multiple by which a latency or a device's charges must exceed those of the peers.
+	// factor is the multiple by which a latency or a device's penalty must exceed those of the peers.
 	factor = 4
 	// A request is never late before MinLate, and always after maxLate. If its server has no peers, it is
 	// late after defaultLate.
 	MinLate     = 5 * time.Millisecond
 	maxLate     = 10 * time.Second
 	defaultLate = 100 * time.Millisecond
-	// The first replies over slow links may take this long.
+	// firstReplyWithin is the grace period for the first replies, which may take this long over slow links.
 	firstReplyWithin = 2 * time.Second
 	// Requests are compared within size classes, which start at 0, Large and huge.
 	Large = 64 << 10
@@ -51,12 +51,12 @@ type Reply struct {
 }
 
 // Estimator holds a process's latency observations of the devices that it uses. The times passed to it must
-// not decrease.
+// not decrease. R1 to R7 refer to the rules in doc.go.
 type Estimator struct {
 	groups   map[kind]*group
 	servers  map[layout.ServerID]*server
 	devices  map[layout.DeviceID]*device
-	suspects []*device // in the order in which they became suspect; the hold of some may have ended
+	suspects []*device // in the order in which they became suspect; the quarantine of some may have ended
 }
 
 // New returns an Estimator without samples.
@@ -74,8 +74,9 @@ func (e *Estimator) Clock(r Request) (start time.Time, limit time.Duration) {
 	return start, min(max(factor*usual, e.largeAppendAhead(r, start), MinLate), maxLate)
 }
 
-// largeAppendAhead returns the limit of a large append if a small append or a sync may be waiting behind one on its
-// connection, and otherwise 0. It assumes so while the server keeps completing large appends of that class (R1).
+// largeAppendAhead allows for head-of-line blocking (R1). A small append or a sync may be queued behind a
+// large append on its connection, and then gets that append's time limit. This is assumed while the server
+// keeps completing large appends of that class. Otherwise the result is 0.
 func (e *Estimator) largeAppendAhead(r Request, start time.Time) time.Duration {
 	if r.Op == Read || r.Bytes >= Large {
 		return 0
@@ -91,7 +92,8 @@ func (e *Estimator) largeAppendAhead(r Request, start time.Time) time.Duration {
 	return factor * usual
 }
 
-// Usual returns the recent worst-case latency of the peers of a request's server, as of the given time.
+// Usual returns the baseline: the recent worst-case latency of the peers of a request's server, as of the
+// given time.
 func (e *Estimator) Usual(r Request, at time.Time) (_ time.Duration, known bool) {
 	return e.groupOf(r).usual(e.serverOf(r).slot, at, func(p *peer) time.Duration { return p.worst.valueAt(at, worstHalfLife) })
 }
@@ -107,7 +109,8 @@ func (e *Estimator) Queued(r Request, start, now time.Time) time.Duration {
 }
 
 // Waiting records that a late request has no reply yet. The caller repeats the call about every MinLate.
-// It reports whether the wait is excused because no peer has answered yet.
+// It reports whether the request is in its grace period: no peer has answered yet, and it has waited less
+// than firstReplyWithin.
 func (e *Estimator) Waiting(r Request, start, now time.Time) (excused bool) {
 	e.groupOf(r).peers[e.serverOf(r).slot].unresponsiveAt = now
 	e.chargeIfWitnessed(r, start, now)
@@ -119,15 +122,15 @@ func (e *Estimator) Waiting(r Request, start, now time.Time) (excused bool) {
 func (e *Estimator) Answered(r Request, reply Reply, now time.Time) {
 	g, s, d := e.groupOf(r), e.serverOf(r), e.deviceOf(r)
 	d.ended()
-	// A small request that was abandoned is neither sampled nor charged. Otherwise, when servers pause one
-	// after another, the earlier pauses would make the next one look normal. A large request counts,
-	// because it may be the only sign that the client's own link is slow.
+	// A small request that a writer abandoned in a failover is neither sampled nor penalized. Otherwise,
+	// when servers pause one after another, the earlier pauses would make the next one look normal. A large
+	// request counts, because it may be the only sign that the client's own link is slow.
 	isSample := r.Bytes >= Large || r.SentAt.After(d.abandonedAt)
 	if isSample && now.Sub(r.SentAt) >= MinLate {
 		e.scoreReply(r, reply, now)
 	}
 	p := &g.peers[s.slot]
-	if isSample && (r.Bytes >= Large || r.SentAt.After(d.hold.at)) { // Also skip small requests sent before a hold ended.
+	if isSample && (r.Bytes >= Large || r.SentAt.After(d.hold.at)) { // Also skip small requests sent before a quarantine ended.
 		p.worst.raise(now.Sub(r.SentAt), now, worstHalfLife)
 		p.atDrive.raise(reply.AtDrive, now, worstHalfLife)
 	}
@@ -140,7 +143,8 @@ func (e *Estimator) Answered(r Request, reply Reply, now time.Time) {
 	}
 }
 
-// scoreReply charges a device for a slow reply, or clears it after a timely one.
+// scoreReply penalizes a device for a slow reply (R3, R7). It ends the quarantine of a suspect device if a
+// read was served in time, and spent longer in the server's queue than being served (R6).
 func (e *Estimator) scoreReply(r Request, reply Reply, now time.Time) {
 	start, limit := e.Clock(r)
 	start = later(start, r.SentAt.Add(reply.Queued))
@@ -154,7 +158,7 @@ func (e *Estimator) scoreReply(r Request, reply Reply, now time.Time) {
 	}
 }
 
-// slowAtDrive implements rule R7.
+// slowAtDrive reports whether a read's time at the drive alone far exceeds that of the peers (R7).
 func (e *Estimator) slowAtDrive(r Request, atDrive time.Duration, now time.Time) bool {
 	if r.Op != Read || atDrive < MinLate {
 		return false

@@ -15,7 +15,8 @@ const (
 	// busy client it is therefore a high percentile, and a single stall is soon forgotten.
 	worstHalfLife = 2 * time.Second
 	worstSamples  = 32
-	// remembered is how many of a server's latest large replies are kept to restart request clocks (R1).
+	// remembered is how many of a server's latest large replies are kept to restart request clocks
+	// (R1 in doc.go).
 	remembered = 16
 )
 
@@ -38,7 +39,7 @@ type peer struct {
 	atDrive        fading    // the worst time at the drive alone
 	newest         time.Time // when the newest request that it has answered was sent
 	unresponsiveAt time.Time // when it last had a late request, if it has not answered since
-	charges        fading    // the charges of the device that answered last, as of that reply
+	charges        fading    // the penalty of the device that answered last, as of that reply
 }
 
 func (e *Estimator) groupOf(r Request) *group {
@@ -76,7 +77,8 @@ func (g *group) usual(own int, at time.Time, metric func(*peer) time.Duration) (
 	return metrics[max(len(metrics)-1-max(inUse/4, 1), 0)], true
 }
 
-// hasWitness implements rule R3, for a request whose clock has run since start.
+// hasWitness reports whether a fast peer has answered a request that is at least as new as a late one,
+// whose clock has run since start (R3).
 func (g *group) hasWitness(own int, sentAt, start, now time.Time) bool {
 	unresponsive, waited := 0, now.Sub(start)
 	var newest time.Time

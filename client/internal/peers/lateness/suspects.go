@@ -8,11 +8,14 @@ import (
 )
 
 const (
-	// A device is suspect when its charges exceed factor times those of its peers by threshold.
+	// A device's penalty is the time that it has kept late requests waiting. The device is suspect when its
+	// penalty exceeds factor times that of its peers by threshold. It is then quarantined (avoided) for a
+	// while.
 	threshold = 30 * time.Millisecond
-	// One observation charges at most maxCharge, so a pause of the client itself cannot reach the threshold.
+	// One observation adds at most maxCharge, so a pause of the client itself cannot reach the threshold.
 	maxCharge = threshold / 2
-	// Charges halve in this time. So does the remembered length of the last hold, which a relapse doubles.
+	// A penalty halves in this time. So does the remembered length of the last quarantine, which a relapse
+	// doubles.
 	chargesHalfLife = 10 * time.Second
 	firstHold       = time.Second
 	longestHold     = time.Minute
@@ -21,8 +24,8 @@ const (
 // device holds the evidence that one device is slow.
 type device struct {
 	server  layout.ServerID
-	charges fading // its time is the end of the last period that was charged
-	hold    fading // its time is the end of the hold
+	charges fading // its time is the end of the last period that was penalized
+	hold    fading // its time is the end of the quarantine
 	// unansweredUntil bounds the wait for a request that a writer has abandoned. It is zero after any reply.
 	unansweredUntil time.Time
 	abandonedAt     time.Time // when a writer last failed over from the device
@@ -45,7 +48,7 @@ func (d *device) suspect(now time.Time) bool {
 	return now.Before(d.hold.at) || now.Before(d.unansweredUntil)
 }
 
-// chargeIfWitnessed implements rule R3.
+// chargeIfWitnessed penalizes a device only if a fast peer has answered meanwhile (R3 in doc.go).
 func (e *Estimator) chargeIfWitnessed(r Request, start, now time.Time) {
 	if !e.groupOf(r).hasWitness(e.serverOf(r).slot, e.waitsSince(r), start, now) {
 		return
@@ -53,7 +56,8 @@ func (e *Estimator) chargeIfWitnessed(r Request, start, now time.Time) {
 	e.charge(r, start, now)
 }
 
-// charge implements rule R4. Requests that wait at the same time count once.
+// charge adds the time since start to a device's penalty, which may make the device suspect (R4). Requests
+// that wait at the same time count once.
 func (e *Estimator) charge(r Request, start, now time.Time) {
 	g, slot, d := e.groupOf(r), e.serverOf(r).slot, e.deviceOf(r)
 	if d.suspect(now) {
@@ -67,7 +71,7 @@ func (e *Estimator) charge(r Request, start, now time.Time) {
 	}
 }
 
-// beginHold implements rule R5.
+// beginHold quarantines a device, for longer after each quick relapse (R5).
 func (e *Estimator) beginHold(d *device, now time.Time) {
 	e.dropCleared(now)
 	hold := min(max(2*d.hold.valueAt(now, chargesHalfLife), firstHold), longestHold)
@@ -84,7 +88,7 @@ func (e *Estimator) Abandoned(r Request, now time.Time) {
 	if !d.suspect(now) {
 		e.beginHold(d, now)
 	}
-	// Reset the charges, because the device's peers are compared with them. Otherwise, in a series of
+	// Reset the penalty, because the device's peers are compared with it. Otherwise, in a series of
 	// pauses, each would take longer to detect than the last.
 	d.charges, d.abandonedAt = fading{at: now}, now
 	d.unansweredUntil = now.Add(longestHold)

@@ -25,8 +25,10 @@ const (
 	abandoned
 )
 
-// group decodes runs of one lost shard whose stripes have the same data units, so that the same participants serve all
-// of them. It has the same size limits as a request.
+// group decodes runs of one lost shard whose stripes have the same data units, so that the same
+// participants serve all of them. It has the same size limits as a request. Its owner is a direct request:
+// one that reads wanted blocks straight into the caller's buffer. A group may reuse the rows that other
+// direct requests read, instead of fetching them again. Such rows are called a loan; see lend.go.
 type group struct {
 	id    int
 	owner *Request // the direct request that failed or is late
@@ -288,8 +290,8 @@ func worse(kind, other errs.Kind) errs.Kind {
 	return errs.Unavailable
 }
 
-// spare asks one more participant when one is late. It requests headers too, because this may be the last participant
-// available and the one that should send them may turn out to hang.
+// spare hedges a group's late request by asking one more participant. It requests headers too, because this
+// may be the last participant available and the one that should send them may turn out to hang.
 func (o *Op) spare(g *group, late *Request) {
 	if g.state != collecting {
 		return

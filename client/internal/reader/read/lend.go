@@ -5,9 +5,11 @@ import (
 	"strake/internal/layout"
 )
 
-// A direct request lends its rows to groups that need them. The rows are in the caller's buffer, or will be, so they
-// need not be requested again. With one server down, a read of whole stripes therefore requests only one extra parity
-// unit, not all the other units a second time. Late requests do not lend, so that no two groups wait for each other.
+// A direct request reads wanted blocks straight into the caller's buffer. A group, which reconstructs a
+// lost shard, may need the same rows as input. The request then lends them: the group decodes from the
+// caller's buffer instead of requesting the rows again. With one server down, a read of whole stripes
+// therefore requests only one extra parity unit, not all the other units a second time. Late requests do
+// not lend, so that no two groups wait for each other.
 
 // loan is what a shard's direct requests lend to a group.
 type loan struct {

@@ -31,7 +31,7 @@ type Op struct {
 	groups   []*group   // by ID
 	segments []segment
 	disputes []*dispute
-	direct   int // how many of requests are direct; they come first
+	direct   int // how many of requests are direct (read into the caller's buffer); they come first
 	left     int // direct requests whose bytes are not verified yet
 	over     bool
 	actions  []Action

@@ -26,8 +26,9 @@ const (
 	Unavailable
 	// Moved means that a segment's placement changed during the attempt.
 	Moved
-	// Contradicted means that a shard lacks a stripe which the map of a follower names, and that this read has
-	// not reloaded that map yet. The writer has probably moved the stripe, so waiting for servers would not help.
+	// Contradicted means that a shard lacks a stripe which the map of a follower (a read-only handle of a
+	// volume that another client may be writing) names, and that this read has not reloaded that map yet.
+	// The writer has probably moved the stripe, so waiting for servers would not help.
 	Contradicted
 )
 

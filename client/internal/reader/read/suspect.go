@@ -8,8 +8,9 @@ import (
 	"strake/internal/layout"
 )
 
-// suspectRun is a part of the caller's buffer from which a decode failed. The data matched its sums, but
-// may still have caused the failure.
+// suspectRun is a part of the caller's buffer that was an input (a loan; see lend.go) to a decode that
+// failed. The data matched its sums, but may still have caused the failure, so it is compared with a second
+// copy.
 type suspectRun struct {
 	Span
 	from   *Request

@@ -53,7 +53,7 @@ type Sealed struct {
 }
 
 // Below lists the segments and seqs that make up the decided part of the log. The shards' answers do not
-// show them if a segment is blind (R6).
+// show them if a segment is blind, that is, may hold a stripe that no shard lists (R6 in doc.go).
 type Below struct {
 	Named  []layout.SegmentID // segments in which the newest root's map has live blocks
 	Sealed []layout.Seq       // seqs above Covers that sealed segments hold, in any order

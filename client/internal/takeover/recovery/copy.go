@@ -9,7 +9,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// verdict says whether a copy is kept (it stands), dropped (it falls), or undecided.
+// verdict says whether a copy is kept (it stands), dropped (it falls), or undecided. R1 and R2 below refer
+// to the rules in doc.go.
 type verdict uint8
 
 const (

@@ -35,7 +35,7 @@ type Lost struct {
 	Blocks  uint64     // blocks that those stripes wrote, counted from the readable headers
 }
 
-// Tail is a stripe that stands but is in no seal (R8). The caller decodes it from Have and
+// Tail is a stripe that stands but is in no seal (R8 in doc.go). The caller decodes it from Have and
 // appends it again, with the same seq and the new epoch. It may be at or below Plan.Flushed.
 type Tail struct {
 	Header  *stripe.Header // from one of the shards that have the stripe

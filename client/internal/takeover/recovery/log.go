@@ -9,7 +9,9 @@ import (
 	"strake/proto/stripe"
 )
 
-// log holds all that is known about a volume's unsealed stripes.
+// log holds all that is known about a volume's unsealed stripes. A stripe may have copies in several
+// segments, each of which stands (is kept), falls (is dropped) or is undecided. R1 to R9 refer to the rules
+// in doc.go.
 type log struct {
 	in       Input
 	decided  layout.Seq  // a cut, a root or a seal confirms the log up to here

@@ -86,8 +86,9 @@ func (c *Core) spareRoom() int {
 	return n
 }
 
-// urgent reports whether the needed segment may come from the reserve. It may if the cell is full and the
-// waiting stripe either has a seq already or has no payload.
+// urgent reports whether the needed segment may come from the reserve, the last part of each device
+// (docs/internals/space.md). It may if the cell is full and the waiting stripe either has a seq already or
+// has no payload.
 func (c *Core) urgent() bool {
 	return c.need && c.noRoom && (c.moving.Len() > 0 || c.noPayload())
 }
@@ -95,7 +96,8 @@ func (c *Core) urgent() bool {
 // maxUrgentLength bounds the shard length requested for an urgent segment, unless a single unit is longer.
 const maxUrgentLength = 16 << 20
 
-// displaced returns the shard length that all displaced stripes need together.
+// displaced returns the shard length that all displaced stripes need together. Those are the unflushed
+// stripes of segments that a failover has abandoned.
 func (c *Core) displaced() (sum layout.ShardOffset) {
 	for i := 0; i < c.moving.Len(); i++ {
 		e := *c.moving.At(i)

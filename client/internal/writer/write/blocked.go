@@ -6,9 +6,10 @@ import (
 	"strake/internal/layout"
 )
 
-// Blocked returns the server that the oldest unacknowledged stripe is waiting for, and for how long. A stripe
-// that was displaced with a reply outstanding is attributed to that server until it has a new segment. Server
-// 0 means that the stripe waits for a segment or for space. ok is false if no stripe waits.
+// Blocked returns the server that the oldest unacknowledged stripe is waiting for, and for how long. A
+// stripe whose segment was abandoned with a reply outstanding is attributed to that server until it has a
+// new segment. Server 0 means that the stripe waits for a segment or for space. ok is false if no stripe
+// waits.
 func (c *Core) Blocked(now time.Duration) (server layout.ServerID, wait time.Duration, ok bool) {
 	e := c.entry(c.acked + 1)
 	if e == nil {

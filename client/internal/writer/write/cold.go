@@ -46,8 +46,8 @@ func (c *Core) RelocationRoom(now time.Duration) (g layout.Geometry, room layout
 	return g, 0, false, err
 }
 
-// coldDepth is how many relocations should be prepared at once. A wide writer makes garbage faster than one
-// relocation at a time could free it.
+// coldDepth is how many relocations should be prepared at once. A wide writer (see wide.go) makes garbage
+// faster than one relocation at a time could free it.
 func (c *Core) coldDepth() int { return min(c.Width(), maxColdDepth) }
 
 // RelocationDepth returns how many relocations of the given size to prepare at once. If that is more than one, the open

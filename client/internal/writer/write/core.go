@@ -34,7 +34,7 @@ type Core struct {
 	log                     fifo.Queue[*entry]
 	flushed, acked, lastSeq layout.Seq
 	flight                  []*entry           // not answered by all participants
-	moving                  fifo.Queue[*entry] // displaced, ascending by seq
+	moving                  fifo.Queue[*entry] // displaced (their segment was abandoned), ascending by seq
 	held                    int64              // payload bytes that are pending or unflushed
 	freed                   bool               // an in-flight slot has just freed up
 

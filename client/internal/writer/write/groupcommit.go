@@ -5,10 +5,11 @@ import "time"
 // minGroupWrites is how many writes must be acknowledged together to start a group commit.
 const minGroupWrites = 8
 
-// groupCommit batches the writes of callers that flush after each write. Callers that were acknowledged
-// together write again within microseconds of each other. A stripe cut for the first of them would spend a
-// round of syncs on one write, and make the others wait. So the next cut waits for as many writes as were
-// acknowledged, for at most half their stripe's latency and at most CutAfter. The zero value does not wait.
+// groupCommit batches the writes of concurrent callers that each flush after every write. When n writes are
+// acknowledged together, their callers submit the next n within microseconds of each other. Cutting a
+// stripe as soon as the first arrives would spend a round of syncs on that one write, while the others
+// wait. So the next stripe is delayed until n writes have arrived, but by no more than half the last
+// stripe's latency, and no more than CutAfter. The zero value does not wait.
 type groupCommit struct {
 	missing int           // writes still expected
 	until   time.Duration // deadline, valid while missing > 0
@@ -32,13 +33,14 @@ func (c *groupCommit) shouldWait(now time.Duration) bool {
 	return c.missing > 0
 }
 
-// A flushHistory decays at historyWindow events, and needs minFlushes flushes to detect a pattern.
+// A flushHistory halves both its counts when their sum reaches historyWindow. It needs minFlushes flushes
+// to detect a pattern.
 const (
 	historyWindow = 256
 	minFlushes    = 4
 )
 
-// flushHistory counts recent writes and flushes, with exponential decay.
+// flushHistory counts recent writes and flushes, to predict whether a flush will follow the next write.
 type flushHistory struct{ writes, flushes uint16 }
 
 func (h *flushHistory) wrote() {

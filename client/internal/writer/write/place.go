@@ -8,7 +8,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// place moves displaced stripes in seq order, and only then cuts new ones, so seqs ascend in every segment.
+// place assigns stripes to segments. It moves the displaced ones (the unflushed stripes of abandoned
+// segments) in seq order, and only then cuts new ones, so seqs ascend in every segment.
 func (c *Core) place(now time.Duration) {
 	c.need, c.needLength = false, 0
 	if now < c.pauseUntil {
@@ -63,9 +64,9 @@ func (c *Core) forMoved(now time.Duration, e *entry) *segment {
 	return nil
 }
 
-// forNew returns the segment for a new stripe: the one that forWide picks for a wide writer, or else the
-// open segment with the fewest stripes in flight. It opens a spare if none is open, and returns nil if a
-// new stripe must wait.
+// forNew returns the segment for a new stripe: the one that forWide picks for a wide writer (see wide.go),
+// or else the open segment with the fewest stripes in flight. It opens a spare if none is open, and returns
+// nil if a new stripe must wait.
 func (c *Core) forNew(now time.Duration) *segment {
 	if c.forMap {
 		return c.forPage(now)

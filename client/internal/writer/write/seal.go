@@ -28,8 +28,8 @@ func (c *Core) Sealing(id layout.SegmentID) bool {
 	return slices.ContainsFunc(c.closed, func(s *segment) bool { return s.pub.ID == id })
 }
 
-// sealAll requests a seal for each closed segment that has no unflushed stripes (I4). An abandoned segment
-// qualifies immediately, because its unflushed stripes were displaced.
+// sealAll requests a seal for each closed segment that has no unflushed stripes (I4 in doc.go). An
+// abandoned segment qualifies immediately, because its unflushed stripes are appended again elsewhere.
 func (c *Core) sealAll(now time.Duration) {
 	for _, s := range c.closed {
 		if c.sealable(s) && s.retry.passed(now) {

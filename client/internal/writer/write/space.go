@@ -46,9 +46,10 @@ func (c *Core) keepsWaiting(refused *Allocation) bool {
 	return true
 }
 
-// movableShards is the unflushed payload, in shard lengths, at which a writer opens no further
-// segment while space is scarce. A shard is then an eighth of a device's free space, so half of that space
-// holds everything that a failover moves, even with k = 1.
+// movableShards limits the unflushed payload while space is scarce, because a failover must find room for
+// all of it. Once the payload is this many times the shard length, the writer opens no further segment. A
+// shard is then an eighth of a device's free space, so the payload fits in half of that space, even
+// with k = 1.
 const movableShards = 4
 
 // movable returns how much unflushed payload a failover is sure to find room for (I4 of package

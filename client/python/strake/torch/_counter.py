@@ -1,9 +1,10 @@
 """Decides the epoch of each pass through the loaders that Accelerate has prepared.
 
 Each such loader counts its own passes from 0, and sets that number as the epoch when a pass begins. That would
-undo an epoch that the program has chosen or loaded. A resume also takes two loaders, because skip_first_batches
-makes one for a single pass. So after a choice or a resume, each loader continues from the previous
-loader's count.
+overwrite an epoch that the program has set with set_epoch, or loaded from a saved state. A resume
+also involves two loaders, because skip_first_batches makes a temporary one for the resumed pass. So
+once the program has set an epoch or resumed, each new loader continues from the previous one's
+count, instead of from 0.
 """
 
 from __future__ import annotations

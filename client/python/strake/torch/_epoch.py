@@ -1,16 +1,16 @@
 """Decides which samples of the shards each worker of each rank yields in an epoch. It does no I/O of its own.
 
-An epoch yields each sample once. A shorter epoch repeats no sample. In a longer epoch, the numbers
-of times that any two samples appear differ by at most one. Over shuffled epochs, all samples have
-about the same chance.
+By default, an epoch yields each sample once. If samples_per_rank makes it shorter, it repeats no
+sample. If that makes it longer, the numbers of times that any two samples appear differ by at most
+one. Over shuffled epochs, all samples have about the same chance.
 
 The number of samples in a shard is unknown until the shard is read. So each worker streams its own
-share. Only a worker that runs short counts its peers' shares, to take the samples that they will
-not use. Workers never wait for each other, and the result does not depend on timing, so an epoch
-can be replayed.
+share (see _shares.py). Only a worker that has fewer samples than its quota counts its peers'
+shares, to take the samples that they will not use. Workers never wait for each other, and the
+result does not depend on timing, so an epoch can be replayed.
 
 A worker's peers are those of all ranks if counting is cheap. Otherwise they are those of its own rank,
-the rule holds for each rank's share, and a rank that repeats samples warns.
+these guarantees hold within each rank's share, and a rank that repeats samples warns.
 """
 
 from __future__ import annotations

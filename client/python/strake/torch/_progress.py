@@ -2,6 +2,9 @@
 
 PyTorch has no interface for this. So this module reads the counters of the loader's iterator, and
 wraps its _next_index to see the batches that subclasses, wrappers and batch samplers make of the indices.
+
+A pass is one iteration over the sampler. An index is drawn when the sampler yields it, and
+delivered when its batch reaches the training loop.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""A distributed sampler that can resume in the middle of an epoch."""
+"""A distributed sampler that can resume in the middle of an epoch.
+
+A pass is one iteration over the sampler. An index is drawn when the sampler yields it, and
+delivered when its batch reaches the training loop (see _progress.py). A prepared loader is one that
+Hugging Face's Accelerate has wrapped, and a stateful loader is torchdata's StatefulDataLoader.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Divides shards among readers without knowing how many samples they hold. It does no I/O."""
+"""Divides shards among readers without knowing how many samples they hold. It does no I/O.
+
+A shard is a tar file here, and a reader is a rank or a DataLoader worker. A reader's share is a
+list of parts, each of which selects some or all samples of one shard. A shard's weight estimates
+its relative number of samples. A quota is the number of samples that a reader must yield.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,7 @@ _SIZE_TOLERANCE = 0.2  # how far a shard's size may be from the median if it has
 
 
 class Filter(NamedTuple):
-    """Puts sample i into slot i * stride % period, and keeps the samples of some slots."""
+    """Selects a fraction of a stream: sample i is kept if i * stride % period is in slots."""
 
     slots: range
     period: int
@@ -67,7 +72,8 @@ def deal(parts: Share, readers: int, reader: int) -> Share:
 def cut(parts: Share, weights: Sequence[int], readers: int) -> list[Share]:
     """Return shares of equal weight. Each has at most two parts in common with others.
 
-    The parts lie end to end on a line of slots, and each reader gets an equal stretch of that line.
+    Each part gets a range of slots in proportion to its weight. The ranges are concatenated, and
+    the whole is split evenly among the readers. A part that spans a split is divided by Filters.
     Parts of equal weight that divide evenly among the readers are assigned whole, as by deal.
     """
     parts = [part for reader in range(readers) for part in parts[reader::readers]]
