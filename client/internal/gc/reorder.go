@@ -107,7 +107,7 @@ func (c *Collector) planStep(ctx context.Context, writes uint64, refresh bool) (
 		}
 	}
 	next := c.scan
-	if list, err = c.findPoor(ctx, &next, info); err != nil {
+	if list, err = c.findFragmented(ctx, &next, info); err != nil {
 		return nil, false, err
 	}
 	if open := c.segments.unsealed(list); len(open) > 0 {
@@ -139,8 +139,8 @@ func (c *Collector) seal(ctx context.Context, ids []layout.SegmentID) error {
 	return nil
 }
 
-// findPoor advances a scan by one step, and returns the unshared blocks of its fragmented windows.
-func (c *Collector) findPoor(ctx context.Context, s *scan, info *pb.Volume) (list []clean.Live, err error) {
+// findFragmented advances a scan by one step, and returns the unshared blocks of its fragmented windows.
+func (c *Collector) findFragmented(ctx context.Context, s *scan, info *pb.Volume) (list []clean.Live, err error) {
 	order, held := clean.NewOrder(c.core.Geometry, c.cfg.BatchRows), layout.Held{Newest: layout.Seq(info.FrozenSeq)}
 	order.Pack = info.HoldsFiles // each small file was flushed by itself
 	end := layout.BlockNumber(layout.Blocks(c.cfg.Map.Size()))

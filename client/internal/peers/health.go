@@ -65,9 +65,9 @@ func (s *Peers) Judge(r lateness.Request, tenant layout.TenantID, now time.Time)
 	h.mu.Lock()
 	defer h.unlock(now)
 	was := h.estimator.Suspect(r.Device, now)
-	excused := h.estimator.Waiting(r, start, now)
+	inGracePeriod := h.estimator.Waiting(r, start, now)
 	is := h.estimator.Suspect(r.Device, now)
-	return Verdict{Waited: now.Sub(start), Suspect: is, Fresh: is && !was, Excused: excused}
+	return Verdict{Waited: now.Sub(start), Suspect: is, Fresh: is && !was, Excused: inGracePeriod}
 }
 
 // Ended records the reply to a request, or its error.
@@ -98,8 +98,8 @@ func (s *Peers) Ended(r lateness.Request, reply frame.Reply, err error, now time
 // made it late. The caller holds Health.mu.
 func (s *Peers) reportSlow(r lateness.Request, atDrive time.Duration) {
 	if start, limit := s.Health.estimator.Clock(r); atDrive >= limit {
-		usual, _ := s.Health.estimator.Usual(r, start)
-		s.Session.ReportDevice(&pb.DeviceReport{Device: uint64(r.Device), TookNs: uint64(atDrive), OthersNs: uint64(usual)})
+		baseline, _ := s.Health.estimator.Usual(r, start)
+		s.Session.ReportDevice(&pb.DeviceReport{Device: uint64(r.Device), TookNs: uint64(atDrive), OthersNs: uint64(baseline)})
 	}
 }
 

@@ -28,8 +28,8 @@ const (
 //
 // Prefetch errors are ignored: the read that needs the bytes fetches them itself.
 type readAhead struct {
-	busy atomic.Int64 // bytes of reads in flight
-	some atomic.Bool  // there are chunks; lets a read skip the lock
+	busy      atomic.Int64 // bytes of reads in flight
+	hasChunks atomic.Bool  // there are chunks; lets a read skip the lock
 
 	mu       sync.Mutex // guards all below
 	detector readahead.Detector
@@ -59,7 +59,7 @@ func (a *readAhead) begin(rd *Reader, off int64, n int) {
 	defer a.mu.Unlock()
 	read := readahead.Request{Range: r, Now: rd.Shared.uptime(), Busy: layout.Blocks(busy), Cores: rd.Shared.cores,
 		Room: layout.BlockCount(membudget.Process().Free() / layout.BlockSize)}
-	now := rd.Shared.watch.began.Add(read.Now)
+	now := rd.Shared.watchdog.began.Add(read.Now)
 	read.Throttled = rd.Shared.peers.SinceSlowed(rd.Class(), now) < readahead.ThrottledFor
 	read.Crowded = rd.Shared.peers.SinceCrowded(rd.Class(), now) < readahead.CrowdedFor
 	next := a.detector.Read(read, readahead.StartOf(rd.Class()), max(1, int(rd.K)), layout.BlockNumber(layout.Blocks(rd.Map.Size())))
@@ -78,7 +78,7 @@ func (a *readAhead) start(rd *Reader, r layout.Range, wide bool) {
 	}
 	c := &aheadChunk{r: r, wide: wide, left: r.Count, buf: rd.Shared.buffers.Get(int(r.Count.Bytes())), done: make(chan struct{})}
 	a.chunks = append(a.chunks, c)
-	a.some.Store(true)
+	a.hasChunks.Store(true)
 	c.buf.Retain() // the fetch's reference
 	if !rd.Shared.peers.Go(func() { rd.fetchAhead(c) }) {
 		c.buf.Release()
@@ -116,7 +116,7 @@ func (a *readAhead) remove(i int) {
 		a.bytes -= c.r.Count.Bytes()
 	}
 	c.buf.Release()
-	a.some.Store(len(a.chunks) > 0)
+	a.hasChunks.Store(len(a.chunks) > 0)
 }
 
 // expire drops the chunks of streams that have ended, until none is left or the cell is closed.

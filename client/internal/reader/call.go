@@ -33,13 +33,13 @@ const batchThreshold = 8
 // the code that failed to submit it.
 type shardCall struct {
 	transport.Call
-	f    *fetcher
-	id   int
-	req  *read.Request
-	to   peers.Target
-	own  []byte // receives a degraded request's bytes; a part of room
-	room []byte // kept for reuse; receives the gaps (unwanted bytes between runs) of any other request
-	body frame.ReadBody
+	f       *fetcher
+	id      int
+	req     *read.Request
+	to      peers.Target
+	own     []byte // receives a degraded request's bytes; a part of scratch
+	scratch []byte // kept for reuse; receives the gaps (unwanted bytes between runs) of any other request
+	body    frame.ReadBody
 
 	// Owned by the reading goroutine.
 	segment  *session.Segment  // the placement by which it was sent
@@ -90,8 +90,8 @@ func (f *fetcher) send(ctx context.Context, r *read.Request, n int) {
 	}
 	c.Into = c.Into[:0]
 	if r.Degraded() {
-		c.room = slices.Grow(c.room[:0], r.Bytes())
-		c.own = c.room[:r.Bytes()]
+		c.scratch = slices.Grow(c.scratch[:0], r.Bytes())
+		c.own = c.scratch[:r.Bytes()]
 		c.Into = append(c.Into, c.own)
 		f.extra++
 		rd.Stats.ExtraRequests.Add(1)
@@ -100,8 +100,8 @@ func (f *fetcher) send(ctx context.Context, r *read.Request, n int) {
 	rd.Stats.ShardRequests.Add(1)
 	for _, g := range r.Scatter {
 		if g.IsGap() { // all gaps overwrite the same memory
-			c.room = slices.Grow(c.room[:0], read.MaxGap)
-			c.Into = append(c.Into, c.room[:g.Length])
+			c.scratch = slices.Grow(c.scratch[:0], read.MaxGap)
+			c.Into = append(c.Into, c.scratch[:g.Length])
 		} else {
 			c.Into = f.dest.slice(c.Into, int(g.Offset), g.Length)
 		}

@@ -50,10 +50,10 @@ type fetcher struct {
 	inline   transport.Conn      // carries the only request; this goroutine should read the reply
 	corked   []transport.Flusher // hold requests that have not been written yet
 
-	// Shared with the watch.
-	index  int             // in the watch's list
+	// Shared with the watchdog.
+	index  int             // in the watchdog's list
 	end    <-chan struct{} // the caller's ctx.Done()
-	lateAt atomic.Int64    // when the next call is late, on the watch's clock; 0 means never
+	lateAt atomic.Int64    // when the next call is late, on the watchdog's clock; 0 means never
 	late   atomic.Bool     // lateAt has passed
 
 	mu      sync.Mutex
@@ -168,7 +168,7 @@ func (f *fetcher) wait(ctx context.Context) {
 }
 
 // readInline reads the reply to the only request on this goroutine, which saves a wake-up by the
-// connection's goroutine. The watch interrupts it if the request is late.
+// connection's goroutine. The watchdog interrupts it if the request is late.
 func (f *fetcher) readInline() {
 	conn := f.inline
 	if conn == nil {
@@ -338,7 +338,7 @@ func (f *fetcher) drain() {
 			c.f, c.req, c.own, c.conn, c.stop = nil, nil, nil, nil, nil
 			c.mu.Unlock()
 			clear(c.Into)
-			poison.Released(c.room[:cap(c.room)])
+			poison.Released(c.scratch[:cap(c.scratch)])
 			f.calls.Put(c)
 		}
 	}

@@ -96,12 +96,12 @@ func (f *fetcher) stillLate(ctx context.Context, c *shardCall, waited time.Durat
 	}
 }
 
-// setLate publishes to the watch when the next call is late.
+// setLate publishes to the watchdog when the next call is late.
 func (f *fetcher) setLate() {
 	var next int64
 	for _, c := range f.sent {
 		if c.pending() {
-			if at := f.watch.at(c.lateAt); next == 0 || at < next {
+			if at := f.watchdog.at(c.lateAt); next == 0 || at < next {
 				next = at
 			}
 		}

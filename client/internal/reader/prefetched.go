@@ -23,7 +23,7 @@ type keptPart struct {
 // pieces. It waits for a prefetch in flight unless the read is urgent.
 func (rd *Reader) serveAhead(ctx context.Context, r *request) ([]Piece, error) {
 	a := &rd.ahead
-	if len(r.pieces) == 0 || !a.some.Load() {
+	if len(r.pieces) == 0 || !a.hasChunks.Load() {
 		return r.pieces, nil
 	}
 	r.kept, r.rest = r.kept[:0], r.rest[:0]

@@ -29,7 +29,7 @@ type Shared struct {
 	peers    *peers.Peers
 	buffers  *buffer.Pool
 	cores    int // the CPU cores that the process may use
-	watch    watch
+	watchdog watchdog
 	fetchers sync.Pool
 	calls    sync.Pool
 }
@@ -39,15 +39,15 @@ func NewShared(p *peers.Peers, buffers *buffer.Pool, cores int) *Shared {
 	s := &Shared{rt: p.Session.RT, session: p.Session, peers: p, buffers: buffers, cores: cores}
 	s.fetchers.New = func() any { return &fetcher{Shared: s, wake: make(chan struct{}, 1)} }
 	s.calls.New = func() any { return newShardCall() }
-	s.watch.start(s.rt)
+	s.watchdog.start(s.rt)
 	return s
 }
 
 // uptime is the monotonic clock of read-ahead.
-func (s *Shared) uptime() time.Duration { return s.rt.Now().Sub(s.watch.began) }
+func (s *Shared) uptime() time.Duration { return s.rt.Now().Sub(s.watchdog.began) }
 
 // Close stops the task.
-func (s *Shared) Close() { s.watch.stop() }
+func (s *Shared) Close() { s.watchdog.stop() }
 
 // Reader reads one open volume. Set the fields before the reads that depend on them, and do
 // not copy the Reader. It is then safe for concurrent use.

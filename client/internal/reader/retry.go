@@ -40,7 +40,7 @@ func (rd *Reader) fetch(ctx context.Context, r *request, pieces []Piece, firstTr
 	f := rd.Shared.fetchers.Get().(*fetcher)
 	f.reader, f.class, f.dest, f.end = rd, r.class, &r.dest, ctx.Done()
 	f.mapUnchecked = firstTry && rd.isFollower()
-	f.batching = f.watch.add(f) >= batchThreshold
+	f.batching = f.watchdog.add(f) >= batchThreshold
 	err := f.run(ctx, pieces, true)
 	if err != nil && read.WrongOnce(err) {
 		f.reset()
@@ -49,7 +49,7 @@ func (rd *Reader) fetch(ctx context.Context, r *request, pieces []Piece, firstTr
 	if errs.KindOf(err) == errs.Unavailable {
 		err = f.retry(ctx, pieces, err)
 	}
-	f.watch.remove(f)
+	f.watchdog.remove(f)
 	if err != nil {
 		err = f.explain(ctx, err)
 	}

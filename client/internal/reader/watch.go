@@ -10,17 +10,17 @@ import (
 )
 
 const (
-	// watchTick is the resolution with which a request is found to be late.
-	watchTick = 2 * time.Millisecond
-	// watchLinger is how many ticks without a read pass before the watch goes to sleep.
-	watchLinger = 500
+	// watchdogTick is the resolution with which a request is found to be late.
+	watchdogTick = 2 * time.Millisecond
+	// watchdogLinger is how many ticks without a read pass before the watchdog goes to sleep.
+	watchdogLinger = 500
 )
 
-// watch wakes a read when one of its calls is late, or when its context ends while it reads
+// watchdog wakes a read when one of its calls is late, or when its context ends while it reads
 // a connection. A timer per read would cost more than the rest of a small read, because
 // setting one makes the Go runtime wake a thread. So one task checks all reads every
-// watchTick, and sleeps while there are none.
-type watch struct {
+// watchdogTick, and sleeps while there are none.
+type watchdog struct {
 	rt     task.Runtime
 	began  time.Time
 	tasks  task.Scope
@@ -33,32 +33,32 @@ type watch struct {
 	asleep bool                   // guarded by mu
 }
 
-func (w *watch) start(rt task.Runtime) {
+func (w *watchdog) start(rt task.Runtime) {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.rt, w.tasks.RT, w.began, w.cancel, w.wake, w.asleep = rt, rt, rt.Now(), cancel, make(chan struct{}, 1), true
-	linger := watchLinger
+	linger := watchdogLinger
 	if rt != task.Real { // a simulated wake-up is cheaper than a tick
 		linger = 0
 	}
 	w.tasks.Go(func() {
 		for rt.Wait(ctx, w.wake) == nil {
-			for idle := 0; rt.Sleep(ctx, watchTick) == nil && w.check(&idle, linger); {
+			for idle := 0; rt.Sleep(ctx, watchdogTick) == nil && w.check(&idle, linger); {
 			}
 		}
 	})
 }
 
 // stop ends the task and waits for it.
-func (w *watch) stop() {
+func (w *watchdog) stop() {
 	w.cancel()
 	w.tasks.Close()
 }
 
 // at converts a time to the form of fetcher.lateAt.
-func (w *watch) at(t time.Time) int64 { return max(int64(t.Sub(w.began)), 1) }
+func (w *watchdog) at(t time.Time) int64 { return max(int64(t.Sub(w.began)), 1) }
 
 // add registers a read, and returns how many of its class are in progress.
-func (w *watch) add(f *fetcher) int {
+func (w *watchdog) add(f *fetcher) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f.index = len(w.reads)
@@ -71,7 +71,7 @@ func (w *watch) add(f *fetcher) int {
 	return w.counts[f.class]
 }
 
-func (w *watch) remove(f *fetcher) {
+func (w *watchdog) remove(f *fetcher) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	last := len(w.reads) - 1
@@ -83,8 +83,8 @@ func (w *watch) remove(f *fetcher) {
 }
 
 // check interrupts the reads that have a late call or whose context has ended. It counts
-// the idle ticks, and returns false when the watch goes to sleep.
-func (w *watch) check(idle *int, linger int) (awake bool) {
+// the idle ticks, and returns false when the watchdog goes to sleep.
+func (w *watchdog) check(idle *int, linger int) (awake bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.at(w.rt.Now())

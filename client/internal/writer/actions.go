@@ -12,10 +12,10 @@ import (
 // input gives a core an event from a reply or a timer, runs the small jobs that follow from
 // it, and queues the others.
 func (w *Writer) input(event func(now time.Duration)) {
-	var room [usualJobs]job
+	var buf [usualJobs]job
 	w.m.Lock()
 	event(w.now())
-	jobs := w.take(room[:0])
+	jobs := w.take(buf[:0])
 	w.changed.broadcast()
 	w.m.Unlock()
 	for i := range jobs {
@@ -38,8 +38,8 @@ func (w *Writer) inputBoth(event func(c core, now time.Duration)) {
 // unlockAndPerform collects the cores' actions, releases the lock, and runs the jobs on the
 // caller's goroutine.
 func (w *Writer) unlockAndPerform() {
-	var room [usualJobs]job
-	jobs := w.take(room[:0])
+	var buf [usualJobs]job
+	jobs := w.take(buf[:0])
 	w.m.Unlock()
 	for i := range jobs {
 		w.perform(&jobs[i])
@@ -87,7 +87,7 @@ func (w *Writer) take(jobs []job) []job {
 		w.actions[i] = write.Action{}
 	}
 	jobs = append(jobs, w.takeMapActions()...)
-	w.repayIfIdle()
+	w.releaseBorrowedMemoryIfIdle()
 	w.acked.Store(uint64(w.core.Acked()))
 	w.flushed.Store(uint64(w.core.FlushedSeq()))
 	for _, c := range [...]core{w.core, w.maps} {
@@ -129,7 +129,7 @@ func (w *Writer) act(a *write.Action) (j job, ok bool) {
 		w.full = true
 	case write.Resume:
 		w.full = false
-		w.room.broadcast()
+		w.writable.broadcast()
 	case write.Fail:
 		w.end(a.Err)
 	case write.Released:

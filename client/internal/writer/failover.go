@@ -54,7 +54,7 @@ func (w *Writer) watch(c core, now time.Duration) {
 		w.shareSuspects(c, now)
 		avoidable := c.CanAvoid(o.Server)
 		if avoidable && c.Unflushed() <= littleUnflushed && c.HasSpare(now) {
-			w.leave(c, o, now)
+			w.failOverFrom(c, o, now)
 			break // The other requests may have been abandoned too, and must not use up the budget.
 		}
 		if avoidable || waits[i] >= maxWait {
@@ -85,8 +85,8 @@ func (w *Writer) shareSuspects(c core, now time.Duration) {
 	c.SetSuspects(suspects)
 }
 
-// leave fails over if a request is still outstanding. The lock is held.
-func (w *Writer) leave(c core, o write.Outstanding, now time.Duration) {
+// failOverFrom abandons a request's server if the request is still outstanding. The lock is held.
+func (w *Writer) failOverFrom(c core, o write.Outstanding, now time.Duration) {
 	if c.Leave(now, o) {
 		w.cfg.Peers.Abandoned(w.latenessRequest(o), w.began.Add(now))
 	}
@@ -108,7 +108,7 @@ func (w *Writer) requestMove(c core, o write.Outstanding) {
 		w.input(func(now time.Duration) {
 			f.asking = slices.DeleteFunc(f.asking, func(id layout.ServerID) bool { return id == o.Server })
 			if granted {
-				w.leave(c, o, now)
+				w.failOverFrom(c, o, now)
 			}
 		})
 	})

@@ -20,8 +20,9 @@ func (w *Writer) borrowFor(bytes int64) {
 	}
 }
 
-// repayIfIdle returns what was borrowed if the writer holds no payload, or has ended. The caller holds the lock.
-func (w *Writer) repayIfIdle() {
+// releaseBorrowedMemoryIfIdle returns what was borrowed if the writer holds no payload, or has ended. The
+// caller holds the lock.
+func (w *Writer) releaseBorrowedMemoryIfIdle() {
 	if w.borrowed == 0 || w.core.Held() > 0 && w.err == nil {
 		return
 	}

@@ -74,10 +74,10 @@ func (w *Writer) WaitForMemory(ctx context.Context) error {
 		w.m.Unlock()
 		return nil
 	}
-	room, limit := w.room.next(), w.cfg.MemoryCap+w.borrowed
+	writable, limit := w.writable.next(), w.cfg.MemoryCap+w.borrowed
 	w.m.Unlock()
 	defer w.cfg.Stats.Tally(w.cfg.Class()).PacedSince(w.cfg.Stats.Begin())
-	if err := w.rt.Wait(ctx, room); err != nil {
+	if err := w.rt.Wait(ctx, writable); err != nil {
 		return errs.Wrap(err, "wait for memory: %s are not flushed yet", layout.SizeText(uint64(limit)))
 	}
 	return nil

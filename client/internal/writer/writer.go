@@ -94,7 +94,7 @@ type Writer struct {
 	unwaited int            // writes in flight that no caller waits for; a flush covers them
 	full     bool           // the core is at the memory cap
 	borrowed int64          // bytes borrowed from cfg.Budget
-	room     signal         // the core accepts writes again, or the writer has ended
+	writable signal         // the core accepts writes again, or the writer has ended
 	changed  signal         // a core got an event
 	err      error          // why the writer ended
 	ended    chan struct{}  // closed when err is set
@@ -269,7 +269,7 @@ func (w *Writer) end(err error) {
 		w.m.Fail(err)
 	}
 	close(w.ended)
-	w.room.broadcast()
+	w.writable.broadcast()
 	w.changed.broadcast()
 }
 

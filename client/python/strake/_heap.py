@@ -19,15 +19,15 @@ _LARGEST = 31 << 20
 _HUGE_PAGE = 2 << 20
 _MADV_HUGEPAGE = 14
 
-_announced = 64 << 10  # the size of that block; glibc keeps twice this even by default
+_freed_block_size = 64 << 10  # the size of that block; glibc keeps twice this even by default
 
 
 def expect(size: int) -> None:
     """Prepare the allocator for batches of small objects that total size bytes and are freed together."""
-    global _announced
-    if _announced < min(size, _LARGEST):
-        _announced = min(2 * size, _LARGEST)
-        bytes(_announced)  # mapped and unmapped; its pages are never touched
+    global _freed_block_size
+    if _freed_block_size < min(size, _LARGEST):
+        _freed_block_size = min(2 * size, _LARGEST)
+        bytes(_freed_block_size)  # mapped and unmapped; its pages are never touched
         # Blocks smaller than the one just freed now come from the heap, not from mmap.
         _prefer_huge_pages(min(size, _LARGEST - _HUGE_PAGE))
 

@@ -67,11 +67,11 @@ func New() *Estimator {
 // Clock returns when a request's clock has started, and how long it may run before the request is late (R1, R2).
 func (e *Estimator) Clock(r Request) (start time.Time, limit time.Duration) {
 	start = e.serverOf(r).progressAhead(r.Class, e.waitsSince(r))
-	usual, known := e.Usual(r, start)
+	baseline, known := e.Usual(r, start)
 	if !known {
 		return start, defaultLate
 	}
-	return start, min(max(factor*usual, e.largeAppendAhead(r, start), MinLate), maxLate)
+	return start, min(max(factor*baseline, e.largeAppendAhead(r, start), MinLate), maxLate)
 }
 
 // largeAppendAhead allows for head-of-line blocking (R1). A small append or a sync may be queued behind a
@@ -85,17 +85,17 @@ func (e *Estimator) largeAppendAhead(r Request, start time.Time) time.Duration {
 	if last.at.IsZero() {
 		return 0
 	}
-	usual, _ := e.Usual(last.Request, start)
-	if start.Sub(last.at) > factor*usual {
+	baseline, _ := e.Usual(last.Request, start)
+	if start.Sub(last.at) > factor*baseline {
 		return 0
 	}
-	return factor * usual
+	return factor * baseline
 }
 
 // Usual returns the baseline: the recent worst-case latency of the peers of a request's server, as of the
 // given time.
 func (e *Estimator) Usual(r Request, at time.Time) (_ time.Duration, known bool) {
-	return e.groupOf(r).usual(e.serverOf(r).slot, at, func(p *peer) time.Duration { return p.worst.valueAt(at, worstHalfLife) })
+	return e.groupOf(r).baseline(e.serverOf(r).slot, at, func(p *peer) time.Duration { return p.worst.valueAt(at, worstHalfLife) })
 }
 
 // Queued returns how much of a request's wait can be explained by queueing at the servers. A hedge would wait
@@ -111,9 +111,9 @@ func (e *Estimator) Queued(r Request, start, now time.Time) time.Duration {
 // Waiting records that a late request has no reply yet. The caller repeats the call about every MinLate.
 // It reports whether the request is in its grace period: no peer has answered yet, and it has waited less
 // than firstReplyWithin.
-func (e *Estimator) Waiting(r Request, start, now time.Time) (excused bool) {
+func (e *Estimator) Waiting(r Request, start, now time.Time) (inGracePeriod bool) {
 	e.groupOf(r).peers[e.serverOf(r).slot].unresponsiveAt = now
-	e.chargeIfWitnessed(r, start, now)
+	e.penalizeIfWitnessed(r, start, now)
 	_, known := e.Usual(r, start)
 	return !known && now.Sub(start) < firstReplyWithin
 }
@@ -121,7 +121,7 @@ func (e *Estimator) Waiting(r Request, start, now time.Time) (excused bool) {
 // Answered records a reply.
 func (e *Estimator) Answered(r Request, reply Reply, now time.Time) {
 	g, s, d := e.groupOf(r), e.serverOf(r), e.deviceOf(r)
-	d.ended()
+	d.clearPending()
 	// A small request that a writer abandoned in a failover is neither sampled nor penalized. Otherwise,
 	// when servers pause one after another, the earlier pauses would make the next one look normal. A large
 	// request counts, because it may be the only sign that the client's own link is slow.
@@ -130,14 +130,14 @@ func (e *Estimator) Answered(r Request, reply Reply, now time.Time) {
 		e.scoreReply(r, reply, now)
 	}
 	p := &g.peers[s.slot]
-	if isSample && (r.Bytes >= Large || r.SentAt.After(d.hold.at)) { // Also skip small requests sent before a quarantine ended.
+	if isSample && (r.Bytes >= Large || r.SentAt.After(d.quarantine.at)) { // Also skip small requests sent before a quarantine ended.
 		p.worst.raise(now.Sub(r.SentAt), now, worstHalfLife)
 		p.atDrive.raise(reply.AtDrive, now, worstHalfLife)
 	}
 	if isSample && !d.suspect(now) { // A slow device causes its own queue.
 		g.queue.raise(reply.Queued, now, g.queueHalfLife())
 	}
-	p.newest, p.unresponsiveAt, p.charges = later(p.newest, r.SentAt), time.Time{}, d.charges
+	p.newest, p.unresponsiveAt, p.penalty = later(p.newest, r.SentAt), time.Time{}, d.penalty
 	if r.Bytes >= Large {
 		s.completed(r, now)
 	}
@@ -150,11 +150,11 @@ func (e *Estimator) scoreReply(r Request, reply Reply, now time.Time) {
 	start = later(start, r.SentAt.Add(reply.Queued))
 	switch d, served := e.deviceOf(r), now.Sub(start); {
 	case e.slowAtDrive(r, reply.AtDrive, now):
-		e.charge(r, now.Add(-reply.AtDrive), now)
+		e.penalize(r, now.Add(-reply.AtDrive), now)
 	case served >= limit:
-		e.chargeIfWitnessed(r, start, now)
+		e.penalizeIfWitnessed(r, start, now)
 	case d.suspect(now) && r.Op == Read && reply.Queued > served:
-		d.charges, d.hold = fading{}, fading{} // R6
+		d.penalty, d.quarantine = decaying{}, decaying{} // R6
 	}
 }
 
@@ -163,13 +163,13 @@ func (e *Estimator) slowAtDrive(r Request, atDrive time.Duration, now time.Time)
 	if r.Op != Read || atDrive < MinLate {
 		return false
 	}
-	inAll, known := e.Usual(r, now)
-	atTheirDrives, _ := e.groupOf(r).usual(e.serverOf(r).slot, now, func(p *peer) time.Duration { return p.atDrive.valueAt(now, worstHalfLife) })
-	return known && atDrive >= max(inAll, factor*atTheirDrives)
+	peerTotal, known := e.Usual(r, now)
+	peerDriveTime, _ := e.groupOf(r).baseline(e.serverOf(r).slot, now, func(p *peer) time.Duration { return p.atDrive.valueAt(now, worstHalfLife) })
+	return known && atDrive >= max(peerTotal, factor*peerDriveTime)
 }
 
 // Failed records an error or a refusal, whose latency is not a useful sample.
-func (e *Estimator) Failed(r Request) { e.deviceOf(r).ended() }
+func (e *Estimator) Failed(r Request) { e.deviceOf(r).clearPending() }
 
 // Expired records that a read's deadline has passed. Until the device answers, later reads continue
 // its clock. Otherwise a caller with short deadlines would never find a hung device.

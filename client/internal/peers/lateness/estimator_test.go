@@ -152,7 +152,7 @@ func TestTheHoldDoublesWithEachQuickRelapse(t *testing.T) {
 		}
 	}
 	m.now = m.now.Add(2 * time.Minute)
-	if got := hold(); got != firstHold {
+	if got := hold(); got != firstQuarantine {
 		t.Errorf("after a long time without a relapse, the hold is %v", got)
 	}
 }

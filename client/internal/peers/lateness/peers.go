@@ -30,16 +30,16 @@ type kind struct {
 // group holds the servers' latency statistics for requests of one kind.
 type group struct {
 	peers [slots]peer
-	queue fading // the worst wait in any server's queue
+	queue decaying // the worst wait in any server's queue
 }
 
 // peer holds one server's latency statistics.
 type peer struct {
-	worst          fading    // its time is that of the latest reply
-	atDrive        fading    // the worst time at the drive alone
+	worst          decaying  // its time is that of the latest reply
+	atDrive        decaying  // the worst time at the drive alone
 	newest         time.Time // when the newest request that it has answered was sent
 	unresponsiveAt time.Time // when it last had a late request, if it has not answered since
-	charges        fading    // the penalty of the device that answered last, as of that reply
+	penalty        decaying  // the penalty of the device that answered last, as of that reply
 }
 
 func (e *Estimator) groupOf(r Request) *group {
@@ -56,11 +56,11 @@ func (e *Estimator) groupOf(r Request) *group {
 // the estimate.
 func (g *group) queueHalfLife() time.Duration { return max(worstHalfLife, factor*g.queue.value) }
 
-// usual returns the highest value of metric among a server's peers. It ignores the worst quarter of the
+// baseline returns the highest value of metric among a server's peers. It ignores the worst quarter of the
 // peers in use, and always at least the worst one. Two faulty servers therefore never make each other look
 // normal. The busy servers of one segment do set the baseline for each other, however idle the rest of the
 // cell is.
-func (g *group) usual(own int, at time.Time, metric func(*peer) time.Duration) (_ time.Duration, known bool) {
+func (g *group) baseline(own int, at time.Time, metric func(*peer) time.Duration) (_ time.Duration, known bool) {
 	metrics, inUse := make([]time.Duration, 0, slots), 0
 	for i := range g.peers {
 		if p := &g.peers[i]; i != own && !p.worst.at.IsZero() {
@@ -144,13 +144,13 @@ func (s *server) progressAhead(class layout.Class, sentAt time.Time) time.Time {
 	return start
 }
 
-// fading is a duration that decays exponentially from a given time.
-type fading struct {
+// decaying is a duration that decays exponentially from a given time.
+type decaying struct {
 	value time.Duration
 	at    time.Time
 }
 
-func (f fading) valueAt(now time.Time, halfLife time.Duration) time.Duration {
+func (f decaying) valueAt(now time.Time, halfLife time.Duration) time.Duration {
 	if f.value == 0 || !now.After(f.at) {
 		return f.value
 	}
@@ -158,7 +158,7 @@ func (f fading) valueAt(now time.Time, halfLife time.Duration) time.Duration {
 }
 
 // raise updates a worst-case latency with a sample.
-func (f *fading) raise(sample time.Duration, now time.Time, halfLife time.Duration) {
+func (f *decaying) raise(sample time.Duration, now time.Time, halfLife time.Duration) {
 	old := f.valueAt(now, halfLife)
-	*f = fading{max(sample, old-old/worstSamples), now}
+	*f = decaying{max(sample, old-old/worstSamples), now}
 }

@@ -12,20 +12,20 @@ const (
 	// penalty exceeds factor times that of its peers by threshold. It is then quarantined (avoided) for a
 	// while.
 	threshold = 30 * time.Millisecond
-	// One observation adds at most maxCharge, so a pause of the client itself cannot reach the threshold.
-	maxCharge = threshold / 2
+	// One observation adds at most maxPenaltyStep, so a pause of the client itself cannot reach the threshold.
+	maxPenaltyStep = threshold / 2
 	// A penalty halves in this time. So does the remembered length of the last quarantine, which a relapse
 	// doubles.
-	chargesHalfLife = 10 * time.Second
-	firstHold       = time.Second
-	longestHold     = time.Minute
+	penaltyHalfLife   = 10 * time.Second
+	firstQuarantine   = time.Second
+	longestQuarantine = time.Minute
 )
 
 // device holds the evidence that one device is slow.
 type device struct {
-	server  layout.ServerID
-	charges fading // its time is the end of the last period that was penalized
-	hold    fading // its time is the end of the quarantine
+	server     layout.ServerID
+	penalty    decaying // its time is the end of the last period that was penalized
+	quarantine decaying // its time is the end of the quarantine
 	// unansweredUntil bounds the wait for a request that a writer has abandoned. It is zero after any reply.
 	unansweredUntil time.Time
 	abandonedAt     time.Time // when a writer last failed over from the device
@@ -42,40 +42,40 @@ func (e *Estimator) deviceOf(r Request) *device {
 	return d
 }
 
-func (d *device) ended() { d.unansweredUntil, d.expiredSince = time.Time{}, time.Time{} }
+func (d *device) clearPending() { d.unansweredUntil, d.expiredSince = time.Time{}, time.Time{} }
 
 func (d *device) suspect(now time.Time) bool {
-	return now.Before(d.hold.at) || now.Before(d.unansweredUntil)
+	return now.Before(d.quarantine.at) || now.Before(d.unansweredUntil)
 }
 
-// chargeIfWitnessed penalizes a device only if a fast peer has answered meanwhile (R3 in doc.go).
-func (e *Estimator) chargeIfWitnessed(r Request, start, now time.Time) {
+// penalizeIfWitnessed penalizes a device only if a fast peer has answered meanwhile (R3 in doc.go).
+func (e *Estimator) penalizeIfWitnessed(r Request, start, now time.Time) {
 	if !e.groupOf(r).hasWitness(e.serverOf(r).slot, e.waitsSince(r), start, now) {
 		return
 	}
-	e.charge(r, start, now)
+	e.penalize(r, start, now)
 }
 
-// charge adds the time since start to a device's penalty, which may make the device suspect (R4). Requests
+// penalize adds the time since start to a device's penalty, which may make the device suspect (R4). Requests
 // that wait at the same time count once.
-func (e *Estimator) charge(r Request, start, now time.Time) {
+func (e *Estimator) penalize(r Request, start, now time.Time) {
 	g, slot, d := e.groupOf(r), e.serverOf(r).slot, e.deviceOf(r)
 	if d.suspect(now) {
 		return
 	}
-	lost := min(max(now.Sub(later(start, d.charges.at)), 0), maxCharge)
-	d.charges = fading{d.charges.valueAt(now, chargesHalfLife) + lost, now}
-	usual, _ := g.usual(slot, start, func(p *peer) time.Duration { return p.charges.valueAt(now, chargesHalfLife) })
-	if d.charges.value >= threshold+factor*usual {
-		e.beginHold(d, now)
+	lost := min(max(now.Sub(later(start, d.penalty.at)), 0), maxPenaltyStep)
+	d.penalty = decaying{d.penalty.valueAt(now, penaltyHalfLife) + lost, now}
+	baseline, _ := g.baseline(slot, start, func(p *peer) time.Duration { return p.penalty.valueAt(now, penaltyHalfLife) })
+	if d.penalty.value >= threshold+factor*baseline {
+		e.beginQuarantine(d, now)
 	}
 }
 
-// beginHold quarantines a device, for longer after each quick relapse (R5).
-func (e *Estimator) beginHold(d *device, now time.Time) {
+// beginQuarantine quarantines a device, for longer after each quick relapse (R5).
+func (e *Estimator) beginQuarantine(d *device, now time.Time) {
 	e.dropCleared(now)
-	hold := min(max(2*d.hold.valueAt(now, chargesHalfLife), firstHold), longestHold)
-	d.hold, e.suspects = fading{hold, now.Add(hold)}, append(e.suspects, d)
+	quarantine := min(max(2*d.quarantine.valueAt(now, penaltyHalfLife), firstQuarantine), longestQuarantine)
+	d.quarantine, e.suspects = decaying{quarantine, now.Add(quarantine)}, append(e.suspects, d)
 }
 
 func (e *Estimator) dropCleared(now time.Time) {
@@ -86,12 +86,12 @@ func (e *Estimator) dropCleared(now time.Time) {
 func (e *Estimator) Abandoned(r Request, now time.Time) {
 	d := e.deviceOf(r)
 	if !d.suspect(now) {
-		e.beginHold(d, now)
+		e.beginQuarantine(d, now)
 	}
 	// Reset the penalty, because the device's peers are compared with it. Otherwise, in a series of
 	// pauses, each would take longer to detect than the last.
-	d.charges, d.abandonedAt = fading{at: now}, now
-	d.unansweredUntil = now.Add(longestHold)
+	d.penalty, d.abandonedAt = decaying{at: now}, now
+	d.unansweredUntil = now.Add(longestQuarantine)
 }
 
 // Suspect reports whether a device should be avoided.
@@ -102,7 +102,7 @@ func (e *Estimator) Suspect(id layout.DeviceID, now time.Time) bool {
 
 // Relapsed reports whether a device is suspect, and was also suspect a short time ago.
 func (e *Estimator) Relapsed(id layout.DeviceID, now time.Time) bool {
-	return e.Suspect(id, now) && e.devices[id].hold.value > firstHold
+	return e.Suspect(id, now) && e.devices[id].quarantine.value > firstQuarantine
 }
 
 // AnySuspect reports whether any device is suspect.

@@ -141,8 +141,8 @@ func (o *Op) newGroup(owner *Request, p run) *group {
 	return g
 }
 
-// scatter replaces a group with one group for each of the parts.
-func (o *Op) scatter(g *group, parts []run) {
+// splitGroup replaces a group with one group for each of the parts.
+func (o *Op) splitGroup(g *group, parts []run) {
 	o.abandon(g)
 	g.owner.groups += len(parts) - 1
 	first := len(o.groups)
@@ -233,7 +233,7 @@ func (g *group) hasHeaderSource() bool {
 // owner is only late, the owner may still succeed.
 func (o *Op) handleTooFewUnits(g *group) {
 	if parts := g.blocks(); (g.mixed || len(g.versions) > 1) && len(parts) > 1 {
-		o.scatter(g, parts)
+		o.splitGroup(g, parts)
 		return
 	}
 	g.state = stuck
@@ -290,9 +290,9 @@ func worse(kind, other errs.Kind) errs.Kind {
 	return errs.Unavailable
 }
 
-// spare hedges a group's late request by asking one more participant. It requests headers too, because this
-// may be the last participant available and the one that should send them may turn out to hang.
-func (o *Op) spare(g *group, late *Request) {
+// hedgeGroup hedges a group's late request by asking one more participant. It requests headers too, because
+// this may be the last participant available and the one that should send them may turn out to hang.
+func (o *Op) hedgeGroup(g *group, late *Request) {
 	if g.state != collecting {
 		return
 	}
@@ -303,11 +303,11 @@ func (o *Op) spare(g *group, late *Request) {
 	}
 }
 
-// spareBorrowers asks one more participant for each group that waits for a late request's rows.
-func (o *Op) spareBorrowers(late *Request) {
+// hedgeBorrowers asks one more participant for each group that waits for a late request's rows.
+func (o *Op) hedgeBorrowers(late *Request) {
 	for i := 0; i < len(o.groups) && !o.over; i++ {
 		if g := o.groups[i]; g.borrows(late) {
-			o.spare(g, late)
+			o.hedgeGroup(g, late)
 		}
 	}
 }

@@ -125,9 +125,9 @@ func (o *Op) deliverLoans(r *Request) {
 	}
 }
 
-// recall notifies groups that a direct request will not lend after all. If it failed because of corrupt blocks, the
-// blocks that a group needs may still be intact, so the group requests them itself.
-func (o *Op) recall(r *Request, err error) {
+// cancelLoans notifies groups that a direct request will not lend after all. If it failed because of
+// corrupt blocks, the blocks that a group needs may still be intact, so the group requests them itself.
+func (o *Op) cancelLoans(r *Request, err error) {
 	for i := 0; i < len(o.groups) && !o.over; i++ {
 		g := o.groups[i]
 		if !g.borrows(r) {

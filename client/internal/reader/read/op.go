@@ -100,10 +100,10 @@ func (o *Op) Late(id int) []Action {
 	switch r := o.requests[id]; {
 	case o.over || r.state != asked:
 	case r.group != nil:
-		o.spare(r.group, r)
+		o.hedgeGroup(r.group, r)
 	case r.groups == 0:
 		o.split(r, r.runs, nil)
-		o.spareBorrowers(r)
+		o.hedgeBorrowers(r)
 	}
 	return o.end()
 }
@@ -219,7 +219,7 @@ func (o *Op) settle(r *Request, v *Verdict) {
 		o.ask(r)
 	case kind == errs.TooLarge && r.group != nil && len(r.group.runs) > 1:
 		r.state = failed
-		o.scatter(r.group, r.group.runs)
+		o.splitGroup(r.group, r.group.runs)
 	case (kind == errs.NotHere || kind == errs.StaleGeneration) && !r.resent:
 		o.park(r)
 	default:
@@ -282,7 +282,7 @@ func (o *Op) corrupt(r *Request, v *Verdict) {
 	default: // the groups of a late request cover more than the bad blocks
 		o.abandonAll(r)
 		o.replace(r, bad, err)
-		o.recall(r, err)
+		o.cancelLoans(r, err)
 	}
 }
 
@@ -302,7 +302,7 @@ func (o *Op) fail(r *Request, err error) {
 		o.ownerFailed(r, err)
 	default:
 		o.replace(r, r.runs, err)
-		o.recall(r, err)
+		o.cancelLoans(r, err)
 	}
 }
 

@@ -132,7 +132,7 @@ func (c *Core) step(now time.Duration) {
 	c.sync(now)
 	c.allocate(now)
 	c.sealAll(now)
-	c.gate()
+	c.applyBackpressure()
 	c.finish(now)
 }
 
@@ -177,8 +177,8 @@ func (c *Core) flushOne() {
 	c.freeEntry(e)
 }
 
-// gate emits Wait when the held payload reaches the memory cap, and Resume when it drops below.
-func (c *Core) gate() {
+// applyBackpressure emits Wait when the held payload reaches the memory cap, and Resume when it drops below.
+func (c *Core) applyBackpressure() {
 	if full := c.Full(); full != c.waiting && !c.forMap && c.err == nil {
 		c.waiting = full
 		kind := Resume

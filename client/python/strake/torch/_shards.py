@@ -166,7 +166,7 @@ class ShardDataset(IterableDataset[Any]):
         if division and division.resumes_after and length is None:
             samples = self._check_resume(samples, division.resumes_after)
         if self.shuffle:
-            samples = _mix(samples, self.shuffle, random.Random(f"{order} {rank} {worker}"))
+            samples = _shuffle(samples, self.shuffle, random.Random(f"{order} {rank} {worker}"))
         if ranks > 1 and worker == 0 and self._given is None:
             samples = self._check_other_ranks(samples, reader)
         return samples
@@ -289,7 +289,7 @@ def _launcher_ranks() -> tuple[int, int]:
     return (int(ranks), int(rank)) if ranks.isdigit() and rank.isdigit() and int(rank) < int(ranks) else (1, 0)
 
 
-def _mix(samples: Iterator[Sample], size: int, generator: random.Random) -> Iterator[Sample]:
+def _shuffle(samples: Iterator[Sample], size: int, generator: random.Random) -> Iterator[Sample]:
     buffer = list(itertools.islice(samples, size))
     for sample in samples:
         at = generator.randrange(size)
