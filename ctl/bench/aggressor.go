@@ -15,8 +15,8 @@ import (
 	"strake/proto/rpc"
 )
 
-// aggressor generates load while a victim is measured. begin, end and close are each called once. close is
-// called even after an error.
+// aggressor generates competing load while the latency of another load, the victim, is measured. begin, end
+// and close are each called once. close is called even after an error.
 type aggressor interface {
 	begin(ctx context.Context) error
 	// end returns the throughput in MiB/s since begin, or since shortly before it. victim is the number of

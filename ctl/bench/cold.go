@@ -58,8 +58,8 @@ func (b *bench) evictIfCold(c cases.Case) error {
 	return b.target.evict()
 }
 
-// verifyCold fails a cold case whose bytes came from a cache. A hot start is exempt, because
-// its clients read the same blocks on purpose.
+// verifyCold fails a cold case whose bytes came from a cache. The hotstart case is exempt, because all its
+// clients read the same blocks on purpose.
 func (b *bench) verifyCold(c cases.Case, f report.Figures) error {
 	if !b.cold(c) || c.Name == cases.Hotstart || f.FromDisk >= minFromDisk {
 		return nil

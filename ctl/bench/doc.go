@@ -6,6 +6,10 @@
 // This package is frozen and not for users. Its released names are kept for compatibility, but new code
 // belongs in an internal package.
 //
+// In the interference benchmark, a victim is a load whose latency is measured while another load, the
+// aggressor, competes with it. The gap benchmarks inject a fault and measure the longest interval without a
+// durable write.
+//
 // This package coordinates, in one goroutine, and is idle while a case runs. Below it,
 // cases defines the loads, worker generates them, host accounts for processes, report
 // renders results, cluster runs a temporary cell and workload checks data after a crash.

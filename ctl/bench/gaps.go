@@ -22,7 +22,8 @@ func gapLoads(fault string) []cases.Case {
 // pauses reports whether a fault pauses its server instead of killing it.
 func pauses(fault string) bool { return fault == cases.GapStop || fault == cases.GapStopIdle }
 
-// gap injects a fault the requested number of times, with the same clients throughout.
+// gap measures the I/O gap that a fault causes: the longest interval without a durable write. It injects
+// the fault the requested number of times, with the same clients throughout.
 func (b *bench) gap(ctx context.Context, name string) (err error) {
 	switch {
 	case b.target.own == nil:

@@ -27,7 +27,8 @@ const (
 	gapSegments = 1000
 )
 
-// gapWorkers is the writer and the reader that run while faults are injected.
+// gapWorkers is the writer and the reader that run while faults are injected. They measure each fault's
+// gap, which is the longest interval without a durable write, and its slowest read.
 type gapWorkers struct {
 	*bench
 	group  worker.Group // the writer, then the reader

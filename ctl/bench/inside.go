@@ -9,7 +9,8 @@ import (
 	"strake/ctl/bench/worker"
 )
 
-// inProcessWriter is a writer that runs in the victim's process and uses its client. close removes its volume.
+// inProcessWriter is an aggressor that writes from the process of the victim (the load whose latency is
+// measured), through the same client. close removes its volume.
 type inProcessWriter struct {
 	i       *interference
 	process *worker.Process // the victim's process

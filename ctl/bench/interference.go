@@ -22,7 +22,9 @@ const (
 	matrixWrites = 6 * 60 * cases.MiB
 )
 
-// interference is one run of the matrix.
+// interference is one run of the interference matrix, which pairs each victim (a load whose latency is
+// measured) with each aggressor (a competing load). A raw TCP echo between two processes is the
+// experiment's control: it does not use strake, so any slowdown that it sees comes from the machine.
 type interference struct {
 	bench
 	matrix     cases.Matrix

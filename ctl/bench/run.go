@@ -20,7 +20,7 @@ type bench struct {
 	plan                         cases.Plan
 	target                       *target // nil if only ceilings are measured
 	launcher                     *worker.Launcher
-	ceilingClient, ceilingServer *worker.Process // the client and server processes that measure ceilings
+	ceilingClient, ceilingServer *worker.Process // the two processes that measure ceilings (raw TCP baselines)
 	gen                          uint64
 	filled                       map[string]bool // volumes whose working set is written
 	created                      []string        // volumes to remove from an existing cell

@@ -39,7 +39,8 @@ func InTemporaryCell(ctx context.Context, o Options, measure func(train.Cell) er
 // inferenceSet is the size of the volume that the inference client reads.
 const inferenceSet = 128 * cases.MiB
 
-// inference implements train.Cell.Inference with the first victim of the interference matrix.
+// inference implements train.Cell.Inference with the first load of cases.Victims: 4 KiB random reads in the
+// inference class.
 func (b *bench) inference(ctx context.Context) (func(done <-chan struct{}) (float64, error), error) {
 	volume, err := b.readVolume(ctx)
 	if err != nil {

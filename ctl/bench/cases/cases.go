@@ -89,11 +89,12 @@ type Plan struct {
 	Limping               []Case
 	Aged, AgedIdle, Large []Case // each case is also in Healthy, for comparison
 	Gaps                  []string
-	Loose                 []Case   // ceilings that were requested without their case
+	Loose                 []Case   // ceilings (raw TCP baselines) that were requested without their case
 	Compute               []string // compute ceilings
 }
 
-// ComputeCeilings returns the names of the ceilings that measure one core on data in memory.
+// ComputeCeilings returns the names of the ceilings that measure one core on data in memory. In a
+// benchmark, a ceiling is a baseline: what the machine achieves without strake.
 func ComputeCeilings() []string { return []string{"memory-copy", "crc32c", "encode"} }
 
 // localCeilings returns the names of the ceilings that need no peer: the compute ceilings and DiskWrite.
@@ -195,7 +196,7 @@ func Names() (names []string) {
 // servers do. Only the data share of the bytes is counted, so its rate is comparable with that of a case.
 const DiskWrite = "disk-write"
 
-// The faults for which I/O gaps are measured.
+// The faults for which the I/O gap, the longest interval without a durable write, is measured.
 const (
 	GapKill   = "gap-kill"   // a chunk server is killed
 	GapStop   = "gap-stop"   // a chunk server is paused: its connections stay open, but it does not respond

@@ -7,8 +7,9 @@ import (
 	"strake/internal/errs"
 )
 
-// Victims returns the loads whose latency is measured. Their rates leave the devices mostly idle. They run in
-// an open loop, so their latencies show how long a user would have waited.
+// Victims returns the loads whose latency is measured while a competing load, the aggressor, runs. Their
+// rates leave the devices mostly idle. They run in an open loop, so their latencies show how long a user
+// would have waited.
 func Victims() []Case {
 	return []Case{
 		{Name: "inference-4k-qd1", Block: 4 * KiB, Depth: 1, Random: true, Class: "inference", Rate: 250},

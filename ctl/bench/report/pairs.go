@@ -19,7 +19,8 @@ type Interference struct {
 	Control []*Pair  `json:"control"` // the raw TCP echo, measured with quality of service on
 }
 
-// Pair is the result of one victim running with one aggressor. Its metrics are the medians of the runs.
+// Pair is the result of one victim (a load whose latency is measured) running with one aggressor (a
+// competing load). Its metrics are the medians of the runs.
 type Pair struct {
 	Victim    string `json:"victim"`
 	Aggressor string `json:"aggressor"`

@@ -7,9 +7,9 @@ import (
 	"strake/client"
 )
 
-// overwriteDivisor sets the fraction of the working set that is overwritten before cleaning: one block in
-// this many. The garbage is spread thinly over the whole set, so cleaning moves several times as much data as
-// was overwritten.
+// overwriteDivisor sets the fraction of the working set that is overwritten before cleaning (garbage
+// collection): one block in this many. The garbage is spread thinly over the whole set, so cleaning moves
+// several times as much data as was overwritten.
 const overwriteDivisor = 5
 
 // clean generates a cleaner's load. Each round overwrites part of the working set at random offsets, then

@@ -10,7 +10,8 @@ import (
 	"strake/internal/layout"
 )
 
-// computeBytes is the buffer size of a compute ceiling. It exceeds a core's private caches.
+// computeBytes is the buffer size of a compute ceiling, which is a baseline of what one core does in
+// memory. It exceeds a core's private caches.
 const computeBytes = 64 * cases.MiB
 
 // compute measures how many bytes per second one core can copy, checksum or encode.

@@ -16,7 +16,8 @@ import (
 // CloseTimeout bounds how long closing a worker's load may take.
 const CloseTimeout = 20 * time.Second
 
-// Kinds of request, in the order in which a run sends them.
+// Kinds of request, in the order in which a run sends them. A ceiling is a baseline measured without
+// strake, such as the raw TCP exchange that [Ceiling] describes.
 const (
 	DoFill     = "fill"     // write a volume once
 	DoAge      = "age"      // overwrite it at random

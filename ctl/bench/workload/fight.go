@@ -13,12 +13,13 @@ import (
 )
 
 const (
-	// FightBlocks is the number of a volume's blocks that fighters compete for.
+	// FightBlocks is the number of a volume's blocks that fighters (competing writers, see [Fighter]) read
+	// and write.
 	FightBlocks = 4
 	// MaxFighters bounds the fighters of a volume.
 	MaxFighters = 16
 
-	maxTurnOps  = 4                      // maximum operations in one turn
+	maxTurnOps  = 4                      // maximum operations in one turn, which is one forced open of the volume
 	turnTimeout = 20 * time.Second       // timeout of one turn
 	maxPause    = 800 * time.Millisecond // maximum pause between turns
 )

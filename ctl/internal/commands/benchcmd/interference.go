@@ -13,6 +13,7 @@ import (
 	"strake/ctl/internal/commands/cli"
 )
 
+// Defaults of the interference matrix, which measures each victim workload alongside each aggressor.
 const (
 	// matrixDevices describes emulated devices that are slow enough for two cores to saturate six of them.
 	matrixDevices = "read=60MiB,write=60MiB,iops=4000,latency=100us"

@@ -172,8 +172,8 @@ func (a *app) warnIfRevoked(ctx context.Context, dirs []string) {
 }
 
 // renew renews the certificate in dir. authority signs it, or the cell does if authority is nil. beside
-// means that the credentials are stored next to the authority. They are then renewed even if they missed
-// the CA's last rotation.
+// means that the credentials are stored next to the authority. They are then renewed even if they were
+// issued by the previous CA, before its last rotation.
 func (a *app) renew(ctx context.Context, authority *ca.Authority, dir string, beside bool) error {
 	own, err := identity.Load(dir)
 	if err != nil {

@@ -132,7 +132,9 @@ func (a *app) mountCommand() *cobra.Command {
 
 // mount opens the dataset within the timeout, and serves it.
 func (a *app) mount(ctx context.Context, o mountOptions) error {
-	// The context of a direct connection also serves the mount, so it cannot have a deadline.
+	// A direct connection to the cell keeps its context for the life of the mount, so that context cannot
+	// have a deadline. Instead, it is canceled if the open times out. Calling opened disarms that
+	// cancellation, and reports whether the open finished in time.
 	session, cancel := context.WithCancel(ctx)
 	defer cancel()
 	opening, opened := ctx, func() bool { return true }

@@ -142,7 +142,8 @@ func resolveFileSystem(ctx context.Context, cell *client.Cell, info client.FileS
 	return name, o.verify(content)
 }
 
-// stepMark comes before the name of a step in the ID of what is mounted.
+// stepMark comes before the name of a step in the ID of what is mounted. A step is a snapshot that a
+// standby's replica has been brought up to.
 const stepMark = " step "
 
 // stepToMount returns the step (snapshot) that a standby's replica was at when it was first mounted. It

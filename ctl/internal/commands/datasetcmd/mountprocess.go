@@ -20,8 +20,8 @@ import (
 )
 
 // startMountProcess starts a mount in the background. While autofs mounts a directory, it blocks every
-// access to the directory from outside its own process group. So the mount helper's process leaves the group
-// only when it has mounted.
+// access to the directory from outside its own process group. So a mount that the mount(8) helper starts
+// stays in the caller's process group until it has mounted.
 func (a *app) startMountProcess(ctx context.Context, o mountOptions) error {
 	if fromHelper := o.table.Source != ""; fromHelper {
 		return a.StartBackgroundInGroup(ctx)
@@ -138,7 +138,7 @@ type mountPoint interface {
 // keepMounted reports a mount, and returns when it is unmounted or a signal arrives.
 func (a *app) keepMounted(ctx context.Context, m mountPoint, source string, o mountOptions, result mounted) error {
 	if !o.takesOver() {
-		cli.Detach() // The standby must inherit the new session.
+		cli.Detach() // The standby process must inherit the new session from setsid.
 	}
 	stop := func() {}
 	if o.process != nil {

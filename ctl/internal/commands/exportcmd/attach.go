@@ -21,8 +21,10 @@ import (
 	"strake/internal/layout"
 )
 
-// strake-attach@.service sets unitVariable, and restarts a daemon that ends with exitPaused.
-// Otherwise a SIGTERM that did not come from systemd would leave the device paused.
+// A daemon that is stopped while its device is in use leaves the device paused: I/O waits for the next
+// daemon. The systemd unit strake-attach@.service sets unitVariable, which makes the daemon exit with
+// exitPaused in that case, and the unit then restarts it. Otherwise a SIGTERM that did not come from
+// systemd would leave the device paused.
 const (
 	unitVariable = "_STRAKE_ATTACH_UNIT"
 	exitPaused   = 75 // EX_TEMPFAIL

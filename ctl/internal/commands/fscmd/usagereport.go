@@ -44,7 +44,7 @@ type userUsage struct {
 	QuotaNames   uint64 `json:"quota_names"`
 }
 
-// openSpace is the space that a file system keeps for open files that have no name.
+// openSpace is the space that a file system keeps for files that were removed or replaced, but are still open.
 type openSpace struct {
 	RemovedBytes  uint64 `json:"removed_bytes"`
 	RetainedBytes uint64 `json:"retained_bytes"`
@@ -69,7 +69,8 @@ type directoryUsage struct {
 	usage
 }
 
-// fullPath begins with a slash, so it cannot be mistaken for a quoted one.
+// fullPath is a path in JSON output. It begins with a slash, so a reader can tell it from a path that
+// MarshalText has quoted.
 type fullPath string
 
 // MarshalText quotes a path that is not UTF-8, whose bytes JSON would replace.

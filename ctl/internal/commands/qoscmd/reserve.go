@@ -97,8 +97,9 @@ func tenantIn(ctx context.Context, cell *client.Cell, job string) string {
 	return ""
 }
 
-// unusedJob returns the job's name, prefixed with its tenant if another tenant has the bare name, or if an
-// earlier request already used the prefix. Clients use the same job name in both cases.
+// unusedJob returns the name under which to store a reservation. That is normally JOB. It is TENANT/JOB if
+// another tenant has a reservation named JOB, or if an earlier request already stored this one as
+// TENANT/JOB. Clients use the same job name whichever form is stored.
 func unusedJob(ctx context.Context, cell *client.Cell, want client.Reservation) string {
 	full, name := qos.JobName(want.Tenant, want.Job), want.Job
 	list, _, _ := cell.Reservations(ctx, "") // Reserve reports an outage

@@ -1,6 +1,9 @@
 """Test scenarios that replace a mount's process while in use. The first argument selects one.
 
 The cell has the file system "runs" and the dataset "ds@v1", which was imported from the directory "src".
+
+Before a planned restart, a mount runs the new program once as a trial run. After a crash, its
+standby process takes over. Package ctl/internal/remount describes both.
 """
 
 import contextlib
@@ -220,7 +223,8 @@ def restart_with_true(directory):
 
 def rollback_without_space():
     """Like release 0.4.0, the program `true` prints nothing in its trial run."""
-    pid = mount("runs", "a")  # It has no open segment.
+    # This mount has no open segment, so its first commit needs a new one, which the quota refuses.
+    pid = mount("runs", "a")
     mount("runs", "b")
     write("b/filler", os.urandom(24 << 20))
     kept = os.open("a/kept", os.O_WRONLY | os.O_CREAT)  # The name server refuses new names once it hears of the quota.
@@ -237,7 +241,8 @@ def rollback_without_space():
 
 def scripts_log_at_a_full_quota():
     mount("runs", "a")
-    pid = mount("runs", "b")  # It has no open segment.
+    # This mount has no open segment, so its first commit needs a new one, which the quota refuses.
+    pid = mount("runs", "b")
     write("a/job", b"")
     write("a/filler", os.urandom(24 << 20))
     strake("tenant", "set", "default", "--quota-stored", "1MiB")
@@ -402,7 +407,9 @@ def crash_during_requests():
             writer.stdin.flush()
             await_output(writer.pid)
             os.stat("a/log")  # The mount reads requests in order, so it has the write by now.
-            kill(pid)  # A child would wait for the second mount, when it closes the log.
+            # crash() would start pgrep. That child would close its inherited copy of b/log, and
+            # block on the paused second mount.
+            kill(pid)
         finally:
             os.kill(other, signal.SIGCONT)
     assert writer.wait() == 0, writer.stderr.read()
@@ -451,7 +458,9 @@ def jobs_outlive_crashes():
 
 def logs_that_can_be_read_outlive_a_crash():
     pid = mount("runs", "a")
-    standby_of(pid)  # Starting a program later would commit the open files.
+    # Wait for the standby before opening files. standby_of starts pgrep, and a child that closes
+    # its inherited descriptors would commit the open files.
+    standby_of(pid)
     logs = {}
     for name in ("plain", "synced", "cached", "beside a reader", "beside a writer"):
         path = "a/" + name
@@ -497,11 +506,12 @@ def a_lost_lock_stops_exactly_its_holders():
         return f"file = os.open('{path}', os.O_RDWR | os.O_CREAT); os.dup(file)"
 
     worker = Program(opening("a/.lock") + "; fcntl.flock(file, fcntl.LOCK_EX); os.fork() and os._exit(0)")
-    worker.process.wait()  # Its launcher has exited.
+    worker.process.wait()  # The parent has exited, and its forked child holds the lock.
     assert worker.run(opening("a/.lock")) == 0
     others = [Program(opening(path)) for path in ("a/.lock", "a/other/.lock", "b/.lock", ".lock")]
     others.append(Program(opening("a/.lock") + "; os.fork() and os._exit(0)"))
-    others[-1].process.wait()  # It differs from the worker only in which open it has inherited.
+    # This child differs from the worker only in that the open file it inherits holds no lock.
+    others[-1].process.wait()
     crash_and_lose(pid, standby_of(pid), "b/.lock")
 
     save = "open('a/result', 'w').close()"
@@ -515,7 +525,9 @@ def a_lost_lock_stops_exactly_its_holders():
 def exited_threads_belong_to_their_process():
     pid = mount("runs", "a")
     mount("runs", "b")
-    standby = standby_of(pid)  # Starting a program later would commit the open files.
+    # Wait for the standby before opening files. standby_of starts pgrep, and a child that closes
+    # its inherited descriptors would commit the open files.
+    standby = standby_of(pid)
     holder = subprocess.Popen(["flock", "a/unrelated", "sh", "-c", "echo; cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     holder.stdout.readline()
     log = os.open("a/log", os.O_WRONLY | os.O_CREAT)
