@@ -57,14 +57,14 @@ func (idle) pids() []int                                 { return nil }
 // loader is a client process that loads the cell during a measurement window and its lead-in. A writer
 // creates its own volume, which close removes.
 type loader struct {
-	i       *interference
-	load    cases.Case
-	volume  string
-	process *worker.Process
-	own     string // volume to remove
-	done    chan struct{}
-	report  worker.Reply // set before done is closed
-	err     error        // set before done is closed
+	i             *interference
+	load          cases.Case
+	volume        string
+	process       *worker.Process
+	createdVolume string // volume to remove
+	done          chan struct{}
+	report        worker.Reply // set before done is closed
+	err           error        // set before done is closed
 }
 
 func (a *loader) begin(ctx context.Context) (err error) {
@@ -76,7 +76,7 @@ func (a *loader) begin(ctx context.Context) (err error) {
 		if err := i.create(ctx, j.Volume, i.Size); err != nil {
 			return err
 		}
-		a.own = j.Volume
+		a.createdVolume = j.Volume
 	}
 	a.process, err = i.launcher.Start()
 	if err != nil {
@@ -118,12 +118,12 @@ func (a *loader) close() error {
 	if a.process != nil {
 		a.process.Stop()
 	}
-	if a.own == "" {
+	if a.createdVolume == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), worker.CloseTimeout)
 	defer cancel()
-	return a.i.target.cell.RemoveVolume(ctx, a.own, true)
+	return a.i.target.cell.RemoveVolume(ctx, a.createdVolume, true)
 }
 
 func (a *loader) pids() []int { return []int{a.process.PID()} }

@@ -93,7 +93,7 @@ func (b *bench) compute(ctx context.Context) error {
 // disk measures the raw disk's throughput as a ceiling for case c, if the disk is known and not emulated.
 func (b *bench) disk(ctx context.Context, c cases.Case) (*sample, error) {
 	switch {
-	case b.target.own == nil || b.Emulate != "":
+	case b.target.localCluster == nil || b.Emulate != "":
 		return nil, nil
 	case b.cold(c):
 		return b.diskReads(ctx, c)
@@ -126,7 +126,7 @@ func (b *bench) diskReads(ctx context.Context, c cases.Case) (*sample, error) {
 func (b *bench) computeCeiling(ctx context.Context, name string, seconds float64) (*sample, error) {
 	k, m := b.geometry()
 	dir := b.Dir
-	if b.target != nil && b.target.own != nil {
+	if b.target != nil && b.target.localCluster != nil {
 		dir = b.target.dir
 	}
 	s, err := b.measureWorker(ctx, b.ceilingClient, map[string][]int{host.RoleClient: {b.ceilingClient.PID()}},

@@ -26,26 +26,26 @@ func pauses(fault string) bool { return fault == cases.GapStop || fault == cases
 // the fault the requested number of times, with the same clients throughout.
 func (b *bench) gap(ctx context.Context, name string) (err error) {
 	switch {
-	case b.target.own == nil:
+	case b.target.localCluster == nil:
 		b.notes = append(b.notes, name+" is left out: servers of a cell that is in use are not stopped")
 		return nil
-	case name == cases.GapLeader && len(b.target.own.Metas) < 3:
+	case name == cases.GapLeader && len(b.target.localCluster.Metas) < 3:
 		b.notes = append(b.notes, name+" is left out: a single metadata server has no failover; use --metas 3")
 		return nil
 	}
 	g := report.Gap{Name: name, Writes: []float64{}, Reads: []float64{}, WriteStalls: []float64{}, ReadStalls: []float64{}}
-	once := b.killWriter
+	runTrial := b.killWriter
 	if name != cases.GapWriter {
 		loads, err := b.gapWorkers(ctx, name)
 		if err != nil {
 			return err
 		}
 		defer loads.group.Stop()
-		once = loads.once
+		runTrial = loads.runTrial
 	}
 	for i := range b.Repeat {
 		b.notifyRun(name, i, nil)
-		if err := once(ctx, &g, i); err != nil {
+		if err := runTrial(ctx, &g, i); err != nil {
 			return errs.Wrap(err, "%s, fault %d", name, i+1)
 		}
 	}
@@ -55,9 +55,9 @@ func (b *bench) gap(ctx context.Context, name string) (err error) {
 }
 
 // addGap records one fault: the longest time without a write, and the longest read.
-func addGap(g *report.Gap, write, read worker.Span, machine *worker.Stalls) {
-	g.Writes, g.WriteStalls = append(g.Writes, millisOf(write.Length())), append(g.WriteStalls, millisOf(machine.Within(write, true)))
-	g.Reads, g.ReadStalls = append(g.Reads, millisOf(read.Length())), append(g.ReadStalls, millisOf(machine.Within(read, false)))
+func addGap(g *report.Gap, write, read worker.Span, stallMonitor *worker.Stalls) {
+	g.Writes, g.WriteStalls = append(g.Writes, millisOf(write.Length())), append(g.WriteStalls, millisOf(stallMonitor.Within(write, true)))
+	g.Reads, g.ReadStalls = append(g.Reads, millisOf(read.Length())), append(g.ReadStalls, millisOf(stallMonitor.Within(read, false)))
 }
 
 func millisOf(d time.Duration) float64 { return report.Rounded(1000 * d.Seconds()) }

@@ -55,23 +55,23 @@ func (b *bench) gapWorkers(ctx context.Context, fault string) (*gapWorkers, erro
 	return &gapWorkers{bench: b, group: t, volume: jobs[0].Volume}, err
 }
 
-// once runs both loads, kills or pauses a server during the run, and brings it back. It then verifies the written data.
-func (t *gapWorkers) once(ctx context.Context, g *report.Gap, i int) error {
+// runTrial runs both loads, kills or pauses a server during the run, and brings it back. It then verifies the written data.
+func (t *gapWorkers) runTrial(ctx context.Context, g *report.Gap, i int) error {
 	if _, err := t.group.All(ctx, worker.Same(worker.Request{Do: worker.DoWarm})); err != nil {
 		return err
 	}
-	server, err := t.victim(ctx, g.Name, i)
+	server, err := t.chooseServer(ctx, g.Name, i)
 	if err != nil {
 		return err
 	}
 	incarnations := t.incarnations(ctx, server)
-	machine, err := worker.WatchStalls(t.target.dir)
+	stallMonitor, err := worker.WatchStalls(t.target.dir)
 	if err != nil {
 		return err
 	}
-	reports, back, err := t.runWithFault(ctx, g.Name, server)
-	if bad := machine.Stop(); err == nil {
-		err = bad
+	reports, recoveryTime, err := t.runWithFault(ctx, g.Name, server)
+	if stopErr := stallMonitor.Stop(); err == nil {
+		err = stopErr
 	}
 	if err != nil {
 		return err
@@ -80,9 +80,9 @@ func (t *gapWorkers) once(ctx context.Context, g *report.Gap, i int) error {
 	if g.Name == cases.GapStopIdle {
 		stall = reports[0].Tally.Slowest
 	}
-	addGap(g, stall, reports[1].Tally.Slowest, machine)
+	addGap(g, stall, reports[1].Tally.Slowest, stallMonitor)
 	if g.Name == cases.GapLeader {
-		g.Backs = append(g.Backs, millisOf(back))
+		g.Backs = append(g.Backs, millisOf(recoveryTime))
 	}
 	if err := t.undoFault(ctx, g.Name, server, incarnations); err != nil {
 		return err
@@ -92,8 +92,8 @@ func (t *gapWorkers) once(ctx context.Context, g *report.Gap, i int) error {
 }
 
 // runWithFault runs the loads and injects the fault after a third of the time. If the fault
-// kills the leader, back is the time until a volume can be opened again.
-func (t *gapWorkers) runWithFault(ctx context.Context, name string, server *cluster.Process) (reports []worker.Reply, back time.Duration, err error) {
+// kills the leader, recoveryTime is the time until a volume can be opened again.
+func (t *gapWorkers) runWithFault(ctx context.Context, name string, server *cluster.Process) (reports []worker.Reply, recoveryTime time.Duration, err error) {
 	fault := server.Kill
 	if pauses(name) {
 		fault = server.Pause
@@ -111,14 +111,14 @@ func (t *gapWorkers) runWithFault(ctx context.Context, name string, server *clus
 			return nil
 		}
 		err := t.reopen(ctx)
-		back = time.Since(begun)
+		recoveryTime = time.Since(begun)
 		return err
 	})
 	reports, err = t.group.All(ctx, worker.Same(worker.Request{Do: worker.DoRun, Seconds: t.Seconds + faultSeconds}))
 	if faultErr := group.Wait(); err == nil {
 		err = faultErr
 	}
-	return reports, back, err
+	return reports, recoveryTime, err
 }
 
 // reopen opens a volume for writing from a new client with no cached state.
@@ -135,20 +135,20 @@ func (b *bench) reopen(ctx context.Context) error {
 	return v.CloseContext(ctx)
 }
 
-// victim chooses the server to fail. It is the metadata leader or, in rotation, one of the chunk servers that
+// chooseServer chooses the server to fail. It is the metadata leader or, in rotation, one of the chunk servers that
 // hold a shard of the writer's open segment.
-func (t *gapWorkers) victim(ctx context.Context, name string, i int) (*cluster.Process, error) {
-	own := t.target.own
+func (t *gapWorkers) chooseServer(ctx context.Context, name string, i int) (*cluster.Process, error) {
+	localCluster := t.target.localCluster
 	if name == cases.GapLeader {
-		p, err := own.Leader(ctx)
+		p, err := localCluster.Leader(ctx)
 		return p, errs.As(err, errs.Unavailable, "find the leader")
 	}
 	holders, err := t.holders(ctx, t.volume)
 	if err != nil {
 		return nil, err
 	}
-	for n := range own.Chunkds {
-		if p := own.Chunkds[(i+n)%len(own.Chunkds)]; holders[p.Addr] {
+	for n := range localCluster.Chunkds {
+		if p := localCluster.Chunkds[(i+n)%len(localCluster.Chunkds)]; holders[p.Addr] {
 			return p, nil
 		}
 	}
@@ -210,11 +210,11 @@ func (b *bench) incarnations(ctx context.Context, p *cluster.Process) (sum layou
 
 // undoFault undoes the fault and waits until the server has rejoined the cell.
 func (b *bench) undoFault(ctx context.Context, name string, p *cluster.Process, before layout.Incarnation) error {
-	again := func() error { return p.Restart() }
+	restore := func() error { return p.Restart() }
 	if pauses(name) {
-		again = p.Resume
+		restore = p.Resume
 	}
-	if err := again(); err != nil {
+	if err := restore(); err != nil {
 		return errs.As(err, errs.Unavailable, "resume the server")
 	}
 	for name == cases.GapKill && b.incarnations(ctx, p) <= before {
@@ -224,7 +224,7 @@ func (b *bench) undoFault(ctx context.Context, name string, p *cluster.Process, 
 		case <-time.After(gapPoll):
 		}
 	}
-	if err := b.target.own.WaitHealthy(ctx); err != nil {
+	if err := b.target.localCluster.WaitHealthy(ctx); err != nil {
 		return errs.As(err, errs.Unavailable, "wait for the server")
 	}
 	return b.target.refresh(ctx)

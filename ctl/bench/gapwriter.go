@@ -22,8 +22,8 @@ func (b *bench) killWriter(ctx context.Context, g *report.Gap, i int) error {
 	if err := b.create(ctx, j.Volume, j.Size); err != nil {
 		return err
 	}
-	notes := filepath.Join(b.target.dir, j.Volume+".notes")
-	killed, err := b.writeUntilKilled(ctx, j, notes)
+	logPath := filepath.Join(b.target.dir, j.Volume+".notes")
+	killed, err := b.writeUntilKilled(ctx, j, logPath)
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (b *bench) killWriter(ctx context.Context, g *report.Gap, i int) error {
 	}
 	g.Backs = append(g.Backs, report.Rounded(1000*time.Since(killed).Seconds()))
 	if err == nil {
-		err = compareNotes(v, j, notes)
+		err = verifyAgainstLog(v, j, logPath)
 	}
 	if closeErr := v.CloseContext(ctx); err == nil {
 		err = closeErr
@@ -45,7 +45,7 @@ func (b *bench) killWriter(ctx context.Context, g *report.Gap, i int) error {
 }
 
 // writeUntilKilled lets a worker write briefly, kills it, and returns the time of the kill.
-func (b *bench) writeUntilKilled(ctx context.Context, j worker.Job, notes string) (killed time.Time, err error) {
+func (b *bench) writeUntilKilled(ctx context.Context, j worker.Job, logPath string) (killed time.Time, err error) {
 	h, err := b.launcher.Start()
 	if err != nil {
 		return killed, err
@@ -53,11 +53,11 @@ func (b *bench) writeUntilKilled(ctx context.Context, j worker.Job, notes string
 	defer h.Stop()
 	ended := make(chan error, 1)
 	go func() {
-		_, err := h.Do(ctx, worker.Request{Do: worker.DoNote, Job: &j, Notes: notes})
+		_, err := h.Do(ctx, worker.Request{Do: worker.DoNote, Job: &j, Notes: logPath})
 		ended <- err
 	}()
-	for late := time.Now().Add(time.Duration(b.Seconds * float64(time.Second))); ; {
-		if _, flushed := progress(notes); flushed >= worker.NotedLeast && time.Now().After(late) {
+	for killAfter := time.Now().Add(time.Duration(b.Seconds * float64(time.Second))); ; {
+		if _, flushed := progress(logPath); flushed >= worker.NotedLeast && time.Now().After(killAfter) {
 			killed = time.Now()
 			_ = h.Cmd.Process.Kill()
 			<-ended
@@ -86,14 +86,14 @@ func (b *bench) takeOver(ctx context.Context, name string) (*client.Volume, erro
 	}
 }
 
-func progress(notes string) (began, flushed uint64) {
-	text, _ := os.ReadFile(notes) // a missing file means no progress yet
+func progress(logPath string) (began, flushed uint64) {
+	text, _ := os.ReadFile(logPath) // a missing file means no progress yet
 	return workload.Progress(string(text))
 }
 
-// compareNotes checks that the volume contains every flushed write, and no data that was never written.
-func compareNotes(v *client.Volume, j worker.Job, notes string) error {
-	began, flushed := progress(notes)
+// verifyAgainstLog checks that the volume contains every flushed write, and no data that was never written.
+func verifyAgainstLog(v *client.Volume, j worker.Job, logPath string) error {
+	began, flushed := progress(logPath)
 	err := workload.NewHistory(j.Volume, worker.NotedBlocks).Crashed(v, worker.NotedPlan(j), flushed, began)
 	return errs.As(err, errs.Corrupt, "look for what the dead writer had flushed")
 }

@@ -49,20 +49,20 @@ func (h holding) typical(addresses []string) (place int, share float64) {
 // typical returns the chunk server to stop or slow down, and its share of the volume that all clients read.
 // It picks the server whose share is closest to even. If there is no such volume, any server will do.
 func (b *bench) typical(ctx context.Context) (*cluster.Process, float64, error) {
-	own := b.target.own
+	localCluster := b.target.localCluster
 	if !b.filled[b.volumeName()] {
-		return own.Chunkds[0], 0, nil
+		return localCluster.Chunkds[0], 0, nil
 	}
 	held, err := b.holding(ctx, b.volumeName())
 	if err != nil {
 		return nil, 0, err
 	}
 	var addresses []string
-	for _, p := range own.Chunkds {
+	for _, p := range localCluster.Chunkds {
 		addresses = append(addresses, p.Addr)
 	}
 	place, share := held.typical(addresses)
-	return own.Chunkds[place], report.Rounded(share), nil
+	return localCluster.Chunkds[place], report.Rounded(share), nil
 }
 
 // holding asks the metadata service where a volume's data is stored.

@@ -33,7 +33,7 @@ type interference struct {
 	echo       worker.Request             // the request for the client side
 	victims    map[string]*worker.Process // by victim
 	result     *report.Interference
-	off        bool // the cell has no quality of service
+	qosOff     bool // the cell has no quality of service
 	others     []float64
 }
 
@@ -56,9 +56,9 @@ func Interfere(ctx context.Context, o Options, pairs string) (*report.Interferen
 	}
 	defer worker.Prefault(o.Dir, 2*o.Size+int64(o.Seconds*matrixWrites))()
 	r := &report.Interference{}
-	for _, off := range []bool{false, true} {
-		i := &interference{bench: bench{Options: o, filled: map[string]bool{}, launcher: worker.NewLauncher(o.Binary)}, matrix: m, victims: map[string]*worker.Process{}, result: r, off: off}
-		i.FIFO = off
+	for _, qosOff := range []bool{false, true} {
+		i := &interference{bench: bench{Options: o, filled: map[string]bool{}, launcher: worker.NewLauncher(o.Binary)}, matrix: m, victims: map[string]*worker.Process{}, result: r, qosOff: qosOff}
+		i.FIFO = qosOff
 		err := i.inCell(ctx)
 		i.launcher.Close()
 		if err != nil {
@@ -117,7 +117,7 @@ func (i *interference) startVictims(ctx context.Context, volume string) (err err
 		}
 		i.victims[v.Name] = h
 	}
-	if i.off {
+	if i.qosOff {
 		return nil // the control is measured only in the cell with quality of service
 	}
 	if i.echoServer, err = i.launcher.Start(); err != nil {
@@ -162,7 +162,7 @@ func (i *interference) measureWith(ctx context.Context, name, volume string, run
 		}
 		i.notifyRun(i.modeName()+v.Name+" beside "+name, run, nil)
 		names, workers := []string{v.Name}, worker.Group{i.victims[v.Name]}
-		if n == 0 && !i.off && name != cases.Sharing { // the echo process has no cell client for the Sharing aggressor to use
+		if n == 0 && !i.qosOff && name != cases.Sharing { // the echo process has no cell client for the Sharing aggressor to use
 			names, workers = append(names, cases.Control().Name), append(workers, i.control)
 		}
 		pairs, err := i.window(ctx, workers, a)
@@ -171,7 +171,7 @@ func (i *interference) measureWith(ctx context.Context, name, volume string, run
 		}
 		for at, p := range pairs {
 			p.Victim, p.Aggressor = names[at], name
-			i.result.Add(p, i.off, workers[at] == i.control, run)
+			i.result.Add(p, i.qosOff, workers[at] == i.control, run)
 			i.notifyRun(i.modeName()+p.Victim+" beside "+name, run, &report.Figures{IOPS: p.IOPS, P50: p.P50, P99: p.P99, MiBPerS: p.AggressorRate})
 		}
 	}
@@ -185,7 +185,7 @@ func (i *interference) measureWith(ctx context.Context, name, volume string, run
 // of another class, which would otherwise start out throttled by the limits from the previous window.
 func (i *interference) enforce(ctx context.Context, on bool) error {
 	class, err := i.target.cell.Class(ctx, protectedClass)
-	on = on && !i.off && class.SLO > 0
+	on = on && !i.qosOff && class.SLO > 0
 	if err == nil && class.Enforce != on {
 		class.Enforce = on
 		_, err = i.target.cell.SetClass(ctx, class)
@@ -194,7 +194,7 @@ func (i *interference) enforce(ctx context.Context, on bool) error {
 }
 
 func (i *interference) modeName() string {
-	if i.off {
+	if i.qosOff {
 		return "qos off: "
 	}
 	return "qos on: "

@@ -40,7 +40,7 @@ func (b *bench) runInfo() report.RunInfo {
 	if r.Commit == "" {
 		r.Commit = recordedCommit()
 	}
-	if b.target != nil && b.target.own == nil && b.target.counted < len(b.target.servers)+1 {
+	if b.target != nil && b.target.localCluster == nil && b.target.counted < len(b.target.servers)+1 {
 		r.Notes = append(r.Notes, "servers on other machines: their processor time and memory are not counted")
 	}
 	return r

@@ -72,7 +72,7 @@ func (b *bench) end() error {
 		return nil
 	}
 	var bad []error
-	if b.tag != "" && b.target.own == nil {
+	if b.tag != "" && b.target.localCluster == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), worker.CloseTimeout)
 		bad = append(bad, b.target.cell.RemoveSnapshot(ctx, b.tag))
 		cancel()
@@ -139,7 +139,7 @@ func (b *bench) limping(ctx context.Context) error {
 	if len(b.plan.Limping) == 0 {
 		return nil
 	}
-	if b.target.own == nil {
+	if b.target.localCluster == nil {
 		b.notes = append(b.notes, "limping cases are left out: servers of a cell that is in use are not slowed down")
 		return nil
 	}
@@ -166,7 +166,7 @@ func (b *bench) degraded(ctx context.Context) error {
 	if len(b.plan.Degraded) == 0 {
 		return nil
 	}
-	if b.target.own == nil {
+	if b.target.localCluster == nil {
 		b.notes = append(b.notes, "degraded cases are left out: servers of a cell that is in use are not stopped")
 		return nil
 	}
@@ -355,7 +355,7 @@ func (b *bench) result(before host.Reading, m host.Meter) (*report.Result, error
 	r.Cell.Sync, r.Cell.PageCache, r.Cell.Emulated = "fdatasync on flush", cmp.Or(b.Cache, Warm), b.Emulate
 	if t := b.target; t != nil {
 		r.Cell.ChunkServers, r.Cell.Counted = len(t.servers), t.counted
-		if t.own == nil {
+		if t.localCluster == nil {
 			r.Cell.Address, r.Cell.PageCache = t.address, "as it was found"
 		}
 	}

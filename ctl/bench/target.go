@@ -24,15 +24,15 @@ const statusTimeout = 5 * time.Second
 // target is the cell that is measured: either a throwaway cell with its own processes, or an existing one.
 // The caller must close it.
 type target struct {
-	address string
-	dir     string           // data directory of a throwaway cell
-	own     *cluster.Cluster // nil for an existing cell
-	cell    *client.Cell
-	control *rpc.Pool
-	servers []client.ServerInfo
-	meter   host.Meter // servers only
-	counted int        // number of servers that meter covers
-	stopped *cluster.Process
+	address      string
+	dir          string           // data directory of a throwaway cell
+	localCluster *cluster.Cluster // nil for an existing cell
+	cell         *client.Cell
+	control      *rpc.Pool
+	servers      []client.ServerInfo
+	meter        host.Meter // servers only
+	counted      int        // number of servers that meter covers
+	stopped      *cluster.Process
 
 	credentials string // the directory of this process's credentials, if it must use TLS
 }
@@ -85,13 +85,13 @@ func (t *target) start(ctx context.Context, o Options) (err error) {
 	if o.FIFO {
 		options.ChunkdArgs = append(options.ChunkdArgs, "--qos=off")
 	}
-	if t.own, err = cluster.Start(ctx, options); err != nil {
+	if t.localCluster, err = cluster.Start(ctx, options); err != nil {
 		if ctx.Err() != nil {
 			err = ctx.Err()
 		}
 		return errs.As(err, errs.Unavailable, "start a throwaway cell")
 	}
-	t.address = t.own.Cell
+	t.address = t.localCluster.Cell
 	return nil
 }
 
@@ -143,7 +143,7 @@ func (t *target) stopOne(ctx context.Context, p *cluster.Process) error {
 	if err := t.kill(p); err != nil {
 		return err
 	}
-	err := t.own.WaitStatus(ctx, "without one server", func(s client.CellStatus) bool { return s.ServersDown == 1 })
+	err := t.localCluster.WaitStatus(ctx, "without one server", func(s client.CellStatus) bool { return s.ServersDown == 1 })
 	if err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (t *target) undoSlow(ctx context.Context) error {
 
 // waitAllUp waits until the cell says that all its servers are up.
 func (t *target) waitAllUp(ctx context.Context) error {
-	err := t.own.WaitStatus(ctx, "complete", func(s client.CellStatus) bool { return s.ServersDown == 0 })
+	err := t.localCluster.WaitStatus(ctx, "complete", func(s client.CellStatus) bool { return s.ServersDown == 0 })
 	if err != nil {
 		return err
 	}
@@ -234,8 +234,8 @@ func (t *target) close() error {
 		bad = append(bad, t.cell.Close())
 	}
 	t.control.Close()
-	if t.own != nil {
-		bad = append(bad, t.own.Close())
+	if t.localCluster != nil {
+		bad = append(bad, t.localCluster.Close())
 	}
 	if t.dir != "" {
 		bad = append(bad, os.RemoveAll(t.dir))

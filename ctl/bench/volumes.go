@@ -124,7 +124,7 @@ func (b *bench) create(ctx context.Context, name string, size int64) error {
 	v, err := b.target.cell.CreateVolume(ctx, name, client.VolumeOptions{Size: size, K: b.K, M: b.M})
 	switch {
 	case err == nil:
-		if b.target.own == nil {
+		if b.target.localCluster == nil {
 			b.created = append(b.created, name)
 		}
 	case errs.KindOf(err) == errs.AlreadyExists && b.Overwrite:

@@ -37,15 +37,15 @@ type Gap struct {
 }
 
 // gapTarget is the maximum that a fault may cost, in milliseconds. Zero means no target.
-type gapTarget struct{ write, read, back float64 }
+type gapTarget struct{ write, read, recovery float64 }
 
 func targetOf(name string) gapTarget {
 	return map[string]gapTarget{
 		cases.GapKill:     {write: 500, read: 100},
 		cases.GapStop:     {write: 200, read: 250},
 		cases.GapStopIdle: {write: 200, read: 250},
-		cases.GapLeader:   {back: 5000},
-		cases.GapWriter:   {back: 10000},
+		cases.GapLeader:   {recovery: 5000},
+		cases.GapWriter:   {recovery: 10000},
 	}[name]
 }
 

@@ -61,7 +61,7 @@ func (r *Result) gapsText(w io.Writer) {
 		target := targetOf(g.Name)
 		row := []string{g.Name, strconv.Itoa(g.Faults)}
 		for _, f := range [][]float64{{g.LongestWrite, stalled(g.Writes, g.WriteStalls), g.MedianWrite, target.write},
-			{g.LongestRead, stalled(g.Reads, g.ReadStalls), g.MedianRead, target.read}, {g.LongestBack, g.MedianBack, target.back}} {
+			{g.LongestRead, stalled(g.Reads, g.ReadStalls), g.MedianRead, target.read}, {g.LongestBack, g.MedianBack, target.recovery}} {
 			for _, v := range f {
 				row = append(row, millis(v))
 			}

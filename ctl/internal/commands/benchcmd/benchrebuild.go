@@ -19,7 +19,7 @@ after it and during the rebuild. On emulated devices the rate is compared with i
 the surviving devices' bandwidth / (k+1).`,
 		Example: "  strake bench rebuild --size 4GiB\n  strake bench rebuild --emulate-device " + matrixDevices + " --repeat 3 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := a.throwaway(cmd, &o, bytes); err != nil {
+			if err := a.temporaryCellOptions(cmd, &o, bytes); err != nil {
 				return err
 			}
 			o.ShardLength = int64(shardLength)

@@ -39,7 +39,7 @@ if --pairs spells its name out. Its victims are inference-32k, inference-64k and
 		Example: "  strake bench interference --seconds 5\n  strake bench interference --emulate-device= --cache cold\n  strake bench interference --pairs 'inference-*:checkpoint-writes' --repeat 5 -o json\n" +
 			"  strake bench interference --pairs '*:training-crowd' --emulate-device= --cache cold --repeat 10",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := a.throwaway(cmd, &o, bytes); err != nil {
+			if err := a.temporaryCellOptions(cmd, &o, bytes); err != nil {
 				return err
 			}
 			o.Progress = a.pairProgress()
@@ -62,8 +62,8 @@ if --pairs spells its name out. Its victims are inference-32k, inference-64k and
 	return c
 }
 
-// throwaway completes the options of a destructive benchmark, which runs in temporary cells.
-func (a *app) throwaway(cmd *cobra.Command, o *bench.Options, bytes cli.Size) error {
+// temporaryCellOptions completes the options of a destructive benchmark, which runs in temporary cells.
+func (a *app) temporaryCellOptions(cmd *cobra.Command, o *bench.Options, bytes cli.Size) error {
 	if o.Dir == "" && o.Emulate != "" {
 		o.Dir = inMemory()
 	}

@@ -33,7 +33,7 @@ The cache is smaller than the data, so KEPT counts the objects that were not evi
 				}
 				o.Objects = append(o.Objects, n)
 			}
-			if err := a.throwaway(cmd, &cell, size); err != nil {
+			if err := a.temporaryCellOptions(cmd, &cell, size); err != nil {
 				return err
 			}
 			o.Binary, o.Size, o.Progress = cell.Binary, cell.Size, func(phase string) {

@@ -26,7 +26,7 @@ func newTrainFlags(c *cobra.Command, sizeHelp string) *trainFlags {
 }
 
 func (a *app) runTraining(cmd *cobra.Command, t *trainFlags, measure func(train.Cell) error) error {
-	if err := a.throwaway(cmd, &t.cell, t.size); err != nil {
+	if err := a.temporaryCellOptions(cmd, &t.cell, t.size); err != nil {
 		return err
 	}
 	t.job.Size, t.job.Seconds = t.cell.Size, t.cell.Seconds

@@ -171,10 +171,10 @@ func (a *app) warnIfRevoked(ctx context.Context, dirs []string) {
 	}
 }
 
-// renew renews the certificate in dir. authority signs it, or the cell does if authority is nil. beside
+// renew renews the certificate in dir. authority signs it, or the cell does if authority is nil. colocated
 // means that the credentials are stored next to the authority. They are then renewed even if they were
 // issued by the previous CA, before its last rotation.
-func (a *app) renew(ctx context.Context, authority *ca.Authority, dir string, beside bool) error {
+func (a *app) renew(ctx context.Context, authority *ca.Authority, dir string, colocated bool) error {
 	own, err := identity.Load(dir)
 	if err != nil {
 		return err
@@ -183,7 +183,7 @@ func (a *app) renew(ctx context.Context, authority *ca.Authority, dir string, be
 		return trust.Renew(ctx, a.Config.Cell, network.Policy{Network: a.Program.Network, Credentials: own}, slog.New(slog.DiscardHandler))
 	}
 	missed := ca.MissedRotation(filepath.Join(a.root(), identity.Meta.String()), own.Leaf())
-	if missed && !beside && !authority.Signed(own.Leaf()) {
+	if missed && !colocated && !authority.Signed(own.Leaf()) {
 		return errs.New(errs.InvalidArgument, "renew the certificate", "it missed the rotation of the CA").WithHint("replace it with `strake ca issue`, or with a token")
 	}
 	if !missed && !authority.Signed(own.Leaf()) {

@@ -135,15 +135,15 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 	// A direct connection to the cell keeps its context for the life of the mount, so that context cannot
 	// have a deadline. Instead, it is canceled if the open times out. Calling opened disarms that
 	// cancellation, and reports whether the open finished in time.
-	session, cancel := context.WithCancel(ctx)
+	mountCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	opening, opened := ctx, func() bool { return true }
+	openCtx, opened := ctx, func() bool { return true }
 	if o.timeout > 0 && !o.takesOver() {
 		var stop func()
-		opening, stop = iotimeout.With(ctx, o.timeout)
+		openCtx, stop = iotimeout.With(ctx, o.timeout)
 		defer stop()
-		session = iotimeout.Share(session, opening)
-		opened = context.AfterFunc(opening, cancel)
+		mountCtx = iotimeout.Share(mountCtx, openCtx)
+		opened = context.AfterFunc(openCtx, cancel)
 	}
 	serving := false
 	serveDataset := func(d *dataset.Dataset, content string, from source, direct bool) error {
@@ -151,10 +151,10 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 			return err
 		}
 		_, viaAgent := from.(*agent.Shared)
-		top, err := d.Resolve(opening, o.root)
+		top, err := d.Resolve(openCtx, o.root)
 		serving = err == nil && opened()
 		if !serving {
-			return cmp.Or(err, opening.Err())
+			return cmp.Or(err, openCtx.Err())
 		}
 		return a.serve(ctx, d, from, o, mounted{Name: o.name, Path: top.Name, Files: top.Files, Agent: viaAgent, Direct: direct, PID: os.Getpid()})
 	}
@@ -164,14 +164,14 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 		err = errs.New(errs.InvalidArgument, "mount "+o.name, "--salvage is for a file system, and there is none of this name").
 			WithHint("`strake fs ls` lists them; `strake volume export --salvage` saves what is left of a volume or a dataset")
 	case strings.Contains(o.name, "@"):
-		err = a.openForMount(opening, session, o, serveDataset)
+		err = a.openForMount(openCtx, mountCtx, o, serveDataset)
 	default:
 		_, _, err = splitName(o.name)
 	}
 	if !serving && errs.KindOf(err) == errs.InvalidArgument { // it is not a dataset
-		err = a.mountFileSystem(ctx, session, o, err, func() bool { serving = opened(); return serving })
+		err = a.mountFileSystem(ctx, mountCtx, o, err, func() bool { serving = opened(); return serving })
 	}
-	if !serving && opening.Err() == context.DeadlineExceeded {
+	if !serving && openCtx.Err() == context.DeadlineExceeded {
 		return errs.As(err, errs.Deadline, "mount %s: timed out after %v", o.name, o.timeout)
 	}
 	return err
@@ -184,8 +184,8 @@ type source interface{ ReportStall(time.Duration) }
 type serveFunc func(_ *dataset.Dataset, content string, _ source, direct bool) error
 
 // openForMount opens the dataset through an agent if there is one, and runs f. ctx bounds an open through
-// an agent, and session bounds a direct connection.
-func (a *app) openForMount(ctx, session context.Context, o mountOptions, f serveFunc) error {
+// an agent, and mountCtx bounds a direct connection.
+func (a *app) openForMount(ctx, mountCtx context.Context, o mountOptions, f serveFunc) error {
 	if !o.direct && !a.Tracing() { // --trace can record only this process's own client
 		volume, _, _ := strings.Cut(o.name, "@")
 		if err := a.FindCell(ctx, volume); err != nil {
@@ -197,7 +197,7 @@ func (a *app) openForMount(ctx, session context.Context, o mountOptions, f serve
 		switch shared, err := agent.OpenShared(ctx, a.NameForAgent(o.name), options); {
 		case err == nil: // the process ends with the mount, which closes the connections
 			if d, cell := a.bypassAgent(ctx, shared, o.name); d != nil {
-				defer a.Release(session, cell.Close)
+				defer a.Release(mountCtx, cell.Close)
 				return f(d, *privatefield.In(shared), shared, true)
 			}
 			d, err := dataset.Open(ctx, shared, dataset.Options{Name: o.name, CacheBytes: indexCacheBytes})
@@ -211,7 +211,7 @@ func (a *app) openForMount(ctx, session context.Context, o mountOptions, f serve
 		}
 	}
 	a.WaitForServers = true
-	return a.withDatasetVolume(session, o.name, o.class, func(_ context.Context, cell *client.Cell, vol *client.Volume, d *dataset.Dataset) error {
+	return a.withDatasetVolume(mountCtx, o.name, o.class, func(_ context.Context, cell *client.Cell, vol *client.Volume, d *dataset.Dataset) error {
 		at := vol.Position()
 		// An agent uses the same content ID.
 		return f(d, fmt.Sprintf("%s-%d-%d-%d", cell.ID(), at.Volume, at.Seq, vol.Size()), cell, true)

@@ -55,17 +55,17 @@ func lacksSlash(arg string) bool {
 }
 
 // mountFileSystem serves a file system or its snapshot, or returns notDataset if the name is neither.
-// session bounds the open. Calling opened stops the open's timeout, and reports whether the open finished
+// mountCtx bounds the open. Calling opened stops the open's timeout, and reports whether the open finished
 // in time.
-func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notDataset error, opened func() bool) error {
+func (a *app) mountFileSystem(ctx, mountCtx context.Context, o mountOptions, notDataset error, opened func() bool) error {
 	volume, snapshot, _ := strings.Cut(o.name, "@")
 	a.WaitForServers = !o.salvage // a salvage treats servers that are down as lost
 	reached := false
-	err := a.WithVolume(session, "mount", volume, func(session context.Context, cell *client.Cell) error {
+	err := a.WithVolume(mountCtx, "mount", volume, func(mountCtx context.Context, cell *client.Cell) error {
 		reached = true
-		info, err := cell.FileSystem(session, volume)
+		info, err := cell.FileSystem(mountCtx, volume)
 		switch kind := errs.KindOf(err); {
-		case kind == errs.NotFound && snapshot == "" && !isVolume(session, cell, volume):
+		case kind == errs.NotFound && snapshot == "" && !isVolume(mountCtx, cell, volume):
 			return cli.Usage(errs.As(err, errs.InvalidArgument, "").(*errs.Error).WithHint(mountNameHint))
 		case kind == errs.NotFound || kind == errs.Version:
 			return notDataset
@@ -73,9 +73,9 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 			return err
 		}
 		if snapshot == "" { // Opening a snapshot checks the class.
-			a.warnOfUnknownClass(session, cell, o)
+			a.warnOfUnknownClass(mountCtx, cell, o)
 		}
-		name, err := resolveFileSystem(session, cell, info, o)
+		name, err := resolveFileSystem(mountCtx, cell, info, o)
 		if err != nil {
 			return err
 		}
@@ -84,11 +84,11 @@ func (a *app) mountFileSystem(ctx, session context.Context, o mountOptions, notD
 		if !o.direct && !a.Tracing() { // --trace can record only this process's own client
 			options.NodeCache = &filesys.NodeCache{Addresses: a.Config.Cell}
 		}
-		fs, err := filesys.Open(session, cell, name, options)
+		fs, err := filesys.Open(mountCtx, cell, name, options)
 		if err != nil {
 			return err
 		}
-		err = session.Err()
+		err = mountCtx.Err()
 		if opened() {
 			cached := fs.UsesNodeCache()
 			err = a.serveFileSystem(ctx, fs, o, mounted{Name: o.name, Files: int64(info.Names), Agent: cached, Direct: !cached, FileSystem: true, PID: os.Getpid()})
