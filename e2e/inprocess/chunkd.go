@@ -101,7 +101,8 @@ func (s *Chunkd) start() (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if !s.cell.o.Direct {
-		// The gates can open early: until the server has started, no peer knows of it or of its address.
+		// The gates (the proxies in front of the server) can open early: until the server has started, no
+		// peer knows of it or of its address.
 		if err := errors.Join(s.data.open(), s.control.open()); err != nil {
 			return err
 		}

@@ -12,7 +12,8 @@ func violated(guarantee, format string, args ...any) *violation {
 	return &violation{guarantee, fmt.Sprintf(format, args...)}
 }
 
-// check returns the guarantee that s violates, or nil.
+// check returns the guarantee that s violates, or nil. W2 and W3 are the writers that recover the volume,
+// one after the other.
 func (m *model) check(s *state) *violation {
 	if s.recovery.phase == undecided && (s.recovery.unreachable|s.dead).size() <= m.m {
 		return violated("availability", "recovery is undecided with at most m servers unavailable")
@@ -33,7 +34,7 @@ func (m *model) check(s *state) *violation {
 	if s.w2Wrote {
 		flushed |= s.w2.log
 	}
-	if s.w3.done && !s.w2.done { // the last writer's tail copy is not modeled
+	if s.w3.done && !s.w2.done { // W3's rewrite of the recovered tail, which restores its redundancy, is not modeled
 		return nil
 	}
 	for q := range m.stripes() {
@@ -44,7 +45,8 @@ func (m *model) check(s *state) *violation {
 	return nil
 }
 
-// readable reports whether a copy of stripe q that counts can be decoded.
+// readable reports whether some copy of stripe q can be decoded. A copy in a sealed segment counts only if
+// the seal lists it.
 func (m *model) readable(s *state, q int) bool {
 	for g := range segments {
 		if s.sealed.has(g) && !s.seals[g].has(q) {

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// rules are the protocol's rules. Each can be disabled to show what it prevents.
+// rules are the protocol's rules. Each can be disabled to show what it prevents. W1 is the volume's first
+// writer. A full stripe is stored on all shards, and a narrow one on one data shard and the parity shards.
 type rules struct {
 	gapCut      bool // the log ends at a missing seq, not only at one that a participant never had
 	joint       bool // a seq is kept if any of its copies is valid; only each segment's valid prefix counts

@@ -1,5 +1,8 @@
 package main
 
+// This file has the steps of the writers W2 and W3, which take the lease after the first writer, W1. Each
+// fences the servers, decides from their answers where the log ends (the cut), and seals the segments.
+
 // allUnknown is the answer of a shard that does not know the state of any stripe.
 const allUnknown = ^set(0)
 
@@ -83,7 +86,9 @@ func (m *model) listShard(s *state, g, i int) {
 	}
 }
 
-// verdict is what the answers say about one copy of a stripe.
+// verdict is what the answers to the fence say about one copy of a stripe. It is unseen if no shard lists
+// it. Otherwise it falls (recovery drops it) if a participant certainly does not have it, and stands
+// (recovery keeps it) if enough participants have it to decode it. In any other case it is unknown.
 type verdict uint8
 
 const (

@@ -21,7 +21,7 @@ const (
 
 func (u unit) intact() bool { return u == unsynced || u == synced }
 
-// reply is what W1 knows about a unit. The values between replyNone and replyLost mean
+// reply is what W1, the first writer, knows about a unit. The values between replyNone and replyLost mean
 // stored but not synced, and are 1 plus the server's incarnation at the time.
 type reply uint8
 
@@ -69,10 +69,10 @@ type state struct {
 
 	recovery recovery
 
-	// The results of the recoveries.
+	// The results of the recoveries by the second and third writers, W2 and W3.
 	w2, w3  outcome
 	w2Wrote bool
-	copied  set // stripes in W2's tail copy
+	copied  set // the stripes that W2 has rewritten to restore their redundancy
 }
 
 // recovery is the state of the holder of the latest epoch.

@@ -1,5 +1,8 @@
 package main
 
+// This file has the steps of W1, the volume's first writer. Stripe q has seq q+1, g is a segment, and i a
+// server.
+
 // advance acknowledges and flushes as many stripes as the rules allow.
 func (m *model) advance(s *state) {
 	for s.acked < s.started && m.stored(s, int(s.acked)) {

@@ -15,8 +15,8 @@ import (
 	"strake/internal/files/server"
 )
 
-// notice is a directory that changes once, in one of several ways. Each notice uses a directory that is new
-// to the name server, which would otherwise back off and lease nothing.
+// notice is a directory that changes once, in one of several ways, while programs poll it. Each is a new
+// directory, because the name server backs off from granting cache leases on one that has changed before.
 type notice struct {
 	outside   *node.FS
 	path      string
@@ -156,7 +156,8 @@ func exists(t linux.Thread, path string) (bool, error) {
 	return true, err
 }
 
-// leaseNetwork causes the faults of the scene leases. None of them affects the calls of the outsider node.
+// leaseNetwork causes the faults of the scene leases. None of them affects the calls of the outsider node,
+// world.outside, which has no mount.
 type leaseNetwork struct {
 	*world
 	outsider     uint64 // the outsider node's session

@@ -38,7 +38,9 @@ func (s *slot) change(w *world, write func([]byte, int) error) {
 // playSlots has programs write their own parts of shared pages, by any means and without locks.
 func playSlots(w *world) {
 	inode := w.create(file, make([]byte, 3*w.pageSize))
-	// A write that races with a hidden write-back is a known limit, so such machines only store.
+	// Some kernels delay write-backs where the mount cannot see them (linux.Config.HoldsWriteBacks). A
+	// write call that races with such a write-back is a known limit, so programs on those kernels only
+	// store through mappings.
 	onlyStores := w.chance(20)
 	machines := w.boot(pick(w, 1, 2, 2), setup{holdsWriteBacks: onlyStores})
 	page := w.pageSize

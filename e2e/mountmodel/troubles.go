@@ -17,8 +17,8 @@ import (
 // pastExpiry is longer than a session lasts without heartbeats.
 const pastExpiry = 25 * time.Second
 
-// faultyMachine is a machine whose mount crashes, restarts and pauses. Each of its processes hands the real
-// ledger over to the next.
+// faultyMachine is a machine whose mount crashes, restarts and pauses. Each of its processes hands its
+// state over to the next in a real ledger.Ledger, the key-value store that survives a mount's crash.
 type faultyMachine struct {
 	*world
 	kernel    *linux.Kernel

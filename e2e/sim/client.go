@@ -50,8 +50,9 @@ type watcher struct {
 	p *des.Process
 }
 
-// Decided implements simclient.Observer. Some recoverers pause before they act on their decision, for long
-// enough that others take over. Others are marked to die halfway.
+// Decided implements simclient.Observer. It is called when a recovery has decided where the log ends. Some
+// recovering processes are then paused for so long that another takes over. Others are marked to be killed
+// before they seal the tail (recoveryfaults.go).
 func (w watcher) Decided(v layout.VolumeID, e layout.Epoch, d simclient.Decision, err error) {
 	w.Sim.Decided(v, e, d, err)
 	switch {
@@ -109,7 +110,8 @@ func (s *Sim) drawFeatures() (h features) {
 	s.Rolling = s.Chance(rolling)
 	h.full = s.Chance(nearlyFull)
 	h.quota = !h.full && s.Chance(underQuota)
-	// These three are not drawn, so that the other seeds keep their histories.
+	// These three depend on the seed's number. A random draw would shift all later draws, and so change the
+	// histories of the seeds that lack these features.
 	h.tiers, h.tenants = !h.full && s.opts.Seed%7 == 0, s.opts.Seed%9 == 0
 	h.tiers, h.tenants = h.tiers && s.files == nil, h.tenants && s.files == nil
 	h.geometries = !h.full && !h.quota && s.files == nil && s.opts.Seed%5 == 0

@@ -42,7 +42,7 @@ func (s *Sim) faultDiskError() {
 	if s.stores.Mode == disk.ModeData {
 		c.disk.Fault.FailFrom(c.disk.Fault.Ops()+1+int64(n), syscall.EIO)
 	} else {
-		c.cut = &powerCut{skip: n % 4, fails: true} // other calls may come from the mover, whose timing is not deterministic
+		c.cut = &powerCut{skip: n % 4, fails: true} // other calls may come from the store's background work, at any time
 	}
 	s.serviceLater(c)
 }

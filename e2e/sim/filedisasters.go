@@ -19,8 +19,9 @@ import (
 	"strake/proto/pb"
 )
 
-// fileDisaster ends a seed with a metadata restore, or with the loss of a block of the index. The choice
-// uses no random draw, so that the history before the disaster stays the same.
+// fileDisaster ends a seed with a metadata restore, or with the loss of a block of the index, the volume
+// that holds the file system's names. The choice uses no random draw, so that the history before the
+// disaster stays the same.
 func (s *Sim) fileDisaster(index layout.VolumeID) {
 	switch {
 	case s.Err != nil || s.room > 0: // its files might not fit

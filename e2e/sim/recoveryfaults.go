@@ -8,8 +8,9 @@ import (
 	"strake/internal/layout"
 )
 
-// A recoverer that dies between the entry that closes its epoch and the seal of its
-// tail leaves acknowledged stripes in an unsealed segment, and nowhere else.
+// A recoverer is a client or a janitor that recovers a volume. If it dies after the metadata service has
+// committed its CloseEpoch, but before it has sealed its copy of the tail, it leaves acknowledged stripes
+// in an unsealed segment, and nowhere else.
 
 // epochOf is one epoch of one volume.
 type epochOf struct {

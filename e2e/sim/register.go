@@ -67,8 +67,9 @@ func (c *chunkServer) register() {
 	})
 }
 
-// stored returns the total size of the device's shards. With a mover, it omits shards that are not finalized:
-// their durable size depends on the mover's timing, and would influence a rebalance.
+// stored returns the total size of the device's shards. If the store has an append log, it omits shards
+// that are not finalized. Their durable size depends on the timing of the goroutine that empties the log,
+// and would influence a rebalance.
 func (c *chunkServer) stored() (bytes uint64) {
 	c.store.Each(func(st store.Stat) bool {
 		if st.State == store.StateFinalized || c.s.stores.Mode == disk.ModeData {

@@ -23,7 +23,8 @@ func (s *Sim) settled() bool {
 		s.lingering() == nil && s.awaitingRebuild() == 0 && s.strays() == 0 && s.outlived() == 0 && s.pinning() == 0 && s.behind() == 0 && s.offTier() == 0 && s.reshaping() == 0
 }
 
-// behind returns a branch that has not caught up with its origin, or 0.
+// behind returns a branch that may still refer to segments which only the former map of its origin snapshot
+// used, or 0.
 func (s *Sim) behind() layout.VolumeID {
 	view := s.meta.view()
 	list, _ := view.Purged(0, 0)
@@ -47,7 +48,8 @@ func (s *Sim) pinning() layout.SessionID {
 	return 0
 }
 
-// lingering returns a purged volume that still exists although nothing depends on it, or nil.
+// lingering returns a purged (permanently deleted) volume that still exists although nothing depends on it,
+// or nil.
 func (s *Sim) lingering() *state.Volume {
 	page, _ := s.meta.view().Purged(0, 0)
 	for i := range page {

@@ -20,7 +20,8 @@ const (
 
 var errNoSpace = errs.New(errs.NoSpace, "", "no room")
 
-// collector is the shell of a volume's collect.Core.
+// collector is a volume's garbage collector: the shell of a collect.Core. It works in rounds, each of which
+// relocates the live blocks of some victims and then writes the map.
 type collector struct {
 	core       *collect.Core
 	woken      bool
@@ -52,8 +53,8 @@ func (v *volume) noteOnce(text string) {
 	v.lastNote = text
 }
 
-// collect is one step of the collector. It cannot work while stripes wait, because its own stripes are
-// ordered after them.
+// collect is one step of the collector. It cannot work while the writer's stripes wait for a segment or for
+// a stalled server, because its own stripes are ordered after them.
 func (v *volume) collect() {
 	idle := v.cell.clock - v.endedAt
 	due := v.woken || idle >= interval || idle >= shortInterval && v.core.Level() >= backpressure.Short

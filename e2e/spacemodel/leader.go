@@ -108,7 +108,9 @@ type request struct {
 	isMap    bool
 }
 
-// allocate returns a new segment, or nil if there is no room.
+// allocate returns a new segment, or nil if there is no room. The leader's core returns a grant, which
+// limits the segment's size, and lists the attempts to place it. Each attempt has a least k, and a floor:
+// the part of each device that must stay free.
 func (c *cell) allocate(v *volume, r request) *segment {
 	grant := c.governor.Grant(c.now(), c.limits(v))
 	length := max(grant.Data, r.length)

@@ -5,13 +5,14 @@ import (
 	"strings"
 )
 
-// rules are those that -off can disable.
+// rules are those that -off can disable. I1 to I5 are the invariants in internal/space/backpressure/doc.go.
+// A narrow segment has fewer data shards than its volume's geometry.
 type rules struct {
-	reserve    bool // narrow segments stay out of the collectors' part of the reserve (I1 of package backpressure)
+	reserve    bool // narrow segments stay out of the collectors' part of the reserve (I1)
 	victim     bool // a collector begins a victim only with a segment that holds all of it (I3)
 	failover   bool // few stripes are unflushed, and they take a narrow segment only all at once (I4)
 	devices    bool // room is counted by device, and not as a sum
-	reclaiming bool // a stuck writer waits while space may be freed elsewhere
+	reclaiming bool // a writer whose own collector can free nothing waits while space may be freed elsewhere
 	stuck      bool // a collector that finds no room reports that it is stuck
 	width      bool // a writer has several open segments only while room is ample (I5)
 }

@@ -7,7 +7,7 @@ import (
 	"strake/internal/space/govern"
 )
 
-// width returns how many segments a grant lets a writer keep open.
+// width returns how many segments a writer may keep open, given the leader's limits for its latest allocation.
 func (c *cell) width(grant *govern.Grant) int {
 	switch {
 	case !c.wide:

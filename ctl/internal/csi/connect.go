@@ -12,7 +12,7 @@ import (
 // registerTimeout is how long NodeGetInfo waits for a cell whose ID it has saved.
 const registerTimeout = 2 * time.Second
 
-// connect sets n.cell on first use. Only the calls that need the cell run it (I7).
+// connect sets n.cell on first use. Only the calls that need the cell run it (I7 in doc.go).
 func (n *node) connect(ctx context.Context) error {
 	unlock, err := n.locks.lock(ctx, "") // no volume has this key
 	if err != nil {

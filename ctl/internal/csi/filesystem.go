@@ -76,7 +76,8 @@ func wrongFormat(found, form string) error {
 		WithHint("set the matching fsType, or use volumeMode Block to examine it")
 }
 
-// formatIfEmpty makes sure that the device has a file system of the type that form names (I4).
+// formatIfEmpty makes sure that the device has a file system of the type that form names. It formats only a
+// volume without any data (I4 in doc.go).
 func (n *node) formatIfEmpty(ctx context.Context, device attach.Attachment, form string) (formatted bool, err error) {
 	if _, err := os.Stat(n.formatMarker(device)); err == nil {
 		return true, n.format(ctx, device, form)

@@ -60,10 +60,11 @@ func (c *controller) dropReadersSnapshot(ctx context.Context, v id) error {
 	return ignore(errs.NotFound, c.cell.RemoveSnapshot(ctx, v.forReaders().String()))
 }
 
-// adopt allows the driver to delete a volume that it did not create (I9).
+// adopt allows the driver to delete a volume that it did not create (I9 in doc.go).
 func (r *record) adopt(v id) { r.Adopted = r.Name == "" && v.Snapshot == "" }
 
-// addNode enforces I1 and I2.
+// addNode publishes the volume to a node. It allows only one writer unless the volume is shared, and
+// refuses while the previous writer may be unfenced (I1 and I2 in doc.go).
 func (r *record) addNode(node string, readOnly bool) error {
 	switch has := slices.Contains(r.Nodes, node); {
 	case r.Deleted || r.Fencing:

@@ -43,9 +43,9 @@ func (n *node) snapshotID(ctx context.Context, v id) (string, error) {
 	return fmt.Sprint(n.cell.ID(), "/", info.ID), err
 }
 
-// dropReplaced unstages an earlier snapshot of the same name (I8). Pods that have mounted the old snapshot
-// as a dataset keep it. A name can have only one block device, so pods that use the old device must end
-// first.
+// dropReplaced unstages an earlier snapshot of the same name (I8 in doc.go). Pods that have mounted the old
+// snapshot as a dataset keep it. A name can have only one block device, so pods that use the old device
+// must end first.
 func (n *node) dropReplaced(ctx context.Context, v id, dir string) error {
 	now, err := n.snapshotID(ctx, v)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"strake/internal/errs"
 )
 
-// A shared volume is a strake file system. Any number of nodes write it, so I1 to I4 do not apply.
+// A shared volume is a strake file system. Any number of nodes write it, so I1 to I4 in doc.go do not apply.
 
 // checkKind rejects options that the requested kind of volume does not support.
 func (o order) checkKind() error {

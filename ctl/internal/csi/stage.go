@@ -129,7 +129,7 @@ func (n *node) attach(ctx context.Context, v, name id, dir string, p parameters)
 	if err := n.launcher.Launch(ctx, launcher.Request{Verb: launcher.Attach, Name: name.String(), Class: p.Class, Job: jobOf(v), Driver: n.driver, OnFull: p.onFull}); err != nil {
 		return device, err
 	}
-	// The controller may have fenced the volume just before the daemon opened it (I3).
+	// The controller may have fenced the volume just before the daemon opened it (I3 in doc.go).
 	if _, err := n.publication(ctx, v); err != nil {
 		return device, errors.Join(err, n.detach(context.WithoutCancel(ctx), name))
 	}

@@ -227,7 +227,7 @@ func (c *controller) DeleteVolume(ctx context.Context, r *spec.DeleteVolumeReque
 			if len(rec.Nodes) > 0 {
 				return errs.New(errs.Busy, "delete volume "+v.String(), "it is published to %s", rec.Nodes[0])
 			}
-			*rec = record{Deleted: rec.Name != "" || rec.Adopted || rec.Deleted} // I9
+			*rec = record{Deleted: rec.Name != "" || rec.Adopted || rec.Deleted} // I9 in doc.go
 			if !rec.Deleted && v.Snapshot == "" {
 				c.log.Warn("keeping a volume that the driver has neither created nor published", "volume", v)
 			}
@@ -240,7 +240,7 @@ func (c *controller) DeleteVolume(ctx context.Context, r *spec.DeleteVolumeReque
 	return &spec.DeleteVolumeResponse{}, ignore(errs.NotFound, err)
 }
 
-// removeIfUnused removes a deleted volume once it has no snapshots (I5).
+// removeIfUnused removes a deleted volume once it has no snapshots (I5 in doc.go).
 func (c *controller) removeIfUnused(ctx context.Context, v id) error {
 	if rec, err := c.records.stored(ctx, v); err != nil || !rec.Deleted {
 		return err

@@ -2,7 +2,7 @@ package plot
 
 import "fmt"
 
-// Bar is one row of a bar chart: a value, and its ceiling when it has one.
+// Bar is one row of a bar chart: a value, and optionally the upper bound that it is compared with.
 type Bar struct {
 	Name           string
 	Value, Ceiling float64 // a Ceiling of 0 means none

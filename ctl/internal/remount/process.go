@@ -28,8 +28,8 @@ const (
 	standby   role = "standby"
 )
 
-// orders tell a process what to do. Their encoding is a stable format: later releases must read what this
-// one has written.
+// orders are the parameters that a mount passes to a process that it starts. Their encoding is a stable
+// format: later releases must read what this one has written.
 type orders struct {
 	Role role `json:"role"`
 	// Content identifies what is mounted, and Device the mount itself.

@@ -21,7 +21,9 @@ import (
 	"strake/internal/task"
 )
 
-// This file is the mount's side of a planned restart.
+// This file is the mount's side of a planned restart. The mount first runs the new program as a trial, in a
+// child process that only opens what is mounted. It then executes the program in its own process, which
+// doc.go and process.go call the successor.
 
 const (
 	// trialTimeout is how long the new program has to open what is mounted.

@@ -16,7 +16,9 @@ import (
 )
 
 const (
-	// A process that was killed keeps its descriptors while one of its threads waits for the mount's own reply. So a standby also
+	// A standby notices that the mount's process has died when the lifeline closes: a pipe whose write end
+	// only that process holds. But a killed process keeps its descriptors open while one of its threads is
+	// blocked in a request to its own FUSE mount, so the pipe may never close. A standby therefore also
 	// polls the process's state, and takes over once endingPolls polls in a row show it exiting. During an
 	// exec, a process appears to be exiting only briefly.
 	pollInterval = 250 * time.Millisecond
@@ -165,7 +167,8 @@ func awaitEnd(ctx context.Context, pid int, lifeline *os.File) {
 		case <-ticker.C:
 		}
 		ending++
-		// A thread that only waits for a CPU may be about to notify the kernel of an old size.
+		// Wait until no thread is runnable. A starved thread could still complete a FUSE notification, and
+		// restore a file's old size in the kernel after the standby has reported a truncation.
 		if !fusemount.Ending(uint32(pid)) || fusemount.HasRunnableThread(uint32(pid)) {
 			ending = 0
 		}

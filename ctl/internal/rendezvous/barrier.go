@@ -11,10 +11,12 @@ import (
 )
 
 const (
-	// The ranks poll the gate every fastPoll, but together at most gatePollsPerSecond times a second.
+	// The gate is a volume that rank 0 grows by one block to open a barrier. The other ranks poll its size
+	// every fastPoll, but together at most gatePollsPerSecond times a second.
 	fastPoll           = 10 * time.Millisecond
 	gatePollsPerSecond = 10_000
-	// mailboxPoll is how often rank 0 reads the mailbox of a rank for which it waits.
+	// mailboxPoll is how often rank 0 reads the mailbox of a rank for which it waits. A mailbox is a volume
+	// that holds the rank's latest message, or post.
 	mailboxPoll = 100 * time.Millisecond
 )
 

@@ -34,7 +34,9 @@ func Clean(ctx context.Context, cell *client.Cell, name string, logf func(string
 	return removed, err
 }
 
-// removeOrphans removes the volumes of an earlier group of this name, unless that group still holds the gate.
+// removeOrphans removes the volumes of an earlier group of this name, unless that group still holds the
+// lease of its gate volume. That lease is the lock that allows a process to remove other ranks' volumes (I1
+// in doc.go).
 func (g *Group) removeOrphans(ctx context.Context) (int, error) {
 	volumes, err := g.volumes(ctx)
 	if err != nil || len(volumes) == 0 {

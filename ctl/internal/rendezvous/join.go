@@ -20,7 +20,9 @@ const (
 	listedRanks = 8
 )
 
-// join creates this rank's mailbox. Rank 0 also waits for the mailboxes of the other ranks.
+// join creates this rank's mailbox: the volume that holds its latest message, and whose lease shows that it
+// is alive. Rank 0 first creates the gate, the volume whose size counts the opened barriers, and afterwards
+// waits for the mailboxes of the other ranks.
 func (g *Group) join(ctx context.Context) error {
 	if g.Rank != 0 {
 		return g.whileBusy(ctx, g.follow)

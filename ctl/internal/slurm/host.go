@@ -31,7 +31,7 @@ const (
 	mayEnter = 1
 )
 
-// grant lets one user, and nobody else, use a file or directory that root still owns (I6). It sets a
+// grant lets one user, and nobody else, use a file or directory that root still owns (I6 in doc.go). It sets a
 // POSIX ACL, in the format of linux/posix_acl_xattr.h.
 func grant(path string, uid uint32, rights uint16) error {
 	const version, owner, namedUser, group, mask, other, noID = 2, 0x01, 0x02, 0x04, 0x10, 0x20, 1<<32 - 1

@@ -56,7 +56,7 @@ type Prepared struct {
 }
 
 // Prolog mounts a job's datasets, file systems and scratch space, and starts to prefetch. It returns an error
-// only if the job has directives and the node is at fault (I5).
+// only if the job has directives and the node is at fault (I5 in doc.go).
 func (n Node) Prolog(ctx context.Context, id JobID) (Prepared, error) {
 	none := Prepared{Environment: []string{}}
 	var job Job

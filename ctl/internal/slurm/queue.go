@@ -48,7 +48,8 @@ const (
 	completing = "COMPLETING"
 )
 
-// over reports whether the job has ended. A state that a later Slurm adds counts as alive (I4).
+// over reports whether the job has ended. A state that a later Slurm adds counts as alive, so that Sync
+// never frees a live job's resources (I4 in doc.go).
 func (j Job) over() bool {
 	return slices.Contains([]string{"", "BOOT_FAIL", "CANCELLED", "COMPLETED", "DEADLINE", "FAILED", "NODE_FAIL",
 		"OUT_OF_MEMORY", "PREEMPTED", "REVOKED", "SPECIAL_EXIT", "TIMEOUT"}, j.State)

@@ -163,7 +163,7 @@ func checkTenant(ctx context.Context, cell *client.Cell, p Plan) error {
 	return nil
 }
 
-// checkFileSystems looks up the job's file systems as the job's tenant (I2).
+// checkFileSystems looks up the job's file systems as the job's tenant (I2 in doc.go).
 func checkFileSystems(ctx context.Context, cell *client.Cell, p Plan) (err error) {
 	for _, name := range p.FileSystems {
 		volume, snapshot, _ := strings.Cut(name, "@")

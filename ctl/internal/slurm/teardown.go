@@ -156,7 +156,7 @@ func (c Controller) Sync(ctx context.Context) (Changes, error) {
 	var jobs map[JobID]Job
 	reserved := map[JobID]bool{}
 	err = c.eachTenant(ctx, cluster, func(h holdings) (err error) {
-		// Slurm is asked after the cell, so it knows every live job that holds something (I4).
+		// Slurm is asked after the cell, so it knows every live job that holds something (I4 in doc.go).
 		if jobs, err = c.Slurm.Jobs(ctx, 0); err != nil {
 			return err
 		}

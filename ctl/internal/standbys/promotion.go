@@ -36,7 +36,8 @@ func withoutHint(problem string) string {
 	return cause
 }
 
-// HasNothingToCopy reports whether a replica has no step only because its source has no version on flash, as a notice then explains.
+// HasNothingToCopy reports whether a replica has received no snapshot, tag or checkpoint only because its
+// source has no version on flash. One of l.Notices then explains that.
 func (l List) HasNothingToCopy(r Replica) bool {
 	return r.Step == "" && r.Problem == "" && r.Backlog() == "" && slices.ContainsFunc(l.Notices, func(n Notice) bool { return n.Name == r.Name })
 }

@@ -7,6 +7,11 @@ import (
 	"slices"
 )
 
+// This file checks the contents and sizes that the mixed scenes have read. As in history.go, a cell is a 1
+// KiB unit of a file, a stamp is the unique value with which a write fills its cells, and a session is the
+// use of one descriptor from its open to its close. A store is a write through a shared mapping. Each check
+// returns a fault, which describes a violated guarantee, or "".
+
 // never is a time after all others.
 const never = math.MaxInt64
 
@@ -18,7 +23,8 @@ type change struct {
 	published int64
 	// optional marks a store that may have been past the end of the file, where it has no effect.
 	optional bool
-	// unplaced marks an append that another node's change may have moved. Its Cell is meaningless.
+	// unplaced marks an append whose offset is unknown, because another node had changed the file. Its Cell
+	// is meaningless.
 	unplaced bool
 }
 
@@ -101,8 +107,8 @@ func publication(changed access, later []access) int64 {
 	return never
 }
 
-// checkAndExcuse checks the history. It counts a known kernel anomaly as an excuse only if the history is
-// invalid without that anomaly.
+// checkAndExcuse checks the history, and accepts the known kernel anomalies. It counts an anomaly in
+// excused only if the history is invalid without that anomaly.
 func (f *file) checkAndExcuse(excused excuses) string {
 	fault := f.check()
 	for _, c := range f.changes {
@@ -243,9 +249,10 @@ func (v view) mustSee(c *change) bool {
 	return c.published < s.Open.Start
 }
 
-// allows reports whether the access may find a value in a part of the file that begins as 0. The function effect says what a change
-// does to that part. The value must come from a change that is not superseded, which means that it had not
-// ended before a visible change began.
+// allows reports whether the access may find value in one property of the file, such as a cell's stamp or
+// its presence. The property is initially 0, and effect returns what a change sets it to. The value must
+// come from a change that is not superseded. A change is superseded if it ended before the start of another
+// change that the access must see.
 func (v view) allows(value uint64, effect func(*change) (value uint64, touches bool)) bool {
 	var sources, visible []*change
 	for i := range v.changes {

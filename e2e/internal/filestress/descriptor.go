@@ -9,6 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file makes random calls on one descriptor, and records them. As in history.go, a cell is a 1 KiB
+// unit of a file, and a stamp is the unique value with which a write fills its cells. Loads and stores are
+// reads and writes through a shared mapping.
+
 const (
 	// usualCells is the part of a file that most accesses go to. Appends may go beyond it.
 	usualCells = 12
@@ -142,9 +146,9 @@ func (w *worker) writeStamp() uint64 {
 	return uint64(w.Worker+1)<<16 | w.written/storeMark<<8 | w.written%storeMark
 }
 
-// storeStamp returns a new stamp that differs from all others in every byte, unless the worker has used up
-// its share of such stamps. A store changes only the bytes that differ from what its page held, so any
-// other stamp could mix with another node's.
+// storeStamp returns a new stamp that differs from all others in every byte. ok is false if the worker has
+// used up its share of such stamps. A store changes only the bytes that differ from what its page held, so
+// a stamp that shared a byte with the old content could mix with another node's stamp.
 func (w *worker) storeStamp() (stamp uint64, ok bool) {
 	value := uint64(storeMark + w.stored*w.Workers + w.Worker)
 	w.stored++

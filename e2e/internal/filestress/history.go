@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A file is an array of cells. A write fills whole cells with its stamp, a number that no other write has.
-// Several cells share a page, so that the kernel has to merge writes with what it has cached.
+// A file is an array of fixed-size units, called cells here (unrelated to a strake cell). A write fills
+// whole cells with its stamp, a number that no other write has. Several cells share a page, so that the
+// kernel has to merge writes with what it has cached.
 const (
 	cellBytes  = 1024
 	stampBytes = 8
@@ -49,7 +50,8 @@ type history struct {
 	// CachedStats counts the stats of a path on the nodes that cache names.
 	CachedStats  int
 	StalledOpens int
-	// Faults lists the results that are wrong whatever the other processes did.
+	// Faults describes the violations that a process has detected by itself: results that are wrong
+	// whatever the other processes did.
 	Faults []string
 }
 

@@ -9,6 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file recognizes the kernel's known anomalies, which the check of contents accepts. As in history.go,
+// a cell is a 1 KiB unit of a file, and a stamp is the unique value with which a write fills its cells. A
+// store is a write through a shared mapping.
+
 // KernelSince reports whether the kernel is at least version major.minor.
 func KernelSince(major, minor int) bool {
 	return slices.Compare(kernelVersion(), []int{major, minor}) >= 0

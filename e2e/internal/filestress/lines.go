@@ -40,8 +40,8 @@ func lineOf(worker, number int) string {
 	return fmt.Sprintf("%-*s\n", lineBytes-1, fmt.Sprintf("process %d, line %d", worker, number))
 }
 
-// writeLines gives the jobs processes of their own, because a process that loses a lock can no longer
-// change any file.
+// writeLines is the work of one process. The first two processes write only firstJob and secondJob, which
+// must never fail. They take no locks, because a process that loses a lock can no longer change any file.
 func writeLines(w *worker) {
 	t := planTrouble(w.task)
 	until := now() + int64(t.delay+t.pause+settleTime)
@@ -101,7 +101,8 @@ func (b *batch) note(call string, err error) {
 	}
 }
 
-// excuseIn returns the excuse for the failure of a batch, or "".
+// excuseIn returns the documented deviation (see totals.go) that allows a batch to fail during a kill or a
+// pause, or "".
 func (b batch) excuseIn(t trouble) excuse {
 	affected := b.Node == t.node && b.Time.overlaps(span{t.time.Start, t.time.End + int64(settleTime)})
 	switch {

@@ -63,7 +63,8 @@ func (t lockTable) step(c lockCall) (possible bool, next lockTable) {
 	return true, lockTable(modes)
 }
 
-// excuseFor returns the excuse that allows a refusal regardless of which locks were held, or "".
+// excuseFor returns the documented deviation (see totals.go) that allows a lock to be refused regardless of
+// which locks were held, or "".
 func excuseFor(refused lockCall, calls []lockCall) excuse {
 	stalled := slices.ContainsFunc(calls, func(c lockCall) bool { return !c.Request.Waits && c.stalls(stallTime, refused) })
 	for _, c := range calls {
@@ -98,7 +99,7 @@ func (c lockCall) closesLockAgainst(other lockCall) bool {
 	return false
 }
 
-// checkLocks returns a fault if the calls have no valid order.
+// checkLocks reports a violation if the calls are not linearizable.
 func checkLocks(h *history, _ []string, excused excuses) []string {
 	slices.SortFunc(h.Locks, func(a, b lockCall) int { return cmp.Compare(a.Time.Start, b.Time.Start) })
 	var ordered, excusable []lockCall

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// check compares a read with the final log. Excuses apply only to reads through the page cache.
+// check compares a read with the final log. Only a read through the page cache may show one of the
+// documented deviations (see totals.go), which check counts in excused.
 func (t logTail) check(records []logRecord, log []byte, excused excuses) (fault string) {
 	needed := map[excuse]bool{}
 	end := t.Offset + len(t.Data)
@@ -46,8 +47,9 @@ func (t logTail) mustSee(r logRecord) bool {
 	return r.Node == t.Node && r.Time.End < t.Time.Start || r.Published < t.Opened
 }
 
-// mayFindMisplaced reports whether the read can find a record where its own node's kernel took the
-// end of the log to be. A descriptor that was opened after the append cannot.
+// mayFindMisplaced reports whether the read can find a record at the wrong offset: where its own node's
+// kernel, which had a stale file size, put the append in the page cache. A descriptor that was opened after
+// the append cannot.
 func (t logTail) mayFindMisplaced(r logRecord) bool {
 	return !t.Direct && r.Node == t.Node && r.KernelOffset != r.offset && r.Time.overlaps(span{t.Opened, t.Time.End})
 }

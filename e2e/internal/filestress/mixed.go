@@ -8,6 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file has the workload of the mixed scenes, in which the processes apply all kinds of calls to a few
+// shared names. Sizes are counted in cells, the 1 KiB units that history.go describes.
+
 const (
 	// sharedNames is even, because renames go between the two names of a pair.
 	sharedNames = 4

@@ -12,8 +12,8 @@ import (
 )
 
 // In this scene, directories change so rarely that the nodes cache them. Each process has one directory, in
-// which it makes a few releases. Release n adds the name n, appends a byte to a log, and replaces a file by
-// one of n bytes.
+// which it publishes a few numbered versions, called releases. Release n adds the name n, appends a byte to
+// a log, and replaces a file by one of n bytes.
 
 const (
 	releasesScene = "releases"
@@ -132,7 +132,8 @@ func checkReleases(h *history, _ []string, _ excuses) (faults []string) {
 	return faults
 }
 
-// pauseNodes pauses random mounts during the scene, each time for about the duration of a lease.
+// pauseNodes pauses random mounts during the scene, each time for about the duration of a node's lease on a
+// cached directory.
 func pauseNodes(t task, m Mounts) error {
 	random := rand.New(rand.NewPCG(t.Seed, t.Round))
 	for began := time.Now(); time.Since(began) < releasesTime; {

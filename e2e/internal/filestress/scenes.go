@@ -11,8 +11,8 @@ type scene struct {
 	// files has the sizes of the files that exist at the start, which are full of zeros.
 	files map[string]int
 	work  func(*worker)
-	// check returns the faults in a history, and counts the excuses that it needs. dirs has the path of the
-	// scene's directory on each node.
+	// check describes each violated guarantee in a history, and counts in excused the documented deviations
+	// (see totals.go) that it has accepted. dirs has the path of the scene's directory on each node.
 	check func(h *history, dirs []string, excused excuses) []string
 }
 

@@ -11,7 +11,8 @@ const (
 	// expiringPause is the shortest pause that may end a session. A session expires 20 s after its last
 	// heartbeat.
 	expiringPause = 18 * time.Second
-	// killGap keeps a standby from exiting, which it does at the fifth crash within a minute.
+	// killGap is the least time between two kills of one mount. Its standby process would give up at the
+	// fifth crash within a minute.
 	killGap = 16 * time.Second
 	// settleTime is how long the processes continue after a kill or a pause. Within that time, the mount
 	// finds out if it has lost its session and locks.

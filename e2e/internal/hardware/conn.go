@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// conn is one end of a connection.
+// conn is one end of a connection. It transfers data in pieces of at most 64 KiB, one at a time (see link.go).
 type conn struct {
 	net.Conn
 	local, remote *Host

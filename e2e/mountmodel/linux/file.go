@@ -81,7 +81,8 @@ func (f *File) Flock(kind uint32) error {
 	return f.k.call(fmt.Sprint("SETLKW ", kind), &r.InHeader, func() fuse.Status { return f.k.FS.SetLkw(nil, &r) })
 }
 
-// Close unmaps and closes the file. The mount receives the RELEASE request later (late-release).
+// Close unmaps and closes the file. The mount receives the RELEASE request later (late-release in
+// coherence/doc.go).
 func (f *File) Close() (err error) {
 	k, in := f.k, f.in
 	if f.granted&fuse.FOPEN_NOFLUSH == 0 {

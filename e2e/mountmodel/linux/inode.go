@@ -57,7 +57,7 @@ func (in *inode) set(a *fuse.Attr, lifetime time.Duration) {
 }
 
 // apply takes the attributes in the reply to a request that was sent at some Kernel.version
-// (discarded-replies, tail-zeroing, late-drop).
+// (discarded-replies, tail-zeroing and late-drop in coherence/doc.go).
 func (in *inode) apply(a *fuse.Attr, lifetime time.Duration, sentAt uint64) {
 	if in.version > sentAt || in.resizing {
 		return
@@ -69,8 +69,9 @@ func (in *inode) apply(a *fuse.Attr, lifetime time.Duration, sentAt uint64) {
 	}
 	in.set(a, lifetime)
 	if resized {
-		// A stall here that lasts until another thread has opened and written the file is a known
-		// limit.
+		// The stall is modeled only if a file that writes pages is open already. A stall that lasts until
+		// another thread has opened and written the file would zero that write, which is a known limit
+		// (docs/guarantees.md).
 		if slices.ContainsFunc(in.files, (*File).writesPages) {
 			in.k.cfg.Delay(Preemption)
 		}

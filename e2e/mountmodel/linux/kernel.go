@@ -10,7 +10,8 @@ import (
 	"strake/internal/task"
 )
 
-// Version describes the behavior that differs between releases of Linux.
+// Version describes the behavior that differs between releases of Linux. Names in parentheses, such as
+// early-unlock, are those of the kernel behaviors that coherence/doc.go lists.
 type Version struct {
 	Name  string
 	Minor uint32 // the minor version of the FUSE protocol
@@ -46,8 +47,9 @@ type Config struct {
 	// Deliver, if not nil, calls serve once a process reads the request, and again for each process
 	// that takes it over.
 	Deliver func(serve func() fuse.Status) fuse.Status
-	// ZeroedLate is called when the bytes of a page are used, after a thread has zeroed a write in it
-	// for an earlier reply that shortened the file (tail-zeroing). No mount can prevent that. The mount
+	// ZeroedLate is called when the bytes of a page are used after this race (tail-zeroing): a thread
+	// applies a reply that shortens the file, and stalls. Another thread writes past the new end. The first
+	// thread then zeroes the rest of the page, including that write. No mount can prevent that. The mount
 	// must let a reader's thread apply the smaller size. It does not learn when that thread has finished,
 	// and it learns of a write only after the bytes are in the page.
 	ZeroedLate func()

@@ -30,7 +30,7 @@ type dentry struct {
 	validUntil time.Time
 }
 
-// restarting repeats a system call once after ESTALE, without cached names (one-restart).
+// restarting repeats a system call once after ESTALE, without cached names (one-restart in coherence/doc.go).
 func restarting(call func(again bool) error) error {
 	if err := call(false); err != syscall.ESTALE {
 		return err

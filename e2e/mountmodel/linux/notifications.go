@@ -60,7 +60,9 @@ func (k *Kernel) ExpireName(dir uint64, last string) {
 	})
 }
 
-// Store implements mount.Kernel for data that cannot be read (store-raises-size).
+// Store implements mount.Kernel for an unreadable buffer, which the mount passes in order to raise the
+// size. It raises the size and waits for the page's lock, but copies no data (store-raises-size in
+// coherence/doc.go).
 func (k *Kernel) Store(node, offset uint64, data []byte) {
 	k.notify("a store", node, func(in *inode) {
 		if end := int(offset) + len(data); end > in.size {

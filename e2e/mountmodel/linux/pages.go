@@ -124,7 +124,7 @@ func (in *inode) awaitWriteBack(p *page) {
 	in.k.until(func() bool { return !slices.ContainsFunc(in.writingBack, blocks) })
 }
 
-// startWriteBack writes a locked page back (cropped-write-back, late-write-back).
+// startWriteBack writes a locked page back (cropped-write-back and late-write-back in coherence/doc.go).
 func (in *inode) startWriteBack(p *page) {
 	k := in.k
 	p.dirty = false

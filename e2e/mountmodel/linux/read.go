@@ -24,7 +24,7 @@ func (f *File) Read(offset, length int) (data []byte, err error) {
 		if err != nil {
 			return nil, err
 		}
-		k.cfg.Delay(Preemption) // late-size-check
+		k.cfg.Delay(Preemption) // late-size-check in coherence/doc.go
 		to := max(at, min(end, in.size, p.offset+len(p.data)))
 		data = append(data, in.bytes(p)[at-p.offset:to-p.offset]...)
 	}

@@ -43,7 +43,8 @@ func (f *File) WriteVector(data []byte, offset, bufferSize int) error {
 	return err
 }
 
-// writePages copies a piece of a write into the pages, and sends it (early-unlock, split-writes).
+// writePages copies a piece of a write into the pages, and sends it (early-unlock and split-writes in
+// coherence/doc.go).
 func (f *File) writePages(data []byte, offset int) (n int, err error) {
 	k, in := f.k, f.in
 	var pages, locked []*page

@@ -6,12 +6,13 @@ import (
 )
 
 // History records which version of each block of a volume was written under which epoch and
-// seq, what the cores claimed, and where the log cut epochs off.
+// seq, what the writers have reported as acknowledged and flushed, and at which seq the metadata log has
+// ended each epoch.
 type History struct {
 	o          *Oracle
 	ID         layout.VolumeID
 	Name       string
-	Stamp      layout.VolumeID // the volume id in its blocks' stamps, which a branch inherits from its origin
+	Stamp      layout.VolumeID // the volume id that its blocks contain (see Fill), which a branch inherits from its origin
 	blocks     [][]version
 	Writers    map[layout.Epoch]*Writer
 	cuts       map[layout.Epoch]layout.Seq // the seq that the epoch starts after, once that is decided

@@ -7,11 +7,12 @@ import (
 	"strake/internal/layout"
 )
 
-// P2: after any crash, a volume equals a prefix of its write order. The log determines the prefix by its last
-// seq, and the history determines its content, block for block.
+// P2: after any crash, a volume equals a prefix of its write order. The metadata log records the last seq
+// of that prefix, and the History determines its content, block for block.
 
-// Opened checks that a writer starts right after what the log decided. A rollback can give a
-// name to another volume at any time, so only the handle shows which was opened.
+// Opened checks that a writer starts right after the last seq that the metadata log has recorded for its
+// epoch. A rollback can give a name to another volume at any time, so only the handle shows which was
+// opened.
 func (o *Oracle) Opened(v *simclient.Volume) *Writer {
 	h := o.Volume(v.ID)
 	w := h.writer(v.Epoch)

@@ -27,7 +27,8 @@ const (
 // keeps its descriptor when its node's process is killed.
 type job struct {
 	name string
-	// ledger and descriptor are what the node has recorded. descriptor is nil until the file is open.
+	// ledger and descriptor are the state that the node has saved for its next process. descriptor is nil
+	// until the file is open.
 	ledger     node.Predecessor
 	descriptor *node.Orphan
 

@@ -8,7 +8,9 @@ import (
 	"strake/internal/files"
 )
 
-// The other names change too often for a node to cache them. So the nodes also watch directories that change only once.
+// This file tests the nodes' caches of names (F-cached in doc.go). The rest of the workload changes its
+// names too often for a node to cache them. So the nodes also poll directories in which one name appears,
+// once.
 
 const (
 	noticesName, postedName = "notices", "posted"

@@ -12,6 +12,9 @@ import (
 	"strake/internal/files/node"
 )
 
+// Nodes write two shared files without locks. They append records to logFile, and write them to fixed,
+// disjoint places (slots) of slotFile. No node may lose or move another's record (F-turns in doc.go).
+
 const (
 	// A record begins with its number. The log's records have at most maxRecord bytes, and maxRecords of
 	// them fit into maxFile.
