@@ -15,8 +15,8 @@ const (
 	// chunk is the size of the largest read or write.
 	chunk = 4 << 20
 	// The reads or writes in flight are limited by their number, and by their bytes: see reserveWindow.
-	minChunks  = 8
-	maxFlights = 128
+	minChunks   = 8
+	maxInFlight = 128
 	// holeStep is how much of a hole is hashed between two reports of progress.
 	holeStep = 16 << 20
 )

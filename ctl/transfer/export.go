@@ -62,7 +62,7 @@ func (o Export) Run(ctx context.Context) (sha256 string, err error) {
 		}
 	}()
 	for e, err := range pieces(o.Volume.Extents(ctx, o.Offset, o.Bytes)) {
-		for err == nil && (len(c.reads) >= maxFlights || c.bytes >= window) {
+		for err == nil && (len(c.reads) >= maxInFlight || c.bytes >= window) {
 			err = c.writeOldest(ctx)
 		}
 		if err != nil {

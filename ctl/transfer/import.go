@@ -138,15 +138,15 @@ func (c *importer) flush(ctx context.Context) error {
 	if err := c.awaitFlush(); err != nil {
 		return err
 	}
-	flights, reached := c.out.take(), Durable{Bytes: max(0, c.at-c.Skip), SHA256: c.sum.String()}
+	pending, reached := c.out.take(), Durable{Bytes: max(0, c.at-c.Skip), SHA256: c.sum.String()}
 	done := make(chan error, 1)
 	c.flushing, c.unflushed = done, 0
-	go func() { done <- c.flushNow(ctx, flights, reached) }()
+	go func() { done <- c.flushNow(ctx, pending, reached) }()
 	return nil
 }
 
-func (c *importer) flushNow(ctx context.Context, flights []flight, reached Durable) error {
-	for _, f := range flights {
+func (c *importer) flushNow(ctx context.Context, pending []pendingRequest, reached Durable) error {
+	for _, f := range pending {
 		if err := f.wait(ctx); err != nil {
 			return err
 		}

@@ -10,13 +10,13 @@ import (
 // writer writes to a volume with several requests in flight, and stores no zero blocks.
 type writer struct {
 	vol     *client.Volume
-	window  int      // the most bytes in flight
-	flights []flight // oldest first
-	bytes   int      // the total size of the requests in flight
+	window  int              // the most bytes in flight
+	pending []pendingRequest // oldest first
+	bytes   int              // the total size of the requests in flight
 }
 
-// flight is a request that was started.
-type flight struct {
+// pendingRequest is a request that was started.
+type pendingRequest struct {
 	bytes int
 	wait  func(context.Context) error
 }
@@ -28,7 +28,7 @@ func (w *writer) write(ctx context.Context, p []byte, off int64) error {
 		if zero {
 			err = w.zero(ctx, off, int64(len(run)))
 		} else if err = w.makeRoom(ctx); err == nil {
-			w.flights = append(w.flights, flight{len(run), w.vol.WriteAsync(run, off).Wait})
+			w.pending = append(w.pending, pendingRequest{len(run), w.vol.WriteAsync(run, off).Wait})
 			w.bytes += len(run)
 		}
 		if err != nil {
@@ -56,14 +56,14 @@ func (w *writer) zero(ctx context.Context, off, n int64) error {
 	}
 	done := make(chan error, 1)
 	go func() { done <- w.vol.WriteZeroes(ctx, start, end-start) }()
-	w.flights = append(w.flights, flight{wait: func(context.Context) error { return <-done }})
+	w.pending = append(w.pending, pendingRequest{wait: func(context.Context) error { return <-done }})
 	return nil
 }
 
 func (w *writer) makeRoom(ctx context.Context) error {
-	for len(w.flights) >= maxFlights || w.bytes >= w.window {
-		oldest := w.flights[0]
-		w.flights, w.bytes = w.flights[1:], w.bytes-oldest.bytes
+	for len(w.pending) >= maxInFlight || w.bytes >= w.window {
+		oldest := w.pending[0]
+		w.pending, w.bytes = w.pending[1:], w.bytes-oldest.bytes
 		if err := oldest.wait(ctx); err != nil {
 			return err
 		}
@@ -72,8 +72,8 @@ func (w *writer) makeRoom(ctx context.Context) error {
 }
 
 // take hands over the requests in flight. The caller waits for each of them once.
-func (w *writer) take() []flight {
-	flights := w.flights
-	w.flights, w.bytes = nil, 0
-	return flights
+func (w *writer) take() []pendingRequest {
+	pending := w.pending
+	w.pending, w.bytes = nil, 0
+	return pending
 }

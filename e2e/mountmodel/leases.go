@@ -15,9 +15,10 @@ import (
 	"strake/internal/files/server"
 )
 
-// notice is a directory that changes once, in one of several ways, while programs poll it. Each is a new
-// directory, because the name server backs off from granting cache leases on one that has changed before.
-type notice struct {
+// watchedDir is a directory that changes once, in one of several ways, while programs poll it. Each is new
+// to the name server, which would otherwise back off after the last change and grant no leases for caching
+// it.
+type watchedDir struct {
 	outside   *node.FS
 	path      string
 	dir, file files.Inode
@@ -33,29 +34,29 @@ type notice struct {
 // replaced.
 func playLeases(w *world) {
 	w.delays.longest, w.namesChange = min(w.delays.longest, 30*time.Millisecond), true
-	var notices []*notice
+	var dirs []*watchedDir
 	for i := range 6 {
-		notices = append(notices, w.newNotice(fmt.Sprint("d", i)))
+		dirs = append(dirs, w.newWatchedDir(fmt.Sprint("d", i)))
 	}
 	net := w.leaseNetwork()
 	paused := w.bootFaulty()
 	machines := []*linux.Kernel{paused.kernel, w.boot(1, setup{})[0]}
 	changers := []*node.FS{w.outside, w.outside, w.nodes[1]}
-	current, done := notices[0], false
+	current, done := dirs[0], false
 	for _, k := range machines {
 		w.start(k, func(t linux.Thread) {
 			for !done {
-				w.checkNotice(t, current)
+				w.checkWatchedDir(t, current)
 				w.sleep(w.upTo(60 * time.Millisecond))
 			}
 		})
 	}
-	for _, current = range notices {
+	for _, current = range dirs {
 		w.sleep(pick(w, 0, w.upTo(time.Second), w.upTo(time.Second)))
 		pause := func() { paused.pause(w.upTo(2 * time.Second)) }
-		trouble, over := pick(w, func() {}, pause, net.cutOff, net.stallLog, net.replaceServer), make(chan struct{})
+		fault, over := pick(w, func() {}, pause, net.cutOff, net.stallLog, net.replaceServer), make(chan struct{})
 		w.rt.Go(func() {
-			trouble()
+			fault()
 			close(over)
 		})
 		w.sleep(w.upTo(5 * time.Millisecond))
@@ -69,7 +70,7 @@ func playLeases(w *world) {
 	w.wait()
 }
 
-func (w *world) checkNotice(t linux.Thread, n *notice) {
+func (w *world) checkWatchedDir(t linux.Thread, n *watchedDir) {
 	wasKnown := n.known
 	isNew, err := n.isNew(t)
 	if !w.ok(err) {
@@ -81,11 +82,11 @@ func (w *world) checkNotice(t linux.Thread, n *notice) {
 	n.known = n.known || isNew
 }
 
-func (w *world) newNotice(path string) *notice {
+func (w *world) newWatchedDir(path string) *watchedDir {
 	ctx := context.Background()
 	dir, err := w.outside.Mkdir(ctx, files.RootInode, path, 0o777, 0, 0)
 	must(err)
-	n := &notice{outside: w.outside, path: path, dir: dir.Inode, file: w.create(file, []byte{1})}
+	n := &watchedDir{outside: w.outside, path: path, dir: dir.Inode, file: w.create(file, []byte{1})}
 	must(w.outside.Rename(ctx, files.RootInode, file, n.dir, file, false))
 	w.create("next", []byte{1, 2})
 	must(w.outside.Rename(ctx, files.RootInode, "next", n.dir, "next", false))
@@ -93,7 +94,7 @@ func (w *world) newNotice(path string) *notice {
 	return n
 }
 
-func (n *notice) byReplacement() {
+func (n *watchedDir) byReplacement() {
 	n.change = func(fs *node.FS) error { return fs.Rename(context.Background(), n.dir, "next", n.dir, file, false) }
 	n.isNew = func(t linux.Thread) (bool, error) {
 		size, err := t.Stat(n.path + "/" + file)
@@ -103,7 +104,7 @@ func (n *notice) byReplacement() {
 
 // byAppend changes a file by an append, which an open detects. Another node makes the append, because a
 // mount's own writes come through its kernel.
-func (n *notice) byAppend() {
+func (n *watchedDir) byAppend() {
 	n.change = func(*node.FS) error {
 		ctx := context.Background()
 		h, err := n.outside.Open(ctx, n.file, true)
@@ -123,7 +124,7 @@ func (n *notice) byAppend() {
 	}
 }
 
-func (n *notice) byNewName() {
+func (n *watchedDir) byNewName() {
 	n.change = func(fs *node.FS) error {
 		_, err := fs.Link(context.Background(), n.file, n.dir, "new")
 		return err
@@ -131,19 +132,19 @@ func (n *notice) byNewName() {
 	n.isNew = func(t linux.Thread) (bool, error) { return exists(t, n.path+"/new") }
 }
 
-func (n *notice) byRemoval() {
+func (n *watchedDir) byRemoval() {
 	n.change = func(fs *node.FS) error { return fs.Remove(context.Background(), n.dir, file, false) }
 	n.isNew = n.isGone
 }
 
-func (n *notice) byMove() {
+func (n *watchedDir) byMove() {
 	n.change = func(fs *node.FS) error {
 		return fs.Rename(context.Background(), files.RootInode, n.path, files.RootInode, "moved-"+n.path, false)
 	}
 	n.isNew = n.isGone
 }
 
-func (n *notice) isGone(t linux.Thread) (bool, error) {
+func (n *watchedDir) isGone(t linux.Thread) (bool, error) {
 	found, err := exists(t, n.path+"/"+file)
 	return !found, err
 }

@@ -80,7 +80,7 @@ func playLosses(w *world) {
 	for range 2 {
 		w.repeat(c.kernel, 3, func(t linux.Thread) {
 			err := c.extend(t)
-			if c.absences > 0 && (err == syscall.EIO || err == syscall.ENOLCK) {
+			if c.sessionLosses > 0 && (err == syscall.EIO || err == syscall.ENOLCK) {
 				w.failed++
 				err = nil
 			}

@@ -21,12 +21,12 @@ const pastExpiry = 25 * time.Second
 // state over to the next in a real ledger.Ledger, the key-value store that survives a mount's crash.
 type faultyMachine struct {
 	*world
-	kernel    *linux.Kernel
-	ledger    *ledger.Ledger
-	takeovers uint64
-	current   *process
-	reading   chan struct{} // is closed while the current process reads requests
-	absences  int           // counts the faults that end a session
+	kernel        *linux.Kernel
+	ledger        *ledger.Ledger
+	takeovers     uint64
+	current       *process
+	reading       chan struct{} // is closed while the current process reads requests
+	sessionLosses int           // counts the faults that end a session
 }
 
 func (w *world) bootFaulty() *faultyMachine {
@@ -112,8 +112,8 @@ func (m *faultyMachine) replaceProcess(after time.Duration) {
 }
 
 // crash sometimes also kills the process that is taking over.
-func (m *faultyMachine) crash(away time.Duration) {
-	m.replaceProcess(away)
+func (m *faultyMachine) crash(downtime time.Duration) {
+	m.replaceProcess(downtime)
 	if m.chance(25) {
 		m.sleep(m.upTo(2 * time.Millisecond))
 		m.replaceProcess(0)
@@ -121,7 +121,7 @@ func (m *faultyMachine) crash(away time.Duration) {
 }
 
 // restart is aborted if the mount does not become idle, like a real restart.
-func (m *faultyMachine) restart(away time.Duration) {
+func (m *faultyMachine) restart(downtime time.Duration) {
 	p := m.current
 	m.trace("process %d is to suspend", m.takeovers)
 	m.stopReading()
@@ -134,17 +134,17 @@ func (m *faultyMachine) restart(away time.Duration) {
 		err = m.kernel.FS.(fusemount.Suspender).Suspend(context.Background(), fusemount.Abilities{UncommittedWrites: true})
 	}
 	if err == nil {
-		m.replaceProcess(away)
+		m.replaceProcess(downtime)
 		return
 	}
 	p.allowWaits()
 	close(m.reading)
 }
 
-func (m *faultyMachine) pause(away time.Duration) {
-	m.trace("process %d pauses for %v", m.takeovers, away)
+func (m *faultyMachine) pause(downtime time.Duration) {
+	m.trace("process %d pauses for %v", m.takeovers, downtime)
 	m.current.stop()
-	m.sleep(away)
+	m.sleep(downtime)
 	m.current.proceed()
 }
 
@@ -155,12 +155,12 @@ func (m *faultyMachine) injectFaults(percentLong int) {
 			for due := m.calls + m.random.IntN(20); m.calls < due; {
 				m.sleep(m.upTo(time.Millisecond + (m.now-m.returnedAt)/4))
 			}
-			away := m.upTo(pick(m.world, time.Millisecond, 2*time.Second))
+			downtime := m.upTo(pick(m.world, time.Millisecond, 2*time.Second))
 			if m.chance(percentLong) {
-				away = pastExpiry
-				m.absences++
+				downtime = pastExpiry
+				m.sessionLosses++
 			}
-			pick(m.world, m.crash, m.crash, m.restart, m.pause)(away)
+			pick(m.world, m.crash, m.crash, m.restart, m.pause)(downtime)
 			m.awaitProcess()
 			m.sleep(time.Microsecond) // A process resumes the unanswered requests before it can be asked to suspend.
 		}

@@ -39,8 +39,8 @@ type chunkServer struct {
 	failing      bool          // the disk fails its calls, or is about to
 	failed       bool          // the store has reported that failure
 	hang         hang
-	cut          *powerCut // armed, and waiting for a call to interrupt
-	calls        []*flight // in flight to this incarnation
+	cut          *powerCut      // armed, and waiting for a call to interrupt
+	calls        []*pendingCall // in flight to this incarnation
 	janitors     []*simclient.Client
 	names        *nameServer                         // nil means none
 	rt           *fiber.Runtime                      // runs the rebuilds
@@ -112,8 +112,8 @@ func (c *chunkServer) endIncarnation(left *disk.Disk) {
 	}
 }
 
-// flight is one call in flight to a chunk server.
-type flight struct {
+// pendingCall is one call in flight to a chunk server.
+type pendingCall struct {
 	s        *Sim
 	from     *des.Process
 	to       *chunkServer
@@ -122,12 +122,12 @@ type flight struct {
 }
 
 // reset notifies the caller that the connection broke, unless the network loses the message.
-func (f *flight) reset() {
+func (f *pendingCall) reset() {
 	f.s.net.Send(f.to.Node, f.from.Node, des.KindControl, true, func() { f.finish(nil, errs.New(errs.Unavailable, "", "%v: connection refused", f.to)) })
 }
 
 // finish delivers the reply to the caller at most once, and only if the caller is still alive.
-func (f *flight) finish(r *simclient.ChunkReply, err error) {
+func (f *pendingCall) finish(r *simclient.ChunkReply, err error) {
 	if !f.over {
 		f.over = true
 		f.answered(r, err)
@@ -137,7 +137,7 @@ func (f *flight) finish(r *simclient.ChunkReply, err error) {
 // call sends a request from a process to a chunk server.
 func (s *Sim) call(from *des.Process, to *chunkServer, request any, done func(*simclient.ChunkReply, error)) {
 	incarnation := from.Incarnation
-	f := &flight{s: s, from: from, to: to, answered: func(r *simclient.ChunkReply, err error) {
+	f := &pendingCall{s: s, from: from, to: to, answered: func(r *simclient.ChunkReply, err error) {
 		if from.Incarnation == incarnation {
 			from.Do(func() { done(r, err) })
 		}
@@ -171,7 +171,7 @@ func (s *Sim) call(from *des.Process, to *chunkServer, request any, done func(*s
 }
 
 // live returns the server's calls, and drops the finished ones once there are many.
-func (c *chunkServer) live() []*flight {
+func (c *chunkServer) live() []*pendingCall {
 	if len(c.calls) < 64 {
 		return c.calls
 	}
@@ -185,7 +185,7 @@ func (c *chunkServer) live() []*flight {
 }
 
 // serve executes a call when the device is free, and sends the reply.
-func (c *chunkServer) serve(request any, f *flight, k des.Kind) {
+func (c *chunkServer) serve(request any, f *pendingCall, k des.Kind) {
 	incarnation := c.Incarnation
 	start := max(c.busyUntil, c.Loop.Now)
 	c.busyUntil = start + c.cost(request) + c.slowness
@@ -213,7 +213,7 @@ func (c *chunkServer) serve(request any, f *flight, k des.Kind) {
 }
 
 // onDisk executes a call that involves the disk, and sends the reply.
-func (c *chunkServer) onDisk(request any, f *flight, k des.Kind) {
+func (c *chunkServer) onDisk(request any, f *pendingCall, k des.Kind) {
 	if c.hang.until > c.Loop.Now && !c.hang.caught {
 		c.s.Rare("a call met a disk that hangs")
 		c.afterHang(func() { c.onDisk(request, f, k) })
@@ -232,7 +232,7 @@ func (c *chunkServer) onDisk(request any, f *flight, k des.Kind) {
 	c.afterHang(func() { c.answer(f, k, r, err) })
 }
 
-func (c *chunkServer) answer(f *flight, k des.Kind, r *simclient.ChunkReply, err error) {
+func (c *chunkServer) answer(f *pendingCall, k des.Kind, r *simclient.ChunkReply, err error) {
 	c.s.net.Send(c.Node, f.from.Node, k, true, func() { f.finish(r, err) })
 }
 
@@ -252,8 +252,8 @@ func (c *chunkServer) arm() {
 	}
 }
 
-// underCut runs a call, and triggers the power cut during it if one is armed.
-func (c *chunkServer) underCut(single bool, call func() error) error {
+// withPowerCut runs a call, and triggers the power cut during it if one is armed.
+func (c *chunkServer) withPowerCut(single bool, call func() error) error {
 	cut := c.cut
 	if cut == nil || c.s.stores.Mode == disk.ModeData && !single {
 		return call()

@@ -68,7 +68,7 @@ func (c *chunkServer) append(q *simclient.Append) error {
 	}
 	err = c.store.Append(store.Append{Ref: q.Ref, Epoch: q.Epoch, Header: q.Header, Payload: q.Payload, Digest: q.Digest})
 	if err == nil && q.Durable {
-		err = c.underCut(true, func() error { return c.store.Sync(q.Epoch, c.store.Incarnation(), []frame.ShardRef{q.Ref}) })
+		err = c.withPowerCut(true, func() error { return c.store.Sync(q.Epoch, c.store.Incarnation(), []frame.ShardRef{q.Ref}) })
 	}
 	if err == nil {
 		c.s.Accepted("an append", q.Ref.ShardKey, q.Epoch)
@@ -81,7 +81,7 @@ func (c *chunkServer) sync(q *simclient.Sync) error {
 	if q.Device != c.device {
 		return errs.New(errs.NotHere, "sync", "device %d is not on this server", q.Device)
 	}
-	err := c.underCut(len(q.Shards) == 1, func() error { return c.store.Sync(q.Epoch, q.Incarnation, q.Shards) })
+	err := c.withPowerCut(len(q.Shards) == 1, func() error { return c.store.Sync(q.Epoch, q.Incarnation, q.Shards) })
 	for _, ref := range q.Shards {
 		if err == nil {
 			c.s.Accepted("a sync", ref.ShardKey, q.Epoch)
@@ -147,7 +147,7 @@ func (c *chunkServer) fence(shard *pb.ShardRef, e layout.Epoch) *pb.FenceReply {
 		return &pb.FenceReply{Shard: shard, Done: true, Kind: uint32(errs.NotHere), Wiped: true, Message: "the device is not on this server"}
 	}
 	var list []store.Fenced
-	err := c.underCut(true, func() (err error) {
+	err := c.withPowerCut(true, func() (err error) {
 		list, err = c.store.Fence(ref, e)
 		return err
 	})

@@ -55,7 +55,7 @@ func (s *Sim) converge() {
 		s.checkRacks()
 	}
 	if s.Err == nil {
-		s.meta.agree()
+		s.meta.checkReplicasAgree()
 		s.CheckSeals(s.meta.view())
 		s.checkSpace()
 	}
@@ -196,13 +196,13 @@ func (s *Sim) unsettled() (what string) {
 		what += fmt.Sprintf(" segment %d lacks shards (%v, lost %b:%s)", id, g.State, g.Lost, s.places(&g))
 	}
 	what += s.strayText()
-	if g := s.lingering(); g != nil {
+	if g := s.leftoverVolume(); g != nil {
 		what += fmt.Sprintf(" volume %d lingers", g.ID)
 	}
-	if id := s.outlived(); id != 0 {
+	if id := s.leftoverSegment(); id != 0 {
 		what += fmt.Sprintf(" segment %d of a purged volume is needed no more", id)
 	}
-	if id := s.behind(); id != 0 {
+	if id := s.laggingBranch(); id != 0 {
 		what += fmt.Sprintf(" volume %d is behind its origin", id)
 	}
 	if id := s.offTier(); id != 0 {
@@ -212,7 +212,7 @@ func (s *Sim) unsettled() (what string) {
 	if id := s.reshaping(); id != 0 {
 		what += fmt.Sprintf(" volume %d has data in a former geometry", id)
 	}
-	if id := s.pinning(); id != 0 {
+	if id := s.pinningSession(); id != 0 {
 		what += fmt.Sprintf(" session %d keeps a snapshot open", id)
 	}
 	if freeing, _ := v.Freeing(0, 0); len(freeing) > 0 {

@@ -32,8 +32,8 @@ func (s *Sim) fileDisaster(index layout.VolumeID) {
 	}
 }
 
-// stage runs work in a client's process, and waits for it.
-func (s *Sim) stage(what string, cell *simclient.Client, work func()) {
+// runInClient runs work in a client's process, and waits for it.
+func (s *Sim) runInClient(what string, cell *simclient.Client, work func()) {
 	if s.Err != nil {
 		return
 	}
@@ -85,14 +85,14 @@ func (s *Sim) restoreMetadata(index layout.VolumeID) {
 	if s.Chance(500) {
 		s.restartNameServer()
 	}
-	s.stage("the work after the backup", cell, d.Churn)
+	s.runInClient("the work after the backup", cell, d.Churn)
 	moved := slices.ContainsFunc(named, func(id layout.SegmentID) bool {
 		segment, exists := s.meta.view().Segment(id)
 		return !exists || segment.Retired != 0
 	})
 	s.meta.restore(saved)
 	s.Run(s.Now+s.Between(0, quietPeriod), func() bool { return false })
-	s.stage("the check after a restore", cell, func() { d.CheckRestored(moved) })
+	s.runInClient("the check after a restore", cell, func() { d.CheckRestored(moved) })
 	if s.opts.Seed%3 == 1 && !s.files.Cache { // A cache may lose any name.
 		s.replaceIdleNameServer(d, cell)
 	}
@@ -106,7 +106,7 @@ func (s *Sim) replaceIdleNameServer(d *filework.Disaster, cell *simclient.Client
 	s.cutOffFromLeader(old, cutOff)
 	s.Run(s.Now+cutOff, func() bool { return s.newestHost != old })
 	if s.newestHost != old {
-		s.stage("the check of a replaced name server", cell, d.CheckReplaced)
+		s.runInClient("the check of a replaced name server", cell, d.CheckReplaced)
 	}
 }
 
@@ -163,7 +163,7 @@ func (m *metaService) restore(saved *server.Machine) {
 func (s *Sim) loseIndexBlock(index layout.VolumeID) {
 	d, cell := s.beginDisaster()
 	if s.Chance(500) {
-		s.stage("the work before the loss", cell, d.Churn)
+		s.runInClient("the work before the loss", cell, d.Churn)
 	}
 	s.meta.backUp() // the backup finalizes the index's segments, so that their blocks are in the shards' files
 	var segments []*state.Segment
@@ -190,5 +190,5 @@ func (s *Sim) loseIndexBlock(index layout.VolumeID) {
 	s.Rare("a block of the index lost")
 	s.restartNameServer()
 	s.Run(s.Now+2*quietPeriod, func() bool { return false })
-	s.stage("the salvage", cell, func() { d.CheckSalvage(cell) })
+	s.runInClient("the salvage", cell, func() { d.CheckSalvage(cell) })
 }

@@ -64,7 +64,7 @@ func (s *Sim) playFiles() {
 		s.Fail("F-end: an empty file system keeps %d data volumes and %d snapshots", len(s.meta.view().DataVolumes(index.ID)),
 			len(slices.Collect(s.meta.view().NewestFirst(index.ID))))
 	}
-	s.meta.agree()
+	s.meta.checkReplicasAgree()
 	s.files.CheckNames()
 	s.files.CheckLocks()
 	s.fileDisaster(index.ID)

@@ -204,8 +204,8 @@ func (r *metaReplica) restart() {
 	r.m.s.Note("metadata server restarts", uint64(r.number))
 }
 
-// agree checks that all metadata servers reach the same, valid state.
-func (m *metaService) agree() {
+// checkReplicasAgree checks that all metadata servers reach the same, valid state.
+func (m *metaService) checkReplicasAgree() {
 	for _, r := range m.replicas {
 		r.catchUp(len(m.log))
 		if !bytes.Equal(m.replicas[0].snapshot(), r.snapshot()) {

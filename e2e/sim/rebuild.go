@@ -61,7 +61,7 @@ func (c *chunkServer) rebuild(q *rebuildShard, done func(*pb.RebuiltShard, error
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		q.cancel = cancel
-		w := janitor.Work{Device: &janitor.Device{ID: c.device, Store: cutStore{c.store, c, rt}, Sched: immediateScheduler{}, Logger: c.s.mismatchLog()}, Coders: &c.s.bench.coders,
+		w := janitor.Work{Device: &janitor.Device{ID: c.device, Store: powerCutStore{c.store, c, rt}, Sched: immediateScheduler{}, Logger: c.s.mismatchLog()}, Coders: &c.s.bench.coders,
 			Remote: remote{c, rt, key}, Pace: func(ctx context.Context, _ int64) error { return ctx.Err() }, Together: oneByOne}
 		out := w.Rebuild(ctx, r)
 		if rt.Alive() {
@@ -142,19 +142,19 @@ func (r remote) List(_ context.Context, addr string, ref frame.ShardRef, from la
 	return reply.Bytes, reply.Next, nil
 }
 
-// cutStore wraps a store for a fiber, so that its calls can trigger an armed power cut.
-type cutStore struct {
+// powerCutStore wraps a store for a fiber, so that its calls can trigger an armed power cut.
+type powerCutStore struct {
 	*store.Store
 	c  *chunkServer
 	rt *fiber.Runtime
 }
 
-func (s cutStore) under(call func() error) error {
+func (s powerCutStore) under(call func() error) error {
 	s.c.waitHang(s.rt)
 	if !s.rt.Alive() {
 		return errs.New(errs.Canceled, "", "the server is no more")
 	}
-	err := s.c.underCut(true, call)
+	err := s.c.withPowerCut(true, call)
 	s.c.noteDeviceFailure()
 	if s.c.cut != nil && s.c.cut.left != nil {
 		s.c.s.Rare("a power cut in the middle of a rebuild")
@@ -164,11 +164,11 @@ func (s cutStore) under(call func() error) error {
 	return err
 }
 
-func (s cutStore) Create(spec store.ShardSpec) error {
+func (s powerCutStore) Create(spec store.ShardSpec) error {
 	return s.under(func() error { return s.Store.Create(spec) })
 }
 
-func (s cutStore) Delete(ref frame.ShardRef) error {
+func (s powerCutStore) Delete(ref frame.ShardRef) error {
 	err := s.under(func() error { return s.Store.Delete(ref) })
 	s.c.s.Note("superseded", uint64(s.c.number), uint64(ref.Segment)<<8|uint64(ref.Shard), uint64(ref.Generation), uint64(errs.KindOf(err)))
 	s.c.s.Rare("an older generation made way for a rebuild")
@@ -176,19 +176,19 @@ func (s cutStore) Delete(ref frame.ShardRef) error {
 	return err
 }
 
-func (s cutStore) Discard(ref frame.ShardRef) error {
+func (s powerCutStore) Discard(ref frame.ShardRef) error {
 	return s.under(func() error { return s.Store.Discard(ref) })
 }
 
-func (s cutStore) Fill(ref frame.ShardRef, units []store.Unit, turns store.Turns) error {
+func (s powerCutStore) Fill(ref frame.ShardRef, units []store.Unit, turns store.Turns) error {
 	return s.under(func() error { return s.Store.Fill(ref, units, turns) })
 }
 
-func (s cutStore) Record(ref frame.ShardRef, units []store.Unit) error {
+func (s powerCutStore) Record(ref frame.ShardRef, units []store.Unit) error {
 	return s.under(func() error { return s.Store.Record(ref, units) })
 }
 
-func (s cutStore) Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error {
+func (s powerCutStore) Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error {
 	return s.under(func() error { return s.Store.Mend(ref, last, seal) })
 }
 

@@ -54,10 +54,10 @@ type Result struct {
 // Bench holds the state that seeds share, which is expensive to create and the same for all. Only one run at
 // a time may use it.
 type Bench struct {
-	plant   disk.Factory
-	coders  erasure.Set
-	builder *build.Builder
-	pool    fiber.Pool
+	diskFactory disk.Factory
+	coders      erasure.Set
+	builder     *build.Builder
+	pool        fiber.Pool
 }
 
 // Close releases the bench's resources.
@@ -197,7 +197,7 @@ func (s *Sim) build() {
 		servers = 2 * tierServers
 	}
 	for i := range servers {
-		disk, err := s.bench.plant.New(i+1, s.stores)
+		disk, err := s.bench.diskFactory.New(i+1, s.stores)
 		if err != nil {
 			s.Fail("format device: %v", err)
 			return

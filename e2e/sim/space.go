@@ -20,12 +20,12 @@ func (s *Sim) settled() bool {
 	orphans, _ := v.Unrecovered(0, 1)
 	freeing, _ := v.Freeing(0, 1)
 	return len(unfinalized)+len(deletable)+len(allocated)+len(orphans)+len(freeing) == 0 &&
-		s.lingering() == nil && s.awaitingRebuild() == 0 && s.strays() == 0 && s.outlived() == 0 && s.pinning() == 0 && s.behind() == 0 && s.offTier() == 0 && s.reshaping() == 0
+		s.leftoverVolume() == nil && s.awaitingRebuild() == 0 && s.strays() == 0 && s.leftoverSegment() == 0 && s.pinningSession() == 0 && s.laggingBranch() == 0 && s.offTier() == 0 && s.reshaping() == 0
 }
 
-// behind returns a branch that may still refer to segments which only the former map of its origin snapshot
-// used, or 0.
-func (s *Sim) behind() layout.VolumeID {
+// laggingBranch returns a branch that may still refer to segments which only the former map of its origin
+// snapshot used, or 0.
+func (s *Sim) laggingBranch() layout.VolumeID {
 	view := s.meta.view()
 	list, _ := view.Purged(0, 0)
 	view.EachVolume(func(v *state.Volume) { list = append(list, *v) })
@@ -37,9 +37,9 @@ func (s *Sim) behind() layout.VolumeID {
 	return 0
 }
 
-// pinning returns a session that keeps a snapshot open, or 0. A dead reader's session outlasts its TTL if the
-// leader's clock has fallen behind.
-func (s *Sim) pinning() layout.SessionID {
+// pinningSession returns a session that keeps a snapshot open, or 0. A dead reader's session outlasts its
+// TTL if the leader's clock has fallen behind.
+func (s *Sim) pinningSession() layout.SessionID {
 	for _, session := range s.meta.view().Sessions() {
 		if len(session.Pins) > 0 {
 			return session.ID
@@ -48,9 +48,9 @@ func (s *Sim) pinning() layout.SessionID {
 	return 0
 }
 
-// lingering returns a purged (permanently deleted) volume that still exists although nothing depends on it,
-// or nil.
-func (s *Sim) lingering() *state.Volume {
+// leftoverVolume returns a purged (permanently deleted) volume that still exists although nothing depends
+// on it, or nil.
+func (s *Sim) leftoverVolume() *state.Volume {
 	page, _ := s.meta.view().Purged(0, 0)
 	for i := range page {
 		stands := false
@@ -64,9 +64,9 @@ func (s *Sim) lingering() *state.Volume {
 	return nil
 }
 
-// outlived returns a segment of a purged volume that still exists although no snapshot needs it, or 0. The
-// state does not list such segments. The planner finds them volume by volume.
-func (s *Sim) outlived() layout.SegmentID {
+// leftoverSegment returns a segment of a purged volume that still exists although no snapshot needs it, or
+// 0. The state does not list such segments. The planner finds them volume by volume.
+func (s *Sim) leftoverSegment() layout.SegmentID {
 	v := s.meta.view()
 	purged, _ := v.Purged(0, 0)
 	for i := range purged {

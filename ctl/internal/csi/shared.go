@@ -12,7 +12,7 @@ import (
 // A shared volume is a strake file system. Any number of nodes write it, so I1 to I4 in doc.go do not apply.
 
 // checkKind rejects options that the requested kind of volume does not support.
-func (o order) checkKind() error {
+func (o createRequest) checkKind() error {
 	switch {
 	case !o.shared && o.cache:
 		return invalid("parameter cache needs a shared file system").WithHint("use ReadWriteMany")
@@ -24,7 +24,7 @@ func (o order) checkKind() error {
 	return nil
 }
 
-func (c *controller) createShared(ctx context.Context, o order) (client.VolumeInfo, error) {
+func (c *controller) createShared(ctx context.Context, o createRequest) (client.VolumeInfo, error) {
 	v := o.volume
 	options := client.FileSystemOptions{Size: o.size, K: v.K, M: v.M, Class: o.Class, Tier: v.Tier, Overcommit: v.Overcommit, Cache: o.cache}
 	if _, err := c.cell.CreateFileSystem(ctx, o.id.volume(), options); err != nil {
@@ -35,7 +35,7 @@ func (c *controller) createShared(ctx context.Context, o order) (client.VolumeIn
 
 // checkUnused checks that an existing file system was left by an interrupted CreateVolume, and does not
 // belong to another user (I9).
-func (c *controller) checkUnused(ctx context.Context, o order) error {
+func (c *controller) checkUnused(ctx context.Context, o createRequest) error {
 	switch fs, err := c.cell.FileSystem(ctx, o.id.volume()); {
 	case err != nil:
 		return err

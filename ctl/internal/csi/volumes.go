@@ -12,8 +12,8 @@ import (
 	"strake/internal/layout"
 )
 
-// order is a CreateVolume request that has been checked.
-type order struct {
+// createRequest is a CreateVolume request that has been checked.
+type createRequest struct {
 	parameters
 	name     string
 	id       id
@@ -25,7 +25,7 @@ type order struct {
 
 // CreateVolume writes the record last. A volume without a record was left by an interrupted call.
 func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeRequest) (*spec.CreateVolumeResponse, error) {
-	o, err := c.orderOf(ctx, r)
+	o, err := c.parseCreateRequest(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeReque
 	return &spec.CreateVolumeResponse{Volume: volume}, err
 }
 
-func (c *controller) orderOf(ctx context.Context, r *spec.CreateVolumeRequest) (o order, err error) {
+func (c *controller) parseCreateRequest(ctx context.Context, r *spec.CreateVolumeRequest) (o createRequest, err error) {
 	a, err := combinedAccess(r.VolumeCapabilities)
 	if err := cmp.Or(required("name", r.Name), err, o.read(r.Parameters, storageClassKeys), o.read(r.MutableParameters, attributesClassKeys)); err != nil {
 		return o, err
@@ -116,14 +116,14 @@ func (c *controller) checkClass(ctx context.Context, class string) error {
 
 // origin returns the snapshot that the volume is a clone of, or "". A source volume gets a
 // temporary one.
-func (o order) origin() string {
+func (o createRequest) origin() string {
 	if o.source.Volume != "" && o.source.Snapshot == "" {
 		return o.source.at(clonePrefix + hashOf(o.id.String())).String()
 	}
 	return o.source.String()
 }
 
-func (c *controller) create(ctx context.Context, o order) (info client.VolumeInfo, err error) {
+func (c *controller) create(ctx context.Context, o createRequest) (info client.VolumeInfo, err error) {
 	if o.shared {
 		return c.createShared(ctx, o)
 	}
@@ -156,7 +156,7 @@ func (c *controller) create(ctx context.Context, o order) (info client.VolumeInf
 }
 
 // finishClone gives a clone the tier, the size and the reserved space that were requested.
-func (c *controller) finishClone(ctx context.Context, o order, info *client.VolumeInfo) (err error) {
+func (c *controller) finishClone(ctx context.Context, o createRequest, info *client.VolumeInfo) (err error) {
 	if !o.inTier(*info) {
 		if _, err = c.cell.MoveVolume(ctx, o.id.volume(), client.MoveOptions{Tier: o.volume.Tier, Overcommit: o.volume.Overcommit}); err != nil {
 			return err
@@ -176,19 +176,19 @@ func (c *controller) finishClone(ctx context.Context, o order, info *client.Volu
 }
 
 // dropTemporaryOrigin removes the snapshot of a source volume. The cell keeps what the clone needs.
-func (c *controller) dropTemporaryOrigin(ctx context.Context, o order) error {
+func (c *controller) dropTemporaryOrigin(ctx context.Context, o createRequest) error {
 	if o.origin() == o.source.String() {
 		return nil
 	}
 	return ignore(errs.NotFound, c.cell.RemoveSnapshot(ctx, o.origin()))
 }
 
-func (o order) inTier(info client.VolumeInfo) bool {
+func (o createRequest) inTier(info client.VolumeInfo) bool {
 	return o.volume.Tier == "" || o.volume.Tier == info.Tier
 }
 
 // matches checks that an existing volume is the one that was requested. Error: AlreadyExists.
-func (o order) matches(r record, info client.VolumeInfo) error {
+func (o createRequest) matches(r record, info client.VolumeInfo) error {
 	unfinished, empty := r.Name == "", o.origin() == ""
 	var how string
 	switch limit := o.capacity.GetLimitBytes(); {

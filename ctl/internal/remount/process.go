@@ -28,9 +28,9 @@ const (
 	standby   role = "standby"
 )
 
-// orders are the parameters that a mount passes to a process that it starts. Their encoding is a stable
+// startupParams are what a mount passes to a process that it starts. Their encoding is a stable
 // format: later releases must read what this one has written.
-type orders struct {
+type startupParams struct {
 	Role role `json:"role"`
 	// Content identifies what is mounted, and Device the mount itself.
 	Content string `json:"content"`
@@ -69,7 +69,7 @@ type Process struct {
 	Connection *fusemount.Connection
 
 	options Options
-	orders  orders
+	params  startupParams
 	// serving is closed when the process serves the mount.
 	serving chan struct{}
 	// tasks keep a standby running and answer commands, until cancel ends tasksCtx.
@@ -86,22 +86,22 @@ type Process struct {
 func Join(ctx context.Context, o Options) (*Process, error) {
 	p := &Process{options: o, serving: make(chan struct{})}
 	if text := os.Getenv(roleVariable); text != "" {
-		if err := errors.Join(os.Unsetenv(roleVariable), json.Unmarshal([]byte(text), &p.orders)); err != nil {
+		if err := errors.Join(os.Unsetenv(roleVariable), json.Unmarshal([]byte(text), &p.params)); err != nil {
 			return nil, errs.As(err, errs.Version, "read %s", roleVariable)
 		}
 	}
-	for _, fd := range append([]int{p.orders.Lifeline, p.orders.Requester}, p.orders.Connection...) {
+	for _, fd := range append([]int{p.params.Lifeline, p.params.Requester}, p.params.Connection...) {
 		if fd > unix.Stderr {
 			unix.CloseOnExec(fd)
 		}
 	}
 	var err error
-	switch p.orders.Role {
+	switch p.params.Role {
 	case first:
-		p.orders.WorkDir, _ = os.Getwd() // Without one, only absolute paths can have worked.
+		p.params.WorkDir, _ = os.Getwd() // Without one, only absolute paths can have worked.
 		p.Connection, err = fusemount.NewConnection()
 	case successor:
-		p.Connection, err = fusemount.Inherit(p.orders.Connection)
+		p.Connection, err = fusemount.Inherit(p.params.Connection)
 	case standby:
 		err = p.standBy(ctx)
 	}
@@ -110,10 +110,10 @@ func Join(ctx context.Context, o Options) (*Process, error) {
 
 // First reports whether this process creates the mount. For any other process the mount already exists, and
 // no user waits for the process's output.
-func (p *Process) First() bool { return p.orders.Role == first }
+func (p *Process) First() bool { return p.params.Role == first }
 
 // TakesOver reports whether programs are waiting for this process to serve them.
-func (p *Process) TakesOver() bool { return p.orders.Role == successor || p.orders.Role == standby }
+func (p *Process) TakesOver() bool { return p.params.Role == successor || p.params.Role == standby }
 
 // Verify takes the ID of the content that the process has opened, and must be called before serving it. The
 // kernel keeps its cached names and pages, so a mount can never switch to different content. A trial that
@@ -121,10 +121,10 @@ func (p *Process) TakesOver() bool { return p.orders.Role == successor || p.orde
 func (p *Process) Verify(content string) error {
 	switch {
 	case p.First():
-		p.orders.Content = content
-	case content != p.orders.Content:
+		p.params.Content = content
+	case content != p.params.Content:
 		return errs.New(errs.Conflict, "", "the name now stands for something else than what is mounted").WithHint("unmount it, and mount it again")
-	case p.orders.Role == trial:
+	case p.params.Role == trial:
 		_ = json.NewEncoder(os.Stdout).Encode(fusemount.Abilities{UncommittedWrites: true}) // Without them, the mount assumes none.
 		return ErrDone
 	}
@@ -132,14 +132,14 @@ func (p *Process) Verify(content string) error {
 }
 
 // Content returns what the mount's first process has given to Verify.
-func (p *Process) Content() string { return p.orders.Content }
+func (p *Process) Content() string { return p.params.Content }
 
 // KeepWaiting protects a mount as soon as the process has taken it over, without waiting for the cell,
 // which may be down. Keep continues the protection. The caller must call stop in any case.
 func (p *Process) KeepWaiting(ctx context.Context) (stop func()) {
 	tasksCtx, cancel := context.WithCancel(ctx)
 	p.tasksCtx, p.cancel = tasksCtx, cancel
-	if p.orders.Role == successor { // It still has its former standby, which takes over if this program fails.
+	if p.params.Role == successor { // It still has its former standby, which takes over if this program fails.
 		p.tasks.Go(func() { p.confirm(tasksCtx) })
 	} else {
 		p.protect()
@@ -147,7 +147,7 @@ func (p *Process) KeepWaiting(ctx context.Context) (stop func()) {
 	p.answerCommands()
 	return func() {
 		p.stop()
-		if p.orders.Role == successor && !p.Serves() && ctx.Err() != nil {
+		if p.params.Role == successor && !p.Serves() && ctx.Err() != nil {
 			p.stopFormerStandby()
 		}
 	}
@@ -155,10 +155,10 @@ func (p *Process) KeepWaiting(ctx context.Context) (stop func()) {
 
 // Keep protects a mount that is serving, until stop is called.
 func (p *Process) Keep(ctx context.Context) (stop func()) {
-	switch p.orders.Role {
+	switch p.params.Role {
 	case first:
 		p.tasksCtx, p.cancel = context.WithCancel(ctx)
-		p.orders.Device = deviceOf(p.Connection.Dir())
+		p.params.Device = deviceOf(p.Connection.Dir())
 		p.protect()
 		p.answerCommands()
 	case successor:
@@ -200,16 +200,16 @@ func (p *Process) stop() {
 	p.tasks.Wait()
 }
 
-// ordersFor returns the orders for another process, without its descriptors.
-func (p *Process) ordersFor(r role) orders {
-	return orders{Role: r, Content: p.orders.Content, Device: p.orders.Device, WorkDir: p.orders.WorkDir}
+// paramsFor returns the parameters for another process, without its descriptors.
+func (p *Process) paramsFor(r role) startupParams {
+	return startupParams{Role: r, Content: p.params.Content, Device: p.params.Device, WorkDir: p.params.WorkDir}
 }
 
-// environment returns the environment for a process with the given orders. At startup, the program searches
+// environment returns the environment for a process with the given parameters. At startup, the program searches
 // some directories for credentials, and one of its libraries searches for Go's sources. Variables that
 // point into the mount are replaced with a nonexistent path, because the first process did not see the
 // mount's files there either.
-func (p *Process) environment(o orders) []string {
+func (p *Process) environment(o startupParams) []string {
 	const nowhere = "/proc/nonexistent" // Not even root can create it.
 	env := os.Environ()
 	config, _ := os.UserConfigDir() // Without one, no process looks there.
@@ -224,12 +224,12 @@ func (p *Process) environment(o orders) []string {
 }
 
 // isOnMount reports whether resolving a path passes through the mount.
-func (p *Process) isOnMount(path string) bool { return fusemount.PassesThrough(path, p.orders.Device) }
+func (p *Process) isOnMount(path string) bool { return fusemount.PassesThrough(path, p.params.Device) }
 
 // workDir returns the directory in which another process should start. It must not be inside the mount,
 // because at that moment there may be no process that serves the mount.
 func (p *Process) workDir() string {
-	dir := p.orders.WorkDir
+	dir := p.params.WorkDir
 	if dir == "" || p.isOnMount(dir) {
 		return "/"
 	}

@@ -40,7 +40,7 @@ const (
 
 // listen returns nil if it fails.
 func (p *Process) listen() *net.UnixListener {
-	listener, _ := net.ListenUnix("unix", addressOf(p.orders.Device))
+	listener, _ := net.ListenUnix("unix", addressOf(p.params.Device))
 	return listener
 }
 
@@ -82,7 +82,7 @@ func (p *Process) serveRequest(ctx context.Context, conn *net.UnixConn) error {
 	if err := errors.Join(conn.SetReadDeadline(time.Now().Add(requestTimeout)), json.NewDecoder(conn).Decode(&r)); err != nil {
 		return errs.As(err, errs.InvalidArgument, "read the request")
 	}
-	if err := checkProgram(r.Program, p.orders.Device); err != nil {
+	if err := checkProgram(r.Program, p.params.Device); err != nil {
 		return err
 	}
 	program, err := openProgram(r.Program, peer, conn)
@@ -120,7 +120,7 @@ func (p *Process) try(ctx context.Context, program *executable.Program, stdout i
 	defer cancel()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program.Path)
-	cmd.Args, cmd.Env, cmd.Dir = os.Args, p.environment(p.ordersFor(trial)), p.workDir()
+	cmd.Args, cmd.Env, cmd.Dir = os.Args, p.environment(p.paramsFor(trial)), p.workDir()
 	cmd.Stdout, cmd.Stderr = stdout, &stderr
 	cmd.Cancel = func() error { return fusemount.AsOriginalUser(cmd.Process.Kill) }
 	var err error
@@ -161,7 +161,7 @@ func causeIn(stderr []byte) string {
 func (p *Process) replace(ctx context.Context, program *executable.Program, next fusemount.Abilities, requester *net.UnixConn) error {
 	p.replacing.Lock()
 	defer p.replacing.Unlock()
-	o, copies, err := p.successorOrders(requester)
+	o, copies, err := p.successorParams(requester)
 	defer closeAll(copies)
 	if err != nil {
 		return err
@@ -186,8 +186,9 @@ func (p *Process) replace(ctx context.Context, program *executable.Program, next
 	panic(fmt.Errorf("the mount is suspended, and can execute no program: %w", err)) // Its standby takes over.
 }
 
-// successorOrders returns orders with copies of the descriptors, which the caller must close. The caller holds replacing.
-func (p *Process) successorOrders(requester *net.UnixConn) (o orders, copies []int, err error) {
+// successorParams returns the successor's parameters, with copies of the descriptors that the caller must
+// close. The caller holds replacing.
+func (p *Process) successorParams(requester *net.UnixConn) (o startupParams, copies []int, err error) {
 	duplicate := func(file syscall.Conn) int {
 		fd, dupErr := duplicateOf(file)
 		if dupErr == nil {
@@ -196,7 +197,7 @@ func (p *Process) successorOrders(requester *net.UnixConn) (o orders, copies []i
 		err = errors.Join(err, dupErr)
 		return fd
 	}
-	o = p.ordersFor(successor)
+	o = p.paramsFor(successor)
 	o.Requester = duplicate(requester)
 	for _, file := range p.Connection.Files() {
 		o.Connection = append(o.Connection, duplicate(file))
@@ -224,7 +225,7 @@ func closeAll(descriptors []int) {
 
 // confirm reports to the requesting command that this process serves the mount, or that the cell has failed since the trial.
 func (p *Process) confirm(ctx context.Context) {
-	requester := os.NewFile(uintptr(p.orders.Requester), "requester")
+	requester := os.NewFile(uintptr(p.params.Requester), "requester")
 	defer requester.Close()
 	answer := reply{Result: Result{PID: os.Getpid(), Version: p.options.Version}}
 	if !p.awaitServing(ctx, trialTimeout) {

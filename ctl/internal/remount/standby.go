@@ -19,10 +19,10 @@ const (
 	// A standby notices that the mount's process has died when the lifeline closes: a pipe whose write end
 	// only that process holds. But a killed process keeps its descriptors open while one of its threads is
 	// blocked in a request to its own FUSE mount, so the pipe may never close. A standby therefore also
-	// polls the process's state, and takes over once endingPolls polls in a row show it exiting. During an
+	// polls the process's state, and takes over once exitingPolls polls in a row show it exiting. During an
 	// exec, a process appears to be exiting only briefly.
 	pollInterval = 250 * time.Millisecond
-	endingPolls  = 4
+	exitingPolls = 4
 	// A mount ends for good at its maxCrashes-th crash within crashWindow.
 	maxCrashes  = 5
 	crashWindow = time.Minute
@@ -68,7 +68,7 @@ func (p *Process) startStandby() (*child, error) {
 		cmd.Stdout, cmd.Stderr = log, log
 	}
 	const firstExtraFile = 3
-	o := p.ordersFor(standby)
+	o := p.paramsFor(standby)
 	o.Peer, o.Lifeline = os.Getpid(), firstExtraFile
 	for i := range p.Connection.Files() {
 		o.Connection = append(o.Connection, o.Lifeline+1+i)
@@ -120,31 +120,31 @@ func (p *Process) stopStandby() {
 
 // stopFormerStandby is stopStandby for the child that the process had before its exec.
 func (p *Process) stopFormerStandby() {
-	if p.orders.Peer == 0 {
+	if p.params.Peer == 0 {
 		return
 	}
-	if former, err := os.FindProcess(p.orders.Peer); err == nil {
+	if former, err := os.FindProcess(p.params.Peer); err == nil {
 		_ = fusemount.AsOriginalUser(former.Kill) // It may have ended already.
 		_, _ = former.Wait()
 	}
-	_ = syscall.Close(p.orders.Lifeline) // Nothing was written.
+	_ = syscall.Close(p.params.Lifeline) // Nothing was written.
 }
 
 // standBy waits for the mount's process to crash, and inherits its connection.
 func (p *Process) standBy(ctx context.Context) (err error) {
 	_ = os.Chdir("/") // The working directory must not keep a file system busy.
-	awaitEnd(ctx, p.orders.Peer, os.NewFile(uintptr(p.orders.Lifeline), "lifeline"))
+	awaitEnd(ctx, p.params.Peer, os.NewFile(uintptr(p.params.Lifeline), "lifeline"))
 	if ctx.Err() != nil {
 		return ErrDone
 	}
-	p.Connection, err = fusemount.Inherit(p.orders.Connection)
+	p.Connection, err = fusemount.Inherit(p.params.Connection)
 	if err != nil {
 		return err
 	}
 	if err := p.countCrash(); err != nil {
 		return err
 	}
-	p.options.Logger.Warn("the mount's process has ended, and its standby takes over", "dir", p.Connection.Dir(), "ended", p.orders.Peer, "pid", os.Getpid())
+	p.options.Logger.Warn("the mount's process has ended, and its standby takes over", "dir", p.Connection.Dir(), "ended", p.params.Peer, "pid", os.Getpid())
 	return os.Chdir(p.workDir())
 }
 
@@ -158,7 +158,7 @@ func awaitEnd(ctx context.Context, pid int, lifeline *os.File) {
 	}()
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
-	for ending := 0; ending < endingPolls; {
+	for exiting := 0; exiting < exitingPolls; {
 		select {
 		case <-gone:
 			return
@@ -166,11 +166,11 @@ func awaitEnd(ctx context.Context, pid int, lifeline *os.File) {
 			return
 		case <-ticker.C:
 		}
-		ending++
+		exiting++
 		// Wait until no thread is runnable. A starved thread could still complete a FUSE notification, and
 		// restore a file's old size in the kernel after the standby has reported a truncation.
 		if !fusemount.Ending(uint32(pid)) || fusemount.HasRunnableThread(uint32(pid)) {
-			ending = 0
+			exiting = 0
 		}
 	}
 }

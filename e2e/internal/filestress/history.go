@@ -36,17 +36,17 @@ func (s span) relativeTo(at int64) string {
 
 // history is what the processes did in one scene. Each scene fills only some of its lists.
 type history struct {
-	Sessions []session
-	Names    []nameCall
-	Records  []logRecord
-	Tails    []logTail
-	Bytes    []ownByte
-	Visits   []visit
-	Locks    []lockCall
-	Saves    []save
-	Batches  []batch
-	Releases []release
-	trouble  trouble
+	Sessions   []session
+	Names      []nameCall
+	Records    []logRecord
+	Tails      []logTail
+	Bytes      []ownByte
+	Visits     []visit
+	Locks      []lockCall
+	Saves      []save
+	Batches    []batch
+	Releases   []release
+	disruption disruption
 	// CachedStats counts the stats of a path on the nodes that cache names.
 	CachedStats  int
 	StalledOpens int

@@ -43,7 +43,7 @@ func lineOf(worker, number int) string {
 // writeLines is the work of one process. The first two processes write only firstJob and secondJob, which
 // must never fail. They take no locks, because a process that loses a lock can no longer change any file.
 func writeLines(w *worker) {
-	t := planTrouble(w.task)
+	t := planDisruption(w.task)
 	until := now() + int64(t.delay+t.pause+settleTime)
 	for next := 0; now() < until; {
 		b := batch{Worker: w.Worker, Node: w.Node, First: next}
@@ -103,7 +103,7 @@ func (b *batch) note(call string, err error) {
 
 // excuseIn returns the documented deviation (see totals.go) that allows a batch to fail during a kill or a
 // pause, or "".
-func (b batch) excuseIn(t trouble) excuse {
+func (b batch) excuseIn(t disruption) excuse {
 	affected := b.Node == t.node && b.Time.overlaps(span{t.time.Start, t.time.End + int64(settleTime)})
 	switch {
 	case !affected || b.Errno != unix.EIO || b.Failed == "open":
@@ -119,18 +119,18 @@ func checkLines(h *history, dirs []string, excused excuses) (faults []string) {
 	byFile := map[string][]batch{}
 	for _, b := range h.Batches {
 		byFile[b.File] = append(byFile[b.File], b)
-		if e := b.excuseIn(h.trouble); e != "" {
+		if e := b.excuseIn(h.disruption); e != "" {
 			excused[e]++
 		} else if b.Errno != 0 {
 			faults = append(faults, fmt.Sprintf("%s  process %d on node %d: the %s of %s failed with %s",
-				b.Time.relativeTo(h.trouble.time.Start), b.Worker, b.Node, b.Failed, b.File, unix.ErrnoName(b.Errno)))
+				b.Time.relativeTo(h.disruption.time.Start), b.Worker, b.Node, b.Failed, b.File, unix.ErrnoName(b.Errno)))
 		}
 	}
 	for name, batches := range byFile {
 		faults = append(faults, checkFinal(dirs, name, func(content []byte) string { return findLines(batches, content) })...)
 	}
 	if len(faults) > 0 {
-		faults = slices.Insert(faults, 0, h.trouble.String())
+		faults = slices.Insert(faults, 0, h.disruption.String())
 	}
 	return faults
 }

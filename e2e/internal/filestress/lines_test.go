@@ -28,12 +28,12 @@ func TestOnlyAFailedBatchMayLackLines(t *testing.T) {
 }
 
 func TestATroubleExcusesOnlyTheListedFailures(t *testing.T) {
-	pause := func(d time.Duration) trouble { return trouble{pause: d, time: span{0, int64(d)}} }
-	kill, short, long := trouble{}, pause(10*time.Second), pause(longestPause)
+	pause := func(d time.Duration) disruption { return disruption{pause: d, time: span{0, int64(d)}} }
+	kill, short, long := disruption{}, pause(10*time.Second), pause(longestPause)
 	for _, c := range []struct {
-		trouble trouble
-		batch   batch
-		want    excuse
+		disruption disruption
+		batch      batch
+		want       excuse
 	}{
 		{kill, batch{File: lockedLines}, ""},
 		{long, batch{File: lockedLines}, lostLock},
@@ -46,8 +46,8 @@ func TestATroubleExcusesOnlyTheListedFailures(t *testing.T) {
 		{long, batch{File: firstJob}, ""},
 	} {
 		c.batch.Errno = unix.EIO
-		if got := c.batch.excuseIn(c.trouble); got != c.want {
-			t.Errorf("%v: %+v has the excuse %q, want %q", c.trouble, c.batch, got, c.want)
+		if got := c.batch.excuseIn(c.disruption); got != c.want {
+			t.Errorf("%v: %+v has the excuse %q, want %q", c.disruption, c.batch, got, c.want)
 		}
 	}
 }

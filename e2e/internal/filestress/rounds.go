@@ -88,7 +88,7 @@ func Run(o Options) (Totals, error) {
 			}
 			t := task{Seed: o.Seed, Round: uint64(round), Scene: i, Workers: len(processes), Nodes: len(o.Dirs)}
 			if s.name == troubleScene {
-				kills.await(planTrouble(t))
+				kills.await(planDisruption(t))
 			}
 			h, err := play(o, processes, t, totals.excused)
 			if err != nil {
@@ -96,8 +96,8 @@ func Run(o Options) (Totals, error) {
 			}
 			totals.Calls += h.calls()
 			if s.name == troubleScene {
-				totals.count(h.trouble)
-				kills.note(h.trouble)
+				totals.count(h.disruption)
+				kills.note(h.disruption)
 			}
 		}
 		totals.Rounds++
@@ -140,8 +140,8 @@ func play(o Options, processes []*process, t task, excused excuses) (all history
 		err = errors.Join(err, p.tasks.Encode(t))
 	}
 	if s.name == troubleScene {
-		all.trouble = planTrouble(t)
-		err = errors.Join(err, all.trouble.inject(o.Mounts))
+		all.disruption = planDisruption(t)
+		err = errors.Join(err, all.disruption.inject(o.Mounts))
 	}
 	if s.name == releasesScene && o.Mounts != nil {
 		err = errors.Join(err, pauseNodes(t, o.Mounts))

@@ -40,7 +40,7 @@ type Totals struct {
 	excused                   excuses
 }
 
-func (t *Totals) count(injected trouble) {
+func (t *Totals) count(injected disruption) {
 	if injected.pause == 0 {
 		t.kills++
 	} else {

@@ -27,17 +27,17 @@ type Mounts interface {
 	Pause(node int, d time.Duration) error
 }
 
-// trouble is a fault that is injected into one mount during a scene: a kill or a pause.
-type trouble struct {
+// disruption is a fault that is injected into one mount during a scene: a kill or a pause.
+type disruption struct {
 	node  int
 	delay time.Duration // from the start of the scene
 	pause time.Duration // 0 for a kill
 	time  span          // is set by inject
 }
 
-func planTrouble(t task) trouble {
+func planDisruption(t task) disruption {
 	random := rand.New(rand.NewPCG(t.Seed, t.Round))
-	planned := trouble{node: random.IntN(t.Nodes), delay: time.Duration(random.Int64N(int64(2 * time.Second)))}
+	planned := disruption{node: random.IntN(t.Nodes), delay: time.Duration(random.Int64N(int64(2 * time.Second)))}
 	if random.IntN(3) == 0 {
 		planned.pause = 1 + time.Duration(random.Int64N(int64(longestPause)))
 	}
@@ -48,19 +48,19 @@ func planTrouble(t task) trouble {
 type lastKills map[int]int64
 
 // await waits until the fault may be injected.
-func (k lastKills) await(t trouble) {
+func (k lastKills) await(t disruption) {
 	if t.pause == 0 {
 		time.Sleep(killGap - span{k[t.node], now()}.duration())
 	}
 }
 
-func (k lastKills) note(t trouble) {
+func (k lastKills) note(t disruption) {
 	if t.pause == 0 {
 		k[t.node] = t.time.End
 	}
 }
 
-func (t *trouble) inject(m Mounts) (err error) {
+func (t *disruption) inject(m Mounts) (err error) {
 	time.Sleep(t.delay)
 	t.time.Start = now()
 	if t.pause == 0 {
@@ -72,9 +72,9 @@ func (t *trouble) inject(m Mounts) (err error) {
 	return err
 }
 
-func (t trouble) mayEndSession() bool { return t.pause > 0 && t.time.duration() >= expiringPause }
+func (t disruption) mayEndSession() bool { return t.pause > 0 && t.time.duration() >= expiringPause }
 
-func (t trouble) String() string {
+func (t disruption) String() string {
 	if t.pause == 0 {
 		return fmt.Sprintf("node %d was killed at 0 ms, and back after %v", t.node, t.time.duration())
 	}

@@ -86,7 +86,7 @@ func (p *program) update(h *node.Handle, held *hold, f sharedFile) (written []ui
 			return written, err
 		}
 		if held.Exclusive || p.Chance(200) {
-			p.inviteFault()
+			p.maybeInjectFault()
 		}
 		p.pause(100 * time.Millisecond)
 		if !held.Exclusive {

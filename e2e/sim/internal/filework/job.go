@@ -117,7 +117,7 @@ func (p *program) print(j *job, h *node.Handle) {
 	}
 	j.descriptor.Exposure = h.Exposure()
 	if p.Chance(100) {
-		p.inviteFault()
+		p.maybeInjectFault()
 	}
 	p.pause(500 * time.Millisecond) // The process may be killed before its reply.
 	j.output, j.pending = append(j.output, j.pending[:n]...), nil

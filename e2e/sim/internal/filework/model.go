@@ -38,12 +38,12 @@ type Model struct {
 	// lost if the name server fails.
 	endedAt map[files.Session]int64
 
-	clock     int64
-	seed      maphash.Seed
-	files     map[files.Inode]*history
-	calls     []porcupine.Operation
-	snapshots []*snapshot
-	notices   []*notice
+	clock       int64
+	seed        maphash.Seed
+	files       map[files.Inode]*history
+	calls       []porcupine.Operation
+	snapshots   []*snapshot
+	watchedDirs []*watchedDir
 
 	records   [sharedFiles][]*record // the records of the log file and of the slot file
 	owners    uint64                 // counts the owners of locks

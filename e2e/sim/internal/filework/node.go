@@ -81,8 +81,8 @@ func (m *Model) Run(machine int, cell *simclient.Client) {
 	if !m.Cache {
 		cell.Go(p.share)
 		cell.Go(p.share)
-		cell.Go(p.postNotices)
-		cell.Go(p.watchNotices)
+		cell.Go(p.changeWatchedDirs)
+		cell.Go(p.pollWatchedDirs)
 	}
 	cell.Go(p.work)
 	p.work()

@@ -13,23 +13,23 @@ import (
 // once.
 
 const (
-	noticesName, postedName = "notices", "posted"
-	// watchedNotices is how many of the newest notices the nodes look at.
-	watchedNotices = 2
+	watchedParentName, newEntryName = "notices", "posted"
+	// polledDirs is how many of the newest watched directories the nodes poll.
+	polledDirs = 2
 )
 
-// notice is a directory in which a name will appear.
-type notice struct {
+// watchedDir is a directory in which a name will appear.
+type watchedDir struct {
 	dir files.Inode
 	// known says that the name's creation has returned, or that a lookup has found it.
 	known bool
 }
 
-// postNotices ignores errors, which are expected under faults.
-func (p *program) postNotices() {
+// changeWatchedDirs ignores errors, which are expected under faults.
+func (p *program) changeWatchedDirs() {
 	for p.pause(5 * time.Second); !p.Resting; p.pause(10 * time.Second) {
-		_, _ = p.fs.Mkdir(background, files.RootInode, noticesName, 0o755, 0, 0)
-		parent, err := p.fs.Lookup(background, files.RootInode, noticesName)
+		_, _ = p.fs.Mkdir(background, files.RootInode, watchedParentName, 0o755, 0, 0)
+		parent, err := p.fs.Lookup(background, files.RootInode, watchedParentName)
 		if err != nil {
 			continue
 		}
@@ -37,19 +37,19 @@ func (p *program) postNotices() {
 		if err != nil {
 			continue
 		}
-		n := &notice{dir: dir.Inode}
-		p.notices = append(p.notices, n)
+		n := &watchedDir{dir: dir.Inode}
+		p.watchedDirs = append(p.watchedDirs, n)
 		p.pause(2 * time.Second)
-		_, err = p.fs.Mkdir(background, n.dir, postedName, 0o755, 0, 0)
+		_, err = p.fs.Mkdir(background, n.dir, newEntryName, 0o755, 0, 0)
 		n.known = n.known || err == nil
 	}
 }
 
-func (p *program) watchNotices() {
+func (p *program) pollWatchedDirs() {
 	for ; !p.Resting; p.pause(400 * time.Millisecond) {
-		for _, n := range p.notices[max(0, len(p.notices)-watchedNotices):] {
+		for _, n := range p.watchedDirs[max(0, len(p.watchedDirs)-polledDirs):] {
 			wasKnown, began := n.known, p.Now
-			_, err := p.fs.Lookup(background, n.dir, postedName)
+			_, err := p.fs.Lookup(background, n.dir, newEntryName)
 			n.known = n.known || err == nil
 			if err == syscall.ENOENT && wasKnown {
 				p.Fail("F-cached: a lookup misses a name in directory %d that was known before it began", n.dir)

@@ -42,9 +42,9 @@ func (p *program) share() {
 	}
 }
 
-// inviteFault lets the simulator aim a fault at this node or its name server now, while the node holds a
+// maybeInjectFault lets the simulator aim a fault at this node or its name server now, while the node holds a
 // lock or a write lease. See Model.Exposed.
-func (p *program) inviteFault() {
+func (p *program) maybeInjectFault() {
 	session := p.link.sessions[len(p.link.sessions)-1]
 	p.Exposed(p.cell, func() bool { return p.endedAt[session] != 0 })
 }

@@ -72,7 +72,7 @@ func (p *program) writeRecords(h *node.Handle, f sharedFile, size int, write fun
 		written = append(written, r)
 		p.Note("record", uint64(f), uint64(binary.BigEndian.Uint16(r.data)), r.offset)
 		if p.Chance(100) {
-			p.inviteFault()
+			p.maybeInjectFault()
 		}
 		if p.Chance(700) {
 			p.pause(time.Second)
