@@ -6,7 +6,8 @@ import wire "strake/proto/agent"
 // reply's body is then one byte of the bits below. Agents before release 0.6.0 ignore the flag.
 const ReportPressure wire.Flags = 8
 
-// The bits of that byte.
+// The bits of that byte. Throttled says that a server has rate-limited the read, and Crowded that a server
+// has asked for no further connections, because many compete for it.
 const (
 	Throttled byte = 1 << iota
 	Crowded

@@ -23,8 +23,8 @@ type arrivals struct {
 	mu sync.Mutex // guards all below
 	// reads numbers the workers' reads of the device.
 	reads uint64
-	// pending maps a slot to the number of the read that fills it, for as long as the slot holds, or may
-	// hold, an unanswered write-back.
+	// pending maps a request slot (slots.go) to the number of the read that fills it, for as long as the
+	// slot holds, or may hold, an unanswered write-back.
 	pending map[int]uint64
 	// appends has the unanswered appends, by their slots.
 	appends map[int]pendingAppend
@@ -69,8 +69,8 @@ func (k *Kernel) AwaitWriteBacks(node uint64) {
 	}
 	_, ok := k.Retrieve(node, 0, 0)
 	// Workers have now taken all earlier requests from the queue. A worker that is still reading
-	// may have one of those, or be idle. Each further answer wakes the worker that has been idle
-	// for the longest time.
+	// may have one of those, or be idle. The kernel's answer to each further Retrieve wakes the worker that
+	// has been idle for the longest time, which ends that worker's read.
 	last := k.arrivals.lastRead()
 	for round := 0; ok && k.arrivals.isPending(last); round++ {
 		if round > readerLimit {

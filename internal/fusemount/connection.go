@@ -12,9 +12,10 @@ import (
 	"strake/internal/fusemount/ledger"
 )
 
-// Connection is all that a process needs to take a mount over from another: the kernel's device, the requests in progress, and a
-// ledger for the rest. The mount lasts as long as any process has the connection's files open. One connection serves one Start,
-// and its files stay open until the process ends.
+// Connection is all that a process needs to take a mount over from another: the kernel's device, the
+// requests in progress, and a ledger (a key-value store in shared memory) for all other state. The mount
+// lasts as long as any process has the connection's files open. One connection serves one Start, and its
+// files stay open until the process ends.
 type Connection struct {
 	// Ledger is nil in a connection that no other process can take over.
 	Ledger *ledger.Ledger
@@ -38,9 +39,11 @@ const (
 	takeoversKey = "takeovers"
 	dirKey       = "directory"
 	entryKey     = "table-entry"
-	// inputsKey has the value of takeovers in the last process that has recorded the slots' inputs.
+	// inputsKey has the value of takeovers in the last process that has recorded each slot's overflow
+	// buffer (an input; see slots.go).
 	inputsKey = "inputs"
-	// maintainedKey has the value of takeovers in the last process that knows of Maintained.
+	// maintainedKey has the value of takeovers in the last process that kept the keys under Maintained up
+	// to date.
 	maintainedKey = "maintainer"
 )
 

@@ -29,9 +29,10 @@ type InterimOptions struct {
 	Idle map[uint64]bool
 }
 
-// interim stands in for the file system of a process that has taken over, until the process has reached the
-// cell. It treats the requests as a file system does during an outage. Most requests wait. Those that must
-// not wait are answered at once, and put into the backlog.
+// interim stands in for the file system in a process that has taken a mount over, until that process has
+// reached the cell. It treats the requests as a file system does during an outage. Most requests wait.
+// Those that must not wait are answered at once, and put into the backlog (backlog.go), which the file
+// system executes later.
 type interim struct {
 	InterimOptions
 	ledger   *ledger.Ledger
@@ -118,7 +119,9 @@ func (s *server) answerInterim(header *fuse.InHeader, request []byte) (answered 
 		return false
 	case header.Opcode == opSetLkw && !isUnlock(request): // It waits without a timeout, and any signal ends it.
 		return false
-	case isForget(request): // After a crash it is about lookups that the file system does not know. Otherwise it only frees memory.
+	case isForget(request):
+		// It can be dropped: after a crash it refers to lookups that the file system does not know, and
+		// otherwise it only frees memory.
 		return true
 	case header.Opcode == opRelease || header.Opcode == opReleaseDir || isWriteBack(request):
 		return s.accept(header, request)
@@ -131,8 +134,9 @@ func (s *server) answerInterim(header *fuse.InHeader, request []byte) (answered 
 	return s.hold(header, request)
 }
 
-// accept answers a request that no signal can end, and leaves its work for later. The kernel sends only maxBackground of those at a
-// time, and even a killed process waits for the write-back of its maps.
+// accept acknowledges a release or a write-back at once, and puts it into the backlog. These must not wait:
+// no signal can end them, the kernel sends only maxBackground of them at a time, and even a killed process
+// waits for the write-back of its mappings.
 func (s *server) accept(header *fuse.InHeader, request []byte) (answered bool) {
 	if !s.interim.postpone(request) {
 		return !s.interim.awaitReady(header, s.interim.requests.ctx.Done())
@@ -171,7 +175,8 @@ func isUnlock(request []byte) bool {
 	return (in.Opcode == opSetLk || in.Opcode == opSetLkw) && in.Lk.Typ == syscall.F_UNLCK
 }
 
-// The ledger has the last replies to the requests that df and the tools that manage mounts need.
+// The ledger (see Connection) has the last replies to the requests that df and the tools that manage mounts
+// need.
 const (
 	statFsKey  = "statfs"
 	rootKey    = "root-attributes"

@@ -74,7 +74,8 @@ type Mount struct {
 }
 
 // Start mounts fs on dir, which it creates if necessary, and returns when the mount works. With a connection that was inherited,
-// it serves that mount in place of its interim. It calls ended once, after the last request and before Done is closed, or when it fails.
+// it takes over from the interim server that ServeInterim has started. It calls ended once, after the last
+// request and before Done is closed, or when it fails.
 func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, error) {
 	c := cmp.Or(o.Connection, &Connection{})
 	inherited := c.takeovers > 0
@@ -123,7 +124,7 @@ func Start(fs fuse.RawFileSystem, dir string, o Options, ended func()) (*Mount, 
 		return nil, errs.As(errors.Join(err, m.Unmount()), errs.Unavailable, "mount on %s", dir)
 	}
 	if c.Ledger != nil {
-		_ = unix.Statfs(c.dir, new(unix.Statfs_t)) // The ledger keeps the reply for an interim.
+		_ = unix.Statfs(c.dir, new(unix.Statfs_t)) // This saves a reply in the ledger, for a later process's interim server.
 	}
 	if err := setReadAhead(c.dir, o.readAhead()); err != nil && o.ReadAhead > userReadAhead {
 		o.Logger.Warn("the read-ahead stays at 128 KiB: raising it needs root and a writable /sys", "err", err)

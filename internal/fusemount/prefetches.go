@@ -11,12 +11,14 @@ import (
 
 const (
 	// The ordinary read-ahead windows of all streams share ownChunks chunks. They can grow to maxChunks in
-	// total by borrowing from the process's memory budget. Wide windows borrow all their memory.
+	// total by borrowing from the process's memory budget. Wide windows, the larger ones that package
+	// readahead gives to long streams, borrow all their memory.
 	ownChunks = 64
 	maxChunks = 256
 	// A chunk of an ordinary window may be evicted for a new one after staleAfter, or once the mount has served
 	// staleTraffic bytes. Its reader would have reached it by then, unless it has jumped elsewhere. Time alone
-	// does not show that, because a fast reader of slices leaves all chunks behind within a second.
+	// does not show that, because a fast program that reads short slices of a file can fill all chunks with
+	// unused prefetches within a second.
 	staleAfter   = 2 * time.Second
 	staleTraffic = 2 * maxChunks * chunkBytes
 )

@@ -10,8 +10,9 @@ import (
 )
 
 // Prober finds out which handles of the mount a process has open. /proc does not show that, so the mount
-// borrows each descriptor and tests a lock through it, and the kernel's request names the handle.
-// The zero value is ready, and it is safe for concurrent use.
+// duplicates each of the process's descriptors with pidfd_getfd(2), and calls F_OFD_GETLK on the duplicate.
+// The kernel then sends the mount a request that names the handle. The zero value is ready, and it is safe
+// for concurrent use.
 type Prober struct {
 	mu      sync.Mutex
 	threads map[uint32]chan uint64 // the mount's own probing threads, each with the channel that receives its handle

@@ -16,10 +16,11 @@ var repeatable = []uint32{
 	opOpenDir, opReadDir, opReadDirPlus, opFsyncDir, opReleaseDir, opFallocate,
 }
 
-// mayRepeat reports whether the request in a slot can be served again.
+// mayRepeat reports whether the request in a slot (slots.go) can be served again after a takeover.
 //
-// A file system recognizes an append by its request's number, except one that a process of release
-// 0.4.0 has read. The slot of such a request has no input buffer recorded.
+// Repeating a write is safe, because a file system recognizes a repeated append by its request number. That
+// does not hold for a request that a process of release 0.4.0 has read. The slot of such a request has no
+// overflow buffer (input) recorded.
 func (s slot) mayRepeat() bool {
 	switch opcode := copyOf[fuse.InHeader](s.request()).Opcode; opcode {
 	case opWrite:

@@ -21,7 +21,7 @@ const minReaders, readerLimit = 3, 16
 // A worker reads a request and answers it itself, which saves a switch of threads. Before it answers, it starts another
 // worker unless one is reading.
 type server struct {
-	// These three are not set until the interim is ready.
+	// After a takeover, these three are not set until Start replaces the interim server (interim.go).
 	fs        fuse.RawFileSystem
 	protocol  *fuse.ProtocolServer
 	immutable bool
@@ -38,8 +38,8 @@ type server struct {
 	children   atomic.Pointer[childWatch] // nil except in Connection.UsedByChildDuring
 
 	mu        sync.Mutex // guards all below
-	free      []int      // slots; the last one is used next, so that few are ever touched
-	inputs    []int      // likewise the free inputs
+	free      []int      // a stack of free request slots (slots.go), so that few are ever touched
+	inputs    []int      // likewise the free inputs, which are the slots' overflow buffers
 	inputUses [inputCount]inputUse
 	workers   int
 	readers   int // the workers that wait for a request

@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// trimInterval is the minimum time for which an unused input keeps its memory.
+// trimInterval is the minimum time for which an unused input (an overflow buffer for large requests; see
+// slots.go) keeps its memory.
 const trimInterval = 5 * time.Second
 
 // inputUse says whether an input has memory, and has needed it since the last trim.

@@ -12,8 +12,9 @@ type Held struct {
 // refers to the segment.
 func (h Held) Holds(first Seq) bool { return first <= h.Newest }
 
-// Rolls reports whether a segment is held by snapshots that are likely to be rotated out. Under rotation, the newest
-// snapshot always holds the old segments. If those were never cleaned, none of the space in a segment would be
-// reclaimed until all of its blocks had been overwritten. A snapshot that is meant to last remains the oldest, which
-// keeps Outlived from advancing past it.
+// Rolls reports whether a segment is held by snapshots that are likely to be rotated out, because it has
+// already outlived the snapshot at Outlived. Under rotation, the newest snapshot always holds the old
+// segments. If those were never cleaned, none of the space in a segment would be reclaimed until all of its
+// blocks had been overwritten. A snapshot that is meant to last remains the oldest, which keeps Outlived
+// from advancing past it.
 func (h Held) Rolls(first Seq) bool { return h.Holds(first) && first <= h.Outlived }

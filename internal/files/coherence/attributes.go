@@ -2,7 +2,7 @@ package coherence
 
 import "time"
 
-// SettleTime is how long a file must stay unchanged before its attributes get a lifetime again. It keeps
+// SettleTime is how long a file must stay unchanged before the kernel may cache its attributes again. It keeps
 // the invalidations of one inode much further apart than the requests of one open.
 const SettleTime = time.Second
 
@@ -36,7 +36,7 @@ func (in *Inode) Observe(now time.Time, known, reported Attributes, exclusive bo
 	return newest
 }
 
-// Changed records a change behind the kernel, that is, one that the kernel has not seen.
+// Changed records a change that did not go through this kernel, such as another node's write.
 func (in *Inode) Changed(now time.Time) {
 	s := &in.state
 	s.Revision++
@@ -45,9 +45,10 @@ func (in *Inode) Changed(now time.Time) {
 	s.Leased = false
 }
 
-// Reloaded records how many versions by other nodes this node has loaded. It is called while a descriptor
-// can write. Observe misses the versions that arrive together with a write lease, because the node is then
-// the only writer again.
+// Reloaded takes the number of times that the node has loaded another node's version of the file, and
+// records a change if that number differs from the last one. It is called while the file is open for
+// writing. Observe misses a version that is loaded together with the write lease, because the node is by
+// then the exclusive writer again.
 func (in *Inode) Reloaded(now time.Time, count uint64) {
 	if count != in.state.Reloads {
 		in.state.Reloads = count
@@ -55,7 +56,7 @@ func (in *Inode) Reloaded(now time.Time, count uint64) {
 	}
 }
 
-// EverChanged reports whether the inode was ever seen to change behind the kernel.
+// EverChanged reports whether the inode was ever seen to change other than through this kernel.
 func (in *Inode) EverChanged() bool { return in.state.Revision > 0 }
 
 // Settled reports whether the inode has stopped changing, and the kernel has no older attributes.
@@ -63,7 +64,9 @@ func (in *Inode) Settled(now time.Time) bool {
 	return !in.state.StaleLease && now.Sub(in.state.ChangedAt) >= SettleTime
 }
 
-// Lease returns the lifetime of the attributes in a reply. newest is the result of Observe.
+// Lease returns how long the kernel may cache the attributes in a reply (FUSE's attribute timeout). In this
+// package, an inode's lease is that permission to cache, and is unrelated to the write lease. newest is the
+// result of Observe.
 func (in *Inode) Lease(now time.Time, newest bool) time.Duration {
 	unsettled := !newest || now.Sub(in.state.ChangedAt) < SettleTime
 	if unsettled && in.policy.Follows(FreshAttributes) {

@@ -27,7 +27,7 @@ func (c *descriptors) written() bool { return c.cachedWriters+c.directWriters > 
 // Opening is the answer to an open.
 type Opening struct {
 	Direct, KeepPages bool
-	// CatchUp says that the reply must wait for a refresh, if one is needed or running.
+	// CatchUp says that the reply must wait for a Refresh (refresh.go), if one is needed or running.
 	CatchUp bool
 	// Revision is the value to pass to OpenReturned.
 	Revision Revision
@@ -48,10 +48,11 @@ func (in *Inode) Open(d Descriptor, reloads uint64) Opening {
 	}
 }
 
-// bypassesPages reports whether a new descriptor gets direct I/O. An append then never lands in the
-// wrong pages. But a read through the pages could find the zeros that followed an earlier end of the file
-// (late-size-check). So a file never has both a descriptor that writes directly and one that reads
-// through the pages, and the descriptor that was opened first determines the mode.
+// bypassesPages reports whether a new descriptor gets direct I/O. That keeps the kernel from caching an
+// append at its own end of the file, which another node's append may have outdated. But a buffered read
+// that races with a direct append could return the zeros that followed the old end of the file
+// (late-size-check in doc.go). So a file never has both a direct writer and a buffered reader, and the
+// descriptor that was opened first determines the mode.
 func (in *Inode) bypassesPages(d Descriptor) bool {
 	switch p := in.policy; {
 	case !p.Leases || !p.MapsDirect || !p.Follows(DirectAppend):
@@ -76,7 +77,7 @@ func (in *Inode) Remove(d Descriptor) {
 	}
 }
 
-// Route is the way by which a write reaches the file.
+// Route classifies a write by how it has used the kernel's page cache.
 type Route int
 
 const (

@@ -12,8 +12,8 @@ type Policy struct {
 	// Leases says that other nodes can write a file while this one has it open for writing.
 	Leases   bool
 	PageSize uint64
-	// UnlocksEarly says that a write keeps at most its last page locked. Older kernels may keep
-	// all.
+	// UnlocksEarly says that the kernel keeps at most the last page of a write locked until the reply.
+	// Older kernels may keep all.
 	UnlocksEarly bool
 	// MapsDirect says that a descriptor with direct I/O can be mapped.
 	MapsDirect bool
@@ -24,7 +24,7 @@ type Policy struct {
 // Follows reports whether a rule is in force.
 func (p *Policy) Follows(r Rule) bool { return p.Without != r }
 
-// Revision counts the times that an inode was seen to change behind the kernel.
+// Revision counts the times that an inode was seen to change other than through this kernel.
 type Revision uint64
 
 // State is the part of an Inode that passes to the mount's next process as it is.
@@ -52,7 +52,7 @@ type Inode struct {
 	policy *Policy
 	state  State
 	open   descriptors
-	// fills counts the requests after which the kernel may have had more pages, and droppedFills is the
+	// fills counts the requests that may have added pages to the kernel's page cache, and droppedFills is the
 	// value that fills had before the kernel last dropped all pages.
 	fills, droppedFills uint64
 	reads               []Request // the reads since the last write, while a descriptor can write
@@ -67,14 +67,16 @@ func Unknown(p *Policy) Inode {
 	return Inode{policy: p, state: State{Revision: 1, StaleLease: true}, fills: 1}
 }
 
-// Shows reports whether the kernel needs no further refresh or invalidation to show a file of the given size.
+// Shows reports whether the kernel's caches are up to date for a file of the given size, so that they need
+// no Refresh and no invalidation.
 func (in *Inode) Shows(size uint64) bool {
 	return !in.NeedsRefresh() && !in.state.StaleLease && in.state.KernelSize >= size
 }
 
-// StillShows records for an Unknown inode that Shows was true at the time of the crash, and that the file
-// has not changed behind the kernel since. The kernel may have yet to fetch a smaller size, and a needless
-// invalidation could discard that reply (discarded-replies).
+// StillShows marks an inode from Unknown as up to date. The caller must know that Shows was true when the
+// mount crashed, and that the file has changed only through this kernel since. This avoids a needless
+// invalidation, which could make the kernel discard a reply in flight that tells it of a smaller size
+// (discarded-replies in doc.go).
 func (in *Inode) StillShows(size uint64) {
 	s := &in.state
 	s.Refreshed, s.KernelSize, s.StaleLease, s.Leased = s.Revision, size, false, true

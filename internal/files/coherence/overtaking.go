@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// A read can overtake a write (early-unlock). The kernel copies a write into its pages, and unlocks
+// A read can overtake a write (early-unlock in doc.go). The kernel copies a write into its pages, and unlocks
 // them before the mount has it. If it then drops one of those pages and reads it again, the mount
 // may answer with the old bytes. The page would hide the write, and undo it if a mapping changed
-// another part of the page. So the mount has such pages dropped, and guards the write until then.
+// another part of the page. So the mount makes the kernel drop such pages. Until then it keeps a copy of
+// the written bytes, called a guard, and applies that copy to any write-back of those pages.
 
 // maxReads bounds the number of reads that are tracked individually.
 const maxReads = 64
@@ -28,8 +29,8 @@ type guard struct {
 	answered bool // The write has returned, so a mapping may have stored over it.
 }
 
-// Read must precede the reading of data into the kernel's pages, and follow all earlier
-// write-backs.
+// Read records a read that fills the kernel's pages. It must be called before the data is read, and after
+// all earlier write-backs have been applied.
 func (in *Inode) Read(r Request) {
 	in.fills++
 	in.guards = slices.DeleteFunc(in.guards, func(g guard) bool { return !g.within(r.Range).Empty() })
@@ -101,7 +102,8 @@ func (in *Inode) Wrote(w Request, data []byte, cached bool) Stale {
 	return stale
 }
 
-// overtaken returns the pages of a write that were read since the write before it.
+// overtaken returns the pages of a write that may be stale, because the kernel has read them since the
+// previous write.
 func (in *Inode) overtaken(w Request) (stale Stale) {
 	if len(in.reads) == 0 || !in.policy.Follows(OvertakenPages) {
 		return stale
@@ -113,7 +115,7 @@ func (in *Inode) overtaken(w Request) (stale Stale) {
 			stale.Unlocked = stale.Unlocked.spanning(both)
 			continue
 		}
-		if read.Thread == w.Thread && w.Thread != 0 { // A writer reads nothing after its last copy.
+		if read.Thread == w.Thread && w.Thread != 0 { // A thread's own read precedes its copy into the last page.
 			both.To = min(both.To, in.policy.lastPage(w.Range).From)
 		}
 		stale.Unlocked = stale.Unlocked.spanning(both.within(all.Unlocked))
@@ -127,7 +129,8 @@ func (in *Inode) Unguard(write uint64, r Range) {
 	in.guards = slices.DeleteFunc(in.guards, func(g guard) bool { return g.write == write && !g.within(r).Empty() })
 }
 
-// Answered must precede the reply to a write whose doubtful pages may still be cached.
+// Answered records that the guarded writes have returned. It must be called before the reply to a write
+// whose pages in Stale.Doubtful may still be cached.
 func (in *Inode) Answered() {
 	for i := range in.guards {
 		in.guards[i].answered = true

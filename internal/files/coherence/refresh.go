@@ -3,7 +3,7 @@ package coherence
 // Refresh makes the kernel show what other nodes have written to a file that stays open. The mount
 // invalidates the attributes, has the kernel write back and drop all pages, and then raises its
 // size. Sending new attributes is not enough, because the kernel discards them while the node's own
-// programs write (discarded-replies). An inode has one refresh at a time.
+// programs write (discarded-replies in doc.go). An inode has one refresh at a time.
 type Refresh struct {
 	revision Revision
 	fills    uint64
@@ -32,9 +32,11 @@ func (in *Inode) NeedsRaise(size uint64) bool {
 	return size > in.state.KernelSize || size > 0 && in.EverChanged()
 }
 
-// ReportSize must precede a reply that the kernel applies without the inode's lock. If it asks for
-// a refresh, the caller must invalidate the attributes first, so that the kernel discards the
-// reply. A stat still returns the attributes in it.
+// ReportSize must be called with the size in each reply that the kernel applies without the inode's lock.
+// It asks for a refresh if that reply would grow the file while a buffered write may be running, because
+// the kernel could then zero the written bytes (tail-zeroing in doc.go). In that case the caller must
+// invalidate the attributes before it replies, so that the kernel discards the reply. A stat still returns
+// the attributes in it.
 func (in *Inode) ReportSize(size uint64) (refresh bool) {
 	endangersWrite := in.policy.Leases && size > in.state.KernelSize && in.open.cachedWriters > 0
 	if endangersWrite && in.policy.Follows(GrowthByRefresh) {
@@ -67,7 +69,8 @@ func (in *Inode) ExtendedOnlyTo(size uint64) {
 	}
 }
 
-// MayFollowPiece reports whether an earlier piece of a direct append may be unanswered.
+// MayFollowPiece reports whether an earlier piece of a direct append may be unanswered. A piece is one of
+// the requests into which the kernel splits a write.
 func (in *Inode) MayFollowPiece(offset uint64) bool {
 	return offset != in.state.NextAppend && in.policy.Follows(OrderedPieces)
 }

@@ -1,15 +1,17 @@
 package coherence
 
-// Rule names one thing that a mount does to keep the kernel's caches coherent.
+// Rule names one thing that a mount does to keep the kernel's caches coherent. The names in parentheses
+// below are behaviors of the kernel, which doc.go describes.
 type Rule string
 
 // The rules for names.
 const (
-	// UncachedNames gives no name a lifetime unless the user enables name caching, so each step of a path
+	// UncachedNames lets the kernel cache no name unless the user enables name caching, so each step of a path
 	// is a lookup. The node answers most of those from its own cache.
 	UncachedNames Rule = "uncached-names"
 	// VerifiedPath has an open make every lookup that the kernel may have left out, on any path to
-	// the file. Unless every lookup matches what the kernel has cached, the open restarts with fresh lookups.
+	// the file. Unless every lookup matches what the kernel has cached, the open restarts: it fails with
+	// ESTALE, and the kernel retries it with fresh lookups.
 	VerifiedPath Rule = "verified-path"
 	// NoticedChanges has a mount that caches names ask what other nodes have changed, and make the
 	// kernel drop those names and attributes.
@@ -17,7 +19,7 @@ const (
 	// OpenAhead applies to a restarted open: its lookup also opens the file, and its CREATE opens the file
 	// if it exists. So the second attempt succeeds, or fails as on a local disk (one-restart).
 	OpenAhead Rule = "open-ahead"
-	// RecalledLookup has a lookup that cannot reach the cell repeat its last answer
+	// RecalledLookup answers a lookup that cannot reach the cell with its last known result
 	// (failed-lookup). The request for attributes that follows fails instead.
 	RecalledLookup Rule = "recalled-lookup"
 	// DirectoryAlias gives a directory another node ID when it is found under a parent other than the one
@@ -27,7 +29,8 @@ const (
 	OneNodeDatabase Rule = "one-node-database"
 )
 
-// The rules for the node's own cache of names. Packages namelease and namecache have the protocol.
+// The rules for the node's own cache of names. Packages namelease and namecache have the protocol. A term
+// is one generation of a node's cache, which is leased and invalidated as a whole.
 const (
 	// LeasedNames has a node answer from its cache only during its lease, because a node that is
 	// paused or partitioned is not notified of changes.
@@ -48,10 +51,11 @@ const (
 
 // The rules for showing other nodes' changes.
 const (
-	// FreshAttributes invalidates the attributes once when a file has changed behind the kernel,
-	// and gives them no lifetime until it has settled. An open then asks twice in a row, and the kernel can
-	// discard the second reply only in favor of one that is at least as new. Invalidating more often would
-	// not be safer, because each invalidation discards the replies in flight (discarded-replies).
+	// FreshAttributes invalidates the attributes once when a file has changed other than through this
+	// kernel, and lets the kernel cache them again only after SettleTime without a change. An open then
+	// asks twice in a row, and the kernel can discard the second reply only in favor of one that is at
+	// least as new. Invalidating more often would not be safer, because each invalidation discards the
+	// replies in flight (discarded-replies).
 	FreshAttributes Rule = "fresh-attributes"
 	// FreshPages lets an open keep the pages only if the pages of older versions are gone (late-drop).
 	FreshPages Rule = "fresh-pages"

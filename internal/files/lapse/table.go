@@ -18,7 +18,8 @@ const (
 	expectedFor = time.Hour
 )
 
-// Table has the lapsed locks of a file system. The zero value has none.
+// Table has the lapsed locks of a file system: the advisory locks of ended sessions, which their nodes may
+// still reclaim. The zero value has none.
 type Table struct {
 	sessions []*session // in the order of their ends
 	byFile   map[files.Inode]map[files.Session]*record

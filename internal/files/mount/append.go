@@ -13,7 +13,8 @@ import (
 // The kernel appends at the size that it holds, which is wrong after another node has appended. So
 // the mount appends at the end that the node knows, and then corrects the kernel's pages and size.
 
-// piece returns the write as a part of an append.
+// piece returns the write as a piece of an append: one of the requests into which the kernel splits a
+// system call.
 func (w write) piece(cached bool) node.Piece {
 	// The kernel usually cuts at the largest size of a request, and after a first, partial page.
 	page, size := w.f.policy.PageSize, w.To-w.From

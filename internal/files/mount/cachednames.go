@@ -11,7 +11,8 @@ import (
 	"strake/internal/files/node"
 )
 
-// This file has the extra logic for mounts whose kernel may cache names (verified-path).
+// This file has the extra logic for mounts whose kernel may cache names (the rule verified-path in package
+// coherence). A lifetime is how long a reply lets the kernel cache a name or attributes.
 //
 // The request for an open has only the inode, so the mount cannot tell by which path the kernel has reached
 // the inode. It therefore remembers every name that the kernel may have cached, and an open checks all the
@@ -31,8 +32,9 @@ const maxDirectoryLifetime = time.Second
 type lifetimes struct{ name, attributes time.Duration }
 
 // nameLifetime returns the lifetime of a name that was looked up. Opening a file through a cached name
-// costs an extra call to the name server. So a file's name is cached only if its attributes were already
-// reported within the duration cacheNames. The caller holds mu, and has not yet reported the attributes.
+// costs an extra call to the name server. So a file's name is cached only if the file is in repeated use:
+// the mount must already have received its attributes within the duration cacheNames. The caller holds mu,
+// and has not yet called report for this lookup.
 func (c *inodes) nameLifetime(in *inode, a node.Attr) time.Duration {
 	if isLink(a) || isRegular(a) && c.rt.Now().Sub(in.describedAt) >= c.cacheNames {
 		return 0

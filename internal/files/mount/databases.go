@@ -18,8 +18,8 @@ import (
 // to one node with a lock of the kind locks.OneNode.
 //
 // LMDB can read without its shared memory, and does so if opening that fails with EROFS. That is
-// safe while there is no writer. So such readers and the writers take the two sides of a lock of
-// the kind locks.Group on the data file.
+// safe while there is no writer. So the mount takes a lock of the kind locks.Group on the data file, shared
+// for such readers and exclusive for writers. Holders of that lock conflict only if their modes differ.
 
 // guardOpen refuses a new handle if it would let two nodes use a database's shared memory.
 func (f *fileSystem) guardOpen(ctx context.Context, h *handle) error {
@@ -99,8 +99,9 @@ func (f *fileSystem) openSharedMemory(ctx context.Context, h *handle) error {
 	return syscall.EROFS
 }
 
-// takeSharedMemory reserves a shared-memory file for this node. The program may have opened the database's
-// other files while another node still wrote them, and takes no further lock on those files.
+// takeSharedMemory reserves a shared-memory file for this node. It also brings the database's other open
+// files up to date. The program may have opened them while another node still wrote them, and takes no
+// further lock on them that would revalidate them.
 func (f *fileSystem) takeSharedMemory(ctx context.Context, h *handle, wait node.Wait) error {
 	if err := f.guard(ctx, h, locks.OneNode, true, wait); err != nil {
 		return err

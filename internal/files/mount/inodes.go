@@ -15,7 +15,8 @@ const (
 	// attrTimeout is how long the kernel may use attributes, and so how long fstat may lag behind
 	// other nodes' commits.
 	attrTimeout = time.Second
-	// outageWindow is how soon after a lookup the kernel asks for the attributes, if it needs them.
+	// outageWindow is how soon after a lookup the kernel asks for the attributes, if it needs them. When an
+	// outage has forced a lookup to be answered from memory (see recall), GETATTR fails for this long.
 	outageWindow = 200 * time.Millisecond
 )
 
@@ -80,7 +81,8 @@ type inode struct {
 	// atLastLock is what the name server has reported when a lock was last granted. It may be nil.
 	atLastLock *status
 
-	// recorded is the inode's record in the ledger. It exists only while there are writers.
+	// recorded is the inode's crash-recovery record in the ledger (records.go). It exists only while there
+	// are writers.
 	recorded *node.Exposure
 
 	refreshes
@@ -155,9 +157,9 @@ func (c *inodes) reportFound(in *inode, a node.Attr) time.Duration {
 	return c.lease(in, newest)
 }
 
-// described records the reply to GETATTR or SETATTR, and returns the lifetime of its attributes. It leaves
-// the revocation of a stale lease to the next lookup or open, because an invalidation now would discard
-// this very reply.
+// described records the reply to GETATTR or SETATTR, and returns the lifetime of its attributes. If the
+// kernel may still cache older attributes, it leaves their invalidation to the next lookup or open, because
+// an invalidation now would make the kernel discard this very reply.
 func (c *inodes) described(a node.Attr) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -165,7 +167,7 @@ func (c *inodes) described(a node.Attr) time.Duration {
 	return c.lease(in, c.report(in, a))
 }
 
-// lease returns the lifetime of the attributes in a reply. The caller holds mu.
+// lease returns how long the kernel may cache the attributes in a reply. The caller holds mu.
 func (c *inodes) lease(in *inode, newest bool) time.Duration {
 	if c.isNoticed(in.attr.Inode) {
 		return 0
@@ -292,8 +294,8 @@ func (c *inodes) with(in *inode, use func(*coherence.Inode)) {
 }
 
 // used records a request that came with a handle. Such a request proves that the open has returned, and
-// therefore has dropped the older pages. used returns what the request must wait for before it uses the
-// file's content, or nil.
+// therefore has dropped the older pages. used returns a channel that is closed once the pending write-backs
+// are applied, or nil. The request must wait for it before it uses the file's content.
 func (c *inodes) used(h *handle) (writtenBack <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

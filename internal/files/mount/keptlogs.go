@@ -7,12 +7,14 @@ import (
 	"strake/internal/fusemount"
 )
 
-// While there is no space, the node keeps a file's last changes in its redo log, and each close fails.
-// That suits programs which save files, but not the scripts that write logs: their commands close a
-// descriptor which the shell still has, and the shell ends a redirection with a call that reports no error.
+// While there is no space, the node keeps a file's last changes in its redo log, and each close fails. That
+// suits programs which save files, but not shell scripts that append to a log file. Each of their commands
+// closes a descriptor that the shell still has open, and the shell ends the redirection with a call such as
+// dup2, which drops the error.
 //
-// So for a descriptor that appends, only the last close fails. If any close has left its lines
-// uncommitted without reporting that, the mount keeps the file open until they are committed (F12).
+// So for a descriptor that appends, only the last close fails. If any close has left appended data
+// uncommitted without reporting that, the mount keeps the file open until the data is committed (invariant
+// F12 of package files). Such a file is called a kept log.
 
 const (
 	// maxKeptLogs bounds the number of files that are kept open. Further files lose their uncommitted lines.

@@ -17,8 +17,10 @@ import (
 // record of them. So the mount also ends them: a process's fcntl locks when it closes any
 // descriptor of the file, and all others with their open file.
 //
-// The node records each lock in the ledger, but its owner enters the handle's record only as the last
-// step before the reply. After a crash before that, the next process releases the lock and acquires it again.
+// For crash recovery, the node records each lock in the ledger (records.go). The mount adds the lock's
+// owner to the handle's record there only as the last step before the reply. If it crashes before that, the
+// next process finds a lock that no handle owns. It releases that lock, and acquires it again when it
+// repeats the request.
 
 // hasDescriptor implements guess.Program.Has for a handle.
 func (f *fileSystem) hasDescriptor(h *handle, thread uint32) (has, known bool) {
@@ -31,7 +33,8 @@ func (f *fileSystem) hasDescriptor(h *handle, thread uint32) (has, known bool) {
 	return guess.Inherited(thread, opens, func() []uint32 { return f.inodes.otherOpeners(h) }), false
 }
 
-// startProbe keeps the mount from being suspended during a probe. The node's own tasks request probes too.
+// startProbe runs a probe of fusemount.Prober as background work, so that the mount is not suspended
+// meanwhile. Not every probe belongs to a request, because the node's own tasks start probes too.
 func (f *fileSystem) startProbe(probe func()) {
 	f.rt.Go(func() { f.background.UnlessStopped(probe) })
 }

@@ -9,8 +9,9 @@ import (
 )
 
 // The kernel drops a cached name only if it is told the name, while the name server reports changes by inode. So
-// the ledger has the names of files that the kernel may have cached, for the process after a crash. A directory's
-// own name needs no record, because it lasts only for maxDirectoryLifetime. All methods here need inodes.mu.
+// the crash-recovery ledger (records.go) has the names of files that the kernel may have cached, for the
+// process after a crash. A directory's own name needs no record, because it lasts only for
+// maxDirectoryLifetime. All methods here need inodes.mu.
 
 // recordNames brings the record of a file's cached names up to date.
 func (c *inodes) recordNames(number files.Inode) {

@@ -13,9 +13,11 @@ import (
 )
 
 // A mount that caches names asks the name server what other nodes have changed, and makes the kernel drop
-// the affected names and attributes (noticed-changes). A reply that is in flight may still have the old
-// state, so a notice has two steps. At once, the inode's replies stop getting lifetimes. One interval
-// later, when the kernel has applied the earlier replies, the mount sends it the notifications.
+// the affected names and attributes (the rule noticed-changes in package coherence). Each change that the
+// name server reports is called a notice. A reply that is in flight may still have the old state, so a
+// notice is handled in two steps. At once, replies about the inode stop getting lifetimes (cache timeouts).
+// One interval later, when the kernel has applied the earlier replies, the mount sends it the
+// notifications.
 
 const (
 	noticeInterval = 250 * time.Millisecond
@@ -50,7 +52,7 @@ func (f *fileSystem) followChanges() {
 			}
 			applied = true
 		})
-		if !applied { // The mount is suspending, but that may fail.
+		if !applied { // A suspension has skipped the step. It may yet be aborted, so assume that everything has changed.
 			changes = &filespb.Changes{Unknown: true}
 		}
 		f.inodes.notice(changes)

@@ -35,10 +35,11 @@ type handle struct {
 	// The rest is guarded by inodes.mu.
 	opening   bool // no request has come with the handle yet
 	lossNoted bool // the inode has counted the loss of the handle's writes as a change
-	// unreported says that a close has left lines uncommitted, without reporting an error: see keptlogs.go.
+	// unreported says that a close has left appended data uncommitted, without reporting an error: see
+	// keptlogs.go.
 	unreported bool
-	// recorded is its record in the ledger. It is nil until the open has succeeded, and after the
-	// close.
+	// recorded is its crash-recovery record in the ledger (records.go). It is nil until the open has
+	// succeeded, and after the close.
 	recorded *record.Handle
 }
 
@@ -87,8 +88,9 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 	})
 }
 
-// open returns the file, or fails with ESTALE to restart the open if this is its first attempt. dir is
-// the directory in which the thread has last found the file.
+// open returns the file. On a first attempt it may instead fail with ESTALE, which makes the kernel restart
+// the open with fresh lookups (restarts.go). dir is the directory in which the thread has last found the
+// file.
 func (f *fileSystem) open(ctx context.Context, a attempt, dir files.Inode, seen node.Attr) (*node.Handle, error) {
 	if r := a.restart; r != nil {
 		if f.maySkipChecks(ctx, r) {
@@ -123,7 +125,7 @@ func (f *fileSystem) open(ctx context.Context, a attempt, dir files.Inode, seen 
 }
 
 // openAhead opens a file, and reports whether the kernel can use the handle without asking for its
-// size again. A cache may give the file a new inode.
+// size again. In a file system in cache mode, the open may give the file a new inode.
 func (f *fileSystem) openAhead(ctx context.Context, found node.Attr, access int) (ahead reopen.Ahead, exact bool) {
 	ahead = reopen.Ahead{Inode: found.Inode}
 	ahead.Handle, ahead.Err = f.fs.OpenFound(ctx, found, paths.Writes(access))

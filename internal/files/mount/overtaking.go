@@ -10,10 +10,13 @@ import (
 	"strake/internal/task"
 )
 
-// This file implements the rules overtaken-pages and guarded-write of package coherence.
+// This file implements the rules overtaken-pages and guarded-write of package coherence. A read that
+// overtakes a buffered write can refill the write's pages with the old bytes, so the mount makes the kernel
+// drop those pages. Until then the write is guarded: a copy of its bytes is applied to any write-back of
+// those pages.
 
-// doubtfulWait is how long the mount waits for a page before it suspects that a write has it
-// locked.
+// doubtfulWait is how long the mount waits for the kernel to drop a page before it suspects that the write
+// still has the page locked.
 const doubtfulWait = 5 * time.Millisecond
 
 // apply puts a write into the node, and makes sure that no cached page hides or undoes it. put
@@ -62,8 +65,9 @@ func (w write) dropUnlocked(ctx context.Context, r coherence.Range) error {
 }
 
 // dropDoubtful makes the kernel drop pages that the write may keep locked. A locked page is dropped only
-// after the reply, but it has the written bytes. So the wait ends when the pages are gone, or when no page
-// is seen to lack those bytes. The kernel does not show every page, so the guard may outlast the reply.
+// after the reply, but it has the written bytes. So the wait ends when the pages are gone, or when inspect
+// finds no page that lacks those bytes. Kernel.Retrieve does not return every cached page, so the guard may
+// have to stay until after the reply.
 func (w write) dropDoubtful(ctx context.Context, r coherence.Range) error {
 	f, dropped := w.f, make(chan struct{})
 	f.background.Run(func() {
@@ -97,8 +101,8 @@ func (w write) dropDoubtful(ctx context.Context, r coherence.Range) error {
 	return err
 }
 
-// inspect reports whether the kernel shows a page that lacks the write. It removes the guard from each page
-// that contains the write.
+// inspect retrieves the kernel's cached pages of a range, and reports whether one lacks the written bytes.
+// It removes the guard from each page that contains the write.
 func (w write) inspect(r coherence.Range) (stale bool) {
 	for _, part := range w.f.policy.Pages(r) {
 		want := part.Of(w.data, w.From)

@@ -17,9 +17,10 @@ import (
 	"strake/internal/task"
 )
 
-// For the process that takes over after a crash, the ledger records the open files, their redo logs and locks, and
-// which handles have lost something. A change or a lock is recorded before its request is answered. Its
-// commit or release may be recorded later, which at worst fails a descriptor that has lost nothing.
+// The ledger is a key-value store in shared memory that outlasts a crash of the mount's process. For the
+// process that then takes over, it records the open files, their redo logs and locks, and which handles
+// have lost something. A change or a lock is recorded before its request is answered. Its commit or release
+// may be recorded later, which at worst fails a descriptor that has lost nothing.
 
 // recordInterval is how soon the ledger learns of a commit that no program has waited for.
 const recordInterval = time.Second
@@ -179,7 +180,8 @@ func (f *fileSystem) recordWrittenFiles() {
 	}
 }
 
-// recordExposure brings the record of a file up to date. The caller holds inodes.mu.
+// recordExposure updates a file's record, which says what its writers would lose in a crash
+// (node.Exposure). The caller holds inodes.mu.
 func (f *fileSystem) recordExposure(in *inode) {
 	if len(in.writers) == 0 {
 		if in.recorded != nil {
@@ -199,8 +201,8 @@ func (f *fileSystem) recordExposure(in *inode) {
 	}
 }
 
-// showsLockedFile reports whether a file that is open for writing is locked, and the kernel is up to
-// date, as the lock's holder may assume. The caller holds mu.
+// showsLockedFile reports whether a file that is open for writing has an advisory lock, and the kernel's
+// caches of it are up to date. The lock's holder is entitled to assume that they are. The caller holds mu.
 func (c *inodes) showsLockedFile(in *inode) bool {
 	if !slices.ContainsFunc(in.handles, (*handle).HasLocks) {
 		return false

@@ -6,7 +6,8 @@ import (
 	"strake/internal/files/coherence"
 )
 
-// refreshes is the part of an inode that queues each coherence.Refresh. It is guarded by inodes.mu.
+// refreshes is the part of an inode that queues each coherence.Refresh, which invalidates the kernel's
+// attributes and pages of an open file, and then raises the kernel's file size. It is guarded by inodes.mu.
 type refreshes struct {
 	refreshed chan struct{} // closed when all refreshes so far have finished; may be nil
 	queued    bool          // the last refresh has not begun yet
@@ -78,7 +79,7 @@ func (f *fileSystem) refreshSoon(h *handle) {
 // refreshIfNeeded starts a refresh if one is needed. It postpones that check while another refresh is
 // running, because the pages count as outdated until that refresh has finished. A needless refresh would
 // begin just as the waiters for the first one resume, and could discard the reply that tells them of a
-// truncation (discarded-replies). The caller holds inodes.mu.
+// truncation (discarded-replies in package coherence). The caller holds inodes.mu.
 func (f *fileSystem) refreshIfNeeded(in *inode) {
 	in.postponed = in.dropping > 0
 	if !in.postponed && f.inodes.needsRefresh(in) {

@@ -13,13 +13,17 @@ import (
 	"strake/internal/files/paths"
 )
 
-// This file restarts an open, and serves its second attempt (one-restart). See package reopen.
+// This file restarts an open by failing it with ESTALE, and serves the second attempt. The kernel retries
+// only once (one-restart in package coherence), and does not mark the retry, so package reopen has to
+// recognize it. A restart is late once its second attempt is overdue. It is doubtful if the open that got
+// ESTALE may itself have been a late second attempt, in which case the thread's next open belongs to a new
+// system call.
 
 // attempt is a request to open or create a file.
 type attempt struct {
 	reopen.Attempt
 	restart *reopen.Restart // nil if this is certainly the first attempt
-	// linkDirs has the directories that its path may have left through a symbolic link.
+	// linkDirs has the directories in which its path may have followed a symbolic link.
 	linkDirs []files.Inode
 }
 
@@ -39,8 +43,9 @@ func (a attempt) isLate() bool {
 	return lookedUp || !r.Doubtful
 }
 
-// maySkipChecks reports whether an open can be served as a second attempt. If it may be a new call
-// through a cached name, the thread must have looked a path up that still leads to the file.
+// maySkipChecks reports whether an open can be served as a second attempt, without verifyPath. A doubtful
+// one may really be a new system call that has used a stale cached name. It qualifies only if the thread's
+// lookups since the restart have reached the end of a path, and still give the same results.
 func (f *fileSystem) maySkipChecks(ctx context.Context, r *reopen.Restart) bool {
 	if r.Late {
 		return false
@@ -53,9 +58,9 @@ func (f *fileSystem) maySkipChecks(ctx context.Context, r *reopen.Restart) bool 
 	return lookedUp && current
 }
 
-// verifyPath reports whether an attempt may go on. verifyCached also asks for a restart as a
-// precaution, which would fail a second attempt. So a late attempt restarts only if one of the names
-// through which the kernel may have reached the inode has changed.
+// verifyPath reports whether an attempt may go on. verifyCached sometimes asks for a restart merely as a
+// precaution, but ESTALE on a second attempt would reach the program. So a late attempt restarts only if
+// one of the names through which the kernel may have reached the inode has changed.
 func (f *fileSystem) verifyPath(ctx context.Context, a attempt, seen node.Attr, dir files.Inode) (current bool, err error) {
 	dirs := append([]files.Inode{dir}, a.linkDirs...)
 	if !a.isLate() {

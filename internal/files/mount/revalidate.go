@@ -9,9 +9,10 @@ import (
 	"strake/internal/files/node"
 )
 
-// After a lock is granted, the program must see the current state of the whole file (refresh-on-lock). The
-// grant itself does not say whether the file has changed: the node may make it without a call, and other
-// nodes can change the file without taking a lock.
+// After a lock is granted, the program must see the current state of the whole file (the rule
+// refresh-on-lock in package coherence, which also defines the other names in parentheses). The grant
+// itself does not say whether the file has changed: the node may make it without a call, and other nodes
+// can change the file without taking a lock.
 
 // status is everything that stat reports about a file.
 type status struct {
@@ -39,8 +40,9 @@ func (f *fileSystem) revalidate(ctx context.Context, h *handle) error {
 	return f.catchUp(ctx, h)
 }
 
-// endLeaseIfOwn avoids the call to the name server for a file whose content has only ever changed through
-// this kernel. The next stat, if any, makes the call instead. It reports false for any other file.
+// endLeaseIfOwn expires the kernel's cached attributes without calling the name server, if the node is the
+// file's exclusive writer and its content has only ever changed through this kernel. The next stat, if any,
+// makes that call instead. It reports false for any other file.
 func (c *inodes) endLeaseIfOwn(h *handle) (ended bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

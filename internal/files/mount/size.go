@@ -55,8 +55,9 @@ var unreadable = sync.OnceValue(func() []byte {
 })
 
 // raiseSize makes the kernel's size at least the file's. The only means is to store the file's last
-// byte in its pages (store-raises-size). A real byte could overwrite a newer one from a program, so the
-// mount passes a byte in unreadable memory.
+// byte in its pages (store-raises-size in package coherence). A real byte could overwrite a newer one from
+// a program, so the mount passes a byte in unreadable memory: the kernel raises the size first, and then
+// fails to copy the byte.
 func (f *fileSystem) raiseSize(in *inode, id uint64) {
 	raised := make(chan struct{})
 	defer close(raised)
@@ -83,8 +84,8 @@ func (c *inodes) beginRaise(in *inode, raised chan struct{}) (size uint64, neede
 
 // awaitRaise waits for a running raiseSize, and must be called before the reply to a truncation. A raise
 // that began earlier may have the old size, so it must not complete after that reply. The raise can itself
-// be blocked by a write-back that the kernel holds during the truncation. The truncation then fails, and
-// counts as a change behind the kernel.
+// be blocked by a write-back that the kernel holds during the truncation. The truncation then fails, and is
+// recorded as a change that the kernel has not seen.
 func (f *fileSystem) awaitRaise(ctx context.Context, number files.Inode) error {
 	c := f.inodes
 	c.mu.Lock()

@@ -44,7 +44,9 @@ func (f *fileSystem) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (ui
 		} else {
 			n, err = w.serveDirect(ctx, route, in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0)
 		}
-		if err == nil && in.Uid != 0 { // The kernel may have missed a bit that another node has set (cached-attributes).
+		// The kernel's cached mode may lack a set-user-ID or set-group-ID bit that another node has set
+		// (cached-attributes in package coherence).
+		if err == nil && in.Uid != 0 {
 			err = f.dropPrivileges(ctx, h)
 		}
 		return err

@@ -21,8 +21,8 @@ type demand struct {
 	since time.Time
 }
 
-// Begin returns the description of the cache that a request must carry. The slot of a numbered request must
-// already be set.
+// Begin returns the description of the cache that a request must carry. A numbered request, which is a
+// change that must take effect only once, must already have its slot.
 func (c *Cache) Begin(r *filespb.Request, now time.Time) *filespb.NameCache {
 	c.Trim(now)
 	out := c.Dropped()
@@ -52,7 +52,7 @@ func (c *Cache) entriesWorthFetching(dir files.Inode, now time.Time) uint32 {
 	if l := c.listings[dir]; l != nil && (!l.complete || now.Sub(l.at) < demandWindow) {
 		return 0
 	}
-	if c.demand == nil { // There is no term yet.
+	if c.demand == nil { // The cache has no lease term yet (see term).
 		return entriesPerCall
 	}
 	d, known := c.demand[dir]
@@ -64,7 +64,8 @@ func (c *Cache) entriesWorthFetching(dir files.Inode, now time.Time) uint32 {
 	}
 	d.calls++
 	c.demand[dir] = d
-	// The name server counts the names for each request, so the node asks only when the number has doubled.
+	// Each request for a listing makes the name server count the directory's entries, so the node asks
+	// again only when its number of calls has doubled.
 	if bits.OnesCount32(d.calls) != 1 || d.calls > files.PageEntries/entriesPerCall {
 		return 0
 	}

@@ -15,8 +15,8 @@ const (
 	maxListings, maxDirectories = 1 << 12, 1 << 13
 	// maxListed bounds the names of one listing.
 	maxListed = 1 << 14
-	// longestTerm bounds how long the cache keeps entries that it may no longer need. Refetching the
-	// entries that are still needed costs little.
+	// longestTerm bounds the age of a term (see term), and so how long the cache keeps entries that it may
+	// no longer need. Refetching the entries that are still needed costs little.
 	longestTerm = time.Minute
 )
 
@@ -42,7 +42,9 @@ type Cache struct {
 	settledAt files.Clock
 }
 
-// term is a filespb.Term. With the epoch 0, its number is the token of a name server before release 0.6.0.
+// term is a filespb.Term: one generation of the cache's content, which is leased and invalidated as a
+// whole. A name server before release 0.6.0 sends only a number, called a token, which is stored with the
+// epoch 0.
 type term struct{ epoch, number uint64 }
 
 func termOf(t *filespb.Term) term { return term{t.GetEpoch(), t.GetNumber()} }

@@ -8,8 +8,10 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// ownChange is a request of the node, for which the name server does not end the node's term. Even if the
-// node abandons the request, it can still take effect until a reply arrives for its slot.
+// ownChange is a change that this node has requested. The name server does not invalidate the node's cache
+// for it, so the node must guard the affected names and inodes: it bypasses their cache entries while the
+// change is pending, and then drops them. Each change in flight has one of the session's request slots.
+// Even if the node abandons the request, it can still take effect until a reply arrives for that slot.
 type ownChange struct {
 	slot   uint32
 	names  []name
@@ -21,7 +23,8 @@ func (c *Cache) guard(r *filespb.Request) (inodes []uint64) {
 	change := changeOf(r)
 	if r.GetRemove() != nil || r.GetRename() != nil {
 		for _, n := range change.names {
-			if number, _ := c.inodeOf(n); number != 0 { // If it is held under another name, the name server recalls the term.
+			// If the inode is cached only under another name, the name server recalls the whole cache.
+			if number, _ := c.inodeOf(n); number != 0 {
 				change.inodes = append(change.inodes, number)
 			}
 		}

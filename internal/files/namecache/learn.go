@@ -39,7 +39,8 @@ func (c *Cache) addDirectory(n name, number files.Inode) {
 	c.directories[n] = number
 }
 
-// leaseIn returns the lease of a reply, or nil. It translates the token of a name server before release 0.6.0.
+// leaseIn returns the lease of a reply, or nil. A name server before release 0.6.0 sends only a token,
+// which leaseIn converts to a lease (see term in cache.go).
 func leaseIn(r *filespb.Request, reply *filespb.Reply) *filespb.NameLease {
 	if reply.DirectoryLease == 0 {
 		return reply.Lease

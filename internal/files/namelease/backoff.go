@@ -55,8 +55,9 @@ func (b backoff) extended(now time.Time) backoff {
 	return backoff{now.Add(length), length}
 }
 
-// backOff is called when a recalled term ends. It denies the node leases in proportion to the delay that it has caused,
-// and leases on listings for shortestBackoff.
+// backOff is called when a node's cache was recalled for a change, and the node has dropped it or its lease
+// has expired. It denies the node leases in proportion to the delay that it has caused, and leases on
+// listings for shortestBackoff.
 func (h *holder) backOff(now time.Time) {
 	if h.until.Before(now) {
 		now = h.until

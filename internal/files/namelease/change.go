@@ -21,7 +21,8 @@ type Change struct {
 	Inodes []files.Inode
 	// OfDirectory says that Inodes has a directory, and Moves says that this directory is moved.
 	OfDirectory, Moves bool
-	// By is the node that makes the change. It guards the names in its request, and the inodes in Guarded.
+	// By is the node that makes the change. It invalidates its own cache entries for the names in its
+	// request and for the inodes in Guarded, which is called guarding them.
 	By      Node
 	Guarded []files.Inode
 }
@@ -56,13 +57,14 @@ func (t *Table) conflicts(c Change) (others, own []object) {
 	return others, own
 }
 
-// Prepare ends the terms that conflict with a change, and returns how long the leases of the remaining ones
-// last. If that is not 0, the caller must wake the Watch of each session in recall, wait for that time or
-// until Dropped reports true, and call Prepare again.
+// Prepare ends the terms (generations of a node's cache; see doc.go) that conflict with a change and whose
+// leases have expired. It returns how long the leases of the other conflicting terms last. If that is not
+// 0, the caller must wake the Watch of each session in recall, wait for that time or until Dropped reports
+// true, and call Prepare again.
 func (t *Table) Prepare(c Change, now time.Time) (wait time.Duration, recall []files.Session) {
 	others, own := t.conflicts(c)
 	if h := t.nodes[c.By]; h != nil && c.By.UsesTokens && c.OfDirectory && len(own) > 0 && now.Before(h.pausedUntil) {
-		h.pause(now.Add(shortestBackoff)) // It is probably working through a tree.
+		h.pause(now.Add(shortestBackoff)) // The node is probably changing a whole tree, so more conflicts will follow.
 	}
 	if !t.isAnyHeld(others, t.nodes[c.By]) && !t.isAnyHeld(own, nil) {
 		return 0, nil

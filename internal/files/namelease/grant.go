@@ -7,11 +7,12 @@ import (
 	"strake/internal/files/coherence"
 )
 
-// usedFor is how long a node with tokens is assumed to use a directory. The margin allows for a node whose
-// clock is slower than the name server's.
+// usedFor is how long a node that uses tokens (a release before 0.6.0; see doc.go) is assumed to use a
+// directory. The margin allows for a node whose clock is slower than the name server's.
 const usedFor = files.DirectoryAge * 6 / 5
 
-// Lease lets a node use its term. Its methods add to the term, and must be called before the Table is used otherwise.
+// Lease lets a node use its term, which is the current generation of its cache. Its methods add objects to
+// the term, and must be called before the Table is used otherwise.
 type Lease struct {
 	Term   uint64 // the term's number, or the token for a node that uses tokens
 	Length time.Duration
@@ -65,8 +66,8 @@ func (t *Table) Renew(r Reply, now time.Time) (_ Lease, ok bool) {
 	return Lease{Term: h.term, Length: length, table: t, node: r.To, holder: h, clock: r.Clock, now: now}, true
 }
 
-// length returns a lease's length, which satisfies L4. A node counts from the start of its call, so the
-// shortest lease always ends in time.
+// length returns a lease's length, which satisfies invariant L4 in doc.go. A node counts from the start of
+// its call, so the shortest lease always ends in time.
 func (t *Table) length(r Reply, now time.Time) time.Duration {
 	switch {
 	case r.To.UsesTokens || r.ReadOnly:

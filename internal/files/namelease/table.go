@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// maxHolds bounds the directories and listings of all nodes. Listings get only half, because directories save more calls.
+	// maxHolds bounds the holds of all nodes. A hold is one directory or listing that one node may cache.
+	// Listings get only half, because directories save more calls.
 	maxHolds = 1 << 20
 	// maxNodeHolds bounds the holds of one node, so that it cannot use up the whole table.
 	maxNodeHolds = 1 << 15
@@ -55,7 +56,8 @@ type object struct {
 func listingOf(dir files.Inode) object      { return object{dir, true} }
 func attributesOf(inode files.Inode) object { return object{inode, false} }
 
-// holder is the state of one node.
+// holder is the state of one node. A term is one generation of the node's cache, which is leased and
+// invalidated as a whole. Nodes before release 0.6.0 get a token in its place: see doc.go.
 type holder struct {
 	term  uint64      // 0 from the end of one term until the next lease
 	floor files.Clock // for a node that uses tokens, its next token must exceed this

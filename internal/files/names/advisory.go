@@ -96,7 +96,8 @@ func (v *View) LockedFiles() (list []files.Inode) {
 }
 
 // Conflict returns a lock that keeps a program from getting the wanted lock. The write lock of a node that
-// does not share its locks counts as an advisory lock on the whole file: see writeLockBlocker.
+// does not share its locks (see View.SharesLocks) counts as an advisory lock on the whole file: see
+// writeLockBlocker.
 func (v *View) Conflict(file files.Inode, wanted locks.Lock) (conflict locks.Lock, found bool) {
 	if writer := v.unsharedWriter(file); writer != 0 {
 		return locks.Whole(locks.Write, 0, true).In(writer), true

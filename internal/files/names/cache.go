@@ -8,7 +8,9 @@ import (
 	"strake/internal/files/filespb"
 )
 
-// maxEvictions bounds the files that one transaction evicts.
+// maxEvictions bounds the files that one transaction evicts. In this file, a cache is a file system in
+// cache mode, which evicts its oldest files, and hides a file from other nodes until it is complete (see
+// stage).
 const maxEvictions = 16384
 
 // renew moves a file that was just committed to the end of the eviction order, and sets its stage. The

@@ -47,8 +47,8 @@ func (h *Holders) newestSnapshotWith(d dropped) (id uint64, found bool) {
 	return newest.ID, newest.Clock >= d.born
 }
 
-// HasGarbage reports whether anything that was dropped up to the holders' clock is still unsorted, and not
-// needed by an open file.
+// HasGarbage reports whether anything that was dropped up to the holders' clock still awaits SortGarbage,
+// and is not needed by an open file.
 func (v *View) HasGarbage(h *Holders) bool {
 	for key, value := range v.tree.From(garbage, "") {
 		d, file := garbageOf(key, value)
@@ -83,8 +83,9 @@ func (v *View) Held(snapshots []Snapshot) *filespb.HeldBySnapshots {
 	return out
 }
 
-// SortGarbage classifies a batch of garbage rows: it assigns each to a snapshot that needs it, or queues it
-// for discarding. It begins at the key first, and returns the key to resume from, or "" at the end.
+// SortGarbage classifies a batch of garbage rows, which list blocks that files have dropped: it assigns
+// each to a snapshot that needs it, or queues it for discarding. It begins at the key first, and returns
+// the key to resume from, or "" at the end.
 func (s *State) SortGarbage(h *Holders, first string) (next string) {
 	s.do(func() {
 		for _, row := range s.rows(garbage, first, sortRows) {

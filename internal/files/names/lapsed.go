@@ -8,14 +8,16 @@ import (
 	"strake/internal/files/locks"
 )
 
-// The rows of an expired session's advisory locks stay in the index, so that a later name server has the
-// proof too (F13). They block no other lock, and a transaction that invalidates a lapsed lock also removes
-// it from its row.
+// The advisory locks of an expired session are lapsed: their node may reclaim them if nothing has
+// conflicted with them since (invariant F13 of package files). Their rows stay in the index as proof of
+// that, so that a later name server can grant the reclaim too. They block no other lock, and a transaction
+// that invalidates a lapsed lock also removes it from its row.
 //
 // Releases 0.4.0 and 0.5.0 remove the locks of all ended sessions before they serve, so they leave no stale
 // proof. Release 0.3.0 does not, so no rows stay in a file system that it could still serve.
 
-// lapsedMark is the value of an expired session's row n. Release 0.3.0 leaves an empty one behind.
+// lapsedMark is the value of an expired session's sharerKey row. Release 0.3.0 leaves that row behind with
+// an empty value.
 const lapsedMark = "\x01"
 
 func (v *View) hasLapsed(session files.Session) bool {
@@ -54,7 +56,7 @@ func (s *State) LoadLapsedLocks(now int64) {
 	})
 }
 
-// dropEndedLocks removes the locks of all ended sessions. A state that was set back needs this, because it
+// dropEndedLocks removes the locks of all ended sessions. A state that was rolled back needs this, because it
 // may have lost the events that invalidated those locks.
 func (s *State) dropEndedLocks() {
 	for _, session := range s.endedSharers() {

@@ -42,12 +42,13 @@ func (in inode) state() string {
 	return in.encode()
 }
 
-// reclaim gives a new session the locks of its node's previous session (F13).
+// reclaim gives a new session the locks of its node's previous session (invariant F13 of package files).
 func (s *State) reclaim(session files.Session, r *filespb.Reclaim, reply *filespb.Reply) syscall.Errno {
 	if !s.SharesLocks(session) {
 		return syscall.ENOLCK
 	}
-	// Sessions are numbered by the clock, so any other request is a repeated or a delayed one.
+	// Session numbers rise with the clock. If the locks have already passed to this session or a later one,
+	// the request is a retry or was delayed.
 	if former := s.lapsed.LastHeir(files.Session(r.GetFormer())); former < session {
 		if _, open := s.Owner(former); open {
 			s.replaceSession(former, session)

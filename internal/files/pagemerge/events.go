@@ -7,8 +7,8 @@ import (
 	"strake/internal/files"
 )
 
-// Replaced records that another node has changed the file. old has the extents that the given version had
-// in the changed ranges.
+// Replaced records that another node has changed the file, as a new Layer (tracker.go defines layers and
+// patches). old has the extents that the given version had in the changed ranges.
 func (t *Tracker) Replaced(version files.Clock, old Extents) {
 	if t.Tracked() && len(old) > 0 {
 		t.last++
@@ -25,7 +25,7 @@ func (t *Tracker) Distrust() {
 	}
 }
 
-// Renewed records that the pages equal the file in a range of blocks.
+// Renewed records that the kernel's cached pages equal the file again in a range of blocks.
 func (t *Tracker) Renewed(from, to uint64) {
 	for i := range t.layers {
 		t.layers[i].Extents.replace(from, to)
@@ -67,7 +67,8 @@ func (t *Tracker) confirm(block uint64, at int, written []byte) {
 	}
 }
 
-// Merged records that the data of a write-back has become its pages' base.
+// Merged records that the data of a write-back has become its pages' base: the content with which the next
+// write-back is compared.
 func (t *Tracker) Merged(p []byte, off uint64) {
 	forEachBlock(p, off, func(block uint64, at int, part []byte) {
 		if t.heldDiffers(block) {
@@ -153,8 +154,7 @@ func (t *Tracker) hasLayer(from, to uint64) bool {
 	return slices.ContainsFunc(t.layers, func(l Layer) bool { return l.Extents.covers(from, to) })
 }
 
-// heldDiffers reports whether a block may be in a page that differs from the file, and was not
-// dropped.
+// heldDiffers reports whether the kernel may still cache a copy of a block that differs from the file.
 func (t *Tracker) heldDiffers(block uint64) bool {
 	isHeld := func(l Layer) bool { return l.Number > t.dropped && l.Extents.covers(block, block+1) }
 	return slices.ContainsFunc(t.layers, isHeld) || t.isHeld(t.patches[block])

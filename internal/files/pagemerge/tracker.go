@@ -23,8 +23,8 @@ type Tracker struct {
 	expiringSince     time.Time
 	// mayReturn says that a dropped page can still be written back.
 	mayReturn bool
-	// layers holds what other nodes have replaced, oldest first. A page holds the content of the oldest
-	// layer that covers it.
+	// layers holds the old extents that other nodes have replaced, oldest first. A cached page still has
+	// the content of the oldest layer that covers it.
 	layers []Layer
 	// patches holds, by block, the bytes that went into a page on top of its layer, or of the file.
 	patches map[uint64][]Patch
@@ -37,20 +37,21 @@ type Tracker struct {
 	writingFrom, writingTo uint64
 }
 
-// Layer is the part of a version that the next one has replaced.
+// Layer holds the extents of one version of the file that the next version has replaced.
 type Layer struct {
 	Number  uint64
 	Version files.Clock
 	Extents Extents
 }
 
-// Patch is some bytes of a cached block.
+// Patch records bytes that are known to be in the cached copy of a block, such as those of a write or of an
+// earlier write-back. A merge must not mistake them for new stores through a mapping.
 type Patch struct {
 	Block, Number uint64
 	At            int // within the block
 	Data          []byte
-	// Doubtful marks zeros that the kernel may have put there. They count wherever the page has a
-	// zero.
+	// Doubtful marks zeros that the kernel may or may not have put there. Such a patch applies only to the
+	// bytes that are zero in the cached page.
 	Doubtful bool
 	// Harmless says that the same bytes were written to the file, or that their page is gone.
 	Harmless bool
@@ -76,7 +77,8 @@ func (t *Tracker) Tracked() bool { return t.users > 0 }
 // Layers returns the layers, whose versions must stay readable. The caller must not change them.
 func (t *Tracker) Layers() []Layer { return t.layers }
 
-// Outdated reports whether any page has a record that only Dropped can end.
+// Outdated reports whether the kernel may still cache a page that has a layer or a patch, and so should be
+// made to drop its pages.
 func (t *Tracker) Outdated() bool {
 	if t.last == t.dropped {
 		return false

@@ -16,8 +16,9 @@ type edit struct {
 
 func (e edit) end() uint64 { return e.offset + e.length }
 
-// Overlay applies the log to p, which yields the file's present content (R1). p must hold the base
-// version's bytes at off, with zeros past its end. Bytes that already include the changes stay as they are.
+// Overlay applies the log to p, which yields the file's present content (invariant R1 in doc.go). p must
+// hold the base version's bytes at off, with zeros past its end. Bytes that already include the changes
+// stay as they are.
 func (l *Log) Overlay(p []byte, off uint64) {
 	end := off + uint64(len(p))
 	for _, e := range l.edits {

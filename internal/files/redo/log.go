@@ -114,7 +114,7 @@ func (l *Log) Acknowledge(r Receipt) {
 	}
 }
 
-// Commit records that a commit may take effect from now on (R3).
+// Commit records that a commit may take effect from now on (invariant R3 in doc.go).
 func (l *Log) Commit(c Commit) {
 	if !l.Incomplete {
 		l.add(record{kind: commitKind, a: uint64(c.Session), b: uint64(c.Volume), c: uint64(c.Address), d: uint64(c.Mtime)})

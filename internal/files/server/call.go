@@ -76,8 +76,9 @@ func (s *Server) serving(ctx context.Context) error {
 	return s.ended(ctx)
 }
 
-// raiseVersions hides the versions from before the index was set back. A node may have a file open at a version that the
-// index has forgotten, and would ignore a lower one.
+// raiseVersions raises the file versions in a reply to at least s.rewind, if the index was rolled back by a
+// metadata restore or an accepted loss. A node may have a file open at a version that the rollback has
+// undone, and would ignore a lower one as outdated.
 func (s *Server) raiseVersions(reply *filespb.Reply) {
 	if s.rewind == 0 {
 		return
@@ -110,7 +111,8 @@ func (s *Server) answer(ctx context.Context, r *filespb.Request) (*filespb.Reply
 	return s.answerChange(ctx, r)
 }
 
-// answerChange applies a request, and replies once all that the reply could reveal is durable (F4).
+// answerChange applies a request, and replies once all that the reply could reveal is durable (invariant F4
+// of package files).
 func (s *Server) answerChange(ctx context.Context, r *filespb.Request) (*filespb.Reply, error) {
 	if err := s.confirmFormat(ctx, names.FormatFor(r)); err != nil {
 		return nil, err

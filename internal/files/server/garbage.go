@@ -12,10 +12,12 @@ import (
 	"strake/internal/files/names"
 )
 
-// heldTicks is how often the server looks for removed snapshots while some hold garbage.
+// heldTicks is the interval, in ticks, at which the server looks for removed snapshots while some snapshots
+// retain garbage (blocks that files have dropped).
 const heldTicks = 10
 
-// sorter is the task that decides which garbage may be discarded.
+// sorter is the task that sorts garbage into the blocks that a snapshot still needs, and those that may be
+// discarded.
 type sorter struct {
 	*Server
 	clocks        map[uint64]files.Clock // of the snapshots, by ID; nil until they have been listed

@@ -13,7 +13,10 @@ import (
 	"strake/internal/task"
 )
 
-// This file applies the decisions of package namelease.
+// This file applies the decisions of package namelease, whose doc.go describes the protocol. A term is one
+// generation of a node's name cache, which is leased and recalled as a whole. Nodes before release 0.6.0
+// get a token in its place. A node guards an object by invalidating its own cached copy when it changes the
+// object.
 
 func nodeOf(r *filespb.Request) namelease.Node {
 	return namelease.Node{Session: files.Session(r.Session), UsesTokens: r.Cache == nil}
@@ -28,7 +31,7 @@ func listedDirectory(r *filespb.Request) files.Inode {
 }
 
 // read answers a request from the durable state, or returns nil if its session is unknown. It proposes the listing that
-// the node has asked for, in a lease that complete must confirm.
+// the node has asked for, in a lease that Server.complete must confirm.
 func (s *Server) read(r *filespb.Request) *filespb.Reply {
 	session, dir, now := files.Session(r.Session), listedDirectory(r), s.cfg.RT.LeaseNow()
 	s.mu.Lock()

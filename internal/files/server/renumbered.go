@@ -7,7 +7,8 @@ import (
 	"strake/internal/files/names"
 )
 
-// renumbering is the new inode that a cache has given to a file, with the file's blocks, when it was opened for writing.
+// renumbering records that a file has moved, with its blocks, to a new inode. A file system in cache mode
+// does that when a complete file is opened for writing, so that its readers keep their version.
 type renumbering struct {
 	to    files.Inode
 	clock files.Clock
@@ -17,8 +18,8 @@ type renumbering struct {
 // readers of the former inodes may get a cache miss.
 type renumberings map[files.Inode]renumbering
 
-// extend lets the readers of former inodes hold the blocks that have moved to the new inodes. It forgets
-// what no reader can need any more.
+// extend counts each open version of a former inode as open on the new inode too, so that the moved blocks
+// are not freed while it is being read. It forgets what no reader can need any more.
 func (r renumberings) extend(h *names.Holders) {
 	needed := map[files.Inode]bool{}
 	for file, versions := range maps.Clone(h.Open) {

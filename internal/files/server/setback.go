@@ -8,9 +8,9 @@ import (
 	"strake/internal/files/names"
 )
 
-// setBack gives the file system the content of its newest snapshot, before the server serves. The leader asks for that if a step of a
-// standby was interrupted, and admits no node until it is done. The change is a single checkpoint, so a
-// crash leaves either the old or the new state.
+// setBack rolls the file system back to its newest snapshot, before the server serves. The leader asks for
+// that if a standby was interrupted while restoring an archive into this file system, and admits no node
+// until it is done. The change is a single checkpoint, so a crash leaves either the old or the new state.
 func (s *Server) setBack(index files.Volume, snapshot string) error {
 	j, present, err := journal.Open(s.ctx, index)
 	if err != nil {

@@ -17,7 +17,8 @@ type Program struct {
 	Has func(thread uint32) (has, known bool)
 }
 
-// Made implements node.Program. The processes that a holder has started count too.
+// Made implements node.Program: it reports whether the call in ctx comes from the lock's holder, or from a
+// process that the holder has started.
 func (p Program) Made(ctx context.Context) bool {
 	id, ok := caller.Of(ctx)
 	if !ok {
@@ -37,8 +38,9 @@ func (p Program) Made(ctx context.Context) bool {
 	return has || !known && fusemount.Descends(thread, p.Opener)
 }
 
-// Inherited reports whether a thread and its ancestors have more opens of a file than they have made
-// themselves. otherOpeners returns the threads that have made all such opens but the one in question.
+// Inherited guesses whether a thread or an ancestor has a descriptor for one particular open of a file. It
+// assumes so if they hold more distinct opens of the file than the other opens that they have made can
+// explain. otherOpeners returns the threads that have made all such opens but the one in question.
 func Inherited(thread uint32, file fusemount.Opened, otherOpeners func() []uint32) bool {
 	before := otherOpeners()
 	opens := fusemount.CountOpens(thread, file)

@@ -20,8 +20,8 @@ const firstAlias = 1 << 63
 // A node ID is the inode number, with two exceptions. The kernel calls the top directory 1, even if
 // that is a subdirectory of the file system. And if another node has moved a directory that the
 // kernel holds to another parent, the directory gets an alias there. The kernel then has two
-// directories, and never has to move one during a lookup, which can fail (one-parent). Both reach
-// the same inode, and stat shows its number for both.
+// directories, and never has to move one during a lookup, which can fail (one-parent in package coherence).
+// Both reach the same inode, and stat shows its number for both.
 type Table struct {
 	Top files.Inode // the directory that is mounted
 

@@ -17,9 +17,10 @@ const (
 	// failover of the name server. There is no second attempt if the process is killed, or if the kernel
 	// fails the open by itself. Neither timeout runs while the thread waits for the mount.
 	restartTimeout = 10 * time.Second
-	// preparedTimeout is how long the mount waits once a lookup has opened the file. After a second
-	// attempt that ended with ENOENT, that lookup may belong to a stat. So this is shorter than the
-	// 2 s for which other nodes wait for a lock.
+	// preparedTimeout is how long the mount waits once a lookup has opened the file in advance. If the
+	// second attempt has already failed with ENOENT, that lookup may belong to a later stat, and no open
+	// follows. The open file may hold the write lock meanwhile, so this is shorter than the 2 s for which
+	// other nodes wait for that lock.
 	preparedTimeout = 1500 * time.Millisecond
 	// timerStep is the most time that one sleep of the timer deducts from a timeout. So a pause of the
 	// mount's own process does not expire a restart whose second attempt is waiting to be read.
@@ -42,9 +43,9 @@ type Table struct {
 type Restart struct {
 	Name  string // the last part of the path
 	Flags int
-	// AnyName says that the path may end in another name, because the kernel has made no lookup of
-	// it. The restart then follows all lookups of its thread, for as long as they can be the second
-	// attempt's.
+	// AnyName says that Name is unreliable, because the kernel may have reached the file through a cached
+	// name, without a lookup. The restart then records its thread's lookups in Walk, for as long as they
+	// can belong to the second attempt.
 	AnyName bool
 	// Doubtful says that the open may have been a late second attempt itself. The kernel does not retry a
 	// second attempt, so the next open may belong to another system call.

@@ -9,7 +9,8 @@ import (
 	"strake/internal/files/node/tasks"
 )
 
-// Stored says where some committed bytes of a file lie. They are never written again (F1), so a copy of them cannot be stale.
+// Stored says where some committed bytes of a file lie. They are never written again (invariant F1 of
+// package files), so a copy of them cannot be stale.
 type Stored struct {
 	Volume files.VolumeNumber
 	// Flushed is the position up to which a reader must have loaded the volume's log to find the bytes.

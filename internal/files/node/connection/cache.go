@@ -13,8 +13,9 @@ import (
 // answerFromCache is like Call for a request that the cache can answer. For any other request, it returns a
 // nil reply.
 //
-// It holds mu from the check of the lease until install has returned. So a heartbeat that follows another node's change
-// lists the extents that the answer has.
+// It holds mu from the check of the lease until install has returned. So any heartbeat that is built after
+// another node has changed the file already lists the version in the answer as needed, and the name server
+// keeps its blocks.
 func (c *Conn) answerFromCache(r *filespb.Request, install func(*filespb.Reply)) (*filespb.Reply, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -45,8 +45,9 @@ func (c *Conn) buildHeartbeat(list func(*filespb.NodeHeartbeat)) (files.Session,
 	return c.session, beat
 }
 
-// Mark keeps heartbeats at the current clock until Unmark. A reply in flight may grant a lock or list
-// extents, and a heartbeat with a later clock that omits them would let the name server reclaim them.
+// Mark pins the index clock that heartbeats report as seen: it does not advance past its current value
+// until Unmark. A reply in flight may grant a lock or list extents, and a heartbeat with a later clock that
+// omits them would let the name server reclaim them.
 func (c *Conn) Mark() files.Clock {
 	c.mu.Lock()
 	defer c.mu.Unlock()

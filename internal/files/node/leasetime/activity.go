@@ -16,8 +16,9 @@ const (
 	// Stream, which is long enough to make the cost of the handover small.
 	IdleAfter = 3 * time.Millisecond
 	Stream    = 200 * time.Millisecond
-	// PieceWait is how long the node waits for a likely next piece of an append. That covers the
-	// kernels on which Piece.AwaitEnd does not wait.
+	// The kernel may split an append into several requests, called pieces. PieceWait is how long the node
+	// waits for a likely next piece. That covers the kernels on which openfile.Piece.AwaitEnd cannot wait
+	// for the end of the system call.
 	PieceWait = 500 * time.Millisecond
 	// Pieces of more than BulkPiece bytes may continue indefinitely, so they keep the lease for at most
 	// bulkTime.
@@ -47,8 +48,9 @@ func (a *Activity[H]) Changed(arrived, now time.Time, piece int) (sooner bool) {
 	return sooner
 }
 
-// Keep holds on to the lease for d, or until StopKeeping. An endless series of programs must not starve a
-// node that has asked for the lease.
+// Keep delays a handover of the lease for d, or until StopKeeping. asked says that another node is waiting.
+// If a handle already keeps the lease from that node, only an evacuation extends the delay, so that an
+// endless series of programs cannot starve the node.
 func (a *Activity[H]) Keep(h H, now time.Time, d time.Duration, asked bool) {
 	keptFromAnotherNode := asked && len(a.keepers) > 0
 	isEvacuation := d > Save

@@ -17,7 +17,9 @@ import (
 	"strake/internal/files/redo"
 )
 
-// This file has what a node must record for a crash, and how the next process continues from that.
+// This file has what a node must record for a crash, and how the next process continues from that. That
+// process adopts (reopens) the crashed process's handles, which are called orphans. state.go defines the
+// states of a file, such as interrupted.
 
 // Exposure describes what a file's writers would lose in a crash. It is a stored format: see package suspended.
 type Exposure struct {
@@ -28,7 +30,7 @@ type Exposure struct {
 	Logged bool `json:",omitempty"`
 	// Version is the file version on which their cached pages are based, or 0 if they need a merge.
 	Version files.Clock
-	// Shown is set by a mount whose kernel needs no notification to show that version.
+	// Shown is set by a mount if its kernel's caches are up to date with that version.
 	Shown bool `json:",omitempty"`
 }
 
@@ -179,8 +181,9 @@ func (f *file) continues(o Orphan) bool {
 	return hasAll
 }
 
-// adoptLog gives the file a log, which is incomplete if changes are lost. The former session has
-// ended, so the file reflects all of its commits. The caller holds mu, and no task uses the file yet.
+// adoptLog installs the crashed process's redo log, and marks it incomplete if its changes cannot be
+// restored. The former session has ended, so the file reflects all of that session's commits. The caller
+// holds mu, and no task uses the file yet.
 func (f *file) adoptLog(encoded []byte) {
 	f.owned = f.attr.Version
 	log, err := redo.Decode(encoded)
@@ -211,9 +214,9 @@ func (t *Table) keptLockFor(c *redo.Commit) bool {
 	return c != nil && c.Session != 0 && c.Session == t.adoption.former && t.Conn.Session() == t.adoption.successor
 }
 
-// restoreChanges marks the file as interrupted, and restores the changes in its log. A commit that is in
-// doubt remains in doubt until the file has its write lock again, because a session that was not recorded
-// may still deliver it. The caller holds mu.
+// restoreChanges marks the file as interrupted, and restores the changes in its log. If the outcome of the
+// last commit is unknown, it stays so until the file has its write lock again: the crashed process may have
+// sent that commit in a session that it did not record, so it may still arrive. The caller holds mu.
 func (f *file) restoreChanges(cause error) {
 	log, pending := f.log, &filespb.Commit{}
 	if proto.Unmarshal(log.Attributes, pending) != nil {
@@ -278,8 +281,9 @@ func (f *file) finishAdoptingLocks(a *adoption) {
 	}
 }
 
-// finishAdoption holds busy and a mark until the file has its write lock, so that neither a handover
-// nor a heartbeat gives away a write lock that the session has inherited.
+// finishAdoption holds the semaphore busy and pins the heartbeats' clock (connection.Conn.Mark) until the
+// file has its write lock, so that neither a handover nor a heartbeat gives away a write lock that the
+// session has inherited.
 func (f *file) finishAdoption(mark files.Clock) {
 	t := f.table
 	if f.busy.Acquire(t.ctx) != nil {

@@ -8,8 +8,9 @@ import (
 	"strake/internal/task"
 )
 
-// The kernel may cut an append into pieces, and does not mark the last one. So the node hands a
-// file over only when it has seen the end of the system call that the last piece belongs to.
+// The kernel may split an append into several requests, called pieces, and does not mark the last one. So
+// the node hands a file's write lease to another node only when it has seen the end of the system call that
+// the last piece belongs to.
 
 // callWait is how long a piece waits for the end of that call when a handover is overdue.
 const callWait = time.Millisecond
@@ -50,9 +51,10 @@ func (f *file) watchCall() (ended <-chan struct{}) {
 	return call.ended
 }
 
-// awaitCallBriefly keeps a program that appends without a pause from outrunning the task that watchCall
-// starts. After a piece, it gives the task time to start waiting before the next system call begins. Before
-// a piece, it gives the task time to report that the previous call has ended.
+// awaitCallBriefly delays a piece by up to callWait if a handover is overdue. Otherwise a program that
+// appends continuously would always begin its next system call before the task of watchCall has seen the
+// previous one end. After a piece, it gives the task time to start waiting before the next system call
+// begins. Before a piece, it gives the task time to report that the previous call has ended.
 func (f *file) awaitCallBriefly(ctx context.Context) {
 	rt := f.table.RT
 	var ended <-chan struct{}

@@ -31,7 +31,7 @@ func (t *Table) Current(reported *filespb.Attr) attrs.Attr {
 	outdated := a.Version < f.attr.Version
 	if f.changed || outdated {
 		a.Size, a.Blocks = f.attr.Size, f.attr.Blocks
-		a.Ctime = max(a.Ctime, f.attr.Ctime) // The commit makes the same choice (F11).
+		a.Ctime = max(a.Ctime, f.attr.Ctime) // The commit makes the same choice (invariant F11 of package files).
 	}
 	if f.touched || outdated {
 		a.Mtime = f.attr.Mtime

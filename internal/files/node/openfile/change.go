@@ -13,7 +13,7 @@ import (
 	"strake/internal/files/redo"
 )
 
-// change runs a change of the content, with busy and the file's write lock held.
+// change runs a change of the content, with the semaphore file.busy and the file's write lock held.
 // piece is the length of an append that may continue in another call, and otherwise 0.
 func (h *Handle) change(ctx context.Context, piece int, change func() error) error {
 	f := h.f
@@ -165,8 +165,9 @@ func (h *Handle) DropPrivileges(ctx context.Context) error {
 	return err
 }
 
-// WriteStaged is WriteAt for the n staged bytes that begin at from. Each staged block can be written only once (F1).
-// Both offsets must be multiples of the block size. So must n, unless the write ends the file and the rest of its last block is zeros.
+// WriteStaged is WriteAt for the n staged bytes that begin at from. Each staged block can be written only
+// once (invariant F1 of package files). Both offsets must be multiples of the block size. So must n, unless
+// the write ends the file and the rest of its last block is zeros.
 func (h *Handle) WriteStaged(ctx context.Context, s *blockio.Staged, from, n, off uint64) error {
 	f, end := h.f, off+n
 	return h.change(ctx, 0, func() error {

@@ -21,8 +21,9 @@ func (f *file) commitAndWait(ctx context.Context, stage filespb.Commit_Stage) er
 	return f.table.Tasks.Detached(ctx, f.busy, func() error { return f.commit(stage) })
 }
 
-// commit makes the changes durable and visible. After an error, the file is interrupted if its log
-// is complete, and otherwise the changes are lost. The caller holds busy.
+// commit makes the changes durable and visible. After an error, the changes survive in the redo log if that
+// is complete, and the file is then interrupted (interruption.go). Otherwise they are lost. The caller
+// holds busy.
 func (f *file) commit(stage filespb.Commit_Stage) error {
 	defer f.saveLog()
 	for try := 1; ; try++ {
@@ -145,14 +146,16 @@ func (f *file) commitRequest(stage filespb.Commit_Stage) (r *filespb.Commit, rem
 	return r, false
 }
 
-// needsCommit reports whether there is anything to send to the name server at a stage. A cache shows a file
-// only once it knows that the file is closed, even if nothing was written. The caller holds mu.
+// needsCommit reports whether there is anything to send to the name server at a stage (writing, closed or
+// released). A file system in cache mode shows a file only once it knows that the file is closed, even if
+// nothing was written. The caller holds mu.
 func (f *file) needsCommit(stage filespb.Commit_Stage) bool {
 	cacheAwaitsStage := f.table.IsCache && f.locked() && stage > f.stage
 	return f.changed || cacheAwaitsStage
 }
 
-// flushVolumes makes the file's writes durable (F3), and returns log positions that cover them.
+// flushVolumes makes the file's writes durable (invariant F3 of package files), and returns log positions
+// that cover them.
 func (f *file) flushVolumes() (positions []*filespb.VolumePosition, _ error) {
 	for _, v := range f.wrote {
 		at := v.Handle().Position() // A position from after the flush might cover other files' newer writes.

@@ -21,11 +21,12 @@ import (
 
 // A file is interrupted when its uncommitted blocks or its write lock are gone, for whatever reason,
 // and its redo log is complete. Its content is then its last commit with the log applied on top, and
-// further changes go only into the log. The next commit writes all of them again (F12).
+// further changes go only into the log. The next commit writes all of them again (invariant F12 of package
+// files).
 //
 // Before an interrupted file is used, the node regains its write lock, and learns what has happened
-// meanwhile. The changes are lost only if they conflict with other nodes' changes, or if their program has
-// lost a lock.
+// meanwhile. Until then, the file is in the state undecided (state.go). The changes are lost only if they
+// conflict with other nodes' changes, or if their program has lost a lock.
 
 // interruption is guarded by Table.mu.
 type interruption struct {
@@ -126,7 +127,8 @@ func (f *file) regain(ctx context.Context) error {
 }
 
 // checkLostLockOwners marks the changes as lost if a program that has lost an exclusive lock may have made
-// one of them. The lock's next holder may have read the file without them (F10). The caller holds busy.
+// one of them. The lock's next holder may have read the file without them (invariant F10 of package files).
+// The caller holds busy.
 func (f *file) checkLostLockOwners() {
 	f.table.mu.Lock()
 	lostLockOwners := f.lostLockOwners

@@ -13,7 +13,7 @@ import (
 
 // A program is not told that the node could not reclaim its lock, and another node may have the lock by then. So the
 // node fails the descriptor that had it. The lock may protect other files too, so a program that has lost an exclusive lock
-// can change nothing at all until it has released that lock (F10).
+// can change nothing at all until it has released that lock (invariant F10 of package files).
 
 func errLostLock() error {
 	return errs.New(errs.LeaseLost, "", "the program's lock has ended with the node's session").

@@ -14,11 +14,14 @@ import (
 	"strake/internal/task"
 )
 
-// This file connects a file to the pagemerge.Tracker of its cached pages.
+// This file connects a file to the pagemerge.Tracker of its pages in the kernel's page cache. The kernel
+// writes a page of a shared mapping back as a whole, so the node must merge the program's stores with what
+// other nodes have written to that page.
 
 // After the name server has confirmed a file's version, the node fills cached pages without asking again
 // for a while. That period is a tenth of the time for which the file has been seen unchanged, clamped to
-// these bounds. As a result, a mapping rarely stores over bytes by another node that it has not seen.
+// these bounds. As a result, a program rarely overwrites, through a mapping, another node's bytes that it
+// has not seen.
 const minTrust, maxTrust = 2 * time.Millisecond, time.Second
 
 // writeLag is how long a conflicting write-back waits for a write request that may be the source of the
@@ -137,7 +140,7 @@ func (f *file) distrustPages() {
 	f.reloads++
 }
 
-// mayBeCut records that the caller believes the file to end at the offset end, and may have zeroed the
+// mayBeCut records that the kernel believes the file to end at the offset end, and may have zeroed the
 // rest of its cached page there.
 func (f *file) mayBeCut(end uint64) {
 	f.table.mu.Lock()

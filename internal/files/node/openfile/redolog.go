@@ -59,8 +59,9 @@ func (f *file) logFits(bytes int) bool {
 	return nodeHasRoom && f.log.Fits(bytes)
 }
 
-// commitLines commits a file that a mount's program is about to fill with more lines than the log
-// holds. The commit costs little compared with that many write requests. The caller holds busy.
+// commitLines commits early if a mount's program makes small writes (see lineBytes) and the redo log is
+// nearly full, so that the log restarts instead of overflowing. The commit costs little compared with the
+// many write requests that have filled the log. The caller holds busy.
 func (f *file) commitLines(ctx context.Context) {
 	id, _ := caller.Of(ctx)
 	if id.Request == 0 || !f.canRedo() || f.logFits(longLine) || f.log.Bytes > f.log.Changes*lineBytes {
@@ -117,9 +118,10 @@ func (f *file) logWrite(ctx context.Context, p []byte, off uint64, atEnd bool) {
 	}
 }
 
-// receipt returns the result of a request that an earlier process has appended already. Only the result of
-// the last request is known. An older request can still be unanswered only if it is a piece of an
-// asynchronous append, and it then fails. The caller holds busy.
+// receipt detects an append that a crashed process has already applied, and returns its recorded result, so
+// that the repeated request does not append twice. Only the result of the last request is known. An older
+// request can still be unanswered only if it is a piece of an asynchronous append, and it then fails. The
+// caller holds busy.
 func (f *file) receipt(ctx context.Context) (r redo.Receipt, found bool, err error) {
 	switch id, _ := caller.Of(ctx); {
 	case id.Request == 0 || id.Request > f.inherited.Request:
@@ -143,8 +145,8 @@ func (f *file) logAttributes(ctx context.Context) {
 	f.log.SetAttributes(encoded, f.stamp(ctx))
 }
 
-// logCommit records a commit before it is sent (R3), or, if session is 0, a commit that has failed. The
-// caller holds busy.
+// logCommit records a commit before it is sent (invariant R3 of package redo), or, if session is 0, a
+// commit that has failed. The caller holds busy.
 func (f *file) logCommit(r *filespb.Commit, session files.Session) {
 	if !f.canRedo() {
 		return

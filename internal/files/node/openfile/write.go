@@ -12,7 +12,8 @@ import (
 	"strake/internal/files/node/writebuf"
 )
 
-// maxSpills is the number of writes after which a file is committed, which bounds the request.
+// maxSpills is the number of spills (writes of the buffer to a data volume) after which a file is
+// committed. That bounds the size of the commit request.
 const maxSpills = 16384
 
 // write changes the content. The caller holds busy.
@@ -75,8 +76,8 @@ func (f *file) reachedMaxSpills() bool {
 	return f.spills >= maxSpills
 }
 
-// touch records a change of the content. The write lock may have ended since the change began (F8).
-// The caller holds mu.
+// touch records a change of the content. The write lock may have ended since the change began (invariant F8
+// of package files). The caller holds mu.
 func (f *file) touch() {
 	switch {
 	case f.writeAccess != noAccess:

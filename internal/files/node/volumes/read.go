@@ -90,8 +90,9 @@ func (p *Pool) useFollowed(number files.VolumeNumber) (*Volume, files.Position) 
 	return p.followed[number], p.positions[number]
 }
 
-// readFollowed reads a volume that another node may be writing. A block is written only once (F1), so whatever the handle
-// finds is right, and it needs to catch up with the volume's log only when it finds a hole.
+// readFollowed reads a volume that another node may be writing. A block is written only once (invariant F1
+// of package files), so whatever the handle finds is right, and it needs to catch up with the volume's log
+// only when it finds a hole.
 func (p *Pool) readFollowed(ctx context.Context, v *Volume, flushed files.Position, read func(files.Volume) error) error {
 	if err := p.retryWhileUnavailable(ctx, func() error { return p.follow(ctx, v) }); err != nil {
 		return err
