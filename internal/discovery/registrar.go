@@ -62,7 +62,7 @@ func Register(a Address, self string, log *slog.Logger) (*Registrar, error) {
 func (r *Registrar) run(ctx context.Context) {
 	warned := false
 	for wait := minBackoff; ctx.Err() == nil; wait = min(2*wait, maxBackoff) {
-		err := r.list(ctx, func() {
+		err := r.registerAndRenew(ctx, func() {
 			wait, warned = minBackoff, false
 			r.log.Info("registered in etcd", "cell", r.cell, "peer", r.self)
 		})
@@ -77,9 +77,9 @@ func (r *Registrar) run(ctx context.Context) {
 	}
 }
 
-// list registers the server and renews its lease until the lease is lost. It calls listed once the
-// registration has succeeded.
-func (r *Registrar) list(ctx context.Context, listed func()) error {
+// registerAndRenew registers the server and renews its lease until the lease is lost. It calls registered
+// once the registration has succeeded.
+func (r *Registrar) registerAndRenew(ctx context.Context, registered func()) error {
 	client, err := r.etcd.get()
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (r *Registrar) list(ctx context.Context, listed func()) error {
 		return failed(err, "register in etcd")
 	}
 	r.setLease(grant.ID)
-	listed()
+	registered()
 	return r.keep(ctx, client, grant.ID, claimed)
 }
 
@@ -148,7 +148,7 @@ func (r *Registrar) claim(ctx context.Context, client *clientv3.Client) (claimed
 		return false, failed(err, "write the cell's id into etcd")
 	}
 	if taken != mine {
-		r.unlist(ctx, client)
+		r.unregister(ctx, client)
 		return false, errs.New(errs.WrongCell, "register in etcd", "the name %s belongs to cell %s, but this server belongs to cell %s", r.cell, taken, mine).
 			WithHint("choose another cell name, or delete the key %s from etcd if that cell no longer exists", key)
 	}
@@ -242,8 +242,8 @@ func (r *Registrar) setLease(id clientv3.LeaseID) {
 	r.lease = id
 }
 
-// unlist revokes the lease, which deletes the registration.
-func (r *Registrar) unlist(ctx context.Context, client *clientv3.Client) {
+// unregister revokes the lease, which deletes the registration.
+func (r *Registrar) unregister(ctx context.Context, client *clientv3.Client) {
 	r.mu.Lock()
 	lease := r.lease
 	r.lease = 0
@@ -261,7 +261,7 @@ func (r *Registrar) Close() {
 	r.stop()
 	r.done.Wait()
 	if client, err := r.etcd.get(); err == nil {
-		r.unlist(context.Background(), client)
+		r.unregister(context.Background(), client)
 	}
 	r.etcd.close()
 }

@@ -65,7 +65,7 @@ func (e *Error) Error() string {
 	if e.Cause != nil {
 		cause := e.Cause.Error()
 		if e.Message == "" {
-			s, cause = once(s, cause)
+			s, cause = dedupeOp(s, cause)
 		}
 		add(cause)
 	}
@@ -75,9 +75,10 @@ func (e *Error) Error() string {
 	return s
 }
 
-// once removes a duplicate operation. If op and the operation at the start of cause are equal, or one is a prefix of
-// the other, it keeps the more specific: `open volume x` and `open volume: there is none` keep the former.
-func once(op, cause string) (string, string) {
+// dedupeOp removes a duplicate operation. If op and the operation at the start of cause are equal, or one
+// is a prefix of the other, it keeps the more specific: `open volume x` and `open volume: there is none`
+// keep the former.
+func dedupeOp(op, cause string) (string, string) {
 	inner, rest, found := strings.Cut(cause, ": ")
 	switch {
 	case !found || op == "" || inner == "":

@@ -37,11 +37,11 @@ type Requests struct {
 	// timedOut holds the files whose requests have just timed out. The kernel repeats a failed read-ahead page by
 	// page, which would multiply the timeout of the caller's one read.
 	timedOut recentSet
-	// released holds the exiting threads whose wait has just timed out.
-	released recentSet
-	callers  callers
-	stalls   *stall.Meter
-	log      *slog.Logger
+	// exitTimedOut holds the exiting threads whose wait has just timed out.
+	exitTimedOut recentSet
+	callers      callers
+	stalls       *stall.Meter
+	log          *slog.Logger
 	*readAhead
 }
 
@@ -78,7 +78,7 @@ func (r *Requests) Run(in *fuse.InHeader, serve func(context.Context) error) fus
 	defer cancel()
 	defer r.stalls.Begin().End()
 	thread, exitWait := in.Pid, exitTimeout
-	if r.released.recently(uint64(thread)) { // it does not wait again for each of its files
+	if r.exitTimedOut.recently(uint64(thread)) { // it does not wait again for each of its files
 		exitWait = 0
 	}
 	watcher := time.AfterFunc(killInterval, func() {
@@ -139,7 +139,7 @@ func (r *Requests) watch(ctx context.Context, thread uint32, exitWait time.Durat
 		case exiting:
 			if waited >= exitWait {
 				r.log.Warn("a process has exited before its files were committed; that continues without it", "pid", thread)
-				r.released.add(uint64(thread))
+				r.exitTimedOut.add(uint64(thread))
 				return
 			}
 		}

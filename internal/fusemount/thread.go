@@ -110,7 +110,7 @@ func endedBySignal(thread uint32, st threadStat) bool {
 		time.Sleep(time.Millisecond)
 		st = statOf(thread)
 	}
-	if st.exitStatus != 0 || st.revealed {
+	if st.exitStatus != 0 || st.statusVisible {
 		return st.exitStatus&signalBits != 0
 	}
 	// Without the exit status, the best evidence is the main thread, which is the one that most programs exit from.
@@ -175,9 +175,9 @@ type threadStat struct {
 	runnable   bool
 	flags      uint64
 	exitStatus uint64
-	// revealed says that the mount may see exitStatus, which otherwise reads as 0. The kernel shows that only for
-	// a thread that sleeps, by its field wchan.
-	revealed bool
+	// statusVisible says that the mount may see exitStatus, which otherwise reads as 0. The kernel shows
+	// that only for a thread that sleeps, by its field wchan.
+	statusVisible bool
 }
 
 // statIfExiting returns the zero value for a thread that still has its memory, which an exit releases before it closes any file.
@@ -200,7 +200,7 @@ func statOf(thread uint32) threadStat {
 		n, _ := strconv.ParseUint(string(fields[field-state]), 10, 64)
 		return n
 	}
-	return threadStat{runnable: string(fields[0]) == "R", flags: number(flags), exitStatus: number(exitCode), revealed: number(wchan) != 0}
+	return threadStat{runnable: string(fields[0]) == "R", flags: number(flags), exitStatus: number(exitCode), statusVisible: number(wchan) != 0}
 }
 
 // statusOf returns the lines of proc_pid_status(5) by their labels.

@@ -12,8 +12,8 @@ const (
 	Window = 1024
 	// MinSamples is the number of samples below which there are no percentiles.
 	MinSamples = 4
-	// stale is how many samples pass before the percentiles are computed again.
-	stale = 32
+	// recomputeEvery is how many samples pass before the percentiles are computed again.
+	recomputeEvery = 32
 )
 
 // Histogram tracks percentiles of recent durations. The zero value is ready.
@@ -53,7 +53,7 @@ func (h *Histogram) P99() time.Duration {
 	if h.total < MinSamples {
 		return 0
 	}
-	if h.p99 == 0 || h.fresh >= min(stale, h.total/2) {
+	if h.p99 == 0 || h.fresh >= min(recomputeEvery, h.total/2) {
 		h.fresh = 0
 		h.p99 = Edge(h.rank(h.total-h.total/100) + 1)
 		h.Median = Edge(h.rank((h.total+1)/2) + 1)

@@ -16,12 +16,12 @@ import (
 
 // Conn is a connection whose peer is known. Close the Conn, not what Raw returns.
 type Conn struct {
-	net.Conn  // the TLS connection, or else socket
-	socket    *socket
-	peer      identity.Peer
-	refusal   error           // why the peer is anonymous
-	guestCall <-chan struct{} // closed when an anonymous peer's last call has ended
-	listener  *listener       // nil means it was dialed
+	net.Conn      // the TLS connection, or else socket
+	socket        *socket
+	peer          identity.Peer
+	refusal       error           // why the peer is anonymous
+	anonymousCall <-chan struct{} // closed when an anonymous peer's last call has ended
+	listener      *listener       // nil means it was dialed
 
 	mu      sync.Mutex
 	unwatch func() // guarded by mu; nil means no certificate is watched

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// guestBytes is what an anonymous peer may send after the handshake. gRPC needs many times
+	// anonymousBytes is what an anonymous peer may send after the handshake. gRPC needs many times
 	// as much memory for small frames.
-	guestBytes = 2560
+	anonymousBytes = 2560
 	// maxHeaders replaces gRPC's 16 MiB, which a few compressed bytes could fill.
 	maxHeaders = 24 << 10
 	// rpcBuffer replaces gRPC's 32 KiB for each direction of each connection.
@@ -100,14 +100,14 @@ func (a AuthInfo) Begin(call context.Context) bool {
 	if c == nil || a.Refusal == nil {
 		return true
 	}
-	if c.guestCall != nil {
+	if c.anonymousCall != nil {
 		select {
-		case <-c.guestCall:
+		case <-c.anonymousCall:
 		default:
 			return false
 		}
 	}
-	c.guestCall = call.Done()
+	c.anonymousCall = call.Done()
 	return true
 }
 
@@ -124,7 +124,7 @@ func (t transport) Clone() credentials.TransportCredentials { return t }
 func (t transport) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	peer, refusal := t.policy.Peer(c)
 	if conn := ConnOf(c); conn != nil && refusal != nil {
-		conn.socket.budget.Store(min(conn.socket.budget.Load(), guestBytes))
+		conn.socket.budget.Store(min(conn.socket.budget.Load(), anonymousBytes))
 	}
 	return c, AuthInfo{peer, refusal, c}, nil
 }

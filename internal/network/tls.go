@@ -153,7 +153,7 @@ func (p Policy) serverCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate,
 // serveTLS runs the server's handshake. On a Public port, a peer without a valid certificate
 // completes it and stays anonymous, so that it can join or be told why it is refused.
 func (p Policy) serveTLS(ctx context.Context, c *Conn, protocol Protocol) error {
-	guests := protocol == Public
+	allowAnonymous := protocol == Public
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS13, DynamicRecordSizingDisabled: true, NextProtos: p.protocols(protocol == Private),
 		SessionTicketsDisabled: true, // every connection proves its key
@@ -161,13 +161,13 @@ func (p Policy) serveTLS(ctx context.Context, c *Conn, protocol Protocol) error 
 		ClientAuth:             tls.RequireAnyClientCert, // VerifyConnection checks it
 		VerifyConnection: func(s tls.ConnectionState) error {
 			c.peer, c.refusal = p.Credentials.Verify(s.PeerCertificates, x509.ExtKeyUsageClientAuth)
-			if guests {
+			if allowAnonymous {
 				return nil
 			}
 			return c.refusal
 		},
 	}
-	if guests {
+	if allowAnonymous {
 		config.ClientAuth, config.NextProtos = tls.RequestClientCert, []string{"h2"}
 	}
 	secured := tls.Server(c.socket, config)

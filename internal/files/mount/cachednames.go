@@ -153,7 +153,7 @@ func (f *fileSystem) verifyCached(ctx context.Context, thread uint32, seen node.
 		if _, refused := err.(syscall.Errno); refused {
 			return false, nil
 		}
-		changed := ofFile && (essentials(seen).Differ(essentials(a)) || a.HasXattrs != seen.HasXattrs)
+		changed := ofFile && (coherenceAttrs(seen).Differ(coherenceAttrs(a)) || a.HasXattrs != seen.HasXattrs)
 		if err != nil || a.Inode != skipped.inode || changed {
 			return false, err
 		}

@@ -186,15 +186,15 @@ func (c *inodes) report(in *inode, a node.Attr) (newest bool) {
 // has seen.
 func (c *inodes) observe(in *inode, a node.Attr) (newest bool) {
 	c.noteHiddenChanges(in)
-	newest = in.cache.Observe(c.rt.Now(), essentials(in.attr), essentials(a), in.exclusiveWriter() != nil)
+	newest = in.cache.Observe(c.rt.Now(), coherenceAttrs(in.attr), coherenceAttrs(a), in.exclusiveWriter() != nil)
 	if newest {
 		in.attr = a
 	}
 	return newest
 }
 
-// essentials returns the attributes that matter for coherence.
-func essentials(a node.Attr) coherence.Attributes {
+// coherenceAttrs returns the attributes that matter for coherence.
+func coherenceAttrs(a node.Attr) coherence.Attributes {
 	return coherence.Attributes{Regular: isRegular(a), Version: uint64(a.Version), Size: a.Size, Mtime: a.Mtime,
 		Mode: a.Mode, UID: a.UID, GID: a.GID}
 }

@@ -51,7 +51,7 @@ func (t *Tracker) Wrote(p []byte, off uint64) {
 	forEachBlock(p, off, func(block uint64, at int, part []byte) {
 		if len(part) == files.BlockSize {
 			t.Renewed(block, block+1)
-		} else if t.heldDiffers(block) {
+		} else if t.cachedCopyDiffers(block) {
 			t.confirm(block, at, part)
 			t.add(Patch{Block: block, At: at, Data: slices.Clone(part), Harmless: true}, t.patches[block])
 		}
@@ -71,7 +71,7 @@ func (t *Tracker) confirm(block uint64, at int, written []byte) {
 // write-back is compared.
 func (t *Tracker) Merged(p []byte, off uint64) {
 	forEachBlock(p, off, func(block uint64, at int, part []byte) {
-		if t.heldDiffers(block) {
+		if t.cachedCopyDiffers(block) {
 			t.patch(block, at, part)
 		}
 	})
@@ -107,7 +107,7 @@ func (t *Tracker) TailDropped(mark, size uint64) {
 // size, and may have zeroed the rest of that page.
 func (t *Tracker) MayBeCut(end, size uint64) {
 	forEachBlock(t.tail(end), end, func(block uint64, at int, zeros []byte) {
-		if block*files.BlockSize+uint64(at) < size || t.heldDiffers(block) {
+		if block*files.BlockSize+uint64(at) < size || t.cachedCopyDiffers(block) {
 			t.add(Patch{Block: block, At: at, Data: zeros, Doubtful: true}, t.patches[block])
 		}
 	})
@@ -133,10 +133,10 @@ func (t *Tracker) patch(block uint64, at int, data []byte) {
 // add numbers a patch, and makes it the last of its block.
 func (t *Tracker) add(p Patch, below []Patch) {
 	if t.patches == nil {
-		t.patches, t.suspects = map[uint64][]Patch{}, map[uint64]bool{}
+		t.patches, t.mergeCandidates = map[uint64][]Patch{}, map[uint64]bool{}
 	}
 	if !p.Harmless {
-		t.suspects[p.Block] = true
+		t.mergeCandidates[p.Block] = true
 	}
 	t.last++
 	p.Number = t.last
@@ -154,8 +154,8 @@ func (t *Tracker) hasLayer(from, to uint64) bool {
 	return slices.ContainsFunc(t.layers, func(l Layer) bool { return l.Extents.covers(from, to) })
 }
 
-// heldDiffers reports whether the kernel may still cache a copy of a block that differs from the file.
-func (t *Tracker) heldDiffers(block uint64) bool {
-	isHeld := func(l Layer) bool { return l.Number > t.dropped && l.Extents.covers(block, block+1) }
-	return slices.ContainsFunc(t.layers, isHeld) || t.isHeld(t.patches[block])
+// cachedCopyDiffers reports whether the kernel may still cache a copy of a block that differs from the file.
+func (t *Tracker) cachedCopyDiffers(block uint64) bool {
+	stillCached := func(l Layer) bool { return l.Number > t.dropped && l.Extents.covers(block, block+1) }
+	return slices.ContainsFunc(t.layers, stillCached) || t.stillCached(t.patches[block])
 }

@@ -21,15 +21,15 @@ type Tracker struct {
 	// expiring is the value that dropped had at expiringSince.
 	dropped, expiring uint64
 	expiringSince     time.Time
-	// mayReturn says that a dropped page can still be written back.
-	mayReturn bool
+	// lateWriteBacks says that a dropped page can still be written back.
+	lateWriteBacks bool
 	// layers holds the old extents that other nodes have replaced, oldest first. A cached page still has
 	// the content of the oldest layer that covers it.
 	layers []Layer
 	// patches holds, by block, the bytes that went into a page on top of its layer, or of the file.
 	patches map[uint64][]Patch
-	// suspects has at least the blocks whose patches make NeedsMerge true.
-	suspects map[uint64]bool
+	// mergeCandidates has at least the blocks whose patches make NeedsMerge true.
+	mergeCandidates map[uint64]bool
 	// forgotten has the blocks whose records have expired, and that the kernel has not cached
 	// again.
 	forgotten Extents
@@ -67,7 +67,7 @@ func (t *Tracker) Track(pageSize int) {
 func (t *Tracker) Untrack() {
 	t.users--
 	if t.users == 0 {
-		t.layers, t.patches, t.suspects, t.forgotten = nil, nil, nil, nil
+		t.layers, t.patches, t.mergeCandidates, t.forgotten = nil, nil, nil, nil
 	}
 }
 
@@ -84,42 +84,42 @@ func (t *Tracker) Outdated() bool {
 		return false
 	}
 	for _, list := range t.patches {
-		if t.isHeld(list) {
+		if t.stillCached(list) {
 			return true
 		}
 	}
-	return t.holdsLayer()
+	return t.hasCachedLayer()
 }
 
 // NeedsMerge reports whether a page that the kernel holds may differ from the file in more than the
 // stores of mappings. If not, a process without these records can write each page back as it is.
 func (t *Tracker) NeedsMerge() bool {
 	differs := func(p Patch) bool { return p.Number > t.dropped && !p.Harmless }
-	for block := range t.suspects {
+	for block := range t.mergeCandidates {
 		if slices.ContainsFunc(t.patches[block], differs) {
 			return true
 		}
-		delete(t.suspects, block)
+		delete(t.mergeCandidates, block)
 	}
-	return t.holdsLayer()
+	return t.hasCachedLayer()
 }
 
-func (t *Tracker) holdsLayer() bool {
+func (t *Tracker) hasCachedLayer() bool {
 	return len(t.layers) > 0 && t.layers[len(t.layers)-1].Number > t.dropped
 }
 
-// isHeld reports whether any of a block's patches belongs to a page that was not dropped.
-func (t *Tracker) isHeld(patches []Patch) bool {
+// stillCached reports whether any of a block's patches belongs to a page that was not dropped.
+func (t *Tracker) stillCached(patches []Patch) bool {
 	return slices.ContainsFunc(patches, func(p Patch) bool { return p.Number > t.dropped })
 }
 
 // Mark returns a value that identifies the pages that the kernel has now, for a later call of Dropped.
 func (t *Tracker) Mark() uint64 { return t.last }
 
-// Dropped records that the kernel has dropped all pages that it had when Mark returned mark. mayReturn says
-// that their write-backs can still arrive.
-func (t *Tracker) Dropped(mark uint64, mayReturn bool) {
-	t.dropped, t.mayReturn = max(t.dropped, mark), mayReturn
+// Dropped records that the kernel has dropped all pages that it had when Mark returned mark. lateWriteBacks
+// says that their write-backs can still arrive.
+func (t *Tracker) Dropped(mark uint64, lateWriteBacks bool) {
+	t.dropped, t.lateWriteBacks = max(t.dropped, mark), lateWriteBacks
 	t.layers = slices.DeleteFunc(t.layers, func(l Layer) bool { return l.Number <= mark && len(l.Extents) == 0 })
 }
 
@@ -144,11 +144,11 @@ func (t *Tracker) Expire(now time.Time) {
 		}
 	}
 	maps.DeleteFunc(t.patches, func(_ uint64, list []Patch) bool { return len(list) == 0 })
-	maps.DeleteFunc(t.suspects, func(block uint64, _ bool) bool { return t.patches[block] == nil })
+	maps.DeleteFunc(t.mergeCandidates, func(block uint64, _ bool) bool { return t.patches[block] == nil })
 }
 
 func (t *Tracker) forget(from, to uint64) {
-	if t.mayReturn {
+	if t.lateWriteBacks {
 		t.forgotten.addHole(from, to)
 	}
 }
@@ -173,10 +173,10 @@ func (t *Tracker) Save() Saved {
 
 // Resume returns a Tracker that counts none of the saved pages as dropped.
 func Resume(s Saved) Tracker {
-	t := Tracker{last: s.Last, layers: s.Layers, forgotten: s.Forgotten, patches: map[uint64][]Patch{}, suspects: map[uint64]bool{}}
+	t := Tracker{last: s.Last, layers: s.Layers, forgotten: s.Forgotten, patches: map[uint64][]Patch{}, mergeCandidates: map[uint64]bool{}}
 	for _, p := range s.Patches {
 		t.patches[p.Block] = append(t.patches[p.Block], p)
-		t.suspects[p.Block] = true
+		t.mergeCandidates[p.Block] = true
 	}
 	return t
 }

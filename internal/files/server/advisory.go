@@ -12,10 +12,10 @@ import (
 	"strake/internal/files/locks"
 )
 
-// passAfter is how long a request that conflicts with no held lock queues behind an earlier waiter before
+// skipQueueAfter is how long a request that conflicts with no held lock queues behind an earlier waiter before
 // it skips the queue. On a local file system it would not wait at all, so the lock holders may themselves
 // be waiting for the requesting program.
-const passAfter = 10 * time.Second
+const skipQueueAfter = 10 * time.Second
 
 // lockCall is an AwaitLock in progress. Its methods run under Server.mu.
 type lockCall struct {
@@ -52,7 +52,7 @@ func (c *lockCall) try(q *queue, now time.Time) (over bool) {
 	if c.waits() {
 		since = q.join(c.wanted, now).since
 	}
-	conflict, errno := c.obstacle(q, now.Sub(since), now)
+	conflict, errno := c.blockingLock(q, now.Sub(since), now)
 	if errno != 0 && c.waits() {
 		errno = syscall.EBUSY
 		if first && c.deadlocks() {
@@ -76,9 +76,9 @@ func (q *queue) noteInterest(session files.Session, now time.Time) {
 	q.lastSession = session
 }
 
-// obstacle returns the lock that blocks the call: with EAGAIN if the conflict is certain, and with EBUSY if it may end
-// in a moment. After EBUSY, even a program that does not wait for locks must ask again.
-func (c *lockCall) obstacle(q *queue, waited time.Duration, now time.Time) (locks.Lock, syscall.Errno) {
+// blockingLock returns the lock that blocks the call: with EAGAIN if the conflict is certain, and with
+// EBUSY if it may end in a moment. After EBUSY, even a program that does not wait for locks must ask again.
+func (c *lockCall) blockingLock(q *queue, waited time.Duration, now time.Time) (locks.Lock, syscall.Errno) {
 	if held, found := c.state.Conflict(c.file, c.wanted); found {
 		if held.Kind == locks.Delegation {
 			c.recallDelegation(c.file, held.Session)
@@ -93,7 +93,7 @@ func (c *lockCall) obstacle(q *queue, waited time.Duration, now time.Time) (lock
 	if earlier == nil {
 		return locks.Lock{}, 0
 	}
-	skipsQueue := c.mode == filespb.AwaitLock_TEST || waited > passAfter || c.holdsAnother()
+	skipsQueue := c.mode == filespb.AwaitLock_TEST || waited > skipQueueAfter || c.holdsAnother()
 	switch {
 	case skipsQueue:
 		return locks.Lock{}, 0
@@ -249,14 +249,14 @@ func (s *Server) lockedFile(file files.Inode) *filespb.LockedFile {
 	if q == nil {
 		return out
 	}
-	writerInTheWay := false
+	writerBlocks := false
 	for _, w := range q.waiters {
 		if w.present(s.cfg.RT.Now()) {
 			out.Waiters = append(out.Waiters, w.Message())
-			writerInTheWay = writerInTheWay || w.Kind == locks.Write || !s.state.SharesLocks(writer)
+			writerBlocks = writerBlocks || w.Kind == locks.Write || !s.state.SharesLocks(writer)
 		}
 	}
-	if writer != 0 && writerInTheWay {
+	if writer != 0 && writerBlocks {
 		out.Holders = append(out.Holders, locks.Whole(locks.Write, 0, true).In(writer).Message())
 	}
 	return out

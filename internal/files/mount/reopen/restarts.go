@@ -197,7 +197,7 @@ func (rs *Table) BeginLookup(thread uint32, parent uint64, name string) (*Restar
 		switch {
 		case r.second != 0 || !r.Walk.mayContinue(parent, name):
 			rs.abandon(thread, r)
-		case r.Walk.Misses >= usualMisses:
+		case r.Walk.Misses >= missesPerAttempt:
 			rs.expire(thread, r)
 		case !r.Late && (r.AnyName || r.Name == name):
 			rs.hold(r)
@@ -247,7 +247,7 @@ func (rs *Table) LookedUp(thread uint32, parent uint64, name string, found node.
 	defer rs.mu.Unlock()
 	switch r := rs.of(thread); {
 	case r == nil || !r.AnyName:
-	case found.Inode != 0 && r.Walk.Misses >= usualMisses: // The attempt has failed with ENOENT.
+	case found.Inode != 0 && r.Walk.Misses >= missesPerAttempt: // The attempt has failed with ENOENT.
 		rs.abandon(thread, r)
 	default:
 		r.Walk = r.Walk.with(Step{parent, []byte(name), found.Inode, found.Mode})

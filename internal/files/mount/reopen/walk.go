@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// usualMisses is how often one attempt looks a missing name up: once to revalidate the cached entry,
+	// missesPerAttempt is how often one attempt looks a missing name up: once to revalidate the cached entry,
 	// and once afresh. It takes more only if another thread caches the name in between.
-	usualMisses = 2
+	missesPerAttempt = 2
 	// maxSteps is the most names that a path of 4,096 bytes has.
 	maxSteps = 2048
 )

@@ -29,7 +29,7 @@ func (h *Handle) change(ctx context.Context, piece int, change func() error) err
 		return err
 	}
 	defer f.saveLog()
-	f.yield(arrived)
+	f.releaseIfDue(arrived)
 	f.commitLines(ctx)
 	if err := f.regain(ctx); err != nil {
 		return err

@@ -55,7 +55,7 @@ func (f *file) handOver(asked *recall) {
 	t := f.table
 	defer f.unhold()
 	for f.busy.Acquire(t.ctx) == nil {
-		f.yield(t.RT.Now())
+		f.releaseIfDue(t.RT.Now())
 		t.mu.Lock()
 		var wait time.Duration
 		over := f.asked != asked
@@ -74,9 +74,9 @@ func (f *file) handOver(asked *recall) {
 	}
 }
 
-// yield gives up the write lock if another node has asked for it, and the file was ready at the given time.
-// The caller holds busy.
-func (f *file) yield(at time.Time) {
+// releaseIfDue gives up the write lock if another node has asked for it, and the file was ready at the
+// given time. The caller holds busy.
+func (f *file) releaseIfDue(at time.Time) {
 	f.table.mu.Lock()
 	due := f.asked != nil && !f.readyAt().After(at)
 	if due && f.locked() && f.call != nil {

@@ -59,11 +59,11 @@ func (h *Handle) CachedPages() (tracked, outdated bool, mark uint64) {
 }
 
 // PagesDropped says that the caller has dropped all pages that it had when CachedPages returned a
-// mark. mayReturn says that their write-backs can still arrive.
-func (h *Handle) PagesDropped(mark uint64, mayReturn bool) {
+// mark. lateWriteBacks says that their write-backs can still arrive.
+func (h *Handle) PagesDropped(mark uint64, lateWriteBacks bool) {
 	h.f.table.mu.Lock()
 	defer h.f.table.mu.Unlock()
-	h.f.pages.Dropped(mark, mayReturn)
+	h.f.pages.Dropped(mark, lateWriteBacks)
 }
 
 // TailDropped is like PagesDropped, but only for the page that was the file's last when the file had the

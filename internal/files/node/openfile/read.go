@@ -26,7 +26,7 @@ func (f *file) read(ctx context.Context, p []byte, off uint64, intoPages bool) (
 		if try >= readTries {
 			return 0, f.missing(ctx)
 		}
-		f.distrust(generation)
+		f.markStale(generation)
 	}
 }
 
@@ -54,9 +54,9 @@ func (f *file) readOnce(ctx context.Context, p []byte, off uint64, intoPages boo
 	return n, generation, err
 }
 
-// distrust marks the extents of a generation as stale, so that they are fetched again, unless they have
+// markStale marks the extents of a generation as stale, so that they are fetched again, unless they have
 // been replaced or changed since.
-func (f *file) distrust(generation uint64) {
+func (f *file) markStale(generation uint64) {
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
 	if f.generation == generation && !f.changed {
