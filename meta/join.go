@@ -61,7 +61,8 @@ func (s *Server) rejoin(ctx context.Context) {
 	slices.Sort(others)
 	for _, p := range s.askAll(ctx, slices.Compact(others)) {
 		if p.GetKnownDirectory() == directory && p.GetKnownLife() >= life {
-			// Each start increments the incarnation, so without the fence repeated attempts would eventually succeed.
+			// Life is the directory's incarnation, which each start increments. Unless the directory were
+			// marked as fenced, repeated starts of an old copy would eventually pass this check.
 			s.fail(errors.Join(s.replica.Copied(p.GetKnownLife()), writeFence(s.fs, "it is an old copy, and lacks votes and entries that this server acknowledged")))
 			return
 		}
@@ -149,8 +150,8 @@ func (s *Server) ping(ctx context.Context, addr string) (*pb.PeekReply, error) {
 	return p, pb.FromStatus(err)
 }
 
-// ask asks the existing cell whether it lists this server as a new member, that is, as a non-voter that was added
-// after the state was lost.
+// checkMembership asks the existing cell whether it lists this server as a new member, that is, as a
+// non-voter that was added after the state was lost.
 func (s *Server) ask(ctx context.Context, why string) (step, string) {
 	self := s.cfg.Advertise
 	add := "; to let it join: strake meta add " + self

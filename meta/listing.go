@@ -11,7 +11,7 @@ import (
 // cellIDPollInterval is the interval at which the state is polled for the cell's id.
 const cellIDPollInterval = 200 * time.Millisecond
 
-// list registers the server in etcd, if that is configured. It records the cell's id there as soon as
+// register registers the server in etcd, if that is configured. It records the cell's id there as soon as
 // the id is known.
 func (s *Server) list(ctx context.Context) error {
 	if s.cfg.Directory == "" {

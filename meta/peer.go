@@ -46,7 +46,8 @@ func (s *Server) checkPeer(ctx context.Context, addr string) error {
 	return s.checkRestoration(addr, p)
 }
 
-// restorationSince is the first state version whose servers report their restoration.
+// restorationSince is the first state version whose servers report the number of the cell's latest restore
+// (View.Restoration).
 const restorationSince = 8
 
 // checkRestoration keeps the servers from before a restore apart from those after it:

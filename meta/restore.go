@@ -51,7 +51,8 @@ func Restore(ctx context.Context, cfg Config, r Restoration) (backup.About, erro
 	return about, errs.Wrap(r.plant(ctx, cfg, about, machine, since), op)
 }
 
-// plant restarts a lost cell from an older state. since describes the point after which changes are lost.
+// initDirectory initializes cfg.Dir so that a lost cell restarts from an older state. since describes the
+// point after which changes are lost.
 func (r Restoration) plant(ctx context.Context, cfg Config, about backup.About, machine *server.Machine, since string) error {
 	if err := checkReachable(cfg.Advertise); err != nil {
 		return err

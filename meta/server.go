@@ -154,7 +154,8 @@ func (s *Server) run() error {
 	return nil
 }
 
-// onApplied passes the events of an applied command to the API, and records the cell's id in the marker.
+// onApplied passes the events of an applied command to the API, and records the cell's id in the
+// directory's marker file.
 func (s *Server) onApplied(at time.Time, events []state.Event) {
 	for _, e := range events {
 		if formed, ok := e.(state.CellFormed); ok {
@@ -200,9 +201,9 @@ func (s *Server) peek(r *pb.PeekRequest) *pb.PeekReply {
 // cell returns this server's cell, even before its log has been applied, or 0 if it is unknown.
 func (s *Server) cell() uint64 { return cmp.Or(uint64(s.machine.View().Cell().ID), s.replica.Cell()) }
 
-// life returns the directory's ID and incarnation, or zeros until the other servers have been asked about the
-// directory. If it reported them earlier, the leader would record the incarnation, and the others would then report
-// it back to this server as one that they have already seen.
+// incarnation returns the directory's ID and incarnation, or zeros until the other servers have been asked
+// whether the directory is an old copy. If it reported them earlier, the leader would record the
+// incarnation, and the others would then report it back to this server as one that they have already seen.
 func (s *Server) life() (directory, life uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -212,7 +213,7 @@ func (s *Server) life() (directory, life uint64) {
 	return s.replica.Life()
 }
 
-// setAsking notes whether the others are still to be asked about the directory.
+// setUnverified notes whether the others are still to be asked if the directory is an old copy.
 func (s *Server) setAsking(asking bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

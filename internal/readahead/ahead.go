@@ -14,9 +14,9 @@ const (
 	reach = 4
 	// Chunk is the unit of fetching, in blocks: a mebibyte.
 	Chunk = layout.BlockCount(layout.MaxUnit / layout.BlockSize)
-	// Most bounds an ordinary window, in blocks: 16 MiB.
+	// Most bounds an ordinary read-ahead window (as opposed to a wide one; see doc.go), in blocks: 16 MiB.
 	Most = 16 * Chunk
-	// rows is how many rows of units an ordinary window has at most.
+	// rows is how many full stripes, of k chunks each, an ordinary window has at most.
 	rows = 2
 	// sliceShare bounds the wide window of a stream that began in the middle, as a fraction of what the
 	// stream has read.
@@ -124,7 +124,7 @@ func (d *Detector) Read(r Request, start Start, k int, size layout.BlockNumber) 
 	if r.Count >= row || r.Busy*2 >= max(s.window, start.First) {
 		return Fetch{}
 	}
-	if r.Crowded { // I7
+	if r.Crowded { // wasted read-ahead would slow other clients (I7 in doc.go)
 		ordinary = min(ordinary, progress.most-progress.most%Chunk)
 	}
 	return Fetch{Range: s.nextRange(max(start.First, 2*r.Count), ordinary, end)}
@@ -152,7 +152,7 @@ func (d *Detector) extend(r Request) *stream {
 	return s
 }
 
-// boundary returns where a stream probably ends: at the start of the next one, or else at size (I5).
+// boundary returns where a stream probably ends: at the start of the next one, or else at size (I5 in doc.go).
 func (d *Detector) boundary(s *stream, start Start, size layout.BlockNumber) layout.BlockNumber {
 	for i := range d.list {
 		if t := &d.list[i]; t != s && t.reads >= start.After && t.first >= s.next {
@@ -162,7 +162,9 @@ func (d *Detector) boundary(s *stream, start Start, size layout.BlockNumber) lay
 	return size
 }
 
-// sliceEnd returns where a stream ends if it is as long as an earlier one, or else limit.
+// sliceEnd guesses where a stream ends, because a reader's slices of a file usually have the same length.
+// It returns the nearest position at which s would be as long as an earlier stream, or limit if that is
+// lower.
 func (d *Detector) sliceEnd(s *stream, limit layout.BlockNumber) layout.BlockNumber {
 	for i := range d.list {
 		t := &d.list[i]
@@ -181,7 +183,7 @@ func (s *stream) progress(r Request, ordinary layout.BlockCount) progress {
 	if layout.BlockCount(s.first) <= p.inFlight {
 		p.most = 2 * asked
 	}
-	if r.Throttled { // I6
+	if r.Throttled { // a throttled stream's wide window must not grow (I6 in doc.go)
 		p.most = 0
 	}
 	return p

@@ -3,6 +3,10 @@
 // and package collect for the garbage collector of one volume. All three are pure, and
 // e2e/spacemodel checks the two cores against each other.
 //
+// A collector is a volume's garbage collector. It works in rounds: a round relocates the live blocks of some
+// victims, and ends with a map root that frees them. A segment is narrow if it has fewer data shards than the
+// cell allows with all its servers up.
+//
 // # Invariants
 //
 // With at most m servers down, the collectors keep enough free space to finish a round once the servers
@@ -15,9 +19,9 @@
 //   - I3 Below RebuildFloor, a collector begins a victim only with a segment that holds all of
 //     it, and prefers victims that are as wide as that segment. Each round thus frees more of
 //     each device than it takes, however many collectors compete.
-//   - I4 Stripes that fail over take a narrow segment from the reserve only if it holds all of
-//     them, and a writer has few unflushed stripes while space is scarce. They block their
-//     collector until they are stored, so they must not be left half done.
+//   - I4 After a failover, a writer's unflushed stripes get a narrow segment from the reserve only if that
+//     segment holds all of them, and a writer has few unflushed stripes while space is scarce. The volume's
+//     collector cannot proceed until those stripes are stored, so they must not be stored only in part.
 //   - I5 A writer spreads its writes over several segments only while they take a small part of
 //     [AmpleRoom]. The floors assume that each writer has one open segment.
 package backpressure

@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// RetryDelay is the pause after a round that found no room. The segments that the last root
+	// RetryDelay is the pause after a [Round] that found no room. The segments that the last map root
 	// has retired are usually deleted by then.
 	RetryDelay = 100 * time.Millisecond
-	// briefWait is how long a collection retries when it is out of space. That covers the lag of the
-	// leader's statistics. The collector then reports that it cannot free space, which makes all writers
-	// seal their open segments and release the unused space.
+	// briefWait is how long a collection (a series of rounds) retries when it is out of space. That covers
+	// the lag of the leader's statistics. The collector then reports that it cannot free space, which makes
+	// all writers seal their open segments and release the unused space.
 	briefWait = 3 * time.Second
 	// longWait replaces briefWait if no write is waiting, but a caller waits for the collection and would
 	// get an error.
@@ -78,7 +78,7 @@ func (c *Core) Begin(background bool) {
 // Level returns how scarce space is, according to the leader's last answer.
 func (c *Core) Level() backpressure.Level {
 	level := c.answer.Level()
-	unreported := c.stuck || !c.run.background // The leader does not know about a stuck collector's garbage, or a waiting caller.
+	unreported := c.stuck || !c.run.background // Reports show neither a stuck collector's reclaimable space nor a waiting caller.
 	if level == backpressure.Short && unreported {
 		return backpressure.Urgent
 	}

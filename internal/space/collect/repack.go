@@ -37,7 +37,8 @@ func (c *Core) resume(now time.Time, e *repackBackoff, u *Usage) bool {
 	return true
 }
 
-// Shape says which segments are worth repacking. The zero value selects none.
+// Shape says which segments are worth repacking: narrow ones are rewritten with all their shards (widened),
+// and small ones are merged. The zero value selects none.
 type Shape struct {
 	Shards     int                // a segment with fewer is narrow
 	SmallShard layout.ShardOffset // a segment whose shards are shorter on average is small

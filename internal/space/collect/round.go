@@ -18,7 +18,8 @@ const (
 	repack
 )
 
-// Round is the work up to the next map root. The zero value moves nothing, at the lowest rate.
+// Round is one batch of garbage collection. It ends with a new map root, which frees the emptied segments.
+// The zero value moves nothing, at the lowest rate.
 type Round struct {
 	Victims     []Segment          // whose live blocks are relocated
 	Dead        []layout.SegmentID // without live blocks: the root alone frees them
@@ -92,7 +93,8 @@ const (
 // Activity describes the work that competes with a round, or waits for it.
 type Activity struct {
 	OthersRead, Writes, Reshapes bool
-	// WideRate is what the volume's wide writes store, in bytes a second with parity.
+	// WideRate is what the volume's wide writes store, in bytes a second with parity. Those are the large
+	// writes that a writer spreads over several open segments.
 	WideRate int64
 }
 

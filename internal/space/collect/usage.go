@@ -7,7 +7,8 @@ import (
 	"strake/internal/layout"
 )
 
-// Usage is what a volume's segments hold at one moment.
+// Usage is what a volume's segments hold at one moment. A snapshot is called lasting if it is not expected
+// to be removed in a rotation of snapshots; see layout.Held.Rolls.
 type Usage struct {
 	Own         []Segment // sealed, and needed by no lasting snapshot
 	Held        []Segment // sealed, and needed by a lasting snapshot
@@ -56,13 +57,14 @@ func (u *Usage) totals(g layout.Geometry) (needed, garbage int64) {
 	return Needs(live, g), garbage
 }
 
-// emptiable returns the segments that a round may choose from. With soon it counts only the space
+// emptiable returns the segments that a round may choose as victims. If soon is set, it counts only the space
 // that writes can use soon: it excludes space that a snapshot keeps, and space on servers that new,
 // narrower segments cannot use.
 func (c *Core) emptiable(u *Usage, soon bool) []Segment {
 	list := slices.Clone(u.Own)
 	for _, s := range u.Compactable {
-		// Copies for clones stay out of the reserve, because a clone may be slow to catch up.
+		// A segment that clones share is freed only once they have caught up with the new map, which may
+		// take long. So its copies must not use the collectors' reserve.
 		needsReserve := s.Cloned && Needs(s.Live, c.target) > c.answer.Room
 		if !needsReserve && !slices.Contains(u.Lost, s.ID) {
 			list = append(list, s)

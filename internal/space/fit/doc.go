@@ -1,10 +1,11 @@
 // Package fit answers whether data fits in a tier, and how much more would. All code that promises, admits
 // or removes space uses it.
 //
-// The sum of free bytes is not enough, because a segment needs the same room on k+m servers. The best
-// possible packing would be wrong too, because placement does not pack: it spreads a segment over the
-// widest failure domains that have room, and prefers the devices with the largest fraction of free space.
-// [Cell.Room] follows those two rules with segments of arbitrarily short shards.
+// A promise is space that is committed to data that is not stored yet, such as the unused part of a
+// reservation. The sum of free bytes is not enough, because a segment needs the same room on k+m servers.
+// The best possible packing would be wrong too, because placement does not pack: it spreads a segment over
+// the widest failure domains that have room, and prefers the devices with the largest fraction of free
+// space. [Cell.Room] follows those two rules with segments of arbitrarily short shards.
 //
 // [Cell.OverwriteLimit] answers the same question for a cell that has lost a server.
 //

@@ -13,15 +13,15 @@ const (
 	// rounding is the number of bytes below which a difference comes from floating point.
 	rounding = layout.BlockSize / 4
 	// Placement treats devices as equally empty if their free fractions differ by less than a quarter,
-	// or by less than a hundredth of the device. A fill lowers its free-space threshold, the mark, in steps
-	// of that size.
+	// or by less than a hundredth of the device. The model does the same: it fills devices down to a
+	// watermark of free space (the mark), and lowers that in steps of that size.
 	markStep   = 0.75
 	lowestMark = 0.01
 	// pathLevels is the depth of a domain path: zone, rack and host.
 	pathLevels = 3
 )
 
-// fill is a cell into which data is being placed.
+// fill is a model of a cell's free space, into which data is placed without choosing individual segments.
 type fill struct {
 	*topology
 	free []float64 // by device
@@ -45,8 +45,10 @@ type domains struct {
 	count int
 }
 
-// supply is the capacity of a set of servers as a function of the depth, which is the most that one server
-// may get: bytes + depths*depth.
+// supply is the capacity of a set of servers as a function of the depth: bytes + depths*depth. The depth is
+// the sum of the new segments' shard lengths. A server gets at most one shard of each segment, and so at
+// most depth bytes. depths counts the servers that have that much free, and bytes is the free space of the
+// others.
 type supply struct {
 	bytes  float64
 	depths int

@@ -7,8 +7,9 @@ import (
 	"strake/internal/layout"
 )
 
-// This file holds the safety margins that a promise needs on top of the model in fill.go, because real
-// placement is random. The constants come from the test that compares the model with real placement.
+// A promise is space that is committed to data that is not stored yet; see Cell.Promised. This file holds
+// the safety margins that a promise needs on top of the model in fill.go, because real placement is random.
+// The constants come from the test that compares the model with real placement.
 
 // worstCaseShare is the fraction of a load that is assumed to land on the servers where it most harms a later
 // promise. It is also the largest fraction of its room that a volume may take in one allocation.

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// shortFor is how long a scope stays short, or in a shortage, after the last sign of it. A
-	// collector whose writes wait reports at least every 2 s.
+	// shortFor is how long a [Scope] (a tier, or a tenant's quota) counts as short of space, or as being in
+	// a shortage, after the last sign of it. A collector whose writes wait reports at least every 2 s.
 	shortFor = 3 * time.Second
 	// ReportAge is the age of a report at which a short scope asks for another. It is the
 	// interval at which a busy collector reports by itself.
@@ -42,7 +42,8 @@ type Reported struct {
 type scopeState struct {
 	shortAt time.Time // when an allocation or a stuck writer last found it short
 	downAt  time.Time // when one of its devices was last down
-	// A shortage lasts from began until shortFor after stuckAt, the last report of a stuck writer.
+	// A shortage lasts from began until shortFor after stuckAt, the last report of a stuck writer. A writer
+	// is stuck if its writes wait for space that its own collector cannot free.
 	began, stuckAt time.Time
 }
 

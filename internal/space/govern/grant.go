@@ -20,8 +20,9 @@ type Grant struct {
 	// Ahead limits the size of the volume's unsealed segments. Beyond it, the volume gets no spare segments
 	// in advance.
 	Ahead int64
-	// AwaitsGarbage means that data is not narrowed for lack of space. The writer can wait for a
-	// full-width segment, and a narrow one would add to the garbage.
+	// AwaitsGarbage means that garbage collection or deletions are about to free enough space for a
+	// segment. The writer then waits for a segment of full width, and does not get a narrow one (with fewer
+	// data shards), which would add to the garbage.
 	AwaitsGarbage bool
 	// Ample means that the volume can afford a narrower segment to avoid a slow device.
 	Ample bool
@@ -68,13 +69,15 @@ func (c *Core) Grant(now time.Time, all *Limits) Grant {
 	return g
 }
 
-// Attempt is one way to place a segment: above a floor, with at least LeastK data shards.
+// Attempt is one way to place a segment: with at least LeastK data shards, and leaving the Floor free on
+// each device.
 type Attempt struct {
 	backpressure.Floor
 	LeastK uint8
 	// AnyServer also uses the servers that the writer would rather avoid, if that is necessary.
 	AnyServer bool
-	// Hopeful ignores the leader's statistics, which may be a heartbeat old. The chunk servers decide.
+	// Hopeful ignores the leader's free-space statistics, which may be a heartbeat old. The chunk servers
+	// then refuse the shards that do not fit.
 	Hopeful bool
 }
 

@@ -45,8 +45,9 @@ type Volume struct {
 	Tenant   string
 	Geometry layout.Geometry
 	Release  Release
-	// Index says that the volume is the index of a file system. No quota or promise refuses it a segment.
-	// Instead, its name server stops adding to it when [Core.Exhausted] reports true.
+	// Index says that the volume is the index of a file system. Neither a quota nor space that is committed
+	// to other data can deny it a segment. Instead, its name server stops adding to it when
+	// [Core.Exhausted] reports true.
 	Index bool
 	// Rewriting says that the volume has segments of a former geometry.
 	Rewriting bool
@@ -92,7 +93,7 @@ type Limit struct {
 	collected int64 // for a quota: what Free becomes once all garbage is collected
 	reserve   int64 // the size of the emergency reserve
 	binding   bool  // only the leader enforces this limit, because the devices may have more free space
-	outgrown  bool  // for a tier: the live data has outgrown its smaller servers
+	outgrown  bool  // for a tier: the live data is too large for the smaller servers to hold a shard of every segment
 }
 
 // Level returns the level that the limit implies.

@@ -11,7 +11,8 @@ import (
 // Tier is the devices of a tier at one moment. Its fields must not change once it is in use.
 type Tier struct {
 	Pool Pool
-	// Cell has the devices that take shards, and the unused reservations as its promises.
+	// Cell has the devices that take shards. Its promises, that is, the space committed to future data, are
+	// the unused reservations.
 	Cell fit.Cell
 	// Coming is what each device of Cell gets back from the deletions that need no server which is
 	// down. It is nil if there are none.
@@ -57,7 +58,7 @@ func (t *Tier) limit(v *Volume) Limit {
 	if t.Work != nil {
 		t.keepForWork(&l, v, q)
 	}
-	if v.Slack > 0 { // Its slack may be all the room there is.
+	if v.Slack > 0 { // The room for garbage in its reservation may be all the room there is.
 		l.Headroom = min(l.Headroom, v.Slack/2)
 	}
 	return l
@@ -154,7 +155,7 @@ func (t *Tier) with(free func(i int, d fit.Device) int64, promised []fit.Load) f
 	return cell
 }
 
-// counted returns a geometry with no more parity than the servers that are up could hold. No such
+// capParity returns a geometry with no more parity than the servers that are up could hold. No such
 // segment is ever placed, but a lack of servers must not be mistaken for a lack of space.
 func (t *Tier) counted(g layout.Geometry) layout.Geometry {
 	g.M = uint8(min(int(g.M), max(t.Cell.Servers()-1, 0)))

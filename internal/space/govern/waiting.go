@@ -10,8 +10,8 @@ const (
 	// reportTimeout is how long the leader waits for the writers' reports after a shortage has begun.
 	// Clients of the first release send none.
 	reportTimeout = 2 * ReportAge
-	// statsLag is how long the free space statistics may lag: a heartbeat and a survey, of a
-	// second each, and a margin.
+	// statsLag is how long the free space statistics may lag: a heartbeat and the leader's periodic scan of
+	// all devices, of a second each, and a margin.
 	statsLag = 2500 * time.Millisecond
 	// sweepDuration is how long a server that has returned takes to delete the shards that were freed while
 	// it was down.
@@ -19,11 +19,12 @@ const (
 	// unresponsiveAfter is how old a collector's last report may be before writers stop waiting for its
 	// next one. It is the longest delay of a collector after a failure.
 	unresponsiveAfter = time.Minute
-	// remindAfter keeps the leader from waking a collector more often than the leader surveys the cell.
+	// remindAfter keeps the leader from waking a collector more often than the leader scans the devices.
 	remindAfter = time.Second
 )
 
-// expectsRoom reports whether a stuck writer can expect space for a segment, without further reports.
+// expectsRoom reports whether a stuck writer can expect space for a segment, without further reports. A
+// writer is stuck if its writes wait for space that its own collector cannot free.
 func (c *Core) expectsRoom(now time.Time, all *Limits) bool {
 	v, l := &all.Volume, all.Refusing()
 	sweeping := all.Tier.Down == 0 && now.Sub(c.scope(l.Scope).downAt) < sweepDuration

@@ -7,14 +7,15 @@ import (
 	"strake/internal/space/fit"
 )
 
-// A rewrite that makes data larger is accepted only if the whole headroom stays free afterwards. The
-// following fractions of the headroom then bound the space that writes and the rewrite may use.
+// A rewrite converts a volume's data to a new geometry. One that makes data larger is accepted only if the
+// whole headroom stays free afterwards. The following fractions of the headroom then bound the space that
+// writes and the rewrite may use.
 const (
 	// KeptForRewrites is the fraction that writes must leave free. Overwrites can use the rest.
 	KeptForRewrites = 3.0 / 4
 	// LeftByRewrites is the fraction that the collector must leave free. The space between the two
-	// fractions holds the victim of its last round, and what the map pages and relocations of other volumes
-	// take meanwhile.
+	// fractions holds the victim of the rewrite's last round of garbage collection, and what the map pages
+	// and relocations of other volumes take meanwhile.
 	LeftByRewrites = 1.0 / 8
 	// LastRound is what the last round needs: LeftByRewrites, plus one longest shard on each device for its
 	// victim.

@@ -100,7 +100,7 @@ func (c *aioContext) submit(blocks ...*iocb) (int, syscall.Errno) {
 // ready reports whether there are completions to collect.
 func (c *aioContext) ready() bool { return c.ring.head.Load() != c.ring.tail.Load() }
 
-// collect copies the completions that are ready into room, and returns them. It makes no system call. Only one
+// collect copies the completions that are ready into buf, and returns them. It makes no system call. Only one
 // goroutine collects at a time.
 func (c *aioContext) collect(room []ioEvent) []ioEvent {
 	events := unsafe.Slice((*ioEvent)(unsafe.Add(unsafe.Pointer(c.ring), c.ring.headerSize)), c.ring.size)

@@ -20,7 +20,7 @@ type Waiter struct {
 	context *aioContext // nil means the kernel refused one
 	collect func(fd uintptr) bool
 
-	room  [waiterDepth]ioEvent // only the reaper uses room and found
+	room  [waiterDepth]ioEvent // only the reaper uses events and found
 	found []ioEvent
 
 	mu      sync.Mutex // guards all below
@@ -133,7 +133,7 @@ func (w *Waiter) reap(s *waiterSlot) {
 	}
 }
 
-// handOut wakes the callers whose transfers are done, and reports whether s is among them.
+// dispatch wakes the callers whose transfers are done, and reports whether s is among them.
 func (w *Waiter) handOut(s *waiterSlot) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

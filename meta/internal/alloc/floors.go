@@ -12,8 +12,9 @@ import (
 	"strake/meta/state"
 )
 
-// placeOne places a segment with the first of the grant's attempts that succeeds. It sets the
-// purpose for which the shards are created.
+// placeOne tries the placement attempts that the space grant allows (govern.Grant.Attempts), and returns
+// the first that succeeds. Each attempt has a floor, which is the part of each device that must stay free.
+// It also sets a.createFor, which tells the chunk servers how far into their reserve the shards may go.
 func (a *allocation) placeOne(t *tierPlacer, view *state.View, req *placement.Request, source placement.Source) (p state.PlacedSegment, err error) {
 	shorter := *req
 	devices, geometry, asDataErr := t.placer.PlaceShorter(&shorter, a.minLength(req.Geometry, req.Geometry.K), source)
@@ -90,9 +91,9 @@ func (a *allocation) placeAbove(attempt govern.Attempt, t *tierPlacer, view *sta
 func (a *allocation) minLength(g layout.Geometry, k uint8) layout.ShardOffset {
 	asked := layout.ShardOffset(layout.Blocks(int64(a.cmd.ShardLength)).Bytes())
 	switch {
-	case a.urgent: // Stripes that fail over move all at once, or not at all (I4 of package backpressure).
+	case a.urgent: // After a failover, the segment must hold all unflushed stripes (I4 of package backpressure).
 		return govern.Widened(asked, g, k)
-	case a.purpose == layout.ForUpkeep && !a.copies: // A victim that predates the length limit takes several segments.
+	case a.purpose == layout.ForUpkeep && !a.copies: // A victim that predates the shard length limit needs several segments.
 		return min(asked, a.grant.Longest)
 	}
 	return asked

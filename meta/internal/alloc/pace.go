@@ -26,9 +26,9 @@ const (
 )
 
 // pace slows a volume with far more segments than its data needs to one segment in each paceInterval, and refuses
-// it once its tenant has gained too many in that way. Quotas count bytes, so a writer that seals tiny segments and
-// never merges them could otherwise fill the leader's memory. No purpose is exempt, because the writer
-// itself declares the purpose.
+// it once the excess segments of its tenant's paced volumes have grown by too many. Quotas count bytes, so
+// a writer that seals tiny segments and never merges them could otherwise fill the leader's memory. No
+// purpose is exempt, because the writer itself declares the purpose.
 func (a *allocation) pace(ctx context.Context) error {
 	view, rt := a.store.View(), a.store.Runtime
 	v, _ := view.Volume(a.cmd.Volume)
@@ -53,8 +53,8 @@ func (a *allocation) pace(ctx context.Context) error {
 	}
 }
 
-// maxGained returns the number of excess segments at which a tenant's call is refused. Merging needs new segments too, so
-// data may use only half of the limit, and the cell's own collectors have no limit.
+// maxGrowth returns the growth in excess segments at which a tenant's call is refused. Merging needs new
+// segments too, so data may use only half of the limit, and the cell's own collectors have no limit.
 func (a *allocation) maxGained(view *state.View) uint64 {
 	_, devices := view.FleetSize()
 	most := uint64(excessPerDevice * devices)

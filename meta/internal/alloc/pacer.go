@@ -26,7 +26,7 @@ type pacedVolume struct {
 }
 
 // admit returns 0 if the caller may proceed, and otherwise how long to wait before it asks again. It also
-// returns the tenant's gain, which is at most one paceInterval old.
+// returns the growth of the tenant's excess segments, which is at most one paceInterval old.
 func (p *pacer) admit(now time.Time, tenant string, id layout.VolumeID, excessOf func(layout.VolumeID) uint64) (wait time.Duration, gained uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -45,7 +45,7 @@ func (p *pacer) admit(now time.Time, tenant string, id layout.VolumeID, excessOf
 	return 0, p.gained[tenant]
 }
 
-// count recomputes the tenants' gains, and forgets the volumes that were merged or deleted.
+// count recomputes each tenant's growth, and forgets the volumes that were merged or deleted.
 func (p *pacer) count(now time.Time, excessOf func(layout.VolumeID) uint64) {
 	if p.volumes == nil {
 		p.volumes = map[layout.VolumeID]*pacedVolume{}

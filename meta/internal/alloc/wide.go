@@ -9,8 +9,9 @@ import (
 	"strake/meta/state"
 )
 
-// neighbors are the data segments that a wide writer will have open together with its next one,
-// oldest first. The busiest device among them limits the writer, and later each reader.
+// neighbors are the data segments that a wide writer will have open together with its next one, oldest
+// first. A wide writer spreads its large writes over several open segments. The busiest device among them
+// limits the writer, and later each reader.
 type neighbors []state.PlacedSegment
 
 // neighborsIn returns the newest unsealed data segments of a volume, without those on servers that its writer avoids.

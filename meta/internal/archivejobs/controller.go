@@ -39,8 +39,9 @@ type Controller struct {
 	leader *leader.Leader
 	store  *consensus.Store
 	rt     task.Runtime
-	// copying is held while copies of patterns are changed, so that a scan does not mistake a pattern that is being
-	// set for a change that no administrator has seen.
+	// copying is held while the volumes' copies of pattern policies (see patterns.go) are changed.
+	// Otherwise a scan could apply a pattern that SetPolicy is still applying, and treat it as a change
+	// that no administrator has previewed (I2 in doc.go).
 	copying *task.Semaphore
 
 	mu     sync.Mutex

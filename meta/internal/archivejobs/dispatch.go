@@ -23,7 +23,8 @@ type slot struct {
 	server layout.ServerID
 }
 
-// dispatch starts the jobs that are due, as far as servers are free. The one that has waited longest goes first (I3).
+// dispatch starts the jobs that are due, as far as servers are free. The one that has waited longest goes
+// first (I3 in doc.go).
 func (c *Controller) dispatch(view *state.View) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

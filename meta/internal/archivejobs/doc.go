@@ -10,7 +10,8 @@
 //
 //   - I1. A policy counts only the snapshots that are in its volume's history, which are those that policies have taken.
 //   - I2. Only SetPolicy can reduce a volume's retention, and its caller can preview the loss. After any
-//     other change, retention keeps everything that the volume had before. Function governing decides that for every change.
+//     other change, retention keeps everything that the volume had before. Function effectivePolicy decides
+//     that for every change.
 //   - I3. No job starts ahead of one of its kind that has been due for longer, so busy names cannot starve the others.
 //
 // Schedules use the leader's wall clock. A wrong clock shifts them, and loses no data.

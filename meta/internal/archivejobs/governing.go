@@ -30,7 +30,8 @@ func storedFor(view *state.View, v *state.Volume) policy {
 	return policy{}
 }
 
-// wantedFor returns the policy that a volume should have: its own, or else a copy of a pattern, or else none.
+// wantedFor returns the policy that a volume should have: its own, or else a copy of a pattern, or else
+// none. A pattern is a policy for a wildcard name or a training run; see patterns.go.
 func wantedFor(view *state.View, patterns []policy, v *state.Volume) policy {
 	stored, _ := policies.Get(view, policyKey(v.Tenant, v.Name))
 	own, isParked := parked.Get(view, familyKey(v.FamilyID()))
@@ -48,7 +49,7 @@ func wantedFor(view *state.View, patterns []policy, v *state.Volume) policy {
 	return copyFromPatterns(patterns, v).continuing(stored)
 }
 
-// governing returns the policy that a volume should have, and its history under that policy. The stored
+// effectivePolicy returns the policy that a volume should have, and its history under that policy. The stored
 // policy and history may be out of date.
 func governing(view *state.View, patterns []policy, v *state.Volume) (policy, history) {
 	stored, wanted := storedFor(view, v), wantedFor(view, patterns, v)

@@ -45,8 +45,8 @@ type history struct {
 	KeptUpTo layout.SnapshotID `cbor:"5,keyasint,omitempty"`
 	// Restoration is the value of View.Restoration when the history was stored.
 	Restoration uint64 `cbor:"6,keyasint,omitempty"`
-	// NewlyPlain says that the policy has no encryption key, and that no review has yet confirmed that its
-	// store has no encrypted archives.
+	// NewlyPlain says that the policy has no encryption key, and that no review (see stores.go) has yet
+	// confirmed that its store has no encrypted archives.
 	NewlyPlain bool `cbor:"7,keyasint,omitempty"`
 }
 
@@ -152,7 +152,8 @@ func (p policy) shortensHistoryOf(old policy) bool {
 }
 
 // afterUnpreviewedChange returns the history of a volume whose policy changes without an administrator
-// having seen the effect (I2).
+// having previewed what retention would delete. If the new policy keeps less, the existing snapshots and
+// archives are protected (I2 in doc.go).
 func (h history) afterUnpreviewedChange(old, next policy) history {
 	if !next.rule().KeepsSnapshotsOf(old.rule()) || !next.rule().KeepsArchivesOf(old.rule()) || next.shortensHistoryOf(old) {
 		h.KeptUpTo = max(h.KeptUpTo, h.Checked)
@@ -191,8 +192,8 @@ func (s *setting) historyOfPattern(view *state.View) history {
 }
 
 // afterPreviewedChange is like afterUnpreviewedChange, but for a change whose effect an administrator could
-// see. What was kept before stays kept unless the call adopts it, so that setting the same policy again
-// never deletes anything.
+// see. What KeptUpTo protected before stays protected unless the call sets adopt, which subjects it to
+// retention, so that setting the same policy again never deletes anything.
 func (s *setting) afterPreviewedChange(view *state.View, old policy, h history) history {
 	if s.adopt {
 		h.KeptUpTo = 0

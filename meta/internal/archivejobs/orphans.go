@@ -107,7 +107,7 @@ func (c *Controller) dropOrphan(ctx context.Context, p policy) {
 	}
 }
 
-// displaced returns why a policy has no volume. It returns nil if the policy has one or needs none.
+// volumeError returns why a policy has no volume. It returns nil if the policy has one or needs none.
 func (p policy) displaced(view *state.View) error {
 	if _, err := p.volume(view); !p.isPattern() {
 		return err

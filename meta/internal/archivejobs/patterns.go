@@ -15,8 +15,9 @@ import (
 	"strake/meta/state"
 )
 
-// A pattern gives a copy of its policy to each volume that it covers, unless the volume has its own policy
-// or a more specific pattern covers it. The pattern's own job archives checkpoints.
+// A pattern is a policy whose name has wildcards, or that is for the checkpoints of a run. It gives a copy
+// of its policy to each volume that it covers, unless the volume has its own policy or a more specific
+// pattern covers it. The pattern's own job archives checkpoints.
 
 const (
 	// scanInterval is how soon a pattern finds a new volume or checkpoint.

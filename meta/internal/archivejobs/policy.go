@@ -93,7 +93,7 @@ func (p policy) settings() policy {
 	return p
 }
 
-// continuing returns the policy with the results of the policy that it replaces, if those results are still
+// withResultsOf returns the policy with the results of the policy that it replaces, if those results are still
 // valid.
 func (p policy) continuing(old policy) policy {
 	if !p.isNone() && old.URL == p.URL && old.Endpoint == p.Endpoint && old.Family == p.Family {

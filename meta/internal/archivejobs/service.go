@@ -29,7 +29,7 @@ func (c *Controller) SetPolicy(ctx context.Context, r *pb.SetPolicyRequest) (*pb
 	return &pb.SetPolicyReply{}, err
 }
 
-// setting is a call of SetPolicy. Its caller had the chance to preview what the policy deletes.
+// setRequest is a call of SetPolicy. Its caller had the chance to preview what the policy deletes.
 type setting struct {
 	policy
 	adopt  bool

@@ -39,11 +39,13 @@ func (l *Log) RecordIssue(ctx context.Context, tenant string, leader bool, issue
 			args.addText(field[0], field[1])
 		}
 	}
-	// Each call has its own ring, so that renewals evict neither joins nor other calls.
+	// Each kind of call has its own ring buffer (see doc.go), so that renewals evict neither joins nor
+	// other calls.
 	e := l.newEntry(ctx, tenant, issue.Call, issue.Call, &args, failure)
 	if l.announce(&e) && leader && l.on() {
 		notices := noticesOfRefusal(ctx, e)
-		// A login has no certificate that would put it into its tenant's log.
+		// The caller of a login has no certificate yet, and so no tenant. Copy the entry to the log of the
+		// tenant that it joins.
 		if issue.Call == "Join" && failure == nil && tenant == "" && len(issue.Tenants) == 1 && issue.Tenants[0] != identity.AllTenants {
 			notices = append(notices, e.noticeFor(issue.Tenants[0]))
 		}

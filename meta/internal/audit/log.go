@@ -191,7 +191,7 @@ func (l *Log) newEntry(ctx context.Context, tenant, call, ring string, args *arg
 	return e
 }
 
-// announce writes an entry to the server's own log. It reports false if the entry is throttled.
+// logLocally writes an entry to the server's own log. It reports false if the entry is throttled.
 func (l *Log) announce(e *entry) bool {
 	if e.Result != errs.OK && !l.allowFailure(e) {
 		return false

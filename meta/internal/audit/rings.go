@@ -18,8 +18,9 @@ import (
 	"strake/proto/pb"
 )
 
-// The names of rings are stored. Joins, renewals and each call that rpcpolicy marks as lasting have their
-// own ring, which is named after the call.
+// Entries are kept in ring buffers (rings), whose names are stored in the replicated state. Joins, renewals
+// and each call that can destroy data or change access (rpcpolicy.Policy.Lasting) have their own ring,
+// which is named after the call.
 const (
 	ringOther              = "ok"
 	ringFailed             = "failed"

@@ -22,7 +22,7 @@ const (
 	// Access checks never depend on this table, because it lacks certificates that were signed elsewhere
 	// and not yet used.
 	holders table.Table[holder] = "key-holders"
-	// serverKeys has the certificates that servers have used, by place and key ID.
+	// serverKeys has the certificates that servers have used, by serverName and key ID.
 	serverKeys table.Table[holder] = "server-keys"
 	// creators maps a key ID to the ROLE/NAME and key ID of whoever created the join token with which that
 	// key was certified.
@@ -51,8 +51,8 @@ type holder struct {
 	FirstIssued int64  `cbor:"9,keyasint,omitempty" since:"10"` // in Unix nanoseconds
 	LastUsed    int64  `cbor:"10,keyasint,omitempty" since:"10"`
 
-	creator []string // the value for the creators table, or the sponsor of an agent's user
-	mapped  bool     // the holder is an agent's user. Its certificate lasts an hour, so it is kept only in memory.
+	creator []string // the value for the creators table, or, for an agent's user, its node (identity.Sponsor)
+	mapped  bool     // a local user whom a node's agent has certified for an hour; kept only in memory
 }
 
 func holderOf(id identity.Identity, cert *x509.Certificate) holder {

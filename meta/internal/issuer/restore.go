@@ -37,7 +37,7 @@ func ForgetTokens(view *state.View) state.Command {
 // will.
 const restoredFrom table.Table[uint64] = "revocations-restored"
 
-// owesRevocations reports whether the caller may know of revocations that a restore has undone.
+// wantsRevocations reports whether the caller may know of revocations that a restore has undone.
 func owesRevocations(ctx context.Context, view *state.View) bool {
 	caller := network.Caller(ctx).Peer
 	if view.Restoration() == 0 || caller.Role != identity.Chunk {

@@ -19,13 +19,13 @@ import (
 // memberInterval is how often the leader checks the certificates of the metadata servers.
 const memberInterval = time.Minute
 
-// place names a server. It is stored, and appears in messages.
+// serverName names a chunk server or a metadata server. It is stored, and appears in messages.
 type place string
 
-// chunkPlace returns the place of a chunk server.
+// chunkServerName returns the name of a chunk server.
 func chunkPlace(id layout.ServerID) place { return place(fmt.Sprintf("server %d", id)) }
 
-// memberPlace returns the place of a metadata server.
+// memberName returns the name of a metadata server.
 func memberPlace(address string) place { return place("metadata server " + address) }
 
 func (p place) key(keyID string) string { return string(p) + "/" + keyID }

@@ -102,7 +102,7 @@ func (s *Service) authority() (*ca.Authority, error) {
 		WithHint("get the certificate from the cell's CA, or with `strake ca issue` where its key is")
 }
 
-// certified refuses a caller that the access table let through because it has no TLS.
+// requireCertificate refuses a caller that the access table let through because it has no TLS.
 func certified(ctx context.Context) error {
 	if network.Caller(ctx).Peer.Leaf() == nil {
 		return errs.NeedsTLS.Mark(errs.New(errs.Unauthenticated, "", "this call needs TLS").

@@ -10,12 +10,14 @@ import (
 	"strake/meta/state"
 )
 
-// A restore moves the cell's counters to rewindBase plus rewindPerSecond for each second since 1970. An accepted loss uses
-// the same scale, so that the later of the two has the higher number.
+// A restore moves the cell's counters to rewindBase plus rewindPerSecond for each second since 1970. An
+// accepted loss, in which an operator gives up a volume's last writes, also reverts (sets back) the volume
+// to an earlier state. It uses the same scale, so that the later of the two events has the higher number.
 const rewindBase, rewindPerSecond = 1 << 40, 1000 << 10
 
-// rewind returns a number above every counter value that an index may have lost, or 0 if no restore or
-// accepted loss has ever set the index back.
+// rewind returns a number above every clock, inode number and data volume number that a file system's index
+// may have issued and then forgotten. It returns 0 if no restore or accepted loss has ever set the index
+// back.
 func rewind(view *state.View, index *state.Volume) (n uint64) {
 	if index.Epoch >= files.RestoreEpochs {
 		n = view.Restoration()
@@ -26,9 +28,9 @@ func rewind(view *state.View, index *state.Volume) (n uint64) {
 	return n
 }
 
-// unchecked returns the rewind of an index that has passed no check since it was set back, or 0. Such an
-// index can refer to data that the cell no longer has a record of, and that therefore is not reported as
-// lost.
+// unchecked returns the result of rewind if the index has not passed `strake fs check` since it was set
+// back, and otherwise 0. Such an index can refer to data that the cell no longer has a record of, and that
+// therefore is not reported as lost.
 func unchecked(view *state.View, index *state.Volume) uint64 {
 	n := rewind(view, index)
 	if n == 0 || annotation.Value(view, index, files.CheckedAnnotation) == strconv.FormatUint(n, 10) {

@@ -113,7 +113,8 @@ func lowerThan(c state.ClassRecord, classes []state.ClassRecord) (lower []layout
 }
 
 // ReportLatency implements pb.ObjectivesServer. It passes a chunk server's report to the controller
-// of each protected class that was used there, and replies with their ceilings and guards.
+// of each protected class that was used there, and replies with their ceilings and the settings for the
+// server's local rate limiters (guards).
 func (s *Service) ReportLatency(_ context.Context, r *pb.ReportLatencyRequest) (*pb.ReportLatencyReply, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,7 +146,7 @@ func (s *Service) ReportLatency(_ context.Context, r *pb.ReportLatencyRequest) (
 }
 
 // guard tells a chunk server which classes it may slow on its own to protect the class, and which tenants
-// are excused.
+// are exempt because slowing does not help them.
 func (p *protected) guard() *objectivepb.Guard {
 	g := &objectivepb.Guard{Protected: uint32(p.class.Number)}
 	for _, class := range p.lower {

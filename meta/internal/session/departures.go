@@ -10,9 +10,10 @@ import (
 // departures counts the writers' moves (failovers) away from each server in the current minute. The zero
 // value is empty.
 //
-// A wide writer uses most of a cell's servers, so one slow server makes most writers move. That is not an
-// overload, so the cell's budget is charged for only one of those moves. In an overload every server is
-// slow, so this discount applies only to the few servers that writers leave most often.
+// A writer with several open segments uses most of a cell's servers, so one slow server makes most writers
+// move. That is not an overload, so the cell's budget is charged for only one of those moves. In an
+// overload every server is slow, so this discount applies only to the few servers that writers leave most
+// often.
 type departures struct {
 	since time.Duration
 	from  map[layout.ServerID]int
@@ -25,7 +26,7 @@ func (d *departures) advance(now time.Duration) {
 	}
 }
 
-// paid reports whether the cell's budget has already been charged for a move away from a server.
+// alreadyCharged reports whether the cell's budget has been charged for a move away from a server.
 func (d *departures) paid(id layout.ServerID, servers int) bool {
 	moves, rank := d.from[id], 0
 	for _, others := range d.from {

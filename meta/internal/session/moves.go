@@ -11,11 +11,12 @@ import (
 
 const (
 	volumeMovesPerSecond = 1.0
-	// cellMovesShare is the share of open segments that may move in a minute.
+	// cellMovesShare is the share of open segments that may move in a minute. A move is a failover: after a
+	// timeout, a writer leaves an open segment that has a shard on a slow server.
 	cellMovesShare = 0.05
-	// minCellMoves is the number of moves per minute that even the smallest cell grants. So few moves
-	// cannot sustain an overload, and a writer that loses contact with a second server must not wait for a
-	// minute.
+	// minCellMoves is the number of moves per minute that even the smallest cell grants. That few moves
+	// cannot keep a cell overloaded, and a writer that loses contact with a second server must not wait for
+	// a minute.
 	minCellMoves = 10
 	// maxMoveVolumes bounds the volumes whose budgets are remembered.
 	maxMoveVolumes = 1 << 16

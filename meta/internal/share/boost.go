@@ -10,7 +10,7 @@ import (
 // maxBoosted bounds the jobs that get a share of devices which they have not used lately.
 const maxBoosted = 64
 
-// load is a claimant's usage over all devices.
+// load is the usage of a class, a tenant or a job over all devices.
 type load struct {
 	usage
 	busiest qos.Rate // the highest rate that one device served
@@ -47,7 +47,8 @@ func scaled(r qos.Rate, fraction float64) qos.Rate {
 	return qos.Rate{Bytes: int64(math.Ceil(float64(r.Bytes) * fraction)), Ops: int64(math.Ceil(float64(r.Ops) * fraction))}
 }
 
-// boosted returns a device's share of a reservation, given its share by demand.
+// boosted returns a device's share of a reservation: its share by demand, or the minimum fraction b of the
+// whole reservation if that is more.
 func boosted(share, reserved qos.Rate, b regulate.Boost) qos.Rate {
 	return higher(share, scaled(reserved, float64(b)))
 }

@@ -63,8 +63,9 @@ func (ctl *Controller) Heartbeat(view *state.View, srv *state.Server, r *pb.Hear
 // heartbeat ends.
 func classVersion(changed uint64) uint64 { return changed << 1 }
 
-// dividable appends the devices of a server that get shares. A server that a new leader still
-// awaits gets them too; otherwise each first heartbeat would divide all claims again.
+// dividable appends the devices of a server that get shares. A server whose first heartbeat a new leader
+// still awaits gets them too. Otherwise each first heartbeat would divide all cell-wide reservations and
+// limits (claims) again.
 func (ctl *Controller) dividable(list []layout.DeviceID, view *state.View, srv *state.Server) []layout.DeviceID {
 	if !ctl.alive.Up(srv.ID) && !(srv.Up && ctl.alive.Present(srv.ID)) {
 		return list

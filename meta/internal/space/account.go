@@ -79,7 +79,7 @@ func accounts(view *state.View, name string, garbage Garbage, heldOf func(*state
 	return all
 }
 
-// most returns the maximum number of bytes that a volume and its snapshots can refer to. The rest is
+// maxReferenced returns the maximum number of bytes that a volume and its snapshots can refer to. The rest is
 // garbage, even if no map checkpoint has counted it yet.
 func most(view *state.View, v *state.Volume) (bytes uint64) {
 	if !v.Purged {

@@ -43,8 +43,9 @@ func (g *Governor) CheckMove(view *state.View, v *state.Volume, to layout.Tier) 
 	return nil
 }
 
-// CheckDrain refuses to remove devices if their shards would find no room, or if a promise could no
-// longer be kept. narrowed are the volumes that get another geometry with the drain. Error: NoSpace.
+// CheckDrain refuses to remove devices if their shards would find no room, or if a promise could no longer
+// be kept. A promise is space that is committed to a reservation, or to data that is being rewritten.
+// narrowed are the volumes that get another geometry with the drain. Error: NoSpace.
 func (g *Governor) CheckDrain(view *state.View, ids []layout.DeviceID, narrowed []state.Volume) error {
 	f := g.forecast(view, change{volumes: narrowed, leaving: ids})
 	if f.unplaceable > 0 {

@@ -26,9 +26,10 @@ func RestoreTarget(view *state.View, name, scratch string) (state.Volume, bool) 
 	return state.Volume{}, false
 }
 
-// copies adds up a tenant's staged and restored snapshots, by the ID of their volume. Each is a
-// full copy, though it may have shared all its blocks before it was archived. So among a volume and its
-// copies, only the largest is charged. The uncharged bytes are capped at the tenant's stored limit.
+// copies adds up a tenant's staged and restored snapshots, which come from archives, by the ID of their
+// volume. Each is a full copy, though it may have shared all its blocks before it was archived. So among a
+// volume and its copies, only the largest is charged. The uncharged bytes are capped at the tenant's stored
+// limit.
 type copies map[layout.VolumeID]struct{ sum, largest uint64 }
 
 // add counts a branch, and reports whether it is such a copy or is becoming one.

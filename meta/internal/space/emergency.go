@@ -27,8 +27,8 @@ func (g *Governor) released(view *state.View, v *state.Volume) govern.Release {
 }
 
 // IndexFull reports whether a file system must refuse new names. That is the case when an ordinary volume
-// could get no segment of any width, even with the first part of the emergency reserve. The rest of the
-// reserve is for removing files.
+// could get no segment of any width, even with the first part of the emergency reserve
+// (govern.FirstRelease). The rest of the reserve is for removing files.
 func (g *Governor) IndexFull(view *state.View, index *state.Volume) bool {
 	narrowest := layout.Geometry{K: 1, M: index.Geometry.M}
 	g.mu.Lock()

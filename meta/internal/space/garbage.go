@@ -112,9 +112,9 @@ func (g *Governor) garbage(view *state.View, v *state.Volume) uint64 {
 	return t.unheld - t.live
 }
 
-// freeable returns the part of a volume's garbage that a promise may count as free. It leaves out garbage
-// that is below the collectors' threshold, and the parity that only a rewrite in a wider geometry would
-// save.
+// freeable returns the part of a volume's garbage that may count as free when space is committed to a
+// reservation or a rewrite. It leaves out garbage that is below the collectors' threshold, and the parity
+// that only a rewrite in a wider geometry would save.
 func (g *Governor) freeable(view *state.View, v *state.Volume) uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -139,7 +139,7 @@ func (g *Governor) needed(view *state.View, v *state.Volume) int64 {
 }
 
 // Collected returns a cluster as it is likely to be once its garbage is collected, for alarms. Each device of
-// a tier frees the same part of what it holds. The estimate is too optimistic for admitting promises.
+// a tier frees the same part of what it holds. The estimate is too optimistic for committing space.
 func (g *Governor) Collected(view *state.View, cluster placement.Cluster) placement.Cluster {
 	var freed, taken [len(layout.Tiers)]uint64
 	for v := range branches(view, "") {

@@ -91,7 +91,8 @@ func (g *Governor) Report(view *state.View, v *state.Volume, r *pb.ReportSpaceRe
 		Reclaiming: a.Reclaiming, DataShards: uint32(a.DataShards), DownPermille: uint32(a.DownPermille), FullWidth: a.FullWidth, SmallShard: uint64(a.SmallShard)}
 }
 
-// keepsWaiting reports whether a stuck writer may still get a segment, from work that no collector reports.
+// keepsWaiting reports whether a stuck writer, whose own collector cannot free space for it, may still get
+// a segment from work that no collector reports.
 func (g *Governor) keepsWaiting(view *state.View, limits *govern.Limits) bool {
 	scope := limits.Refusing().Scope
 	if hasUncountedDeletions(view, scope) || g.CachesCanGiveWay != nil && g.CachesCanGiveWay(view, scope.Tier, scope.Tenant) {

@@ -34,7 +34,7 @@ func holders(view *state.View, id layout.VolumeID) (list []*state.Frozen, descri
 
 // HeldStamp returns a number that changes with a branch's snapshots, with their use, with its geometry,
 // and when a segment is sealed that was open at the newest snapshot. It is 0 if there are no snapshots,
-// unless the branch is behind its origin.
+// unless the branch is a clone that may still refer to its origin's old map (Volume.Behind).
 func HeldStamp(view *state.View, v *state.Volume) uint64 {
 	list, _, stamp := holders(view, v.ID)
 	if v.Behind {

@@ -118,8 +118,9 @@ func (f *forecast) work(tier layout.Tier) (tierWork, govern.Progress) {
 }
 
 // mayFinish reports whether the data that moves within or into a tier can find room while the given
-// fraction of the headroom stays free. It uses no safety margin, because writes may leave only the margin
-// free, and the work must keep its promised room even then.
+// fraction of the headroom stays free. It adds no safety margin for random placement (see package fit).
+// Writes may use up everything but the room and margin that were kept for the work, and the work must still
+// count as able to finish then, or it would lose that room.
 func (f *forecast) mayFinish(tier layout.Tier, part float64) bool {
 	cell := f.tier(tier, 0)
 	tooWide := slices.ContainsFunc(f.moving[tier], func(l fit.Load) bool { return l.Geometry.Shards() > cell.Servers() })

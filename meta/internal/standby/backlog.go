@@ -10,7 +10,9 @@ import (
 )
 
 const (
-	// maxCachedBytes bounds the caches of all names. A job that gets no cache reads all manifests of its name.
+	// maxCachedBytes bounds the total size of the caches. For each name in a store, the leader caches the
+	// summaries of the archive manifests that jobs have read. A job that gets no cache reads all manifests
+	// of its name.
 	maxCachedBytes = 256 << 20
 	maxNotices     = 8 // for each name
 )
@@ -54,8 +56,8 @@ func (s *Service) cacheOf(n layout.VolumeName) []byte {
 }
 
 // backlogOf returns the archives that a replica is known not to have copied yet. The last listing supplies
-// the archives that no job has examined, and the replica's row supplies an unfinished step even after a
-// change of leader.
+// the archives that no job has examined, and the replica's row supplies an unfinished step (an archive that
+// is being applied) even after a change of leader.
 func backlogOf(view *state.View, r replica, o *outcome, listed offer) *standbypb.Backlog {
 	reported := o.report.GetVolume()
 	if r.isRun() || r.Kind == "" && reported.GetNewer() == "" {

@@ -2,8 +2,10 @@
 // store that the pattern matches, the cell keeps a replica, which jobs on chunk servers bring up to date in steps. Package archivejobs
 // schedules those jobs, and package client/archive/internal/standby has their code.
 //
-// A step changes the replica's volume in place, and ends with a snapshot. Users see only those snapshots,
-// so a step appears atomically, and all steps of a volume share their blocks.
+// A step applies one archive from the store. It changes the replica's volume in place, and ends with a
+// snapshot. Users see only those snapshots, so a step appears atomically, and all steps of a volume share
+// their blocks. A replica's base is the last step that was completed, which may be an older tag than its
+// newest step. A replica's row is its record in the replicated state.
 //
 // # Invariants
 //

@@ -10,7 +10,8 @@ import (
 )
 
 // This file holds the protocol between the leader and a replica's name server. Unlike a volume, a file
-// system cannot be rolled back, so its next name server reverts the index to the newest step.
+// system cannot be rolled back, so its next name server reverts the index to the newest step, that is, to
+// the snapshot of the newest archive that was fully applied.
 
 // requestReset asks that a file system's name server be replaced by one that drops the unfinished steps.
 func (r replica) requestReset(tx *consensus.Tx, index *state.Volume) {

@@ -79,8 +79,9 @@ func usesOf(view *state.View, request any) (uses []use) {
 	return uses
 }
 
-// Guard keeps users from changing replicas or reading a partly applied step, and restricts each job to its own
-// replica, for as long as the replica follows its source (S1).
+// Guard keeps users from changing replicas or reading a partly applied step (an archive that a job is
+// applying), and restricts each job to its own replica, for as long as the replica follows its source (S1
+// in doc.go).
 func (s *Service) Guard(handle grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, request any) (reply any, _ error) {
 		view := s.store.View()
@@ -186,7 +187,8 @@ func (u use) isAllowed(view *state.View, r replica) bool {
 	case u.action == removesSnapshot && r.isRun():
 		return false
 	case u.action == removesSnapshot:
-		return u.snapshot != r.Newest.Snapshot // An older base that loses its snapshot at worst counts as unfinished again (S2).
+		// Removing an older step's snapshot at worst makes that step count as unfinished (S2 in doc.go).
+		return u.snapshot != r.Newest.Snapshot
 	}
 	session, _ := view.Session(layout.SessionID(u.session))
 	return session.Janitor || layout.IsRecovery(session.Owner) || layout.IsJobNamed(session.Owner, layout.NameServerJob)

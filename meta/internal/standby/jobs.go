@@ -14,8 +14,8 @@ import (
 	"strake/meta/state"
 )
 
-// revisitInterval is how often a job runs although nothing has changed. Such a run frees the steps that
-// were still being read during the previous run.
+// revisitInterval is how often a job runs although nothing has changed. Such a run removes the replica's
+// old snapshots (steps) that were still being read during the previous run.
 const revisitInterval = time.Hour
 
 // Job is work for a chunk server. A standby has one job that lists its store, and one job for each name

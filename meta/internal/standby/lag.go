@@ -97,9 +97,9 @@ func (s *Service) addLag(view *state.View, r replica, out *standbypb.Replica, li
 }
 
 // behindSince returns the Unix time, in nanoseconds, from which a replica's lag counts. If its source
-// is archived on a schedule, that is the time of its newest step. Otherwise an old step may still match
-// the source's newest archive. The lag then counts from when the replica was last known to be up to
-// date, or from the time of a newer archive if that is earlier.
+// is archived on a schedule, that is the time of its newest step (the newest archive applied). Otherwise an
+// old step may still match the source's newest archive. The lag then counts from when the replica was last
+// known to be up to date, or from the time of a newer archive if that is earlier.
 func behindSince(newest step, backlog *standbypb.Backlog, upToDate time.Time) int64 {
 	if newest.SourceEvery != 0 {
 		return newest.TakenUnixNano

@@ -43,7 +43,7 @@ func (s *Service) PromoteStandby(ctx context.Context, request *standbypb.Standby
 		return nil
 	})
 	if err == nil {
-		s.revoke(p.Matches) // A step that is about to end still counts.
+		s.revoke(p.Matches) // This waits for calls in progress, so a step that is about to end still counts.
 		err = s.changeAll(ctx, p, markForPromotion)
 	}
 	if err != nil {
@@ -132,7 +132,7 @@ func (s *Service) advancePromotion(ctx context.Context, key string) (more bool, 
 		default:
 			r.Phase, done = promoted, &r
 			if !r.isRun() {
-				s.DisownSnapshots(tx, r.Family) // The steps have the names that the source's policy gave them.
+				s.DisownSnapshots(tx, r.Family) // Its snapshots have the names that the source's policy gave them.
 			}
 		}
 		replicas.Put(tx, key, r)

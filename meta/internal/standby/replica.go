@@ -35,7 +35,8 @@ type replica struct {
 	Family layout.VolumeID `cbor:"4,keyasint,omitempty" since:"11"`
 	Phase  phase           `cbor:"5,keyasint,omitempty" since:"11"`
 
-	// These are as in standbypb.Replica, once settle has looked for the snapshot of the last unfinished step.
+	// These are as in standbypb.Replica, once reconcileSteps has looked for the snapshot of the last
+	// unfinished step.
 	Newest     step   `cbor:"6,keyasint,omitempty" since:"11"`
 	Base       step   `cbor:"7,keyasint,omitempty" since:"11"`
 	Unfinished []step `cbor:"8,keyasint,omitempty" since:"11"`
@@ -46,7 +47,7 @@ type replica struct {
 	ResetFrom layout.Epoch `cbor:"10,keyasint,omitempty" since:"11"`
 }
 
-// step is standbypb.Step. The zero value is none.
+// step is standbypb.Step: one archive, which a replica has applied or is applying. The zero value is none.
 type step struct {
 	Archive        string        `cbor:"1,keyasint,omitempty" since:"11"`
 	Digest         string        `cbor:"2,keyasint,omitempty" since:"11"`
@@ -95,8 +96,8 @@ func (r replica) volume(view *state.View) (state.Volume, bool) {
 	return v, ok && !r.isRun() && (r.Family == 0 || r.Family == v.FamilyID())
 }
 
-// find returns the replica with a key, after calling settle on it. A replica whose volume or checkpoints
-// are removed counts as not found.
+// find returns the replica with a key, after calling reconcileSteps on it. A replica whose volume or
+// checkpoints are removed counts as not found.
 func find(view *state.View, key string) (replica, bool) {
 	r, ok := replicas.Get(view, key)
 	switch {
@@ -119,7 +120,7 @@ func (r replica) isEmptiedRun(view *state.View) bool {
 	return r.isRun() && r.Newest.exists() && !hasCheckpoints(view, r.name())
 }
 
-// settle completes the last unfinished step, if its snapshot exists.
+// reconcileSteps completes the last unfinished step, if its snapshot exists.
 func (r *replica) settle(view *state.View, v *state.Volume) {
 	if len(r.Unfinished) == 0 {
 		return
@@ -219,7 +220,7 @@ func Rename(tx *consensus.Tx, v *state.Volume, name string) {
 	}
 }
 
-// all returns the replicas, after calling settle on each.
+// all returns the replicas, after calling reconcileSteps on each.
 func all(view *state.View) (list []replica) {
 	for key := range replicas.All(view, "") {
 		if r, ok := find(view, key); ok {

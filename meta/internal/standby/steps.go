@@ -12,7 +12,8 @@ import (
 	"strake/meta/state"
 )
 
-// This file holds the RPCs that standby jobs call.
+// This file holds the RPCs that standby jobs call. A job updates a replica in steps, each of which applies
+// one archive; see doc.go.
 
 // GetStandbyJob implements standbypb.StandbysServer.
 func (s *Service) GetStandbyJob(ctx context.Context, _ *standbypb.GetStandbyJobRequest) (*standbypb.StandbyJob, error) {

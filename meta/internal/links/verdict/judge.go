@@ -7,12 +7,14 @@ import (
 )
 
 const (
-	// A link gains points in a round that blames it, and loses one in any other. It becomes faulty at
-	// faultyPoints, and stays faulty until it has no points and its hold time is over.
+	// A link gains penalty points in a round of probes that blames it (see doc.go), and loses one in any
+	// other. It becomes faulty at faultyPoints. It stays faulty until it has no points, and has gone
+	// without blame for its hold-down time.
 	slowPoints   = 1
 	brokenPoints = 2
 	faultyPoints = 4
-	// The hold doubles with each relapse within forgetAfter, up to maxHoldTimes times the first hold.
+	// The hold-down time doubles each time the link becomes faulty again within forgetAfter, up to
+	// maxHoldTimes times Limits.Hold.
 	maxHoldTimes = 16
 	forgetAfter  = time.Hour
 )
@@ -35,7 +37,7 @@ type Change struct {
 type Judge struct {
 	limits  Limits
 	rounds  uint64
-	full    bool // the next round has several witnesses for each node
+	full    bool // in the next round, several servers (witnesses) probe each node
 	urgent  bool
 	records map[Node]*record
 	failed  failedPaths
@@ -100,7 +102,7 @@ func (j *Judge) Decide(round Round, now time.Duration) (changes []Change) {
 }
 
 // tooFewLeft reports whether half of the servers are faulty. The cell then cannot afford to wait for their
-// hold times to expire.
+// hold-down times to expire.
 func (j *Judge) tooFewLeft(servers []Node) bool {
 	faulty := 0
 	for _, n := range servers {

@@ -21,7 +21,7 @@ const (
 	transferBudget = 5 * time.Millisecond
 	minTimedEvery  = 2
 	maxTimedEvery  = 12
-	// maxRepeats is how many rounds the schedule waits for a missing host.
+	// maxRepeats is how many times a round is repeated because a host was missing from it.
 	maxRepeats = 3
 )
 
@@ -91,7 +91,8 @@ func (j *Judge) schedule(a *analysis) {
 	j.rounds++
 }
 
-// timedEvery returns the number of rounds from one with transfers to the next, given the usual time of a transfer.
+// timedEvery returns the number of rounds from one with transfers to the next, given the typical time of a
+// transfer.
 func timedEvery(usual time.Duration) uint64 {
 	return min(max(uint64(usual/transferBudget), minTimedEvery), maxTimedEvery)
 }

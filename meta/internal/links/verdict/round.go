@@ -11,7 +11,7 @@ import (
 const (
 	// minWitnesses is how many paths must fail before a node is blamed.
 	minWitnesses = 2
-	// A transfer is slow if it takes more than slowTimes times the usual duration.
+	// A transfer is slow if it takes more than slowTimes times the baseline duration; see analysis.baseline.
 	slowTimes = 8
 	// Distance and a busy processor delay small messages too. So a slow transfer must also take more than
 	// roundTrips round trips of a small message, each counted as at most maxRoundTrip.
@@ -82,10 +82,11 @@ type analysis struct {
 	hosts   map[Node]Host
 	servers []Node        // the chunk servers
 	usual   time.Duration // the lower quartile of the transfer times, because one slow link affects many paths
-	timed   bool          // usual was measured in this round
+	timed   bool          // baseline was measured in this round
 }
 
-// analyze takes the usual time of a transfer from an earlier round, in case this one has timed none between chunk servers.
+// analyze takes the baseline time of a transfer from an earlier round, in case this one has timed none
+// between chunk servers.
 func analyze(r Round, limits Limits, usual time.Duration) *analysis {
 	a := &analysis{Round: r, limits: limits, usual: usual, hosts: map[Node]Host{}}
 	for _, h := range r.Hosts {
@@ -138,7 +139,8 @@ func (a *analysis) rate(transfer time.Duration) int64 {
 	return a.limits.TransferBytes * int64(time.Second) / int64(max(transfer, time.Microsecond))
 }
 
-// suspicious reports whether anything calls for more witnesses.
+// suspicious reports whether the results call for a full round, in which several servers (witnesses) probe
+// each node.
 func (a *analysis) suspicious() bool {
 	hasFastPath, leaderProbed := map[Node]bool{}, false
 	for _, p := range a.Paths {
@@ -160,7 +162,7 @@ func (a *analysis) suspicious() bool {
 	})
 }
 
-// blame applies the package's rule.
+// blame returns the nodes that this round blames, by the rule in doc.go.
 func (a *analysis) blame() map[Node]Fault {
 	faults := map[Node]Fault{}
 	for n, paths := range a.cutOff(failed) {
@@ -183,11 +185,11 @@ func (a *analysis) blame() map[Node]Fault {
 	return faults
 }
 
-// most reports whether the witnesses number at least minWitnesses, and more than half of all.
+// isMajority reports whether the witnesses number at least minWitnesses, and more than half of all.
 func most(witnesses, all int) bool { return witnesses >= minWitnesses && 2*witnesses > all }
 
 // slowLinks returns the slow links among those that are not broken. If many links are slow, that is taken
-// to be the cell's normal speed (I3).
+// to be the cell's normal speed (I3 in doc.go).
 func (a *analysis) slowLinks(broken map[Node]Fault) map[Node]Fault {
 	faults := map[Node]Fault{}
 	for n, paths := range a.cutOff(func(p Path) bool { return failed(p) || a.slow(p) }) {

@@ -55,7 +55,8 @@ func TestAnObjectiveThatCanBeKeptNearTheFloorIsNotGivenUp(t *testing.T) {
 	})
 }
 
-// A verdict rests on two seconds. If those had few stalls, the class stays slow until a second verdict, so this test takes the median.
+// An exemption is based on two seconds. If those had few stalls, the class stays slow until a second
+// exemption, so this test takes the median.
 func TestAClassUsuallySpeedsUpSoonAfterStallsHavePutTheObjectiveOutOfReach(t *testing.T) {
 	var rates []float64
 	eachRate(t, func(c *cell) {

@@ -21,10 +21,10 @@ type Ceiling struct {
 	Busiest, Before int64
 }
 
-// class is a lower class, with its ceiling.
+// class is a class of lower weight than the protected one, with its ceiling. See doc.go for the terms.
 type class struct {
 	Ceiling
-	// load is the class's current load on the servers that are involved.
+	// load is the class's current load on the servers where the ceilings apply.
 	load qos.Load
 	// recent is the sum of load and the previous step's load. A burst that has just ended can still be the
 	// cause of late requests.
@@ -81,7 +81,7 @@ func (c *Controller) adopt(now time.Duration, ceilings []Ceiling) {
 		}
 		cl.Ceiling = ceilings[i]
 		cl.lastThrottled = now
-		// The previous leader can have gone this low only after a confirmed miss.
+		// The previous leader can have gone this low only after the servers themselves measured a miss.
 		if cl.Work < c.floor(cl) {
 			c.confirmed = true
 		}
@@ -122,7 +122,7 @@ func (c *Controller) canBeSlowed(cl *class) bool {
 	return cl.recent.Work != 0 && cl.level() > c.floor(cl)
 }
 
-// suspect returns the class to slow: the lowest-weight class that can still be slowed, and is large enough
+// classToSlow returns the lowest-weight class that can still be slowed, and is large enough
 // to be the cause. It returns nil if there is none.
 func (c *Controller) suspect() *class {
 	var largest int64
@@ -139,11 +139,11 @@ func (c *Controller) suspect() *class {
 	return nil
 }
 
-// cut multiplies the suspect's ceiling by a factor below 1. large says that the controller must wait for the cut's effect.
-// isSteep says that the miss is sustained, and is clearly beyond the objective.
+// cut multiplies the ceiling of classToSlow by a factor below 1. large says that the controller must wait
+// for the cut's effect. isSteep says that the miss is sustained, and is clearly beyond the objective.
 func (c *Controller) cut(now time.Duration, factor float64, large, isSteep bool) {
 	cl := c.suspect()
-	// Another class is slowed only once the debt has reached engageAt, so that a few randomly late requests
+	// Another class is slowed only once errorSum has reached engageAt, so that a few randomly late requests
 	// do not trigger that.
 	if cl == nil || !cl.slowed() && c.debt < engageAt {
 		return

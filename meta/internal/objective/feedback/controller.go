@@ -10,7 +10,7 @@ import (
 const (
 	// reportTTL is how long a server's report counts as current.
 	reportTTL = 5 * qos.ReportInterval
-	// memory is how long an unused ceiling is kept, so that the next burst starts at a safe rate.
+	// retention is how long an unused ceiling is kept, so that the next burst starts at a safe rate.
 	// A server that stops reporting is remembered for as long.
 	memory = 24 * time.Hour
 )
@@ -42,18 +42,19 @@ type Controller struct {
 
 	createdAt time.Duration
 	lastStep  time.Duration
-	// settledAt is when the last large cut will show in the servers' reports.
+	// settledAt is when the last large cut of a ceiling will show in the servers' reports.
 	settledAt time.Duration
 
-	// debt accumulates the late requests in excess of sample.harmless, clamped between 0 and engageAt.
-	// Timely requests reduce it.
+	// errorSum is the accumulated error: the late requests in excess of sample.errorThreshold, clamped
+	// between 0 and engageAt. Timely requests reduce it.
 	debt float64
-	// confirmed says that the servers' own clocks have shown a miss since slowing began. That lowers the floors.
+	// confirmed says that the servers' own measurements, and not only the clients', have shown a missed
+	// objective since slowing began. Ceilings may then go lower; see Controller.floor.
 	confirmed bool
-	// timelyRun counts the requests since the last step that had a late one, but only in steps in which a
-	// class was throttled by its ceiling.
+	// timelyRun counts the consecutive on-time requests since the last control step that had a late one,
+	// but only in steps in which a class was throttled by its ceiling.
 	timelyRun float64
-	// previous has the excess of the last steps that were not skipped, the older one first.
+	// previous has sample.excess of the last steps that were not skipped, the older one first.
 	previous [stallSteps]float64
 	// clientLate counts the requests that only clients found late in each of the last steps, the oldest first.
 	clientLate [clientSteps]float64
@@ -65,7 +66,7 @@ type Controller struct {
 type server struct {
 	lastReport time.Duration
 	loads      map[layout.Class]qos.Load
-	// involved says that requests have been late on this server, so the ceilings apply there.
+	// affected says that requests have been late on this server, so the ceilings apply there.
 	involved bool
 }
 

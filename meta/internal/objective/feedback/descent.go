@@ -10,7 +10,7 @@ import "time"
 
 const (
 	// mild is the highest late share of a mild miss. A worse miss drives the ceiling to the floor quickly,
-	// where the controller reaches a verdict on the tenant (see tenant).
+	// where the controller exempts the tenant if it is still late (see type tenant).
 	mild = 2 * allowed
 	// steepExcess is the excess above which a sustained miss immediately counts as not mild.
 	steepExcess = 1.5
@@ -18,13 +18,13 @@ const (
 	// which the descent began. The descent is evaluated once the ceiling is at most evaluateAt times that rate.
 	lowerAt    = 0.75
 	evaluateAt = 0.65
-	// comparedLate is how many late requests at the lower ceiling are needed to evaluate a descent.
+	// minLateToCompare is how many late requests at the lower ceiling are needed to evaluate a descent.
 	comparedLate = 6
-	// reviewedLate is how many late requests are enough to tell whether a miss is mild.
+	// minLateToClassify is how many late requests are enough to tell whether a miss is mild.
 	reviewedLate = 24
 	// A descent has helped if no more than this fraction of the late share remains.
 	helpful = 0.5
-	// sparedFor is the backoff before a descent that did not help may be repeated.
+	// descentBackoff is the delay before a descent that did not help may be repeated.
 	sparedFor = 4 * time.Minute
 )
 
@@ -35,7 +35,7 @@ type descent struct {
 	from int64
 	// higher counts the requests while the ceiling was above lowerAt times from, and lower counts the others.
 	higher, lower tally
-	// Before sparedUntil, a mild miss does not lower the ceiling below from.
+	// Before backoffUntil, a mild miss does not lower the ceiling below from.
 	sparedUntil time.Duration
 }
 

@@ -7,6 +7,9 @@
 //   - The lower classes are those of lower weight. Only they are slowed.
 //   - A ceiling is the rate limit that slows a lower class. Its floor is the lowest value that it may take.
 //   - A step is one run of the control loop. There is at most one in each qos.ReportInterval.
+//   - A miss is a share of late requests above what the objective allows. A cut is a reduction of a ceiling.
+//   - The budget is the loop's setpoint: the share of late requests that it steers to.
+//   - A tenant gets a temporary exemption if its requests are late even with every lower class at its floor.
 //
 // # The control loop
 //
@@ -14,7 +17,8 @@
 // each timely one raises it a little, so the ceiling settles where that share is on budget. The reports of all
 // servers are pooled, because one server sees too few requests to estimate a 99th percentile.
 //
-// Each chunk server also has a guard of its own (chunkd/internal/protect), which acts until this loop has caught up.
+// Each chunk server also has a faster, local rate limiter (the guard of chunkd/internal/protect), which
+// acts until this loop has caught up.
 //
 // controller.go collects the reports, step.go decides whether to slow down or speed up and by how much,
 // ceilings.go applies that to a class, descent.go undoes a slowing that has not helped, and tenants.go finds the tenants that

@@ -12,17 +12,18 @@ import (
 
 const (
 	allowed = qos.AllowedLate
-	// budget is the share of late requests to steer to. The margin below the constant allowed covers random
-	// variation, and requests that wait in the application behind a late one.
+	// budget is the setpoint: the share of late requests to steer to. The margin below the constant allowed
+	// covers random variation, and requests that wait in the application behind a late one.
 	budget = 0.004
-	// engageAt is the debt, in late requests, at which one more class may be slowed.
+	// engageAt is the value of Controller.errorSum, in late requests, at which one more class may be slowed.
 	engageAt = 3
 	// stallSteps is the number of steps in which one stall can show, because the servers report at different times.
 	// A miss counts as lasting only if it spans more steps than that.
 	stallSteps = 2
 	// clientSteps is how many steps a miss that only clients see must last before it counts in full.
 	clientSteps = 5
-	// stepDebt is the most that one step adds to the debt. A stall can make any number of requests late, and must not slow a class.
+	// maxStepError is the most that one step adds to Controller.errorSum. A stall can make any number of
+	// requests late, and must not slow a class.
 	stepDebt = (engageAt - 0.2) / stallSteps
 	// minTimelyRun is the number of timely requests in a row that indicates spare capacity.
 	minTimelyRun = 3 / budget
@@ -51,7 +52,7 @@ const (
 	largeCut = 0.3
 )
 
-// sample is the requests of one step, summed over the tenants that count.
+// sample is the requests of one step, summed over the tenants that are active and not ignored.
 type sample struct {
 	tally
 	// budgeted is how many of the requests would be late if each tenant were exactly on its budget.
@@ -61,13 +62,13 @@ type sample struct {
 // tolerated returns how many requests may be late before the step misses the objective.
 func (s sample) tolerated() float64 { return max(s.budgeted, allowed*s.requests) }
 
-// harmless returns how many requests may be late without adding to the debt. It is lower than tolerated,
-// because the chunk servers' guards alone hold the late share near the tolerated level, so the controller
-// would otherwise never engage.
+// errorThreshold returns how many requests may be late without adding to Controller.errorSum. It is lower
+// than tolerated, because the chunk servers' local rate limiters (guards) alone hold the late share near
+// the tolerated level, so the controller would otherwise never start to slow a class.
 func (s sample) harmless() float64 { return (s.budgeted + s.tolerated()) / 2 }
 
-// budgetFactor returns the factor by which verdicts have raised the budget. A run of timely requests needs
-// to be shorter by the same factor to show spare capacity.
+// budgetFactor returns the factor by which the tenants' exemptions have raised the budget. A run of timely
+// requests needs to be shorter by the same factor to show spare capacity.
 func (s sample) budgetFactor() float64 { return max(1, s.budgeted/(budget*max(1, s.requests))) }
 
 // excess returns the ratio of late to tolerated requests, less one standard deviation of their count.
@@ -103,8 +104,10 @@ func (c *Controller) step(now time.Duration) {
 	}
 }
 
-// withoutClientStalls leaves out most of a burst of requests that only clients found late. A queue that a lower
-// class has built shows in every step, whereas a client that stalls is on time in between.
+// withoutClientStalls leaves out most of a burst of requests that only clients found late. Queueing caused
+// by a lower class makes requests late in every step, whereas a client that stalls is late only in some
+// steps. So it counts only the lowest number of such requests in the last clientSteps steps, plus a small
+// allowance.
 func (c *Controller) withoutClientStalls(requests sample) sample {
 	clientLate := requests.late - requests.serverLate
 	lasting := slices.Min(c.clientLate[:])

@@ -11,15 +11,16 @@ import (
 )
 
 const (
-	// A verdict on a tenant takes verdictSteps steps with every class at its floor, and verdictLate late requests in them.
+	// Exempting a tenant (see type tenant) takes exemptionSteps control steps with every lower class at its
+	// lowest ceiling (its floor), and exemptionLate late requests in them.
 	verdictSteps = 10
 	verdictLate  = 5
-	// The first verdict holds for firstBackoff. Each further one holds four times as long, up to maxBackoff.
+	// The first exemption lasts for firstBackoff. Each further one lasts four times as long, up to maxBackoff.
 	firstBackoff = time.Minute
 	maxBackoff   = 16 * time.Minute
-	// briefVerdict replaces that duration for a tenant that has met the objective since its last verdict.
+	// briefExemption replaces that duration for a tenant that has met the objective since its last exemption.
 	// The cause of its late requests is new, and may end within seconds. The lower classes speed up during
-	// a verdict and can themselves make the tenant late, which would hide its recovery.
+	// an exemption and can themselves make the tenant late, which would hide its recovery.
 	briefVerdict = 3 * time.Second
 	// ignoredBaseline is the baseline from which a tenant's requests are ignored altogether.
 	ignoredBaseline = 0.1
@@ -47,9 +48,9 @@ func (t tally) lateShare() float64 { return t.late / max(1, t.requests) }
 // tenant is a user of the protected class.
 //
 // If a tenant's requests are still late with every class at its floor, the cause lies elsewhere, for example in
-// a slow client. The controller then reaches a verdict: for a while, it accepts that share of late requests as the
-// tenant's baseline. Each tenant has its own verdict, so that one with a slow client neither holds the lower
-// classes down nor ends the protection of the other tenants.
+// a slow client. The controller then exempts the tenant: for a while, it accepts that share of late
+// requests as the tenant's baseline. Exemptions are per tenant, so that one with a slow client neither
+// keeps the lower classes slowed nor ends the protection of the other tenants.
 type tenant struct {
 	lastReport time.Duration
 	// thisStep counts its requests since the last step.
@@ -57,16 +58,17 @@ type tenant struct {
 	// timelyRun counts its requests since the last step that had a late one.
 	timelyRun float64
 
-	// trial counts its requests while every class is at its floor, and trialSteps the steps. They are the evidence for a verdict.
+	// trial counts its requests while every class is at its floor, and trialSteps the steps. They are the
+	// evidence for an exemption.
 	trial      tally
 	trialSteps int
 
-	// baseline is the share of late requests that slowing cannot remove. It is 0 while no verdict holds.
+	// baseline is the share of late requests that slowing cannot remove. It is 0 without an exemption.
 	baseline float64
-	// verdictEnd is when the last verdict expires, and backoff is the duration of the last verdict that was
+	// exemptionEnd is when the last exemption expires, and backoff is the duration of the last one that was
 	// not brief.
 	verdictEnd, backoff time.Duration
-	// keptObjective says that its timelyRun has exceeded minTimelyRun since that verdict.
+	// keptObjective says that its timelyRun has exceeded minTimelyRun since that exemption.
 	keptObjective bool
 }
 
@@ -89,10 +91,10 @@ func (t *tenant) budget() float64 {
 	return 2*t.baseline + allowed
 }
 
-// updateVerdict updates the verdict at the end of a step. atFloor says that no class could be slowed further during
-// that step.
+// updateExemption grants or ends the exemption at the end of a step. atFloor says that no class could be
+// slowed further during that step.
 func (t *tenant) updateVerdict(now time.Duration, atFloor bool) {
-	if now-t.lastReport <= reportTTL { // An inactive tenant keeps its verdict.
+	if now-t.lastReport <= reportTTL { // An inactive tenant keeps its exemption.
 		t.timelyRun = extendTimelyRun(t.timelyRun, t.thisStep, 1)
 	}
 	t.keptObjective = t.keptObjective || t.timelyRun > minTimelyRun
@@ -119,7 +121,7 @@ func (t *tenant) updateVerdict(now time.Duration, atFloor bool) {
 	t.endTrial()
 }
 
-// excuse records the verdict that slowing cannot remove a share of late requests.
+// exempt starts an exemption. share is the share of late requests that slowing cannot remove.
 func (t *tenant) excuse(now time.Duration, share float64) {
 	t.baseline = share
 	isNew := t.keptObjective && t.outOfReach()
@@ -154,7 +156,7 @@ func (c *Controller) endTenantSteps(now time.Duration, settled bool) (sum sample
 		case idle > maxBackoff:
 			delete(c.tenants, id)
 		case idle > reportTTL:
-			// The tenant is inactive, but keeps its verdict in case it returns.
+			// The tenant is inactive, but keeps its exemption in case it returns.
 		case t.ignored():
 			anyIgnored = true
 		default:
@@ -183,7 +185,7 @@ func (c *Controller) OutOfReach() bool {
 	return false
 }
 
-// Excused returns the tenants whose late requests slowing cannot prevent, in ascending order.
+// Excused returns the exempted tenants, whose late requests slowing cannot prevent, in ascending order.
 func (c *Controller) Excused() (list []layout.TenantID) {
 	for id, t := range c.tenants {
 		if t.baseline > 0 {
