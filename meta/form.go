@@ -20,10 +20,10 @@ type peerView struct {
 type step int
 
 const (
-	stepWait step = iota // query the peers again
-	stepForm             // bootstrap the group and start
-	stepJoin             // start empty, because the group is being bootstrapped
-	stepAsk              // a cell exists: start only once it lists this server as a new member
+	stepWait            step = iota // query the peers again
+	stepForm                        // bootstrap the group and start
+	stepJoin                        // start empty, because the group is being bootstrapped
+	stepCheckMembership             // a cell exists: start only once it lists this server as a new member
 )
 
 // decide returns the next step for a server without raft state, and the reason. A cell forms only once, when all
@@ -37,14 +37,14 @@ const (
 // group is still being bootstrapped, or has not elected a leader yet.
 func decide(self peerView, others []peerView) (step, string) {
 	if self.wiped {
-		return stepAsk, "this server's directory belonged to a member and has lost its state"
+		return stepCheckMembership, "this server's directory belonged to a member and has lost its state"
 	}
 	if !slices.Contains(self.peers, self.address) {
-		return stepAsk, "this server is not among the peers that form the cell"
+		return stepCheckMembership, "this server is not among the peers that form the cell"
 	}
 	for _, o := range others {
 		if o.unreachable == "" && o.formed {
-			return stepAsk, o.address + " is a member of a cell already and this server's directory is empty"
+			return stepCheckMembership, o.address + " is a member of a cell already and this server's directory is empty"
 		}
 	}
 	forming := false

@@ -26,8 +26,8 @@ func (s *Server) join(ctx context.Context) {
 	}
 	for {
 		step, why := decide(s.selfView(), s.queryPeers(ctx))
-		if step == stepAsk {
-			step, why = s.ask(ctx, why)
+		if step == stepCheckMembership {
+			step, why = s.checkMembership(ctx, why)
 		}
 		s.waitFor(why)
 		var err error
@@ -70,7 +70,7 @@ func (s *Server) rejoin(ctx context.Context) {
 	if ctx.Err() != nil {
 		return
 	}
-	s.setAsking(false)
+	s.setUnverified(false)
 	s.waitFor("no leader is known yet")
 	if err := s.replica.Start(nil); err != nil && ctx.Err() == nil {
 		s.fail(errs.Wrap(err, "resume from the log"))
@@ -152,7 +152,7 @@ func (s *Server) ping(ctx context.Context, addr string) (*pb.PeekReply, error) {
 
 // checkMembership asks the existing cell whether it lists this server as a new member, that is, as a
 // non-voter that was added after the state was lost.
-func (s *Server) ask(ctx context.Context, why string) (step, string) {
+func (s *Server) checkMembership(ctx context.Context, why string) (step, string) {
 	self := s.cfg.Advertise
 	add := "; to let it join: strake meta add " + self
 	addrs := slices.DeleteFunc(slices.Clone(s.founders()), func(a string) bool { return a == self })

@@ -13,7 +13,7 @@ const cellIDPollInterval = 200 * time.Millisecond
 
 // register registers the server in etcd, if that is configured. It records the cell's id there as soon as
 // the id is known.
-func (s *Server) list(ctx context.Context) error {
+func (s *Server) register(ctx context.Context) error {
 	if s.cfg.Directory == "" {
 		return nil
 	}

@@ -24,7 +24,7 @@ func Recover(ctx context.Context, cfg Config, r Restoration) (backup.About, erro
 	}
 	about := backup.About{Cell: uint64(machine.View().Cell().ID), Applied: last.Index, Members: last.Members}
 	since := fmt.Sprintf("log entry %d of term %d", last.Index, last.Term)
-	if err := r.plant(ctx, cfg, about, machine, since); err != nil {
+	if err := r.initDirectory(ctx, cfg, about, machine, since); err != nil {
 		return about, errs.Wrap(err, op)
 	}
 	fs, err := vfs.NewOS(r.File)

@@ -48,12 +48,12 @@ func Restore(ctx context.Context, cfg Config, r Restoration) (backup.About, erro
 		return about, errs.Wrap(err, op)
 	}
 	since := time.Unix(int64(about.AtUnix), 0).UTC().Format(time.DateTime)
-	return about, errs.Wrap(r.plant(ctx, cfg, about, machine, since), op)
+	return about, errs.Wrap(r.initDirectory(ctx, cfg, about, machine, since), op)
 }
 
 // initDirectory initializes cfg.Dir so that a lost cell restarts from an older state. since describes the
 // point after which changes are lost.
-func (r Restoration) plant(ctx context.Context, cfg Config, about backup.About, machine *server.Machine, since string) error {
+func (r Restoration) initDirectory(ctx context.Context, cfg Config, about backup.About, machine *server.Machine, since string) error {
 	if err := checkReachable(cfg.Advertise); err != nil {
 		return err
 	}

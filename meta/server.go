@@ -50,10 +50,10 @@ type Server struct {
 	closed  chan struct{}  // closed when Close has finished
 	fenced  sync.Once      // makes superseded act only once
 
-	mu     sync.Mutex
-	asking bool     // guarded by mu: the server does not know yet whether its directory is an old copy
-	why    string   // guarded by mu: why this server is in no cell yet
-	peers  []string // guarded by mu: the servers that form the cell; empty until they are known
+	mu         sync.Mutex
+	unverified bool     // guarded by mu: the server does not know yet whether its directory is an old copy
+	why        string   // guarded by mu: why this server is in no cell yet
+	peers      []string // guarded by mu: the servers that form the cell; empty until they are known
 }
 
 // Run runs a metadata server until ctx ends or the server can't continue. The error is nil only in the first case.
@@ -131,7 +131,7 @@ func (s *Server) build(fs vfs.FS) (err error) {
 func (s *Server) run() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
-	s.setAsking(s.replica.HasState()) // before any peer can query this server
+	s.setUnverified(s.replica.HasState()) // before any peer can query this server
 	s.wg.Go(func() { s.api.WriteRefusals(ctx) })
 	s.wg.Go(func() { s.api.KeepCredentials(ctx) })
 	if s.cfg.Metrics != "" {
@@ -140,7 +140,7 @@ func (s *Server) run() error {
 			return errors.Join(err, s.Close())
 		}
 	}
-	if err := s.list(ctx); err != nil {
+	if err := s.register(ctx); err != nil {
 		return errors.Join(err, s.Close())
 	}
 	// Calls are answered only now, so that a server which fails to start never counts as reachable.
@@ -188,7 +188,7 @@ func (s *Server) fail(err error) {
 func (s *Server) peek(r *pb.PeekRequest) *pb.PeekReply {
 	record := s.machine.View().Cell()
 	cell, known := s.cell(), record.Member(r.GetMember())
-	directory, life := s.life()
+	directory, life := s.incarnation()
 	return &pb.PeekReply{
 		Directory: directory, Life: life, KnownDirectory: known.Directory, KnownLife: known.Life,
 		Id: s.cfg.Advertise, Empty: s.replica.Empty(), Wiped: s.replica.Wiped() && !s.replica.Formed(),
@@ -204,20 +204,20 @@ func (s *Server) cell() uint64 { return cmp.Or(uint64(s.machine.View().Cell().ID
 // incarnation returns the directory's ID and incarnation, or zeros until the other servers have been asked
 // whether the directory is an old copy. If it reported them earlier, the leader would record the
 // incarnation, and the others would then report it back to this server as one that they have already seen.
-func (s *Server) life() (directory, life uint64) {
+func (s *Server) incarnation() (directory, life uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.asking {
+	if s.unverified {
 		return 0, 0
 	}
 	return s.replica.Life()
 }
 
 // setUnverified notes whether the others are still to be asked if the directory is an old copy.
-func (s *Server) setAsking(asking bool) {
+func (s *Server) setUnverified(unverified bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.asking = asking
+	s.unverified = unverified
 }
 
 func (s *Server) waiting() string {

@@ -110,8 +110,8 @@ func (e *Engine) Kind() EngineKind { return e.kind }
 
 // Submit starts reads as one batch. It never waits for a device.
 func (e *Engine) Submit(reads ...*Read) {
-	var room [64]*kio.Op
-	if ops := e.prepare(room[:0], reads); len(ops) > 0 {
+	var buf [64]*kio.Op
+	if ops := e.prepare(buf[:0], reads); len(ops) > 0 {
 		e.pick().Submit(ops...)
 	}
 }
@@ -119,8 +119,8 @@ func (e *Engine) Submit(reads ...*Read) {
 // SubmitInline is like Submit, but may save a wake-up by making the system call itself. If that waits for
 // the device, replace continues the caller's work on a new goroutine, and the result is false.
 func (e *Engine) SubmitInline(replace func(), reads ...*Read) (kept bool) {
-	var room [64]*kio.Op
-	ops := e.prepare(room[:0], reads)
+	var buf [64]*kio.Op
+	ops := e.prepare(buf[:0], reads)
 	return len(ops) == 0 || e.pick().SubmitInline(replace, ops...)
 }
 

@@ -129,7 +129,7 @@ func (t *Tier) usableGeometry(want layout.Geometry) (g layout.Geometry, capacity
 	for _, d := range t.Cell.Devices {
 		live += int64(d.Used)
 	}
-	g = empty.Geometry(t.counted(want))
+	g = empty.Geometry(t.capParity(want))
 	capacity = empty.Room(g)
 	for narrow := g; live > usable(capacity) && narrow.K > 1; {
 		narrow.K--
@@ -150,14 +150,14 @@ func (t *Tier) with(free func(i int, d fit.Device) int64, promised []fit.Load) f
 		cell.Devices[i].Free = free(i, d)
 	}
 	for _, p := range promised {
-		cell.Promised = append(cell.Promised, fit.Load{Geometry: t.counted(p.Geometry), Bytes: p.Bytes})
+		cell.Promised = append(cell.Promised, fit.Load{Geometry: t.capParity(p.Geometry), Bytes: p.Bytes})
 	}
 	return cell
 }
 
 // capParity returns a geometry with no more parity than the servers that are up could hold. No such
 // segment is ever placed, but a lack of servers must not be mistaken for a lack of space.
-func (t *Tier) counted(g layout.Geometry) layout.Geometry {
+func (t *Tier) capParity(g layout.Geometry) layout.Geometry {
 	g.M = uint8(min(int(g.M), max(t.Cell.Servers()-1, 0)))
 	return g
 }

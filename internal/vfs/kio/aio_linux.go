@@ -102,14 +102,14 @@ func (c *aioContext) ready() bool { return c.ring.head.Load() != c.ring.tail.Loa
 
 // collect copies the completions that are ready into buf, and returns them. It makes no system call. Only one
 // goroutine collects at a time.
-func (c *aioContext) collect(room []ioEvent) []ioEvent {
+func (c *aioContext) collect(buf []ioEvent) []ioEvent {
 	events := unsafe.Slice((*ioEvent)(unsafe.Add(unsafe.Pointer(c.ring), c.ring.headerSize)), c.ring.size)
 	n, head, tail := 0, c.ring.head.Load(), c.ring.tail.Load()
-	for ; head != tail && n < len(room); n, head = n+1, (head+1)%c.ring.size {
-		room[n] = events[head]
+	for ; head != tail && n < len(buf); n, head = n+1, (head+1)%c.ring.size {
+		buf[n] = events[head]
 	}
 	c.ring.head.Store(head)
-	return room[:n]
+	return buf[:n]
 }
 
 // await calls ready now and whenever the event is raised, until it returns true.

@@ -20,8 +20,8 @@ type Waiter struct {
 	context *aioContext // nil means the kernel refused one
 	collect func(fd uintptr) bool
 
-	room  [waiterDepth]ioEvent // only the reaper uses events and found
-	found []ioEvent
+	events [waiterDepth]ioEvent // only the reaper uses events and found
+	found  []ioEvent
 
 	mu      sync.Mutex // guards all below
 	slots   [waiterDepth]waiterSlot
@@ -46,7 +46,7 @@ func (w *Waiter) start() {
 		return // no slot is free, so callers do their own transfers
 	}
 	w.collect = func(uintptr) bool { // the event needs no reset: the poller is edge-triggered
-		w.found = w.context.collect(w.room[:])
+		w.found = w.context.collect(w.events[:])
 		return len(w.found) > 0
 	}
 	for i := range w.slots {
@@ -128,13 +128,13 @@ func (w *Waiter) wait(s *waiterSlot) {
 
 // reap hands out completions until s is done.
 func (w *Waiter) reap(s *waiterSlot) {
-	for done := false; !done; done = w.handOut(s) {
+	for done := false; !done; done = w.dispatch(s) {
 		w.context.await(w.collect)
 	}
 }
 
 // dispatch wakes the callers whose transfers are done, and reports whether s is among them.
-func (w *Waiter) handOut(s *waiterSlot) bool {
+func (w *Waiter) dispatch(s *waiterSlot) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, e := range w.found {

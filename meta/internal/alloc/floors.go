@@ -70,8 +70,8 @@ func (a *allocation) placeAbove(attempt govern.Attempt, t *tierPlacer, view *sta
 	}
 	for {
 		req.ShardLength = p.ShardLength
-		t.deep = t.deep.Renew(cluster)
-		p.Devices, p.Geometry, err = t.deep.Place(req, source)
+		t.reservePlacer = t.reservePlacer.Renew(cluster)
+		p.Devices, p.Geometry, err = t.reservePlacer.Place(req, source)
 		lacksRoom := errs.KindOf(err) == errs.NoSpace || err == nil && p.Geometry.K < attempt.LeastK
 		switch {
 		case !lacksRoom && err == nil && p.ShardLength < a.minLength(req.Geometry, p.Geometry.K):

@@ -39,8 +39,8 @@ func (a *allocation) pace(ctx context.Context) error {
 	a.cmd.Count = 1
 	for {
 		view = a.store.View()
-		wait, gained := a.paced.admit(rt.Now(), v.Tenant, v.ID, func(id layout.VolumeID) uint64 { return a.excessOf(view, id) })
-		if gained >= a.maxGained(view) {
+		wait, growth := a.paced.admit(rt.Now(), v.Tenant, v.ID, func(id layout.VolumeID) uint64 { return a.excessOf(view, id) })
+		if growth >= a.maxGrowth(view) {
 			return errs.New(errs.Overloaded, "allocate segments", "volume %s has %d segments for only %s, and its tenant may have no more small ones",
 				v.FullName(), v.Segments, layout.SizeText(v.StoredBytes)).WithHint("close the volume, and the cell merges its segments")
 		}
@@ -55,7 +55,7 @@ func (a *allocation) pace(ctx context.Context) error {
 
 // maxGrowth returns the growth in excess segments at which a tenant's call is refused. Merging needs new
 // segments too, so data may use only half of the limit, and the cell's own collectors have no limit.
-func (a *allocation) maxGained(view *state.View) uint64 {
+func (a *allocation) maxGrowth(view *state.View) uint64 {
 	_, devices := view.FleetSize()
 	most := uint64(excessPerDevice * devices)
 	switch holder, _ := view.Session(a.cmd.Session); {

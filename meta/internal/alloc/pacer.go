@@ -15,7 +15,7 @@ import (
 type pacer struct {
 	mu        sync.Mutex
 	volumes   map[layout.VolumeID]*pacedVolume // guarded by mu
-	gained    map[string]uint64                // guarded by mu: by tenant, as of countedAt
+	growth    map[string]uint64                // guarded by mu: by tenant, as of countedAt
 	countedAt time.Time                        // guarded by mu
 }
 
@@ -27,7 +27,7 @@ type pacedVolume struct {
 
 // admit returns 0 if the caller may proceed, and otherwise how long to wait before it asks again. It also
 // returns the growth of the tenant's excess segments, which is at most one paceInterval old.
-func (p *pacer) admit(now time.Time, tenant string, id layout.VolumeID, excessOf func(layout.VolumeID) uint64) (wait time.Duration, gained uint64) {
+func (p *pacer) admit(now time.Time, tenant string, id layout.VolumeID, excessOf func(layout.VolumeID) uint64) (wait time.Duration, growth uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if now.Sub(p.countedAt) >= paceInterval {
@@ -39,10 +39,10 @@ func (p *pacer) admit(now time.Time, tenant string, id layout.VolumeID, excessOf
 		p.volumes[id] = v
 	}
 	if v.next.After(now) {
-		return v.next.Sub(now), p.gained[tenant]
+		return v.next.Sub(now), p.growth[tenant]
 	}
 	v.next = now.Add(paceInterval)
-	return 0, p.gained[tenant]
+	return 0, p.growth[tenant]
 }
 
 // count recomputes each tenant's growth, and forgets the volumes that were merged or deleted.
@@ -50,11 +50,11 @@ func (p *pacer) count(now time.Time, excessOf func(layout.VolumeID) uint64) {
 	if p.volumes == nil {
 		p.volumes = map[layout.VolumeID]*pacedVolume{}
 	}
-	p.gained, p.countedAt = map[string]uint64{}, now
+	p.growth, p.countedAt = map[string]uint64{}, now
 	for id, v := range p.volumes {
 		excess := excessOf(id)
 		v.least = min(v.least, excess)
-		p.gained[v.tenant] += excess - v.least
+		p.growth[v.tenant] += excess - v.least
 		if excess == 0 {
 			delete(p.volumes, id)
 		}

@@ -13,9 +13,9 @@ func TestATenantGainsWhatAllItsPacedVolumesDo(t *testing.T) {
 	wantGain := func(tenant string, id layout.VolumeID, want uint64) {
 		t.Helper()
 		now = now.Add(paceInterval)
-		wait, gained := p.admit(now, tenant, id, func(id layout.VolumeID) uint64 { return excess[id] })
-		if wait != 0 || gained != want {
-			t.Errorf("with %v, volume %d waits %v and %s has gained %d, want %d", excess, id, wait, tenant, gained, want)
+		wait, growth := p.admit(now, tenant, id, func(id layout.VolumeID) uint64 { return excess[id] })
+		if wait != 0 || growth != want {
+			t.Errorf("with %v, volume %d waits %v and %s has gained %d, want %d", excess, id, wait, tenant, growth, want)
 		}
 	}
 	wantGain("a", 1, 0)

@@ -31,12 +31,12 @@ func couldImprove(list []state.PlacedSegment, err error, v *state.Volume) bool {
 
 // tierPlacer is the placer of one tier, which allocations share.
 type tierPlacer struct {
-	tier    layout.Tier
-	mu      sync.Mutex
-	placer  *placement.Placer // guarded by mu
-	deep    *placement.Placer // guarded by mu: for the reserve; it is kept only for its copysets
-	survey  reconcile.Survey  // guarded by mu: decides when placer is renewed
-	arrived uint64            // guarded by mu: Liveness.Arrivals at the last renewal
+	tier          layout.Tier
+	mu            sync.Mutex
+	placer        *placement.Placer // guarded by mu
+	reservePlacer *placement.Placer // guarded by mu: for the reserve; it is kept only for its copysets
+	survey        reconcile.Survey  // guarded by mu: decides when placer is renewed
+	arrived       uint64            // guarded by mu: Liveness.Arrivals at the last renewal
 }
 
 // choose places the segments on devices that are up and have space according to their heartbeats. In a large cell

@@ -262,7 +262,7 @@ func problemText(err error) string {
 
 // problemOf returns why a policy cannot run, or why its snapshots or its last job failed.
 func (c *Controller) problemOf(p policy) string {
-	if err := p.displaced(c.store.View()); err != nil {
+	if err := p.volumeError(c.store.View()); err != nil {
 		return problemText(err)
 	}
 	c.mu.Lock()

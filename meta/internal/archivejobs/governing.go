@@ -46,12 +46,12 @@ func wantedFor(view *state.View, patterns []policy, v *state.Volume) policy {
 		own.Volume = v.Name
 		return own
 	}
-	return copyFromPatterns(patterns, v).continuing(stored)
+	return copyFromPatterns(patterns, v).withResultsOf(stored)
 }
 
 // effectivePolicy returns the policy that a volume should have, and its history under that policy. The stored
 // policy and history may be out of date.
-func governing(view *state.View, patterns []policy, v *state.Volume) (policy, history) {
+func effectivePolicy(view *state.View, patterns []policy, v *state.Volume) (policy, history) {
 	stored, wanted := storedFor(view, v), wantedFor(view, patterns, v)
 	if own, isParked := parked.Get(view, familyKey(v.FamilyID())); isParked && stored.isNone() {
 		stored = own
@@ -73,7 +73,7 @@ func KeepsEarlierArchives(view *state.View) bool {
 		if err != nil || p.isCurrent(view, patterns) {
 			continue
 		}
-		if _, h := governing(view, patterns, &v); h.KeptUpTo != 0 {
+		if _, h := effectivePolicy(view, patterns, &v); h.KeptUpTo != 0 {
 			return true
 		}
 	}
@@ -110,11 +110,11 @@ func assign(tx *consensus.Tx, v *state.Volume, p policy, h history) {
 func Rename(tx *consensus.Tx, v *state.Volume, name string) (warnings []string) {
 	patterns, renamed := patternsOf(tx.View), *v
 	renamed.Name = name
-	old, h := governing(tx.View, patterns, v)
+	old, h := effectivePolicy(tx.View, patterns, v)
 	next := old
 	next.Volume, next.Family = name, v.FamilyID()
 	if old.isNone() || old.From != "" {
-		next = copyFromPatterns(patterns, &renamed).continuing(old)
+		next = copyFromPatterns(patterns, &renamed).withResultsOf(old)
 	}
 	warnings = renameWarnings(tx.View, v, &renamed, old, next)
 	if _, recorded := histories.Get(tx, familyKey(v.FamilyID())); old.isNone() && !recorded {

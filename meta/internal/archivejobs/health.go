@@ -24,7 +24,7 @@ const (
 // Health reports the policies that make no backups, and describes those that have a lesser problem.
 func (c *Controller) Health(view *state.View, failing func(tenant, volume, cause string)) (warnings []string) {
 	for p := range listed(view) {
-		replaced := p.displaced(view)
+		replaced := p.volumeError(view)
 		age := c.rt.Now().Sub(time.Unix(int64(cmp.Or(p.ArchivedUnix, p.SetUnix)), 0))
 		switch problem := c.problemOf(p); {
 		case problem != "" && p.backsUp() && replaced == nil && !strings.HasPrefix(problem, afterBackup) && !strings.HasPrefix(problem, inVerification):

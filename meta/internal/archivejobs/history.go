@@ -163,8 +163,8 @@ func (h history) afterUnpreviewedChange(old, next policy) history {
 }
 
 // historyOf returns the history that a volume has under the policy that is being set.
-func (s *setting) historyOf(view *state.View, v *state.Volume) history {
-	old, h := governing(view, s.before, v)
+func (s *setRequest) historyOf(view *state.View, v *state.Volume) history {
+	old, h := effectivePolicy(view, s.before, v)
 	if _, recorded := histories.Get(view, familyKey(v.FamilyID())); !recorded && old.Every == 0 {
 		h = historyOf(view, v, s.policy) // an earlier release has removed the policy that took its snapshots
 	}
@@ -182,7 +182,7 @@ func (s *setting) historyOf(view *state.View, v *state.Volume) history {
 }
 
 // historyOfPattern is historyOf for the pattern itself.
-func (s *setting) historyOfPattern(view *state.View) history {
+func (s *setRequest) historyOfPattern(view *state.View) history {
 	old, _ := policies.Get(view, s.key())
 	h := s.afterPreviewedChange(view, old, storedHistory(view, patternKey(s.key())))
 	if !s.Checkpoints {
@@ -194,7 +194,7 @@ func (s *setting) historyOfPattern(view *state.View) history {
 // afterPreviewedChange is like afterUnpreviewedChange, but for a change whose effect an administrator could
 // see. What KeptUpTo protected before stays protected unless the call sets adopt, which subjects it to
 // retention, so that setting the same policy again never deletes anything.
-func (s *setting) afterPreviewedChange(view *state.View, old policy, h history) history {
+func (s *setRequest) afterPreviewedChange(view *state.View, old policy, h history) history {
 	if s.adopt {
 		h.KeptUpTo = 0
 	} else if s.shortensHistoryOf(old) { // a preview shows only what the first job deletes

@@ -16,7 +16,7 @@ const inspectTimeout = 8 * time.Second
 
 // GetPolicyStore implements pb.ArchivesServer.
 func (c *Controller) GetPolicyStore(ctx context.Context, r *pb.SetPolicyRequest) (*pb.RunArchiveJobReply, error) {
-	set := &setting{policy: c.policyIn(r.GetPolicy()), adopt: r.GetPolicy().GetAdopt()}
+	set := &setRequest{policy: c.policyIn(r.GetPolicy()), adopt: r.GetPolicy().GetAdopt()}
 	if err := set.check(); err != nil {
 		return nil, err
 	}

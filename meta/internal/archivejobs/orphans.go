@@ -108,7 +108,7 @@ func (c *Controller) dropOrphan(ctx context.Context, p policy) {
 }
 
 // volumeError returns why a policy has no volume. It returns nil if the policy has one or needs none.
-func (p policy) displaced(view *state.View) error {
+func (p policy) volumeError(view *state.View) error {
 	if _, err := p.volume(view); !p.isPattern() {
 		return err
 	}

@@ -165,7 +165,7 @@ func (c *Controller) scanVolumes(ctx context.Context) error {
 
 // updateCopies gives volumes the policies that they should have. set is the pattern that has just been set for them, or nil.
 // The caller holds copying.
-func (c *Controller) updateCopies(ctx context.Context, volumes []layout.VolumeID, set *setting) error {
+func (c *Controller) updateCopies(ctx context.Context, volumes []layout.VolumeID, set *setRequest) error {
 	for batch := range slices.Chunk(volumes, maxCopies) {
 		err := c.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 			patterns, room := patternsOf(tx.View), maxPolicies-policies.Count(tx, "")
@@ -180,7 +180,7 @@ func (c *Controller) updateCopies(ctx context.Context, volumes []layout.VolumeID
 						continue
 					}
 				}
-				p, h := governing(tx.View, patterns, &v)
+				p, h := effectivePolicy(tx.View, patterns, &v)
 				if set != nil && p.From == set.name() {
 					h = set.historyOf(tx.View, &v)
 				}

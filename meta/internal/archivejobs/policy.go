@@ -95,7 +95,7 @@ func (p policy) settings() policy {
 
 // withResultsOf returns the policy with the results of the policy that it replaces, if those results are still
 // valid.
-func (p policy) continuing(old policy) policy {
+func (p policy) withResultsOf(old policy) policy {
 	if !p.isNone() && old.URL == p.URL && old.Endpoint == p.Endpoint && old.Family == p.Family {
 		p.ArchivedUnix, p.VerifiedUnix = old.ArchivedUnix, old.VerifiedUnix
 	}

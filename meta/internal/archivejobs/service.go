@@ -13,7 +13,7 @@ import (
 
 // SetPolicy implements pb.ArchivesServer.
 func (c *Controller) SetPolicy(ctx context.Context, r *pb.SetPolicyRequest) (*pb.SetPolicyReply, error) {
-	set := &setting{policy: c.policyIn(r.GetPolicy()), adopt: r.GetPolicy().GetAdopt()}
+	set := &setRequest{policy: c.policyIn(r.GetPolicy()), adopt: r.GetPolicy().GetAdopt()}
 	if err := set.check(); err != nil {
 		return nil, err
 	}
@@ -30,13 +30,13 @@ func (c *Controller) SetPolicy(ctx context.Context, r *pb.SetPolicyRequest) (*pb
 }
 
 // setRequest is a call of SetPolicy. Its caller had the chance to preview what the policy deletes.
-type setting struct {
+type setRequest struct {
 	policy
 	adopt  bool
 	before []policy // the patterns before the call; set by put
 }
 
-func (s *setting) put(tx *consensus.Tx) error {
+func (s *setRequest) put(tx *consensus.Tx) error {
 	op := "set the policy of " + s.name()
 	if err := standby.CheckStore(tx.View, s.URL, s.Endpoint); err != nil {
 		return err
@@ -52,7 +52,7 @@ func (s *setting) put(tx *consensus.Tx) error {
 		return errs.New(errs.Conflict, op, "a volume and a run have this name, and the other has a policy").WithHint("cover the run with a pattern, such as '%s*'", s.name())
 	case s.isPattern():
 		histories.Put(tx, patternKey(s.key()), s.historyOfPattern(tx.View))
-		policies.Put(tx, s.key(), s.continuing(old))
+		policies.Put(tx, s.key(), s.withResultsOf(old))
 		return nil
 	}
 	v, err := s.admittedVolume(tx.View)
@@ -61,7 +61,7 @@ func (s *setting) put(tx *consensus.Tx) error {
 	}
 	p := s.policy
 	p.Family = v.FamilyID()
-	assign(tx, &v, p.continuing(old), s.historyOf(tx.View, &v))
+	assign(tx, &v, p.withResultsOf(old), s.historyOf(tx.View, &v))
 	return nil
 }
 
@@ -83,7 +83,7 @@ func (p policy) admittedVolume(view *state.View) (state.Volume, error) {
 }
 
 // covered returns the volumes that a pattern which has just been set governs.
-func (s *setting) covered(view *state.View) (list []layout.VolumeID) {
+func (s *setRequest) covered(view *state.View) (list []layout.VolumeID) {
 	patterns := patternsOf(view)
 	for v := range allVolumes(view, false) {
 		if wantedFor(view, patterns, &v).From == s.name() {
@@ -97,7 +97,7 @@ func (s *setting) covered(view *state.View) (list []layout.VolumeID) {
 func (c *Controller) RemovePolicy(ctx context.Context, r *pb.RemovePolicyRequest) (*pb.RemovePolicyReply, error) {
 	return &pb.RemovePolicyReply{}, c.store.Update(ctx, state.CommandID(r.GetCommand()), func(tx *consensus.Tx) error {
 		p, err := findPolicy(tx.View, r.GetTenant(), r.GetVolume())
-		v, displaced := p.volume(tx.View)
+		v, volumeError := p.volume(tx.View)
 		switch {
 		case err != nil:
 			return err
@@ -107,11 +107,11 @@ func (c *Controller) RemovePolicy(ctx context.Context, r *pb.RemovePolicyRequest
 		case p.isPattern():
 			policies.Delete(tx, p.key())
 			histories.Delete(tx, patternKey(p.key()))
-		case displaced != nil:
+		case volumeError != nil:
 			policies.Delete(tx, p.key())
 		default:
 			next := copyFromPatterns(patternsOf(tx.View), &v)
-			assign(tx, &v, next.continuing(p), historyOf(tx.View, &v, p).afterUnpreviewedChange(p, next))
+			assign(tx, &v, next.withResultsOf(p), historyOf(tx.View, &v, p).afterUnpreviewedChange(p, next))
 		}
 		return nil
 	})
@@ -150,10 +150,10 @@ func (c *Controller) ListPolicies(ctx context.Context, r *pb.ListPoliciesRequest
 		return nil, err
 	}
 	var h history // stays empty if the policy's volume is removed, since there are no snapshots to count
-	if v, displaced := p.volume(view); p.isPattern() {
+	if v, volumeError := p.volume(view); p.isPattern() {
 		h = storedHistory(view, p.historyKey())
-	} else if displaced == nil {
-		p, h = governing(view, patternsOf(view), &v) // the copy may lag, and a job must not apply an old, shorter retention
+	} else if volumeError == nil {
+		p, h = effectivePolicy(view, patternsOf(view), &v) // the copy may lag, and a job must not apply an old, shorter retention
 	}
 	if p.isNone() {
 		return nil, errNoPolicy()

@@ -168,7 +168,7 @@ func (l *Log) add(ctx context.Context, before *state.View, tenant, method string
 		e.Caller, e.From, e.Arguments = clean(r.GetUser()), clean(r.GetHost()), clean(e.Arguments+" reported_by="+e.Caller)
 	}
 	switch {
-	case !l.announce(&e):
+	case !l.logLocally(&e):
 		return nil
 	case tenant == "" && failure == nil:
 		return l.enqueue(e, noticesOf(e, before, request)...)
@@ -192,7 +192,7 @@ func (l *Log) newEntry(ctx context.Context, tenant, call, ring string, args *arg
 }
 
 // logLocally writes an entry to the server's own log. It reports false if the entry is throttled.
-func (l *Log) announce(e *entry) bool {
+func (l *Log) logLocally(e *entry) bool {
 	if e.Result != errs.OK && !l.allowFailure(e) {
 		return false
 	}

@@ -21,7 +21,7 @@ import (
 
 // ListAccess implements opspb.AccessServer.
 func (s *Service) ListAccess(ctx context.Context, r *opspb.ListAccessRequest) (*opspb.ListAccessReply, error) {
-	if err := certified(ctx); err != nil {
+	if err := requireCertificate(ctx); err != nil {
 		return nil, err
 	}
 	view, err := s.Store.Read(ctx)
@@ -64,8 +64,8 @@ func (s *Service) holdersAfter(view *state.View, after string) (page []holder) {
 			break
 		}
 	}
-	s.seen.Lock()
-	defer s.seen.Unlock()
+	s.holdersMu.Lock()
+	defer s.holdersMu.Unlock()
 	for key, h := range s.recent {
 		if key > after {
 			found[key] = found[key].merge(h)
@@ -122,7 +122,7 @@ func (s *Service) unusedTokens(view *state.View) (list []*opspb.Grant) {
 
 // CancelJoinToken implements opspb.AccessServer.
 func (s *Service) CancelJoinToken(ctx context.Context, r *opspb.CancelJoinTokenRequest) (*opspb.CancelJoinTokenReply, error) {
-	if err := certified(ctx); err != nil {
+	if err := requireCertificate(ctx); err != nil {
 		return nil, err
 	}
 	return &opspb.CancelJoinTokenReply{}, s.Store.Update(ctx, state.CommandID(r.GetCommand()), func(tx *consensus.Tx) error {

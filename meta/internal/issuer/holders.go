@@ -126,7 +126,7 @@ func (s *Service) noteIssued(id identity.Identity, signed []byte, creator []stri
 }
 
 func (s *Service) noteHolder(h holder) {
-	s.seen.Lock()
+	s.holdersMu.Lock()
 	if s.recent == nil || len(s.recent) == maxHolders {
 		s.recent = map[string]holder{}
 	}
@@ -136,7 +136,7 @@ func (s *Service) noteHolder(h holder) {
 		h = s.recent[h.key()].merge(h)
 	}
 	s.recent[h.key()] = h
-	s.seen.Unlock()
+	s.holdersMu.Unlock()
 	if !h.mapped {
 		s.note(row{holders, h.key()}, h)
 	}
@@ -152,8 +152,8 @@ func (s *Service) note(at row, h holder) {
 	if was.Expires >= now.Expires && was.Issuer == now.Issuer && was.Issued == now.Issued && now.LastUsed-was.LastUsed < useInterval {
 		return
 	}
-	s.seen.Lock()
-	defer s.seen.Unlock()
+	s.holdersMu.Lock()
+	defer s.holdersMu.Unlock()
 	if s.unsaved == nil {
 		s.unsaved = map[row]holder{}
 	}
@@ -164,9 +164,9 @@ func (s *Service) note(at row, h holder) {
 
 // saveHolders stores the queued rows, unless that would raise the version of the state.
 func (s *Service) saveHolders(ctx context.Context) error {
-	s.seen.Lock()
+	s.holdersMu.Lock()
 	queued := maps.Clone(s.unsaved)
-	s.seen.Unlock()
+	s.holdersMu.Unlock()
 	if len(queued) == 0 || s.Store.View().Version() < tablesVersion {
 		return nil
 	}
@@ -182,8 +182,8 @@ func (s *Service) saveHolders(ctx context.Context) error {
 		}
 		return nil
 	})
-	s.seen.Lock()
-	defer s.seen.Unlock()
+	s.holdersMu.Lock()
+	defer s.holdersMu.Unlock()
 	if err == nil {
 		maps.DeleteFunc(s.unsaved, func(at row, h holder) bool { return queued[at].Expires == h.Expires })
 	}
@@ -229,7 +229,7 @@ func (s *Service) isRevoked(h holder) bool {
 
 // ListHolders implements pb.TrustServer.
 func (s *Service) ListHolders(ctx context.Context, r *pb.ListHoldersRequest) (*pb.ListHoldersReply, error) {
-	if err := certified(ctx); err != nil {
+	if err := requireCertificate(ctx); err != nil {
 		return nil, err
 	}
 	if err := s.saveHolders(ctx); err != nil {
@@ -257,8 +257,8 @@ func (s *Service) keepRecords(ctx context.Context) {
 
 // forgetMappedUsers drops the users of agents whose certificates have expired.
 func (s *Service) forgetMappedUsers() {
-	s.seen.Lock()
-	defer s.seen.Unlock()
+	s.holdersMu.Lock()
+	defer s.holdersMu.Unlock()
 	now := time.Now().Unix()
 	maps.DeleteFunc(s.recent, func(_ string, h holder) bool { return h.mapped && h.Expires < now })
 }

@@ -67,7 +67,7 @@ func hash(parts ...[]byte) string {
 
 // CreateJoinToken implements pb.IssuerServer.
 func (s *Service) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequest) (*pb.CreateJoinTokenReply, error) {
-	if err := certified(ctx); err != nil {
+	if err := requireCertificate(ctx); err != nil {
 		return nil, err
 	}
 	authority, err := s.authority()

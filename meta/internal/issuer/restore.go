@@ -38,7 +38,7 @@ func ForgetTokens(view *state.View) state.Command {
 const restoredFrom table.Table[uint64] = "revocations-restored"
 
 // wantsRevocations reports whether the caller may know of revocations that a restore has undone.
-func owesRevocations(ctx context.Context, view *state.View) bool {
+func wantsRevocations(ctx context.Context, view *state.View) bool {
 	caller := network.Caller(ctx).Peer
 	if view.Restoration() == 0 || caller.Role != identity.Chunk {
 		return false
@@ -49,7 +49,7 @@ func owesRevocations(ctx context.Context, view *state.View) bool {
 
 // RestoreRevocations implements pb.TrustServer. It skips revocations that would lock out a metadata server.
 func (s *Service) RestoreRevocations(ctx context.Context, r *pb.RestoreRevocationsRequest) (*pb.RestoreRevocationsReply, error) {
-	if !owesRevocations(ctx, s.Store.View()) {
+	if !wantsRevocations(ctx, s.Store.View()) {
 		return &pb.RestoreRevocationsReply{}, nil
 	}
 	members := slices.Collect(maps.Values(s.inspect(ctx, s.members())))

@@ -34,7 +34,7 @@ func (s *Service) revoked() (list []string) {
 
 // RevokeCertificates implements pb.TrustServer.
 func (s *Service) RevokeCertificates(ctx context.Context, r *pb.RevokeCertificatesRequest) (*pb.RevokeCertificatesReply, error) {
-	if err := certified(ctx); err != nil {
+	if err := requireCertificate(ctx); err != nil {
 		return nil, err
 	}
 	subject, err := identity.ParseSubject(r.GetSubject())

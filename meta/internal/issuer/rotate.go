@@ -26,7 +26,7 @@ const (
 
 // RotateCA implements pb.TrustServer. The leader changes its own CA first, so a retry distributes the same CA.
 func (s *Service) RotateCA(ctx context.Context, r *pb.RotateCARequest) (*pb.RotateCAReply, error) {
-	if err := certified(ctx); err != nil {
+	if err := requireCertificate(ctx); err != nil {
 		return nil, err
 	}
 	if !s.rotating.TryLock() {
@@ -131,7 +131,7 @@ func (s *Service) push(ctx context.Context, addr string, authority *ca.Authority
 
 // InstallCA implements pb.IssuerServer.
 func (s *Service) InstallCA(ctx context.Context, r *pb.InstallCARequest) (*pb.InstallCAReply, error) {
-	if err := certified(ctx); err != nil {
+	if err := requireCertificate(ctx); err != nil {
 		return nil, err
 	}
 	authority, err := ca.Parse(r.GetCaKey())

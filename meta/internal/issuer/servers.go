@@ -20,22 +20,22 @@ import (
 const memberInterval = time.Minute
 
 // serverName names a chunk server or a metadata server. It is stored, and appears in messages.
-type place string
+type serverName string
 
 // chunkServerName returns the name of a chunk server.
-func chunkPlace(id layout.ServerID) place { return place(fmt.Sprintf("server %d", id)) }
+func chunkServerName(id layout.ServerID) serverName { return serverName(fmt.Sprintf("server %d", id)) }
 
 // memberName returns the name of a metadata server.
-func memberPlace(address string) place { return place("metadata server " + address) }
+func memberName(address string) serverName { return serverName("metadata server " + address) }
 
-func (p place) key(keyID string) string { return string(p) + "/" + keyID }
+func (p serverName) key(keyID string) string { return string(p) + "/" + keyID }
 
 // NoteServer records that the caller is a chunk server. It does not block.
 func (s *Service) NoteServer(ctx context.Context, id layout.ServerID) {
-	s.notePlace(chunkPlace(id), network.Caller(ctx).Peer)
+	s.noteServerKey(chunkServerName(id), network.Caller(ctx).Peer)
 }
 
-func (s *Service) notePlace(at place, p identity.Peer) {
+func (s *Service) noteServerKey(at serverName, p identity.Peer) {
 	if p.Leaf() != nil {
 		h := holderOf(p.Identity, p.Leaf())
 		s.note(row{serverKeys, at.key(h.KeyID)}, h)
@@ -49,7 +49,7 @@ func (s *Service) noteMembers(ctx context.Context, visited map[string]time.Time)
 	peers := s.inspect(ctx, due)
 	for _, addr := range due {
 		visited[addr] = time.Now()
-		s.notePlace(memberPlace(addr), peers[addr])
+		s.noteServerKey(memberName(addr), peers[addr])
 		s.noteUse(peers[addr])
 	}
 }
@@ -65,19 +65,19 @@ func (s *Service) RemoveServer(ctx context.Context, id layout.ServerID, revoke b
 		return nil, err
 	}
 	err := s.Store.Update(ctx, 0, func(tx *consensus.Tx) error {
-		var all []place
+		var all []serverName
 		for _, server := range tx.Servers() {
-			all = append(all, chunkPlace(server.ID))
+			all = append(all, chunkServerName(server.ID))
 		}
-		keys, warnings := s.accessOf(tx.View, chunkPlace(id), all)
+		keys, warnings := s.accessOf(tx.View, chunkServerName(id), all)
 		for _, key := range keys {
-			if revoke && certified(ctx) == nil && putRevocation(tx, key) == nil {
+			if revoke && requireCertificate(ctx) == nil && putRevocation(tx, key) == nil {
 				r.Revoked = append(r.Revoked, key)
 			} else {
 				r.Warnings = append(r.Warnings, "its certificate can still read every volume; unless it rejoins: strake ca revoke "+key)
 			}
 		}
-		for key := range serverKeys.All(tx, chunkPlace(id).key("")) {
+		for key := range serverKeys.All(tx, chunkServerName(id).key("")) {
 			serverKeys.Delete(tx, key)
 		}
 		tx.Also, r.Warnings = cmd, append(r.Warnings, warnings...)
@@ -94,11 +94,11 @@ func (s *Service) MemberAccess(ctx context.Context, address string) *pb.RemoveMe
 		return r
 	}
 	_ = s.saveHolders(ctx) // an unknown key gets a warning
-	var all []place
+	var all []serverName
 	for _, member := range s.members() {
-		all = append(all, memberPlace(member))
+		all = append(all, memberName(member))
 	}
-	r.KeyIds, r.Warnings = s.accessOf(s.Store.View(), memberPlace(address), all)
+	r.KeyIds, r.Warnings = s.accessOf(s.Store.View(), memberName(address), all)
 	if _, err := s.authority(); err == nil {
 		r.Warnings = append(r.Warnings, "it has the CA's key, with which it can make any certificate; unless it rejoins, delete its credentials and run: strake ca rotate")
 	}
@@ -107,11 +107,11 @@ func (s *Service) MemberAccess(ctx context.Context, address string) *pb.RemoveMe
 
 // accessOf returns the valid keys that server has used and no other server in all has used. It also returns
 // warnings about the access that its machine keeps.
-func (s *Service) accessOf(view *state.View, server place, all []place) (keys, warnings []string) {
+func (s *Service) accessOf(view *state.View, server serverName, all []serverName) (keys, warnings []string) {
 	if serverKeys.Count(view, server.key("")) == 0 {
 		return nil, []string{"the cell does not know its certificate, which stays valid; find its key with `strake access ls`, and revoke that: strake ca revoke KEY-ID"}
 	}
-	others := slices.DeleteFunc(all, func(p place) bool { return p == server })
+	others := slices.DeleteFunc(all, func(p serverName) bool { return p == server })
 	for _, h := range serverKeys.All(view, server.key("")) {
 		switch user := otherUser(view, others, h.KeyID); {
 		case s.Policy.Credentials.IsRevoked(h.Name) || s.Policy.Credentials.IsRevoked(h.KeyID):
@@ -126,7 +126,7 @@ func (s *Service) accessOf(view *state.View, server place, all []place) (keys, w
 }
 
 // otherUser says which other server uses a key or might, or returns "".
-func otherUser(view *state.View, others []place, keyID string) string {
+func otherUser(view *state.View, others []serverName, keyID string) string {
 	for _, at := range others {
 		if _, ok := serverKeys.Get(view, at.key(keyID)); ok {
 			return string(at) + " has used it too"

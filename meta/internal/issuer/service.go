@@ -44,9 +44,9 @@ type Service struct {
 	mu    sync.Mutex
 	local map[string]grant // guarded by mu: tokens from before the cell had formed and used TLS
 
-	seen    sync.Mutex
-	unsaved map[row]holder    // guarded by seen: rows that are not stored yet
-	recent  map[string]holder // guarded by seen: the holders that this server has seen, by key
+	holdersMu sync.Mutex
+	unsaved   map[row]holder    // guarded by holdersMu: rows that are not stored yet
+	recent    map[string]holder // guarded by holdersMu: the holders that this server has seen, by key
 
 	clients clients
 }
@@ -103,7 +103,7 @@ func (s *Service) authority() (*ca.Authority, error) {
 }
 
 // requireCertificate refuses a caller that the access table let through because it has no TLS.
-func certified(ctx context.Context) error {
+func requireCertificate(ctx context.Context) error {
 	if network.Caller(ctx).Peer.Leaf() == nil {
 		return errs.NeedsTLS.Mark(errs.New(errs.Unauthenticated, "", "this call needs TLS").
 			WithHint("start the metadata servers with the credentials from `strake ca init`, and use an administrator's"))
@@ -114,7 +114,7 @@ func certified(ctx context.Context) error {
 // GetTrust implements pb.TrustServer.
 func (s *Service) GetTrust(ctx context.Context, r *pb.GetTrustRequest) (*pb.GetTrustReply, error) {
 	s.noteCaller(ctx)
-	reply := &pb.GetTrustReply{Revocations: uint32(revocations.Count(s.Store.View(), "")), WantsRevocations: owesRevocations(ctx, s.Store.View())}
+	reply := &pb.GetTrustReply{Revocations: uint32(revocations.Count(s.Store.View(), "")), WantsRevocations: wantsRevocations(ctx, s.Store.View())}
 	var withdrawn []string
 	if identity.FromContext(ctx).Role == identity.Chunk { // chunk servers save withdrawals in case the metadata is restored
 		withdrawn = tenancy.Withdrawals(s.Store.View())
@@ -145,7 +145,7 @@ func (s *Service) RenewCertificate(ctx context.Context, r *pb.RenewCertificateRe
 	caller, issue := network.Caller(ctx), audit.Issue{Call: "RenewCertificate"}
 	defer func() { s.Record(ctx, issue, err) }()
 	if !s.RenewExpired {
-		if err := cmp.Or(caller.Refusal, certified(ctx)); err != nil {
+		if err := cmp.Or(caller.Refusal, requireCertificate(ctx)); err != nil {
 			return nil, err
 		}
 	}

@@ -25,7 +25,7 @@ const (
 
 // GetUserCertificate implements pb.TrustServer.
 func (s *Service) GetUserCertificate(ctx context.Context, r *pb.GetUserCertificateRequest) (*pb.GetUserCertificateReply, error) {
-	if err := certified(ctx); err != nil {
+	if err := requireCertificate(ctx); err != nil {
 		return nil, err
 	}
 	if err := s.Store.CheckVersion(ctx, state.UpdateTables{Needs: sponsorVersion}); err != nil {

@@ -27,7 +27,7 @@ func (d *departures) advance(now time.Duration) {
 }
 
 // alreadyCharged reports whether the cell's budget has been charged for a move away from a server.
-func (d *departures) paid(id layout.ServerID, servers int) bool {
+func (d *departures) alreadyCharged(id layout.ServerID, servers int) bool {
 	moves, rank := d.from[id], 0
 	for _, others := range d.from {
 		if others >= moves {

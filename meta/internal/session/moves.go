@@ -115,7 +115,7 @@ func (t *MoveLimiter) Take(now time.Time, volume layout.VolumeID, from layout.Se
 	t.latest = max(t.latest, now.Sub(t.began))
 	t.left.advance(t.latest)
 	cost := 1.0
-	if servers, _ := view.FleetSize(); t.left.paid(from, servers) {
+	if servers, _ := view.FleetSize(); t.left.alreadyCharged(from, servers) {
 		cost = 0
 	}
 	retry = t.budget.take(t.latest, volume, view, cost)

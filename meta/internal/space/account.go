@@ -52,7 +52,7 @@ func accounts(view *state.View, name string, garbage Garbage, heldOf func(*state
 		if !v.Purged {
 			total = less(total, garbage(v))
 		}
-		total = min(total, most(view, v))
+		total = min(total, maxReferenced(view, v))
 		if restored[v.Tenant] == nil {
 			restored[v.Tenant] = copies{}
 		}
@@ -81,7 +81,7 @@ func accounts(view *state.View, name string, garbage Garbage, heldOf func(*state
 
 // maxReferenced returns the maximum number of bytes that a volume and its snapshots can refer to. The rest is
 // garbage, even if no map checkpoint has counted it yet.
-func most(view *state.View, v *state.Volume) (bytes uint64) {
+func maxReferenced(view *state.View, v *state.Volume) (bytes uint64) {
 	if !v.Purged {
 		bytes = withParity(v)
 	}

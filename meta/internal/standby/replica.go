@@ -111,7 +111,7 @@ func find(view *state.View, key string) (replica, bool) {
 		return replica{}, false
 	}
 	r.Family = v.FamilyID()
-	r.settle(view, &v)
+	r.reconcileSteps(view, &v)
 	return r, true
 }
 
@@ -121,7 +121,7 @@ func (r replica) isEmptiedRun(view *state.View) bool {
 }
 
 // reconcileSteps completes the last unfinished step, if its snapshot exists.
-func (r *replica) settle(view *state.View, v *state.Volume) {
+func (r *replica) reconcileSteps(view *state.View, v *state.Volume) {
 	if len(r.Unfinished) == 0 {
 		return
 	}

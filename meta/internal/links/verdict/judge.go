@@ -42,7 +42,7 @@ type Judge struct {
 	records map[Node]*record
 	failed  failedPaths
 
-	usual        time.Duration // the typical duration of a transfer, as last measured
+	baseline     time.Duration // the typical duration of a transfer, as last measured
 	nextTimed    uint64        // the first routine round that times transfers again
 	hosts        int           // number of hosts in the last round that was not repeated
 	repeats      int           // number of repeated rounds since then
@@ -55,7 +55,7 @@ type record struct {
 	faulty   bool
 	fault    Fault // the evidence from the last round that blamed the link
 	blamedAt time.Duration
-	hold     time.Duration
+	holdDown time.Duration
 }
 
 // New returns a Judge without evidence. Its first round is a full one, because a bad link may have ended the last term.
@@ -72,9 +72,9 @@ func (j *Judge) LeaderBroken() bool { return j.leaderBroken }
 // Decide takes the results of the planned round, and returns the verdicts that changed, in the order
 // of its hosts. A node that is not among those keeps its record.
 func (j *Judge) Decide(round Round, now time.Duration) (changes []Change) {
-	a := analyze(round, j.limits, j.usual)
+	a := analyze(round, j.limits, j.baseline)
 	j.failed.update(slices.Concat(a.Paths, a.repeats))
-	blamed, needed := a.blame(), j.tooFewLeft(a.servers)
+	blamed, skipHoldDown := a.blame(), j.tooFewLeft(a.servers)
 	j.schedule(a)
 	j.leaderBroken = a.points(round.Leader, blamed[round.Leader]) == brokenPoints
 	for _, h := range round.Hosts {
@@ -90,7 +90,7 @@ func (j *Judge) Decide(round Round, now time.Duration) (changes []Change) {
 		if isBlamed {
 			r.blame(fault, a.points(h.Node, fault), j.limits.Hold, now)
 		} else {
-			r.decay(needed, now)
+			r.decay(skipHoldDown, now)
 		}
 		if r.faulty != wasFaulty {
 			changes = append(changes, Change{h.Node, j.Fault(h.Node)})
@@ -128,21 +128,21 @@ func (a *analysis) points(n Node, fault Fault) int {
 	return brokenPoints
 }
 
-func (r *record) blame(fault Fault, points int, firstHold, now time.Duration) {
+func (r *record) blame(fault Fault, points int, firstHoldDown, now time.Duration) {
 	if now-r.blamedAt > forgetAfter && !r.faulty {
-		r.hold = 0
+		r.holdDown = 0
 	}
 	r.points = min(r.points+points, faultyPoints)
 	r.fault, r.blamedAt = fault, now
 	if r.points == faultyPoints && !r.faulty {
 		r.faulty = true
-		r.hold = min(max(2*r.hold, firstHold), maxHoldTimes*firstHold)
+		r.holdDown = min(max(2*r.holdDown, firstHoldDown), maxHoldTimes*firstHoldDown)
 	}
 }
 
-func (r *record) decay(needed bool, now time.Duration) {
+func (r *record) decay(skipHoldDown bool, now time.Duration) {
 	r.points = max(r.points-1, 0)
-	if r.points == 0 && (needed || now-r.blamedAt >= r.hold) {
+	if r.points == 0 && (skipHoldDown || now-r.blamedAt >= r.holdDown) {
 		r.faulty = false
 	}
 }

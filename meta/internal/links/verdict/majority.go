@@ -39,7 +39,7 @@ func (a *analysis) majority(bad func(Path) bool) map[Node]bool {
 	for _, start := range a.servers[:(len(a.servers)+1)/2] {
 		component, sources := reachable(start, forward), reachable(start, backward)
 		maps.DeleteFunc(component, func(n Node, _ bool) bool { return !sources[n] })
-		if most(len(component), len(a.servers)) {
+		if isMajority(len(component), len(a.servers)) {
 			return component
 		}
 	}

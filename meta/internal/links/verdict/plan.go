@@ -62,7 +62,7 @@ func (j *Judge) effort(replicated bool) (witnesses, transfers int) {
 	switch {
 	case j.rounds == 0 && !replicated: // Only a former leader is suspected at first, and this cell has none.
 		return fullWitnesses, 0
-	case j.full && j.usual >= j.limits.FastTransfer: // The links are slow, and every path would use all its attempts.
+	case j.full && j.baseline >= j.limits.FastTransfer: // The links are slow, and every path would use all its attempts.
 		return fullWitnesses, 1
 	case j.full:
 		return fullWitnesses, fullTransfers
@@ -84,15 +84,15 @@ func (j *Judge) schedule(a *analysis) {
 		j.urgent = !j.full && a.suspicious()
 		j.full = j.urgent
 		if a.timed {
-			j.nextTimed = j.rounds + timedEvery(a.usual)
+			j.nextTimed = j.rounds + timedEvery(a.baseline)
 		}
 	}
-	j.usual = a.usual
+	j.baseline = a.baseline
 	j.rounds++
 }
 
 // timedEvery returns the number of rounds from one with transfers to the next, given the typical time of a
 // transfer.
-func timedEvery(usual time.Duration) uint64 {
-	return min(max(uint64(usual/transferBudget), minTimedEvery), maxTimedEvery)
+func timedEvery(baseline time.Duration) uint64 {
+	return min(max(uint64(baseline/transferBudget), minTimedEvery), maxTimedEvery)
 }

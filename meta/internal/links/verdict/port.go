@@ -24,9 +24,9 @@ func (a *analysis) slowPorts() map[Node]Fault {
 	slices.Sort(speeds)
 	faults := map[Node]Fault{}
 	for _, n := range a.servers {
-		port, usual := a.hosts[n].Port, speeds[(len(speeds)-1)/2]
-		if port.Speed > 0 && usual > slowPortTimes*port.Speed && !port.intended() {
-			faults[n] = Fault{Symptom: SlowPort, Rate: port.Speed, Usual: usual}
+		port, baseline := a.hosts[n].Port, speeds[(len(speeds)-1)/2]
+		if port.Speed > 0 && baseline > slowPortTimes*port.Speed && !port.intended() {
+			faults[n] = Fault{Symptom: SlowPort, Rate: port.Speed, Usual: baseline}
 		}
 	}
 	return faults

@@ -77,18 +77,18 @@ type Fault struct {
 // analysis is a Round plus the values derived from it.
 type analysis struct {
 	Round
-	repeats []Path // the repeated paths, which are not in Paths
-	limits  Limits
-	hosts   map[Node]Host
-	servers []Node        // the chunk servers
-	usual   time.Duration // the lower quartile of the transfer times, because one slow link affects many paths
-	timed   bool          // baseline was measured in this round
+	repeats  []Path // the repeated paths, which are not in Paths
+	limits   Limits
+	hosts    map[Node]Host
+	servers  []Node        // the chunk servers
+	baseline time.Duration // the lower quartile of the transfer times, because one slow link affects many paths
+	timed    bool          // baseline was measured in this round
 }
 
 // analyze takes the baseline time of a transfer from an earlier round, in case this one has timed none
 // between chunk servers.
-func analyze(r Round, limits Limits, usual time.Duration) *analysis {
-	a := &analysis{Round: r, limits: limits, usual: usual, hosts: map[Node]Host{}}
+func analyze(r Round, limits Limits, baseline time.Duration) *analysis {
+	a := &analysis{Round: r, limits: limits, baseline: baseline, hosts: map[Node]Host{}}
 	for _, h := range r.Hosts {
 		a.hosts[h.Node] = h
 		if h.Server != 0 {
@@ -113,7 +113,7 @@ func analyze(r Round, limits Limits, usual time.Duration) *analysis {
 	}
 	if len(transfers) > 0 {
 		slices.Sort(transfers)
-		a.usual, a.timed = transfers[(len(transfers)-1)/4], true
+		a.baseline, a.timed = transfers[(len(transfers)-1)/4], true
 	}
 	return a
 }
@@ -126,7 +126,7 @@ func (a *analysis) has(n Node) bool {
 func failed(p Path) bool { return p.Symptom != None }
 
 // slowAfter returns the duration above which a transfer is slow.
-func (a *analysis) slowAfter() time.Duration { return max(a.limits.FastTransfer, slowTimes*a.usual) }
+func (a *analysis) slowAfter() time.Duration { return max(a.limits.FastTransfer, slowTimes*a.baseline) }
 
 func (a *analysis) slow(p Path) bool {
 	return p.Transfer > max(a.slowAfter(), roundTrips*min(p.RoundTrip, maxRoundTrip))
@@ -179,14 +179,14 @@ func (a *analysis) blame() map[Node]Fault {
 			unanswered++
 		}
 	}
-	if most(unanswered, len(a.servers)) {
+	if isMajority(unanswered, len(a.servers)) {
 		faults[a.Leader] = Fault{Symptom: NoWayOut, Witnesses: unanswered}
 	}
 	return faults
 }
 
 // isMajority reports whether the witnesses number at least minWitnesses, and more than half of all.
-func most(witnesses, all int) bool { return witnesses >= minWitnesses && 2*witnesses > all }
+func isMajority(witnesses, all int) bool { return witnesses >= minWitnesses && 2*witnesses > all }
 
 // slowLinks returns the slow links among those that are not broken. If many links are slow, that is taken
 // to be the cell's normal speed (I3 in doc.go).
@@ -196,7 +196,7 @@ func (a *analysis) slowLinks(broken map[Node]Fault) map[Node]Fault {
 		if a.busy(n) {
 			continue
 		}
-		fault := Fault{Symptom: SlowTransfers, Witnesses: len(paths), Usual: a.rate(a.usual)}
+		fault := Fault{Symptom: SlowTransfers, Witnesses: len(paths), Usual: a.rate(a.baseline)}
 		for _, p := range paths {
 			if !failed(p) {
 				fault.Rate = max(fault.Rate, a.rate(p.Transfer))
@@ -228,4 +228,6 @@ type SelfCheck struct {
 }
 
 // Isolated reports whether the leader's own link explains the missing heartbeats.
-func (c SelfCheck) Isolated() bool { return most(c.Answered, c.Asked) || most(c.Failed, c.Followers) }
+func (c SelfCheck) Isolated() bool {
+	return isMajority(c.Answered, c.Asked) || isMajority(c.Failed, c.Followers)
+}

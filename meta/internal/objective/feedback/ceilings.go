@@ -96,7 +96,7 @@ func (c *Controller) measureLoads(now time.Duration) {
 		cl.peak = max(cl.load.Busiest, cl.peak-cl.peak/6)
 		cl.peakWork = max(cl.load.Work, cl.peakWork-cl.peakWork/6)
 		// A class without a ceiling is released in every step, so that Busiest and Before follow its load until it is slowed.
-		if cl.Work == 0 || now-cl.lastThrottled > memory {
+		if cl.Work == 0 || now-cl.lastThrottled > retention {
 			cl.release()
 		}
 		cl.Busiest = max(cl.Busiest, cl.peak)
@@ -124,7 +124,7 @@ func (c *Controller) canBeSlowed(cl *class) bool {
 
 // classToSlow returns the lowest-weight class that can still be slowed, and is large enough
 // to be the cause. It returns nil if there is none.
-func (c *Controller) suspect() *class {
+func (c *Controller) classToSlow() *class {
 	var largest int64
 	for _, cl := range c.lower {
 		if c.canBeSlowed(cl) {
@@ -142,14 +142,14 @@ func (c *Controller) suspect() *class {
 // cut multiplies the ceiling of classToSlow by a factor below 1. large says that the controller must wait
 // for the cut's effect. isSteep says that the miss is sustained, and is clearly beyond the objective.
 func (c *Controller) cut(now time.Duration, factor float64, large, isSteep bool) {
-	cl := c.suspect()
+	cl := c.classToSlow()
 	// Another class is slowed only once errorSum has reached engageAt, so that a few randomly late requests
 	// do not trigger that.
-	if cl == nil || !cl.slowed() && c.debt < engageAt {
+	if cl == nil || !cl.slowed() && c.errorSum < engageAt {
 		return
 	}
 	if !cl.slowed() || large {
-		c.debt = 0
+		c.errorSum = 0
 	}
 	if large {
 		c.settledAt = now + settleTime

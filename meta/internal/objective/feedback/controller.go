@@ -12,7 +12,7 @@ const (
 	reportTTL = 5 * qos.ReportInterval
 	// retention is how long an unused ceiling is kept, so that the next burst starts at a safe rate.
 	// A server that stops reporting is remembered for as long.
-	memory = 24 * time.Hour
+	retention = 24 * time.Hour
 )
 
 // Report is what a chunk server has seen since its previous report.
@@ -47,7 +47,7 @@ type Controller struct {
 
 	// errorSum is the accumulated error: the late requests in excess of sample.errorThreshold, clamped
 	// between 0 and engageAt. Timely requests reduce it.
-	debt float64
+	errorSum float64
 	// confirmed says that the servers' own measurements, and not only the clients', have shown a missed
 	// objective since slowing began. Ceilings may then go lower; see Controller.floor.
 	confirmed bool
@@ -67,12 +67,12 @@ type server struct {
 	lastReport time.Duration
 	loads      map[layout.Class]qos.Load
 	// affected says that requests have been late on this server, so the ceilings apply there.
-	involved bool
+	affected bool
 }
 
 // slowedNow reports whether the ceilings apply on the server, and it is still reporting.
 func (s *server) slowedNow(now time.Duration) bool {
-	return s.involved && now-s.lastReport <= reportTTL
+	return s.affected && now-s.lastReport <= reportTTL
 }
 
 // New returns a Controller that may slow the given classes, in that order.
@@ -104,7 +104,7 @@ func (c *Controller) Report(now time.Duration, r Report) (ceilings []Ceiling) {
 	if now-c.lastStep >= qos.ReportInterval {
 		c.step(now)
 	}
-	if !s.involved {
+	if !s.affected {
 		return nil
 	}
 	for _, cl := range c.lower {
@@ -118,7 +118,7 @@ func (c *Controller) Report(now time.Duration, r Report) (ceilings []Ceiling) {
 // addServer registers a server at its first report. Only a new controller adopts the ceilings
 // in that report. Later on, its own ceilings are more current.
 func (c *Controller) addServer(now time.Duration, first Report) *server {
-	s := &server{involved: len(first.Ceilings) > 0}
+	s := &server{affected: len(first.Ceilings) > 0}
 	if now-c.createdAt < reportTTL {
 		c.adopt(now, first.Ceilings)
 	}
@@ -135,7 +135,7 @@ func (c *Controller) addCount(now time.Duration, s *server, count Count) {
 	}
 	late := count.Late + count.ClientLate
 	if late > 0 && !t.ignored() {
-		s.involved = true
+		s.affected = true
 	}
 	t.lastReport = now
 	t.thisStep.add(tally{

@@ -168,7 +168,7 @@ func TestTheNextBurstStartsAtASafeRate(t *testing.T) {
 		}
 		c.wanted[high] = 0
 		c.run(time.Second)
-		c.now += memory
+		c.now += retention
 		c.run(time.Second)
 		c.want("the number of ceilings after a day", float64(len(c.ceilings[0])), 0, 0)
 	})

@@ -19,13 +19,13 @@ const (
 	lowerAt    = 0.75
 	evaluateAt = 0.65
 	// minLateToCompare is how many late requests at the lower ceiling are needed to evaluate a descent.
-	comparedLate = 6
+	minLateToCompare = 6
 	// minLateToClassify is how many late requests are enough to tell whether a miss is mild.
-	reviewedLate = 24
+	minLateToClassify = 24
 	// A descent has helped if no more than this fraction of the late share remains.
 	helpful = 0.5
 	// descentBackoff is the delay before a descent that did not help may be repeated.
-	sparedFor = 4 * time.Minute
+	descentBackoff = 4 * time.Minute
 )
 
 // descent tracks the effect of slowing a class, since a mild miss began to slow it. It is zero if the miss
@@ -36,12 +36,12 @@ type descent struct {
 	// higher counts the requests while the ceiling was above lowerAt times from, and lower counts the others.
 	higher, lower tally
 	// Before backoffUntil, a mild miss does not lower the ceiling below from.
-	sparedUntil time.Duration
+	backoffUntil time.Duration
 }
 
 // softFloor returns the lowest ceiling that a mild miss may give the class, or 0.
 func (d *descent) softFloor(now time.Duration) int64 {
-	if now < d.sparedUntil {
+	if now < d.backoffUntil {
 		return d.from
 	}
 	return 0
@@ -59,18 +59,18 @@ func (cl *class) evaluateDescent(now time.Duration, requests tally) {
 	} else {
 		d.lower.add(requests)
 	}
-	canEvaluate := float64(cl.Work) <= evaluateAt*float64(d.from) && d.lower.late >= comparedLate
+	canEvaluate := float64(cl.Work) <= evaluateAt*float64(d.from) && d.lower.late >= minLateToCompare
 	higher, lower := d.higher.lateShare(), d.lower.lateShare()
-	notMild := (d.higher.late >= reviewedLate && higher > mild) || (d.lower.late >= reviewedLate && lower > mild)
-	reviewedWhileSpared := d.higher.late >= reviewedLate && now < d.sparedUntil
+	notMild := (d.higher.late >= minLateToClassify && higher > mild) || (d.lower.late >= minLateToClassify && lower > mild)
+	classifiedInBackoff := d.higher.late >= minLateToClassify && now < d.backoffUntil
 	didNotHelp := canEvaluate && lower <= mild && lower > max(budget, helpful*min(higher, allowed))
 	switch {
 	case notMild:
 		*d = descent{}
-	case reviewedWhileSpared:
+	case classifiedInBackoff:
 		d.higher = tally{}
 	case didNotHelp:
 		cl.Work = d.from
-		*d = descent{from: d.from, sparedUntil: now + sparedFor}
+		*d = descent{from: d.from, backoffUntil: now + descentBackoff}
 	}
 }

@@ -24,7 +24,7 @@ const (
 	clientSteps = 5
 	// maxStepError is the most that one step adds to Controller.errorSum. A stall can make any number of
 	// requests late, and must not slow a class.
-	stepDebt = (engageAt - 0.2) / stallSteps
+	maxStepError = (engageAt - 0.2) / stallSteps
 	// minTimelyRun is the number of timely requests in a row that indicates spare capacity.
 	minTimelyRun = 3 / budget
 	// minStepRun is the minimum that a step without a late request adds to a run of timely requests. A
@@ -65,7 +65,7 @@ func (s sample) tolerated() float64 { return max(s.budgeted, allowed*s.requests)
 // errorThreshold returns how many requests may be late without adding to Controller.errorSum. It is lower
 // than tolerated, because the chunk servers' local rate limiters (guards) alone hold the late share near
 // the tolerated level, so the controller would otherwise never start to slow a class.
-func (s sample) harmless() float64 { return (s.budgeted + s.tolerated()) / 2 }
+func (s sample) errorThreshold() float64 { return (s.budgeted + s.tolerated()) / 2 }
 
 // budgetFactor returns the factor by which the tenants' exemptions have raised the budget. A run of timely
 // requests needs to be shorter by the same factor to show spare capacity.
@@ -82,7 +82,7 @@ func (s sample) excess() float64 {
 
 // step runs the control loop once, on the requests that were reported since the last step.
 func (c *Controller) step(now time.Duration) {
-	maps.DeleteFunc(c.servers, func(_ layout.ServerID, s *server) bool { return now-s.lastReport > memory })
+	maps.DeleteFunc(c.servers, func(_ layout.ServerID, s *server) bool { return now-s.lastReport > retention })
 	c.measureLoads(now)
 
 	// A step that began before a large cut took effect shows the old ceilings. Acting on it would cut twice for one miss.
@@ -123,12 +123,12 @@ func (c *Controller) steer(now time.Duration, requests sample) {
 	if requests.late > 0 || slices.ContainsFunc(c.lower, (*class).throttled) {
 		c.timelyRun = extendTimelyRun(c.timelyRun, requests.tally, requests.budgetFactor())
 	}
-	c.debt = min(max(0, c.debt+min(requests.late-requests.harmless(), stepDebt)), engageAt)
+	c.errorSum = min(max(0, c.errorSum+min(requests.late-requests.errorThreshold(), maxStepError)), engageAt)
 	change, isSteep := c.change(requests), c.lastingExcess(requests) > steepExcess
 	c.previous = [stallSteps]float64{c.previous[1], requests.excess()}
 
 	switch {
-	case c.debt == 0 && !c.slowing():
+	case c.errorSum == 0 && !c.slowing():
 		c.disengage()
 	case change >= 0:
 		c.raise(math.Exp(change))
@@ -160,7 +160,7 @@ func (c *Controller) lastingExcess(requests sample) float64 {
 func (c *Controller) disengage() {
 	c.confirmed = false
 	for _, s := range c.servers {
-		s.involved = false
+		s.affected = false
 	}
 }
 

@@ -13,15 +13,15 @@ import (
 const (
 	// Exempting a tenant (see type tenant) takes exemptionSteps control steps with every lower class at its
 	// lowest ceiling (its floor), and exemptionLate late requests in them.
-	verdictSteps = 10
-	verdictLate  = 5
+	exemptionSteps = 10
+	exemptionLate  = 5
 	// The first exemption lasts for firstBackoff. Each further one lasts four times as long, up to maxBackoff.
 	firstBackoff = time.Minute
 	maxBackoff   = 16 * time.Minute
 	// briefExemption replaces that duration for a tenant that has met the objective since its last exemption.
 	// The cause of its late requests is new, and may end within seconds. The lower classes speed up during
 	// an exemption and can themselves make the tenant late, which would hide its recovery.
-	briefVerdict = 3 * time.Second
+	briefExemption = 3 * time.Second
 	// ignoredBaseline is the baseline from which a tenant's requests are ignored altogether.
 	ignoredBaseline = 0.1
 	// decay is the share of Controller.recent that remains after a qos.ReportInterval.
@@ -67,7 +67,7 @@ type tenant struct {
 	baseline float64
 	// exemptionEnd is when the last exemption expires, and backoff is the duration of the last one that was
 	// not brief.
-	verdictEnd, backoff time.Duration
+	exemptionEnd, backoff time.Duration
 	// keptObjective says that its timelyRun has exceeded minTimelyRun since that exemption.
 	keptObjective bool
 }
@@ -93,16 +93,16 @@ func (t *tenant) budget() float64 {
 
 // updateExemption grants or ends the exemption at the end of a step. atFloor says that no class could be
 // slowed further during that step.
-func (t *tenant) updateVerdict(now time.Duration, atFloor bool) {
+func (t *tenant) updateExemption(now time.Duration, atFloor bool) {
 	if now-t.lastReport <= reportTTL { // An inactive tenant keeps its exemption.
 		t.timelyRun = extendTimelyRun(t.timelyRun, t.thisStep, 1)
 	}
 	t.keptObjective = t.keptObjective || t.timelyRun > minTimelyRun
 	recovered := t.outOfReach() && t.timelyRun > minTimelyRun && !atFloor
-	if now >= t.verdictEnd || recovered {
+	if now >= t.exemptionEnd || recovered {
 		t.baseline = 0
 	}
-	if now > t.verdictEnd+maxBackoff {
+	if now > t.exemptionEnd+maxBackoff {
 		t.backoff = 0
 	}
 	if !atFloor || t.ignored() {
@@ -112,26 +112,26 @@ func (t *tenant) updateVerdict(now time.Duration, atFloor bool) {
 
 	t.trial.add(t.thisStep)
 	t.trialSteps++
-	if t.trialSteps < verdictSteps || t.trial.late < verdictLate {
+	if t.trialSteps < exemptionSteps || t.trial.late < exemptionLate {
 		return
 	}
 	if share := t.trial.lateShare(); share > t.budget() {
-		t.excuse(now, share)
+		t.exempt(now, share)
 	}
 	t.endTrial()
 }
 
 // exempt starts an exemption. share is the share of late requests that slowing cannot remove.
-func (t *tenant) excuse(now time.Duration, share float64) {
+func (t *tenant) exempt(now time.Duration, share float64) {
 	t.baseline = share
 	isNew := t.keptObjective && t.outOfReach()
 	t.keptObjective = false
 	if isNew {
-		t.verdictEnd = now + briefVerdict
+		t.exemptionEnd = now + briefExemption
 		return
 	}
 	t.backoff = min(max(firstBackoff, 4*t.backoff), maxBackoff)
-	t.verdictEnd = now + t.backoff
+	t.exemptionEnd = now + t.backoff
 }
 
 func (t *tenant) endTrial() {
@@ -150,7 +150,7 @@ func (c *Controller) endTenantSteps(now time.Duration, settled bool) (sum sample
 	for _, id := range slices.Sorted(maps.Keys(c.tenants)) {
 		t := c.tenants[id]
 		c.recent.add(t.thisStep)
-		t.updateVerdict(now, atFloor)
+		t.updateExemption(now, atFloor)
 		idle := now - t.lastReport
 		switch {
 		case idle > maxBackoff:
