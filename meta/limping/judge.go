@@ -8,7 +8,9 @@ import (
 	"strake/internal/layout"
 )
 
-// Limits are the thresholds of a Judge.
+// Limits are the thresholds of a Judge. The hold is the time for which a device that was marked slow must
+// stay fast before it counts as up again. A witness is the device's own server or a client that reports it;
+// see doc.go.
 type Limits struct {
 	Slow       time.Duration // 10 ms: a shorter probe is never slow
 	Times      int           // 6: a slow device takes more than this multiple of the others' median

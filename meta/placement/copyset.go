@@ -22,8 +22,9 @@ func ScatterFor(devices int) int { return min(max(devices/100, DefaultScatter), 
 // permutations returns P, the number of permutations, for segments of n shards.
 func permutations(scatter, n int) int { return max(1, (scatter+n-2)/max(1, n-1)) }
 
-// copysets holds the groups for one width and spacing. A group lists device positions, and records the permutation
-// that it came from and where it starts in it.
+// copysets holds the groups for one segment width and one failure-domain constraint (topology.Spacing). A
+// group is one copyset. It lists device positions, and records the permutation that it came from and where
+// it starts in it.
 type copysets struct {
 	orders [][]int // permutations of device positions
 	groups []group

@@ -58,7 +58,9 @@ func domainsAt(t *topology.Tree, l level) domains {
 	return domains{of, len(of)}
 }
 
-// separation applies a spacing to the devices of a cluster.
+// separation applies a spacing to the devices of a cluster. A spacing is the failure-domain constraint on a
+// segment: no two shards share a domain of the level Apart, and at most Most shards share a zone or rack of
+// the level Capped. That second limit is called the cap.
 type separation struct {
 	topology.Spacing
 	apart domains

@@ -7,9 +7,10 @@ import (
 	"strake/internal/topology"
 )
 
-// withLargest returns a group that includes each server which has more free space than the others
-// can match. Such a server needs a shard of every segment: any space that it has left is unusable once the
-// others are full. Cells of equal servers have no such server, and keep their copysets.
+// withLargest returns a copy of a group of devices, changed to include each server that has so much free
+// space that the others would fill up first, even if it got a shard of every segment. Such a server should
+// be in every group, because any space that it has left is unusable once the others are full. Cells of
+// equal servers have no such server, and keep their copysets.
 func (p *Placer) withLargest(sep separation, req *Request, usable []bool, group []int) []int {
 	servers, domainOf := p.domains[levelServer], sep.apart.of
 	if sep.Apart == levelDevice {
@@ -35,7 +36,8 @@ func (p *Placer) withLargest(sep separation, req *Request, usable []bool, group 
 	unmatched := topology.Unmatched(free, len(group))
 	for _, server := range unmatched {
 		// The server's emptiest device replaces the member in its own domain, or else a member whose
-		// removal keeps the cap satisfied, or else the member whose server has the least free space.
+		// removal keeps the limit of shards per zone or rack, or else the member whose server has the least
+		// free space.
 		device := emptiest[server]
 		n := slices.IndexFunc(group, func(member int) bool { return domainOf[member] == domainOf[device] })
 		if n < 0 && sep.atCap(group, device) {

@@ -74,8 +74,9 @@ func (p *Placer) sample(req *Request, rnd Source) []int {
 	return members
 }
 
-// sampleAt is pick with groups that are drawn uniformly. It compares the room of all their
-// members: if it compared only the fullest member, some of thousands of devices would stay far below the mean.
+// sampleAt is like Placer.pick, but draws the groups uniformly instead of by weight. It compares the sum of
+// Device.room (the free fraction, scaled by idleness) over each group's members: if it compared only the
+// fullest member, some of thousands of devices would stay far below the mean.
 func (p *Placer) sampleAt(sep separation, req *Request, rnd Source) (best []int) {
 	usable := func(i int) bool {
 		d := &p.c.Devices[i]

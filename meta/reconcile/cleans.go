@@ -17,15 +17,19 @@ const garbageShare = 10 // a tenth
 // shortFactor divides the garbage thresholds for cleaning while space is short.
 const shortFactor = 8
 
-// catchUpRetry is the delay before the next cleaning, if the last one left a clone behind its origin or left segments
-// of a former geometry. The obstacle, such as an unreachable server, may go away without changing the clone's state.
+// catchUpRetry is the delay before the next cleaning, if the last one left segments of a former geometry,
+// or did not finish updating a clone whose origin snapshot was compacted (see state.Volume.Behind). The
+// obstacle, such as an unreachable server, may go away without changing the clone's state.
 const catchUpRetry = time.Minute
 
-// rewriteRetry replaces catchUpRetry after a cleaning that rewrote some segments of a former geometry. In a nearly
-// full cell a cleaning job stops when it has outrun the heartbeats that report the space that it has freed.
+// rewriteRetry replaces catchUpRetry after a cleaning that rewrote some segments of a former geometry. In a
+// nearly full cell, a cleaning job can stop for lack of space only because heartbeats have not yet reported
+// the space that it has freed.
 const rewriteRetry = 3 * time.Second
 
-// cleaning tracks the volumes that chunk servers clean.
+// cleaning tracks background garbage collection. A cleaning is a job in which a chunk server collects the
+// garbage of a volume that has no writer. The job also flattens the volume or rewrites its segments, if
+// needed.
 type cleaning struct {
 	idle   ageTracker[layout.VolumeID]      // volumes that need cleaning and have no writer
 	ended  map[layout.VolumeID]bool         // cleaned since the last plan
@@ -34,13 +38,14 @@ type cleaning struct {
 	former map[layout.VolumeID]uint64       // their FormerBytes at that time
 	// repackable has the volumes with narrow or small segments that could be repacked now.
 	repackable map[layout.VolumeID]repackState
-	// after is where the next plan resumes in each of the three lists. passed says which of them have ended since the
-	// last call of idle.endPass.
+	// after is where the next plan resumes in each of the three lists of nextToClean. passed says which of
+	// them have ended since the last call of idle.endPass.
 	after  [3]state.Volume
 	passed [3]bool
 	// outlived has, for each branch, the seq of the newest snapshot that was removed in this term while
-	// it was the branch's oldest. Data that is not covered here is not cleaned. A new leader learns the
-	// seq from the next removal.
+	// it was the branch's oldest. Such a removal shows that the snapshots are being rotated, so segments up
+	// to that seq are worth collecting although snapshots hold them (see layout.Held.Rolls). This is not
+	// replicated. A new leader assumes no rotation until it sees the next removal.
 	outlived map[layout.VolumeID]state.Outlived
 	// flattenChecked has the clones of removed snapshots that were evaluated for flattening, with the inputs
 	// of that decision.
@@ -247,7 +252,8 @@ func (pl *plan) compactState(v *state.Volume) (s compactState) {
 	return s
 }
 
-// canCatchUp reports whether a branch is behind its origin, and none of its snapshots is in use.
+// canCatchUp reports whether a branch has yet to switch to its origin's compacted map, and none of its
+// snapshots is in use.
 func (pl *plan) canCatchUp(v *state.Volume) bool {
 	if !v.Behind {
 		return false
@@ -314,8 +320,8 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 	return fmt.Sprintf("%s of the %s that it stores may be garbage", layout.SizeText(garbage), layout.SizeText(v.StoredBytes))
 }
 
-// A map page lists some hundreds of runs. With fewer than blocksPerPage blocks for each page, the average run is
-// below 256 KiB. A map of fewer than minPages is mostly its fixed part.
+// A map page lists some hundreds of runs of contiguous blocks. With fewer than blocksPerPage blocks for
+// each page, the average run is below 256 KiB. A map of fewer than minPages is mostly fixed overhead.
 const blocksPerPage, minPages = 16384, 8
 
 // scattered reports whether a volume may have blocks that its collector would reorder.

@@ -90,7 +90,8 @@ func (pl *plan) hasLastingTag(v state.Volume) bool {
 	return false
 }
 
-// releasedWith returns a hidden snapshot, and the hidden origins below it that nothing else keeps.
+// releasedWith returns a hidden snapshot (one that is removed but still in use), and those of its hidden
+// ancestors that would be deleted with it because nothing else depends on them.
 func (pl *plan) releasedWith(f state.Frozen) []state.Frozen {
 	branch, _ := pl.view.Volume(f.Volume)
 	origin, ok := pl.view.SnapshotByID(branch.Origin)

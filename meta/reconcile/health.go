@@ -15,7 +15,7 @@ type segmentHealth struct {
 	moving           layout.Mask // intact, on devices that are being drained
 	readable         layout.Mask // intact and reachable
 	lostButReachable layout.Mask // marked lost, but reachable
-	spare            int
+	spare            int         // how many more shards the segment can lose; negative if too few are left
 }
 
 func (j *segmentHealth) recoverable(s *state.Segment) bool {

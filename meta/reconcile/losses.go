@@ -8,7 +8,7 @@ import (
 const (
 	// maxLoss limits the lost segments that are tracked for one volume.
 	maxLoss = 256
-	// lossTries is how often in a row a cleaning for lost segments may fail.
+	// lossTries is how often in a row a garbage collection job (a Clean task) for lost segments may fail.
 	lossTries = 2
 )
 

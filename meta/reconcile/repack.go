@@ -7,8 +7,10 @@ import (
 	"strake/meta/state"
 )
 
-// The pause after a cleaning that left segments to repack doubles from firstRepackPause up to longestRepackPause.
-// Only the collector knows whether snapshots let it move them.
+// Repacking rewrites a volume's narrow or small segments, as part of a cleaning (a background garbage
+// collection job). The pause after a cleaning that left segments to repack doubles from firstRepackPause up
+// to longestRepackPause. The planner has to retry, because only the collector knows whether snapshots let
+// it move them.
 const (
 	firstRepackPause   = time.Minute
 	longestRepackPause = 24 * time.Hour

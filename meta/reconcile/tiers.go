@@ -17,8 +17,9 @@ const (
 	tierRetry = 250 * time.Millisecond
 	// tierIdleRetry is that pause after a pass in which nothing could move.
 	tierIdleRetry = 5 * time.Second
-	// vacateEvery is the time between the passes that ask writers to leave misplaced segments. A writer may still
-	// avoid the servers that have just returned, and its new segments are then no better.
+	// vacateEvery is the time between the passes that ask writers to seal their misplaced open segments.
+	// Asking more often may not help: a writer may still avoid the servers that have just returned, so its
+	// new segments would be misplaced too.
 	vacateEvery = 30 * time.Second
 )
 

@@ -10,7 +10,8 @@ import (
 	"strake/internal/errs"
 )
 
-// This file implements raft's store interfaces on guard.
+// This file implements raft's store interfaces on guard (guard.go), the wrapper around the store that adds
+// checksums and makes the first failure permanent.
 
 // StoreLog implements raft.LogStore.
 func (g *guard) StoreLog(entry *raft.Log) error { return g.StoreLogs([]*raft.Log{entry}) }
@@ -40,8 +41,9 @@ func (g *guard) Set(key, value []byte) error {
 	return err
 }
 
-// SetUint64 implements raft.StableStore. raft writes term 0 when it starts on an empty directory. That does not count
-// as state, and must not mark the directory as a member's.
+// SetUint64 implements raft.StableStore. It skips a write of 0 if the value is already 0 or missing. raft
+// writes term 0 when it starts on an empty directory. Storing that would create the marker file, which
+// records that the directory belongs to a member, although this server has not joined a group yet.
 func (g *guard) SetUint64(key []byte, value uint64) error {
 	if old, err := g.GetUint64(key); err == nil && old == value && value == 0 {
 		return nil

@@ -25,6 +25,7 @@
 //	I4  A retry under the same command id has no further effect.
 //	I5  A segment that a writer gets has all its shards.
 //
-// An unanswered barrier fails with LeaseHeld, and an unrecovered volume with Busy. Clients
-// retry Deadline and Unavailable by themselves, which would hide the cause.
+// A snapshot fails with LeaseHeld if the volume's writer does not answer the request to flush (the
+// barrier), and with Busy if the volume is not recovered yet. Deadline and Unavailable would hide the
+// cause, because clients retry those by themselves.
 package server

@@ -138,8 +138,9 @@ func (s *Server) checkWriter(r writerRequest) (layout.VolumeID, error) {
 	return volume, session.CheckWriter(s.store.View(), volume, layout.SessionID(r.GetSession()), layout.Epoch(r.GetEpoch()))
 }
 
-// RequestMove implements pb.MetaServer. A request to fail over from a server that is down, or whose link is
-// faulty, is always granted.
+// RequestMove implements pb.MetaServer. A writer calls it for permission to fail over from a server that
+// has timed out, because such failovers are rate-limited (see session.MoveBudget). A request to fail over
+// from a server that is down, or whose link is faulty, is always granted.
 func (s *Server) RequestMove(_ context.Context, r *pb.RequestMoveRequest) (*pb.RequestMoveReply, error) {
 	volume, err := s.checkWriter(r)
 	if err != nil {

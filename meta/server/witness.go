@@ -13,7 +13,9 @@ import (
 // maxReason limits the reason for the removal of an archive, in bytes.
 const maxReason = 256
 
-// witness implements witnesspb.WitnessServer. Its calls are recorded in the audit log like any other.
+// witness implements witnesspb.WitnessServer, through which strake's own programs report events that the
+// leader cannot observe itself, such as a mount or the removal of an archive. Its calls are recorded in the
+// audit log like any other.
 type witness struct {
 	witnesspb.UnimplementedWitnessServer
 	s *Server

@@ -66,7 +66,7 @@ func (c RollbackVolume) check() error {
 }
 
 // apply gives the volume's name to a new branch of the snapshot. The previous contents are kept as an
-// automatic snapshot of the old branch, which a rewind removes at once.
+// automatic snapshot of the old branch, which is removed at once if the rollback is a rewind (see RewindEpoch).
 func (c RollbackVolume) apply(t *machine, r *Result) error {
 	f, err := t.ResolveOnFlash("roll back volume", c.Volume, c.Snapshot)
 	if err != nil {

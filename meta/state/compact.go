@@ -21,8 +21,8 @@ import (
 //
 // The new segments were allocated as map segments, so that recovery does not mistake them for part of the
 // log. Copies become data segments here. Their stripes reuse seqs from the time when the blocks were
-// written, so the usual born and retired intervals say which snapshots hold them. Every map that refers to
-// them covers those seqs, so they are never replayed.
+// written, so the usual rule (see Tables.Needed in package catalog) says which snapshots hold them. Every
+// map that refers to them covers those seqs, so they are never replayed.
 type CompactSnapshots struct {
 	Root      RecordRoot         `cbor:"1,keyasint,omitempty" since:"10"` // refers to none of the Released segments
 	Shared    []Seal             `cbor:"2,keyasint,omitempty" since:"10"` // copies to which Root may refer
@@ -96,8 +96,8 @@ func (c CompactSnapshots) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// keptForClones returns the released segments that a clone may refer to. Each value is the lowest Retired at
-// which the clones' origins still hold the segment, if it is a data segment.
+// keptForClones returns the released segments that a clone may refer to. For a data segment, the value is
+// the lowest Segment.Retired with which the clones' origin snapshots still count as needing it.
 func (c CompactSnapshots) keptForClones(t *machine, changed map[layout.SnapshotID]*Frozen) map[layout.SegmentID]layout.Seq {
 	kept := map[layout.SegmentID]layout.Seq{}
 	for _, m := range c.Snapshots {
@@ -114,8 +114,10 @@ func (c CompactSnapshots) keptForClones(t *machine, changed map[layout.SnapshotI
 	return kept
 }
 
-// dropKept drops the retired segments that a new snapshot would appear to hold, though their
-// deletion may have begun. The caller must store v afterwards.
+// dropKept drops the retired segments that nothing needs any more, before a snapshot is taken. To keep a
+// segment for clones, a compaction may have raised its Retired above the seq that the volume's root covers.
+// The new snapshot would then appear to need that segment, although its deletion may have begun. The caller
+// must store v afterwards.
 func (t *machine) dropKept(v *Volume, r *Result) {
 	if v.KeptUntil <= v.Root.Covers {
 		return
@@ -189,7 +191,8 @@ func (c CompactSnapshots) checkReleased(t *machine, v *Volume, changed map[layou
 	return nil
 }
 
-// adopt records the snapshots' maps, and seals the new segments with intervals that span them.
+// adopt records the snapshots' maps, and seals the new segments. It sets each segment's lifetime (from Born
+// to Retired) to span those snapshots.
 func (c CompactSnapshots) adopt(t *machine, v *Volume, changed map[layout.SnapshotID]*Frozen, r *Result) {
 	oldest, newest := v.Root.Number, Root{}
 	for _, s := range c.Snapshots {

@@ -66,7 +66,8 @@
 //     stripes that it takes part in and must check its own list.
 //   - A snapshot requested at a lower seq than the newest one takes that one's seq. Seq,
 //     root and covers then never decrease along a branch, so one tree lookup finds whether
-//     any snapshot needs a segment. The extra writes were flushed, which P2 allows.
+//     any snapshot needs a segment. The extra writes were flushed, which the
+//     crash consistency guarantee (P2 in docs/guarantees.md) allows.
 //   - A clone takes an ancestor's stripes up to the snapshot's seq, whatever their epoch:
 //     the parent's later writers may have higher epochs than the clone's first.
 //   - Removing a snapshot only marks it. FreeSegments then releases 1,024 segments per

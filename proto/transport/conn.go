@@ -13,11 +13,11 @@ import (
 	"strake/proto/frame"
 )
 
-// conn is a connection over a link.
+// conn is a connection over a link (a byte stream; see link.go). Its state for one call is called a flight.
 //
-// It has one reader goroutine, which runs until Close and shares the reading duty with callers (see duty). At
-// times it also has one writer goroutine (see sender). The goroutine that reads runs every Done, except those that
-// Cancel runs.
+// It has one reader goroutine, which runs until Close and takes turns with callers at reading replies (see
+// duty). At times it also has one writer goroutine (see sender). The goroutine that reads runs every Done,
+// except those that Cancel runs.
 //
 // Locks are taken in this order: send.mu, recv.mu, mu. Cancel separates a call from its flight only under all
 // three, so the holder of either of the first two may use the call's buffers. Each is held for at most one

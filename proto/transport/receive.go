@@ -23,8 +23,8 @@ const (
 // buffers are shared by all connections, so that an idle one holds none.
 var buffers = sync.Pool{New: func() any { b := make([]byte, readBuffer); return &b }}
 
-// receiver is the reading half of a connection. All fields except mu belong to the goroutine with the reading
-// duty. It accesses a call's buffers only under mu.
+// receiver is the reading half of a connection. All fields except mu belong to the goroutine that currently
+// reads replies (see duty). It accesses a call's buffers only under mu.
 type receiver struct {
 	mu     sync.Mutex // held across one non-blocking readv; Cancel may remove a call between two of them
 	pooled *[]byte    // the pool's buffer, nil while there is none
@@ -124,7 +124,7 @@ func (c *conn) readHead() error {
 	return nil
 }
 
-// match finds the flight that a reply answers.
+// match finds the flight (the connection's state for one call) that a reply answers.
 func (c *conn) match(reply *frame.Reply) (*flight, error) {
 	c.mu.Lock()
 	f := c.table.get(reply.ID)

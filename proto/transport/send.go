@@ -34,7 +34,8 @@ const (
 	sendFailed
 )
 
-// write is run by the goroutine that has set c.writing and holds the ticket.
+// write is run by the goroutine that has set c.writing. ticket is the value of c.ticket when it did so,
+// which identifies it as the current writer.
 func (c *conn) write(ticket uint64) {
 	s := &c.send
 	s.writes, s.state = 0, sendBlocked

@@ -19,7 +19,7 @@ import (
 	"strake/proto/pb"
 )
 
-// call is one RPC of a confined caller.
+// call is one RPC of a confined caller: one that is restricted to a single tenant (see Of).
 type call struct {
 	view   *state.View
 	tenant string

@@ -48,8 +48,8 @@ func (s *Service) Finalize(ctx context.Context, r *opspb.FinalizeCellRequest) (*
 	return reply, s.awaitChunkServers(ctx)
 }
 
-// awaitChunkServers enforces invariant I5. A server learns the level from the reply to one heartbeat, and
-// confirms it with the next.
+// awaitChunkServers waits until every upgraded chunk server that is up uses the newest formats (invariant
+// I5 in doc.go). A server learns the level from the reply to one heartbeat, and confirms it with the next.
 func (s *Service) awaitChunkServers(ctx context.Context) error {
 	const poll = 50 * time.Millisecond
 	unaware := func(server state.Server) bool {

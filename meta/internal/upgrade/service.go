@@ -47,8 +47,9 @@ func (s *Service) needed(view *state.View) formatlevel.Level {
 	return levelOf(view)
 }
 
-// Run enforces invariant I3 for the records for which AfterCall has not raised the level. It returns when
-// ctx ends, or when the level is so high that no record can need a higher one.
+// Run periodically raises the format level if the state has records that release 0.3.0 would not honor, and
+// AfterCall could not raise it (invariant I3 in doc.go). It returns when ctx ends, or when the level is so
+// high that no record can need a higher one.
 func (s *Service) Run(ctx context.Context) {
 	for levelOf(s.Store.View()) < formatlevel.LastAutomatic && s.Store.Runtime.Sleep(ctx, protectEvery) == nil {
 		s.protect(ctx)
@@ -69,7 +70,8 @@ func (s *Service) protect(ctx context.Context) {
 	}
 }
 
-// AfterCall enforces invariants I3 and I4 after a call. before is the state when the call began. Only
+// AfterCall raises the format level if a call has written records that need a higher one, and notifies the
+// caller of a higher level (invariants I3 and I4 in doc.go). before is the state when the call began. Only
 // administrative calls write records that need a higher level.
 func (s *Service) AfterCall(ctx context.Context, before *state.View, administrative bool) {
 	view := s.Store.View()

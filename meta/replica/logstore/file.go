@@ -61,8 +61,8 @@ func (l *logFile) read(index uint64, to *raft.Log) error {
 	return nil
 }
 
-// scan reads a whole file and records the offsets of its records. Only the newest file may end in a torn batch (L3),
-// which the result torn reports.
+// scan reads a whole file and records the offsets of its records. Only the newest file may end in a torn
+// batch (invariant L3 in doc.go), which the result torn reports.
 func (l *logFile) scan(newest bool) (torn bool, err error) {
 	if l.size, err = l.f.Size(); err != nil {
 		return false, err

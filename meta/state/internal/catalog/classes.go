@@ -109,7 +109,7 @@ func (list ClassTable) FreeNumber(last layout.Class) (layout.Class, error) {
 	return n, nil
 }
 
-// Check verifies invariant I11 for the classes.
+// Check verifies invariant I11 (see doc.go) for the classes.
 func (list ClassTable) Check() error {
 	names := map[string]bool{}
 	last := layout.Class(0)

@@ -14,7 +14,7 @@ func (t *Tables) Yields(holder layout.SessionID, to *Session) bool {
 
 // AddCut appends a cut. It replaces the last cut if that has the same seq, because the new one implies it.
 // Beyond MaxCuts the oldest cut is dropped. That is safe because every sealed data segment of its epochs ends
-// at or before it (I5), so it adds nothing to the seals.
+// at or before it (invariant I5 in doc.go), so it adds nothing to the seals.
 func AddCut(v *Volume, c Cut) {
 	cuts := append([]Cut(nil), v.Cuts...)
 	if n := len(cuts); n > 0 && cuts[n-1].Seq == c.Seq {

@@ -256,7 +256,7 @@ func (u *unpacker) length() layout.ShardOffset {
 	return layout.ShardOffset(u.uvarint(maxBlocks) * layout.BlockSize)
 }
 
-// checkRecord verifies the invariants that involve only the segment's record (I6, I7).
+// checkRecord verifies the invariants that involve only the segment's record (I6 and I7 in doc.go).
 func (s *Segment) checkRecord() error {
 	op := "check segment record"
 	if s.Volume == 0 || s.Epoch == 0 || s.ShardLength <= 0 || s.Retired != 0 && s.State < Sealed {

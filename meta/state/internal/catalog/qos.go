@@ -208,7 +208,7 @@ func (t *Tables) SetReservations(list ReservationTable) {
 	t.Reservations, t.QoSChanged = list, t.Applied
 }
 
-// check verifies I11 for the reservations.
+// check verifies invariant I11 (see doc.go) for the reservations.
 func (list ReservationTable) check(t *Tables) error {
 	last, jobs := ReservationID(0), map[string]bool{}
 	for _, r := range list {

@@ -6,7 +6,8 @@ import (
 )
 
 // maxRewindDepth bounds the chain of origins that a rewound volume depends on, because their blocks are
-// kept for as long as the volume depends on them.
+// kept for as long as the volume depends on them. A rewind is a rollback that discards the volume's
+// previous contents; see state.RollbackVolume.
 const maxRewindDepth = 16
 
 // Rewindable checks that a volume has had no writer since an epoch, and that a branch of the
@@ -36,7 +37,7 @@ func (t *Tables) depth(v *Volume) (n int) {
 // a branch, which then does not keep f from being evicted.
 //
 // The copy has the highest ID, so it is the last of the snapshots at its seq. They all have the
-// same content, and the copy takes the newest of their roots to preserve invariant I12.
+// same content, and the copy takes the newest of their roots to preserve invariant I12 in doc.go.
 func (t *Tables) HiddenCopy(f *Frozen) *Frozen {
 	place := f
 	for id := range t.SnapshotTree.BySeq.From(f.Volume, uint64(f.Seq)) {

@@ -66,8 +66,9 @@ func (v *View) Frees(f *Frozen) (now, later uint64) {
 	return now, v.uncleaned(vol, of, f.Seq)
 }
 
-// heldBelow returns the bytes held by the hidden snapshots that would be deleted with f. In a branch without a head,
-// only the last snapshot keeps the branch's origin alive.
+// heldBelow returns the bytes held by the hidden (removed but still needed) ancestors of f that would be
+// deleted with f. If f is the only snapshot of a purged branch, removing it also releases the branch's
+// origin.
 func (v *View) heldBelow(f *Frozen) uint64 {
 	branch, ok := v.t.Volumes.Get(f.Volume)
 	if !ok || !branch.Purged || v.t.newestExcept(f.Volume, f.ID) != nil {
@@ -179,9 +180,11 @@ func (v *View) FrozenSeq(id layout.VolumeID) layout.Seq {
 // newest tag known to have been removed while they were the branch's oldest snapshot. 0 means none.
 type Outlived struct{ Any, Tag layout.Seq }
 
-// HeldOf returns the part of a branch's log that its snapshots hold. known applies only if all remaining
-// snapshots, including hidden ones, are newer. Tags are meant to last, so if the oldest snapshot is a tag,
-// only the removal of earlier tags predicts its removal. If it has a hold, no removal is predicted.
+// HeldOf returns the part of a branch's log that its snapshots hold. Its Outlived field tells garbage
+// collection that the snapshots are being rotated, so that the oldest will probably be removed too. That
+// field comes from known, and is 0 unless all remaining snapshots, including hidden ones, are newer than
+// that seq. Tags are meant to last, so if the oldest snapshot is a tag, only the removal of earlier tags
+// counts as rotation. If that tag has a hold, which prevents its removal, the field is 0.
 func (v *View) HeldOf(id layout.VolumeID, known Outlived) layout.Held {
 	held := layout.Held{Newest: v.FrozenSeq(id), Outlived: known.Any}
 	oldest, ok := v.t.Snapshots.Get(v.t.SnapshotTree.BySeq.First(id, 0, 0))

@@ -12,7 +12,8 @@ import (
 // is O(1), copies the state.
 //
 // The fields up to RowsChanged are the replicated state, which a Raft snapshot holds. The rest is derived
-// from them by the Put and Drop methods, and is rebuilt by state.Restore.
+// from them by the Put and Drop methods, and is rebuilt by state.Restore. Each index is a set of (owner,
+// member) pairs, which its comment describes as "owner: members".
 type Tables struct {
 	Applied uint64
 	Version uint32 // the highest of any applied command, at least FirstCounted; see state.Version
