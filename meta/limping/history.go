@@ -38,14 +38,14 @@ func (h *history) stalls(others []*record) string {
 	if h.slow < minStalls {
 		return ""
 	}
-	usual := history{all: 1, slow: 1} // A prior, in case the other devices have had only a few probes.
+	baseline := history{all: 1, slow: 1} // A prior, in case the other devices have had only a few probes.
 	for _, other := range others {
-		usual.all += other.history.all
-		usual.slow += other.history.slow
+		baseline.all += other.history.all
+		baseline.slow += other.history.slow
 	}
 	share := h.slow / h.all
-	if share < max(minStallShare, stallFactor*usual.slow/usual.all) {
+	if share < max(minStallShare, stallFactor*baseline.slow/baseline.all) {
 		return ""
 	}
-	return fmt.Sprintf("its own server: %.0f%% of its recent probes were slow, and %.0f%% of those of others", 100*share, 100*(usual.slow-1)/usual.all)
+	return fmt.Sprintf("its own server: %.0f%% of its recent probes were slow, and %.0f%% of those of others", 100*share, 100*(baseline.slow-1)/baseline.all)
 }

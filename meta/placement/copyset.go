@@ -36,21 +36,22 @@ type group struct {
 	from    int // index of its first member in that permutation
 }
 
-// cut builds the copysets of width n. They include devices that can't take shards now, so that the groups are
-// unchanged when those devices return. It returns no groups if there are too few domains.
+// buildCopysets builds the copysets of width n. They include devices that can't take shards now, so that
+// the groups are unchanged when those devices return. It returns no groups if there are too few domains.
 //
 // When the shards per zone or rack are capped and the racks are uneven, a permutation gives more groups,
-// because it uses the devices of small racks repeatedly. cut then uses fewer permutations to compensate.
-func cut(c *Cluster, sep separation, n, scatter int) copysets {
+// because it uses the devices of small racks repeatedly. buildCopysets then uses fewer permutations to
+// compensate.
+func buildCopysets(c *Cluster, sep separation, n, scatter int) copysets {
 	var sets copysets
 	if sep.apart.count < n {
 		return sets
 	}
-	usual := permutations(scatter, n) * ((len(c.Devices) + n - 1) / n)
+	expectedGroups := permutations(scatter, n) * ((len(c.Devices) + n - 1) / n)
 	for p := range permutations(scatter, n) {
 		order := permute(c, p)
 		groups := partition(order, sep, n)
-		if sep.Most > 0 && p > 0 && len(sets.groups)+len(groups) > usual+usual/5 {
+		if sep.Most > 0 && p > 0 && len(sets.groups)+len(groups) > expectedGroups+expectedGroups/5 {
 			break
 		}
 		sets.orders = append(sets.orders, order)

@@ -339,7 +339,7 @@ func (p *Placer) copysets(sep separation, n, scatter int) copysets {
 	key := setsKey{sep.Spacing, n, scatter}
 	sets, ok := p.sets[key]
 	if !ok {
-		sets = cut(&p.c, sep, n, scatter)
+		sets = buildCopysets(&p.c, sep, n, scatter)
 		p.sets[key] = sets
 	}
 	return sets

@@ -254,9 +254,9 @@ func mixed() Cluster {
 
 func TestAnOutageMovesNoOtherGroup(t *testing.T) {
 	c := cell(48, 1, flat)
-	before := cut(&c, New(c).separation(topology.Spacing{Apart: levelServer}), 6, DefaultScatter)
+	before := buildCopysets(&c, New(c).separation(topology.Spacing{Apart: levelServer}), 6, DefaultScatter)
 	c.Devices[7].Up = false
-	if after := cut(&c, New(c).separation(topology.Spacing{Apart: levelServer}), 6, DefaultScatter); !reflect.DeepEqual(before, after) {
+	if after := buildCopysets(&c, New(c).separation(topology.Spacing{Apart: levelServer}), 6, DefaultScatter); !reflect.DeepEqual(before, after) {
 		t.Error("a server that went down changed the copysets")
 	}
 }

@@ -133,7 +133,7 @@ func (pl *plan) rebalance() {
 		clear(b.exhausted)
 		return
 	}
-	if met, _ := pl.p.Progress(); pl.p.rebuilds.waiting.count() > 0 || met.Shards+met.Moving > 0 {
+	if totals, _ := pl.p.Progress(); pl.p.rebuilds.waiting.count() > 0 || totals.Shards+totals.Moving > 0 {
 		return
 	}
 	fills := pl.p.Fills(pl.view)
@@ -150,7 +150,7 @@ func (pl *plan) rebalance() {
 	open := false
 	for _, tier := range layout.Tiers {
 		own := fillsIn(fills, tier)
-		mover.aim(own)
+		mover.selectTier(own)
 		for _, from := range own {
 			if mover.goal.Spread > BalanceGoal && from.share() > mover.goal.Mean && !b.exhausted[from.Device] {
 				mover.empty(from)

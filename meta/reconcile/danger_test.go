@@ -100,14 +100,14 @@ func TestMoreThanCanWaitIsCountedAndTheWorstIsFound(t *testing.T) {
 	w.dies(1)
 	w.dies(2)
 	running := w.rebuilds(all...)
-	if met, _ := w.planner.Progress(); met.Shards == 0 {
+	if totals, _ := w.planner.Progress(); totals.Shards == 0 {
 		t.Error("after the first look nothing is said to be lost")
 	}
 	for range 2 * segments / limits.Scan {
 		running = append(running, w.rebuilds(all...)...)
 	}
-	if met, _ := w.planner.Progress(); met.Shards != segments+1 || met.AtRisk != 1 {
-		t.Errorf("%d shards lost, %d segments at risk; want %d and 1", met.Shards, met.AtRisk, segments+1)
+	if totals, _ := w.planner.Progress(); totals.Shards != segments+1 || totals.AtRisk != 1 {
+		t.Errorf("%d shards lost, %d segments at risk; want %d and 1", totals.Shards, totals.AtRisk, segments+1)
 	}
 	for _, r := range running {
 		w.do(r)
@@ -209,8 +209,8 @@ func TestAShardWithoutAPlaceHoldsUpNoOther(t *testing.T) {
 	if s, _ := w.state.View().Segment(id); s.Lost != 0 {
 		t.Error("the rotten shard is not repaired")
 	}
-	if met, _ := w.planner.Progress(); met.Homeless != 1 {
-		t.Errorf("%+v; want one segment with a shard that has no place", met)
+	if totals, _ := w.planner.Progress(); totals.Homeless != 1 {
+		t.Errorf("%+v; want one segment with a shard that has no place", totals)
 	}
 }
 

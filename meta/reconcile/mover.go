@@ -22,8 +22,8 @@ type mover struct {
 	suitable []layout.DeviceID // reused by target
 }
 
-// aim selects the tier whose devices are balanced next.
-func (m *mover) aim(fills []Fill) {
+// selectTier selects the tier whose devices are balanced next.
+func (m *mover) selectTier(fills []Fill) {
 	m.goal = balanceOfTier(fills)
 	m.targets = slices.DeleteFunc(slices.Clone(fills), func(f Fill) bool { return f.share() >= m.goal.Mean || m.pl.faultyLink(f.Server) || m.busy(f.Server) })
 }

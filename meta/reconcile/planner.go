@@ -39,7 +39,7 @@ type Planner struct {
 
 	heard     map[layout.ServerID]heartbeats
 	firstSeen map[layout.ServerID]time.Duration // when each server without a heartbeat in this term was first seen
-	kept      map[layout.SessionID]time.Duration
+	renewedAt map[layout.SessionID]time.Duration
 	figures   map[layout.DeviceID]placement.Figures
 
 	survey Survey
@@ -105,7 +105,7 @@ func New(limits Limits) *Planner {
 	return &Planner{limits: limits,
 		heard:       make(map[layout.ServerID]heartbeats),
 		firstSeen:   make(map[layout.ServerID]time.Duration),
-		kept:        make(map[layout.SessionID]time.Duration),
+		renewedAt:   make(map[layout.SessionID]time.Duration),
 		figures:     make(map[layout.DeviceID]placement.Figures),
 		tries:       make(map[key]try),
 		allocated:   newAgeTracker[layout.SegmentID](),
@@ -139,7 +139,7 @@ func (p *Planner) figuresOf(id layout.DeviceID) (placement.Figures, bool) {
 }
 
 // Kept records that a session was renewed.
-func (p *Planner) Kept(id layout.SessionID, now time.Duration) { p.kept[id] = now }
+func (p *Planner) Kept(id layout.SessionID, now time.Duration) { p.renewedAt[id] = now }
 
 // Done reports the outcome of a task that ended at now. Every task that was issued must be reported, even one that
 // the caller abandoned.

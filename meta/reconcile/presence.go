@@ -29,13 +29,13 @@ func (pl *plan) sessions() {
 	open := make(map[layout.SessionID]bool)
 	for _, s := range pl.view.Sessions() {
 		open[s.ID] = true
-		if silent := pl.now - first(pl.p.kept, s.ID, pl.now); silent > pl.p.limits.SessionTTL {
+		if silent := pl.now - first(pl.p.renewedAt, s.ID, pl.now); silent > pl.p.limits.SessionTTL {
 			pl.add(ExpireSession{Session: s.ID, Silent: silent})
 		}
 	}
-	for id := range pl.p.kept { // the order of deletion does not matter
+	for id := range pl.p.renewedAt { // the order of deletion does not matter
 		if !open[id] {
-			delete(pl.p.kept, id)
+			delete(pl.p.renewedAt, id)
 		}
 	}
 }

@@ -18,7 +18,7 @@ type Progress struct {
 
 // Progress returns the totals of the last complete pass, or those of the current pass where they are already higher.
 // running is the number of rebuild tasks in flight.
-func (p *Planner) Progress() (met Progress, running int) {
+func (p *Planner) Progress() (totals Progress, running int) {
 	return p.rebuilds.last.most(&p.rebuilds.pass), p.inFlight[kindRebuild]
 }
 

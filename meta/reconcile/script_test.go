@@ -49,8 +49,8 @@ func TestScripts(t *testing.T) {
 			case "drain":
 				w.must(state.ChangeDevices{Devices: []layout.DeviceID{layout.DeviceID(num(0))}, Change: state.DrainDevice})
 			case "progress":
-				met, running := w.planner.Progress()
-				return fmt.Sprintf("%+v, %d running\n", met, running)
+				totals, running := w.planner.Progress()
+				return fmt.Sprintf("%+v, %d running\n", totals, running)
 			case "remove":
 				w.must(state.RemoveVolume{ID: w.next(), Volume: state.VolumeRef{ID: layout.VolumeID(num(0))}})
 			case "register":

@@ -21,21 +21,21 @@ const envelopeLength = 21
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// seal returns a copy of an entry in its envelope.
-func seal(entry *raft.Log) *raft.Log {
-	sealed := *entry
+// addChecksum returns a copy of an entry in its envelope.
+func addChecksum(entry *raft.Log) *raft.Log {
+	wrapped := *entry
 	e := make([]byte, envelopeLength, envelopeLength+len(entry.Extensions))
 	binary.LittleEndian.PutUint64(e[4:], entry.Term)
 	binary.LittleEndian.PutUint64(e[12:], entry.Index)
 	e[20] = byte(entry.Type)
 	e = append(e, entry.Extensions...)
 	binary.LittleEndian.PutUint32(e, envelopeCRC(e, entry.Data))
-	sealed.Extensions = e
-	return &sealed
+	wrapped.Extensions = e
+	return &wrapped
 }
 
-// unseal verifies an entry that was read at index and removes its envelope.
-func unseal(entry *raft.Log, index uint64) error {
+// verifyChecksum verifies an entry that was read at index and removes its envelope.
+func verifyChecksum(entry *raft.Log, index uint64) error {
 	e := entry.Extensions
 	switch {
 	case len(e) < envelopeLength:
@@ -62,15 +62,15 @@ func corruptEntry(index uint64, what string) error {
 	return errs.New(errs.Corrupt, "", "log entry %d: %s", index, what)
 }
 
-// sealValue prefixes a stable store value with a CRC of its key and the value.
-func sealValue(key, value []byte) []byte {
+// addValueChecksum prefixes a stable store value with a CRC of its key and the value.
+func addValueChecksum(key, value []byte) []byte {
 	b := make([]byte, 4, 4+len(value))
 	b = append(b, value...)
 	binary.LittleEndian.PutUint32(b, crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, value))
 	return b
 }
 
-func unsealValue(key, b []byte) ([]byte, error) {
+func verifyValueChecksum(key, b []byte) ([]byte, error) {
 	if len(b) == 0 {
 		return nil, nil
 	}

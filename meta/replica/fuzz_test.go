@@ -23,23 +23,23 @@ func FuzzEnvelope(f *testing.F) {
 	f.Add(uint64(1), uint64(2), byte(0), []byte("data"), []byte(nil), uint(9))
 	f.Fuzz(func(t *testing.T, index, term uint64, kind byte, data, extensions []byte, bit uint) {
 		raw := raft.Log{Index: index, Term: term, Type: raft.LogType(kind), Data: data, Extensions: bytes.Clone(extensions)}
-		if unseal(&raw, index) == nil && len(extensions) < envelopeLength {
+		if verifyChecksum(&raw, index) == nil && len(extensions) < envelopeLength {
 			t.Fatal("an entry without an envelope is taken")
 		}
 		entry := &raft.Log{Index: index, Term: term, Type: raft.LogType(kind), Data: data, Extensions: extensions}
-		sealed := seal(entry)
-		damaged := *sealed
-		if damaged.Extensions = flip(sealed.Extensions, bit); unseal(&damaged, index) == nil {
+		wrapped := addChecksum(entry)
+		damaged := *wrapped
+		if damaged.Extensions = flip(wrapped.Extensions, bit); verifyChecksum(&damaged, index) == nil {
 			t.Fatalf("bit %d of the envelope flipped is taken", bit)
 		}
-		damaged = *sealed
-		if damaged.Data = flip(data, bit); len(data) > 0 && unseal(&damaged, index) == nil {
+		damaged = *wrapped
+		if damaged.Data = flip(data, bit); len(data) > 0 && verifyChecksum(&damaged, index) == nil {
 			t.Fatalf("bit %d of the data flipped is taken", bit)
 		}
-		if err := unseal(sealed, index); err != nil || !bytes.Equal(sealed.Extensions, extensions) || !bytes.Equal(sealed.Data, data) {
-			t.Fatalf("got %+v, %v", sealed, err)
+		if err := verifyChecksum(wrapped, index); err != nil || !bytes.Equal(wrapped.Extensions, extensions) || !bytes.Equal(wrapped.Data, data) {
+			t.Fatalf("got %+v, %v", wrapped, err)
 		}
-		if value, err := unsealValue(data, sealValue(data, extensions)); err != nil || !bytes.Equal(value, extensions) {
+		if value, err := verifyValueChecksum(data, addValueChecksum(data, extensions)); err != nil || !bytes.Equal(value, extensions) {
 			t.Fatalf("value %x, %v", value, err)
 		}
 	})

@@ -101,8 +101,8 @@ func (g *guard) mark() error {
 	return g.onFirstWrite()
 }
 
-// note records that the log holds a command, if entry is one.
-func (g *guard) note(entry *raft.Log) {
+// recordIfCommand records that the log holds a command, if entry is one.
+func (g *guard) recordIfCommand(entry *raft.Log) {
 	if entry.Type != raft.LogCommand {
 		return
 	}

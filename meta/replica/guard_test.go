@@ -140,7 +140,7 @@ func TestACorruptEntryIsDetectedOnRead(t *testing.T) {
 		"type":            func(l *raft.Log) { l.Type = raft.LogNoop },
 		"crc":             func(l *raft.Log) { l.Extensions[0] ^= 1 },
 		"envelope":        func(l *raft.Log) { l.Extensions = l.Extensions[:4] },
-		"another's place": func(l *raft.Log) { *l = *seal(entry(9, "other")); l.Index = 1 },
+		"another's place": func(l *raft.Log) { *l = *addChecksum(entry(9, "other")); l.Index = 1 },
 	}
 	for name, damage := range damages {
 		t.Run(name, func(t *testing.T) {

@@ -18,12 +18,12 @@ func (g *guard) StoreLog(entry *raft.Log) error { return g.StoreLogs([]*raft.Log
 
 // StoreLogs implements raft.LogStore.
 func (g *guard) StoreLogs(entries []*raft.Log) error {
-	sealed := make([]*raft.Log, len(entries))
+	wrapped := make([]*raft.Log, len(entries))
 	for i, e := range entries {
-		sealed[i] = seal(e)
-		g.note(e)
+		wrapped[i] = addChecksum(e)
+		g.recordIfCommand(e)
 	}
-	return g.write("write the log", func() error { return g.below.StoreLogs(sealed) })
+	return g.write("write the log", func() error { return g.below.StoreLogs(wrapped) })
 }
 
 // DeleteRange implements raft.LogStore.
@@ -32,9 +32,9 @@ func (g *guard) DeleteRange(first, last uint64) error {
 }
 
 // Set implements raft.StableStore. raft panics when it can't write a term, so on failure Set exits raft's goroutine
-// instead, as checked does.
+// instead, as failOnReadError does.
 func (g *guard) Set(key, value []byte) error {
-	err := g.write("write term and vote", func() error { return g.below.Set(key, sealValue(key, value)) })
+	err := g.write("write term and vote", func() error { return g.below.Set(key, addValueChecksum(key, value)) })
 	if err != nil && g.running.Load() {
 		runtime.Goexit()
 	}
@@ -57,8 +57,8 @@ func (g *guard) Get(key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	value, err := unsealValue(key, b)
-	return value, g.checked(err)
+	value, err := verifyValueChecksum(key, b)
+	return value, g.failOnReadError(err)
 }
 
 // GetUint64 implements raft.StableStore. It returns 0 for a missing key.
@@ -68,7 +68,7 @@ func (g *guard) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(b) != 8 {
-		return 0, g.checked(errs.New(errs.Corrupt, "", "stable value %q has %d bytes", key, len(b)))
+		return 0, g.failOnReadError(errs.New(errs.Corrupt, "", "stable value %q has %d bytes", key, len(b)))
 	}
 	return binary.LittleEndian.Uint64(b), nil
 }
@@ -80,14 +80,15 @@ func (g *guard) GetLog(index uint64, entry *raft.Log) error {
 		return err
 	}
 	if err == nil {
-		err = unseal(entry, index)
+		err = verifyChecksum(entry, index)
 	}
-	return g.checked(err)
+	return g.failOnReadError(err)
 }
 
-// checked latches a read error. raft panics when it can't read an entry that it must apply. checked exits raft's
-// goroutine instead, so that the process ends with the typed error that was passed to fatal.
-func (g *guard) checked(err error) error {
+// failOnReadError latches a read error. raft panics when it can't read an entry that it must apply.
+// failOnReadError exits raft's goroutine instead, so that the process ends with the typed error that was
+// passed to fatal.
+func (g *guard) failOnReadError(err error) error {
 	if err == nil {
 		return nil
 	}

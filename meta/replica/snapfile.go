@@ -154,7 +154,7 @@ func (k *sink) Close() error {
 		return k.failed
 	}
 	k.ended = true
-	k.failed = k.seal()
+	k.failed = k.flushAndSync()
 	if err := k.file.Close(); k.failed == nil {
 		k.failed = err
 	}
@@ -164,7 +164,7 @@ func (k *sink) Close() error {
 	return errs.Wrap(k.failed, "write snapshot %s", k.id)
 }
 
-func (k *sink) seal() error {
+func (k *sink) flushAndSync() error {
 	if k.failed != nil {
 		return k.failed
 	}

@@ -156,7 +156,7 @@ func (d *disk) check() error {
 		if err := d.guard.GetLog(i, &entry); err != nil {
 			return unreadable(err, errs.KindOf(err), "read the log")
 		}
-		d.guard.note(&entry)
+		d.guard.recordIfCommand(&entry)
 		if entry.Type == raft.LogConfiguration {
 			d.known = addressesOf(raft.DecodeConfiguration(entry.Data))
 		}
@@ -212,7 +212,7 @@ func (d *disk) halfFormed() (bool, error) {
 		return false, err
 	}
 	d.guard.hadState = false
-	return true, d.guard.below.Set(key, sealValue(key, make([]byte, 8)))
+	return true, d.guard.below.Set(key, addValueChecksum(key, make([]byte, 8)))
 }
 
 func addressesOf(c raft.Configuration) (list []string) {

@@ -33,15 +33,15 @@ var reports = map[string]bool{
 // CallOptions returns dial options that add this program's version and the intended cell to every call.
 func CallOptions(cell func() uint64) []grpc.DialOption {
 	unary := func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-		return invoke(forCell(named(ctx), cell()), method, req, reply, conn, opts...)
+		return invoke(forCell(withWireVersion(ctx), cell()), method, req, reply, conn, opts...)
 	}
 	stream := func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, begin grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-		return begin(forCell(named(ctx), cell()), desc, conn, method, opts...)
+		return begin(forCell(withWireVersion(ctx), cell()), desc, conn, method, opts...)
 	}
 	return []grpc.DialOption{grpc.WithChainUnaryInterceptor(unary), grpc.WithChainStreamInterceptor(stream)}
 }
 
-func named(ctx context.Context) context.Context {
+func withWireVersion(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, wireKey, strconv.Itoa(WireVersion))
 }
 

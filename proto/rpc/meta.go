@@ -55,7 +55,7 @@ type Meta struct {
 // NewMeta does not wait for a connection. It returns InvalidArgument if addresses is malformed.
 func NewMeta(addresses string, policy network.Policy) (*Meta, error) {
 	if discovery.IsURL(addresses) {
-		return followed(addresses, policy)
+		return newEtcdMeta(addresses, policy)
 	}
 	var list []string
 	for _, a := range strings.Split(addresses, ",") {
@@ -76,8 +76,8 @@ func NewMeta(addresses string, policy network.Policy) (*Meta, error) {
 	return &Meta{pool: NewPool(policy), static: list}, nil
 }
 
-// followed returns a Meta that gets its addresses from etcd.
-func followed(url string, policy network.Policy) (*Meta, error) {
+// newEtcdMeta returns a Meta that gets its addresses from etcd.
+func newEtcdMeta(url string, policy network.Policy) (*Meta, error) {
 	a, err := discovery.Parse(url)
 	if err != nil {
 		return nil, err
@@ -160,7 +160,7 @@ func (m *Meta) do(ctx context.Context, attempt time.Duration, call connCall) err
 			tried.note(addr, err)
 		}
 		m.failed(begun, tried)
-		addresses = m.again(addresses, tries)
+		addresses = m.nextAddresses(addresses, tries)
 		next := leaderOf(err)
 		if next == "" || next == addr {
 			next = after(addresses, addr)
@@ -193,8 +193,9 @@ func (m *Meta) first(addresses []string) string {
 	return m.leader
 }
 
-// again returns the addresses for the next attempt. After a whole round has failed, it queries etcd again.
-func (m *Meta) again(addresses []string, tries int) []string {
+// nextAddresses returns the addresses for the next attempt. After a whole round has failed, it queries etcd
+// again.
+func (m *Meta) nextAddresses(addresses []string, tries int) []string {
 	if m.follower == nil {
 		return union(m.static, m.Known())
 	}

@@ -39,7 +39,7 @@ func (c *conn) ReadInline(wake <-chan struct{}) {
 	}
 	for len(wake) == 0 {
 		if err := c.readFrame(); err != nil && err != errWoken {
-			c.fail(lost(c.addr, err))
+			c.fail(connectionLost(c.addr, err))
 			break
 		}
 	}
@@ -87,13 +87,13 @@ func (c *conn) await() {
 	if !parks {
 		return
 	}
-	look := time.NewTicker(parkInterval)
-	defer look.Stop()
+	ticker := time.NewTicker(parkInterval)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-c.resume:
 			return
-		case <-look.C:
+		case <-ticker.C:
 		}
 		if c.quiet() {
 			return

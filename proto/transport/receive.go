@@ -55,13 +55,13 @@ func (c *conn) read() {
 	for {
 		c.await()
 		if err := c.readFrame(); err != nil && err != errWoken {
-			c.fail(lost(c.addr, err))
+			c.fail(connectionLost(c.addr, err))
 			break
 		}
 	}
 	c.recv.release()
 	c.route.closed()
-	c.sweep()
+	c.failAllCalls()
 }
 
 // readFrame reads one reply and completes its call. After errWoken, the next call resumes where it stopped, on any
@@ -209,9 +209,9 @@ func (c *conn) end(call *Call) {
 	c.mu.Unlock()
 }
 
-// sweep fails every call. The reader runs it last, when nothing more can be submitted or written. It takes the
-// calls one by one, so that a Done may cancel others.
-func (c *conn) sweep() {
+// failAllCalls fails every call. The reader runs it last, when nothing more can be submitted or written. It
+// takes the calls one by one, so that a Done may cancel others.
+func (c *conn) failAllCalls() {
 	c.send.mu.Lock()
 	c.mu.Lock()
 	c.queue, c.send.batch = nil, nil

@@ -41,13 +41,13 @@ func (c *conn) write(ticket uint64) {
 	s.writes, s.state = 0, sendBlocked
 	if c.link.direct() {
 		if err := c.link.send(c.tryStep); err != nil {
-			c.fail(lost(c.addr, err))
+			c.fail(connectionLost(c.addr, err))
 			return
 		}
 	}
 	switch c.outcome(ticket) {
 	case sendFailed:
-		c.fail(lost(c.addr, s.err))
+		c.fail(connectionLost(c.addr, s.err))
 	case sendMore, sendBlocked:
 		c.handOver(ticket)
 	}
@@ -78,7 +78,7 @@ func (c *conn) handOver(ticket uint64) {
 			err = c.send.err
 		}
 		if err != nil {
-			c.fail(lost(c.addr, err))
+			c.fail(connectionLost(c.addr, err))
 		}
 	})
 }
@@ -186,7 +186,7 @@ func drop(list []*flight, f *flight) []*flight {
 	return list
 }
 
-// lost returns the error for a broken connection.
-func lost(addr string, err error) error {
+// connectionLost returns the error for a broken connection.
+func connectionLost(addr string, err error) error {
 	return errs.As(err, errs.Unavailable, "connection to %s", addr)
 }

@@ -118,15 +118,15 @@ func (rp *Reporter) Server(view *state.View, srv *state.Server) *pb.Server {
 }
 
 // drained reports whether a server's drain is done: none of its devices holds or takes a shard.
-func drained(view *state.View, srv *state.Server) (wished bool) {
+func drained(view *state.View, srv *state.Server) (requested bool) {
 	for _, id := range srv.Devices {
 		d, _ := view.Device(id)
 		if !view.Empty(id) || d.Wish == state.WishNone {
 			return false
 		}
-		wished = wished || d.Wish == state.WishDrained
+		requested = requested || d.Wish == state.WishDrained
 	}
-	return wished
+	return requested
 }
 
 // replaced reports whether a device was removed for good and all its shards have left it.

@@ -32,9 +32,9 @@ func (rp *Reporter) Rebuilds(view *state.View) *pb.RebuildStatusReply {
 func (rp *Reporter) rebuildProgress() *pb.RebuildStatusReply {
 	r := &pb.RebuildStatusReply{RebuildAfterMs: uint64(rp.Timing.RebuildAfter.Milliseconds())}
 	rp.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
-		met, running := p.Progress()
-		r.LostShards, r.LostBytes, r.MovingShards, r.MovingBytes = uint64(met.Shards), met.Bytes, uint64(met.Moving), met.MoveBytes
-		r.AtRisk, r.Lacking, r.Homeless, r.Running = uint64(met.AtRisk), uint64(met.Lacking), uint64(met.Homeless), uint64(running)
+		totals, running := p.Progress()
+		r.LostShards, r.LostBytes, r.MovingShards, r.MovingBytes = uint64(totals.Shards), totals.Bytes, uint64(totals.Moving), totals.MoveBytes
+		r.AtRisk, r.Lacking, r.Homeless, r.Running = uint64(totals.AtRisk), uint64(totals.Lacking), uint64(totals.Homeless), uint64(running)
 	})
 	var left, inFlight uint64
 	if shards := r.LostShards + r.MovingShards; shards > 0 {

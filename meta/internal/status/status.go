@@ -228,8 +228,8 @@ func (rp *Reporter) checkDevices(view *state.View, loss bool, c *conditions) {
 // unplaceable counts the segments with a shard for which the planner finds no device.
 func (rp *Reporter) unplaceable() (n int) {
 	rp.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
-		met, _ := p.Progress()
-		n = met.Homeless
+		totals, _ := p.Progress()
+		n = totals.Homeless
 	})
 	return n
 }

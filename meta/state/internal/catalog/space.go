@@ -54,7 +54,7 @@ func (v *View) Frees(f *Frozen) (now, later uint64) {
 	if v.t.InUse(f.ID) {
 		return 0, 0
 	}
-	now = v.Holds(f) + v.heldBelow(f)
+	now = v.Holds(f) + v.heldByAncestors(f)
 	newest, of := v.t.Newest(f.Volume), layout.Seq(0)
 	vol, ok := v.t.Volumes.Get(f.Volume)
 	if !ok || vol.Purged || newest == nil || newest.ID != f.ID {
@@ -66,10 +66,10 @@ func (v *View) Frees(f *Frozen) (now, later uint64) {
 	return now, v.uncleaned(vol, of, f.Seq)
 }
 
-// heldBelow returns the bytes held by the hidden (removed but still needed) ancestors of f that would be
+// heldByAncestors returns the bytes held by the hidden (removed but still needed) ancestors of f that would be
 // deleted with f. If f is the only snapshot of a purged branch, removing it also releases the branch's
 // origin.
-func (v *View) heldBelow(f *Frozen) uint64 {
+func (v *View) heldByAncestors(f *Frozen) uint64 {
 	branch, ok := v.t.Volumes.Get(f.Volume)
 	if !ok || !branch.Purged || v.t.newestExcept(f.Volume, f.ID) != nil {
 		return 0
@@ -81,7 +81,7 @@ func (v *View) heldBelow(f *Frozen) uint64 {
 	if branches, isRead := v.StandOn(origin.ID); isRead || len(branches) > 1 {
 		return 0
 	}
-	return v.Holds(origin) + v.heldBelow(origin)
+	return v.Holds(origin) + v.heldByAncestors(origin)
 }
 
 // Holds returns the bytes, including parity, that f needs and that neither the head nor another snapshot of
