@@ -233,7 +233,7 @@ func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err err
 	return min(max(interval, shortestInterval), longestInterval), err
 }
 
-// probe triggers a probe of each device that the leader suspects of being slow.
+// probe raises the probe rate of each device that the leader suspects of being slow.
 func (s *Server) probe(ids []uint64) {
 	for _, p := range s.probers {
 		if slices.Contains(ids, uint64(p.device.store.Superblock().Device)) {

@@ -24,7 +24,7 @@ const promotionTimeout = 2 * time.Minute
 
 const promoteHelp = `Make the replicas that match a pattern writable, each with the content of its newest step, and end the
 standbys within that pattern. A step that has not fully arrived is dropped. The command needs neither
-the store nor the other cell, and prints the moment to which each replica returns. It names
+the store nor the other cell, and prints the recovery point of each replica. It names
 any newer archive that it knows of, which the replica then never gets. It also reports why a replica was
 failing, and which of its tags and checkpoints the source has removed. Neither changes the exit code.
 
@@ -106,7 +106,7 @@ func (a *app) reportPromotion(op string, before, promoted standbys.List) error {
 	left := slices.DeleteFunc(slices.Clone(replicas), func(r standbys.Replica) bool { return r.State == standbypb.ReplicaPromoted })
 	if len(left) > 0 {
 		return errs.New(errs.Conflict, op, "%d of %s could not be promoted, such as %s", len(left), layout.CountText(len(replicas), "replica", "replicas"), left[0].Name).
-			WithHint("the cell finishes those that are promoting by itself; get one without a step from the store with `strake archive restore --as`")
+			WithHint("the cell finishes those that are promoting by itself; if a replica has no step, restore it from the store with `strake archive restore --as`")
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func printPromotion(w io.Writer, list standbys.List) {
 			age := max(time.Since(r.Moment), 0).Truncate(time.Second)
 			fmt.Fprintf(w, "promoted the %s %s: it is as of %s UTC, %s ago (%s)\n", kindText(r.Kind), r.Name, timeText(r.Moment), age, r.Step)
 		case isPromoting(r):
-			fmt.Fprintf(w, "%s is still returning to %s; see `strake status`\n", r.Name, r.Step)
+			fmt.Fprintf(w, "%s is still rolling back to %s; see `strake status`\n", r.Name, r.Step)
 		case list.HasNothingToCopy(r):
 			fmt.Fprintf(w, "%s has nothing to promote\n", r.Name)
 		default:
