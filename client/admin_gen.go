@@ -19,8 +19,8 @@ import (
 //		// Overcommit is set.
 //		Size int64
 //		// K and M are the data and parity shards of its segments: 1 <= K <= 16,
-//		// 1 <= M <= 4, K+M at most the cell's servers. Both 0: the widest of 4+2,
-//		// 2+2, 2+1, 1+1 that the cell holds.
+//		// 1 <= M <= 4, K+M at most the cell's servers. If both are 0, the volume gets the widest of 4+2, 2+2,
+//		// 2+1 and 1+1 that fits the cell.
 //		K, M int
 //		// Class is the default QoS class by name; "" is training.
 //		Class string
@@ -73,20 +73,21 @@ type VolumeOptions = admin.VolumeOptions
 //		GuaranteedBytes uint64
 //		// EmergencyUntil is set while it may use the emergency reserve.
 //		EmergencyUntil time.Time
-//		// Health is healthy, degraded, at-risk or lost, by the worst segment that it or its snapshots
-//		// need. It is empty if the call does not determine it; Cell.Volume and Volumes do.
+//		// Health is healthy, degraded, at-risk or lost, according to the worst segment that the volume or its
+//		// snapshots need. Cell.Volume and Volumes set it; other calls may leave it empty.
 //		Health string
-//		// FamilyID is the first ID that it had, which no rollback changes. It is 0 from a cell of a release before 0.4.0.
+//		// FamilyID is the first ID that the volume had, which no rollback changes. It is 0 if the cell runs a
+//		// release before 0.4.0.
 //		FamilyID uint64
 //		// Limit is the rate limit that SetVolumeQoS has set.
 //		Limit Rate
 //		// FileSystem reports that the volume represents a file system. Size, StoredBytes, ReservedBytes and Health then
 //		// describe the whole file system.
 //		FileSystem bool
-//		// ReshapeBytes is what it and its snapshots still store in a former geometry, with parity.
+//		// ReshapeBytes is how much the volume and its snapshots still store in a former geometry, with parity.
 //		ReshapeBytes uint64
 //		// WaitsFor says why a change of its geometry or tier cannot finish; advice follows after a newline.
-//		// Only Cell.Volume sets it, and the next three.
+//		// Only Cell.Volume sets this field and the next three.
 //		WaitsFor string
 //		// Tolerance is how many server failures the weakest segment that it reads can survive. It is below M while data has
 //		// a former geometry, or if data that it shares with its origin has fewer parity shards.
@@ -148,14 +149,15 @@ func (c Cell) ResizeVolumeWith(ctx context.Context, name string, o ResizeOptions
 	return c.Client.ResizeVolumeWith(ctx, name, o)
 }
 
-// ReserveSpace guarantees a volume the space for its whole size, or ends that. Errors:
+// ReserveSpace guarantees a volume the space for its whole size, or withdraws the guarantee. Errors:
 // ErrNotFound, ErrNoSpace if the tier or the tenant's quota has too little.
 func (c Cell) ReserveSpace(ctx context.Context, name string, reserve bool) (VolumeInfo, error) {
 	return c.Client.ReserveSpace(ctx, name, reserve)
 }
 
-// RenameVolume gives a volume or a file system another name within its tenant. Snapshots, tags, shares and its policy
-// follow, and readers that have it open continue. Archives keep the old name.
+// RenameVolume gives a volume or a file system another name within its tenant. Its snapshots, tags, shares
+// and policy move to the new name, and readers that have it open are not interrupted. Archives keep the old
+// name.
 //
 // Errors: ErrNotFound, ErrExists, ErrLeaseHeld (it has a writer), ErrBusy (it is mounted, has an evicted tag, or
 // belongs to Kubernetes).
@@ -295,7 +297,7 @@ func (c Cell) SharedTags(ctx context.Context) (list []SharedTag, err error) {
 	return c.Client.SharedTags(ctx)
 }
 
-// StagingStatus says how the cell's copy of an evicted tag stands.
+// StagingStatus describes the progress of copying an evicted tag back into the cell.
 //
 //	type StagingStatus struct {
 //		Ready   bool   // the tag is on flash
@@ -310,7 +312,8 @@ func (c Cell) RequestStaging(ctx context.Context, name string) (StagingStatus, e
 	return c.Client.RequestStaging(ctx, name)
 }
 
-// Staging reports on a request. If the cell has given it up, it returns that error.
+// Staging returns the status of a request made with RequestStaging. If the cell has abandoned the request,
+// Staging returns the error that ended it.
 func (c Cell) Staging(ctx context.Context, name string) (StagingStatus, error) {
 	return c.Client.Staging(ctx, name)
 }
@@ -323,7 +326,7 @@ func (c Cell) Staging(ctx context.Context, name string) (StagingStatus, error) {
 //		Class      string
 //		Tier       string
 //		Overcommit bool
-//		// Cache makes it remove its oldest files when it is full.
+//		// Cache makes the file system remove its oldest files when it is full.
 //		Cache bool
 //	}
 type FileSystemOptions = admin.FileSystemOptions
@@ -342,7 +345,8 @@ type FileSystemOptions = admin.FileSystemOptions
 //		Snapshots   uint64
 //		StoredBytes uint64 // in sealed segments, with parity, snapshots and garbage
 //		Health      string // as in VolumeInfo
-//		// Format is 2 if it can hold hard links, pipes, sockets and extended attributes, and otherwise 1.
+//		// Format is 2 if the file system can hold hard links, pipes, sockets and extended attributes, and
+//		// otherwise 1.
 //		Format int
 //		// State is serving, starting, restoring, standby or failing. The fields below are those of the name server's last report.
 //		State     string
@@ -358,7 +362,7 @@ type FileSystemInfo = admin.FileSystemInfo
 //
 //	type RemoveFileSystemOptions struct {
 //		Now   bool // free its space at once, instead of keeping it for UndeleteVolume
-//		Force bool // even while nodes have it open, whose calls then fail
+//		Force bool // remove it even while nodes have it open; their calls then fail
 //	}
 type RemoveFileSystemOptions = admin.RemoveFileSystemOptions
 
@@ -405,10 +409,10 @@ type Rate = admin.Rate
 //		// Target is the latency target for one request at a device while the class is in use; 0 means none.
 //		Target   time.Duration
 //		SLO      time.Duration
-//		SLOBytes int64  // the SLO applies to requests up to this size; 0: any size
+//		SLOBytes int64  // the SLO applies to requests up to this size; 0 means any size
 //		Changed  uint64 // the version of these settings; 0 for the built-in ones
-//		DSCP     uint32 // marks the packets of its data connections, 0 to 63; 0: unmarked
-//		Enforce  bool   // classes of lower weight are slowed to keep the SLO
+//		DSCP     uint32 // marks the packets of its data connections, 0 to 63; 0 means unmarked
+//		Enforce  bool   // classes of lower weight are throttled to meet the SLO
 //	}
 type Class = admin.Class
 
@@ -422,17 +426,19 @@ func (c Cell) Classes(ctx context.Context) ([]Class, error) {
 	return c.Client.Classes(ctx)
 }
 
-// QoSChange sets the settings of a volume that are not empty or nil.
+// QoSChange holds changes to a volume's QoS settings. Fields that are empty or nil leave a setting unchanged.
 //
 //	type QoSChange struct {
 //		Class string // for the handles that were opened without one
-//		// The limits are per second, for the reads and writes of all clients together. 0 removes one.
+//		// The limits are per second, for the reads and writes of all clients together. A value of 0 removes the
+//		// limit.
 //		LimitBytes, LimitOps *int64
 //	}
 type QoSChange = admin.QoSChange
 
-// SetVolumeQoS changes the class and the rate limit of a volume and its snapshots. Open handles follow within a
-// second. Errors: ErrNotFound, ErrInvalidArgument, ErrPermissionDenied if the tenant may not use the class.
+// SetVolumeQoS changes the class and the rate limit of a volume and its snapshots. Open handles pick up the
+// change within a second. Errors: ErrNotFound, ErrInvalidArgument, ErrPermissionDenied if the tenant may
+// not use the class.
 func (c Cell) SetVolumeQoS(ctx context.Context, name string, change QoSChange) (VolumeInfo, error) {
 	return c.Client.SetVolumeQoS(ctx, name, change)
 }
@@ -444,7 +450,7 @@ func (c Cell) SetVolumeQoS(ctx context.Context, name string, change QoSChange) (
 //		ID     uint64
 //		Job    string
 //		Class  string
-//		Tenant string // "" is the tenant default
+//		Tenant string // "" means the tenant named default
 //		Rate   Rate
 //		TTL    time.Duration
 //		Left   time.Duration // until it expires
@@ -539,18 +545,20 @@ func (c Cell) Reservations(ctx context.Context, job string) ([]Reservation, Capa
 //		Problems         []string     // each makes the cell unhealthy; advice follows after a newline
 //		Warnings         []string     // the same form; they do not affect Health
 //		Tiers            []TierStatus // empty while all devices are hot
-//		// Tenant is set for a confined caller. Volumes, segments, and used and reserved bytes are then its own.
+//		// Tenant is set for a caller that is confined to a tenant. The volumes, segments, and used and reserved
+//		// bytes are then those of that tenant.
 //		Tenant string
 //		// RDMA is nil if no chunk server or client asks for RDMA.
 //		RDMA *RDMAStatus
 //		// GuaranteedBytes is the space set aside for volumes with reserved space. ReservedBytes, in contrast, is the space
 //		// that open segments may still use.
 //		GuaranteedBytes uint64
-//		// LiveBytes is what the volumes of the hot tier store, with parity and without garbage. Up to
-//		// OverwriteLimitBytes of it, overwrites continue with any one server down.
+//		// LiveBytes is what the volumes of the hot tier store, with parity and without garbage. As long as it
+//		// is at most OverwriteLimitBytes, overwrites can continue with any one server down.
 //		LiveBytes           uint64
 //		OverwriteLimitBytes uint64
-//		// Overwrites says that in words, for all tiers. It is empty for a confined caller, and in a cell of one server.
+//		// Overwrites describes the overwrite limit in words, for all tiers. It is empty for a confined caller,
+//		// and in a cell of one server.
 //		Overwrites string
 //		// FormatLevel numbers the formats that the cell may store. It and the fields below are zero for a
 //		// confined caller, and while the metadata leader runs a release before 0.5.0.
@@ -569,13 +577,15 @@ func (c Cell) Reservations(ctx context.Context, job string) ([]Reservation, Capa
 //		// DataBytes and RoomBytes are zero, while the metadata leader runs a release before 0.5.0.
 //		RoomGeometry string
 //		// CanLose holds, for each level, how many arbitrary failure domains can be lost now without making data unreadable.
-//		// Its keys are "server", and those of "zone", "rack" and "host" into which the cell is divided. It is empty for a
-//		// confined caller, in a cell without data, while a large cell is being surveyed, and before release 0.6.0.
+//		// Its keys are "server", plus each of "zone", "rack" and "host" into which the cell is divided. It is
+//		// empty for a confined caller, in a cell without data, while a large cell is being surveyed, and before
+//		// release 0.6.0.
 //		CanLose map[string]uint32
-//		// CanLoseText says that in words, such as "any 1 rack, or any 2 servers".
+//		// CanLoseText describes CanLose in words, such as "any 1 rack, or any 2 servers".
 //		CanLoseText string
-//		// MetadataCovered says whether the metadata majority survives the loss of one domain of the widest such
-//		// level, or else of one host: "yes", "no" or "unknown". MetadataCoverText says that in words.
+//		// MetadataCovered says whether the metadata majority survives the loss of one domain of the widest
+//		// level in CanLose, or else of one host: "yes", "no" or "unknown". MetadataCoverText describes the same
+//		// in words.
 //		MetadataCovered   string
 //		MetadataCoverText string
 //		// ShardsWithoutHashes counts the shards that were written before the cell was finalized, and to which a scrub has
