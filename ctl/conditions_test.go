@@ -121,6 +121,9 @@ func TestOneHostAndASharedFileSystemAreWarnings(t *testing.T) {
 		c.exports("strake_cell_conditions", "single_host", 1)
 		c.exports("strake_cell_conditions", "shared_file_system", 1)
 		c.exports("strake_cell_health", "", 0)
+		for _, absent := range []string{"bad_parity", "server_replaced", "shards_share_host"} {
+			c.exports("strake_cell_conditions", absent, 0)
+		}
 
 		disk, err := vfs.MountOf(c.dirs[0])
 		must(t, err)

@@ -111,7 +111,7 @@ func (rp *Reporter) checkCrowded(c *conditions) {
 	var n int
 	rp.Planner.With(func(p *reconcile.Planner, _ time.Duration) { n = p.Crowded() })
 	if n > 0 {
-		c.warning("shards_share_host", "%s on the same host as another shard of the same segment, so losing that host would lose both"+
+		c.warning(kindSharedHost, "%s on the same host as another shard of the same segment, so losing that host would lose both"+
 			"\nthey are moved apart automatically once a host without a shard of that segment is up and has room", layout.CountText(n, "shard is", "shards are"))
 	}
 }

@@ -3,67 +3,71 @@ package status
 import "fmt"
 
 // Kinds of conditions. Alert rules name them, so they do not change.
-const (
-	kindLost                  = "segments_lost"
-	kindAtRisk                = "segments_at_risk"
-	kindDegraded              = "segments_degraded"
-	kindBadShards             = "bad_shards"
-	kindBadParity             = "bad_parity"
-	kindRebuildStuck          = "rebuild_stuck"
-	kindRecoveryBlocked       = "recovery_blocked"
-	kindWritesBlocked         = "writes_blocked"
-	kindNoSpace               = "no_space"
-	kindDeviceFull            = "device_full"
-	kindMemberDown            = "metadata_server_down"
-	kindMemberBehind          = "metadata_server_behind"
-	kindServerDown            = "server_down"
-	kindServerRejected        = "server_rejected"
-	kindServerUnreachable     = "server_unreachable"
-	kindLinkFaulty            = "link_faulty"
-	kindPathsBlocked          = "paths_blocked"
-	kindDeviceFailed          = "device_failed"
-	kindDeviceSlow            = "device_slow"
-	kindDeviceCopied          = "device_copied"
-	kindDeviceRefusing        = "device_refusing"
-	kindDeviceUnused          = "device_unused"
-	kindBackupFailing         = "backup_failing"
-	kindNameServerDown        = "name_server_down"
-	kindHostLoss              = "host_loss"
-	kindUnsupportedFileSystem = "unsupported_file_system"
-
-	kindWritesSlowed       = "writes_slowed"
-	kindOutageBlocksWrites = "outage_blocks_writes"
-	kindEmergencyReserve   = "emergency_reserve"
-	kindServerReplaced     = "server_replaced"
-	kindPolicyIncomplete   = "policy_incomplete"
-	kindStandbyBehind      = "standby_behind"
-	kindFilesNearlyFull    = "files_nearly_full"
-	kindFilesUnchecked     = "files_unchecked"
-	kindLocksNotShared     = "locks_not_shared"
-	kindNamesUnreachable   = "name_server_unreachable"
-	kindStoreUnreachable   = "store_unreachable"
-	kindUpgradeUnfinished  = "upgrade_unfinished"
-	kindHashesMissing      = "hashes_missing"
-	kindNoServers          = "no_servers"
-	kindNoRDMA             = "no_rdma"
-	kindRDMAFallback       = "rdma_fallback"
-	kindConnectionLimit    = "connection_limit"
-	kindServerPausing      = "server_pausing"
-	kindDomainLoss         = "domain_loss"
-	kindSingleHost         = "single_host"
-	kindSharedFileSystem   = "shared_file_system"
-	kindUntestedFileSystem = "untested_file_system"
-)
-
-// problemKinds and warningKinds are exported as metrics even while their count is 0.
 var (
-	problemKinds = []string{kindLost, kindAtRisk, kindDegraded, kindBadShards, kindRebuildStuck, kindRecoveryBlocked, kindWritesBlocked,
-		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable, kindLinkFaulty, kindPathsBlocked,
-		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing, kindNameServerDown}
-	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete,
-		kindFilesNearlyFull, kindFilesUnchecked, kindLocksNotShared, kindNoRDMA, kindRDMAFallback, kindConnectionLimit, kindOutageBlocksWrites, kindStandbyBehind, kindUpgradeUnfinished,
-		kindNamesUnreachable, kindStoreUnreachable, kindDomainLoss, kindHashesMissing, kindServerPausing}
+	kindLost                  = problemKind("segments_lost")
+	kindAtRisk                = problemKind("segments_at_risk")
+	kindDegraded              = problemKind("segments_degraded")
+	kindBadShards             = problemKind("bad_shards")
+	kindBadParity             = problemKind("bad_parity")
+	kindRebuildStuck          = problemKind("rebuild_stuck")
+	kindRecoveryBlocked       = problemKind("recovery_blocked")
+	kindWritesBlocked         = problemKind("writes_blocked")
+	kindNoSpace               = problemKind("no_space")
+	kindDeviceFull            = problemKind("device_full")
+	kindMemberDown            = problemKind("metadata_server_down")
+	kindMemberBehind          = problemKind("metadata_server_behind")
+	kindServerDown            = problemKind("server_down")
+	kindServerRejected        = problemKind("server_rejected")
+	kindServerUnreachable     = problemKind("server_unreachable")
+	kindLinkFaulty            = problemKind("link_faulty")
+	kindPathsBlocked          = problemKind("paths_blocked")
+	kindDeviceFailed          = problemKind("device_failed")
+	kindDeviceSlow            = problemKind("device_slow")
+	kindDeviceCopied          = problemKind("device_copied")
+	kindDeviceRefusing        = problemKind("device_refusing")
+	kindDeviceUnused          = problemKind("device_unused")
+	kindBackupFailing         = problemKind("backup_failing")
+	kindNameServerDown        = problemKind("name_server_down")
+	kindHostLoss              = problemKind("host_loss")
+	kindUnsupportedFileSystem = problemKind("unsupported_file_system")
+
+	kindWritesSlowed       = warningKind("writes_slowed")
+	kindOutageBlocksWrites = warningKind("outage_blocks_writes")
+	kindEmergencyReserve   = warningKind("emergency_reserve")
+	kindServerReplaced     = warningKind("server_replaced")
+	kindPolicyIncomplete   = warningKind("policy_incomplete")
+	kindStandbyBehind      = warningKind("standby_behind")
+	kindFilesNearlyFull    = warningKind("files_nearly_full")
+	kindFilesUnchecked     = warningKind("files_unchecked")
+	kindLocksNotShared     = warningKind("locks_not_shared")
+	kindNamesUnreachable   = warningKind("name_server_unreachable")
+	kindStoreUnreachable   = warningKind("store_unreachable")
+	kindUpgradeUnfinished  = warningKind("upgrade_unfinished")
+	kindHashesMissing      = warningKind("hashes_missing")
+	kindNoServers          = warningKind("no_servers")
+	kindNoRDMA             = warningKind("no_rdma")
+	kindRDMAFallback       = warningKind("rdma_fallback")
+	kindConnectionLimit    = warningKind("connection_limit")
+	kindServerPausing      = warningKind("server_pausing")
+	kindDomainLoss         = warningKind("domain_loss")
+	kindSingleHost         = warningKind("single_host")
+	kindSharedFileSystem   = warningKind("shared_file_system")
+	kindUntestedFileSystem = warningKind("untested_file_system")
+	kindSharedHost         = warningKind("shards_share_host")
 )
+
+// problemKinds and warningKinds list every kind above. Each is exported as a metric even while its count is 0.
+var problemKinds, warningKinds []string
+
+func problemKind(name string) string {
+	problemKinds = append(problemKinds, name)
+	return name
+}
+
+func warningKind(name string) string {
+	warningKinds = append(warningKinds, name)
+	return name
+}
 
 // conditions collects what is wrong with a cell, for status and for the metrics.
 // A sentence may be followed by a newline and what to do about it.
