@@ -195,7 +195,7 @@ func (s *Sim) unsettled() (what string) {
 		g, _ := v.Segment(id)
 		what += fmt.Sprintf(" segment %d lacks shards (%v, lost %b:%s)", id, g.State, g.Lost, s.places(&g))
 	}
-	what += s.strayText()
+	what += s.orphanText()
 	if g := s.leftoverVolume(); g != nil {
 		what += fmt.Sprintf(" volume %d lingers", g.ID)
 	}

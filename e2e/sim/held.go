@@ -8,8 +8,8 @@ import (
 	"strake/meta/state"
 )
 
-// checkHeld checks that a cleaned volume stores hardly more than the blocks to which it and its
-// snapshots refer. It leaves out the segments that a snapshot with a clone or a reader holds.
+// checkHeld checks that a cleaned volume uses little more space than the blocks to which it and its
+// snapshots refer. It ignores the segments of a snapshot that has a clone or is open for reading.
 func (s *Sim) checkHeld(x *workload.Script, h *oracle.History) {
 	view := s.meta.view()
 	var inUse []*state.Frozen

@@ -135,9 +135,9 @@ func (s *Sim) lacksServers(id layout.SegmentID) bool {
 	return ok && s.meta.view().Needed(&g) && alive < g.Geometry.Shards()
 }
 
-// strayText describes the first shard that no segment places where it is.
-func (s *Sim) strayText() (text string) {
-	s.eachStray(func(c *chunkServer, st store.Stat) {
+// orphanText describes the first stored shard that matches no placement in the metadata.
+func (s *Sim) orphanText() (text string) {
+	s.eachOrphan(func(c *chunkServer, st store.Stat) {
 		if g, _ := s.meta.view().Segment(st.Ref.Segment); text == "" {
 			text = fmt.Sprintf(" server %d, device %d has shard %v of generation %d (%v), busy %v; segment %v, lost %b:%s",
 				c.id, c.device, st.Ref.ShardKey, st.Ref.Generation, st.State, c.busy[st.Ref.ShardKey], g.State, g.Lost, s.places(&g))
@@ -146,13 +146,13 @@ func (s *Sim) strayText() (text string) {
 	return text
 }
 
-// strays counts shards on devices that no segment places there.
-func (s *Sim) strays() (n int) {
-	s.eachStray(func(*chunkServer, store.Stat) { n++ })
+// countOrphans counts the stored shards that match no placement in the metadata.
+func (s *Sim) countOrphans() (n int) {
+	s.eachOrphan(func(*chunkServer, store.Stat) { n++ })
 	return n
 }
 
-func (s *Sim) eachStray(visit func(*chunkServer, store.Stat)) {
+func (s *Sim) eachOrphan(visit func(*chunkServer, store.Stat)) {
 	v := s.meta.view()
 	for _, c := range s.chunks {
 		if c.store == nil || c.lost {

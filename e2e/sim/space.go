@@ -20,7 +20,7 @@ func (s *Sim) settled() bool {
 	orphans, _ := v.Unrecovered(0, 1)
 	freeing, _ := v.Freeing(0, 1)
 	return len(unfinalized)+len(deletable)+len(allocated)+len(orphans)+len(freeing) == 0 &&
-		s.leftoverVolume() == nil && s.awaitingRebuild() == 0 && s.strays() == 0 && s.leftoverSegment() == 0 && s.pinningSession() == 0 && s.laggingBranch() == 0 && s.offTier() == 0 && s.reshaping() == 0
+		s.leftoverVolume() == nil && s.awaitingRebuild() == 0 && s.countOrphans() == 0 && s.leftoverSegment() == 0 && s.pinningSession() == 0 && s.laggingBranch() == 0 && s.offTier() == 0 && s.reshaping() == 0
 }
 
 // laggingBranch returns a branch that may still refer to segments which only the former map of its origin

@@ -69,7 +69,8 @@ func isCellFailure(err error) bool {
 	return false
 }
 
-// call is the context of a front end's request. It is its own value, which saves an allocation.
+// call is the context of a front end's request. Its Value method returns the call itself, which saves
+// the allocation of context.WithValue.
 type call struct {
 	context.Context
 	began     time.Time

@@ -9,9 +9,10 @@
 //
 // # Invariants
 //
-//   - Nothing is slowed for a class that has been idle on this server for idleAfter.
-//   - Ceilings and allowances outlast pauses of either class, and a change of leader.
+//   - Once a protected class has been idle on this server for idleAfter, no other class is slowed on its behalf.
+//   - Ceilings and allowances are kept when the protected or the slowed class pauses, and when the leader changes.
 //   - A class that already runs when the protected class starts does not go through a slow start.
-//   - A class's reads do not raise the allowance of its writes, except through the floor.
+//   - A class's reads do not raise the allowance of its writes, except by raising the minimum allowance,
+//     which is a fraction of the class's peak rate.
 //   - The guard trusts only the server's own clock, and ignores the tenants that the leader has exempted.
 package protect

@@ -46,8 +46,8 @@ func (m *rateMeter) rate(now time.Time, total int64) int64 {
 	return m.latest
 }
 
-// class returns the class of a round's reads. Writes wait for an urgent round, so it must not
-// wait behind them in the background class.
+// class returns the class of a round's reads. The application's writes block until an urgent round has
+// freed space, so such a round reads in the volume's class instead of the background class.
 func (c *Collector) class(r *round) layout.Class {
 	if r.Level == backpressure.Urgent {
 		return c.cfg.Class()

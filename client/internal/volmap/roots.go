@@ -78,7 +78,7 @@ func (r *Roots) Freeze(ctx context.Context, appendable func(layout.SegmentID) bo
 	}
 	rounds := 0
 	loadErr := r.m.withPages(ctx, func() []extent.PageRef {
-		if need := r.retiring.Look(r.m.tree, appendable); len(need) > 0 && rounds < retireRounds {
+		if need := r.retiring.FindEmpty(r.m.tree, appendable); len(need) > 0 && rounds < retireRounds {
 			rounds++
 			return need
 		}
@@ -123,7 +123,7 @@ func (r *Roots) Request(ctx context.Context, c *extent.Checkpoint) (*pb.RecordRo
 		}
 	}
 	return &pb.RecordRootRequest{Volume: uint64(r.m.id), Root: root, Flat: r.flat,
-		Retired:    session.IDs(r.retiring.Wish(c.Retired())),
+		Retired:    session.IDs(r.retiring.ToRetire(c.Retired())),
 		RetiredMap: session.IDs(c.RetiredMap()[:min(len(c.RetiredMap()), clean.MaxRetired)])}, nil
 }
 
@@ -155,7 +155,7 @@ func (r *Roots) Committed(c *extent.Checkpoint, reply *pb.RecordRootReply) {
 	r.number++
 	r.m.tree.Committed(c)
 	r.m.tree.Forget(retired...)
-	r.retiring.Told(retired)
+	r.retiring.MarkRetired(retired)
 }
 
 // Aborted ends a checkpoint that failed. The caller holds the lock.

@@ -27,8 +27,8 @@ func TestASegmentThatStillTakesStripesIsNotRetiredAsEmpty(t *testing.T) {
 	}
 	r := clean.NewRetiring(spare, used, sealed)
 	would := func() []layout.SegmentID {
-		r.Look(extent.New(), core.Appendable)
-		return r.Wish(nil)
+		r.FindEmpty(extent.New(), core.Appendable)
+		return r.ToRetire(nil)
 	}
 	if got := would(); !slices.Equal(got, []layout.SegmentID{sealed}) {
 		t.Errorf("would retire %v", got)

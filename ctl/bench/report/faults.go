@@ -36,7 +36,8 @@ type Gap struct {
 	Backs       []float64 `json:"until_back_ms,omitempty"`
 }
 
-// gapTarget is the maximum that a fault may cost, in milliseconds. Zero means no target.
+// gapTarget is the longest write stall, read latency and recovery time that a fault may cause, in milliseconds.
+// Zero means no target.
 type gapTarget struct{ write, read, recovery float64 }
 
 func targetOf(name string) gapTarget {

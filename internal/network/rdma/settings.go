@@ -30,7 +30,7 @@ type Settings struct {
 	Mode   Mode
 	Device Device
 	Memory int64  // the most that the buffers of this process's connections may lock, in bytes
-	PKey   uint16 // the InfiniBand partition; 0 means that of TCP's interface
+	PKey   uint16 // the InfiniBand partition; 0 means that of the interface which carries the TCP connection
 }
 
 // Device overrides the choice of a port. The zero value chooses by the route.

@@ -13,7 +13,8 @@ const (
 	maxSpareBytes = 1 << 20 // bytes; a longer one is not kept
 )
 
-// longZeros stands in for the zeros that every store fills its log with. It is too long to become a spare.
+// longZeros is a shared buffer for writes of zeros, with which every store fills its log. It exceeds
+// maxSpareBytes, so it is never recycled.
 var longZeros [maxSpareBytes + 1]byte
 
 // copyOf returns a read-only copy of p, in a spare buffer if one is long enough.

@@ -12,7 +12,7 @@ import (
 
 // Rebuild rebuilds one shard. A chunk server writes the new shard, then its placement is recorded,
 // and only then is the old shard deleted. A crash leaves either the old placement and a copy
-// that nothing refers to, or the new placement and the old copy. Orphans removes both.
+// that nothing refers to, or the new placement and the old copy. In either case, [Orphans] removes the unreferenced copy.
 type Rebuild struct {
 	View    func() *state.View
 	Up      func(layout.ServerID) bool // whether a server's heartbeat is recent
@@ -107,7 +107,9 @@ func (m Rebuild) markBad(bad []*pb.ShardRef) error {
 func (m Rebuild) commit(t reconcile.Rebuild) error {
 	if t.InPlace {
 		if seg, ok := m.View().Segment(t.Segment); ok && seg.Placements[t.Shard] != t.Old {
-			return nil // a shard displaced by a stray keeps its generation, which is all that MarkSound compares
+			// An adopted stray has replaced this shard, possibly at the same generation. MarkSound compares
+			// only generations, so it could mark the wrong copy as healthy.
+			return nil
 		}
 		return m.Propose(state.MarkSound{Shards: []state.ShardAt{{Segment: t.Segment, Shard: t.Shard, Generation: t.Old.Generation}}})
 	}
@@ -129,7 +131,8 @@ func RebuildOut(view *state.View, seg *state.Segment, t reconcile.Rebuild) *pb.R
 	if !t.InPlace {
 		generation++
 	}
-	// A header without payload may lie beyond the shard's own last unit, but not beyond the segment's.
+	// Use the first parity shard's length, which covers every stripe. A data shard may have headers
+	// without a payload past the end of its own data.
 	length := max(seg.Seal.Shards[seg.Geometry.K].Length, layout.BlockSize)
 	out := &pb.RebuildShard{
 		Target: &pb.ShardSpec{

@@ -25,7 +25,7 @@ func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeR
 	return rp.explain(view, v, rp.damage(view), append(view.DataVolumes(v.ID), &v))
 }
 
-// explain reports the missing shards of the volumes in counted as one sum.
+// explain builds the report for v. It totals the missing shards of all the volumes in counted.
 func (rp *Reporter) explain(view *state.View, v state.Volume, d damage, counted []*state.Volume) *pb.ExplainVolumeReply {
 	e := &explanation{view: view, up: rp.Alive.Up, v: &v, name: v.FullName()}
 	reply := &pb.ExplainVolumeReply{Volume: rp.Brief(view, &v)}
@@ -163,7 +163,7 @@ func (e *explanation) segments(described *pb.Volume, d damage, volumes []*state.
 	e.narrowSegments(volumes)
 }
 
-// missing counts a segment's unreadable shards, and adds them and its slow ones to a sum.
+// missing counts a segment's unreadable shards, and records them in sum. It also records the shards on slow devices.
 func (e *explanation) missing(seg *state.Segment, sum *shortfall) (n int) {
 	for i, p := range seg.Placements {
 		d, _ := e.view.Device(p.Device)

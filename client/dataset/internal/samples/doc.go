@@ -1,10 +1,10 @@
 // Package samples writes and reads a dataset's index of samples. client/dataset/FORMAT.md
 // specifies the format.
 //
-// Samples are numbered from 0, in the order of their files and then of their offsets. The index
-// consists of two trees of package index. The tree of runs finds a sample by its number, and the
-// tree of files has each file's range of numbers. Nothing is read to open it, and a sample costs at
-// most one page for each level.
+// Samples are numbered from 0, in the order of their files and then of their offsets. A run is a
+// short sequence of consecutive samples of one file. The index consists of two trees of package index. The
+// tree of runs finds a sample by its number, and the tree of files has each file's range of numbers. Opening
+// the index reads nothing, and a lookup reads at most one page for each level of a tree.
 //
 // Invariants:
 //

@@ -40,10 +40,10 @@ func (r *Retiring) Add(list []extent.SegmentLive) {
 	}
 }
 
-// Look finds the waiting segments that are empty now and accept no more stripes. A segment that still accepts stripes
-// is skipped, because a stripe that is already in flight may move into it, and a root would then cover that stripe and
-// refer to the segment. If map pages are missing, Look returns them.
-func (r *Retiring) Look(tree *extent.Map, appendable func(layout.SegmentID) bool) (need []extent.PageRef) {
+// FindEmpty finds the waiting segments that are empty now and accept no more stripes. A segment that still accepts stripes
+// is skipped, because a stripe in flight may still be redirected to it. A root that included that stripe would then
+// refer to a retired segment. If map pages are missing, FindEmpty returns them.
+func (r *Retiring) FindEmpty(tree *extent.Map, appendable func(layout.SegmentID) bool) (need []extent.PageRef) {
 	r.empty = r.empty[:0]
 	for _, id := range slices.Sorted(maps.Keys(r.waiting)) {
 		n, missing := tree.Live(id)
@@ -62,17 +62,17 @@ func (r *Retiring) Look(tree *extent.Map, appendable func(layout.SegmentID) bool
 	return need
 }
 
-// Wish returns the segments that a root should retire: those that its checkpoint found empty, and those from the last
-// call of Look.
-func (r *Retiring) Wish(found []layout.SegmentID) []layout.SegmentID {
+// ToRetire returns the segments that a root should retire: those that its checkpoint found empty, and those from the last
+// call of FindEmpty.
+func (r *Retiring) ToRetire(found []layout.SegmentID) []layout.SegmentID {
 	r.asked = append(slices.Clone(found), r.empty...)
 	slices.Sort(r.asked)
 	r.asked = slices.Compact(r.asked)
 	return r.asked[:min(len(r.asked), MaxRetired)]
 }
 
-// Told records which of the segments from Wish were retired. The others keep waiting.
-func (r *Retiring) Told(gone []layout.SegmentID) {
+// MarkRetired records which of the segments from ToRetire were retired. The others keep waiting.
+func (r *Retiring) MarkRetired(gone []layout.SegmentID) {
 	for _, id := range r.asked {
 		r.waiting[id] = true
 	}
@@ -82,7 +82,7 @@ func (r *Retiring) Told(gone []layout.SegmentID) {
 	r.asked = nil
 }
 
-// Surplus returns the emptiest map segments beyond the given number.
+// Surplus keeps the given number of the fullest map segments, and returns the others.
 func Surplus(list []extent.SegmentLive, most int) (out []layout.SegmentID) {
 	list = slices.Clone(list)
 	slices.SortStableFunc(list, func(a, b extent.SegmentLive) int { return cmp.Compare(b.Blocks, a.Blocks) })
