@@ -122,7 +122,9 @@ func (s *Server) register(ctx context.Context) (ids []layout.DeviceID, refused b
 	if s.id != 0 && (s.id != layout.ServerID(reply.Server) || !slices.EqualFunc(req.Devices, reply.Devices[:len(req.Devices)], sameID)) {
 		return nil, false, errRenumbered
 	}
-	s.id = layout.ServerID(reply.Server)
+	if s.id == 0 { // Other goroutines read it while a running server registers again.
+		s.id = layout.ServerID(reply.Server)
+	}
 	s.learnLevel(formatlevel.Level(reply.FormatLevel))
 	for _, d := range reply.Devices[:len(req.Devices)] {
 		ids = append(ids, layout.DeviceID(d.Id))

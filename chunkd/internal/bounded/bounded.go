@@ -2,28 +2,25 @@ package bounded
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// Call is a recurring call to a disk. The zero value is ready. It is not safe for concurrent use.
+// Call is a recurring call to a disk. The zero value is ready. It is safe for concurrent use.
 type Call struct {
-	done chan struct{} // closed when the last call has returned; nil before the first
+	running atomic.Bool
 }
 
 // Run calls work in a goroutine of group and waits for it at most timeout. It does nothing
 // while the previous call has not returned.
 func (c *Call) Run(group *sync.WaitGroup, timeout time.Duration, work func()) {
-	if c.done != nil {
-		select {
-		case <-c.done:
-		default:
-			return
-		}
+	if !c.running.CompareAndSwap(false, true) {
+		return
 	}
 	done := make(chan struct{})
-	c.done = done
 	group.Go(func() {
 		defer close(done)
+		defer c.running.Store(false)
 		work()
 	})
 	select {

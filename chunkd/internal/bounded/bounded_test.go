@@ -2,6 +2,7 @@ package bounded
 
 import (
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,6 +23,30 @@ func TestAHungCallTimesOutAndIsNotRepeatedUntilItReturns(t *testing.T) {
 		ran := false
 		if c.Run(&group, time.Second, func() { ran = true }); !ran {
 			t.Error("no call after the disk recovered")
+		}
+	})
+}
+
+// A server that is stopping reports its devices while its regular heartbeats still do.
+func TestConcurrentRunsShareOneCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c Call
+		var callers, group sync.WaitGroup
+		var calls atomic.Int32
+		disk := make(chan struct{})
+		for range 4 {
+			callers.Go(func() {
+				c.Run(&group, time.Second, func() {
+					calls.Add(1)
+					<-disk
+				})
+			})
+		}
+		callers.Wait()
+		close(disk)
+		group.Wait()
+		if n := calls.Load(); n != 1 {
+			t.Errorf("%d calls began, want 1", n)
 		}
 	})
 }
