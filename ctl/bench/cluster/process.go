@@ -238,14 +238,28 @@ func (p *Process) failure() string {
 	defer p.mu.Unlock()
 	b, _ := os.ReadFile(p.log)
 	switch {
-	case bytes.Contains(b, []byte("WARNING: DATA RACE")):
-		return p.Name + " has a data race"
+	case bytes.Contains(b, []byte(raceBegins)):
+		return p.Name + " has a data race:\n" + firstRace(string(b))
 	case bytes.Contains(b, []byte("\npanic: ")) || bytes.HasPrefix(b, []byte("panic: ")) || bytes.Contains(b, []byte("\nfatal error: ")):
 		return p.Name + " panicked"
 	case p.cmd != nil && closed(p.ended) && !p.expected:
 		return fmt.Sprintf("%s ended by itself: %v", p.Name, p.err)
 	}
 	return ""
+}
+
+// The race detector prints its report between these two lines.
+const (
+	raceBegins = "WARNING: DATA RACE"
+	raceEnds   = "=================="
+)
+
+// firstRace returns the first report of the race detector in a log. The log's tail would not do, because
+// a report is long, and begins with the two conflicting accesses.
+func firstRace(log string) string {
+	_, rest, _ := strings.Cut(log, raceBegins)
+	report, _, _ := strings.Cut(rest, raceEnds)
+	return raceBegins + report
 }
 
 // Log is the path of the process's log.
