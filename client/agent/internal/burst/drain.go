@@ -22,7 +22,7 @@ var errLost = errors.New("the buffered data is lost")
 
 // drainAll copies a tenant's queued parts to the cell, until ctx ends.
 func (b *Buffer) drainAll(ctx context.Context, t *tenant) {
-	for pause := firstRetry; ; {
+	for pause := firstRetry; ctx.Err() == nil; {
 		var retry <-chan time.Time
 		if b.drainRound(ctx, t) {
 			pause = firstRetry
@@ -31,7 +31,6 @@ func (b *Buffer) drainAll(ctx context.Context, t *tenant) {
 		}
 		select {
 		case <-ctx.Done():
-			return
 		case <-t.wake:
 		case <-retry:
 		}
