@@ -8,8 +8,8 @@ import (
 	"strake/internal/layout"
 )
 
-// firstVerdict probes six devices as their servers would. Each is slow for a share of the time.
-func firstVerdict(seed uint64, length time.Duration, shares [6]float64) (layout.DeviceID, time.Duration) {
+// firstVerdict probes devices as their servers would. Each is slow for a share of the time.
+func firstVerdict(seed uint64, length time.Duration, shares []float64) (layout.DeviceID, time.Duration) {
 	j, random := New(DefaultLimits()), rand.New(rand.NewPCG(seed, 3))
 	var devices []Device
 	for i := range shares {
@@ -34,7 +34,7 @@ func firstVerdict(seed uint64, length time.Duration, shares [6]float64) (layout.
 
 func TestADeviceThatIsSlowATenthOfTheTimeIsNamedWithinTwoMinutes(t *testing.T) {
 	for seed := range uint64(200) {
-		if device, at := firstVerdict(seed, 2*time.Minute, [6]float64{2: 0.1}); device != 3 {
+		if device, at := firstVerdict(seed, 2*time.Minute, []float64{0, 0, 0.1, 0, 0, 0}); device != 3 {
 			t.Fatalf("seed %d: device %d was named after %v", seed, device, at)
 		}
 	}
@@ -43,8 +43,24 @@ func TestADeviceThatIsSlowATenthOfTheTimeIsNamedWithinTwoMinutes(t *testing.T) {
 func TestNoiseThatAllDevicesHaveNamesNone(t *testing.T) {
 	for _, p := range []float64{0.002, 0.01, 0.02, 0.05, 0.2} {
 		for seed := range uint64(10) {
-			if device, at := firstVerdict(seed, time.Hour, [6]float64{p, p, p, p, p, p}); device != 0 {
+			if device, at := firstVerdict(seed, time.Hour, []float64{p, p, p, p, p, p}); device != 0 {
 				t.Errorf("share %v, seed %d: device %d was named after %v", p, seed, device, at)
+			}
+		}
+	}
+}
+
+// A load that saturates most of a cell's devices often leaves the rest idle.
+func TestAMajorityOfTheDevicesIsNeverSlow(t *testing.T) {
+	for devices := 3; devices <= 9; devices++ {
+		minority := (devices - 1) / 2
+		for slow, wantNamed := range map[int]bool{minority: true, devices/2 + 1: false} {
+			shares := make([]float64, devices)
+			for i := range slow {
+				shares[i] = 1
+			}
+			if device, _ := firstVerdict(1, time.Hour, shares); (device != 0) != wantNamed {
+				t.Errorf("%d of %d devices take long, and the first that was named is %d", slow, devices, device)
 			}
 		}
 	}

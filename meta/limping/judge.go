@@ -187,7 +187,8 @@ func (j *Judge) compare(m Measure, others []*record) (text string, slow, fast bo
 	return text, slow, fast && !slow
 }
 
-// medianOf returns the lower median of the other devices' measurements. It needs at least two.
+// medianOf returns the upper median of the other devices' measurements, so that a majority of the devices is
+// never slow. It needs at least two.
 func medianOf(others []*record, of func(Measure) time.Duration) (time.Duration, bool) {
 	var list []time.Duration
 	for _, o := range others {
@@ -199,7 +200,7 @@ func medianOf(others []*record, of func(Measure) time.Duration) (time.Duration, 
 		return 0, false
 	}
 	slices.Sort(list)
-	return list[(len(list)-1)/2], true
+	return list[len(list)/2], true
 }
 
 // busy reports whether a device moves much more data than the others, which explains its higher latency.
