@@ -88,7 +88,7 @@ func (s *Peers) Ended(r lateness.Request, reply frame.Reply, err error, now time
 		h.reads.add(r, &reply)
 		// Only the server's own clock can distinguish a slow drive from a slow link, or from another slow
 		// drive in the same server.
-		if reply.Service >= lateness.MinLate && h.estimator.Relapsed(r.Device, now) {
+		if reply.Service >= lateness.MinLate && h.estimator.Relapsed(r, now) {
 			s.reportSlow(r, reply.Service)
 		}
 	}

@@ -10,7 +10,8 @@
 //
 //	R1  A request's clock starts when it is sent, and again whenever its server completes an earlier
 //	    large request. A backlog always builds up at one server, which is not that server's fault. For the
-//	    same reason, a small write among large writes gets the same time limit as they do.
+//	    same reason, a small write among large writes gets the same time limit as they do, and an append that
+//	    the server only buffers gets at least the time limit of a sync.
 //	R2  A request is late when its clock exceeds several times the peers' recent worst latency,
 //	    and several times the worst recent wait in a server's queue.
 //	R3  A late request penalizes its device only if there is a witness: a fast peer that has answered
@@ -25,6 +26,9 @@
 //	    time. Hedges cancel the reads that would show that, so a reader repeats one when a device becomes suspect.
 //	R7  A read needs no witness if its drive alone has taken several times as long as the peers' drives, and
 //	    longer than their whole requests. A stream that waits for its own link or CPU would hide that from R2.
+//	    Only peers that have answered recently count here.
+//	R8  A suspect device is reported to the cell only after a relapse, and only if its quarantine is several
+//	    times as long as those of its peers. Loaded drives all stall now and then.
 //
 // After the quarantine, ordinary requests use the device again. If it is still slow, detecting that again
 // delays them by at most the penalty threshold.

@@ -19,6 +19,8 @@ const (
 	// Requests are compared within size classes, which start at 0, Large and huge.
 	Large = 64 << 10
 	huge  = 512 << 10
+	// maxBuffered is the longest append that a chunk server keeps in memory until its sync.
+	maxBuffered = 64 << 10
 )
 
 // SizeClass returns 0, 1 or 2.
@@ -51,7 +53,7 @@ type Reply struct {
 }
 
 // Estimator holds a process's latency observations of the devices that it uses. The times passed to it must
-// not decrease. R1 to R7 refer to the rules in doc.go.
+// not decrease. R1 to R8 refer to the rules in doc.go.
 type Estimator struct {
 	groups   map[kind]*group
 	servers  map[layout.ServerID]*server
@@ -71,7 +73,7 @@ func (e *Estimator) Clock(r Request) (start time.Time, limit time.Duration) {
 	if !known {
 		return start, defaultLate
 	}
-	return start, min(max(factor*baseline, e.largeAppendAhead(r, start), MinLate), maxLate)
+	return start, min(max(factor*baseline, e.largeAppendAhead(r, start), e.syncAhead(r, start), MinLate), maxLate)
 }
 
 // largeAppendAhead allows for head-of-line blocking (R1). A small append or a sync may be queued behind a
@@ -89,6 +91,19 @@ func (e *Estimator) largeAppendAhead(r Request, start time.Time) time.Duration {
 	if start.Sub(last.at) > factor*baseline {
 		return 0
 	}
+	return factor * baseline
+}
+
+// syncAhead allows for head-of-line blocking at a drive (R1). A server keeps short appends in memory, and writes
+// them during the next sync. Most of them are therefore answered at once, however busy the drive is, but one
+// that is queued behind a sync waits for the drive. So they get the time limit of a sync. For other requests
+// the result is 0.
+func (e *Estimator) syncAhead(r Request, start time.Time) time.Duration {
+	if r.Op != Append || r.Bytes > maxBuffered {
+		return 0
+	}
+	r.Op, r.Bytes = Sync, 0
+	baseline, _ := e.Usual(r, start)
 	return factor * baseline
 }
 
@@ -137,7 +152,8 @@ func (e *Estimator) Answered(r Request, reply Reply, now time.Time) {
 	if isSample && !d.suspect(now) { // A slow device causes its own queue.
 		g.queue.raise(reply.Queued, now, g.queueHalfLife())
 	}
-	p.newest, p.unresponsiveAt, p.penalty = later(p.newest, r.SentAt), time.Time{}, d.penalty
+	p.newest, p.unresponsiveAt = later(p.newest, r.SentAt), time.Time{}
+	p.device, p.penalty = d, d.penalty
 	if r.Bytes >= Large {
 		s.completed(r, now)
 	}
@@ -159,12 +175,15 @@ func (e *Estimator) scoreReply(r Request, reply Reply, now time.Time) {
 }
 
 // slowAtDrive reports whether a read's time at the drive alone far exceeds that of the peers (R7).
+// No witness confirms this comparison, so it uses only the peers in use, as of their latest replies. An idle
+// peer's latency decays toward zero, and would make every busy drive look slow.
 func (e *Estimator) slowAtDrive(r Request, atDrive time.Duration, now time.Time) bool {
 	if r.Op != Read || atDrive < MinLate {
 		return false
 	}
-	peerTotal, known := e.Usual(r, now)
-	peerDriveTime, _ := e.groupOf(r).baseline(e.serverOf(r).slot, now, func(p *peer) time.Duration { return p.atDrive.valueAt(now, worstHalfLife) })
+	g, slot := e.groupOf(r), e.serverOf(r).slot
+	peerTotal, known := g.baselineInUse(slot, now, func(p *peer) time.Duration { return p.worst.value })
+	peerDriveTime, _ := g.baselineInUse(slot, now, func(p *peer) time.Duration { return p.atDrive.value })
 	return known && atDrive >= max(peerTotal, factor*peerDriveTime)
 }
 

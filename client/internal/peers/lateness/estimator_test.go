@@ -63,6 +63,13 @@ func (m *model) round(takes ...time.Duration) time.Duration {
 	return m.now.Sub(began)
 }
 
+// read completes one read, which spends all its time at the drive.
+func (m *model) read(device int, atDrive time.Duration) {
+	r := m.request(device)
+	m.now = m.now.Add(atDrive)
+	m.Answered(r, Reply{AtDrive: atDrive}, m.now)
+}
+
 func (m *model) expect(t *testing.T, want ...int) {
 	t.Helper()
 	var got []int
@@ -157,6 +164,37 @@ func TestTheHoldDoublesWithEachQuickRelapse(t *testing.T) {
 	}
 }
 
+// Loaded drives all stall now and then, so a second stall says little about one of them.
+func TestARelapseCountsOnlyIfThePeersHaveFarFewer(t *testing.T) {
+	const devices = 6
+	stall := func(m *model, device int) (relapsed bool) {
+		takes := slices.Repeat([]time.Duration{fast}, devices)
+		takes[device] = never
+		m.round(takes...)
+		m.expect(t, device)
+		relapsed = m.Relapsed(m.request(device), m.now)
+		m.now = m.devices[layout.DeviceID(device)].quarantine.at
+		takes[device] = fast
+		m.round(takes...)
+		return relapsed
+	}
+	alone := newModel(devices)
+	if first, second := stall(alone, 0), stall(alone, 0); first || !second {
+		t.Errorf("beside steady peers, the first stall counts as a relapse: %v, and the second: %v", first, second)
+	}
+	m := newModel(devices)
+	for device := range devices {
+		stall(m, device)
+	}
+	if stall(m, 0) {
+		t.Error("a second stall counts as a relapse, although every peer has just stalled too")
+	}
+	stall(m, 0)
+	if !stall(m, 0) {
+		t.Error("a device that keeps stalling is excused by one stall of each peer")
+	}
+}
+
 func TestAnAbandonedDeviceIsAvoidedUntilItAnswers(t *testing.T) {
 	m := newModel(3)
 	r := m.request(1)
@@ -211,6 +249,41 @@ func TestADriveThatAloneTakesLongerThanItsPeersRequestsBecomesSuspect(t *testing
 	}
 }
 
+// A reader of a 2+1 segment uses two of its three servers. The third has answered only at the start.
+func TestAnIdleServerDoesNotMakeBusyDrivesLookSlow(t *testing.T) {
+	for name, c := range map[string]struct {
+		first, second, idle time.Duration // the time at each server's drive
+		want                []int
+	}{
+		"the idle drive was as slow":           {60 * ms, 60 * ms, 60 * ms, nil},
+		"the idle drive was a little faster":   {60 * ms, 60 * ms, 20 * ms, nil},
+		"one busy drive is far behind another": {60 * ms, ms, 60 * ms, []int{0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newModel(3)
+			m.read(2, c.idle)
+			for range 100 {
+				m.read(1, c.second)
+				m.read(0, c.first)
+				if m.AnySuspect(m.now) {
+					break
+				}
+			}
+			m.expect(t, c.want...)
+		})
+	}
+}
+
+func TestALoadThatSlowsTheBusyDrivesIsNotComparedWithAnIdleServersPast(t *testing.T) {
+	m := newModel(3)
+	m.now = m.now.Add(time.Minute)
+	for range 10 {
+		m.read(0, 20*ms)
+		m.read(1, 20*ms)
+		m.expect(t)
+	}
+}
+
 func TestServersThatArePausedInTurnDoNotExcuseEachOther(t *testing.T) {
 	const servers = 7
 	m := newModel(servers)
@@ -255,5 +328,36 @@ func TestASyncBehindALargeAppendIsNotLate(t *testing.T) {
 		m.Answered(stuck, Reply{}, m.now) // Its reply overtakes that of the append, which still needs the drive.
 		m.Answered(appends[0], Reply{}, m.now)
 		m.expect(t)
+	}
+}
+
+// exchange sends a request to each of five servers, and answers all but the one to server 0.
+func (m *model) exchange(op Op, bytes int, takes time.Duration) (unanswered Request) {
+	var requests []Request
+	for server := range 5 {
+		r := m.request(server)
+		r.Op, r.Bytes = op, bytes
+		requests = append(requests, r)
+	}
+	m.now = m.now.Add(takes)
+	for _, r := range requests[1:] {
+		m.Answered(r, Reply{}, m.now)
+	}
+	return requests[0]
+}
+
+func TestOnlyABufferedAppendGetsTheTimeLimitOfASync(t *testing.T) {
+	const syncTime = 100 * ms
+	for bytes, limit := range map[int]time.Duration{16 << 10: factor * syncTime, maxBuffered: factor * syncTime, 2 * maxBuffered: MinLate} {
+		m := newModel(5)
+		m.exchange(Sync, 0, syncTime)
+		stuck := m.exchange(Append, bytes, fast)
+		for !m.Suspect(0, m.now) && m.now.Sub(stuck.SentAt) < time.Second {
+			m.now = m.now.Add(MinLate)
+			m.poll(stuck)
+		}
+		if waited := m.now.Sub(stuck.SentAt); waited < limit || waited > limit+threshold+MinLate {
+			t.Errorf("an append of %d bytes made its device suspect after %v, want soon after %v", bytes, waited, limit)
+		}
 	}
 }

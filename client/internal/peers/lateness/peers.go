@@ -40,7 +40,11 @@ type peer struct {
 	newest         time.Time // when the newest request that it has answered was sent
 	unresponsiveAt time.Time // when it last had a late request, if it has not answered since
 	penalty        decaying  // the penalty of the device that answered last, as of that reply
+	device         *device   // that device
 }
+
+// inUse reports whether the server has answered recently.
+func (p *peer) inUse(at time.Time) bool { return at.Sub(p.worst.at) < worstHalfLife }
 
 func (e *Estimator) groupOf(r Request) *group {
 	k := kind{r.Class, r.Op, uint8(SizeClass(r.Bytes))}
@@ -65,11 +69,27 @@ func (g *group) baseline(own int, at time.Time, metric func(*peer) time.Duration
 	for i := range g.peers {
 		if p := &g.peers[i]; i != own && !p.worst.at.IsZero() {
 			metrics = append(metrics, metric(p))
-			if at.Sub(p.worst.at) < worstHalfLife {
+			if p.inUse(at) {
 				inUse++
 			}
 		}
 	}
+	return highestButWorst(metrics, inUse)
+}
+
+// baselineInUse is like baseline, but leaves out the peers that are not in use.
+func (g *group) baselineInUse(own int, at time.Time, metric func(*peer) time.Duration) (_ time.Duration, known bool) {
+	metrics := make([]time.Duration, 0, slots)
+	for i := range g.peers {
+		if p := &g.peers[i]; i != own && p.inUse(at) {
+			metrics = append(metrics, metric(p))
+		}
+	}
+	return highestButWorst(metrics, len(metrics))
+}
+
+// highestButWorst returns the highest of the metrics after dropping the worst ones, as baseline describes.
+func highestButWorst(metrics []time.Duration, inUse int) (_ time.Duration, known bool) {
 	if len(metrics) == 0 {
 		return 0, false
 	}

@@ -100,9 +100,14 @@ func (e *Estimator) Suspect(id layout.DeviceID, now time.Time) bool {
 	return d != nil && d.suspect(now)
 }
 
-// Relapsed reports whether a device is suspect, and was also suspect a short time ago.
-func (e *Estimator) Relapsed(id layout.DeviceID, now time.Time) bool {
-	return e.Suspect(id, now) && e.devices[id].quarantine.value > firstQuarantine
+// Relapsed reports whether a request's device is suspect again, and has lately been suspect for several times
+// as long as its peers (R8).
+func (e *Estimator) Relapsed(r Request, now time.Time) bool {
+	if !e.Suspect(r.Device, now) {
+		return false
+	}
+	ofPeers, _ := e.groupOf(r).baseline(e.serverOf(r).slot, now, func(p *peer) time.Duration { return p.device.quarantine.valueAt(now, penaltyHalfLife) })
+	return e.devices[r.Device].quarantine.value > firstQuarantine+factor*ofPeers
 }
 
 // AnySuspect reports whether any device is suspect.
