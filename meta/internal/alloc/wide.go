@@ -9,17 +9,24 @@ import (
 	"strake/meta/state"
 )
 
-// neighbors are the data segments that a wide writer will have open together with its next one, oldest
-// first. A wide writer spreads its large writes over several open segments. The busiest device among them
-// limits the writer, and later each reader.
-type neighbors []state.PlacedSegment
+// neighbors are the data segments that a wide writer will have open together with its next one. A wide writer
+// spreads its large writes over several open segments. The busiest device among them limits the writer, and
+// later each reader.
+type neighbors struct {
+	segments []state.PlacedSegment // oldest first
+	// anyOrder says that the writer avoids a server. The segments on it are lost, so the writer fills the gaps
+	// with whichever spares fit best, and its oldest segments may be open together with the next one.
+	anyOrder bool
+}
 
-// neighborsIn returns the newest unsealed data segments of a volume, without those on servers that its writer avoids.
-func neighborsIn(view *state.View, volume layout.VolumeID, avoid []uint64) (list neighbors) {
+// neighborsIn returns the neighbors among a volume's unsealed data segments, without those on servers that its
+// writer avoids.
+func neighborsIn(view *state.View, volume layout.VolumeID, avoid []uint64) neighbors {
 	avoided := func(p state.Placement) bool {
 		d, _ := view.Device(p.Device)
 		return slices.Contains(avoid, uint64(d.Server))
 	}
+	n := neighbors{anyOrder: len(avoid) > 0}
 	for seg := range view.AllUnsealed(volume) {
 		if seg.Map || slices.ContainsFunc(seg.Placements, avoided) {
 			continue
@@ -28,21 +35,24 @@ func neighborsIn(view *state.View, volume layout.VolumeID, avoid []uint64) (list
 		for _, p := range seg.Placements {
 			placed.Devices = append(placed.Devices, p.Device)
 		}
-		list = list.with(placed)
+		n = n.with(placed)
 	}
-	return list
+	return n
 }
 
 // with adds a segment, and forgets one that will be full before the next opens.
 func (n neighbors) with(p state.PlacedSegment) neighbors {
-	n = append(n, p)
-	return n[max(0, len(n)-(govern.MaxWidth-1)):]
+	n.segments = append(n.segments, p)
+	if !n.anyOrder {
+		n.segments = n.segments[max(0, len(n.segments)-(govern.MaxWidth-1)):]
+	}
+	return n
 }
 
 // load counts the neighbors' shards on each device, and the data shards among them.
 func (n neighbors) load() (shards, data map[layout.DeviceID]int) {
 	shards, data = map[layout.DeviceID]int{}, map[layout.DeviceID]int{}
-	for _, p := range n {
+	for _, p := range n.segments {
 		for i, device := range p.Devices {
 			shards[device]++
 			if i < int(p.Geometry.K) {

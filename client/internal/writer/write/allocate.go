@@ -46,6 +46,7 @@ func (c *Core) allocate(now time.Duration) {
 		if healthy >= want && c.Width() > 1 { // Replace the unusable spares too, or their devices would stay idle.
 			ahead = len(c.spares) - healthy
 		}
+		ahead = max(ahead, c.replacementsNeeded(now))
 		if healthy >= want || len(c.spares)+needed+ahead > MaxSpare {
 			c.returnUnusable(now)
 		}

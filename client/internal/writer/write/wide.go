@@ -107,8 +107,32 @@ func (c *Core) forWide(now time.Duration) *segment {
 
 // awaitsReplacements reports whether the first spares that avoid a newly failed server have been requested.
 func (c *Core) awaitsReplacements() bool {
-	placedSince := func(s *segment) bool { return s.knownFailures == c.failures }
-	return len(c.allocations) > 0 && !slices.ContainsFunc(c.spares, placedSince)
+	return len(c.allocations) > 0 && !c.hasReplacements()
+}
+
+// hasReplacements reports whether a spare was placed after the latest failure of a server.
+func (c *Core) hasReplacements() bool {
+	return slices.ContainsFunc(c.spares, func(s *segment) bool { return s.knownFailures == c.failures })
+}
+
+// replacementsNeeded returns how many spares a wide writer requests first after a server has failed. Only new
+// segments can fill the gaps that the lost ones leave on the other devices. So it requests one for each lost
+// segment, open or spare, and MinSpare more, because it never widens into the newest spares.
+func (c *Core) replacementsNeeded(now time.Duration) int {
+	if c.Width() == 1 || c.failures == 0 || c.hasReplacements() {
+		return 0
+	}
+	usable, _ := c.usableSpares(now)
+	for _, s := range c.open {
+		if !s.cold && c.usable(now, s) {
+			usable++
+		}
+	}
+	lost := c.Width() + len(c.spares) - usable
+	if lost <= 0 {
+		return 0
+	}
+	return lost + MinSpare
 }
 
 // widen opens one of the oldest usable spares: the one that shares the fewest devices with the open

@@ -114,3 +114,22 @@ func TestAWideWriterPassesOverASuspectServer(t *testing.T) {
 		t.Errorf("its segment got %d blocks, and these are open: %v", blocks, open)
 	}
 }
+
+func TestAWideWriterMayOpenAReplacementForEachLostSegment(t *testing.T) {
+	s := newWide(16)
+	s.apart = true
+	s.deal(t, 200, 4*mibBlocks)
+	var lost []layout.ServerID
+	for _, id := range s.inUse()[:3] {
+		lost = append(lost, layout.ServerID(6*id)) // the last server of that segment
+	}
+	before := s.seg
+	s.c.SetSuspects(lost)
+	s.c.Tick(s.now)
+	for _, a := range s.c.Take(nil) {
+		s.do(a)
+	}
+	if got, want := int(s.seg-before), len(lost)+write.MinSpare; got != want {
+		t.Errorf("the first request after the failure was for %d segments, want %d", got, want)
+	}
+}
