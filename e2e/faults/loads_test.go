@@ -41,7 +41,7 @@ var (
 	idleVolumes     = load{name: "100-idle", callers: commits(100, 0), every: 2000 * ms}
 	unflushed       = load{name: "100-unflushed", callers: commits(100, mib), every: 3000 * ms}
 	newVolumes      = load{name: "new-volumes", callers: firstCommits, every: 400 * ms}
-	halfLoadCommits = load{name: "half-load-commits", callers: commits(30, 0)}
+	halfLoadCommits = load{name: "half-load-commits", callers: commits(30, 0), longerBy: 10 * time.Second}
 	halfLoadReads   = load{name: "half-load-reads", callers: reads(4*kib, 32)}
 	smallReads      = load{name: "small-reads", callers: reads(4*kib, 1), every: 2 * ms}
 	mediumReads     = load{name: "medium-reads", callers: reads(8*kib, 1), every: 3 * ms}
@@ -49,9 +49,11 @@ var (
 	edgeReads       = load{name: "unaligned-reads", callers: unalignedReads, every: 200 * ms}
 	opens           = load{name: "opens", callers: opensVolume, every: 500 * ms}
 	largeReads      = load{name: "large-reads", callers: reads(mib, 16), every: 400 * ms}
+	heavyReads      = load{name: "heavy-reads", callers: reads(mib, 16), every: 200 * ms}
 	wideWriter      = load{name: "wide-writer", callers: writeBursts(256 * mib), every: 1500 * ms, streams: true, longerBy: 20 * time.Second}
 	shortWriter     = load{name: "writer", callers: writeBursts(32 * mib), every: 1000 * ms, streams: true}
 	longWriter      = load{name: "long-writer", callers: writeBursts(160 * mib), every: 2000 * ms, streams: true}
+	steadyWriters   = load{name: "steady-writers", callers: writesWithoutFlush(4), every: 10 * ms}
 	streamReader    = load{name: "stream-reader", callers: readBursts(256 * mib), every: 1000 * ms, streams: true}
 	fileSaves       = load{name: "file-system", callers: saves, every: 50 * ms}
 )
@@ -189,6 +191,23 @@ func writeBursts(length int64) func(*world) []call {
 			written += length
 			return errors.Join(err, v.Flush(w.t.Context()))
 		}}
+	}
+}
+
+// writesWithoutFlush has one volume in each program. Their units are small enough to stay in a server's
+// memory until the client flushes by itself.
+func writesWithoutFlush(programs int) func(*world) []call {
+	return func(w *world) (callers []call) {
+		for i := range programs {
+			v, p, written := w.create(w.program(), fmt.Sprint("v", i), 16*1024*mib), make([]byte, 256*kib), int64(0)
+			p[0] = 1
+			callers = append(callers, func(*rand.Rand) error {
+				n, err := v.WriteAt(p, written)
+				written += int64(n)
+				return err
+			})
+		}
+		return callers
 	}
 }
 

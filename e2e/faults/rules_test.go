@@ -25,6 +25,7 @@ const (
 var rules = []rule{
 	{"progress", estimator + "peers.go", "c.Class == class", "$ && !OFF", "uneven-links,writer,6x1"},
 	{"behind-large-appends", estimator + "estimator.go", "r.Op == Read || r.Bytes >= Large", "OFF || $", "uneven-links,long-writer,6x1"},
+	{"behind-syncs", estimator + "estimator.go", "r.Bytes > maxBuffered", "OFF || $", "overload,steady-writers,6x1"},
 	{"peers", estimator + "estimator.go", "if !known", "if OFF { baseline = 0 }; $", "full-links,unaligned-reads,6x1"},
 	{"witness", estimator + "suspects.go", "!e.groupOf(r).hasWitness(", "!OFF && $", "all-stall,large-reads,6x1"},
 	{"queues", estimator + "estimator.go", "e.Suspect(r.Device, now)", "OFF || $", "hot-drive,small-reads,7x1-weak"},

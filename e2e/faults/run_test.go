@@ -37,6 +37,19 @@ type timing struct {
 	late time.Duration
 }
 
+// runAll combines the scene's runs, which differ because goroutines are scheduled at random.
+func (s scene) runAll(t *testing.T, seed uint64) (all outcome) {
+	runs := max(s.runs, 1)
+	for range runs {
+		o := s.run(t, seed)
+		all.rate += o.rate / float64(runs)
+		all.bytes += o.bytes / float64(runs)
+		all.worst, all.segments, all.named = max(all.worst, o.worst), max(all.segments, o.segments), max(all.named, o.named)
+		all.blamed += o.blamed
+	}
+	return all
+}
+
 func (s scene) run(t *testing.T, seed uint64) (o outcome) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, s.cell, seed)

@@ -28,6 +28,7 @@ type scene struct {
 // bounds are what a scene must keep. A zero field demands nothing. No scene may blame a healthy drive.
 type bounds struct {
 	length   time.Duration // of the fault; 0 means faultyFor
+	runs     int           // over which rate and bytes are averaged; 0 means 1
 	worst    time.Duration
 	rate     float64
 	bytes    float64
@@ -47,6 +48,8 @@ var (
 	steady    = bounds{rate: 0.9}
 	streaming = bounds{worst: 500 * ms, rate: 0.85}
 	blameless = bounds{bytes: 1.15}
+	// A wide writer's rate depends on how its few segments happen to overlap.
+	wideWriting = bounds{runs: 8, worst: 500 * ms, rate: 0.85}
 )
 
 var fixedScenes = []scene{
@@ -82,11 +85,13 @@ var fixedScenes = []scene{
 	{six, hastyReads, hung, quick},
 	{six, opens, both(paused, paused), bounds{worst: time.Second, rate: 0.9}},
 	{seven, largeReads, hung, bounds{worst: 200 * ms, rate: 0.9}},
-	{large, wideWriter, slowerBy(15 * ms), streaming},
-	{large, wideWriter, hung, streaming},
+	{large, wideWriter, slowerBy(15 * ms), wideWriting},
+	{large, wideWriter, hung, wideWriting},
 	{six, shortWriter, hung, bounds{worst: 500 * ms}},
 	{large, streamReader, slowerBy(50 * ms), streaming},
-	{large, streamReader, slowLink, streaming},
+	// The cell does not name a slow link, so the reader tries it after each quarantine.
+	// The scene lasts until the quarantine has reached its longest, so that the rate includes every try.
+	{large, streamReader, slowLink, bounds{length: 2 * time.Minute, worst: 500 * ms, rate: 0.85}},
 	{cell{servers: 6, slowNodes: true}, streamReader, slowerBy(50 * ms), streaming},
 	{six, fileSaves, hung, bounds{worst: 200 * ms, rate: 0.9}},
 	{seven, fileSaves, flappingNameServer, bounds{length: 2 * time.Minute, rate: 0.9}},
@@ -109,16 +114,21 @@ var fixedScenes = []scene{
 	{large, shortWriter, fullLinks, blameless},
 	{seven, shortWriter, fullNodeLink, blameless},
 	{six, shortWriter, unevenLinks, bounds{bytes: 1.03}},
-	{weakSeven, smallReads, hotDrive, blameless},
-	{weakSeven, mediumReads, outweighed, blameless},
+	// The share of the reads that go to the hot drive depends on the placement, and may be too small to matter.
+	{weakSeven, smallReads, hotDrive, bounds{runs: 8, bytes: 1.1}},
+	// Whether the busy drive becomes suspect at all depends on the few reads that meet the start of the fault.
+	{weakSeven, mediumReads, outweighed, bounds{runs: 16, bytes: 1.15}},
 	{six, edgeReads, fullLinks, blameless},
 	{six, largeReads, throttled, blameless},
 	{seven, shortWriter, throttled, blameless},
 	{six, largeReads, tightened(16 * mib), bounds{bytes: 1}}, // A hedge would use up the limit.
 	{six, edgeReads, tightened(mib), bounds{bytes: 1.03}},
 	{six, longWriter, unevenLinks, bounds{bytes: 1.03}},
-	{seven, largeReads, overload(4e6), blameless},
+	// The drives stay faster than limping.Limits.Busy. Below that, more traffic does not explain a slow probe.
+	{seven, heavyReads, overload(8e6), blameless},
 	{seven, busyVolumes, overload(1e6), bounds{bytes: 1.15, segments: 100}},
+	// Some runs fail over once, when the drives lose their speed and the last syncs were still fast.
+	{six, steadyWriters, overload(20e6), bounds{length: time.Minute, runs: 3, bytes: 1.05}},
 	{seven, busyVolume, pausedClient, bounds{bytes: 1.15, segments: 4}},
 	{six, streamReader, pausedClient, blameless},
 	{six, largeReads, allStall, blameless},
@@ -151,7 +161,7 @@ func TestScenes(t *testing.T) {
 
 // check runs the scene, prints its row, and compares that with the bounds.
 func (s scene) check(t *testing.T) {
-	o := s.run(t, *seed)
+	o := s.runAll(t, *seed)
 	named, missed := "", strings.Join(s.missedBy(o), ", ")
 	if o.named > 0 {
 		named = fmt.Sprintf("%.0f", o.named.Seconds())

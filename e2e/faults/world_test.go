@@ -198,6 +198,7 @@ func (w *world) verdicts() (named time.Time, wrong int) {
 		_, err := fmt.Sscanf(e.Text, "device %d", &device)
 		w.must(err)
 		if !slices.Contains(faulty, device) {
+			w.t.Logf("at %v, a healthy drive was blamed: %s", e.At.Format("04:05.000"), e.Text)
 			wrong++
 		} else if named.IsZero() {
 			named = e.At
