@@ -110,7 +110,8 @@ class Group:
                 for rank, tensor in parts
             ]
             for work in started:
-                work.wait()
+                if work is not None:  # PyTorch returns None only to a rank outside the group.
+                    work.wait()
 
     @contextlib.contextmanager
     def _communicating(self) -> Iterator[None]:

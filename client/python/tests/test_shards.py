@@ -228,11 +228,18 @@ def become_rank(monkeypatch):
     torch.distributed.destroy_process_group()
 
 
+def raise_rank_warnings(_worker):
+    """Give a worker the test's settings. From Python 3.14 on, workers are not forked and do not inherit them."""
+    warnings.filterwarnings("error", "rank")
+    strake.torch._attendance._GRACE_SECONDS = 0
+
+
 @pytest.mark.filterwarnings("error:rank")
 @pytest.mark.parametrize("workers", [0, 2])
 def test_a_rank_that_reads_alone_gets_one_warning(laion, become_rank, workers):
     def read(**options):
-        return list(DataLoader(ShardDataset(f"{laion}/train", **options), None, num_workers=workers))
+        dataset = ShardDataset(f"{laion}/train", **options)
+        return list(DataLoader(dataset, None, num_workers=workers, worker_init_fn=raise_rank_warnings))
 
     become_rank(0)
     assert read(num_replicas=3, rank=0)

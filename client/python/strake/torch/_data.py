@@ -177,7 +177,8 @@ class Dataset(BatchedDataset):
         numbers = itertools.chain.from_iterable(self._numbers[self._span(at)] for at, _ in located)
         views = self._views and self.transform is not None
         read = self.files.read_views if views else self.files.read_batch
-        data = iter(read(numbers, stall=get_worker_info() is None and not _being_timed.get()))
+        stall = get_worker_info() is None and not _being_timed.get()
+        data: Iterator[bytes | memoryview] = iter(read(numbers, stall=stall))
         items = []
         for at, label in located:
             sample = next(data) if self._groups is None else self._groups.sample(at, data)

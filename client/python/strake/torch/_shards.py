@@ -152,7 +152,7 @@ class ShardDataset(IterableDataset[Any]):
 
     def _samples(self, reader: _Reader, division: Division | None, start: Start) -> Iterator[Sample]:
         ranks, rank, workers, worker = reader
-        if self.shuffle and worker == 0:
+        if self.shuffle and worker == 0 and not self._is_discarded(division):
             self._check_repeat(reader, start)
         order = f"{start.seed} {start.epoch}"
         length = None if self.samples_per_rank is None else self._length(self.samples_per_rank, division)
@@ -170,6 +170,14 @@ class ShardDataset(IterableDataset[Any]):
         if ranks > 1 and worker == 0 and self._given is None:
             samples = self._check_other_ranks(samples, reader)
         return samples
+
+    def _is_discarded(self, division: Division | None) -> bool:
+        """Return whether nobody uses this rank's samples, because Accelerate dispatches those of rank 0.
+
+        The loop then does not wait for this rank's workers, so they may begin a pass after the next set_epoch.
+        """
+        rank = (process_group() or self._inherited or _launcher_ranks())[1]
+        return division is not None and division.dispatched and rank != 0
 
     def _check_other_ranks(self, samples: Iterator[Sample], reader: _Reader) -> Iterator[Sample]:
         address = store_address() or self._inherited_store

@@ -163,6 +163,12 @@ def accelerate(source, mode, **options):
     return [numbers(epoch) for epoch in epochs]
 
 
+def start_late_on_rank_1(_worker):
+    """Hold a worker back until its rank has begun the second epoch."""
+    while os.environ["RANK"] == "1" and torch.utils.data.get_worker_info().dataset.epoch == 0:
+        os.sched_yield()
+
+
 def one_pass(source, mode, **options):
     return numbers(accelerator_with(mode).prepare(loader_of(source, **options)[0]))
 

@@ -120,6 +120,12 @@ def test_a_loader_may_begin_a_pass_while_accelerate_constructs_it(run, source, m
     assert together(run(loading.one_pass_after_an_early_one, source, mode)) == ALL
 
 
+def test_a_late_worker_of_a_rank_that_only_receives_batches_does_not_warn(run):
+    options = {"num_workers": 1, "persistent_workers": True, "worker_init_fn": loading.start_late_on_rank_1}
+    first, second = zip(*run(loading.accelerate, "sized shards", {"dispatch_batches": True}, **options))
+    assert together(first) == together(second) == ALL and first != second
+
+
 def test_a_spawned_worker_knows_of_accelerate(run):
     options = {"num_workers": 1, "persistent_workers": True, "multiprocessing_context": "spawn"}
     first, second = zip(*run(loading.accelerate, "sized shards", {}, **options))
