@@ -80,9 +80,13 @@ func Start(ctx context.Context, o Options) (*Machine, error) {
 	return m, nil
 }
 
+// cpuModel hides CMPXCHG16B. QEMU before version 8 can corrupt the flags when it emulates that instruction,
+// which now and then crashes the kernel's slab allocator with a double fault.
+const cpuModel = "Westmere,+rdrand,-cx16"
+
 func qemuArgs(o Options) []string {
 	args := []string{
-		"-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", "Westmere,+rdrand", "-smp", "2", "-m", "1536",
+		"-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", cpuModel, "-smp", "2", "-m", "1536",
 		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-serial", "file:" + o.Log,
 		"-kernel", o.Image.kernel, "-initrd", o.Image.initramfs, "-append", kernelArgs,
 		"-device", "virtio-rng-pci", "-device", "virtio-serial-pci",

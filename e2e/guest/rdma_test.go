@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"strake/e2e/guest"
@@ -230,8 +231,12 @@ func (f fabric) outage(t *testing.T) {
 	f.wire.limit(0)
 	f.client.sh(t, `
 		finish; grep 'using TCP instead of RDMA' /tmp/client.log; compare
-		(( $(counter retry_exceeded_err) > 0 )) # the adapter has given up
 		await grep 'using TCP instead of RDMA' /tmp/reader.log`)
+	// The end whose adapter gives up first closes the connection, so the other adapter may never give up.
+	gaveUp := func(m *machine) bool { return strings.TrimSpace(m.sh(t, "counter retry_exceeded_err")) != "0" }
+	if !gaveUp(f.client) && !gaveUp(f.servers) {
+		t.Error("no adapter has given up its retries")
+	}
 	f.wire.limit(unlimited)
 	f.client.sh(t, "await reads_over_rdma; stop_reading")
 }
