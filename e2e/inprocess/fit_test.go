@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -16,12 +17,10 @@ import (
 // cellOf starts a cell whose servers have about so many MiB for data. The least is 46.
 func cellOf(t *testing.T, sizes ...int64) (*Cell, *client.Cell) {
 	long(t)
-	disks := map[int]vfs.FS{}
+	var disks sync.Map // by server; the servers start concurrently
 	c := start(t, Options{Chunkds: len(sizes), DiskBytes: smallDisk + diskOverhead, Disk: func(server int) (vfs.FS, error) {
-		if disks[server] == nil {
-			disks[server] = memfs.New(memfs.Options{Capacity: sizes[server%len(sizes)]*mib + diskOverhead})
-		}
-		return disks[server], nil
+		disk, _ := disks.LoadOrStore(server, memfs.New(memfs.Options{Capacity: sizes[server%len(sizes)]*mib + diskOverhead}))
+		return disk.(vfs.FS), nil
 	}})
 	return c, c.Dial()
 }
