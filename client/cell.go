@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -18,6 +19,7 @@ import (
 	"strake/client/internal/session"
 	"strake/client/internal/volume"
 	"strake/internal/cpuyield"
+	"strake/internal/dialoptions"
 	"strake/internal/layout"
 	"strake/internal/membudget"
 	"strake/internal/network/rdma"
@@ -98,11 +100,10 @@ type Config struct {
 	rdmaPKey  string              // set by LoadConfig; empty means STRAKE_RDMA_PKEY
 	loginErr  error               // why LoadConfig got no certificate from the agent
 
-	mismatchLog
+	privateOptions
 }
 
-// mismatchLog lets strake's own commands, which set no Logger, log wrong blocks.
-type mismatchLog = privatefield.Value[*slog.Logger]
+type privateOptions = privatefield.Value[dialoptions.Options]
 
 // Waiting describes a call that has been blocked for at least 5 s. Its fields are:
 //
@@ -193,9 +194,10 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	}
 	c := &Cell{cfg: cfg.withJob(), rdmaWorks: new(atomic.Bool)}
 	c.linkBackend()
+	private := privatefield.In(&cfg.privateOptions)
 	host, _ := os.Hostname() // Without a host name, the leader shows the client's address.
 	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
-		session.Config{Owner: cfg.Owner, Host: host, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, MismatchLog: *privatefield.In(&cfg.mismatchLog),
+		session.Config{Owner: cfg.Owner, Host: host, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, MismatchLog: private.MismatchLog,
 			Waiting: cfg.Waiting, WaitForServers: cfg.WaitForServers})
 	if err != nil {
 		return nil, cfg.adviseVariables(cfg.explainLogin(err))
@@ -208,7 +210,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	c.peers = peers.New(c.session, t, cfg.yield)
 	c.volumes = volume.NewSet(c.peers, volume.Config{Buffers: &buffer.Pool{}, MemoryCap: max(cfg.MemoryCap, 64<<20), WriteBudget: cfg.writeBudget(), MapCap: cfg.MapCap,
 		MapHeaders: cfg.Tuning.MapHeaders, CloseHeaders: cfg.Tuning.CloseHeaders, GC: gc.Policy{Interval: cfg.Tuning.CleanEvery},
-		Processors: runtime.GOMAXPROCS(0), Meter: cfg.Meter, Trace: cfg.Trace, SharedBuffers: cfg.SharedBuffers, RecoverApart: c.recoverApart})
+		Processors: cmp.Or(private.Processors, runtime.GOMAXPROCS(0)), Meter: cfg.Meter, Trace: cfg.Trace, SharedBuffers: cfg.SharedBuffers, RecoverApart: c.recoverApart})
 	c.Client = admin.New(c.session, c.volumes.Takeover, c.tags(), c.truncate)
 	return c, nil
 }

@@ -11,9 +11,11 @@ import (
 	"strake/client/archive/internal/format"
 	"strake/e2e/inprocess"
 	"strake/internal/membudget"
+	"strake/internal/skiptest"
 )
 
 func TestATransferOnManyCoresHasMoreInFlightAndTheSameDigest(t *testing.T) {
+	skiptest.Long(t, "several threads in a bubble can crash the race detector, which runs only the short tests")
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(8))
 	membudget.Process().Add(1 << 30)
 	defer membudget.Process().Add(-1 << 30)

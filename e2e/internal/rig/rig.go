@@ -2,7 +2,6 @@
 package rig
 
 import (
-	"runtime"
 	"time"
 
 	"strake/client"
@@ -10,6 +9,7 @@ import (
 	"strake/e2e/internal/hardware"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
+	"strake/internal/privatefield"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
 	"strake/meta/server"
@@ -58,6 +58,8 @@ func Start(t inprocess.T, m Machines, o inprocess.Options) *Rig {
 	t.Cleanup(func() { time.Sleep(time.Minute) })
 	o.Network, o.Direct, o.Host = wires, true, r.sw.AddHost(0)
 	o.Timing = server.Timing{Control: time.Second} // The zero value would select the short times of tests.
+	// Raising GOMAXPROCS instead would let several threads run the bubble's timers, which can crash the race detector.
+	privatefield.In(&o.Client).Processors = nodeCores
 	o.Chunkds, o.Disks, o.DiskBytes = m.Servers, r.disksOf, m.DriveBytes
 	o.ChunkdHost = func(server int) network.Network { return r.Hosts[server] }
 	r.Cell = inprocess.Start(t, o)
@@ -84,9 +86,6 @@ func (r *Rig) AddNode() *hardware.Host { return r.sw.AddHost(r.machines.NodeLink
 
 // Dial connects a new program on a node to the cell.
 func (r *Rig) Dial(node *hardware.Host) *client.Cell {
-	// A client counts its cores when it connects.
-	cores := runtime.GOMAXPROCS(nodeCores)
-	defer runtime.GOMAXPROCS(cores)
 	policy := r.Cell.Policy
 	policy.Network = node
 	return r.Cell.DialAs(policy)

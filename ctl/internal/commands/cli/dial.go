@@ -73,7 +73,7 @@ func (a *App) ClientConfig() client.Config {
 		cfg.Owner = fmt.Sprintf("%s on %s, pid %d", a.command, host, os.Getpid())
 	}
 	if !a.JSON() { // Programs expect nothing but the error on standard error, as one JSON value.
-		*privatefield.In(&cfg) = a.Logger()
+		privatefield.In(&cfg).MismatchLog = a.Logger()
 	}
 	return cfg
 }
