@@ -55,13 +55,15 @@ SLOW_PATTERNS = $(addprefix strake/,e2e/% ctl $(addprefix ctl/internal/,commands
   $(addprefix client/,agent archive% checkpoint dataset/mount dataset/s3input export/% metrics stats))
 # Of the packages that remain, client, client/dataset and client/filesys test whole cells.
 CHOSEN_PACKAGES = $(filter-out $(if $(filter 1,$(ALL)),,$(SLOW_PACKAGES)),$(TEST_PACKAGES))
+# $(call WITH_TESTS_THAT_USE,PATTERN) lists the packages whose test files match a regular expression.
+WITH_TESTS_THAT_USE = $(shell grep -rlE --include='*_test.go' '$(1)' . | sed 's,^\.,strake,; s,/[^/]*$$,,')
 # The packages in which -short leaves out a test or makes it smaller.
-LONG_PACKAGES = $(filter $(shell grep -rlE --include='*_test.go' 'skiptest\.Long|testing\.Short|etcdtest\.Start' . | sed 's,^\.,strake,; s,/[^/]*$$,,'),$(TEST_PACKAGES))
+LONG_PACKAGES = $(filter $(call WITH_TESTS_THAT_USE,skiptest\.Long|testing\.Short|etcdtest\.Start),$(TEST_PACKAGES))
 TESTED_PACKAGES = $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
 RACE_PACKAGES   = $(if $(ONLY),$(addprefix strake/,$(ONLY)),$(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(TESTED_PACKAGES)))
-# In Go 1.26, the race detector crashes if two threads receive from expired timers of one synctest bubble at once.
-# The modelled links make such timers all the time, so the packages that use them get one processor.
-RACE_ON_ONE     = $(filter $(addprefix strake/e2e/,badlinks internal/hardware internal/rig qos scaleout),$(RACE_PACKAGES))
+# In Go 1.26, the race detector can crash if two threads run timers of one synctest bubble at once. A timer
+# of zero duration is enough for that, so every package whose tests use a bubble gets one processor.
+RACE_ON_ONE     = $(filter $(call WITH_TESTS_THAT_USE,testing/synctest),$(RACE_PACKAGES))
 RACE_ON_ALL     = $(filter-out $(RACE_ON_ONE),$(RACE_PACKAGES))
 RACE_TEST   = CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 50m
 FAULTS_TEST = cd e2e/faults && $(GO) test -vet=off -tags faults -ldflags=-checklinkname=0 -timeout 0
@@ -349,8 +351,8 @@ linearizable: ## a long history of clients that compete for a volume while serve
 overload: ## ten times the load for 60 s; fails unless throughput is back to 90 % after it
 	$(GO) test ./e2e -run TestAnOverload -count=1 -v -args -overload.seconds=60
 
-simulate-scale: ## the metadata service of a simulated large cell: [SERVERS=1000]
-	$(GO) test ./e2e/scale -count=1 -timeout 0 -v -args -servers=$(or $(SERVERS),1000)
+simulate-scale: ## the metadata service of a simulated large cell: [SERVERS=1000] [UNTIMED=1]
+	$(GO) test ./e2e/scale -count=1 -timeout 0 -v -args -servers=$(or $(SERVERS),1000) $(if $(UNTIMED),-untimed)
 
 test-hundred: ## a cell of many chunk server processes, through writes, kills and a rebuild: [SERVERS=100]
 	$(GO) test ./e2e -run TestManyChunkServers -count=1 -timeout 30m -v -args -many.servers=$(or $(SERVERS),100)

@@ -17,6 +17,7 @@ import (
 
 var (
 	flagServers  = flag.Int("servers", 0, "simulate this many servers, and check the targets that depend on the machine too")
+	flagUntimed  = flag.Bool("untimed", false, "with -servers, leave out the targets that depend on the machine")
 	flagSegments = flag.Int("segments", 0, "segments of the cell (default: 4 Mi for 1,000 servers)")
 	flagTenants  = flag.Int("tenants", 2, "tenants that have a reservation, and load on every device")
 )
@@ -44,9 +45,9 @@ type size struct {
 func chosenSize() size {
 	switch n := *flagServers; {
 	case n > 0 && *flagSegments > 0:
-		return size{n, 10 * n, *flagSegments, true}
+		return size{n, 10 * n, *flagSegments, !*flagUntimed}
 	case n > 0:
-		return size{n, 10 * n, n * (4 << 20) / 1000, true}
+		return size{n, 10 * n, n * (4 << 20) / 1000, !*flagUntimed}
 	case testing.Short():
 		return size{44, 40, 2400, false}
 	}
