@@ -20,7 +20,8 @@ type bench struct {
 	t *testing.T
 	// node connects a new client machine.
 	node func() *client.Cell
-	// sentByServers returns the bytes that have left the chunk servers.
+	// sentByServers returns the bytes that the servers have sent to the nodes. With real processes, it also
+	// includes what they have sent to each other.
 	sentByServers func() int64
 }
 

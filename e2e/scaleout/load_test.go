@@ -97,18 +97,43 @@ func (r *rig) pauseAtRandom() {
 	}
 }
 
+// Now and then the pauses hit only one or two of the servers that the stream is using, and the reader rightly
+// hedges around those. That adds up to a fifth to about one pass in ten, so the test measures several passes.
+// A reader that hedges in every pause fetches about 1.15 times the data.
 func TestReadersWaitOutPausesThatAllServersHave(t *testing.T) {
 	skiptest.Long(t, "it moves more than 1 GiB")
-	const size = 384 * mib
+	const size, passes = 384 * mib, 12
 	onRig(t, "18 servers", slowLinks(18, 0), size, func(t *testing.T, r *rig) {
 		r.setLinks(200 * hardware.Mbit)
 		go r.pauseAtRandom()
 		job := reading(r.open("v"), plain, 0, size)
 		r.must(job()) // Its first pause looks like a failure of those servers.
-		got := r.measure(size, job)
+		got := r.measure(passes*size, func() error {
+			for range passes {
+				if err := job(); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
 		t.Logf("%.2f times the data, at %.0f MB/s", got.wire, got.rate/1e6)
 		if got.wire > 1.1 {
 			t.Error("want at most 1.1 times the data")
+		}
+	})
+}
+
+// Pauses make the servers probe each other's links often, which says nothing about a reader.
+func TestProbesBetweenServersDoNotCountAsReads(t *testing.T) {
+	onRig(t, "6 servers", slowLinks(6, 0), 8*mib, func(t *testing.T, r *rig) {
+		r.open("v")
+		go r.pauseAtRandom()
+		got := r.measure(mib, func() error {
+			time.Sleep(30 * time.Second) // fake time
+			return nil
+		})
+		if got.wire > 0.1 {
+			t.Errorf("an idle reader has fetched %.2f MiB", got.wire)
 		}
 	})
 }

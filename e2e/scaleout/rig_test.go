@@ -1,6 +1,7 @@
 package scaleout
 
 import (
+	"sync"
 	"testing"
 	"time"
 
@@ -42,6 +43,9 @@ func slowLinks(servers int, link hardware.Rate) machines {
 type rig struct {
 	bench
 	*sharedrig.Rig
+
+	mu    sync.Mutex
+	nodes []*hardware.Host // guarded by mu
 }
 
 // startRig starts a cell. It must be called in a bubble.
@@ -49,13 +53,24 @@ func startRig(t *testing.T, m machines) *rig {
 	modelled := sharedrig.Machines{Servers: m.servers, MoreDrives: m.moreDrives, Drive: m.drive,
 		ServerLink: m.serverLink, NodeLink: m.nodeLink, Connection: m.connection}
 	r := &rig{Rig: sharedrig.Start(t, modelled, inprocess.Options{TLS: m.tls, ShardLength: shardLength})}
-	r.bench = bench{machines: m, t: t, node: func() *client.Cell { return r.Dial(r.AddNode()) }, sentByServers: r.sentByHosts}
+	r.bench = bench{machines: m, t: t, node: r.newNode, sentByServers: r.receivedByNodes}
 	return r
 }
 
-func (r *rig) sentByHosts() (bytes int64) {
-	for _, h := range r.Hosts {
-		bytes += h.Sent()
+func (r *rig) newNode() *client.Cell {
+	node := r.AddNode()
+	r.mu.Lock()
+	r.nodes = append(r.nodes, node)
+	r.mu.Unlock()
+	return r.Dial(node)
+}
+
+// receivedByNodes counts at the nodes, because the servers' own counters include their probes of each other.
+func (r *rig) receivedByNodes() (bytes int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, node := range r.nodes {
+		bytes += node.Received()
 	}
 	return bytes
 }
