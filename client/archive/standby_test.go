@@ -393,6 +393,9 @@ func TestTheLagIsTheAgeOfTheNewestStepOfASchedule(t *testing.T) {
 		s.settings.EveryNs = int64(time.Minute)
 		s.follow()
 		r := s.await("scheduled", "has a step", func(r *standbypb.Replica) bool { return r.GetNewest() != nil })
+		// Remove the policy between two of its jobs. An archive that is being written at that moment would
+		// record no schedule, and the lag would then rightly count from the last check.
+		time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(90 * time.Second)))
 		s.must(s.cell.RemovePolicy(s.Context(), "scheduled"))
 		time.Sleep(12 * time.Minute)
 		if lag := time.Duration(s.replica("scheduled").LagNs); lag < 11*time.Minute || time.Duration(r.IntervalNs) != 2*time.Minute {
