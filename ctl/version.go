@@ -32,7 +32,7 @@ import (
 
 // Version is the release. The Makefile and the wheel's build read it from this file, and can
 // override it (-ldflags "-X strake/ctl.Version=...").
-var Version = "0.6.0"
+var Version = "0.7.0"
 
 func versionCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{{

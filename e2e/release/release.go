@@ -23,6 +23,7 @@ const (
 	Third                 // 0.3.0: adds file systems, encrypted archives and RDMA
 	Fourth                // 0.4.0: adds standbys, shared locks and hard links
 	Fifth                 // 0.5.0: adds block hashes and finalizing
+	Sixth                 // 0.6.0: adds the index of samples, and quotas in file systems
 )
 
 // Commits has the commit of each release. CI takes the last one in this file for the latest.
@@ -32,6 +33,7 @@ var Commits = [...]string{
 	Third:  "63a7a565708dcc84f550d0a539da708eed5ac5d8",
 	Fourth: "135497e687b3a2cd75dba904f11ce85be98152ea",
 	Fifth:  "fdd62445ac6721c364a9f53cf1d460105756d46f",
+	Sixth:  "af74584f37f96395f4508afec1b86c6c95411c8d",
 }
 
 // Latest is the most recent release.

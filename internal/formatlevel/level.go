@@ -15,8 +15,11 @@ const (
 	Rewinds Level = 13
 	// FileQuotas lets a file system limit its users and groups.
 	FileQuotas Level = 13
+	// SafeDefaults says that every server runs release 0.7.0 or later. It turns on the checks of that
+	// release that need new records or request fields.
+	SafeDefaults Level = 14
 	// Newest is the highest level that this program supports.
-	Newest = Rewinds
+	Newest = SafeDefaults
 )
 
 // features lists the features that require each level above LastAutomatic. Scripts read the names.
@@ -28,6 +31,7 @@ var features = []struct {
 	{ReplicaRenames, "reused names in standbys"},
 	{Rewinds, "sharing with earlier dataset versions"},
 	{FileQuotas, "quotas in file systems"},
+	{SafeDefaults, "stricter checks of tenants, backups and quotas"},
 }
 
 // Off returns the names of this program's features that are off at level l.
@@ -49,6 +53,8 @@ func (l Level) OldestRelease() string {
 		return "0.4.0"
 	case l == BlockHashes:
 		return "0.5.0"
+	case l < SafeDefaults:
+		return "0.6.0"
 	}
-	return "0.6.0"
+	return "0.7.0"
 }

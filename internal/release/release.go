@@ -2,4 +2,4 @@
 package release
 
 // Version equals ctl.Version. A build that overrides one overrides both.
-var Version = "0.6.0"
+var Version = "0.7.0"

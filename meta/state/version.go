@@ -25,7 +25,7 @@ import (
 // finalizing the cell raises it; see package formatlevel.
 //
 // Versioning began at 2. Commands of versions 1 and 2 are both encoded as version 1.
-const Version = 13
+const Version = 14
 
 // newer is implemented by commands whose type, or one of whose values, was added in a later version.
 type newer interface{ since() uint32 }

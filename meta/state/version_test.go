@@ -171,7 +171,7 @@ func (w *walker) values(dir string) {
 }
 
 // released is the newest version that takes no more additions. A release raises it to Version.
-const released = 12
+const released = 13
 
 // TestWhatIsAddedRaisesTheVersion compares what commands and state are made of with
 // what is on record for each version. Two programs that tell the same version read
