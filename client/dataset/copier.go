@@ -19,6 +19,8 @@ type copier struct {
 	workers int
 	// retired is called for each completed batch, in the order in which they started.
 	retired func(ctx context.Context, b *batch) error
+	// content covers the data of the files that do not come from the base. The workers add to it.
+	content contentSum
 
 	open    [lanes]*batch
 	running []*batch
@@ -53,6 +55,7 @@ type observation struct {
 type batch struct {
 	lane         lane
 	observations []observation
+	summed       []filePart              // added to the copier's content once they are read
 	comparisons  []func(context.Context) // run after the update, while scratch has the old bytes
 	offset       int64
 	buf, scratch []byte
@@ -105,6 +108,9 @@ func (c *copier) putData(ctx context.Context, l lane, offset int64, it item, obs
 			b.reads = append(b.reads, func(ctx context.Context) error { return read(ctx, part, at) })
 			b.remote = b.remote || it.remote
 		}
+		if !it.fromBase {
+			b.summed = append(b.summed, filePart{it.name, at, part})
+		}
 		if compare != nil {
 			b.comparisons = append(b.comparisons, func(ctx context.Context) {
 				compare(ctx, part, c.overwritten(b, offset+at, len(part)), at)
@@ -141,7 +147,7 @@ func (c *copier) batchAt(ctx context.Context, l lane, offset int64) (*batch, err
 		b = &batch{buf: make([]byte, batchSize), done: make(chan error, 1)}
 	}
 	clear(b.reads)
-	b.lane = l
+	b.lane, b.summed = l, b.summed[:0]
 	b.offset, b.buf, b.reads, b.remote, b.filesEnd = offset, b.buf[:0], b.reads[:0], false, 0
 	c.open[l] = b
 	return b, nil
@@ -168,6 +174,7 @@ func (c *copier) run(ctx context.Context, b *batch) error {
 	if err := b.fill(ctx); err != nil || b.lane == observing {
 		return err
 	}
+	c.content.add(b.summed)
 	if b.scratch == nil && b.offset < c.target.oldEnd {
 		b.scratch = make([]byte, batchSize)
 	}

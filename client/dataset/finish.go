@@ -21,6 +21,9 @@ func (im *importer) finish(ctx context.Context) error {
 	}
 	defer x.close()
 	im.entries.Close()
+	if x.trailer.ID, err = im.newID(ctx, x); err != nil {
+		return err
+	}
 	if im.indexer != nil {
 		if err := im.indexer.appendTo(ctx, x); err != nil {
 			return err

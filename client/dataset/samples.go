@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"context"
+	"crypto/sha256"
 	"slices"
 	"sort"
 
@@ -23,6 +24,7 @@ type Samples struct {
 	spans   []sampleSpan
 	count   int64
 	tar     bool
+	files   [sha256.Size]byte // a hash of the selected files' numbers and sample counts, in order
 }
 
 // sampleSpan maps a range of selected samples, which begins at number start, to the samples of the index

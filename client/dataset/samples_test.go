@@ -79,7 +79,7 @@ func TestSampleIndexIsFrozen(t *testing.T) {
 	}
 	d, frozen := loadImage(t, path)
 	checkIndex(t, d, files)
-	if !bytes.Equal(made, frozen.data) {
+	if end := len(made) - index.TrailerSize; !bytes.Equal(made[:end], frozen.data[:end]) {
 		t.Error("an import no longer writes the frozen index of samples; raise its version")
 	}
 	check(t, cell, "ds@v1", files)

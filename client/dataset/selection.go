@@ -3,7 +3,9 @@ package dataset
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"hash"
 	"path"
 	"slices"
 	"strings"
@@ -44,7 +46,7 @@ func (d *Dataset) Samples(ctx context.Context, patterns ...string) (*Samples, er
 		return nil, d.errorf(errs.InvalidArgument, "it has no index of samples").
 			WithHint("`strake dataset import %s@NEW --base %s --index` makes a version with one, and copies no data", volume, name)
 	}
-	s := &selector{Dataset: d, selected: &Samples{dataset: d}}
+	s := &selector{Dataset: d, selected: &Samples{dataset: d}, files: sha256.New()}
 	if err := s.loadLinks(ctx); err != nil {
 		return nil, err
 	}
@@ -59,6 +61,7 @@ func (d *Dataset) Samples(ctx context.Context, patterns ...string) (*Samples, er
 	if s.selected.count == 0 {
 		return nil, s.errNoSamples(patterns[0])
 	}
+	s.files.Sum(s.selected.files[:0])
 	return s.selected, nil
 }
 
@@ -66,7 +69,8 @@ func (d *Dataset) Samples(ctx context.Context, patterns ...string) (*Samples, er
 type selector struct {
 	*Dataset
 	selected   *Samples
-	links      []string // the names of all symbolic links, in order
+	files      hash.Hash // becomes selected.files
+	links      []string  // the names of all symbolic links, in order
 	linkedDirs int
 
 	// These concern the current pattern, whose braces are expanded.
@@ -223,7 +227,7 @@ func (s *selector) flush(ctx context.Context) error {
 		return s.wrap(err)
 	}
 	for i, f := range files {
-		if err := s.addSamples(s.pending[i].name, f); err != nil {
+		if err := s.addSamples(s.pending[i], f); err != nil {
 			return err
 		}
 	}
@@ -231,8 +235,8 @@ func (s *selector) flush(ctx context.Context) error {
 	return s.wrap(ctx.Err())
 }
 
-func (s *selector) addSamples(name string, f samples.File) error {
-	all := s.selected
+func (s *selector) addSamples(m match, f samples.File) error {
+	all, name := s.selected, m.name
 	s.indexed = s.indexed || f.Kind != scan.None
 	switch {
 	case f.Problem != "":
@@ -252,5 +256,6 @@ func (s *selector) addSamples(name string, f samples.File) error {
 		all.spans = append(all.spans, sampleSpan{start: all.count, first: f.First})
 	}
 	all.count += f.Count
+	hashFields(s.files, "", m.number, f.Count)
 	return nil
 }

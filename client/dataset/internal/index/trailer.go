@@ -52,6 +52,8 @@ type Trailer struct {
 	// Samples lies in bytes that releases up to 0.5.0 ignore when they read a trailer, and clear
 	// when they write one. Their imports therefore cannot leave a stale index of samples in use.
 	Samples Samples
+	// ID identifies the version's content. Releases up to 0.6.0 ignore and clear it in the same way.
+	ID [16]byte
 }
 
 // Samples describes the index of samples, whose pages follow those of the index of files.
