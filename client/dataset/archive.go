@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"strings"
 
 	"strake/client/dataset/internal/index"
 	"strake/client/dataset/internal/packed"
@@ -26,7 +25,7 @@ type archive struct {
 }
 
 // readArchive calls add for every member of the tar archives, or of the zip archive, in r.
-func readArchive(r io.Reader, tempDir string, add func(item) error) error {
+func readArchive(r io.Reader, o *ImportOptions, add func(item) error) error {
 	a := &archive{r: bufio.NewReaderSize(r, archiveBuffer)}
 	switch head, err := a.r.Peek(tarfmt.Block); {
 	case err != nil && err != io.EOF:
@@ -34,9 +33,9 @@ func readArchive(r io.Reader, tempDir string, add func(item) error) error {
 	case len(head) == 0:
 		return errs.New(errs.InvalidArgument, "", "the input is empty").WithHint("check the command that produced it")
 	case packed.IsZip(head):
-		return spoolZip(a.r, tempDir, add)
+		return spoolZip(a.r, o.TempDir, add)
 	}
-	plain, err := packed.Decompress(a.r)
+	plain, err := packed.Decompress(a.r, o.window())
 	if err != nil {
 		return a.explain(err)
 	}
@@ -153,9 +152,6 @@ func (a *archive) explain(err error) error {
 	case a.last == "" && a.read > 0 && (cut || err == tar.ErrHeader):
 		return errs.New(errs.InvalidArgument, "", "it is not a tar or zip archive, or its first header is incomplete").
 			WithHint("a tar may be compressed with gzip, zstd, bzip2 or xz; to store a file as it is, import it by its path under a name without an archive's suffix, or in a directory")
-	case strings.HasPrefix(err.Error(), "xz:") && strings.Contains(err.Error(), "filter"): // the decoder has no typed errors
-		return errs.New(errs.InvalidArgument, "", "%v: only LZMA2 without other filters is supported", err).
-			WithHint("use `xz -dc FILE | strake dataset import NAME@TAG -`")
 	}
 	where := "at its start"
 	if a.last != "" {

@@ -74,9 +74,11 @@ func (b *base) shares(start, end int64) bool {
 // modes and times override the base's.
 func (im *importer) addBaseDirectories(ctx context.Context) error {
 	nodes := im.base.trailer.Nodes
-	for r, err := range im.base.index.Scan(ctx, nodes, 1, nodes.Records) { // 0 is the root
-		if err == nil && r.Type() == index.TypeDir {
-			err = im.add(ctx, "", item{name: index.NodeName(r.Key), Value: index.Value{Mode: r.Mode, Time: r.Time}})
+	for r, err := range im.base.index.Scan(ctx, nodes, 0, nodes.Records) {
+		if err == nil && r.Key == "" {
+			im.restrictTop("", r.Mode)
+		} else if err == nil && r.Type() == index.TypeDir {
+			err = im.add(ctx, "", item{name: index.NodeName(r.Key), Value: index.Value{Mode: r.Mode, Time: r.Time}, fromBase: true})
 		}
 		if err != nil {
 			return errs.Wrap(err, "%s", im.base.name)
@@ -87,7 +89,7 @@ func (im *importer) addBaseDirectories(ctx context.Context) error {
 
 // addBaseFiles adds the files and links of the base that the inputs have not replaced.
 func (im *importer) addBaseFiles(ctx context.Context) error {
-	added, err := buildIndex(ctx, im.entries, im.o)
+	added, err := im.buildIndex(ctx)
 	if err != nil {
 		return err
 	}

@@ -73,8 +73,9 @@ func memberRange(name string, v index.Value) (start, end int64) {
 // with a final slash for a directory, so that a directory precedes its contents.
 type catalog struct {
 	*localIndex
-	builder *index.Builder
-	nodes   *extsort.Sorter // directories and symbolic links, by node key
+	builder  *index.Builder
+	nodes    *extsort.Sorter  // directories and symbolic links, by node key
+	topModes map[string]int64 // see importer.restrictTop
 
 	files int64
 	dirs  []openDir // the root and the directories that contain the last key
@@ -89,13 +90,13 @@ type openDir struct {
 	index.Value
 }
 
-// buildIndex builds the index of the entries in a sorter, and ignores hard links.
-func buildIndex(ctx context.Context, entries *extsort.Sorter, o *ImportOptions) (*localIndex, error) {
-	return newLocalIndex(o.TempDir, func(x *localIndex, w *bufio.Writer) error {
-		c := &catalog{localIndex: x, builder: index.NewBuilder(w), nodes: o.newSorter()}
+// buildIndex builds the index of the entries so far, and ignores hard links.
+func (im *importer) buildIndex(ctx context.Context) (*localIndex, error) {
+	return newLocalIndex(im.o.TempDir, func(x *localIndex, w *bufio.Writer) error {
+		c := &catalog{localIndex: x, builder: index.NewBuilder(w), nodes: im.o.newSorter(), topModes: im.topModes}
 		defer c.nodes.Close()
 		c.push("")
-		err := entries.Each(func(key, value []byte) error {
+		err := im.entries.Each(func(key, value []byte) error {
 			if value[0] == hardLinkMark {
 				return nil
 			}
@@ -149,7 +150,7 @@ func (c *catalog) checkConflict(key string) error {
 		case rest == "":
 			return errs.New(errs.InvalidArgument, "", "the name %s occurs twice", quote(key)).
 				WithHint("if different sources have it, use --subdirs to give each source a directory of its own; " +
-					"if --decompress makes it of a compressed copy, use --exclude for that copy")
+					"if --decompress makes it of a compressed copy, use --exclude for that copy, or --remove for a file of the base")
 		case rest[0] == '/':
 			return errs.New(errs.InvalidArgument, "", "%s is both a directory and a file or link", quote(leaf)).
 				WithHint("rename one of them")
@@ -188,7 +189,13 @@ func (c *catalog) pop() error {
 		c.dirs[len(c.dirs)-1].touch(dir.Time)
 	}
 	dir.Files = c.files - dir.First
-	return c.nodes.Add(index.NodeKey(strings.TrimSuffix(dir.prefix, "/")), dir.Append(nil))
+	name := strings.TrimSuffix(dir.prefix, "/")
+	if mode, isTop := c.topModes[name]; isTop && dir.implied {
+		dir.Mode = mode
+	} else if isTop {
+		dir.Mode &= mode
+	}
+	return c.nodes.Add(index.NodeKey(name), dir.Append(nil))
 }
 
 func (d *openDir) touch(time int64) {

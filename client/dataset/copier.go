@@ -25,6 +25,7 @@ type copier struct {
 	open    [lanes]*batch
 	running []*batch
 	free    []*batch
+	failed  bool // a batch was lost, so no more may be added
 }
 
 // A lane is a sequence of mostly adjacent writes.
@@ -216,6 +217,7 @@ func (c *copier) retire(ctx context.Context) error {
 	}
 	b.observations, b.comparisons = nil, nil
 	if err != nil {
+		c.failed = true
 		c.abandon() // later batches must not be retired past the failed one
 		return err
 	}

@@ -52,7 +52,7 @@ func makeSample(t *testing.T) []byte {
 		return tar.Header{Name: name, Typeflag: tar.TypeSymlink, Linkname: target, Mode: 0o777, ModTime: testTime}
 	}
 	mustImport(t, cell, "ds@v1", stream(first.tar(t)))
-	mustImport(t, cell, "ds@v2", stream(sampleFiles().tar(t, link("val", "train/n1"), link("train/up", "../README"),
+	importWith(t, cell, "ds@v2", ImportOptions{KeepLinks: true}, stream(sampleFiles().tar(t, link("val", "train/n1"), link("train/up", "../README"),
 		link("loop", "loop"), link("out", "../x"), link("root", "/etc"))))
 	_, vol := open(t, cell, "ds@v2")
 	data, err := io.ReadAll(export(vol))
@@ -205,7 +205,7 @@ func FuzzArchive(f *testing.F) {
 	f.Add(tree{"a": "data"}.zip(f))
 	f.Add(xzed(f, plain))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		err := readArchive(bytes.NewReader(p), "", func(it item) error {
+		err := readArchive(bytes.NewReader(p), &ImportOptions{}, func(it item) error {
 			if it.Size > 1<<20 { // a sparse member can expand without limit
 				return client.ErrTooLarge
 			}

@@ -15,6 +15,8 @@ const (
 	// parallelUnpacks is how many files are decompressed at once. It is a constant because it affects
 	// where the files go, and so the version's digest.
 	parallelUnpacks = 8
+	// parallelLargeUnpacks takes its place if each file may need 2 GiB of memory.
+	parallelLargeUnpacks = 2
 	// spoolBytes limits the temporary space for each of those files.
 	spoolBytes = 512 << 20
 )
@@ -23,6 +25,13 @@ const (
 type unpacking struct {
 	item
 	content *unpack.File
+}
+
+func (o *ImportOptions) window() packed.Window {
+	if o.LargeWindow {
+		return packed.LargeWindow
+	}
+	return packed.DefaultWindow
 }
 
 // storedName returns the name that an item gets in the dataset. Decompression renames the links to
@@ -53,10 +62,13 @@ func (im *importer) followDecompressed(it item) item {
 // decompress starts to decompress a regular file. A later call, or storeUnpacked, stores it.
 func (im *importer) decompress(ctx context.Context, it item) error {
 	if it.readAt == nil { // An archive's member can be read only once, and only now.
-		content := unpack.Start(ctx, func(context.Context) io.Reader { return it.stream }, im.o.TempDir, math.MaxInt64)
+		content := unpack.Start(ctx, func(context.Context) io.Reader { return it.stream }, im.o.window(), im.o.TempDir, math.MaxInt64)
 		return im.store(ctx, unpacking{it, content})
 	}
-	im.unpacking = append(im.unpacking, unpacking{it, unpack.Start(ctx, it.reader, im.o.TempDir, spoolBytes)})
+	im.unpacking = append(im.unpacking, unpacking{it, unpack.Start(ctx, it.reader, im.o.window(), im.o.TempDir, spoolBytes)})
+	if im.o.LargeWindow {
+		return im.storeUnpacked(ctx, parallelLargeUnpacks-1)
+	}
 	return im.storeUnpacked(ctx, parallelUnpacks-1)
 }
 
@@ -76,7 +88,7 @@ func (im *importer) store(ctx context.Context, u unpacking) error {
 	defer u.content.Close()
 	stream, size, err := u.content.Open(ctx)
 	if err != nil {
-		return errs.Wrap(err, "decompress %s", quote(u.name))
+		return im.refused.add(errs.Wrap(err, "decompress %s", quote(u.name)))
 	}
 	im.result.DecompressedFiles++
 	return im.record(ctx, item{name: im.storedName(u.item), Value: index.Value{Mode: u.Mode, Time: u.Time, Size: size}, stream: stream})

@@ -29,3 +29,5 @@ package dataset
 //   - I4: it creates the tag last, while it holds the volume's lease.
 //   - I5: a file's samples come from the bytes that it stores, or from the index of the base that
 //     the file itself comes from. The volume's previous index of samples is never read.
+//   - I6: it goes on after it has refused a file, to find the others, and then fails before it writes
+//     the index.

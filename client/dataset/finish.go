@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 
@@ -15,12 +16,19 @@ func (im *importer) finish(ctx context.Context) error {
 	if err := t.save(ctx); err != nil { // the index may still be refused
 		return err
 	}
-	x, err := buildIndex(ctx, im.entries, im.o)
+	x, err := im.buildIndex(ctx)
 	if err != nil {
 		return err
 	}
 	defer x.close()
 	im.entries.Close()
+	if err := im.checkLinks(ctx, x); err != nil {
+		return err
+	}
+	if err := cmp.Or(im.refused.err(), im.exclude.check()); err != nil {
+		return err
+	}
+	x.trailer.Options = im.stored
 	if x.trailer.ID, err = im.newID(ctx, x); err != nil {
 		return err
 	}
@@ -92,14 +100,15 @@ func (im *importer) writeTail(ctx context.Context, x *localIndex) error {
 func (im *importer) writeNodes(ctx context.Context, x *localIndex) (at int64, _ error) {
 	at = x.trailer.FilesEnd
 	for _, kind := range []int64{index.TypeSymlink, index.TypeDir} {
-		for r, err := range x.Scan(ctx, x.trailer.Nodes, 1, x.trailer.Nodes.Records) { // 0 is the root
+		for r, err := range x.Scan(ctx, x.trailer.Nodes, 0, x.trailer.Nodes.Records) {
 			if err != nil {
 				return 0, err
 			}
-			if r.Type() != kind {
+			// The root needs a member only to keep its files private when they are extracted.
+			if r.Type() != kind || r.Key == "" && r.Mode&0o055 == 0o055 {
 				continue
 			}
-			im.header = tarHeader(index.NodeName(r.Key), r.Value).Append(im.header[:0])
+			im.header = tarHeader(cmp.Or(index.NodeName(r.Key), "."), r.Value).Append(im.header[:0])
 			end := at + int64(len(im.header))
 			if err := im.target.reserve(ctx, end); err != nil {
 				return 0, err

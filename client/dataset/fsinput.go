@@ -34,6 +34,9 @@ func (p fsPath) each(ctx context.Context, o *ImportOptions, skip func(name strin
 		return fsError(err)
 	}
 	if info.IsDir() {
+		if err := add(topItem(info)); err != nil {
+			return err
+		}
 		return fsWalker{o.Dereference, skip, add}.walk(p, "", 0)
 	}
 	it, err := p.item(path.Base(p.name), info)
@@ -48,7 +51,7 @@ func (p fsPath) each(ctx context.Context, o *ImportOptions, skip func(name strin
 	case err != nil:
 		return err
 	case isArchive:
-		return readArchive(it.reader(ctx), o.TempDir, add)
+		return readArchive(it.reader(ctx), o, add)
 	}
 	return add(it)
 }

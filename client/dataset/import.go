@@ -39,17 +39,24 @@ type ImportOptions struct {
 	Force      bool   // take the volume's lease from another writer
 	// Dereference imports what the symbolic links in a directory point to, instead of the links.
 	Dereference bool
+	// KeepLinks stores the symbolic links of the inputs that lead out of the dataset. Otherwise the import
+	// refuses them, because the version would lack their data.
+	KeepLinks bool
 	// Base is a version, volume@tag, whose entries the new version inherits, unless an input has a file or
 	// link of the same name. With a Base, the inputs may be empty. The files of a version in the same
 	// volume are neither read nor written. If later imports have changed them, the volume is first rolled
 	// back to Base, which gives it a new ID. A cell that is not finalized cannot do that, so the import
-	// stores those files again.
+	// stores those files again. The new version also inherits the base's [VersionOptions].
 	Base string
 	// Exclude leaves out the entries of the inputs and of Base whose paths in the dataset match a
 	// pattern, and everything below them. Patterns are those of path.Match, with ** for any number of
 	// directories. A pattern without a slash matches at any depth, and one that ends in a slash matches
-	// only directories.
+	// only directories. The import fails if a pattern was evidently meant for a path outside the dataset,
+	// or leaves out a directory of both Base and the inputs without being in Remove too.
 	Exclude []string
+	// Remove has patterns, like those of Exclude, that apply only to Base, so that the inputs can replace
+	// a directory. Each must match an entry.
+	Remove []string
 	// Unmatched, if not nil, is called at the end of a successful import for each pattern of Exclude
 	// that matched nothing. Patterns are not tried below a local directory that was left out.
 	Unmatched func(pattern string)
@@ -58,17 +65,26 @@ type ImportOptions struct {
 	// Index adds an index of the samples in the files, for [Dataset.Samples]: the WebDataset samples
 	// in *.tar, and the lines that are not blank in *.jsonl, *.ndjson, *.txt, and in *.json if each
 	// is an object. A tar file that is itself an input is then stored whole, as a shard. Index is
-	// implied by Lines, and by a Base that has such an index, whose files are not scanned again.
+	// implied by Lines, and by a Base that has such an index, whose files are not scanned again. If a release
+	// up to 0.6.0 built that index, setting Index scans them by today's rules.
 	Index bool
 	// Lines has patterns, like those of Exclude, for other files to index as lines of text.
 	Lines []string
-	// Unindexed, if not nil, is called for each file that should have samples but cannot be indexed,
-	// such as a truncated shard. The file is stored, and selecting its samples fails for that reason.
+	// Unindexed, if not nil, is called for each file that is of an indexed kind but is stored without
+	// samples, such as indented JSON. Selecting that file fails for the same reason.
 	Unindexed func(name, reason string)
+	// KeepBroken treats the broken files of the inputs, such as a truncated shard, in that way too.
+	// Otherwise the import refuses them.
+	KeepBroken bool
 	// Decompress stores the files named *.gz, *.zst, *.bz2 and *.xz, including those of Base,
 	// decompressed and without that suffix. It needs up to 4 GiB in TempDir, and room for the
 	// largest such file that is a member of an archive.
 	Decompress bool
+	// KeepCompressed keeps the version from inheriting Decompress from Base.
+	KeepCompressed bool
+	// LargeWindow raises the limit for the windows of zstd and xz from 128 MiB to 2 GiB. Two files are then
+	// decompressed at once, and each may take that much memory.
+	LargeWindow bool
 	// Workers is the number of parallel file reads and volume writes; 0 means 16.
 	Workers int
 	// TempDir holds sorted names and indexes during the import; "" is os.TempDir.
@@ -114,6 +130,8 @@ type ImportResult struct {
 	Skipped int64 `json:"skipped"`
 	// Excluded counts the entries that were left out. Those below a local directory that was left out do not count.
 	Excluded int64 `json:"excluded"`
+	// ExcludedFromInputs counts those of them that are not entries of the base.
+	ExcludedFromInputs int64 `json:"excluded_from_sources"`
 	// ExternalSymlinks counts the symbolic links that point out of the dataset.
 	ExternalSymlinks int64 `json:"external_symlinks"`
 	// Resumed reports that the volume held an unfinished import.
@@ -124,6 +142,8 @@ type ImportResult struct {
 	ScannedFiles int64 `json:"scanned_files,omitempty"`
 	// UnindexedFiles counts the files that should have samples, but could not be indexed.
 	UnindexedFiles int64 `json:"unindexed_files,omitempty"`
+	// Groups accounts for every regular file of a version with an index of samples.
+	Groups []FileGroup `json:"file_groups,omitempty"`
 }
 
 // importer is the state of one import. Only the goroutine that called Import uses it.
@@ -133,7 +153,11 @@ type importer struct {
 	copier    *copier
 	previous  *localIndex
 	base      *base // may be nil
-	exclude   exclude.List
+	exclude   *exclusions
+	stored    index.Options
+	topModes  map[string]int64 // the permissions of the directories that inputs go into
+	links     *extsort.Sorter  // the inputs' symbolic links that may lead out of the dataset
+	refused   refusals
 	entries   *extsort.Sorter // by catalog key
 	indexer   *indexer        // may be nil
 	unpacking []unpacking     // oldest first
@@ -156,7 +180,8 @@ type importer struct {
 //
 // Errors: ErrExists (the tag), ErrConflict (the volume holds other data, or a file changed
 // while it was read), ErrInvalidArgument and ErrTooLarge (an input or a name in it),
-// ErrCorrupt (an archive), ErrNotFound (an input), ErrLeaseHeld, ErrNoSpace.
+// ErrCorrupt (an archive or a broken file), ErrNotFound (an input), ErrLeaseHeld, ErrNoSpace. If it refuses
+// several files, the error lists them and has the kind of the first.
 func Import(ctx context.Context, cell *client.Cell, name string, o ImportOptions, inputs ...Input) (ImportResult, error) {
 	result, err := importDataset(ctx, cell, name, &o, inputs)
 	var host *fs.PathError
@@ -180,7 +205,7 @@ func importDataset(ctx context.Context, cell *client.Cell, name string, o *Impor
 	if err := cell.CheckImport(ctx, layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}.In(cell.Tenant())); errs.KindOf(err) == errs.NoSpace {
 		return ImportResult{}, err // fail now, rather than have the tag refused after all the work
 	}
-	patterns, err := exclude.Parse(o.Exclude)
+	patterns, err := newExclusions(o)
 	if err != nil {
 		return ImportResult{}, err
 	}
@@ -189,12 +214,19 @@ func importDataset(ctx context.Context, cell *client.Cell, name string, o *Impor
 		return ImportResult{}, err
 	}
 	defer from.close(ctx)
-	o.Index = o.Index || len(o.Lines) > 0 || from != nil && from.trailer.Samples.Version != 0
+	stored, err := o.inherit(from)
+	if err != nil {
+		return ImportResult{}, err
+	}
+	if err := checkSources(ctx, o, from, inputs); err != nil {
+		return ImportResult{}, err
+	}
 	t, err := openTarget(ctx, cell, layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}.In(cell.Tenant()), o)
 	if err != nil {
 		return ImportResult{}, err
 	}
-	im := &importer{o: o, target: t, base: from, exclude: patterns, entries: o.newSorter(), result: ImportResult{Name: n.String()}}
+	im := &importer{o: o, target: t, base: from, exclude: patterns, stored: stored, topModes: map[string]int64{},
+		entries: o.newSorter(), links: o.newSorter(), result: ImportResult{Name: n.String()}}
 	im.copier = &copier{target: t, workers: o.Workers, retired: im.retired}
 	defer im.close(ctx)
 	if err = im.begin(ctx, n.Snapshot); err == nil {
@@ -215,7 +247,7 @@ func importDataset(ctx context.Context, cell *client.Cell, name string, o *Impor
 		_ = cell.RemoveVolume(stop, t.vol.Name(), true) // err says why the import failed
 	}
 	if err == nil && o.Unmatched != nil {
-		for _, pattern := range patterns.Unmatched() {
+		for _, pattern := range patterns.unmatched() {
 			o.Unmatched(pattern)
 		}
 	}
@@ -235,6 +267,7 @@ func (im *importer) close(ctx context.Context) {
 	}
 	im.previous.close()
 	im.entries.Close()
+	im.links.Close()
 }
 
 // checkImport does all the validation that is possible before a volume is created.
@@ -248,6 +281,8 @@ func checkImport(ctx context.Context, cell *client.Cell, name string, o *ImportO
 		return n, errs.New(errs.InvalidArgument, "", "the name has no tag").WithHint("name the version, as in %s@v1", n.Volume)
 	case len(inputs) == 0 && o.Base == "":
 		return n, errs.New(errs.InvalidArgument, "", "there is nothing to import")
+	case len(o.Remove) > 0 && o.Base == "":
+		return n, errs.New(errs.InvalidArgument, "", "--remove needs --base").WithHint("--exclude leaves out files of the sources")
 	case o.Workers < 0 || o.Workers > MaxWorkers:
 		return n, errs.New(errs.InvalidArgument, "", "the number of workers must be 1 to %d, not %d", MaxWorkers, o.Workers)
 	}
@@ -330,63 +365,6 @@ func (im *importer) run(ctx context.Context, inputs []Input) error {
 	im.copier.abandon()
 	_ = im.target.save(stop)
 	return err
-}
-
-func (im *importer) copyInputs(ctx context.Context, inputs []Input) error {
-	if im.base != nil {
-		if err := im.addBaseDirectories(ctx); err != nil {
-			return err
-		}
-	}
-	for _, in := range inputs {
-		if err := im.copyInput(ctx, in); err != nil {
-			return errs.Wrap(err, "%s", in.label)
-		}
-	}
-	if err := im.storeUnpacked(ctx, 0); err != nil {
-		return err
-	}
-	if err := im.copyHardLinks(ctx); err != nil {
-		return err
-	}
-	if im.base != nil && (im.progress.Files > 0 || len(inputs) == 0) { // empty inputs are a mistake
-		if err := im.addBaseFiles(ctx); err != nil {
-			return err
-		}
-	}
-	if im.progress.Files == 0 {
-		return im.errNoFiles()
-	}
-	err := im.copier.drain(ctx)
-	for _, in := range inputs {
-		if err == nil && in.remote != nil {
-			err = errs.Wrap(in.remote.CheckUnchanged(ctx), "%s", in.label)
-		}
-	}
-	return err
-}
-
-func (im *importer) copyInput(ctx context.Context, in Input) error {
-	under := joinName(im.o.Prefix, in.under)
-	skip := func(name string, isDir bool) bool {
-		return len(im.exclude) > 0 && im.excludes(joinName(under, name), isDir)
-	}
-	return in.each(ctx, im.o, skip, func(it item) error {
-		if it.single && it.name == in.under {
-			return im.add(ctx, im.o.Prefix, it)
-		}
-		return im.add(ctx, under, it)
-	})
-}
-
-func (im *importer) errNoFiles() error {
-	hint := "check the path, and that its file system is mounted"
-	if im.result.Excluded > 0 {
-		hint = "check the patterns of --exclude"
-	} else if im.result.ExternalSymlinks > 0 {
-		hint = "use --dereference to import the files that the symbolic links point to"
-	}
-	return errs.New(errs.InvalidArgument, "", "the sources contain no regular files").WithHint("%s", hint)
 }
 
 // retired accounts for a completed batch, and takes a checkpoint when one is due.

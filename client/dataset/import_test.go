@@ -50,7 +50,7 @@ func TestImportKeepsEveryKindOfEntry(t *testing.T) {
 	must(t, exec.Command("tar", "cSf", archive, "-C", dir, ".").Run())
 
 	for name, source := range map[string]string{"dir@v1": dir, "tar@v1": archive} {
-		if r := mustImport(t, cell, name, Path(source)); r.Skipped != 1 || r.Symlinks != 2 || r.ExternalSymlinks != 1 || r.Directories != 7 {
+		if r := importWith(t, cell, name, ImportOptions{KeepLinks: true}, Path(source)); r.Skipped != 1 || r.Symlinks != 2 || r.ExternalSymlinks != 1 || r.Directories != 7 {
 			t.Errorf("%s: %+v", name, r)
 		}
 		d, vol := open(t, cell, name)

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"strake/client/dataset/internal/exclude"
 	"strake/client/dataset/internal/packed"
@@ -18,12 +17,14 @@ import (
 // and takes a file's samples from the base only if the file itself comes from there.
 type indexer struct {
 	*samples.Writer
-	o      *ImportOptions
-	result *ImportResult
-	lines  exclude.List
-	base   *Dataset // nil unless the base has an intact index of samples
-
-	firstProblem string
+	o       *ImportOptions
+	result  *ImportResult
+	refused *refusals
+	removed exclude.List
+	kinds   *fileKinds
+	base    *Dataset // nil unless the base has an intact index of samples
+	rescan  bool     // the base's files are scanned again
+	tally   tally
 }
 
 // newIndexer returns nil if the version gets no index of samples.
@@ -31,15 +32,15 @@ func (im *importer) newIndexer(ctx context.Context) (*indexer, error) {
 	if !im.o.Index {
 		return nil, nil
 	}
-	lines, err := exclude.Parse(im.o.Lines)
+	kinds, err := newFileKinds(im.o.Lines, linePatterns(im.stored))
 	if err != nil {
 		return nil, err
 	}
-	x := &indexer{o: im.o, result: &im.result, lines: lines}
+	x := &indexer{o: im.o, result: &im.result, refused: &im.refused, removed: im.exclude.remove, kinds: kinds}
 	if im.base != nil && im.base.samples != nil {
 		switch err := im.base.verifySamples(ctx); {
 		case err == nil:
-			x.base = im.base.Dataset
+			x.base, x.rescan = im.base.Dataset, im.stored.Checked && !im.base.trailer.Options.Checked
 		case !errors.Is(err, errs.Corrupt): // A corrupt index is rebuilt from the files.
 			return nil, errs.Wrap(err, "the base")
 		}
@@ -54,25 +55,36 @@ func (x *indexer) add(ctx context.Context, it item) (observer, error) {
 	if err != nil {
 		return nil, err
 	}
-	plain, compressed := packed.PlainName(it.name)
-	kind := cmp.Or(old.Kind, scan.KindOf(it.name))
-	if x.lines.Match(plain, false) {
-		kind = scan.Text
-	}
+	f := x.kinds.describe(it.name, old.Kind)
 	switch {
-	case kind == scan.None:
+	case f.Kind == scan.None:
+		x.account(it.name, it.Size, f)
 		return nil, nil
-	case compressed:
-		f := samples.File{Kind: kind, Problem: "it is compressed; `strake dataset import --decompress` stores it unpacked"}
-		x.account(it.name, f)
-		return nil, x.Describe(it.name, f)
-	case it.fromBase && kind == old.Kind:
-		x.account(it.name, old)
+	case f.Problem != "":
+		x.account(it.name, it.Size, f)
+		return nil, cmp.Or(x.checkCompressed(ctx, it, old), x.Describe(it.name, f))
+	case it.fromBase && f.Kind == old.Kind && !x.rescan:
+		x.account(it.name, it.Size, old)
 		return nil, x.Copy(ctx, it.name, x.base.samples, old)
 	case it.Size == 0:
-		return nil, x.scan(it.name, 0, kind)(nil)
+		return nil, x.scan(it, f.Kind)(nil)
 	}
-	return x.scan(it.name, it.Size, kind), nil
+	return x.scan(it, f.Kind), nil
+}
+
+// checkCompressed refuses a new compressed file if the base has its plain form, whose samples a job
+// would go on reading.
+func (x *indexer) checkCompressed(ctx context.Context, it item, old samples.File) error {
+	if it.fromBase || old.Kind != scan.None || x.o.KeepCompressed {
+		return nil
+	}
+	plain, _ := packed.PlainName(it.name)
+	outdated, err := x.inBase(ctx, plain)
+	if err != nil || outdated.Count == 0 || x.removed.Match(plain, false) {
+		return err
+	}
+	return x.refused.add(errs.New(errs.InvalidArgument, "", "%s would not replace %s of the base", quote(it.name), quote(plain)).
+		WithHint("add --decompress to replace it, or --decompress=false to store both"))
 }
 
 // inBase returns what the base's index says about the named file, if anything.
@@ -93,50 +105,53 @@ func (x *indexer) inBase(ctx context.Context, name string) (samples.File, error)
 
 // scan returns the observer that scans a file. The scan starts with the first bytes, because
 // thousands of small files may wait in the copier.
-func (x *indexer) scan(name string, size int64, kind scan.Kind) observer {
+func (x *indexer) scan(it item, kind scan.Kind) observer {
 	var s *samples.FileScan
+	name, size, left := it.name, it.Size, it.Size
+	mayBeBroken := it.fromBase || x.o.KeepBroken || scan.IsHidden(name) // The base's files are already stored.
 	return func(part []byte) error {
 		if s == nil {
 			s = x.Scan(name, kind)
 		}
-		size -= int64(len(part))
-		if err := s.Feed(part); err != nil || size > 0 {
+		left -= int64(len(part))
+		if err := s.Feed(part); err != nil || left > 0 {
 			return err
 		}
-		f, err := s.End()
+		f, broken, err := s.End()
 		x.result.ScannedFiles++
-		x.account(name, f)
+		if err == nil && broken && !mayBeBroken {
+			return x.refused.add(errs.New(errs.Corrupt, "", "%s is broken: %s", quote(name), f.Problem).
+				WithHint("correct broken files or leave them out with --exclude, and the import resumes; --keep-broken stores them without samples"))
+		}
+		x.account(name, size, f)
 		return err
 	}
 }
 
-// account reports a file that could not be indexed.
-func (x *indexer) account(name string, f samples.File) {
-	if f.Problem == "" {
+// account adds a file to the summary, and reports it if it is of an indexed kind and has a problem.
+func (x *indexer) account(name string, size int64, f samples.File) {
+	status, problem := x.tally.add(name, size, f)
+	if status != StatusProblem || f.Kind == scan.None {
 		return
 	}
 	x.result.UnindexedFiles++
-	x.firstProblem = cmp.Or(x.firstProblem, fmt.Sprintf("%s cannot be indexed: %s", quote(name), f.Problem))
 	if x.o.Unindexed != nil {
-		x.o.Unindexed(name, f.Problem)
+		x.o.Unindexed(name, problem)
 	}
 }
 
 // appendTo writes the index of samples after the pages of the index of files.
 func (x *indexer) appendTo(ctx context.Context, files *localIndex) (err error) {
-	if unmatched := x.lines.Unmatched(); len(unmatched) > 0 {
-		return errs.New(errs.InvalidArgument, "", "--lines matched nothing for %q", unmatched[0]).
-			WithHint("patterns apply to paths in the dataset, without a suffix such as .gz; correct it, and the import resumes")
+	if err := x.kinds.checkMatched(); err != nil {
+		return err
 	}
+	x.result.Groups = x.tally.sorted()
 	w, t := bufio.NewWriterSize(files.file, 1<<20), &files.trailer
 	if t.Samples, err = x.Build(ctx, w, files.Scan(ctx, t.Files, 0, t.Files.Records)); err != nil {
 		return err
 	}
-	switch {
-	case t.Samples.Count > 0 || x.base != nil:
-		return w.Flush()
-	case x.firstProblem != "":
-		return errs.New(errs.InvalidArgument, "", "there are no samples to index: %s", x.firstProblem)
+	if t.Samples.Count == 0 && x.base == nil {
+		return x.tally.errNoSamples()
 	}
-	return errs.New(errs.InvalidArgument, "", "there are no samples to index").WithHint("%s; if each file is a sample, import without --index", indexedKinds)
+	return w.Flush()
 }

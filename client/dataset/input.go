@@ -64,6 +64,11 @@ type item struct {
 	matches  func(io.Reader) bool // see RemoteFile.Matches
 }
 
+// topItem returns the item for a directory that is itself an input. It has no name.
+func topItem(info fs.FileInfo) item {
+	return item{Value: index.Value{Mode: index.TypeDir | int64(info.Mode().Perm())}}
+}
+
 // reader returns the data of an item that has readAt.
 func (it item) reader(ctx context.Context) io.Reader {
 	read := func(p []byte, offset int64) error { return it.readAt(ctx, p, offset) }
@@ -87,11 +92,11 @@ func (in Input) check() error {
 func (in Input) each(ctx context.Context, o *ImportOptions, skip func(name string, isDir bool) bool, add func(item) error) error {
 	switch {
 	case in.stream != nil:
-		return readArchive(in.stream, o.TempDir, add)
+		return readArchive(in.stream, o, add)
 	case in.open != nil:
 		stream := in.open(ctx)
 		defer stream.Close()
-		return readArchive(stream, o.TempDir, add)
+		return readArchive(stream, o, add)
 	case in.inFS != nil:
 		return in.inFS.each(ctx, o, skip, add)
 	case in.remote != nil:
@@ -111,11 +116,14 @@ func (in Input) each(ctx context.Context, o *ImportOptions, skip func(name strin
 		return hostError(err)
 	}
 	if before.IsDir() {
+		if err := add(topItem(before)); err != nil {
+			return err
+		}
 		w := walker{workers: o.Workers, dereference: o.Dereference, skip: skip, add: add}
 		return w.walk(ctx, in.label, "", before)
 	}
 	if !before.Mode().IsRegular() {
-		return readArchive(f, o.TempDir, add)
+		return readArchive(f, o, add)
 	}
 	err = readRegular(f, before, o, add)
 	if ctx.Err() == nil {
@@ -146,7 +154,7 @@ func readRegular(f *os.File, info fs.FileInfo, o *ImportOptions, add func(item) 
 	if strings.EqualFold(filepath.Ext(f.Name()), ".zip") && packed.ClassifyZip(f, info.Size()) != packed.NotZip {
 		return readZip(f, info.Size(), add)
 	}
-	return readArchive(f, o.TempDir, add)
+	return readArchive(f, o, add)
 }
 
 // hostError gives an error of the local file system a kind.

@@ -25,7 +25,7 @@ func linkTo(name, target string) tar.Header {
 
 func importAndOpen(t *testing.T, files tree, extra ...tar.Header) *Dataset {
 	cell := startCell(t)
-	mustImport(t, cell, "d@v1", stream(files.tar(t, extra...)))
+	importWith(t, cell, "d@v1", ImportOptions{KeepLinks: true}, stream(files.tar(t, extra...)))
 	d, _ := open(t, cell, "d@v1")
 	return d
 }

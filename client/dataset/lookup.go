@@ -3,6 +3,7 @@ package dataset
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"path"
 	"strings"
@@ -17,6 +18,9 @@ const maxSymlinks = 40
 // ErrNoEntry is the cause of the ErrNotFound for a path that is not in the dataset. It distinguishes a
 // missing path from a Source whose tag is gone.
 var ErrNoEntry = errors.New("no such file or directory")
+
+// errOutside is the cause of the ErrNotFound for a path that leaves the dataset.
+var errOutside = errors.New("it leads outside the dataset")
 
 // File returns the regular file with the given number. Errors: ErrOutOfRange.
 func (d *Dataset) File(ctx context.Context, number int64) (Entry, error) {
@@ -92,7 +96,7 @@ func (d *Dataset) resolve(ctx context.Context, name string, strict bool) (Entry,
 		next := path.Join(at, rest[0])
 		rest = rest[1:]
 		if next == ".." {
-			return Entry{}, d.errorf(errs.NotFound, "%q leads out of the dataset", name)
+			return Entry{}, &errs.Error{Op: d.op(), Kind: errs.NotFound, Message: quote(name), Cause: errOutside}
 		}
 		if e, err = d.Lookup(ctx, next); err != nil {
 			return Entry{}, err
@@ -103,8 +107,8 @@ func (d *Dataset) resolve(ctx context.Context, name string, strict bool) (Entry,
 		case e.Target == "":
 			at = e.Name
 		case path.IsAbs(e.Target):
-			return Entry{}, d.errorf(errs.NotFound, "%q is a symbolic link to %s, outside the dataset", e.Name, e.Target).
-				WithHint("import with --dereference to store the files that links point to")
+			return Entry{}, &errs.Error{Op: d.op(), Kind: errs.NotFound, Message: fmt.Sprintf("%q is a symbolic link to %s", e.Name, e.Target),
+				Cause: errOutside, Hint: "import with --dereference to store the files that links point to"}
 		case links == maxSymlinks:
 			return Entry{}, d.errorf(errs.InvalidArgument, "%q has too many levels of symbolic links", name)
 		default:

@@ -2,8 +2,6 @@ package dataset
 
 import (
 	"context"
-	"path"
-	"strings"
 
 	"strake/client/dataset/internal/index"
 	"strake/client/dataset/internal/tarfmt"
@@ -25,7 +23,11 @@ func (im *importer) add(ctx context.Context, under string, it item) error {
 	}
 	it.name = joinName(under, it.name)
 	stored := im.storedName(it)
-	if im.excludes(it.name, it.Type() == index.TypeDir) || stored != it.name && im.excludes(stored, false) {
+	isDir := it.Type() == index.TypeDir
+	if it.fromBase && im.exclude.remove.Match(it.name, isDir) {
+		return nil
+	}
+	if im.excludes(it.name, isDir, it.fromBase) || stored != it.name && im.excludes(stored, false, it.fromBase) {
 		return nil
 	}
 	it = im.followDecompressed(it)
@@ -33,7 +35,7 @@ func (im *importer) add(ctx context.Context, under string, it item) error {
 		im.result.Skipped++
 		return nil
 	}
-	if it.name == "" && it.Type() == index.TypeDir {
+	if it.name == "" && isDir {
 		return nil
 	}
 	if err := checkName(stored); err != nil {
@@ -48,7 +50,7 @@ func (im *importer) add(ctx context.Context, under string, it item) error {
 		if err := checkName(target); err != nil {
 			return err
 		}
-		if im.exclude.Match(target, false) {
+		if im.exclude.match(target, false, false) {
 			return errs.New(errs.InvalidArgument, "", "%s is a hard link to %s, which is excluded", quote(it.name), quote(target)).
 				WithHint("exclude both or neither, or create the archive with `tar --hard-dereference`")
 		}
@@ -59,16 +61,22 @@ func (im *importer) add(ctx context.Context, under string, it item) error {
 	if stored != it.name {
 		return im.decompress(ctx, it)
 	}
-	return im.record(ctx, it)
+	if err := im.record(ctx, it); err != nil {
+		return err
+	}
+	return im.noteLink(under, it)
 }
 
 // excludes reports whether an entry is left out, and counts it if so.
-func (im *importer) excludes(name string, isDir bool) bool {
-	match := im.exclude.Match(name, isDir)
-	if match {
-		im.result.Excluded++
+func (im *importer) excludes(name string, isDir, fromBase bool) bool {
+	if !im.exclude.match(name, isDir, fromBase) {
+		return false
 	}
-	return match
+	im.result.Excluded++
+	if !fromBase {
+		im.result.ExcludedFromInputs++
+	}
+	return true
 }
 
 func joinName(dir, name string) string {
@@ -96,11 +104,6 @@ func (im *importer) record(ctx context.Context, it item) (err error) {
 	}
 	var value [48]byte
 	return im.entries.Add(key, it.Append(value[:0]))
-}
-
-// leavesDataset reports whether an item is a symbolic link to a path outside the dataset.
-func (it item) leavesDataset() bool {
-	return path.IsAbs(it.Target) || strings.HasPrefix(path.Join(path.Dir(it.name), it.Target)+"/", "../")
 }
 
 // copyFile writes a regular file's member, and returns the offset of its data. A file keeps
@@ -157,7 +160,7 @@ func (im *importer) copyFile(ctx context.Context, it item) (offset int64, _ erro
 // copyHardLinks stores each hard link of a tar input as a copy of its target, so that a
 // later version can remove either one.
 func (im *importer) copyHardLinks(ctx context.Context) error {
-	if im.hardLinks == 0 {
+	if im.hardLinks == 0 || im.refused.count > 0 { // A refused file may be a link's target.
 		return nil
 	}
 	copies := im.o.newSorter()

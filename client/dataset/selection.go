@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"hash"
 	"path"
 	"slices"
@@ -18,9 +19,12 @@ import (
 )
 
 const (
-	indexedKinds = "the index covers WebDataset shards (.tar), JSON Lines (.jsonl, .ndjson, .json), .txt files, and the files that --lines names"
+	indexedKinds = "the index covers WebDataset shards (.tar), JSON Lines (.jsonl, .ndjson, .json), .txt files, and the files that --lines names, " +
+		"but not metadata such as README.txt"
 	// selectBatch is how many files are looked up in the index of samples at once.
 	selectBatch = 4096
+	// maxNamedProblems is how many files with problems a selection's error names.
+	maxNamedProblems = 10
 	// maxLinkedDirs is how many links to directories one selection follows.
 	maxLinkedDirs = 1 << 16
 )
@@ -29,22 +33,16 @@ const (
 // none. The dataset must have been imported with [ImportOptions.Index].
 //
 // A pattern is the path of a file or a directory, or has the wildcards of a shell: *, ?, [a-z], **,
-// {a,b} and {000..127}. Symbolic links are followed. Directories and wildcards skip hidden
-// files and files without samples, and the rest must be of one kind, so that a README.txt does not
-// end up among JSON lines. The samples are in the order of the patterns, then of the files' names,
+// {a,b} and {000..127}. Symbolic links are followed, and a file that one pattern reaches twice counts
+// once. Directories and wildcards skip the files that are no data (see [StatusNoData]) or empty. All the
+// others must have samples, of one kind. The samples are in the order of the patterns, then of the files' names,
 // and then of their offsets.
 //
 // Errors: ErrNotFound if a pattern matches no file; ErrInvalidArgument if there is no index or no
-// sample, or a selected file could not be indexed; ErrVersion; ErrCorrupt; and those of the Source.
+// sample, or a selected file has a problem; ErrVersion; ErrCorrupt; and those of the Source.
 func (d *Dataset) Samples(ctx context.Context, patterns ...string) (*Samples, error) {
-	if d.samplesErr != nil {
-		return nil, d.wrap(d.samplesErr)
-	}
-	if d.samples == nil {
-		name := cmp.Or(d.name, "NAME@TAG")
-		volume, _, _ := strings.Cut(name, "@")
-		return nil, d.errorf(errs.InvalidArgument, "it has no index of samples").
-			WithHint("`strake dataset import %s@NEW --base %s --index` makes a version with one, and copies no data", volume, name)
+	if err := d.checkIndexed(); err != nil {
+		return nil, err
 	}
 	s := &selector{Dataset: d, selected: &Samples{dataset: d}, files: sha256.New()}
 	if err := s.loadLinks(ctx); err != nil {
@@ -65,6 +63,17 @@ func (d *Dataset) Samples(ctx context.Context, patterns ...string) (*Samples, er
 	return s.selected, nil
 }
 
+// checkIndexed fails unless the dataset has a usable index of samples.
+func (d *Dataset) checkIndexed() error {
+	if d.samples != nil || d.samplesErr != nil {
+		return d.wrap(d.samplesErr)
+	}
+	name := cmp.Or(d.name, "NAME@TAG")
+	volume, _, _ := strings.Cut(name, "@")
+	return d.errorf(errs.InvalidArgument, "it has no index of samples").
+		WithHint("`strake dataset import %s@NEW --base %s --index` makes a version with one, and copies no data", volume, name)
+}
+
 // selector turns patterns into Samples.
 type selector struct {
 	*Dataset
@@ -73,18 +82,25 @@ type selector struct {
 	links      []string  // the names of all symbolic links, in order
 	linkedDirs int
 
+	// taken has a bit for each file whose samples the caller's current pattern has selected.
+	taken map[int64]uint64
+
 	// These concern the current pattern, whose braces are expanded.
 	pending []match // not looked up yet
 	matches int64
 	kind    scan.Kind
 	example string // a file of that kind
 	indexed bool   // some match is of a kind that can have samples
+	// problems describes the first matches that lack samples, and problemCount counts them all.
+	problems     []string
+	problemCount int
 }
 
 // match is a regular file, with the name by which it was reached.
 type match struct {
-	name   string
-	number int64
+	name         string
+	number, size int64
+	isLink       bool
 }
 
 func (s *selector) loadLinks(ctx context.Context) error {
@@ -113,6 +129,7 @@ func (s *selector) addPattern(ctx context.Context, pattern string) error {
 			return s.wrap(err)
 		}
 	}
+	s.taken = map[int64]uint64{}
 	for _, pattern := range expanded {
 		s.matches, s.kind, s.indexed = 0, scan.None, false
 		if err := s.find(ctx, pattern); err != nil {
@@ -123,6 +140,9 @@ func (s *selector) addPattern(ctx context.Context, pattern string) error {
 		}
 		if s.matches == 0 {
 			return s.errorf(errs.NotFound, "%s selects no file", quote(pattern)).WithHint("`strake dataset ls` lists the files")
+		}
+		if s.problemCount > 0 {
+			return s.errProblems()
 		}
 		if !s.indexed {
 			return s.errNoSamples(pattern)
@@ -135,12 +155,26 @@ func (s *selector) errNoSamples(pattern string) error {
 	return s.errorf(errs.InvalidArgument, "%s selects no samples", quote(cmp.Or(pattern, "/"))).WithHint(indexedKinds)
 }
 
+func (s *selector) errProblems() error {
+	text := strings.Join(s.problems, "\n")
+	if more := s.problemCount - len(s.problems); more > 0 {
+		text += fmt.Sprintf("\nand %d more", more)
+	}
+	narrow := "select other files with a pattern"
+	if s.kind != scan.None {
+		narrow += ", such as **/*" + path.Ext(s.example)
+	}
+	name := cmp.Or(s.name, "NAME@TAG")
+	return s.errorf(errs.InvalidArgument, "%s", text).
+		WithHint("%s; or import a version with --base %s that corrects them, or leaves them out with --exclude; `strake dataset ls %[2]s --samples` lists every file", narrow, name)
+}
+
 // find adds the files of a pattern without braces.
 func (s *selector) find(ctx context.Context, pattern string) error {
 	top, below := pattern, glob.All()
 	e, err := s.Resolve(ctx, pattern)
 	if err == nil && e.Mode.IsRegular() {
-		return s.add(ctx, match{pattern, e.Number})
+		return s.add(ctx, match{pattern, e.Number, e.Size, path.Base(pattern) != path.Base(e.Name)})
 	}
 	if errors.Is(err, ErrNoEntry) {
 		if top, below, err = glob.Parse(pattern); err != nil {
@@ -177,7 +211,7 @@ func (s *selector) walk(ctx context.Context, dir Entry, shown string, via []stri
 			err = followUpTo(e.Name)
 		}
 		if name := shown + strings.TrimPrefix(e.Name, prefix); err == nil && wanted(name) {
-			err = s.add(ctx, match{name, e.Number})
+			err = s.add(ctx, match{name, e.Number, e.Size, false})
 		}
 		if err != nil {
 			return err
@@ -192,12 +226,12 @@ func (s *selector) follow(ctx context.Context, name string, via []string, wanted
 	isDangling := errors.Is(err, errs.NotFound) || errors.Is(err, errs.InvalidArgument)
 	containsLink := func(link string) bool { return strings.HasPrefix(link, dirPrefix(target.Name)) }
 	switch {
-	case isDangling && (!wanted(name) || scan.KindOf(name) == scan.None):
+	case isDangling && (!wanted(name) || scan.IsMetadata(name)):
 		return nil
 	case err != nil:
 		return errs.Wrap(err, "follow %s", quote(name))
 	case target.Mode.IsRegular() && wanted(name):
-		return s.add(ctx, match{name, target.Number})
+		return s.add(ctx, match{name, target.Number, target.Size, true})
 	case target.Mode.IsRegular() || slices.ContainsFunc(via, containsLink): // That would be a loop.
 		return nil
 	case s.linkedDirs == maxLinkedDirs:
@@ -238,14 +272,19 @@ func (s *selector) flush(ctx context.Context) error {
 func (s *selector) addSamples(m match, f samples.File) error {
 	all, name := s.selected, m.name
 	s.indexed = s.indexed || f.Kind != scan.None
+	status, problem := statusOf(name, m.size, f)
+	word, bit := m.number/64, uint64(1)<<(m.number%64)
 	switch {
-	case f.Problem != "":
-		return s.errorf(errs.InvalidArgument, "%s is not indexed: %s", quote(name), f.Problem).
-			WithHint("import a corrected version with --base, or select other files with a pattern")
-	case f.Kind == scan.None && scan.KindOf(name) != scan.None:
-		return s.errorf(errs.InvalidArgument, "%s is a symbolic link to a file that is not indexed", quote(name)).
-			WithHint("import with --dereference to store the files that links point to")
-	case f.Count == 0:
+	case status == StatusProblem:
+		if m.isLink && f.Kind == scan.None && scan.KindOf(name) != scan.None {
+			problem = "it is a symbolic link to a file of another type; import with --dereference to store the files that links point to"
+		}
+		s.problemCount++
+		if s.problemCount <= maxNamedProblems {
+			s.problems = append(s.problems, fmt.Sprintf("%s is not indexed: %s", quote(name), problem))
+		}
+		return nil
+	case status != StatusSamples || s.taken[word]&bit != 0:
 		return nil
 	case s.kind != scan.None && s.kind != f.Kind, all.count > 0 && all.tar != (f.Kind == scan.Tar):
 		return s.errorf(errs.InvalidArgument, "%s and %s hold different kinds of samples", quote(s.example), quote(name)).
@@ -256,6 +295,7 @@ func (s *selector) addSamples(m match, f samples.File) error {
 		all.spans = append(all.spans, sampleSpan{start: all.count, first: f.First})
 	}
 	all.count += f.Count
+	s.taken[word] |= bit
 	hashFields(s.files, "", m.number, f.Count)
 	return nil
 }

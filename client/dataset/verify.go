@@ -90,7 +90,7 @@ func (d *Dataset) verifyMembers(ctx context.Context, progress func(n int64)) err
 		}
 		progress(m.offset - covered)
 		covered = m.offset
-		if m.Name == "./" { // part of the padding
+		if m.Name == "./" { // the root, or part of the padding
 			continue
 		}
 		e, err := d.Lookup(ctx, m.Name)

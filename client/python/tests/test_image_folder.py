@@ -141,7 +141,7 @@ def test_a_loader_does_not_bypass_a_subclass_or_a_wrapper(pets):
 
 def test_links_that_cannot_be_followed_and_empty_classes_are_reported(name):
     links = [("a/loop", ".."), ("a/out.jpg", "/etc/hosts"), ("a/b", "../b"), ("b/a", "../a"), ("gone", "nothing")]
-    import_files(f"{name}@v1", {"a/0.jpg": b"a", "b/0.jpg": b"b", "c/.keep": b""}, links)
+    import_files(f"{name}@v1", {"a/0.jpg": b"a", "b/0.jpg": b"b", "c/.keep": b""}, links, ["--keep-links"])
     with pytest.warns(UserWarning, match="symbolic links"), pytest.warns(UserWarning, match="no samples, such as c"):
         assert list(Dataset(f"{name}@v1", labels=True)) == [(b"a", 0), (b"b", 0), (b"b", 1), (b"a", 1)]
 

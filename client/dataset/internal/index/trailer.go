@@ -52,8 +52,22 @@ type Trailer struct {
 	// Samples lies in bytes that releases up to 0.5.0 ignore when they read a trailer, and clear
 	// when they write one. Their imports therefore cannot leave a stale index of samples in use.
 	Samples Samples
-	// ID identifies the version's content. Releases up to 0.6.0 ignore and clear it in the same way.
-	ID [16]byte
+	// ID identifies the version's content. Releases up to 0.6.0 ignore and clear it, and Options, in the same way.
+	ID      [16]byte
+	Options Options
+}
+
+// MaxLinesBytes is the room for Options.Lines.
+const MaxLinesBytes = 3584
+
+// Options are the options of an import that also apply to the versions that build on it.
+type Options struct {
+	Decompress  bool
+	LargeWindow bool
+	// Checked says that no record in the index of samples comes from a release up to 0.6.0, which did
+	// not check the lines of JSON Lines.
+	Checked bool
+	Lines   [MaxLinesBytes]byte // patterns, each followed by a zero byte
 }
 
 // Samples describes the index of samples, whose pages follow those of the index of files.

@@ -4,34 +4,26 @@ import (
 	"archive/tar"
 	"bufio"
 	"bytes"
-	"compress/bzip2"
 	"errors"
 	"io"
 	"path"
 	"regexp"
 	"strings"
 
-	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/zstd"
-	"github.com/ulikunitz/xz"
-
 	"strake/client/dataset/internal/tarfmt"
+	"strake/internal/errs"
 	"strake/internal/tarzip"
 )
-
-// maxZstdWindow bounds the decoder's memory. It is also the zstd command's default limit.
-const maxZstdWindow = 128 << 20
 
 // The first bytes of compressed files.
 const (
 	gzipMagic  = "\x1f\x8b"
 	zstdMagic  = "\x28\xb5\x2f\xfd"
-	pzstdMagic = "\x50\x2a\x4d\x18" // pzstd starts with a skippable frame.
 	bzip2Magic = "BZh"
 	xzMagic    = "\xfd7zXZ"
 )
 
-var compressedSuffix = regexp.MustCompile(`(?i)\.(gz|zstd?|bz2|xz)$`)
+var compressedSuffix = regexp.MustCompile(`(?i)\.(gz|gzip|zstd?|bz2|xz)$`)
 
 // IsArchive reports whether a file's members are imported, rather than the file itself. A file that is
 // named like an archive counts as one, so that a damaged archive is refused rather than stored. A tar
@@ -43,7 +35,7 @@ func IsArchive(name string, r io.Reader) (bool, error) {
 		head, _ := in.Peek(tarfmt.Block)
 		return !IsZip(head) || strings.EqualFold(path.Ext(name), ".zip"), source.err
 	}
-	plain, err := Decompress(in)
+	plain, err := Decompress(in, DefaultWindow)
 	if err == nil && plain != nil {
 		defer plain.Close()
 		in = bufio.NewReader(plain)
@@ -53,7 +45,8 @@ func IsArchive(name string, r io.Reader) (bool, error) {
 		head, err = in.Peek(tarfmt.Block)
 	}
 	if err != nil && err != io.EOF {
-		return compressedSuffix.MatchString(name), source.err
+		isDamaged := errs.KindOf(err) == errs.Internal // and not merely beyond what the decoder supports
+		return isDamaged && compressedSuffix.MatchString(name), source.err
 	}
 	if hasTarMagic(head) {
 		return true, nil
@@ -80,33 +73,6 @@ func hasTarMagic(head []byte) bool {
 	return len(head) == tarfmt.Block && string(head[257:262]) == "ustar"
 }
 
-// Decompress returns a decoder for r, or nil if r is not compressed.
-func Decompress(r *bufio.Reader) (io.ReadCloser, error) {
-	head, err := r.Peek(tarfmt.Block)
-	if err != nil && err != io.EOF {
-		return nil, err
-	}
-	starts := func(magic string) bool { return bytes.HasPrefix(head, []byte(magic)) }
-	switch {
-	case hasTarMagic(head): // a member's name may start like any magic
-		return nil, nil
-	case starts(gzipMagic):
-		return gzip.NewReader(r)
-	case starts(zstdMagic), starts(pzstdMagic):
-		d, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow))
-		if err != nil {
-			return nil, err
-		}
-		return d.IOReadCloser(), nil
-	case starts(bzip2Magic):
-		return io.NopCloser(bzip2.NewReader(r)), nil
-	case starts(xzMagic):
-		d, err := xz.NewReader(r)
-		return io.NopCloser(d), err
-	}
-	return nil, nil
-}
-
 var shortTarSuffix = regexp.MustCompile(`(?i)\.t(gz|bz2?|xz|zst)$`)
 
 // PlainName returns the name that a compressed file has once it is decompressed. It returns any
@@ -128,5 +94,10 @@ func PlainName(name string) (plain string, compressed bool) {
 func IsCompressed(head []byte) bool {
 	starts := func(magic string) bool { return bytes.HasPrefix(head, []byte(magic)) }
 	isBzip2 := starts(bzip2Magic) && len(head) > 4 && bytes.HasPrefix(head[4:], []byte("1AY&SY")) // Text may start with BZh.
-	return isBzip2 || starts(gzipMagic) || starts(zstdMagic) || starts(pzstdMagic) || starts(xzMagic)
+	return isBzip2 || starts(gzipMagic) || isZstd(head) || starts(xzMagic)
+}
+
+// isZstd reports whether a file starts with a frame of zstd, which may be any of the 16 skippable kinds.
+func isZstd(head []byte) bool {
+	return len(head) >= 4 && (string(head[:4]) == zstdMagic || head[0]&0xf0 == 0x50 && string(head[1:4]) == "\x2a\x4d\x18")
 }

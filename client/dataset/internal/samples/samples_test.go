@@ -43,7 +43,7 @@ func store(t testing.TB, lines int) *stored {
 		s.starts = append(s.starts, s.trailer.Bytes)
 		s.trailer.Bytes += int64(len(line))
 	}
-	_, err := file.End()
+	_, _, err := file.End()
 	must(t, err)
 	var out bytes.Buffer
 	s.trailer.Samples, err = w.Build(t.Context(), &out, s.files)

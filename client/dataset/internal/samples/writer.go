@@ -120,16 +120,18 @@ func (s *FileScan) Feed(p []byte) error {
 	return s.block.err
 }
 
-// End ends the file, and returns its summary. Content that cannot be indexed is not an error.
-func (s *FileScan) End() (File, error) {
+// End ends the file, and returns its summary and whether the file is broken. Content that cannot be
+// indexed is not an error.
+func (s *FileScan) End() (_ File, broken bool, _ error) {
 	delete(s.writer.scanning, s)
 	problem := s.scanner.Close()
 	s.endRun()
 	s.block.flush()
-	if problem != nil && !errors.Is(problem, scan.ErrDocument) {
+	if problem != nil {
 		s.file.Count, s.file.Problem = 0, problem.Error()
 	}
-	return s.file, cmp.Or(s.block.err, s.writer.Describe(s.name, s.file))
+	_, broken = errors.AsType[*scan.BrokenError](problem)
+	return s.file, broken, cmp.Or(s.block.err, s.writer.Describe(s.name, s.file))
 }
 
 // Build writes the index's pages. files yields all regular files of the dataset, which include

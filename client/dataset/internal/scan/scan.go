@@ -3,10 +3,9 @@ package scan
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"iter"
-	"path"
-	"strings"
 
 	"strake/client/dataset/internal/packed"
 )
@@ -32,25 +31,6 @@ const (
 	JSON Kind = 4
 )
 
-// KindOf returns the kind of file that a name indicates. It ignores a compression suffix.
-func KindOf(name string) Kind {
-	name, _ = packed.PlainName(name)
-	if strings.HasPrefix(path.Base(name), "._") { // macOS keeps a file's attributes under such a name.
-		return None
-	}
-	switch strings.ToLower(path.Ext(name)) {
-	case ".tar":
-		return Tar
-	case ".jsonl", ".ndjson", ".jsonlines":
-		return JSONLines
-	case ".txt", ".text":
-		return Text
-	case ".json":
-		return JSON
-	}
-	return None
-}
-
 // Extent is a range of bytes in a file.
 type Extent struct{ Offset, Length int64 }
 
@@ -63,7 +43,18 @@ type Sample struct {
 }
 
 // ErrDocument is the result for a file of the kind JSON that is one document, and not JSON Lines.
-var ErrDocument = errors.New("it does not have a JSON object on each line")
+var ErrDocument = errors.New("it does not have a JSON object on each line; convert an array with `jq -c '.[]'`, or indented objects with `jq -c .`")
+
+// ErrNoSamples is the result for a tar file with members, none of which belongs to a sample.
+var ErrNoSamples = errors.New("none of its members belongs to a sample; name them KEY.FIELD, as in 001.jpg and 001.cls")
+
+// BrokenError is the result for a file that is damaged or incomplete. Other errors concern intact files
+// whose form cannot be indexed.
+type BrokenError struct{ reason string }
+
+func (e *BrokenError) Error() string { return e.reason }
+
+func broken(format string, args ...any) error { return &BrokenError{fmt.Sprintf(format, args...)} }
 
 var errTooLarge = errors.New("it has a sample of more than 4 GiB")
 
@@ -120,11 +111,13 @@ func (s *Scanner) explain(kind Kind) {
 	case packed.IsCompressed(s.head):
 		s.err = errors.New("it is compressed, although its name does not say so; add a suffix such as .gz, and import it with --decompress")
 	case starts("version https://git-lfs."):
-		s.err = errors.New("it is a Git LFS pointer; fetch the data with `git lfs pull`")
+		s.err = broken("it is a Git LFS pointer; fetch the data with `git lfs pull`")
 	case kind == Tar:
 	case starts("\xff\xfe"), starts("\xfe\xff"):
 		s.err = errors.New("it is encoded in UTF-16 or UTF-32; convert it to UTF-8, for example with `iconv`")
-	case bytes.IndexByte(s.head, 0) >= 0:
+	case len(s.head) > 0 && len(bytes.TrimLeft(s.head, "\x00")) == 0:
+		s.err = broken("it starts with zeros, as an unfinished download does; get a complete copy")
+	case bytes.IndexByte(bytes.TrimRight(s.head, "\x00"), 0) >= 0: // scanLines reports zeros at the end.
 		s.err = errors.New("it has zero bytes, so it is binary or UTF-16; convert it to UTF-8 text")
 	}
 }

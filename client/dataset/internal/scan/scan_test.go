@@ -3,6 +3,7 @@ package scan
 import (
 	"archive/tar"
 	"bytes"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -27,7 +28,9 @@ func describe(t *testing.T, kind Kind, data []byte) string {
 			t.Fatalf("pieces of %d bytes give %v, %v; the whole file gives %v, %v", size, other, otherErr, found, err)
 		}
 	}
-	if err != nil {
+	if _, broken := errors.AsType[*BrokenError](err); broken {
+		return "error: broken: " + err.Error()
+	} else if err != nil {
 		return "error: " + err.Error()
 	}
 	var samples []string
@@ -87,14 +90,32 @@ var cases = []struct {
 	{JSON, "\xff\xfe{\x00}\x00\n\x00", "error: it is encoded in UTF-16"},
 	{JSON, "\ufeff{}\r\n\r\n {\"a\":1} ", "{}| {\"a\":1} "},
 	{JSON, "{\n}\n", "error: " + ErrDocument.Error()},
-	{JSON, "{}\n{\"a", "error: it starts as JSON Lines, but the line at byte 3"},
+	{JSON, "{}\n{\"a", "error: broken: it starts as JSON Lines, but line 2, at byte 3"},
 	{JSONLines, "\n{\r\n \"a\": 1\r\n}\r\n", "error: its first JSON value spans several lines"},
 	{JSONLines, "[{\"a\": 1},\n {\"a\": 2}]", "error: its first JSON value spans several lines"},
-	{JSONLines, "[1]\n\"{\"\n{", "[1]|\"{\"|{"},
+	{JSONLines, "[1]\n\"{\"\n-1e3\n7\ntrue\nnull\nNaN\n {} \r\n\x1a", "[1]|\"{\"|-1e3|7|true|null|NaN| {} "},
+	{JSONLines, "{}\n{\"a\": 1", "error: broken: line 2, at byte 3, does not begin and end"},
+	{JSONLines, "{\"a\": 1,", "error: broken: line 1"},
+	{JSONLines, "\"a\"\n\"", "error: broken: line 2"},
+	{JSONLines, "{}\n1}\n{}\n", "error: broken: line 2"},
+	{JSONLines, "<!DOCTYPE html>\n<html>\n", "error: broken: line 1"},
+	{JSONLines, "404: Not Found", "error: broken: line 1"},
+	{JSONLines, "{}\n\x00\x00\x00", "error: broken: line 2 starts or ends with zero bytes"},
+	{JSONLines, "{} \x00\x00", "error: broken: line 1 starts or ends with zero bytes"},
+	{JSON, strings.Repeat("{}\n", 200) + "\x00\x00{}\n", "error: broken: line 201 starts or ends with zero bytes"},
+	{Text, "a\nb\x00\x00", "error: broken: line 2 starts or ends with zero bytes"},
+	{Text, strings.Repeat("\x00", 600) + "\na\n", "error: broken: it starts with zeros"},
+	{JSONLines, "{}\r{}\n", "error: its lines end in a carriage return"},
+	{Text, "a\rb\r\n", "error: its lines end in a carriage return"},
+	{JSONLines, "[{}, {}]\n", "error: it is one JSON array"},
+	{Text, "<html>\n404\n", "<html>|404"},
 	{Text, "{\n}", "{|}"},
 	{JSONLines, "\x1f\x8b\x08", "error: it is compressed"},
-	{Tar, "version https://git-lfs.github.com/spec/v1\n", "error: it is a Git LFS pointer"},
+	{Tar, "version https://git-lfs.github.com/spec/v1\n", "error: broken: it is a Git LFS pointer"},
 	{Tar, shard(), ""},
+	{Tar, shard("__meta__/a.x=1", "./__m__/d/b.x=2", "__c.x__=3", "d/__e__/f.x=4", "__g__.x=5"), "d/__e__/f x=4|__g__ x=5"},
+	{Tar, shard("README=1"), "error: " + ErrNoSamples.Error()},
+	{Tar, strings.Repeat("\x00", 2*EmptyTarBytes), "error: broken: it holds no files"},
 	{Tar, shard("d.x/", "./d.x/a.JPG=1", "d.x/._a.cls=2", "d.x/a.seg.png=", "README=3", "b.jpg=4"), "d.x/a jpg=1 seg.png=|b jpg=4"},
 	{Tar, shard("a.é=1", "é.x=2"), "a é=1|é x=2"},
 	{Tar, shard("blob=0", "d/a.x=1", "d/b.x+./d/a.x", "d/b.y=2", "d/b.z>../blob"), "d/a x=1|d/b x=1 y=2 z=0"},
@@ -102,10 +123,10 @@ var cases = []struct {
 	{Tar, shard("a.x=1", "b.x=2", "a.y=3"), `error: its member "a.y" occurs twice, or apart`},
 	{Tar, shard("a.x=1", "a.X=2"), `error: its member "a.X" occurs twice`},
 	{Tar, shard("a.x>/etc/passwd"), `error: its member "a.x" is a link`},
-	{Tar, shard("a.x=1")[:1024], "error: it is truncated"},
-	{Tar, shard("a.x=12")[:513], "error: it is truncated"},
-	{Tar, shard("a.x=1") + strings.Repeat("x", 512), "error: it has no valid tar header at byte 2048"},
-	{Tar, "", "error: it is empty"},
+	{Tar, shard("a.x=1")[:1024], "error: broken: it is truncated"},
+	{Tar, shard("a.x=12")[:513], "error: broken: it is truncated"},
+	{Tar, shard("a.x=1") + strings.Repeat("x", 512), "error: broken: it has no valid tar header at byte 2048"},
+	{Tar, "", "error: broken: it is empty"},
 }
 
 func TestFilesAsPeopleSaveThem(t *testing.T) {
@@ -122,7 +143,7 @@ func FuzzScan(f *testing.F) {
 		f.Add([]byte(c.data))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, kind := range []Kind{Tar, Text, JSON} {
+		for _, kind := range []Kind{Tar, Text, JSON, JSONLines} {
 			describe(t, kind, data)
 		}
 		_, fields, ok := Sample{Extent: Extent{Length: int64(len(data))}}.Fields(data)

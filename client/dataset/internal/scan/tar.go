@@ -3,7 +3,6 @@ package scan
 import (
 	"archive/tar"
 	"bytes"
-	"errors"
 	"fmt"
 	"hash/maphash"
 	"io"
@@ -17,6 +16,8 @@ import (
 const (
 	// MaxLinks is how many fields of one sample may be links.
 	MaxLinks = 128
+	// EmptyTarBytes is the size of a tar file without members, as tar and Python write it.
+	EmptyTarBytes = 10240
 	// maxFields is how many fields one sample may have.
 	maxFields = 1 << 16
 	// rememberedMembers is how many members at the start of a tar the scan remembers. Only those can be
@@ -28,6 +29,8 @@ const (
 type tarScan struct {
 	in    *input
 	found func(Sample)
+
+	hasFiles, hasSamples bool
 
 	// These describe the current sample, which exists if it has fields.
 	sample   Sample
@@ -53,12 +56,20 @@ func scanTar(in *input, found func(Sample)) error {
 	t := &tarScan{in: in, found: found, fields: map[string]bool{}, targets: map[nameHash]Extent{}, seen: map[nameHash]bool{},
 		seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}}
 	if !in.fill() {
-		return errors.New("it is empty, which no tar file is; get a complete copy")
+		return broken("it is empty, which no tar file is; get a complete copy")
 	}
 	for skipZeros(in) {
 		if err := t.archive(); err != nil {
 			return err
 		}
+	}
+	switch {
+	case t.hasSamples:
+		return nil
+	case t.hasFiles:
+		return ErrNoSamples
+	case in.offset > EmptyTarBytes:
+		return broken("it holds no files in its %d bytes; get a complete copy", in.offset)
 	}
 	return nil
 }
@@ -81,9 +92,9 @@ func (t *tarScan) archive() error {
 			t.endSample()
 			return nil
 		case err == io.EOF || err == io.ErrUnexpectedEOF:
-			return fmt.Errorf("it is truncated after %d bytes, or is not a tar file; get a complete copy", t.in.offset)
+			return broken("it is truncated after %d bytes, or is not a tar file; get a complete copy", t.in.offset)
 		case err != nil && err != tar.ErrInsecurePath, start%tarfmt.Block != 0:
-			return fmt.Errorf("it has no valid tar header at byte %d; get an intact copy", start)
+			return broken("it has no valid tar header at byte %d; get an intact copy", start)
 		case isSparse(h):
 			return fmt.Errorf("its member %.100q is a sparse file; pack it without `tar --sparse`", h.Name)
 		}
@@ -102,6 +113,7 @@ func (t *tarScan) archive() error {
 // member adds a member, which takes up the extent whole, to its sample.
 func (t *tarScan) member(h *tar.Header, whole, data Extent) error {
 	resolved := isRegular(h)
+	t.hasFiles = t.hasFiles || resolved
 	if isLink(h) {
 		data, resolved = t.targets[t.hash(linkTarget(h))]
 	}
@@ -110,6 +122,10 @@ func (t *tarScan) member(h *tar.Header, whole, data Extent) error {
 	}
 	key, field := splitKey(h)
 	if field == "" {
+		return nil
+	}
+	if strings.HasPrefix(key, "__") && isReserved(key+"."+field) {
+		t.endSample() // Fields does not skip such a member, because an index of release 0.6.0 has it in a sample.
 		return nil
 	}
 	if !resolved {
@@ -148,6 +164,7 @@ func (t *tarScan) checkLimits() error {
 
 func (t *tarScan) endSample() {
 	if len(t.fields) > 0 {
+		t.hasSamples = true
 		t.found(t.sample)
 	}
 	t.sample, t.key = Sample{}, ""
@@ -167,6 +184,13 @@ func splitKey(h *tar.Header) (key, field string) {
 	}
 	parts[len(parts)-1] = stem
 	return strings.Join(parts, "/"), strings.ToLower(field)
+}
+
+// isReserved reports whether the first part of a clean path has the form __NAME__, which WebDataset
+// reserves for metadata.
+func isReserved(name string) bool {
+	top, _, _ := strings.Cut(name, "/")
+	return len(top) >= len("____") && strings.HasPrefix(top, "__") && strings.HasSuffix(top, "__")
 }
 
 func isRegular(h *tar.Header) bool { return h.Typeflag == tar.TypeReg || h.Typeflag == tar.TypeCont }

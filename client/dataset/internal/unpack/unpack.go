@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/klauspost/compress/zstd"
-
 	"strake/client/dataset/internal/extsort"
 	"strake/client/dataset/internal/packed"
 	"strake/internal/errs"
@@ -23,6 +21,7 @@ type Source func(context.Context) io.Reader
 // File is a file that is being decompressed in the background. It must be closed.
 type File struct {
 	source Source
+	window packed.Window
 	cancel context.CancelFunc
 	done   chan struct{}
 
@@ -36,9 +35,9 @@ type File struct {
 
 // Start begins to decompress a file. It calls source a second time only if the result has more
 // than spoolBytes, which is the most that it stores in tempDir.
-func Start(ctx context.Context, source Source, tempDir string, spoolBytes int64) *File {
+func Start(ctx context.Context, source Source, window packed.Window, tempDir string, spoolBytes int64) *File {
 	ctx, cancel := context.WithCancel(ctx)
-	f := &File{source: source, cancel: cancel, done: make(chan struct{})}
+	f := &File{source: source, window: window, cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(f.done)
 		f.err = f.measure(ctx, tempDir, spoolBytes)
@@ -51,7 +50,7 @@ func Start(ctx context.Context, source Source, tempDir string, spoolBytes int64)
 }
 
 func (f *File) measure(ctx context.Context, tempDir string, spoolBytes int64) error {
-	plain, err := newDecoder(ctx, f.source)
+	plain, err := f.newDecoder(ctx)
 	if err != nil {
 		return err
 	}
@@ -78,7 +77,7 @@ func (f *File) Open(ctx context.Context) (_ io.Reader, size int64, err error) {
 	case f.spool != nil:
 		return io.NewSectionReader(f.spool, 0, f.size), f.size, nil
 	}
-	f.again, err = newDecoder(ctx, f.source)
+	f.again, err = f.newDecoder(ctx)
 	return f.again, f.size, err
 }
 
@@ -100,8 +99,8 @@ type decoder struct {
 	canceled func() error
 }
 
-func newDecoder(ctx context.Context, source Source) (*decoder, error) {
-	plain, err := packed.Decompress(bufio.NewReaderSize(source(ctx), bufferBytes))
+func (f *File) newDecoder(ctx context.Context) (*decoder, error) {
+	plain, err := packed.Decompress(bufio.NewReaderSize(f.source(ctx), bufferBytes), f.window)
 	if err != nil {
 		return nil, explain(err)
 	}
@@ -123,13 +122,10 @@ func (d *decoder) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// explain gives a decompressor's error a kind. The errors of a Source already have one.
+// explain gives a decompressor's error a kind. The errors of a Source, and some of package packed, already have one.
 func explain(err error) error {
-	switch {
-	case errs.KindOf(err) != errs.Internal:
+	if errs.KindOf(err) != errs.Internal {
 		return err
-	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
-		return errs.New(errs.TooLarge, "", "it needs a zstd window of more than 128 MiB").WithHint("decompress it with `zstd -d --long=31` first")
 	}
-	return errs.New(errs.Corrupt, "", "it is truncated or corrupt: %v", err).WithHint("get an intact copy, then run the same import again")
+	return errs.New(errs.Corrupt, "", "it is truncated or corrupt: %v", err).WithHint("get an intact copy or leave it out with --exclude, and the import resumes")
 }

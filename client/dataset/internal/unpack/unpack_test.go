@@ -8,22 +8,23 @@ import (
 	"io"
 	"testing"
 
+	"strake/client/dataset/internal/packed"
 	"strake/internal/errs"
 )
 
 func TestOnlyAFileThatExceedsTheSpoolIsReadTwice(t *testing.T) {
 	want := bytes.Repeat([]byte("line\n"), 1000)
-	var packed bytes.Buffer
-	w := gzip.NewWriter(&packed)
+	var compressed bytes.Buffer
+	w := gzip.NewWriter(&compressed)
 	w.Write(want)
 	w.Close()
 	for spoolBytes, wantPasses := range map[int64]int{100: 2, 5000: 2, 5001: 1} {
-		passes, data := 0, packed.Bytes()
+		passes, data := 0, compressed.Bytes()
 		source := func(context.Context) io.Reader {
 			passes++
 			return bytes.NewReader(data)
 		}
-		f := Start(t.Context(), source, t.TempDir(), spoolBytes)
+		f := Start(t.Context(), source, packed.DefaultWindow, t.TempDir(), spoolBytes)
 		defer f.Close()
 		r, size, err := f.Open(t.Context())
 		if err != nil {
@@ -34,7 +35,7 @@ func TestOnlyAFileThatExceedsTheSpoolIsReadTwice(t *testing.T) {
 		}
 
 		data = data[:len(data)-1]
-		truncated := Start(t.Context(), source, t.TempDir(), spoolBytes)
+		truncated := Start(t.Context(), source, packed.DefaultWindow, t.TempDir(), spoolBytes)
 		defer truncated.Close()
 		if _, _, err := truncated.Open(t.Context()); !errors.Is(err, errs.Corrupt) {
 			t.Errorf("spool of %d: a truncated file gives %v", spoolBytes, err)

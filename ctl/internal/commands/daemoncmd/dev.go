@@ -149,7 +149,7 @@ func (a *app) devHelp(w io.Writer, o devcell.Options, address, metrics, web stri
 	}
 	fmt.Fprint(w, "\ntry, in another terminal:\n")
 	for _, line := range []string{
-		"strake%s dataset import docs@v1 /usr/share/doc",
+		"strake%s dataset import docs@v1 /usr/share/doc --keep-links",
 		"strake%s fs create runs --size 1GiB",
 		"strake%s mount runs ./runs",
 		"strake%s checkpoint ls",

@@ -37,12 +37,15 @@ A range in braces, such as train-{000..127}.tar, names several files.
 
 The volume is created and grown as needed; one that holds other data is refused. If it holds an
 earlier version, only the differences are written. Files that the sources lack are not in the new
-version, unless --base has them. To resume an import that was interrupted, run the same command again.
+version, unless --base has them. To replace a directory of the base, add --remove DIR. To resume an
+import that was interrupted or refused, run the same command again.
 
 --index records where each sample lies, so that strake.torch.Samples can read it by its number: the
 WebDataset samples in *.tar, and the lines in *.jsonl, *.ndjson, *.txt, and *.json with an object on
-each line. A tar file that is a source is then stored whole, as a shard. A version whose base has
-that index has it too.`
+each line. A tar file that is a source is then stored whole, as a shard. The import refuses broken
+files, and ends with a summary that accounts for all the others.
+
+A version remembers --index, --lines, --decompress and --large-window, and --base applies them again.`
 
 // maxUnindexedNotes is the maximum number of notes about individual files that cannot be indexed.
 const maxUnindexedNotes = 10
@@ -57,6 +60,7 @@ func (a *app) importCommand() *cobra.Command {
 			"  strake dataset import coco@v1 s3://datasets/coco\n" +
 			"  strake dataset import corpus@v1 /data/corpus --index --decompress\n" +
 			"  strake dataset import corpus@v2 --base corpus@v1 --prefix train fixed.jsonl\n" +
+			"  strake dataset import corpus@v3 --base corpus@v2 --remove /web --prefix web /data/web\n" +
 			"  strake dataset import tuned@v1 strakefs://runs/final\n" +
 			"  strake dataset import llama@v1 model.safetensors config.json\n" +
 			"  strake dataset import imagenet@v2 --base imagenet@v1 more.zip --exclude __MACOSX",
@@ -80,6 +84,7 @@ func (a *app) importCommand() *cobra.Command {
 				return cli.Usagef("--workers must be 1 to %d", dataset.MaxWorkers)
 			}
 			o.Tier = tier.String()
+			o.KeepCompressed = cmd.Flags().Changed("decompress") && !o.Decompress
 			var stdin io.Reader
 			if slices.Contains(args[1:], "-") {
 				source, err := hostio.OpenSource(cmd.Context(), "-", hostio.SourceOptions{Stdin: cmd.InOrStdin(), Note: a.NewNotes().Add})
@@ -109,12 +114,16 @@ func (a *app) importCommand() *cobra.Command {
 func addImportFlags(c *cobra.Command, o *dataset.ImportOptions, from *sources, tier *cli.Tier) {
 	f := c.Flags()
 	f.BoolVarP(&o.Dereference, "dereference", "L", false, "import what the symbolic links in a directory point to, instead of the links")
+	f.BoolVar(&o.KeepLinks, "keep-links", false, "store symbolic links that lead out of the dataset, instead of refusing them")
 	f.StringVar(&o.Base, "base", "", "NAME@TAG: keep the files of this version, unless a source has the same name; SOURCE is then optional")
 	f.StringArrayVar(&o.Exclude, "exclude", nil, "leave out the paths that match this pattern, as in .gitignore; may be repeated")
+	f.StringArrayVar(&o.Remove, "remove", nil, "like --exclude, but only for the files of the base; may be repeated")
 	f.StringVar(&o.Prefix, "prefix", "", "put the sources in this directory of the dataset")
 	f.BoolVar(&o.Index, "index", false, "index the samples in tar shards and the lines in JSONL and text files")
 	f.StringArrayVar(&o.Lines, "lines", nil, "also index the lines of the files that match this pattern; implies --index; may be repeated")
-	f.BoolVar(&o.Decompress, "decompress", false, "store *.gz, *.zst, *.bz2 and *.xz files decompressed, without that suffix")
+	f.BoolVar(&o.KeepBroken, "keep-broken", false, "store files that the index finds broken, without samples, instead of refusing them")
+	f.BoolVar(&o.Decompress, "decompress", false, "store *.gz, *.zst, *.bz2 and *.xz files decompressed, without that suffix (default: as the base did)")
+	f.BoolVar(&o.LargeWindow, "large-window", false, "allow zstd and xz windows of up to 2 GiB, as zstd --long=31 writes; needs that much memory for two files")
 	f.BoolVar(&from.subdirs, "subdirs", false, "put each directory or archive in a directory named after it, without the archive's suffix")
 	f.IntVar(&o.Workers, "workers", 16, "number of parallel file reads and volume writes")
 	f.IntVar(&o.K, "k", 0, "data shards of a new volume (default: as for volume create)")
@@ -230,18 +239,12 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 	if r.Skipped > 0 {
 		notes.Add(fmt.Sprintf("skipped %s that a dataset cannot hold (devices, FIFOs or sockets)", count(r.Skipped, "file")))
 	}
-	if r.ExternalSymlinks > 0 {
-		notes.Add(fmt.Sprintf("stored %s to paths outside the dataset; --dereference imports their targets from a directory", count(r.ExternalSymlinks, "symbolic link")))
-	}
 	if i := slices.IndexFunc(sources, holdsOnlyArchives); i >= 0 && r.Samples == 0 {
 		notes.Add(fmt.Sprintf("%s holds only archives, which were stored as they are; to import their members, use a new tag and the source %s",
 			sources[i], filepath.Join(sources[i], "*")))
 	}
 	if i := slices.IndexFunc(sources, otherArchive.MatchString); i >= 0 {
 		notes.Add(sources[i] + " was stored as it is; to import its members, unpack it first")
-	}
-	if i := slices.IndexFunc(sources, isNestedFile); i >= 0 && o.Base != "" && o.Prefix == "" && r.ReplacedFiles == 0 && r.AddedFiles > 0 {
-		notes.Add(fmt.Sprintf("%s went to the top of the dataset, and replaced no file; --prefix %s keeps its directory", sources[i], filepath.Dir(sources[i])))
 	}
 	for _, pattern := range unmatched {
 		notes.Add(fmt.Sprintf("--exclude matched nothing for %q; patterns apply to paths in the dataset, not on this machine", pattern))
@@ -259,17 +262,17 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 		if r.ComparedWith != "" {
 			fmt.Fprintf(w, "compared with %s: %s added, %d replaced, %d removed\n", r.ComparedWith, count(r.AddedFiles, "file"), r.ReplacedFiles, r.RemovedFiles)
 		}
+		if r.ExcludedFromInputs > 0 {
+			fmt.Fprintf(w, "--exclude left out %s of the sources\n", count(r.ExcludedFromInputs, "path"))
+		}
+		if r.ExternalSymlinks > 0 {
+			fmt.Fprintf(w, "kept %s to paths outside the dataset\n", count(r.ExternalSymlinks, "symbolic link"))
+		}
 		if r.SampleIndexVersion != 0 {
 			fmt.Fprintf(w, "indexed %s in %s; scanned %s\n", count(r.Samples, "sample"), sizeText(r.SampleIndexBytes), count(r.ScannedFiles, "file"))
+			printGroups(w, r.Name, r.Groups)
 		}
 	})
-}
-
-// isNestedFile reports whether a source is a single file with a relative path through a directory.
-// Its user may expect the file to keep that path.
-func isNestedFile(source string) bool {
-	info, err := os.Stat(source)
-	return err == nil && info.Mode().IsRegular() && filepath.IsLocal(source) && filepath.Dir(source) != "." && !tarzip.Match(source)
 }
 
 // holdsOnlyArchives reports whether a source is a directory of archives. It ignores hidden files.

@@ -24,18 +24,31 @@ func TestImportIndexesAndCorrectsFiles(t *testing.T) {
 	setUp(t, nil)
 	shell(t, makeSource+`
 		mkdir text; seq 3 > text/a.jsonl; seq 4 | gzip > text/b.jsonl.gz; seq 2 > text/c.de
+		printf '{}\n{' > cut.jsonl; mkdir hub; echo {} > hub/config.json; ln -s ../src/weights hub/weights
 		tar cf s-0.tar -C src train; cp s-0.tar s-1.tar; echo purr > src/train/cat/1.jpg`)
 	wantOutputs(t, [][2]string{
 		{"import text@v1 text --index", "\"b.jsonl.gz\" is not indexed: it is compressed; `strake dataset import --decompress`"},
-		{"import text@v2 --base text@v1 --decompress", "indexed 7 samples in 8.0 KiB; scanned 1 file\nexit 0"},
+		{"import text@v2 --base text@v1 --decompress", "indexed 7 samples in 8.0 KiB; scanned 1 file\n"},
+		{"ls text@v2 --samples", "  3  a.jsonl\n           4  b.jsonl\n     problem  c.de: files of its type have no samples"},
+		{"ls text@v2 b.jsonl --samples -o json", `"status":"samples","samples":4}`},
+		{"ls ds@v1 --samples", "no index of samples"},
 		{"import text@v3 --base text@v2 --lines '*.en'", `--lines matched nothing for "*.en"`},
 		{"import text@v3 --base text@v2 --lines '*.de'", "indexed 9 samples"},
 		{"show text@v3 -o json", `"samples": 9`},
+		{"show text@v3", `--index --lines "*.de" --decompress`},
+		{"import text@v4 --base text@v3 text/b.jsonl.gz", "0 files added, 0 replaced"},
+		{"import text@v5 --base text@v3 text/b.jsonl.gz --decompress=false", "problem  .jsonl.gz  1"},
+		{"import cut@v1 text/a.jsonl cut.jsonl --index", `"cut.jsonl" is broken: line 2`},
+		{"import cut@v1 text/a.jsonl cut.jsonl --index --keep-broken -o json", `"status": "problem"`},
+		{"import hub@v1 hub", "--dereference"},
+		{"import hub@v1 hub --keep-links", "kept 1 symbolic link"},
+		{"import hub@v2 hub --dereference", "2 files"},
 		{"verify text@v3", "is intact"},
 		{"import shards@v1 s-{0..1}.tar --index", "indexed 4 samples"},
 		{"ls shards@v1", "s-0.tar\ns-1.tar\n"},
 		{"import images@v1 src --index", "import without --index"},
-		{"import ds@v2 --base ds@v1 src/train/cat/1.jpg", "replaced no file; --prefix"},
+		{"import ds@v2 --base ds@v1 src/train/cat/1.jpg", "add --prefix train/cat"},
+		{"import ds@v2 --base ds@v1 src/train/cat/1.jpg --prefix /", "1 file added"},
 		{"import ds@v3 --base ds@v1 src/train/cat/1.jpg --prefix train/cat", "compared with ds@v1: 0 files added, 1 replaced, 0 removed"},
 		{"cat ds@v3 train/cat/1.jpg", "purr"},
 		{"import ds@v4 src --prefix ../x", `the prefix "../x" contains ".."`},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,32 +31,58 @@ func (a *app) showCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.show(tag, d.Info())
+				id, err := d.ID(ctx)
+				if err != nil {
+					return err
+				}
+				return a.show(tag, id, d.Info(), d.VersionOptions())
 			})
 		},
 	}
 }
 
-func (a *app) show(tag client.SnapshotInfo, info dataset.Info) error {
+func (a *app) show(tag client.SnapshotInfo, id string, info dataset.Info, options dataset.VersionOptions) error {
 	result := struct {
 		Name string `json:"name"`
 		dataset.Info
-		CreatedAt time.Time `json:"created_at"`
-		Digest    string    `json:"digest,omitempty"`
-	}{tag.Name, info, tag.CreatedAt, tag.Digest}
+		CreatedAt time.Time              `json:"created_at"`
+		Digest    string                 `json:"digest,omitempty"`
+		ID        string                 `json:"id"`
+		Options   dataset.VersionOptions `json:"options"`
+	}{tag.Name, info, tag.CreatedAt, tag.Digest, id, options}
 	return a.Print(result, func(w io.Writer) {
 		pairs := [][2]string{
 			{"name", tag.Name}, {"files", fmt.Sprint(info.Files)}, {"directories", fmt.Sprint(info.Directories)},
 			{"symbolic links", fmt.Sprint(info.Symlinks)}, {"data", sizeText(info.Bytes)}, {"tar", sizeText(info.TarBytes)},
 			{"index", fmt.Sprintf("%s, format version %d", sizeText(info.IndexBytes), info.FormatVersion)},
-			{"created", tag.CreatedAt.Format(time.RFC3339)}, {"digest", tag.Digest},
+			{"created", tag.CreatedAt.Format(time.RFC3339)}, {"digest", tag.Digest}, {"id", id},
 		}
 		if info.SampleIndexVersion != 0 {
 			pairs = append(pairs, [2]string{"samples", fmt.Sprint(info.Samples)},
 				[2]string{"sample index", fmt.Sprintf("%s, format version %d", sizeText(info.SampleIndexBytes), info.SampleIndexVersion)})
 		}
+		if flags := flagsOf(options); len(flags) > 0 {
+			pairs = append(pairs, [2]string{"options", strings.Join(flags, " ")})
+		}
 		cli.Pairs(w, pairs)
 	})
+}
+
+// flagsOf returns the flags of `dataset import` that a version remembers.
+func flagsOf(o dataset.VersionOptions) (flags []string) {
+	if o.Index {
+		flags = append(flags, "--index")
+	}
+	for _, pattern := range o.Lines {
+		flags = append(flags, fmt.Sprintf("--lines %q", pattern))
+	}
+	if o.Decompress {
+		flags = append(flags, "--decompress")
+	}
+	if o.LargeWindow {
+		flags = append(flags, "--large-window")
+	}
+	return flags
 }
 
 func (a *app) catCommand() *cobra.Command {

@@ -1,0 +1,118 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"strake/client/dataset/internal/index"
+	"strake/client/dataset/internal/packed"
+	"strake/client/dataset/internal/scan"
+	"strake/internal/errs"
+	"strake/internal/tarzip"
+)
+
+// checkSources finds the mistakes that the names in the inputs reveal, before any data is copied.
+func checkSources(ctx context.Context, o *ImportOptions, from *base, inputs []Input) error {
+	if from == nil && o.Index {
+		return checkForSamples(ctx, o, inputs)
+	}
+	if from == nil || o.Prefix != "" {
+		return nil
+	}
+	for _, in := range inputs {
+		if err := from.checkPlace(ctx, o, in); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkForSamples fails if the names show that no file can have samples. It lists the inputs up to the first
+// file that may have some, and leaves any error of that to the import proper.
+func checkForSamples(ctx context.Context, o *ImportOptions, inputs []Input) error {
+	kinds, err := newFileKinds(o.Lines, o.Lines)
+	if err != nil {
+		return err
+	}
+	var files tally
+	errPossible := errors.New("there may be samples")
+	for _, in := range inputs {
+		visit := func(it item) error {
+			if it.Type() != index.TypeFile {
+				return nil
+			}
+			name := joinName(joinName(o.Prefix, in.under), it.name)
+			if it.single && it.name == in.under {
+				name = joinName(o.Prefix, it.name)
+			}
+			if o.Decompress {
+				name, _ = packed.PlainName(name)
+			}
+			f := kinds.describe(name, scan.None)
+			if it.stream != nil || f.Kind != scan.None && f.Problem == "" {
+				return errPossible
+			}
+			files.add(name, it.Size, f)
+			return nil
+		}
+		if !in.canList() || in.each(ctx, o, func(string, bool) bool { return false }, visit) != nil {
+			return nil
+		}
+	}
+	if len(files.groups) == 0 { // The import explains why there are no files.
+		return nil
+	}
+	return cmp.Or(kinds.checkMatched(), files.errNoSamples())
+}
+
+// canList reports whether the input can be listed cheaply, and then be read again.
+func (in Input) canList() bool {
+	_, isArchive := in.remote.(remoteArchive)
+	if in.stream != nil || in.open != nil || isArchive || tarzip.Match(in.label) {
+		return false
+	}
+	info := in.localInfo()
+	return info == nil || info.IsDir() || info.Mode().IsRegular()
+}
+
+// localInfo describes an input that is a local path, and returns nil for any other.
+func (in Input) localInfo() fs.FileInfo {
+	if in.stream != nil || in.open != nil || in.remote != nil || in.inFS != nil {
+		return nil
+	}
+	info, _ := os.Stat(in.label) // Input.check has reported an error.
+	return info
+}
+
+// checkPlace refuses a single file that would go to the top of the dataset, although its path ends with
+// a directory of the base. The file that it was meant to replace, or to join, would be read without it.
+func (b *base) checkPlace(ctx context.Context, o *ImportOptions, in Input) error {
+	isArchive := tarzip.Match(in.label) && !o.storesWhole(in.label)
+	if info := in.localInfo(); info == nil || !info.Mode().IsRegular() || isArchive || in.under != "" {
+		return nil
+	}
+	name := filepath.Base(in.label)
+	if o.Decompress {
+		name, _ = packed.PlainName(name)
+	}
+	if _, err := b.Lookup(ctx, name); !errors.Is(err, ErrNoEntry) {
+		return err
+	}
+	for dir := cleanName(path.Dir(in.label)); dir != ""; _, dir, _ = strings.Cut(dir, "/") {
+		e, err := b.Lookup(ctx, dir)
+		if err != nil && !errors.Is(err, ErrNoEntry) {
+			return err
+		}
+		if e.Mode.IsDir() {
+			return errs.New(errs.InvalidArgument, "", "%s would go to the top of the dataset, and not into the base's directory %s", in.label, quote(dir)).
+				WithHint("add --prefix %s, or --prefix / for the top", dir)
+		}
+	}
+	return nil
+}
