@@ -278,6 +278,24 @@ func TestLinksMustStayInTheDataset(t *testing.T) {
 	wantError(t, err, client.ErrNotFound, "/mnt/more")
 }
 
+func TestDereferencingRepeatsNoSamples(t *testing.T) {
+	cell, outside := startCell(t), tree{"blob": "b", "more/v1/c.txt": "c"}.dir(t)
+	dir := tree{"2026/a.txt": "a", "old/d.txt": "d"}.dir(t)
+	for link, target := range map[string]string{dir + "/latest": "2026/", dir + "/2026/same.txt": "../2026/a.txt", dir + "/2026/b.txt": outside + "/blob",
+		dir + "/more": outside + "/more", outside + "/more/v2": "v1", dir + "/previous": "old"} {
+		must(t, os.Symlink(target, link))
+	}
+	o := ImportOptions{Index: true, Dereference: true, Exclude: []string{"/old"}}
+	importWith(t, cell, "ds@fs", o, PathIn("files", os.DirFS(dir), "."))
+	must(t, os.Symlink(dir+"/2026", dir+"/absolute"))
+	importWith(t, cell, "ds@path", o, Path(dir))
+	for _, name := range []string{"ds@fs", "ds@path"} {
+		d, _ := open(t, cell, name)
+		wantSamples(t, d, "a b c d")
+		wantSamples(t, d, "a b", "latest")
+	}
+}
+
 func TestAPrivateDirectoryStaysPrivate(t *testing.T) {
 	cell := startCell(t)
 	private, public := tree{"secret": "1"}.dir(t), tree{"open": "2"}.dir(t)

@@ -73,7 +73,12 @@ func (a *archive) members(add func(item) error) error {
 		}
 		a.last = h.Name
 		if h.Typeflag != tar.TypeXGlobalHeader && h.Typeflag != typeVolumeLabel {
-			if err := add(a.item(h)); err != nil {
+			it := a.item(h)
+			if it.special && h.Size > 0 {
+				return errs.New(errs.InvalidArgument, "", "%s has data, but is of the unsupported tar type %q", quote(h.Name), h.Typeflag).
+					WithHint("unpack the archive, with `tar xM` if it has several volumes, and import the directory")
+			}
+			if err := add(it); err != nil {
 				return err
 			}
 		}

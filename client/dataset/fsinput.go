@@ -37,7 +37,7 @@ func (p fsPath) each(ctx context.Context, o *ImportOptions, skip func(name strin
 		if err := add(topItem(info)); err != nil {
 			return err
 		}
-		return fsWalker{o.Dereference, skip, add}.walk(p, "", 0)
+		return fsWalker{o.Dereference, o.Index, skip, add}.walk(p, "", 0)
 	}
 	it, err := p.item(path.Base(p.name), info)
 	if err != nil {
@@ -105,6 +105,7 @@ func (p fsPath) readAt(listed fs.FileInfo, buf []byte, offset int64) error {
 // fsWalker lists a directory tree of an fs.FS, depth first and in order of names.
 type fsWalker struct {
 	dereference bool
+	indexed     bool // the version gets an index of samples
 	skip        func(name string, isDir bool) bool
 	add         func(item) error
 }
@@ -132,6 +133,12 @@ func (w fsWalker) visit(p fsPath, name string, e fs.DirEntry, links int) error {
 	if w.dereference && e.Type() == fs.ModeSymlink {
 		links++
 		info, err = fs.Stat(p.fsys, p.name)
+		if err == nil && w.indexed {
+			target, err := fs.ReadLink(p.fsys, p.name)
+			if err == nil && !path.IsAbs(target) && repeatsSamples(name, target, info.IsDir(), links > 1, w.skip) {
+				return w.add(linkItem(name, target, info))
+			}
+		}
 		if err == nil && info.IsDir() && (links > maxSymlinks || p.hasAncestor(info)) {
 			return errLoop(p.name)
 		}

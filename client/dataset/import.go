@@ -37,7 +37,9 @@ type ImportOptions struct {
 	Class      string // QoS class of the import's I/O; "" is the volume's
 	Overcommit bool   // let the volume's size exceed the cell's capacity
 	Force      bool   // take the volume's lease from another writer
-	// Dereference imports what the symbolic links in a directory point to, instead of the links.
+	// Dereference imports what the symbolic links in a directory point to, instead of the links. With
+	// Index, a link stays a link if it leads to another directory of the same input, or to a file there
+	// with the same kind of samples, because a copy would repeat those samples.
 	Dereference bool
 	// KeepLinks stores the symbolic links of the inputs that lead out of the dataset. Otherwise the import
 	// refuses them, because the version would lack their data.

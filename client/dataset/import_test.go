@@ -17,6 +17,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"strake/client"
+	"strake/client/dataset/internal/tarfmt"
 )
 
 func gzipped(p []byte) []byte {
@@ -132,6 +133,7 @@ func TestBadInputIsRefusedAndLosesNothing(t *testing.T) {
 		"corrupt header":      {flip(good, second), client.ErrCorrupt, "corrupt"},
 		"corrupt gzip":        {flip(zipped, len(zipped)-6), client.ErrCorrupt, "checksum"},
 		"trailing garbage":    {slices.Concat(good, []byte(random(4, 600))), client.ErrCorrupt, "corrupt"},
+		"continued member":    {slices.Concat(tarfmt.Header{Type: 'M', Name: "rest", Size: 512}.Append(nil), good), client.ErrInvalidArgument, "tar type 'M'"},
 		"duplicate":           {files.tar(t, tar.Header{Name: "./a"}), client.ErrInvalidArgument, `"a" occurs twice`},
 		"file and directory":  {tree{"a": "", "a-b": "", "a/c": ""}.tar(t), client.ErrInvalidArgument, "both a directory"},
 		"dot dot":             {tree{"x/../../y": ""}.tar(t), client.ErrInvalidArgument, `contains ".."`},

@@ -119,7 +119,7 @@ func (in Input) each(ctx context.Context, o *ImportOptions, skip func(name strin
 		if err := add(topItem(before)); err != nil {
 			return err
 		}
-		w := walker{workers: o.Workers, dereference: o.Dereference, skip: skip, add: add}
+		w := walker{workers: o.Workers, dereference: o.Dereference, indexed: o.Index, skip: skip, add: add}
 		return w.walk(ctx, in.label, "", before)
 	}
 	if !before.Mode().IsRegular() {

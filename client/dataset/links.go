@@ -3,10 +3,13 @@ package dataset
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"path"
+	"path/filepath"
 	"strings"
 
 	"strake/client/dataset/internal/index"
+	"strake/client/dataset/internal/scan"
 	"strake/internal/errs"
 )
 
@@ -17,6 +20,23 @@ func (it item) leavesDataset() bool { return it.leaves("") }
 func (it item) leaves(dir string) bool {
 	from := path.Dir(strings.TrimPrefix(it.name, dirPrefix(dir)))
 	return path.IsAbs(it.Target) || strings.HasPrefix(path.Join(from, it.Target)+"/", "../")
+}
+
+// repeatsSamples reports whether dereferencing a link would store samples a second time, because its
+// input has the target too. name is the link's path in the input, and isDir describes the target.
+// belowLink says that a dereferenced link leads to the link's directory, so that ".." may leave the input.
+func repeatsSamples(name, target string, isDir, belowLink bool, skip func(name string, isDir bool) bool) bool {
+	target = cleanName(target)
+	inInput := path.Join(path.Dir(name), target)
+	// A ".." that follows a name may lead anywhere, if that name is a link.
+	isPlain := path.Clean(target) == target && filepath.IsLocal(inInput) && (!belowLink || filepath.IsLocal(target))
+	sameKind := isDir || scan.KindOf(name) != scan.None && scan.KindOf(name) == scan.KindOf(inInput)
+	return isPlain && sameKind && !skip(inInput, isDir)
+}
+
+// linkItem returns the item for a symbolic link.
+func linkItem(name, target string, info fs.FileInfo) item {
+	return item{name: name, Value: index.Value{Mode: index.TypeSymlink | 0o777, Time: info.ModTime().Unix(), Target: target}}
 }
 
 // noteLink remembers an input's symbolic link for checkLinks, if it points upwards or to an absolute

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"syscall"
 
@@ -26,9 +27,11 @@ const (
 type walker struct {
 	workers     int
 	dereference bool
+	indexed     bool // the version gets an index of samples
 	skip        func(name string, isDir bool) bool
 	add         func(item) error
 	parents     []fs.FileInfo
+	links       int // how many dereferenced links lead to the current directory; counted only if indexed
 }
 
 // walk adds the contents of the directory at dir, with prefix before their names.
@@ -87,6 +90,13 @@ func (w *walker) stat(ctx context.Context, dir string, names []string) ([]fs.Fil
 }
 
 func (w *walker) visit(ctx context.Context, path, name string, info fs.FileInfo) (err error) {
+	if target, isLink := w.dereferencedLink(path); isLink {
+		if !filepath.IsAbs(target) && repeatsSamples(name, target, info.IsDir(), w.links > 0, w.skip) {
+			return w.add(linkItem(name, target, info))
+		}
+		w.links++
+		defer func() { w.links-- }()
+	}
 	it := item{name: name, Value: index.Value{Mode: int64(info.Mode().Perm()), Time: info.ModTime().Unix()}}
 	switch info.Mode().Type() {
 	case 0:
@@ -108,6 +118,23 @@ func (w *walker) visit(ctx context.Context, path, name string, info fs.FileInfo)
 		return err
 	}
 	return w.walk(ctx, path, name+"/", info)
+}
+
+// dereferencedLink returns the target of a link that an indexed import follows. It makes an absolute target
+// relative if it can.
+func (w *walker) dereferencedLink(path string) (target string, isLink bool) {
+	if !w.dereference || !w.indexed {
+		return "", false
+	}
+	target, err := os.Readlink(path)
+	if err != nil { // It is no link.
+		return "", false
+	}
+	dir, _ := filepath.Abs(filepath.Dir(path)) // After an error, Rel fails too.
+	if relative, err := filepath.Rel(dir, target); err == nil {
+		return relative, true
+	}
+	return target, true
 }
 
 func fileItem(path, name string, info fs.FileInfo) item {

@@ -47,7 +47,7 @@ func TestDatasetImportPagesRetriesAndReadsTars(t *testing.T) {
 	s.wantOutput("dataset cat e@v2 1099", []byte("1099"))
 
 	s.must(s.bucket.Put(t.Context(), "shards/lines.jsonl", []byte("{}\n")))
-	s.run("dataset import whole@v1 s3://bucket/shards/01.tar s3://bucket/shards/lines.jsonl --index")
+	s.run("dataset import whole@v1 s3://bucket/shards/01.tar s3://bucket/shards/lines.jsonl --index --keep-broken") // An export has its index after the tar.
 	s.wantOutput("dataset cat whole@v1 01.tar", []byte(tar))
 
 	model := []byte("PK\x03\x04 is how a file of torch.save begins")
