@@ -8,6 +8,8 @@ import pytest
 
 # The reason for each test, by FILE::TEST. Without its parameters, a name stands for all of them.
 DIFFERENCES: dict[str, str] = {
+    "test_image_folder.py::test_links_that_cannot_be_followed_and_empty_classes_are_reported":
+        "an import refuses a link that leads out of the dataset",
 }
 
 
