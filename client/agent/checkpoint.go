@@ -68,11 +68,14 @@ func (p callerParams) caller(c *session) checkpoint.Caller {
 func beginCheckpoint(ctx context.Context, c *session, p struct {
 	stepParams
 	callerParams
+	Peers     []string
+	Overwrite bool
 }) (map[string]any, error) {
 	if err := p.check(); err != nil {
 		return nil, err
 	}
-	save, err := checkpoint.BeginAs(ctx, c.cell, p.Name, *p.Step, p.caller(c))
+	o := checkpoint.BeginOptions{By: p.caller(c), Peers: p.Peers, Overwrite: p.Overwrite || c.server.loads.has(c, p.Name)}
+	save, err := checkpoint.BeginWith(ctx, c.cell, p.Name, *p.Step, o)
 	if err != nil {
 		return nil, err
 	}
@@ -164,6 +167,7 @@ func findCheckpointRank(_ context.Context, c *session, p struct{ Handle, Rank ui
 	if int64(p.Rank) >= int64(len(opened.Ranks)) {
 		return checkpoint.Rank{}, errs.New(errs.OutOfRange, "checkpoint "+opened.Run, "it has %d ranks, and no rank %d", len(opened.Ranks), p.Rank)
 	}
+	c.server.loads.add(c, opened.Run)
 	return opened.Ranks[p.Rank], nil
 }
 

@@ -41,6 +41,24 @@ func TestACheckpointHandleLivesAsLongAsItsConnection(t *testing.T) {
 	}
 }
 
+func TestAProcessMayGoBackOnceItHasLoadedFromTheRun(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, 0)
+	save, err := checkpoint.Begin(t.Context(), n.admin, "run", 50)
+	a := n.connect("loader")
+	a.must(err)
+	_, err = save.Commit(t.Context(), []int64{0}, nil)
+	a.must(err)
+
+	var load openedCheckpoint
+	a.must(a.call("checkpoint.open", params{"name": "default/run"}, &load))
+	a.refused("saving before a load", a.call("checkpoint.begin", params{"name": "run", "step": 10}, &none{}), errs.AlreadyExists)
+	a.must(a.call("checkpoint.begin", params{"name": "run", "step": 10, "overwrite": true}, &none{}))
+	a.must(a.call("checkpoint.rank", params{"handle": load.Handle, "rank": 0}, &none{}))
+	a.conn.Close()
+	n.connect("saver").begin(10)
+}
+
 func TestALibraryThatNamesNoCallerLosesNoHigherStepAndNoOtherJobsCheckpoint(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, 0)

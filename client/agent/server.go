@@ -68,6 +68,7 @@ type Server struct {
 	methods  methods
 	quotas   quotas
 	jobs     jobs
+	loads    loads
 	datasets datasets
 	files    *filesystems.Pool
 	metered  atomic.Bool // its metrics have a consumer

@@ -25,7 +25,7 @@ type archiveSet struct {
 	archives   []Info
 	faults     []fault
 	mostRecent versions.Version // of the checkpoints; set by resolve
-	placed     map[int64]uint64 // maps the step of each checkpoint that RestoreAll has restored or found to its checkpoint.Caller.Call
+
 }
 
 // fault is a part of the store that a restore needs and cannot get.

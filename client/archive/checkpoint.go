@@ -2,9 +2,9 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"strake/client"
@@ -53,8 +53,8 @@ func checkpointSource(ctx context.Context, cell *client.Cell, c *checkpoint.Chec
 	return src, err
 }
 
-// restoreCheckpoint saves a checkpoint as a training run would. If it fails, the run's next save
-// frees what it wrote.
+// restoreCheckpoint saves a checkpoint at its original place in the run's order. If it fails, the run's
+// next save frees what it wrote.
 func (j *restorer) restoreCheckpoint(ctx context.Context, result *Result) error {
 	r, m, cell, to, o := j.repo, j.manifest, j.cell, j.to, j.o
 	run, about := headOf(to), m.Checkpoint
@@ -72,26 +72,10 @@ func (j *restorer) restoreCheckpoint(ctx context.Context, result *Result) error 
 	} else if !errors.Is(err, errs.NotFound) {
 		return err
 	}
-	before := latestStep(ctx, cell, run)
 	meter := &meter{report: o.Progress, phase: "restoring", total: contentOf(m.Images[1:])}
-	err = transfer.SaveCheckpoint(ctx, r, m, metadata, cell, run, j.caller, o.Class, meter.add)
-	call, isPlaced := j.placed[before]
-	isOrderOfSource := isPlaced && call <= j.caller.Call
-	if err == nil && before > about.Step && !isOrderOfSource && latestStep(ctx, cell, run) != before {
-		result.Warning = fmt.Sprintf("step %d is now the most recent checkpoint of %s, in place of step %d, and a job resumes from it; "+
-			"to undo that, remove it and restore it into another run with --as", about.Step, run, before)
-	}
-	return err
-}
-
-// latestStep returns the step of a run's most recent checkpoint, or -1.
-func latestStep(ctx context.Context, cell *client.Cell, run string) int64 {
-	latest, err := checkpoint.Open(ctx, cell, run, checkpoint.Latest)
-	if err != nil {
-		return -1
-	}
-	_ = latest.Close() // It was read-only, so nothing can be lost.
-	return latest.Step
+	place := checkpoint.Place{Cell: m.Origin.Cell, Rank: int64(m.Origin.Snapshot - m.Setback), SavedAt: m.TakenAt}
+	save := checkpoint.BeginOptions{By: j.caller, Place: cmp.Or(j.place, place)}
+	return transfer.SaveCheckpoint(ctx, r, m, metadata, cell, run, save, o.Class, meter.add)
 }
 
 // compareCheckpoint fails unless a checkpoint in the cell has an archive's data and metadata.

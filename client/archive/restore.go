@@ -46,7 +46,7 @@ type RestoreOptions struct {
 // Restore copies an archive into a cell. If the volume does not exist, it is created with the
 // snapshot's content and the archived settings. If it does, it gains the snapshot and is otherwise unchanged. If it has a
 // snapshot with the content of another archive, only the difference is copied, and the two share the other blocks. A checkpoint
-// is saved under its run and step, and becomes the run's most recent. A file system's archive needs a
+// is saved under its run and step, at its original place in the run's order. A file system's archive needs a
 // name that is new, or an empty file system. The result has the restored name.
 //
 // Errors: ErrExists (the snapshot), ErrNoSpace, and those of Verify.
@@ -139,8 +139,8 @@ type restorer struct {
 	to       layout.VolumeName
 	o        RestoreOptions
 	warning  string            // about the archive's name
-	caller   checkpoint.Caller // gives a checkpoint its place in the run; zero means the most recent
-	placed   map[int64]uint64  // as in archiveSet
+	caller   checkpoint.Caller // orders the checkpoints of one RestoreAll
+	place    checkpoint.Place  // of a checkpoint in its run; zero means the one in its manifest
 
 	staging bool     // the target is an evicted tag
 	shares  bool     // the scratch volume is a clone of a base

@@ -2,6 +2,7 @@ package archive_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -20,7 +21,7 @@ func (w *world) saveCheckpoint(run string, step int64, seed byte) {
 	w.must(second(save.Commit(w.Context(), []int64{block}, []byte("layout"))))
 }
 
-func TestCheckpointsRestoreInTheirOrderOrWarn(t *testing.T) {
+func TestCheckpointsRestoreInTheirOrder(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.saveCheckpoint("run", 9, 1)
 		w.saveCheckpoint("run", 10, 2)
@@ -33,9 +34,8 @@ func TestCheckpointsRestoreInTheirOrderOrWarn(t *testing.T) {
 		w.saveCheckpoint("other", 10, 3)
 		as := archive.RestoreOptions{As: "other"}
 		w.wantError(second(w.store.Restore(w.Context(), w.cell, "run@step-10", as)), errs.AlreadyExists, "other data")
-		if r, err := w.store.Restore(w.Context(), w.cell, "run@step-9", as); err != nil || !strings.Contains(r.Warning, "in place of step 10") {
-			w.Errorf("got %+v, %v", r, err)
-		}
+		w.must(second(w.store.Restore(w.Context(), w.cell, "run@step-9", as)))
+		w.wantOrder("other", 9, 10)
 	})
 }
 
@@ -47,16 +47,43 @@ func (w *world) archiveSteps(run string, steps ...int64) {
 	}
 }
 
-func TestRestoreAllWarnsOnlyIfItDepartsFromTheOrderOfTheSource(t *testing.T) {
+func (w *world) wantOrder(run string, want ...int64) {
+	w.Helper()
+	list, err := checkpoint.List(w.Context(), w.cell, run)
+	w.must(err)
+	var got []int64
+	for _, c := range list {
+		got = append(got, c.Step)
+	}
+	if !slices.Equal(got, want) {
+		w.Errorf("the run %s has the steps %v, want %v", run, got, want)
+	}
+}
+
+func TestARestoredCheckpointKeepsItsPlaceInTheOrder(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.archiveSteps("run", 100, 300, 200, 250)
-		if got, err := w.restoreAll(w.store, w.neighbor().cell); err != nil || strings.Contains(got, "?") {
-			w.Errorf("in an empty cell: got %s, %v", got, err)
+		order := []int64{100, 300, 200, 250}
+		w.archiveSteps("run", order...)
+		restore := func(into *world, steps ...int64) {
+			for _, step := range steps {
+				w.must(second(w.store.Restore(w.Context(), into.cell, fmt.Sprint("run@step-", step), archive.RestoreOptions{})))
+			}
 		}
-		w.must(second(checkpoint.RemoveWith(w.Context(), w.cell, "run", 200, checkpoint.RemoveOptions{Now: true})))
-		if got, err := w.restoreAll(w.store, w.cell); err != nil || !strings.Contains(got, "step-200?") {
-			w.Errorf("in a cell with a later checkpoint: got %s, %v", got, err)
+		for _, step := range order {
+			w.must(second(checkpoint.Remove(w.Context(), w.cell, "run", step)))
+			restore(w, step)
+			w.wantOrder("run", order...)
 		}
+		w.must(second(checkpoint.Remove(w.Context(), w.cell, "run", 200)))
+		w.must(second(w.restoreAll(w.store, w.cell)))
+		w.wantOrder("run", order...)
+
+		other := w.neighbor()
+		restore(other, 250, 100)
+		other.saveCheckpoint("run", 400, 1)
+		restore(other, 200)
+		w.must(second(w.restoreAll(w.store, other.cell)))
+		other.wantOrder("run", append(order, 400)...)
 	})
 }
 

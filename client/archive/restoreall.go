@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"strake/client"
@@ -77,7 +78,6 @@ type recovery struct {
 func (r *recovery) run(ctx context.Context, all []*archiveSet) {
 	var live, dead []*archiveSet
 	for _, set := range all {
-		set.placed = map[int64]uint64{}
 		if err := r.store.resolve(ctx, set); err != nil {
 			r.finish(Result{Info: Info{Name: set.name.String(), State: StateUnreadable}}, errs.Wrap(err, "restore %s", set.name))
 		} else if len(set.archives) == 0 || slices.ContainsFunc(set.archives, set.isLive) {
@@ -150,13 +150,13 @@ func (r *recovery) copy(ctx context.Context, a Info, set *archiveSet, to layout.
 		return job.restore(ctx)
 	}
 	last := set.mostRecent
-	job.o.K, job.o.M, job.o.Tier, job.placed = 0, 0, "", set.placed
+	job.o.K, job.o.M, job.o.Tier = 0, 0, ""
 	job.caller = checkpoint.Caller{Job: r.cell.Job(), Process: "restore from " + last.Origin.Cell, Call: a.version.Call(last.Origin.Cell, last.Rank())}
-	result, err := job.restore(ctx)
-	if err == nil {
-		set.placed[a.version.Step] = job.caller.Call
+	job.place = checkpoint.Place{Cell: last.Origin.Cell, Rank: math.MinInt64}
+	if a.version.LeadsTo(last.Origin.Cell, last.Rank()) {
+		job.place.Rank, job.place.SavedAt = a.version.Rank(), a.version.TakenAt
 	}
-	return result, err
+	return job.restore(ctx)
 }
 
 // checkHead fails unless a snapshot was taken of a volume's current branch, or is its origin.

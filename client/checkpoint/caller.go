@@ -40,10 +40,11 @@ func (c Caller) origin(cell *client.Cell) origin {
 	if c == (Caller{}) {
 		c.Job = cell.Job()
 	}
-	hash := func(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text))) }
 	process := cmp.Or(c.Process, thisProcess())
-	return origin{job: hash(cmp.Or(c.Job, process)), process: hash(process), call: c.Call}
+	return origin{job: shortHash(cmp.Or(c.Job, process)), process: shortHash(process), call: c.Call}
 }
+
+func shortHash(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text))) }
 
 func (o origin) suffix() string { return fmt.Sprintf("@from.%s.%s.%d", o.job, o.process, o.call) }
 

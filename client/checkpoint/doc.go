@@ -9,7 +9,8 @@
 // In a buffered save, the ranks write their volumes later, from a local copy. The coordinator
 // calls [Save.CommitBuffered] at once, and the last [FinishRank] publishes the checkpoint.
 //
-// The package keeps no state of its own. A Save or a Checkpoint is for one goroutine.
+// The package remembers only from which runs this process has loaded (see [Begin]). A Save or a
+// Checkpoint is for one goroutine.
 package checkpoint
 
 // The rest of this file is for maintainers, and is not part of the package's documentation.
@@ -23,6 +24,7 @@ package checkpoint
 //	ckpt.RUN.sSTEP.NONCE@manifest    the manifest; every load keeps it open
 //	ckpt.RUN.sSTEP.NONCE@buffered    exists while a buffered save may be published
 //	ckpt.RUN.sSTEP.NONCE@from.J.P.N  hashes of the [Caller]'s job and process, and its call
+//	ckpt.RUN.sSTEP.NONCE@copy.C.R.T  the [Place] of the checkpoint that it is a copy of
 //	ckpt.RUN.sSTEP.NONCE@held        the tag for holds, if an earlier release created @published as a plain snapshot
 //	ckpt.RUN.sSTEP.NONCE.rN@data     the data of rank N
 //

@@ -86,6 +86,40 @@ func TestSavesOfAProcessAreOrderedByTheirCalls(t *testing.T) {
 	f.wantSteps("[7]", "[]")
 }
 
+func TestASaveAtOrBelowTheStepOfOtherProcessesIsRefused(t *testing.T) {
+	f, ctx := start(t), t.Context()
+	save := func(step int64, process string, o checkpoint.BeginOptions) error {
+		o.By = checkpoint.Caller{Job: "job", Process: process}
+		s, err := checkpoint.BeginWith(ctx, f.cell, f.run, step, o)
+		if err == nil {
+			_, err = s.Commit(ctx, []int64{0}, nil)
+		}
+		return err
+	}
+	var plain checkpoint.BeginOptions
+	for _, step := range []int64{50, 40, 50} {
+		f.check(save(step, "first", plain))
+	}
+	for _, process := range []string{"second", ""} {
+		f.wantKind(save(10, process, plain), client.ErrExists)
+		f.wantKind(save(50, process, plain), client.ErrExists)
+	}
+	f.wantSteps("[40 50]", "[]")
+
+	unfinished, err := checkpoint.BeginAs(ctx, f.cell, f.run, 60, checkpoint.Caller{Process: "first"})
+	f.check(err)
+	f.check(unfinished.Close(ctx))
+	f.check(save(60, "second", plain))
+	f.check(save(40, "first", plain))
+	f.check(save(45, "second", checkpoint.BeginOptions{Peers: []string{"first"}}))
+	f.check(save(10, "third", checkpoint.BeginOptions{Overwrite: true}))
+
+	f.check(f.open(40).Close())
+	f.wantKind(save(41, "fourth", plain), client.ErrExists)
+	f.check(save(41, "", plain))
+	f.wantSteps("[50 60 40 45 10 41]", "[]")
+}
+
 func TestAHeldCheckpointIsNeitherCountedNorRemovedNorReplaced(t *testing.T) {
 	for _, old := range []bool{false, true} {
 		t.Run(fmt.Sprint("old=", old), func(t *testing.T) {
@@ -96,6 +130,7 @@ func TestAHeldCheckpointIsNeitherCountedNorRemovedNorReplaced(t *testing.T) {
 			}
 			f.save(1, 1)
 			held := save(2)
+			f.check(f.open(2).Close()) // an old save does not say that it is this process's
 			running, sizes := f.write(2, 1)
 			buffered, _ := f.write(2, 1)
 			_, err := buffered.CommitBuffered(ctx, []int64{10}, nil, 1)

@@ -10,7 +10,7 @@ import (
 
 // Latest is the step that selects a run's most recent checkpoint: the published one whose
 // save was called last. After a run has restarted from an earlier step, that need not be the
-// highest step.
+// highest step. A copy (see BeginOptions.Place) counts as called when its source was.
 const Latest = -1
 
 // openAttempts bounds how often Open retries because newer saves replaced its choice.
@@ -58,6 +58,7 @@ func OpenID(ctx context.Context, cell *client.Cell, id string) (*Checkpoint, err
 	if _, err := cell.Snapshot(ctx, id+publishedSuffix); err != nil {
 		return nil, client.WrapError(errors.Join(err, c.Close()), "%s", op)
 	}
+	loadedRuns.Store(loadedRun{cell.ID(), c.Run}, true)
 	return c, nil
 }
 

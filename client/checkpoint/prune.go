@@ -3,7 +3,6 @@ package checkpoint
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"strake/client"
@@ -76,11 +75,6 @@ func (s *Save) Warnings(ctx context.Context, keep int) ([]string, error) {
 
 func (r *remover) prune(ctx context.Context, saves []*storedSave, saved *storedSave, keep int) (Removal, error) {
 	removal, failures := r.removeAll(ctx, surplus(saves, saved, keep))
-	if other := displaced(saves, saved); other != nil {
-		removal.Warnings = append(removal.Warnings, fmt.Sprintf(
-			"another job has saved step %d of the run %s, but a load without a step now gets step %d; if the jobs are unrelated, give each a run of its own",
-			other.step, r.run, saved.step))
-	}
 	return removal, errors.Join(slices.DeleteFunc(failures, func(err error) bool { return errors.Is(err, errInUse) || errors.Is(err, errHeld) })...)
 }
 
@@ -102,17 +96,4 @@ func surplus(saves []*storedSave, saved *storedSave, keep int) (list []*storedSa
 		}
 	}
 	return list
-}
-
-// displaced returns the checkpoint that was the most recent one before saved, if it has a
-// higher step and belongs to another job.
-func displaced(saves []*storedSave, saved *storedSave) *storedSave {
-	if saved == nil || findListed(saves, Latest) != saved {
-		return nil
-	}
-	before := find(saves, func(s *storedSave) bool { return s.published && s != saved })
-	if before == nil || before.step <= saved.step || before.sameJob(saved.origin) {
-		return nil
-	}
-	return before
 }

@@ -27,19 +27,42 @@ type Save struct {
 	cell     *client.Cell
 	name     string // the run's name, as the caller wrote it
 	origin   origin
+	place    Place
 	manifest Manifest
 	volume   *client.Volume // the manifest volume; its lease marks the save as in progress
 }
 
+// BeginOptions are the options of BeginWith. The zero value works.
+type BeginOptions struct {
+	By Caller
+	// Peers are other values of Caller.Process whose saves count as the caller's own, such as the
+	// coordinators of the job's earlier saves.
+	Peers []string
+	// Overwrite allows a step at or below one that other processes have saved. Set it too if the checkpoint
+	// from which the job has resumed was not opened by this process.
+	Overwrite bool
+	// Place makes the save a copy, which takes its source's place in the run's order instead of becoming
+	// the most recent. It implies Overwrite.
+	Place Place
+}
+
 // Begin starts a save of a step of the run `[tenant/]run`, after freeing the run's dead
-// saves. If the step already exists, Commit replaces it. Errors: ErrInvalidArgument, ErrBusy
-// if the step is held, and those of client.Cell.Open.
+// saves. If the step already exists, Commit replaces it.
+//
+// Begin fails with ErrExists if another process has saved this step or a higher one, unless this
+// process has opened a checkpoint of the run, or saves one of its own steps again. Other errors:
+// ErrInvalidArgument, ErrBusy if the step is held, and those of client.Cell.Open.
 func Begin(ctx context.Context, cell *client.Cell, name string, step int64) (*Save, error) {
-	return BeginAs(ctx, cell, name, step, Caller{})
+	return BeginWith(ctx, cell, name, step, BeginOptions{})
 }
 
 // BeginAs is Begin on behalf of another process, or for a save that was called earlier.
 func BeginAs(ctx context.Context, cell *client.Cell, name string, step int64, by Caller) (*Save, error) {
+	return BeginWith(ctx, cell, name, step, BeginOptions{By: by})
+}
+
+// BeginWith is Begin with options.
+func BeginWith(ctx context.Context, cell *client.Cell, name string, step int64, o BeginOptions) (*Save, error) {
 	op := fmt.Sprintf("save checkpoint %s step %d", name, step)
 	r, err := parseRun(op, cell.Tenant(), name)
 	if err != nil {
@@ -53,7 +76,7 @@ func BeginAs(ctx context.Context, cell *client.Cell, name string, step int64, by
 		return nil, err
 	}
 	id := r.newID(step)
-	if err := checkNotHeld(saves, name, id); err != nil {
+	if err := cmp.Or(checkNotHeld(saves, name, id), o.admit(cell, r, saves, step)); err != nil {
 		return nil, client.WrapError(err, "%s", op)
 	}
 	// A dead save that cannot be freed yet must not block this one. The Prune after
@@ -69,8 +92,8 @@ func BeginAs(ctx context.Context, cell *client.Cell, name string, step int64, by
 		_ = cell.RemoveVolume(ctx, id, true) // it is empty, so a failure wastes no space
 		return nil, client.WrapError(err, "%s", op)
 	}
-	m := Manifest{Run: r.String(), Step: step, ID: id, Job: cmp.Or(by.Job, cell.Job())}
-	return &Save{cell: cell, name: name, origin: by.origin(cell), volume: volume, manifest: m}, nil
+	m := Manifest{Run: r.String(), Step: step, ID: id, Job: cmp.Or(o.By.Job, cell.Job())}
+	return &Save{cell: cell, name: name, origin: o.By.origin(cell), place: o.Place, volume: volume, manifest: m}, nil
 }
 
 // ID identifies the save. The other ranks pass it to CreateRankVolume.
@@ -195,6 +218,9 @@ func (s *Save) store(ctx context.Context, m *Manifest, metadata []byte, buffered
 		return err
 	}
 	snapshots := []string{m.ID + manifestSuffix, m.ID + s.origin.suffix()}
+	if s.place != (Place{}) {
+		snapshots = append(snapshots, m.ID+s.place.position().suffix())
+	}
 	if buffered {
 		snapshots = append(snapshots, m.ID+bufferedSuffix)
 	}

@@ -20,6 +20,8 @@ type storedSave struct {
 	published bool
 	holdTag   string   // the tag of the manifest volume that Hold uses, if there is one yet
 	holders   []string // the holders of any of that volume's tags
+	local     position // of its manifest in this cell
+	source    position // of the checkpoint that it is a copy of, or zero
 
 	manifestUnreadable, rankUnreadable bool // the cell knows that too many shards are missing
 
@@ -80,6 +82,12 @@ func (s *storedSave) readSnapshots(ctx context.Context, cell *client.Cell) error
 		if o, ok := parseOrigin(suffix); ok {
 			s.origin = o
 		}
+		if p, ok := parsePosition(suffix); ok {
+			s.source = p
+		}
+		if suffix == manifestSuffix {
+			s.local = Place{Cell: cell.ID(), Rank: int64(snapshot.ID), SavedAt: snapshot.CreatedAt}.position()
+		}
 		if snapshot.Kind == "tag" && (suffix == publishedSuffix || suffix == heldSuffix) {
 			s.holdTag = s.id + suffix
 		}
@@ -92,12 +100,13 @@ func (s *storedSave) readSnapshots(ctx context.Context, cell *client.Cell) error
 // arrange sorts saves, most recent first, and chooses the checkpoint of each step.
 //
 // The cell orders saves by when they began. The saves of each process are then reordered among themselves,
-// into the order of their calls. No clock is used, since nodes' clocks differ.
+// into the order of their calls. No clock is used for that, since nodes' clocks differ. Last, copies move to
+// the places of their sources.
 func arrange(saves []*storedSave) {
 	slices.SortFunc(saves, func(a, b *storedSave) int { return cmp.Compare(b.began, a.began) })
 	called := map[string][]*storedSave{}
 	for _, s := range saves {
-		if s.call != 0 {
+		if s.call != 0 && !s.isCopy() {
 			called[s.prefix+"@"+s.process] = append(called[s.prefix+"@"+s.process], s)
 		}
 	}
@@ -105,10 +114,11 @@ func arrange(saves []*storedSave) {
 		slices.SortStableFunc(list, func(a, b *storedSave) int { return cmp.Compare(b.call, a.call) })
 	}
 	for i, s := range saves {
-		if key := s.prefix + "@" + s.process; s.call != 0 {
+		if key := s.prefix + "@" + s.process; s.call != 0 && !s.isCopy() {
 			saves[i], called[key] = called[key][0], called[key][1:]
 		}
 	}
+	placeCopies(saves)
 	chooseListed(saves)
 }
 

@@ -1,13 +1,16 @@
-"""Tells the agent which job and process save or remove a checkpoint, and in which order."""
+"""Tells the agent which job and process save or remove a checkpoint, in which order, and what they have loaded."""
 
 from __future__ import annotations
 
+import dataclasses
+import functools
 import itertools
+import operator
 import os
 import threading
 import warnings
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple, TypeVar
 
 from . import errors
@@ -22,7 +25,19 @@ class Call(NamedTuple):
     number: int
 
 
+@dataclasses.dataclass(frozen=True)
+class History:
+    """What some ranks have done, which decides whether they may save at or below a step of a run."""
+
+    loaded: frozenset[tuple[str, str]] = frozenset()  # the runs that they have loaded from, each with its cell's ID
+    coordinators: frozenset[str] = frozenset()  # the processes that have coordinated their saves
+
+    def __or__(self, other: History) -> History:
+        return History(self.loaded | other.loaded, self.coordinators | other.coordinators)
+
+
 _process = os.urandom(16).hex()
+_history: set[History] = set()  # adding to a set needs no lock, which a signal handler could not take
 _numbers = itertools.count(1)
 _of_thread: weakref.WeakKeyDictionary[threading.Thread, int] = weakref.WeakKeyDictionary()
 
@@ -30,6 +45,7 @@ _of_thread: weakref.WeakKeyDictionary[threading.Thread, int] = weakref.WeakKeyDi
 def _forked() -> None:
     global _process
     _process = os.urandom(16).hex()
+    _history.clear()
 
 
 os.register_at_fork(after_in_child=_forked)
@@ -45,6 +61,15 @@ def next_call() -> Call:
     return Call(_process, _of_thread.get(threading.current_thread()) or next(_numbers))
 
 
+def record(done: History) -> None:
+    _history.add(done)
+
+
+def history(others: Iterable[History] = ()) -> History:
+    """Return what this process has done, joined with other histories."""
+    return functools.reduce(operator.or_, {*_history, *others}, History())
+
+
 def with_extras(request: Callable[[dict[str, Any]], T], params: dict[str, Any], **extras: Any) -> T:
     """Make a request with params and extras, or without the extras if the agent is too old for them."""
     try:
@@ -52,10 +77,6 @@ def with_extras(request: Callable[[dict[str, Any]], T], params: dict[str, Any], 
     except errors.InvalidArgumentError as error:
         if "unknown field" not in error.message:
             raise
-    warnings.warn(
-        "the strake agent is older than this package: it orders checkpoints by when their writing began, "
-        "and frees those of other jobs for good; upgrade it",
-    )
     return request(params)
 
 

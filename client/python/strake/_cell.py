@@ -140,10 +140,8 @@ class Cell:
     def remove_checkpoint(self, run: str, step: int, *, now: bool = False) -> None:
         """Remove a checkpoint. Unless now is set, one that another job saved can be undeleted for a time."""
         with self._on_idle_connection() as cell:
-            _caller.warn(_caller.with_extras(
-                lambda params: cell._change("checkpoint.remove", params),
-                {"name": run, "step": operator.index(step)}, caller=self._identity(), now=now,
-            ))
+            params = {"name": run, "step": operator.index(step), "caller": self._identity(), "now": now}
+            _caller.warn(cell._change("checkpoint.remove", params))
 
     def hold_checkpoint(self, run: str, step: int) -> None:
         """Keep a checkpoint from being freed, replaced or removed until it is released."""
@@ -162,6 +160,10 @@ class Cell:
                 self._change("stall", {"seconds": seconds})
         except (errors.UnavailableError, errors.DeadlineError) as error:
             warnings.warn(f"cannot report stall time: {error}")
+
+    def _id(self) -> str:
+        """Return the cell's ID, which unlike its address has only one spelling."""
+        return str(self._retry(lambda connection: connection.welcome["cell_id"]))
 
     def _query(self, method: str, params: Record) -> Record:
         with self._bounded(method, params):

@@ -28,7 +28,7 @@ import strake
 from conftest import in_child
 from local_cell import command
 from strake.torch import CheckpointReader, CheckpointWriter
-from test_checkpoint import SaveWith, load, make_state, save, steps
+from test_checkpoint import SaveWith, load, make_state, save, steps, volumes
 
 WEIGHTS = torch.arange(35.0).reshape(5, 7)
 
@@ -133,10 +133,46 @@ def test_what_another_job_frees_or_replaces_can_be_undeleted(cell, name, buffere
         dcp.save(state_of(-2), storage_writer=writer)
         writer.wait()
     said = " ".join(str(warning.message) for warning in caught)
-    assert f"steps [1 2] of the run {name}" in said and "a load without a step now gets step 2" in said
+    assert f"steps [1 2] of the run {name}" in said
     assert steps(cell, name) == [3, 2] and removed(name) == [1, 2]
     assert command("checkpoint", "undelete", name, "--replace")["undeleted_steps"] == [1, 2]
     assert [load(name, step) for step in (1, 2, None)] == [1, 2, 3]
+
+
+@pytest.mark.parametrize("buffered", [False, True])
+def test_a_save_at_or_below_a_step_of_other_processes_needs_a_load_or_overwrite(agent, cell, name, buffered):
+    def save_as(step, **options):
+        writer = CheckpointWriter(name, step, buffered=buffered, cell=agent.cell, **options)
+        dcp.save(state_of(step), storage_writer=writer)
+        writer.wait()
+
+    in_child(lambda: [save_as(step) for step in (50, 40, 50)])
+    CheckpointReader(name).read_metadata()  # looking is not loading
+    for step in 10, 50:
+        with pytest.raises(dcp.CheckpointException, match="(?s)have saved step 50.*overwrite=True"):
+            save_as(step)
+    assert steps(cell, name) == [40, 50] and len(volumes(cell, name)) == 4
+    in_child(lambda: save_as(10, overwrite=True))
+    assert load(name, cell=agent.cell) == 10
+    agent.restart(signal.SIGTERM)
+    save_as(20)
+    assert steps(cell, name) == [40, 50, 10, 20]
+
+
+def test_all_ranks_are_refused_and_any_of_them_may_have_loaded_or_coordinated(cell, name, tmp_path):
+    def job():
+        for step, coordinator in (80, 0), (70, 1):
+            state_dict_saver._save_state_dict(sharded(step), CheckpointWriter(name, step), coordinator_rank=coordinator)
+        with pytest.raises(dcp.CheckpointException, match="have saved step 50"):
+            dcp.save(sharded(10), storage_writer=CheckpointWriter(name, 10))
+        if dist.get_rank() == 1:
+            strake.torch.load_checkpoint(name, 50)
+        for step in 11, 12:
+            dcp.save(sharded(step), storage_writer=CheckpointWriter(name, step), planner=caching_planner())
+
+    save(name, 50)
+    on_two_ranks(tmp_path, job)
+    assert steps(cell, name) == [50, 80, 70, 11, 12]
 
 
 @pytest.mark.parametrize("job, undeletable", [(None, [1]), ("pretraining", [])])

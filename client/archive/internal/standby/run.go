@@ -145,7 +145,8 @@ func (j *job) save(ctx context.Context, r *run, v versions.Version, call uint64)
 		return err
 	}
 	by := checkpoint.Caller{Job: fmt.Sprint(jobPrefix, v.Origin.Snapshot), Process: "standby", Call: call}
-	return transfer.SaveCheckpoint(ctx, a.repo, a.Manifest, metadata, j.cell, j.name.String(), by, backgroundClass, func(int64) {})
+	o := checkpoint.BeginOptions{By: by, Overwrite: true}
+	return transfer.SaveCheckpoint(ctx, a.repo, a.Manifest, metadata, j.cell, j.name.String(), o, backgroundClass, func(int64) {})
 }
 
 // cleanRun frees the saves that were replaced or interrupted, and carries out follow.CleanRun.

@@ -9,11 +9,11 @@ import (
 	"strake/client/checkpoint"
 )
 
-// SaveCheckpoint saves an archived checkpoint into a cell. It replaces any checkpoint of the same step.
+// SaveCheckpoint saves an archived checkpoint into a cell.
 func SaveCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, metadata []byte, cell *client.Cell,
-	run string, by checkpoint.Caller, class string, progress func(int64)) error {
+	run string, o checkpoint.BeginOptions, class string, progress func(int64)) error {
 	about := m.Checkpoint
-	save, err := checkpoint.BeginAs(ctx, cell, run, about.Step, by)
+	save, err := checkpoint.BeginWith(ctx, cell, run, about.Step, o)
 	if err != nil {
 		return err
 	}

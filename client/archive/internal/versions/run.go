@@ -33,10 +33,15 @@ func MostRecent(checkpoints []Version) Version {
 // regardless of when the copy is saved. cell and rank (see Archive.Rank) are those of the run's most recent
 // checkpoint. No other checkpoint gets a higher number than that one.
 func (a Archive) Call(cell string, rank int64) uint64 {
-	if a.Origin.Cell != cell || a.Rank() > rank {
+	if !a.LeadsTo(cell, rank) {
 		return 1
 	}
 	return CallOf(a.Rank())
+}
+
+// LeadsTo reports whether a checkpoint is the one with that cell and rank, or an earlier one of that cell.
+func (a Archive) LeadsTo(cell string, rank int64) bool {
+	return a.Origin.Cell == cell && a.Rank() <= rank
 }
 
 // CallOf is Call for the most recent checkpoint itself.

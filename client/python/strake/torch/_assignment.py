@@ -24,12 +24,13 @@ class Assignment:
     save: str
     rank: int
     buffered: bool
+    coordinator: str  # its process
 
     def __post_init__(self) -> None:
         _thread.latest = self
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Assignment, (self.run, self.step, self.save, self.rank, self.buffered)
+        return Assignment, (self.run, self.step, self.save, self.rank, self.buffered, self.coordinator)
 
     def __deepcopy__(self, memo: object) -> Assignment:
         return self  # copying a cached plan must not update _thread.latest

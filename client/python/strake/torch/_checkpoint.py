@@ -52,6 +52,9 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
     checkpoints remain, besides held ones and higher steps. What is freed or replaced of another
     job's checkpoints causes a warning, and can be undeleted for 24 hours, or the cell's own setting.
 
+    A save at or below a step that other processes have saved is refused, unless one of the ranks
+    has loaded from the run, or overwrite is set.
+
     With buffered, each rank writes to its node's burst buffer, and the save returns before the
     cell has the data. state and wait then tell when the checkpoint is durable.
 
@@ -66,17 +69,18 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
     _call: _caller.Call | None = None
     _calling_thread: threading.Thread | None = None
     _this_call: _caller.Call | None = None  # the sequence number of the save in progress
+    _history = _caller.History()  # that of the calling process, for a copy that saves in another one
     # The path of a file in which pickled copies record the ID of their save. The original writer
     # keeps the file open in _receipt.
     _receipt_path: str | None = None
     _receipt: IO[bytes] | None = None
 
     def __init__(
-        self, name: StrPath, step: int, keep: int | None = None, *, buffered: bool = False,
+        self, name: StrPath, step: int, keep: int | None = None, *, buffered: bool = False, overwrite: bool = False,
         cell: Cell | str | None = None, timeout: float | None = None,
     ) -> None:
         super().__init__(name, cell, timeout)
-        self.buffered = buffered
+        self.buffered, self.overwrite = buffered, overwrite
         self.step = integer("step", step)
         self.keep = None if keep is None else integer("keep", keep)
         if keep == 0:
@@ -132,7 +136,7 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
 
     def _note_call(self) -> None:
         self._call, self._calling_thread = _caller.next_call(), threading.current_thread()
-        self._claim = None
+        self._claim, self._history = None, _caller.history([self._history])
 
     def _claim_step(self) -> None:
         if self._takes_next_step and self._call is not None and self._claim is None:
@@ -164,20 +168,28 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
         self._this_call, self._call = self._call, None
 
     def prepare_local_plan(self, plan: SavePlan) -> SavePlan:
-        return plan
+        return dataclasses.replace(plan, storage_data=self._history)
 
     def prepare_global_plan(self, plans: list[SavePlan]) -> list[SavePlan]:
         if self._claim is not None:
             self.step = self._claim.step(self._next_step)
+        # A planner that caches plans passes on the other ranks' histories only the first time, so they are kept.
+        sent = (plan.storage_data for plan in plans if isinstance(plan.storage_data, _caller.History))
+        history = _caller.history([self._history, *sent])
+        _caller.record(history)
+        caller = self.cell._identity(self._this_call)
+        # An agent of release 0.6.0 refuses no step, so it needs no extras.
         self._handle = _caller.with_extras(
             lambda params: TimedHandle(self._deadline, self.cell, params, "checkpoint.begin", exclusive=True),
-            {"name": self.name, "step": self.step}, caller=self.cell._identity(self._this_call),
+            {"name": self.name, "step": self.step, "caller": caller},
+            overwrite=self.overwrite or self._run() in history.loaded, peers=sorted(history.coordinators),
         )
-        self._ranks, save = len(plans), self._handle.info["id"]
-        return [
-            dataclasses.replace(plan, storage_data=Assignment(self.name, self.step, save, rank, self.buffered))
-            for rank, plan in enumerate(plans)
-        ]
+        self._ranks = len(plans)
+        task = functools.partial(
+            Assignment, self.name, self.step, self._handle.info["id"],
+            buffered=self.buffered, coordinator=caller["process"],
+        )
+        return [dataclasses.replace(plan, storage_data=task(rank)) for rank, plan in enumerate(plans)]
 
     def _next_step(self) -> int:
         listed = self._request(self._deadline, "checkpoint.list", {"name": self.name})["checkpoints"]
@@ -188,6 +200,7 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
             task = assignment_of(plan, self.name, None if self._takes_next_step else self.step)
             self.step = task.step
             self._note_save(task.save)
+            _caller.record(_caller.History(coordinators=frozenset([task.coordinator])))
             return completed(self._write(task, plan, planner) if plan.items else [])
         except BaseException:
             self.close()
@@ -233,10 +246,8 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
                     return
                 handle.call_with(buffer, "checkpoint.commit", rank_bytes=sizes)
         try:
-            _caller.warn(_caller.with_extras(
-                lambda params: self._request(self._deadline, "checkpoint.prune", params),
-                {"name": self.name, "keep": self.keep}, after=handle.info["id"],
-            ))
+            params = {"name": self.name, "keep": self.keep, "after": handle.info["id"]}
+            _caller.warn(self._request(self._deadline, "checkpoint.prune", params))
         except errors.Error as error:
             warnings.warn(f"{self._what()} is saved, but older saves could not be freed: {error}")
 
@@ -330,6 +341,7 @@ class CheckpointReader(Storage, StorageReader):
     def read_data(self, plan: LoadPlan, planner: LoadPlanner) -> Future[None]:
         with contextlib.closing(self):
             Reader().load(self._loads(plan.items, planner))
+        _caller.record(_caller.History(loaded=frozenset([self._run()])))
         return completed(None)
 
     def _opened(self) -> TimedHandle:

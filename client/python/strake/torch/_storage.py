@@ -111,6 +111,11 @@ class Storage:
     def _what(self) -> str:
         return f"checkpoint {self.name}" + ("" if self.step is None else f" step {self.step}")
 
+    def _run(self) -> tuple[str, str]:
+        """Identify the run among those of all cells."""
+        with self.cell._on_idle_connection() as cell, self._deadline.wait():
+            return cell._id(), self.name
+
     def _request(self, deadline: Deadline, method: str, params: Record, idempotent: bool = True) -> Record:
         with self.cell._on_idle_connection() as cell, deadline.wait():
             return cell._retry(lambda connection: connection.call(method, params), idempotent)

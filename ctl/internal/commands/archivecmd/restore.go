@@ -20,7 +20,7 @@ import (
 const restoreHelp = `Copy an archive into a cell. If the volume does not exist, it is created with the snapshot and its
 content. If it exists, it gains the snapshot and is otherwise unchanged; "strake snapshot rollback" or
 "strake volume clone" then makes that writable. A checkpoint is saved under its run and step,
-and becomes the run's most recent, even if the run has higher steps.
+at its original place in the run's order, so jobs still resume from a more recent one.
 
 Nothing appears under the name until all data has matched its SHA-256. To resume after an
 interruption, run the same command again; a checkpoint starts over.
