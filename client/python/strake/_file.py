@@ -14,6 +14,7 @@ from . import errors
 from ._buffer import bytes_of
 from ._cell import Cell, resolve
 from ._connection import FLUSH
+from ._diagnostics import is_unknown_method
 from ._handle import Handle, Range, integer, pack
 from ._values import StrPath
 from ._wait import Wait
@@ -27,8 +28,8 @@ def open(
 ) -> File:
     """Open `volume`, `volume@snapshot` or `dataset@tag/path`, with or without `strake://`.
 
-    mode is "rb" to read, or "r+b" or "wb" to read and write; neither erases the volume. If size
-    is given, a volume that does not exist is created. force fences the volume's current writer.
+    mode is "rb" to read, or "r+b" to read and write in place. "wb" is like "r+b", but refuses a volume that
+    holds data. If size is given, a volume that does not exist is created. force fences the volume's current writer.
     qos is the QoS class, and timeout bounds the opening and each later call, in seconds.
     """
     if mode not in ("rb", "r+b", "rb+", "wb", "w+b", "wb+"):
@@ -49,7 +50,27 @@ def open(
                 cell.create_volume(volume, size)
         params = {"name": volume, "write": write, "force": force, "class": qos}
         handle = Handle(cell, params, exclusive=write, timeout=timeout)
-        return File(handle, volume, 0, handle.info["size"])
+        file = File(handle, volume, 0, handle.info["size"])
+        try:
+            if "w" in mode and not _is_empty(handle):
+                raise errors.ReadOnlyError(
+                    f"open {name}: mode {mode!r} needs an empty volume, and this one holds data",
+                    f'mode "r+b" writes in place; to start over, run `strake volume rm {volume}` and create it again',
+                )
+        except BaseException:
+            file.close()
+            raise
+        return file
+
+
+def _is_empty(handle: Handle) -> bool:
+    try:
+        return bool(handle.call("empty")["empty"])
+    except errors.InvalidArgumentError as error:
+        if not is_unknown_method(error):
+            raise
+    record = handle.cell.volume(handle.name)
+    return not any(record.get(field) for field in ("live_bytes", "stored_bytes", "origin"))
 
 
 def find_file(dataset: Handle, path: str) -> Range:

@@ -12,7 +12,7 @@ from fsspec.spec import AbstractBufferedFile
 from . import _file, errors
 from ._buffer import bytes_of
 from ._cell import Cell, resolve
-from ._diagnostics import is_unknown_method, warn
+from ._diagnostics import warn
 from ._file import File
 
 # Smaller than fsspec's 5 MiB, because a request is cheap and each random read fetches a block.
@@ -152,25 +152,4 @@ def open_for_writing(path: str, mode: str, size: int | str | None, cell: Cell | 
             raise errors.ExistsError(f"{path} exists")
         at.create_volume(name, size)
     file = _file.open(path, "wb" if mode == "xb" else mode, size=size, cell=cell, **options)
-    if "r" in mode:
-        return file
-    try:
-        if not _is_empty(file):
-            raise errors.ReadOnlyError(
-                f"open {path}: mode {mode!r} would erase a volume that holds data",
-                f'mode "r+b" writes in place; to start over, run `strake volume rm {name}` and create it again',
-            )
-    except BaseException:
-        file.close()
-        raise
-    return _WholeVolume(file) if size is None else file
-
-
-def _is_empty(file: File) -> bool:
-    try:
-        return bool(file._handle.call("empty")["empty"])
-    except errors.InvalidArgumentError as error:
-        if not is_unknown_method(error):
-            raise
-    record = file._handle.cell.volume(file.name)
-    return not any(record.get(field) for field in ("live_bytes", "stored_bytes", "origin"))
+    return _WholeVolume(file) if size is None and "r" not in mode else file

@@ -162,9 +162,20 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
             yield level
 
     def expand_path(self, path: Any, recursive: bool = False, *args: Any, **options: Any) -> list[str]:
-        """A recursive get, copy or cat leaves out the links that do not lead to a file, and warns of each."""
+        """A recursive get, copy or cat leaves out the links that do not lead to a file, and warns of each.
+
+        It fails if one leads to a directory that it would not read.
+        """
         paths: list[str] = super().expand_path(path, recursive, *args, **options)
         links = self._links_among(paths) if recursive else []
+        linked = {self.info(link)["ino"]: link for link in links if self.isdir(link)}
+        parents = {path.rpartition("/")[0] for path in paths} & set(paths) if linked else set()
+        for inode in linked.keys() - {self.info(parent)["ino"] for parent in parents}:
+            if self.ls(f"{linked[inode]}/"):
+                raise errors.InvalidArgumentError(
+                    f"{linked[inode]} is a link to a directory whose files would be left out",
+                    "name the other paths and that directory separately, or copy through a mount with `cp -rL`",
+                )
         for link in links:
             warnings.warn(f"leaving out {link}: strakefs copies only links that lead to a file", stacklevel=2)
         return sorted(set(paths) - set(links))

@@ -224,3 +224,13 @@ print(resource.getrusage(resource.RUSAGE_SELF).ru_minflt - before)
 """
     faults = int(subprocess.check_output([sys.executable, "-c", script]))  # in a process with a fresh heap
     assert faults < 500  # a batch has 4,900 pages
+
+
+@pytest.mark.parametrize("mode", ["wb", "w+b"])
+def test_a_mode_that_promises_an_empty_file_refuses_a_volume_with_data(name, mode):
+    with strake.open(name, mode, size=4096) as f:
+        f.write(b"a long text")
+    with pytest.raises(strake.ReadOnlyError, match="r\\+b"):
+        strake.open(name, mode, size=4096)
+    with strake.open(name, "r+b") as f:  # the refusal has released the lease
+        assert f.read(11) == b"a long text"

@@ -172,6 +172,11 @@ def test_links_that_lead_to_no_file_stop_no_copy_and_are_named(fs, here, mounts,
         assert [str(w.message).split(":")[0] for w in warned] == [f"leaving out {here}/run/{link}" for link in links]
         assert sorted(os.listdir(local)) == ["file", "step1"] and os.listdir(f"{local}/step1") == ["weights"]
 
+    os.mkdir(f"{run}/../best")
+    os.symlink("../run/step1", f"{run}/../best/model")
+    with pytest.raises(strake.InvalidArgumentError, match="files would be left out"):
+        fs.get(f"{here}/best", str(tmp_path / "best"), recursive=True)
+
     with pytest.raises(strake.InvalidArgumentError, match="link that would be lost"):
         fs.mv(f"{here}/run", "another/run", recursive=True)
     assert len(os.listdir(run)) == len(links) + 2
