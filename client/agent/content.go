@@ -14,7 +14,7 @@ const maxLinkScan = 16384
 
 // contentMethods returns the methods that examine the content of a whole volume or dataset.
 func contentMethods() methods {
-	return methods{"empty": method(isEmpty), "dataset.links": method(listLinks)}
+	return methods{"empty": method(isEmpty), "data_id": method(identifyData), "dataset.links": method(listLinks)}
 }
 
 type emptiness struct {
@@ -31,6 +31,26 @@ func isEmpty(ctx context.Context, c *session, p handleParams) (emptiness, error)
 		return emptiness{}, err
 	}
 	return emptiness{Empty: true}, nil
+}
+
+type dataID struct {
+	ID string `json:"id"`
+}
+
+// identifyData returns the ID of a handle's samples or dataset, which all copies share. Other data has only the
+// ID of its volume or snapshot.
+func identifyData(ctx context.Context, c *session, p handleParams) (result dataID, err error) {
+	v, err := held[*volume](c, p.Handle)
+	switch {
+	case err != nil:
+	case v.samples != nil:
+		result.ID, err = v.samples.ID(ctx)
+	case v.dataset != nil:
+		result.ID, err = v.dataset.ID(ctx)
+	default:
+		result.ID = v.id
+	}
+	return result, err
 }
 
 type link struct {

@@ -16,6 +16,7 @@ from ._cell import Cell, Record
 from ._connection import (
     CONCURRENT, MAX_RANGES, MAX_REQUEST_BYTES, READ, SCRATCH_BYTES, WRITE, Connection, Disconnected,
 )
+from ._diagnostics import is_unknown_method
 from ._wait import Wait
 
 T = TypeVar("T")
@@ -112,6 +113,18 @@ class Handle:
             f"write {self.name}: the connection to the agent has ended, and writes that were not flushed may be lost",
             "open it again and repeat the writes since the last flush",
         )
+
+    def data_id(self) -> str | None:
+        """Identify the data. For a dataset or its samples, all copies have the same ID. An older agent gives None."""
+        if "data_id" not in self.info:
+            try:
+                self.info["data_id"] = self.call("data_id")["id"]
+            except errors.InvalidArgumentError as error:
+                if not is_unknown_method(error):
+                    raise
+                self.info["data_id"] = None
+        data_id: str | None = self.info["data_id"]
+        return data_id
 
     def call(self, method: str, **params: Any) -> Record:
         return self.run(lambda connection, number: connection.call(method, {"handle": number, **params}))

@@ -5,13 +5,13 @@ from __future__ import annotations
 import fnmatch
 import os
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from . import _file, errors
 from ._cell import Cell, resolve
 from ._dataset import Dataset
 from ._file import File
-from ._tree import Tree, basename, is_hidden, join, resolve_link
+from ._tree import Tree, basename, is_hidden, join, may_be_directory, resolve_link
 from ._values import StrPath
 
 Names = StrPath | Iterable[StrPath]
@@ -72,25 +72,38 @@ def _find(files: Dataset, pattern: str, endings: tuple[str, ...] | None) -> list
     if entry is None:
         if not (wildcard := re.search(r"[*?\[]", pattern)):
             return []
-        root = pattern[:wildcard.start()].rpartition("/")[0]
-        return [path for path in _below(files, root) if _matches(path.split("/"), pattern.split("/"))]
-    paths = _below(files, pattern)
+        root, parts = pattern[:wildcard.start()].rpartition("/")[0], pattern.split("/")
+        return _below(files, root, lambda path: _matches(path.split("/"), parts), lambda path: _leads_to(path, parts))
+    paths = _below(files, pattern, lambda path: path.lower().endswith(endings or ""), lambda path: True)
     if endings is not None:
-        return [path for path in paths if path.lower().endswith(endings)]
+        return paths
     if len(kinds := sorted({os.path.splitext(basename(path))[1] for path in paths})) > 1:
         directory = join(files._handle.name, pattern).rstrip("/")
+        examples = {os.path.splitext(basename(path))[1]: path for path in paths}
+        largest = max(kinds, key=lambda kind: (kind != ".idx", files.stat(examples[kind]).size))
         raise errors.InvalidArgumentError(
             f"{directory} has files of several kinds: {', '.join(kind or 'no extension' for kind in kinds[:8])}",
-            f"select some with a pattern, such as {directory}/*{kinds[-1]}",
+            f"select some with a pattern, such as {directory}/*{largest}",
         )
     return paths
 
 
-def _below(files: Dataset, root: str) -> list[str]:
+def _below(files: Dataset, root: str, selects: Callable[[str], bool], enters: Callable[[str], bool]) -> list[str]:
+    """Return one path for each selected file, even if links lead to it too. enters selects directories."""
     tree = Tree(files)
-    paths = sorted(path for path, _, _ in tree.walk(files.stat(root), root) if not is_hidden(path, root))
-    tree.warn_of_skipped()
-    return paths
+    found = [
+        (linked, path, number) for path, number, linked in tree.walk(files.stat(root), root)
+        if not is_hidden(path, root) and selects(path)
+    ]
+    tree.check_broken_links(root, lambda link: selects(link) or may_be_directory(link) and enters(link))
+    return sorted({number: path for _, path, number in sorted(found, reverse=True)}.values())
+
+
+def _leads_to(directory: str, pattern: list[str]) -> bool:
+    """Return whether a pattern can match a path below a directory."""
+    prefixes = (pattern[:n] for n in range(1, len(pattern) + (pattern[-1] == "**")))
+    parts = [*directory.split("/"), ""]
+    return any(_matches(parts, [*prefix, "*"]) for prefix in prefixes)
 
 
 def _matches(parts: list[str], pattern: list[str]) -> bool:

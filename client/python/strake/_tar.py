@@ -18,6 +18,7 @@ READ_BYTES = 4 << 20
 _HEAD_FILES = 200  # enough to estimate the mean size of all files
 # The modules that decompress, by a pattern for the first bytes of a file. An interpreter may lack any of them.
 _MODULES = {b"\x1f\x8b\x08": "gzip", b"BZh[1-9]1AY": "bz2", b"\xfd7zXZ": "lzma", b".\xb5/\xfd": "compression.zstd"}
+_METADATA = re.compile(r"__[^/]*__($|/)")  # the members that WebDataset skips
 
 
 def members(file: File, wanted: Callable[[str], bool]) -> Iterator[tuple[str, bytes]]:
@@ -46,7 +47,8 @@ def _members(source: io.BufferedReader, name: str, wanted: Callable[[str], bool]
             with tarfile.open(fileobj=stream, mode="r:", ignore_zeros=True, tarinfo=_strict_header()) as archive:
                 for member in archive:
                     path = "/".join(part for part in member.name.split("/") if part not in ("", "."))
-                    if (member.isreg() or member.islnk() or member.issym()) and wanted(path):
+                    is_file = member.isreg() or member.islnk() or member.issym()
+                    if is_file and not _METADATA.match(path) and wanted(path):
                         if content := archive.extractfile(member):
                             yield path, content.read()
         except (errors.Error, MemoryError):

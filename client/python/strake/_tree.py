@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import bisect
 import itertools
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from . import errors
 from ._dataset import Dataset, Entry, _entry
-from ._diagnostics import is_unknown_method, warn
+from ._diagnostics import is_unknown_method
 
 
 class Tree:
@@ -23,7 +23,7 @@ class Tree:
                 raise
             self._targets = dict(self._search_for_links("")) if follow else {}
         self._links = sorted(self._targets)
-        self._skipped: set[str] = set()  # the links that could not be followed
+        self._broken: set[str] = set()  # the links met so far that lead out of the dataset, or to nothing
 
     def _ask_for_links(self) -> Iterator[tuple[str, Entry | None]]:
         after = 0
@@ -51,6 +51,10 @@ class Tree:
         first, stop = (bisect.bisect_left(self._links, directory.path + after) for after in "/0")  # "0" follows "/"
         return self._links[first:stop]
 
+    def target(self, link: str) -> Entry | None:
+        """Return what one of the links leads to, or None if that is not in the dataset."""
+        return self._targets[link]
+
     def subdirectories(self, directory: Entry) -> dict[str, Entry]:
         """Return the directories in a directory, linked ones included, by name."""
         found = {}
@@ -58,9 +62,9 @@ class Tree:
             if entry.type == "symlink" and not self.follow:
                 continue
             target = entry if entry.type == "directory" else self._targets[entry.path]
-            if target is None or contains(target.path, directory.path):
-                self._skipped.add(entry.path)
-            elif target.type == "directory":
+            if target is None:
+                self._broken.add(entry.path)
+            elif target.type == "directory" and not contains(target.path, directory.path):
                 found[basename(entry.path)] = target
         return found
 
@@ -77,19 +81,21 @@ class Tree:
             yield rename(path) if linked else path, number, linked
         for link in self.links(directory) if self.follow else ():
             target = self._targets[link]
-            if target is None or any(contains(target.path, path) for path in (*via, link)):
-                self._skipped.add(rename(link))
+            if target is None:
+                self._broken.add(rename(link))
             elif target.sample is not None:
                 yield rename(link), target.sample, True
-            else:
+            elif not any(contains(target.path, path) for path in (*via, link)):  # a loop adds no file
                 yield from self.walk(target, rename(link), (*via, link))
 
-    def warn_of_skipped(self) -> None:
-        if self._skipped:
-            warn(
-                f"{self._files._handle.name}: left out {len(self._skipped)} symbolic links that lead out of the "
-                f"dataset, to nothing or into a loop, such as {min(self._skipped)}; "
-                "`strake dataset import --dereference` stores the files that links point to",
+    def check_broken_links(self, root: str, selects: Callable[[str], bool]) -> None:
+        """Fail if a link below root that could not be followed may have led to selected files."""
+        missing = [link for link in self._broken if not is_hidden(link, root) and selects(link)]
+        if missing:
+            raise errors.NotFoundError(
+                f"{self._files._handle.name}: {len(missing)} symbolic links lead out of the dataset or to nothing, "
+                f"such as {min(missing)}",
+                "import it with --dereference to store what they lead to, or with --exclude to leave them out",
             )
 
 
@@ -103,6 +109,11 @@ def resolve_link(files: Dataset, path: str) -> Entry | None:
 
 def contains(directory: str, path: str) -> bool:
     return not directory or f"{path}/".startswith(f"{directory}/")
+
+
+def may_be_directory(link: str) -> bool:
+    """Guess from the name of a broken link what it led to."""
+    return "." not in basename(link)
 
 
 def basename(path: str) -> str:

@@ -139,11 +139,28 @@ def test_a_loader_does_not_bypass_a_subclass_or_a_wrapper(pets):
             assert list(DataLoader(loaded, 4, collate_fn=list)) == [want]
 
 
-def test_links_that_cannot_be_followed_and_empty_classes_are_reported(name):
-    links = [("a/loop", ".."), ("a/out.jpg", "/etc/hosts"), ("a/b", "../b"), ("b/a", "../a"), ("gone", "nothing")]
+def test_loops_and_empty_classes_lose_no_sample(name):
+    links = [("a/loop", ".."), ("a/b", "../b"), ("b/a", "../a"), ("a/notes.txt", "nothing")]
     import_files(f"{name}@v1", {"a/0.jpg": b"a", "b/0.jpg": b"b", "c/.keep": b""}, links, ["--keep-links"])
-    with pytest.warns(UserWarning, match="symbolic links"), pytest.warns(UserWarning, match="no samples, such as c"):
-        assert list(Dataset(f"{name}@v1", labels=True)) == [(b"a", 0), (b"b", 0), (b"b", 1), (b"a", 1)]
+    assert list(Dataset(f"{name}@v1", labels=True)) == [(b"a", 0), (b"b", 0), (b"b", 1), (b"a", 1)]
+
+
+@pytest.mark.parametrize("link", ["a/1.jpg", "class"])
+def test_a_broken_link_to_samples_is_refused(name, link):
+    url = import_files(f"{name}@v1", {"a/0.jpg": b"a"}, [(link, "/elsewhere")], ["--keep-links"])
+    with pytest.raises(strake.NotFoundError, match=f"such as {link}"):
+        Dataset(url, labels=True)
+    with pytest.raises(strake.InvalidArgumentError, match="follow_links=False"):
+        Dataset(url)
+    assert len(Dataset(url, labels=True, follow_links=False)) == 1
+
+
+@pytest.mark.parametrize("others", [["b/0.heic"], ["a/0.wav", "a/1.wav", "a/2.wav"]])
+def test_leaving_out_a_class_or_most_files_needs_extensions(name, others):
+    url = import_files(f"{name}@v1", dict.fromkeys(["a/0.jpg", "a/1.jpg", *others], b"x"))
+    with pytest.raises(strake.InvalidArgumentError, match="extensions="):
+        Dataset(url, labels=True)
+    assert len(Dataset(url, labels=True, extensions="jpg")) == 2
 
 
 def test_classes_of_other_files_and_links_without_labels(name):
@@ -152,8 +169,9 @@ def test_classes_of_other_files_and_links_without_labels(name):
     assert list(Dataset(url, labels=True)) == [(b"0", 0), (b"c", 0), (b"0", 1), (b"1", 1)]
     assert len(Dataset(url, labels=True, extensions="*")) == 5
     assert list(Dataset(f"{url}/b", follow_links=True)) == [b"0", b"1"]
-    with pytest.warns(UserWarning, match="b/0.wav; follow_links=True"):
-        assert list(Dataset(f"{url}/b")) == [b"1"]
+    with pytest.raises(strake.InvalidArgumentError, match="(?s)b/0.wav.*follow_links=True"):
+        Dataset(f"{url}/b")
+    assert len(Dataset(url)) == len(files)  # here the link is only another name of a sample
 
 
 @pytest.mark.skipif(sys.version_info < (3, 11), reason="exceptions have no notes")

@@ -1,3 +1,4 @@
+import gzip
 import io
 import pickle
 
@@ -38,6 +39,7 @@ def test_windows_are_those_of_unfold(corpus, paths, length, stride):
 def test_a_batch_is_one_request_and_workers_read(corpus, data_requests):
     ds = RecordDataset(f"{corpus}/train", 50, dtype=numpy.uint16, transform=torch.Tensor.long)
     ds = pickle.loads(pickle.dumps(ds))
+    data_requests.clear()
     batch, = DataLoader(ds, 20)
     assert batch.flatten().tolist() == TOKENS.tolist() and data_requests == [2000]
     assert torch.equal(torch.cat(list(DataLoader(ds, 3, num_workers=1))), batch)
@@ -48,8 +50,27 @@ def test_headers_and_snapshots(corpus, blob):
     for dtype in torch.uint16, TOKENS.dtype, "<u2":
         assert RecordDataset(f"{corpus}/tokens.npy", 10, dtype=dtype)[1].tolist() == TOKENS[10:20].tolist()
     assert RecordDataset(blob, 1024, header=2048)[3] == DATA[5120:6144]
-    with pytest.warns(UserWarning, match="ends with 728 bytes"):
-        assert len(RecordDataset(blob, 1000)) == len(DATA) // 1000
+    with pytest.raises(strake.InvalidArgumentError, match="ends with 728 bytes"):
+        RecordDataset(blob, 1000)
+    assert len(RecordDataset(blob, 1000, stride=1000)) == len(DATA) // 1000
+
+
+def test_a_file_that_is_not_plain_records_is_refused(name):
+    numpy.savez(archive := io.BytesIO(), TOKENS)
+    index = b"MMIDIDX\0\0" + (1).to_bytes(8, "little") + b"\x04" + bytes(16)
+    url = import_files(f"{name}@v1", {
+        "a.npz": archive.getvalue(), "a.gz": gzip.compress(TOKENS.tobytes()), "renamed": npy(TOKENS),
+        "llm.bin": numpy.array([20240520, 1, 1000, *[0] * 253], "<i4").tobytes() + TOKENS.tobytes(),
+        "megatron/a.bin": TOKENS.astype("<i4").tobytes(), "megatron/a.idx": index,
+    })
+    for path, message in {
+        "a.npz": "zip archive", "a.gz": "--decompress", "llm.bin": "header=1024", "megatron/a.idx": "index of a",
+        "megatron/*.bin": 'dtype="int32"', "megatron": r"megatron/\*.bin",
+    }.items():
+        with pytest.raises(strake.InvalidArgumentError, match=message):
+            RecordDataset(f"{url}/{path}", 10, dtype="uint16")
+    for path, options in ("renamed", {}), ("llm.bin", {"header": 1024}), ("megatron/a.bin", {"dtype": "int32"}):
+        assert RecordDataset(f"{url}/{path}", 10, **{"dtype": "uint16", **options})[0].tolist() == TOKENS[:10].tolist()
 
 
 @pytest.mark.parametrize("path, options, message", [

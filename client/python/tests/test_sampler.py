@@ -6,6 +6,8 @@ import copy
 import itertools
 import json
 import pickle
+import zlib
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import torch.distributed
@@ -161,14 +163,84 @@ def test_the_state_leaves_out_what_was_fetched_ahead(cls, options):
     (DistributedSampler, 1, lambda s: dict(sampler=buckets(s, 20), batch_size=None)),
     (DistributedSampler, 2, lambda s: dict(batch_sampler=Growing(s))),  # the other rank's batches may be smaller
 ])
-def test_a_pass_that_no_position_describes_is_repeated(cls, ranks, options):
+def test_a_pass_that_no_position_describes_has_a_state_only_between_epochs(cls, ranks, options):
     sampler = cls(range(100), ranks, 0)
-    batches = iter(DataLoader(torch.arange(100), **options(sampler)))
+    loader = DataLoader(torch.arange(100), **options(sampler))
+    batches = iter(loader)
+    assert sampler.state_dict()["position"] == 0 or isinstance(loader.batch_sampler, list)
     seen = flat(itertools.islice(batches, 3))
-    with pytest.warns(UserWarning, match="will repeat"):
-        assert sampler.state_dict()["position"] == sampler.state_dict(consumed=len(seen))["position"] == 0
-    list(batches)
+    with pytest.raises(strake.InvalidArgumentError, match="consumed=n"):
+        sampler.state_dict()
+    if ranks == 1:
+        with pytest.raises(strake.InvalidArgumentError, match="holds no index back"):
+            sampler.state_dict(consumed=len(seen))
+    else:
+        assert sampler.state_dict(consumed=len(seen))["position"] == ranks * len(seen)
+    while len(seen) < 100 // ranks:  # without asking for a batch after the last
+        seen += flat([next(batches)])
     assert sampler.state_dict()["position"] == 100
+
+
+@pytest.mark.parametrize("workers", [0, 2])
+def test_buckets_resume_where_a_window_ends(workers):
+    sampler = DistributedSampler(range(100))
+    batches = iter(DataLoader(range(100), batch_sampler=buckets(sampler, 20), num_workers=workers))
+    seen = flat(itertools.islice(batches, 8))
+    assert sorted(seen + list(resumed(sampler.state_dict(consumed=40)))) == list(range(100))
+
+
+def test_an_unordered_loader_has_a_state_only_between_epochs():
+    sampler = DistributedSampler(range(20))
+    batches = iter(DataLoader(range(20), 5, sampler=sampler, num_workers=2, in_order=False))
+    assert sampler.state_dict()["position"] == 0
+    for consumed in None, 10, 15:
+        next(batches)
+        with pytest.raises(strake.InvalidArgumentError, match="in_order=False"):
+            sampler.state_dict(consumed)
+    next(batches)
+    assert sampler.state_dict()["position"] == 20
+
+
+class Pairs(torch.utils.data.IterableDataset):
+    """Packs two samples into each item, and fetches all of them ahead."""
+
+    def __init__(self, sampler):
+        self.sampler = sampler
+
+    def __iter__(self):
+        indices = list(self.sampler)
+        yield from map(torch.tensor, zip(indices[::2], indices[1::2]))
+
+
+@pytest.mark.parametrize("options", [
+    {}, {"batch_size": None}, {"num_workers": 1}, {"num_workers": 1, "persistent_workers": True},
+])
+def test_a_sampler_inside_an_iterable_dataset_needs_consumed_within_an_epoch(options):
+    sampler = DistributedSampler(range(100))
+    loader = DataLoader(Pairs(sampler), **options)
+    for epoch in range(2):
+        sampler.set_epoch(epoch)
+        assert sampler.state_dict() == {"size": 100, "seed": 0, "epoch": epoch, "position": 0}
+        batches = iter(loader)
+        seen = flat(itertools.islice(batches, 48))
+        with pytest.raises(strake.InvalidArgumentError, match="an IterableDataset reads it"):
+            sampler.state_dict()
+        state = sampler.state_dict(consumed=96)
+        assert state["epoch"] == epoch and sorted(seen + list(resumed(state))) == list(range(100))
+        list(batches)
+        del batches
+        assert sampler.state_dict()["position"] == 100
+    sampler.load_state_dict(state)
+    assert sorted(seen + flat(loader)) == list(range(100))
+
+
+def test_a_sampler_that_another_thread_reads_needs_consumed():
+    sampler = DistributedSampler(range(100))
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(lambda: list(itertools.islice(sampler, 10))).result()
+    with pytest.raises(strake.InvalidArgumentError, match="another thread"):
+        sampler.state_dict()
+    assert sampler.state_dict(consumed=4)["position"] == 4
 
 
 def test_counting_the_samples_does_not_move_the_position():
@@ -236,18 +308,22 @@ def test_lightning_resumes_after_a_finished_epoch_with_the_next(position, drop_l
     assert flat(batches) == list(fresh)[:position]
 
 
-def test_report_stalls_warns_that_lightning_cannot_add_a_sampler(two_ranks):
+def test_report_stalls_refuses_a_loader_to_which_lightning_cannot_add_a_sampler(two_ranks, cell):
     two_ranks()
-    with pytest.warns(UserWarning, match="every rank reads all"):
+    with pytest.raises(strake.InvalidArgumentError, match="every rank reads all"):
         as_lightning("iter(loader)", loader=report_stalls(DataLoader(range(4))))
+    batches = torch.utils.data.BatchSampler(DistributedSampler(range(4), shuffle=False), 2, False)
+    loader = report_stalls(DataLoader(range(4), batch_sampler=batches), cell)
+    assert flat(as_lightning("list(loader)", loader=loader)) == [1, 3]
 
 
-def test_an_unknown_version_of_accelerate_gets_a_warning_instead_of_an_error():
+def test_an_unknown_version_of_accelerate_is_refused_only_if_the_sampler_divides():
     module = {"__name__": "accelerate.data_loader"}
     exec("class DataLoaderShard:\n def read(self, loader): return list(loader)", module)
     loader = DataLoader(range(10), 2, sampler=DistributedSampler(range(10)))
-    with pytest.warns(UserWarning, match="this version of Accelerate"):
-        assert sorted(flat(module["DataLoaderShard"]().read(loader))) == list(range(10))
+    assert sorted(flat(module["DataLoaderShard"]().read(loader))) == list(range(10))
+    with pytest.raises(strake.InvalidArgumentError, match="this version of Accelerate"):
+        module["DataLoaderShard"]().read(DataLoader(range(10), 2, sampler=DistributedSampler(range(10), 2, 0)))
 
 
 @pytest.mark.parametrize("options", [{}, {"num_workers": 2}, {"num_workers": 2, "persistent_workers": True}])
@@ -264,7 +340,7 @@ def test_looking_at_a_batch_does_not_use_up_the_resume(position, options):
 @pytest.fixture(scope="module")
 def versions(cell):
     """Two versions of equal length."""
-    return [import_files(f"shifted@v{first}", {str(n): b"x" for n in range(first, first + 10)}) for first in (1, 2)]
+    return [import_files(f"shifted@v{v}", {str(n): b"%d" % n for n in range(v, v + 10)}) for v in (1, 2)]
 
 
 def through_json(saved, loading, directory):
@@ -276,23 +352,55 @@ def through_dcp(saved, loading, directory):
     dcp.load({"sampler": loading}, checkpoint_id=directory)
 
 
-@pytest.mark.filterwarnings("error:the sampler's state")
-@pytest.mark.parametrize("order, other_order", [("torch", "computed"), ("computed", "torch")])
-@pytest.mark.parametrize("transfer", [through_json, through_dcp])
-def test_a_position_in_another_version_or_order_gets_a_warning(versions, tmp_path, transfer, order, other_order):
-    def sampler_of(name, **options):
-        return DistributedSampler(Subset(Dataset(name), range(8)), **options)
+def through_dcp_as_a_dict(saved, loading, directory):
+    state = loading.state_dict()
+    through_dcp(saved.state_dict(), state, directory)
+    loading.load_state_dict(state)
 
-    saved, same = sampler_of(versions[0], seed=7, order=order), sampler_of(versions[0], order=order)
+
+@pytest.mark.parametrize("order, other_order, seed", [("torch", "computed", 7), ("computed", "torch", -1 << 40)])
+@pytest.mark.parametrize("transfer", [through_json, through_dcp, through_dcp_as_a_dict])
+def test_a_position_fits_only_the_same_samples(cell, name, versions, tmp_path, transfer, order, other_order, seed):
+    def sampler_of(name, indices=range(8), order=order, **options):
+        return DistributedSampler(Subset(Dataset(name), indices), order=order, **options)
+
+    cell.clone_volume(versions[0], name)
+    cell.create_tags(f"{name}@copy")
+    saved = sampler_of(versions[0], seed=seed)
     seen = list(itertools.islice(saved, 3))
-    transfer(saved, same, tmp_path / "same")
-    assert same.seed == 7 and sorted(seen + list(same)) == list(range(8))
-    for n, other in enumerate([sampler_of(versions[1], order=order), sampler_of(versions[0], order=other_order)]):
-        with pytest.warns(UserWarning, match="another version"):
+    for n, same in enumerate([sampler_of(f"{name}@copy", torch.arange(8)), sampler_of(versions[1], check_data=False)]):
+        transfer(saved, same, tmp_path / f"same{n}")
+        assert same.seed == seed and sorted(seen + list(same)) == list(range(8))
+    for n, other in enumerate([
+        sampler_of(versions[1]), sampler_of(versions[0], order=other_order),
+        sampler_of(versions[0], range(1, 9)), sampler_of(versions[0], [1, 0, *range(2, 8)]),
+    ]):
+        with pytest.raises((strake.InvalidArgumentError, dcp.CheckpointException), match="another version"):
             transfer(saved, other, tmp_path / str(n))
 
 
-@pytest.mark.filterwarnings("error:the sampler's state")
+def test_a_position_fits_only_the_same_repetitions(versions):
+    a, b = map(Dataset, versions)
+    saved = DistributedSampler(a + a + b)
+    next(iter(saved))
+    DistributedSampler(torch.utils.data.ConcatDataset([a, Dataset(versions[0]), b])).load_state_dict(saved.state_dict())
+    with pytest.raises(strake.InvalidArgumentError, match="another version"):
+        DistributedSampler(a + b + b).load_state_dict(saved.state_dict())
+
+
+@pytest.mark.parametrize("order", ["torch", "computed"])
+def test_it_checks_a_state_of_release_0_6_0(cell, versions, order):
+    data = Dataset(versions[0])
+    mark = zlib.crc32(repr((order, [(data.files._handle.info["id"], "")])).encode()) % 65536
+    plain = {"size": 10, "seed": 7, "epoch": 0, "position": 6}
+    for state in {**plain, "fingerprint": {str(mark): {}}}, {**plain, "seed": 0x5A3D << 48 | mark << 32 | 7}:
+        sampler = DistributedSampler(data, order=order)
+        sampler.load_state_dict(state)
+        assert list(sampler) == list(DistributedSampler(range(10), seed=7, order=order))[6:]
+        with pytest.raises(strake.InvalidArgumentError, match="check_data=False"):
+            DistributedSampler(Dataset(versions[1]), order=order).load_state_dict(state)
+
+
 def test_dcp_loads_the_state_of_an_earlier_release_during_a_pass(versions, tmp_path):
     sampler = DistributedSampler(Dataset(versions[0]))
     next(iter(sampler))

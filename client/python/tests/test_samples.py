@@ -113,16 +113,29 @@ def test_the_sampler_notices_other_samples(corpus):
     sampler = DistributedSampler(first + second)
     indices = iter(sampler)
     next(indices)
-    with pytest.warns(UserWarning, match="another version"):
+    with pytest.raises(strake.InvalidArgumentError, match="another version"):
         DistributedSampler(second + first).load_state_dict(sampler.state_dict())
 
 
-def test_a_sum_reads_a_batch_with_one_request_for_each_part(corpus, pets, data_requests):
+def test_the_sampler_accepts_another_name_for_the_same_samples(corpus):
+    saved, sampler = (DistributedSampler(Samples(f"{corpus}/{path}")) for path in ("train", "train/*.jsonl"))
+    first = next(iter(saved))
+    sampler.load_state_dict(saved.state_dict())
+    assert sorted([first, *sampler]) == list(range(len(LINES)))
+
+
+def test_a_source_that_a_sum_repeats_is_read_once_for_each_batch(corpus, data_requests):
+    lines = Samples(f"{corpus}/train")
+    total, order = strake.torch.ConcatDataset([lines] * 5) + lines, range(0, 6 * len(LINES), len(LINES) + 1)
+    assert list(DataLoader(total, 6, sampler=order, collate_fn=list)) == [LINES[:6]] and len(data_requests) == 1
+
+
+def test_a_sum_reads_a_batch_with_one_request_for_each_source(corpus, pets, data_requests):
     lines = Samples(f"{corpus}/train")
     total = Dataset(pets, follow_links=False) + lines + Subset(lines, range(5, 8)) + [b"other"]
     expected, order = [*FILES.values(), *LINES, *LINES[5:8], b"other"], [20, 0, -1, 254, 13, 14, 256, 253, 2]
     assert list(DataLoader(total, len(order), sampler=order, collate_fn=list)) == [[expected[n] for n in order]]
-    assert len(data_requests) == 3
+    assert len(data_requests) == 2
     assert pickle.loads(pickle.dumps(total))[20] == expected[20]
 
 

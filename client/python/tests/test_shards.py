@@ -1,18 +1,19 @@
 import bz2
 import gzip
 import io
+import itertools
 import lzma
 import pickle
 import tarfile
 import types
-import warnings
+import zlib
 
 import pytest
 import torch.distributed
-from torch.utils.data import DataLoader
+from torch.utils.data import ChainDataset, DataLoader, IterableDataset
 
 import strake
-from conftest import import_files
+from conftest import import_files, in_child
 from strake.torch import Dataset, ShardDataset
 
 
@@ -47,7 +48,9 @@ def laion(cell):
         "train/0.tar": GOOD, "train/1.tar.gz": gzip.compress(shard(KEYS[10:13])), "train/stats.json": b"{}",
         "train/2.tar.xz": lzma.compress(shard(KEYS[13:20]) + shard(KEYS[20:25])),
         "train/3.tar.bz2": bz2.compress(shard(KEYS[25:])),
-        "odd.tar": tar("./d/a.JPG", "./d/._a.JPG", "./d/a.seg.png", "./README", links=[("d/b.jpg", "./d/a.JPG")]),
+        "odd.tar": tar(
+            "./d/a.JPG", "./d/._a.JPG", "./d/a.seg.png", "./README", "./__meta__/c.json",
+            links=[("d/b.jpg", "./d/a.JPG")]),
         "apart.tar": tar("a.jpg", "b.jpg", "a.cls"),
         **{f"damaged/{name}": data for name, data in DAMAGED.items()},
     })
@@ -90,13 +93,14 @@ def test_set_epoch_reaches_persistent_workers(laion):
 
 
 def test_the_rank_comes_from_the_process_group_or_the_launcher(laion, monkeypatch):
-    ds, want = ShardDataset(f"{laion}/train"), KEYS[10:13] + KEYS[25:]
+    ds = ShardDataset(f"{laion}/train", samples_per_rank=5)
+    want = keys(ShardDataset(f"{laion}/train", samples_per_rank=5, num_replicas=2, rank=1))
     with monkeypatch.context() as patch:
         for function, value in ("is_initialized", True), ("get_world_size", 2), ("get_rank", 1):
             patch.setattr(torch.distributed, function, lambda value=value: value)
         assert keys(ds) == want
         for_a_spawned_worker = pickle.dumps(ds)
-    assert keys(pickle.loads(for_a_spawned_worker)) == want and keys(ds) == KEYS
+    assert keys(pickle.loads(for_a_spawned_worker)) == want and keys(ds) == KEYS[:5] != want
     monkeypatch.setenv("WORLD_SIZE", "2")
     monkeypatch.setenv("RANK", "1")
     assert keys(ds) == want
@@ -124,8 +128,9 @@ def test_mistakes_are_named(laion):
         ShardDataset(f"{laion}/damaged")
     with pytest.raises(strake.CorruptError, match="use strake.torch.Samples"):
         list(ShardDataset(f"{laion}/train/stats.json"))
-    with pytest.warns(UserWarning, match="ShardDataset"):
+    with pytest.raises(strake.InvalidArgumentError, match="ShardDataset"):
         Dataset(f"{laion}/train", group=True)
+    assert len(Dataset(f"{laion}/train", group=True, extensions="*")) == 5
 
 
 @pytest.mark.filterwarnings("error:.*samples_per_rank")
@@ -135,8 +140,9 @@ def test_the_exact_samples_per_rank_gives_each_sample_once(laion, ranks, workers
     for rank in range(ranks):
         ds = ShardDataset(
             f"{laion}/train", shuffle=shuffle, samples_per_rank=30 // ranks, num_replicas=ranks, rank=rank)
-        first, again = (keys(DataLoader(ds, None, num_workers=workers)) for _ in range(2))
-        assert first == again  # although the second pass knows the counts
+        first = keys(DataLoader(ds, None, num_workers=workers))
+        ds.set_epoch(0)
+        assert keys(DataLoader(ds, None, num_workers=workers)) == first  # although the second pass knows the counts
         seen += first
     assert sorted(seen) == KEYS
 
@@ -174,20 +180,83 @@ def test_a_loader_has_as_many_batches_as_its_length(laion, workers, batch, drop_
     assert len(set(sum(batches, []))) == (30 - 30 % batch if drop_last else 30)
 
 
-def raise_warnings(worker):
-    warnings.filterwarnings("error", ".*set_epoch")
+def in_epoch(laion, epoch, workers):
+    ds = ShardDataset(f"{laion}/train", shuffle=4, samples_per_rank=8)
+    ds.set_epoch(epoch)
+    return keys(DataLoader(ds, 2, num_workers=workers))
 
 
-@pytest.mark.filterwarnings("error:.*set_epoch")
 @pytest.mark.parametrize("options", [{}, {"num_workers": 2}, {"num_workers": 2, "persistent_workers": True}])
-def test_a_shuffled_pass_that_repeats_the_last_one_unasked_gets_a_warning(laion, options):
-    ds = ShardDataset(f"{laion}/train", shuffle=4, samples_per_rank=6)
-    loader = DataLoader(ds, 2, worker_init_fn=raise_warnings, **options)
-    for epoch in 0, 0, 1:
+def test_each_shuffled_pass_has_the_next_epoch_but_a_look_does_not_count(laion, options):
+    ds = ShardDataset(f"{laion}/train", shuffle=4, samples_per_rank=8)
+    loader = DataLoader(ChainDataset([ds]), 2, **options)
+    want = [in_epoch(laion, epoch, loader.num_workers) for epoch in range(3)]
+    next(iter(ds))
+    assert keys(loader) == want[0]
+    next(iter(loader))
+    assert keys(itertools.islice(loader, 2)) == want[1][:2]
+    assert keys(loader) == want[2]
+    ds.set_epoch(1)
+    next(iter(loader))
+    assert [keys(loader), keys(loader)] == want[1:]
+
+
+@pytest.mark.parametrize("workers", [0, 2])
+def test_a_second_pass_of_several_ranks_needs_set_epoch(laion, workers):
+    ds = ShardDataset(f"{laion}/train", shuffle=4, num_replicas=2, rank=0)
+    loader = DataLoader(ds, 2, num_workers=workers)
+    next(iter(loader))
+    first = keys(loader)
+    with pytest.raises(strake.InvalidArgumentError, match="set_epoch before each pass"):
+        next(iter(loader))
+    ds.set_epoch(0)
+    assert keys(loader) == first
+
+
+class Twice(IterableDataset):
+    def __init__(self, dataset):
+        self.dataset = dataset
+
+    def __iter__(self):
+        for _ in range(2):
+            yield from self.dataset
+
+
+@pytest.mark.parametrize("workers", [0, 2])
+def test_a_wrapper_that_repeats_the_dataset_gets_the_next_epoch(laion, workers):
+    ds = ShardDataset(f"{laion}/train", shuffle=4, samples_per_rank=8)
+    got = keys(DataLoader(Twice(ds), 2, num_workers=workers))
+    assert got == in_epoch(laion, 0, workers) + in_epoch(laion, 1, workers)
+
+
+class Hiding(IterableDataset):
+    def __init__(self, dataset):
+        self.begin = dataset.__iter__
+
+    def __iter__(self):
+        return self.begin()
+
+
+def test_a_dataset_that_is_hidden_from_its_loader_needs_set_epoch(laion):
+    ds = ShardDataset(f"{laion}/train", shuffle=4, samples_per_rank=8)
+    loader = DataLoader(Hiding(ds), 2, num_workers=2)
+    for epoch in 0, 1:
         ds.set_epoch(epoch)
+        assert keys(loader) == in_epoch(laion, epoch, 2)
+    with pytest.raises(strake.InvalidArgumentError, match="set_epoch before each pass"):
         list(loader)
-    with pytest.raises(UserWarning, match="same samples in the same order"):
-        list(loader)
+
+
+@pytest.mark.parametrize("workers", [0, 2])
+def test_ranks_that_inherit_a_dataset_count_their_own_passes(laion, workers):
+    ds = ShardDataset(f"{laion}/train", shuffle=4, samples_per_rank=8)
+    want = [in_epoch(laion, epoch, workers) for epoch in range(2)]
+
+    def rank():
+        assert [keys(DataLoader(ds, 2, num_workers=workers)) for _ in range(2)] == want
+
+    for _ in range(2):
+        in_child(rank)
 
 
 def test_a_pass_resumes_without_transforming_the_earlier_samples(laion):
@@ -203,51 +272,45 @@ def test_a_pass_resumes_without_transforming_the_earlier_samples(laion):
     later = iter(ds)
     later.load_state_dict(state)
     assert sorted(keys(later)) == KEYS
-    with pytest.warns(UserWarning, match="other shards"):
-        iter(ShardDataset(f"{laion}/train/0.tar", shuffle=4)).load_state_dict(state)
+    for other in ShardDataset(f"{laion}/train/0.tar", shuffle=4), ShardDataset(f"{laion}/train", shuffle=5):
+        with pytest.raises(strake.InvalidArgumentError, match="other shards"):
+            iter(other).load_state_dict(state)
 
 
-@pytest.mark.filterwarnings("error:.*set_epoch")
-@pytest.mark.parametrize("workers", [0, 1])
-def test_a_pass_that_began_before_set_epoch_gets_a_warning(laion, workers):
-    ds = ShardDataset(f"{laion}/train", shuffle=4)
-    batches = iter(DataLoader(ds, num_workers=workers, worker_init_fn=raise_warnings))
-    next(batches)
+def test_a_pass_resumes_from_release_0_6_0_but_not_on_other_shards_of_the_same_size(name):
+    first, other = (import_files(f"{name}@v{n}", {"0.tar": shard(KEYS[n:n + 3])}) for n in range(2))
+    layout = zlib.crc32(repr(([("0.tar", len(shard(KEYS[:3])))], ("",), 0, None, 1, 1)).encode())
+    samples = iter(ShardDataset(first))
+    samples.load_state_dict((layout, 0, 0, 1, 1, False))
+    assert next(samples)["__key__"] == KEYS[1]
+    with pytest.raises(strake.InvalidArgumentError, match="other shards"):
+        iter(ShardDataset(other)).load_state_dict(samples.state_dict())
+
+
+def test_set_epoch_is_refused_only_while_the_workers_begin_a_pass(laion):
+    ds = ShardDataset(f"{laion}/train", shuffle=4, samples_per_rank=8)
+    batches = iter(DataLoader(ds, 2, num_workers=2))
     ds.set_epoch(1)
-    with pytest.raises(UserWarning, match=r"began before set_epoch\(1\)"):
-        list(batches)
+    with pytest.raises(strake.InvalidArgumentError, match=r"before set_epoch\(1\)"):
+        next(batches)
+    del batches
+    batches = iter(DataLoader(ds, 2, num_workers=2))
+    ds.set_epoch(1)
+    first = keys(itertools.islice(batches, 2))
+    ds.set_epoch(2)
+    assert first + keys(batches) == in_epoch(laion, 1, 2)
 
 
-@pytest.fixture
-def become_rank(monkeypatch):
-    """Start a real process group and its store, and return a function that poses as one of three ranks in it."""
-    store = torch.distributed.TCPStore("127.0.0.1", 0, is_master=True, use_libuv=False)
-    torch.distributed.init_process_group("gloo", store=store, rank=0, world_size=1)
-    monkeypatch.setattr("strake.torch._attendance._GRACE_SECONDS", 0)
-    yield lambda rank: monkeypatch.setattr("strake.torch._shards.process_group", lambda: (3, rank))
-    torch.distributed.destroy_process_group()
+@pytest.mark.parametrize("workers", [0, 1])
+@pytest.mark.parametrize("rank", [0, 1])
+def test_a_job_of_several_ranks_must_say_how_they_read(laion, monkeypatch, rank, workers):
+    monkeypatch.setattr("strake.torch._shards.process_group", lambda: (2, rank))
+    with pytest.raises(strake.InvalidArgumentError, match="num_replicas=1, rank=0"):
+        next(iter(DataLoader(ShardDataset(f"{laion}/train"), num_workers=workers)))
+    assert keys(ShardDataset(f"{laion}/train", num_replicas=1, rank=0)) == KEYS
 
 
-def raise_rank_warnings(_worker):
-    """Give a worker the test's settings. From Python 3.14 on, workers are not forked and do not inherit them."""
-    warnings.filterwarnings("error", "rank")
-    strake.torch._attendance._GRACE_SECONDS = 0
-
-
-@pytest.mark.filterwarnings("error:rank")
-@pytest.mark.parametrize("workers", [0, 2])
-def test_a_rank_that_reads_alone_gets_one_warning(laion, become_rank, workers):
-    def read(**options):
-        dataset = ShardDataset(f"{laion}/train", **options)
-        return list(DataLoader(dataset, None, num_workers=workers, worker_init_fn=raise_rank_warnings))
-
-    become_rank(0)
-    assert read(num_replicas=3, rank=0)
-    with pytest.raises(UserWarning, match="rank 0 has read its 1/3"):
-        read()
-    assert read()
-
-    unfinished = iter(ShardDataset(f"{laion}/train", shuffle=2))
-    next(unfinished)
-    become_rank(1)
-    assert read(shuffle=2) and list(unfinished)
+def test_a_shard_that_a_link_also_leads_to_counts_once(name):
+    url = import_files(f"{name}@v1", {"v2/0.tar": GOOD}, [("latest", "v2")])
+    for pattern in "", "/*/*.tar", "/latest":
+        assert keys(ShardDataset(url + pattern)) == KEYS[:10]

@@ -11,8 +11,6 @@ import strake
 from conftest import DATA, FILES
 from strake.torch import Dataset, DistributedSampler, report_stalls
 
-pytestmark = pytest.mark.filterwarnings("ignore:pets@v1. left out 1 symbolic links")
-
 
 def test_the_default_loader_yields_every_file(pets):
     loader = DataLoader(strake.torch.Dataset(pets), batch_size=4, shuffle=True, num_workers=8)

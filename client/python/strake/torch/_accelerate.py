@@ -6,7 +6,7 @@ which works through wrappers, and lets one dataset serve both prepared and plain
 worker inherits those callers, and a spawned worker's dataset is pickled under them.
 
 Only Prepared reads a loader's attributes. If they are not as expected, the loader counts as a plain
-one, with a warning.
+one, but only for a dataset or a sampler that does not divide the samples.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ from typing import Any, NamedTuple
 
 from torch.utils.data import DistributedSampler
 
-from .._diagnostics import callers, warn
+from .. import errors
+from .._diagnostics import callers
 from ._batched import datasets_in
 from ._job import process_group
 
@@ -36,7 +37,7 @@ class Division(NamedTuple):
     dispatched: bool  # rank 0 takes a batch for each of several ranks in every step
 
     def replaces(self, num_replicas: int, given: bool) -> bool:
-        """Return whether this division replaces one into num_replicas shares. Warn if both will apply.
+        """Return whether this division replaces one into num_replicas shares. Fail if both would apply.
 
         given says that the program chose num_replicas, which otherwise is the size of the job.
         """
@@ -44,11 +45,10 @@ class Division(NamedTuple):
             return num_replicas == 1 or _is_one_replica(num_replicas, given)
         if num_replicas in (1, self.ranks, (process_group() or (1, 0))[0]):
             return True
-        warn(
+        raise errors.InvalidArgumentError(
             f"num_replicas={num_replicas} selects 1/{num_replicas} of the samples, which Accelerate divides again "
-            f"among {self.ranks} ranks; to use all samples, leave out num_replicas and rank",
+            f"among {self.ranks} ranks", "leave out num_replicas and rank",
         )
-        return False
 
 
 def _is_one_replica(num_replicas: int, given: bool) -> bool:
@@ -58,14 +58,15 @@ def _is_one_replica(num_replicas: int, given: bool) -> bool:
     settings = _shared_state("AcceleratorState")
     has_mesh = any(settings.get(name) is not None for name in ("device_mesh", "ds_device_mesh"))
     if given and has_mesh:
-        warn(
+        raise errors.InvalidArgumentError(
             f"num_replicas={num_replicas} gives the ranks different samples, although Accelerate runs them as one "
-            "replica of the model; leave out num_replicas and rank",
+            "replica of the model", "leave out num_replicas and rank",
         )
     if not given and not has_mesh:
-        warn(
-            "Accelerate does not divide this loader, so all ranks get the same samples, as tensor and context "
-            "parallelism need; pass num_replicas=1, rank=0 to confirm that, or other values to divide the samples",
+        raise errors.InvalidArgumentError(
+            "Accelerate does not divide this loader, and strake cannot tell whether all ranks need the same samples",
+            "pass num_replicas=1, rank=0 if they do, as with tensor or context parallelism, and otherwise "
+            "the number of ranks and this rank",
         )
     return not given
 
@@ -128,29 +129,35 @@ class Prepared:
             self.count_from(self.division.epoch + 1)
 
     def check(self) -> None:
-        """Warn if the loader will deliver the wrong samples."""
+        """Fail if the loader would deliver the wrong samples."""
         if self.ranks == 1:
             return
         if self._dispatches_within_replica:
-            warn(
+            raise errors.InvalidArgumentError(
                 "with tensor or context parallelism, the loader that Accelerate dispatches has the wrong length, or "
-                "gives the ranks of one replica different batches; set dispatch_batches=False",
+                "gives the ranks of one replica different batches", "set dispatch_batches=False",
             )
         for sampler in self._samplers:
             if isinstance(sampler, DistributedSampler) and not _is_ours(sampler) and sampler.num_replicas > 1:
-                warn(
+                raise errors.InvalidArgumentError(
                     f"PyTorch's DistributedSampler selects 1/{sampler.num_replicas} of the samples, which Accelerate "
-                    f"divides again among {self.ranks} ranks; use strake.torch.DistributedSampler, or no sampler",
+                    f"divides again among {self.ranks} ranks", "use strake.torch.DistributedSampler, or no sampler",
                 )
         if self.skipped_batches and self._batches_per_step > 1:
-            warn(
+            raise errors.InvalidArgumentError(
                 f"with dispatch_batches=True, Accelerate skips {self.skipped_batches} batches in all instead of on "
-                f"each of {self.ranks} ranks, so the resume repeats samples; set dispatch_batches=False",
+                f"each of {self.ranks} ranks, so the resume would repeat samples",
+                "set dispatch_batches=False, or load the sampler's state instead of skipping batches",
             )
+
+    @property
+    def ended(self) -> bool:
+        """Whether the loop has got the last batch of the pass."""
+        return bool(getattr(self._loader, "end_of_dataloader", False))
 
     def passed_on(self, batches: int) -> int:
         """Return how many of the DataLoader's batches have reached the loop. Accelerate stays a step ahead of it."""
-        if getattr(self._loader, "end_of_dataloader", False):
+        if self.ended:
             return batches
         return max(batches - 1, 0) // self._batches_per_step * self._batches_per_step
 
@@ -159,9 +166,9 @@ def is_prepared(loader: object) -> bool:
     return _is_a(loader, "DataLoaderShard", "DataLoaderDispatcher")
 
 
-def calling_prepared() -> Prepared | None:
-    """Find the prepared loader that is asking for samples or for a length."""
-    return next((_inspect(loader) for loader, _ in _calls()), None)
+def calling_prepared(num_replicas: int = 1) -> Prepared | None:
+    """Find the prepared loader that is asking for samples or for a length. The caller would make that many shares."""
+    return next((_inspect(loader, num_replicas) for loader, _ in _calls()), None)
 
 
 def check_calling_loader() -> None:
@@ -177,7 +184,10 @@ def check_calling_loader() -> None:
 def beginning_pass() -> Prepared | None:
     """Find the prepared loader that calls set_epoch because it begins a pass, and not on behalf of the program."""
     methods = [frame.f_code.co_name for _, frame in _calls()]
-    return calling_prepared() if methods and methods[0] == "set_epoch" and methods[-1] == "__iter__" else None
+    if not methods or methods[0] != "set_epoch" or methods[-1] != "__iter__":
+        return None
+    check_calling_loader()  # On a rank that only receives batches, this may be the only chance to fail with the others.
+    return calling_prepared()
 
 
 def hidden_by_thread(dataset: object) -> bool:
@@ -192,7 +202,7 @@ def hidden_by_thread(dataset: object) -> bool:
     return any(layer is dataset for layer in datasets_in(prepared.dataset))
 
 
-def _inspect(loader: object) -> Prepared | None:
+def _inspect(loader: object, num_replicas: int = 1) -> Prepared | None:
     arguments: dict[str, Any] = {}
     for caller, frame in _calls():
         if caller is loader and frame.f_code.co_name == "__init__":
@@ -200,11 +210,12 @@ def _inspect(loader: object) -> Prepared | None:
     try:
         return Prepared(loader, arguments)
     except Exception as error:  # another version of Accelerate may differ in any way
-        warn(
-            f"cannot tell how this version of Accelerate divides the samples among the ranks ({error!r}); pass "
-            "num_replicas=1, rank=0 to strake's ShardDataset or DistributedSampler, so that they are not divided twice",
-        )
-        return None
+        if num_replicas == 1:
+            return None
+        raise errors.InvalidArgumentError(
+            f"cannot tell how this version of Accelerate divides the samples among the ranks ({error!r})",
+            "pass num_replicas=1, rank=0 to ShardDataset or DistributedSampler, so that they are not divided twice",
+        ) from error
 
 
 def _calls() -> Iterator[tuple[Any, FrameType]]:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import bisect
 import operator
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 import torch.utils.data
 
 from .. import errors
+
+_LISTED_DATASETS = 64  # a list with no dataset among this many items holds something else, such as samples
 
 
 class _NotForwarded:
@@ -30,7 +32,7 @@ class _NotForwarded:
 
 
 class BatchedDataset(torch.utils.data.Dataset[Any]):
-    """Subclasses in this package provide __len__ and _read. Users may override __getitem__ or __getitems__."""
+    """This package's subclasses provide the private methods. Users may override __getitem__ or __getitems__."""
 
     def __len__(self) -> int:
         raise NotImplementedError
@@ -41,6 +43,10 @@ class BatchedDataset(torch.utils.data.Dataset[Any]):
     def _data_version(self) -> object:
         """Return a value whose repr identifies the snapshots that the samples come from."""
         return None
+
+    def _identity(self) -> str | None:
+        """Return an ID of the samples and their order that all copies share, or None if the agent is too old."""
+        raise NotImplementedError
 
     def __getitem__(self, index: int) -> Any:
         return (self.__getitems__ if self._overrides("__getitems__") else self._read)([index])[0]
@@ -59,18 +65,29 @@ class BatchedDataset(torch.utils.data.Dataset[Any]):
 
 
 def datasets_in(outermost: object) -> Iterator[object]:
-    """Yield a dataset, and those that it wraps in attributes or in lists."""
+    """Yield a dataset, and those that it wraps at any depth."""
     pending, seen = [outermost], set()
     while pending:
-        value = pending.pop()
-        if id(value) in seen:
-            continue
-        seen.add(id(value))
-        if value is outermost or isinstance(value, torch.utils.data.Dataset):
+        dataset = pending.pop()
+        if id(dataset) not in seen:
+            seen.add(id(dataset))
+            yield dataset
+            pending.extend(wrapped_by(dataset))
+
+
+def wrapped_by(dataset: object) -> Iterator[object]:
+    """Yield the datasets that a dataset has in attributes or in lists."""
+    return _datasets_among(getattr(dataset, "__dict__", {}).values())
+
+
+def _datasets_among(values: Iterable[object]) -> Iterator[object]:
+    for value in values:
+        if isinstance(value, torch.utils.data.Dataset):
             yield value
-            pending.extend(getattr(value, "__dict__", {}).values())
-        elif isinstance(value, (list, tuple)) and value and isinstance(value[0], torch.utils.data.Dataset):
-            pending.extend(value)
+        elif isinstance(value, (list, tuple)) and any(
+            isinstance(item, torch.utils.data.Dataset) for item in value[:_LISTED_DATASETS]
+        ):
+            yield from _datasets_among(value)
 
 
 def check_index(index: int, length: int) -> int:
@@ -106,22 +123,33 @@ class ConcatDataset(torch.utils.data.ConcatDataset[Any]):
     def __getitems__(self, indices: Sequence[int]) -> list[Any]:
         if type(self).__getitem__ is not ConcatDataset.__getitem__:
             return [self[index] for index in indices]
-        starts = [0, *self.cumulative_sizes]
-        parts: list[int] = []  # the dataset of each item
-        wanted: dict[int, list[int]] = {}  # the indices in each dataset
-        for index in indices:
-            index = check_index(index, starts[-1])
-            part = bisect.bisect_right(starts, index) - 1
-            parts.append(part)
-            wanted.setdefault(part, []).append(index - starts[part])
-        items = {part: iter(_get_items(self.datasets[part], inner)) for part, inner in wanted.items()}
-        return [next(items[part]) for part in parts]
+        sources: dict[int, Any] = {}
+        wanted: dict[int, list[int]] = {}  # the indices in each source, however often the sum has that source
+        located = [_locate(self, index) for index in indices]
+        for source, index in located:
+            sources[id(source)] = source
+            wanted.setdefault(id(source), []).append(index)
+        items = {key: iter(_get_items(sources[key], inner)) for key, inner in wanted.items()}
+        return [next(items[id(source)]) for source, _ in located]
+
+
+def _locate(total: torch.utils.data.ConcatDataset[Any], index: int) -> tuple[Any, int]:
+    """Return the dataset that has an item of a sum, below any inner sums and subsets, and the item's index there."""
+    ends = total.cumulative_sizes
+    index = check_index(index, ends[-1])
+    part = bisect.bisect_right(ends, index)
+    dataset: Any = total.datasets[part]
+    index -= ends[part - 1] if part else 0
+    while type(dataset) is torch.utils.data.Subset:
+        dataset, index = dataset.dataset, dataset.indices[index]
+    return _locate(dataset, index) if type(dataset) in _PLAIN_SUMS else (dataset, index)
 
 
 def _get_items(dataset: torch.utils.data.Dataset[Any], indices: Sequence[int]) -> list[Any]:
     """Return a dataset's items. The __getitems__ of another package's class need not return a list of them."""
-    if type(dataset) is torch.utils.data.Subset:
-        return _get_items(dataset.dataset, [dataset.indices[index] for index in indices])
     if isinstance(dataset, (BatchedDataset, ConcatDataset)):
         return list(dataset.__getitems__(indices))
     return [dataset[index] for index in indices]
+
+
+_PLAIN_SUMS = ConcatDataset, torch.utils.data.ConcatDataset

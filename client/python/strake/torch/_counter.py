@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from .._diagnostics import warn
+from .. import errors
 from ._accelerate import Prepared, beginning_pass
 
 
@@ -33,16 +33,16 @@ class EpochCounter(NamedTuple):
             return self
         return self._begin(prepared, prepared.division.epoch, reached=False)
 
-    def warn_if_never_set(self) -> None:
-        """Warn if no epoch was ever set.
+    def check_was_set(self) -> None:
+        """Fail if no epoch was ever set.
 
         Adopting the loader's epoch instead would make a program that relies on a single order
         resume at the wrong place.
         """
         if self == EpochCounter():
-            warn(
-                "each pass over the sampler has the same samples in the same order, because Accelerate's set_epoch "
-                "does not reach it; call its set_epoch before each pass, or give its wrapper a set_epoch that does",
+            raise errors.InvalidArgumentError(
+                "this pass over the sampler would repeat the order of the last one, because Accelerate's set_epoch "
+                "does not reach it", "call its set_epoch before each pass, or give its wrapper a set_epoch that does",
             )
 
     def _begin(self, prepared: Prepared, epoch: int, reached: bool) -> EpochCounter:

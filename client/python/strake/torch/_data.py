@@ -12,17 +12,19 @@ from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from typing import Any, Generic, TypeVar, cast
 
-from torch.utils.data import DataLoader, RandomSampler, SequentialSampler, get_worker_info
+from torch.utils.data import DataLoader, DistributedSampler, RandomSampler, SequentialSampler, get_worker_info
 
 from .. import _dataset, _tar, errors
 from .._cell import Cell, resolve, whole_call
 from .._diagnostics import warn
-from .._tree import Tree, is_hidden, join
+from .._tree import Tree, contains, is_hidden, join, may_be_directory
 from .._values import StrPath
 from ._accelerate import LOADERS, is_prepared
-from ._batched import BatchedDataset, check_index, transformed
+from ._batched import BatchedDataset, check_index, datasets_in, transformed
 from ._groups import Groups, endings_of
+from ._identity import digest, digest_of_numbers
 from ._job import called_by_lightning, process_group
+from ._shards import ShardDataset
 
 T = TypeVar("T")
 Found = tuple[str, int, bool]  # a file's path, its index, and whether the path has a link in it
@@ -46,7 +48,8 @@ class Dataset(BatchedDataset):
     With labels, items are (sample, class index), and the samples, their order and the classes
     are those of torchvision's ImageFolder. Unless extensions is given, that selects the images; if
     the classes hold something else, it selects all files that are not hidden. follow_links makes
-    samples of linked files and directories, and is the default with labels.
+    samples of linked files and directories, and is the default with labels. Without labels, it must be given
+    if a link leads to data that would be left out.
 
     With views, transform gets memoryviews instead of bytes, which saves a copy. See Dataset.read_views.
     """
@@ -79,19 +82,40 @@ class Dataset(BatchedDataset):
             if labels:
                 self._add_classes(name, tree, top)
             else:
-                self._add_directory(name, tree, top, quiet=follow_links is not None)
-        tree.warn_of_skipped()
+                self._add_directory(tree, top)
+            if follow_links is None and not labels:
+                self._check_links_left_out(name, tree, top)
+        tree.check_broken_links(self.root, lambda link: self._selects(link) or may_be_directory(link))
         if not self._numbers:
             raise errors.InvalidArgumentError(
                 f"{name} has no samples" + ("" if extensions is None else f" with the extensions {extensions!r}"),
                 f"`strake dataset ls {tag}` lists the files",
             )
-        if self._groups is not None and self._groups.has_field(ending[1:] for ending in _tar.ENDINGS):
-            warn(f"{name} holds tar files, each of which becomes one sample; strake.torch.ShardDataset reads into them")
+        if self._groups is not None and extensions is None and self._groups.has_field(e[1:] for e in _tar.ENDINGS):
+            raise errors.InvalidArgumentError(
+                f"{name} holds tar files, each of which would become one sample",
+                'use strake.torch.ShardDataset to read the samples in them, or pass extensions="*" to keep them whole',
+            )
 
-    def _add_directory(self, name: StrPath, tree: Tree, top: _dataset.Entry, quiet: bool) -> None:
-        if not tree.follow and not quiet and (links := tree.links(top)):
-            warn(f"{name}: left out {len(links)} symbolic links, such as {links[0]}; follow_links=True includes them")
+    def _selects(self, path: str) -> bool:
+        return self.extensions is None or path.lower().endswith(self.extensions)
+
+    def _check_links_left_out(self, name: StrPath, tree: Tree, top: _dataset.Entry) -> None:
+        """Refuse a link to data that the samples would lack. Another name for some of the samples is harmless."""
+        for link in tree.links(top):
+            target = tree.target(link)
+            is_directory = may_be_directory(link) if target is None else target.type == "directory"
+            if is_hidden(link, top.path) or not (is_directory or self._selects(link)):
+                continue
+            if target is not None and contains(top.path, target.path):
+                if is_directory or self._groups is None and self._selects(target.path):
+                    continue
+            raise errors.InvalidArgumentError(
+                f"{name} has symbolic links to data that it would leave out, such as {link}",
+                "pass follow_links=True to include what links lead to, or follow_links=False to leave it out",
+            )
+
+    def _add_directory(self, tree: Tree, top: _dataset.Entry) -> None:
         if tree.follow:
             self._add(sorted(tree.walk(top, self.root)))
         elif self._groups is not None or self.extensions is not None:
@@ -114,35 +138,37 @@ class Dataset(BatchedDataset):
 
         if self.extensions is None and self._groups is None and self._holds_images(name, map(walk, present)):
             self.extensions = _IMAGES
-        empty = set(self.class_to_idx)
         for label in present:
-            before = len(self._numbers)
             found = (file for file in walk(label) if self.extensions is not None or not is_hidden(file[0], self.root))
             self._add(sorted(found, key=lambda file: file[0].rpartition("/")))  # by directory, then by name
             self._class_ends.append(len(self._numbers))
             self._class_labels.append(self.class_to_idx[label])
-            if len(self._numbers) > before:
-                empty.remove(label)
-        if empty and self._numbers:
-            warn(f"{name}: {len(empty)} classes have no samples, such as {min(empty)}; each still has a class index")
 
     def find_classes(self, directory: str) -> tuple[list[str], dict[str, int]]:
         """Return the classes and their indexes. As with ImageFolder, a subclass may select or renumber them."""
         return list(self._folders), {name: index for index, name in enumerate(self._folders)}
 
     def _holds_images(self, name: StrPath, classes: Iterable[Iterator[Found]]) -> bool:
-        """Return whether ImageFolder accepts the classes, or most of their files are images."""
-        images, others, all_have_images = 0, 0, True
+        """Return whether ImageFolder accepts the classes, or most of their files are images.
+
+        Fail if selecting the images would leave out most files, or all files of a class.
+        """
+        images, others, all_have_images, left_out = 0, 0, True, None
         for found in classes:
-            before = images
+            before, other = images, None
             for path, _, _ in found:
                 if path.lower().endswith(_IMAGES):
                     images += 1
                 elif not is_hidden(path, self.root):
-                    others += 1
-            all_have_images &= images > before
-        if all_have_images and others > images:
-            warn(f"{name}: like ImageFolder, left out {others} files that are not images; extensions= selects others")
+                    others, other = others + 1, path
+            if images == before:
+                all_have_images, left_out = False, left_out or other
+        if all_have_images and others > images or left_out and images > others:
+            raise errors.InvalidArgumentError(
+                f"{name} has {images} images, and {others} other files that would be left out"
+                + (f", such as {left_out}, whose class has no image" if left_out else ""),
+                'name the kinds of files to use, as in extensions=["jpg", "png"], or pass extensions="*" for all',
+            )
         return all_have_images or images > others
 
     def _add(self, found: Iterable[Found]) -> None:
@@ -168,6 +194,12 @@ class Dataset(BatchedDataset):
 
     def _data_version(self) -> object:
         return self.files._handle.info["id"], self.root
+
+    def _identity(self) -> str | None:
+        data = self.files._handle.data_id()
+        # The program may have changed the list of samples.
+        order = [self._locate(i)[0] for i in range(len(self))] if "samples" in vars(self) else range(self._count())
+        return data and digest(data, digest_of_numbers(self._numbers), self._count(), digest_of_numbers(order))
 
     def _count(self) -> int:
         return len(self._numbers if self._groups is None else self._groups)
@@ -278,27 +310,42 @@ class report_stalls(Generic[T]):
             return type(self._batches)
         if (module, caller.f_code.co_name) == ("accelerate.accelerator", "_prepare_one"):
             if isinstance(self._batches, DataLoader) and not is_prepared(self._batches):
-                warn(
-                    "Accelerate cannot both prepare a loader and keep it inside report_stalls; "
-                    "write report_stalls(accelerator.prepare(loader))",
-                )
-                if _same_on_all_ranks(self._batches) and self._batches.batch_size is not None:
-                    return type(self._batches)
+                return self._class_to_prepare(self._batches)
         return type(self)
+
+    def _class_to_prepare(self, loader: DataLoader[Any]) -> type:
+        """Have Accelerate prepare the loader in place of this wrapper, unless the samples are right without that."""
+        problem = "Accelerate cannot both prepare a loader and keep it inside report_stalls"
+        hint = "write report_stalls(accelerator.prepare(loader))"
+        is_right = not _has_several_ranks() or isinstance(_sampler_of(loader), DistributedSampler) or any(
+            isinstance(layer, ShardDataset) for layer in datasets_in(loader.dataset)
+        )
+        if not is_right and (loader.batch_size is None or not _same_on_all_ranks(loader)):
+            raise errors.InvalidArgumentError(f"{problem}, so it would not divide the samples among the ranks", hint)
+        warn(f"{problem}; {hint}")
+        return type(self if is_right else loader)
 
     def __iter__(self) -> Iterator[T]:
         if _same_on_all_ranks(self._batches) and called_by_lightning():
-            warn(
-                "Lightning cannot add a sampler to a loader inside report_stalls, so every rank reads all "
-                "samples; give the loader a DistributedSampler",
+            raise errors.InvalidArgumentError(
+                "Lightning cannot add a sampler to a loader inside report_stalls, so every rank reads all samples",
+                "give the loader a DistributedSampler, with num_replicas=1, rank=0 if each rank has data of its own",
             )
         return _timed(self._batches, self._cell)
 
 
+def _has_several_ranks() -> bool:
+    return (process_group() or (1, 0))[0] > 1
+
+
+def _sampler_of(loader: DataLoader[Any]) -> object:
+    return loader.sampler if loader.batch_sampler is None else getattr(loader.batch_sampler, "sampler", None)
+
+
 def _same_on_all_ranks(loader: object) -> bool:
     """Return whether there are several ranks, and a loader has a sampler that gives each of them all samples."""
-    several = (process_group() or (1, 0))[0] > 1
-    return several and isinstance(loader, DataLoader) and type(loader.sampler) in (RandomSampler, SequentialSampler)
+    is_undivided = isinstance(loader, DataLoader) and type(_sampler_of(loader)) in (RandomSampler, SequentialSampler)
+    return is_undivided and _has_several_ranks()
 
 
 def _cell_of(loader: object) -> Cell | None:

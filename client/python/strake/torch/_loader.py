@@ -6,7 +6,10 @@ no loader.
 
 from __future__ import annotations
 
+import collections
 import itertools
+import weakref
+from typing import Any
 
 from torch.utils.data.dataloader import _BaseDataLoaderIter
 
@@ -14,6 +17,36 @@ from .._diagnostics import callers
 
 _ITERATORS = (_BaseDataLoaderIter.__module__, "torchdata.stateful_dataloader.stateful_dataloader")
 _FETCHERS = "torch.utils.data._utils.fetch"
+# The latest loaders whose workers read an iterable dataset, each with the process IDs of its workers.
+_with_workers: collections.deque[tuple[list[int], Counters]] = collections.deque(maxlen=16)
+
+
+class Counters:
+    """The counters of a loader's iterator. They outlive it, because a reference would keep its workers running."""
+
+    def __init__(self, iterator: _BaseDataLoaderIter) -> None:
+        self._values: dict[str, Any] = vars(iterator)
+        this = weakref.ref(self)  # a cycle would delay the collection of these values
+        self.iterator = weakref.ref(iterator, lambda _: alive._keep_numbers() if (alive := this()) else None)
+
+    def _keep_numbers(self) -> None:
+        self._values = {key: value for key, value in self._values.items() if isinstance(value, int)}
+
+    def __contains__(self, name: str) -> bool:
+        return name in self._values
+
+    def get(self, name: str, default: int = 0) -> int:
+        return int(self._values.get(name, default))
+
+
+def note_workers(iterator: _BaseDataLoaderIter) -> None:
+    workers = [worker.pid for worker in getattr(iterator, "_workers", ())]
+    if all(workers != known for known, _ in list(_with_workers)):
+        _with_workers.append((workers, Counters(iterator)))
+
+
+def loader_of_worker(pid: int) -> Counters | None:
+    return next((counters for workers, counters in reversed(list(_with_workers)) if pid in workers), None)
 
 
 def calling_iterator() -> _BaseDataLoaderIter | None:

@@ -10,6 +10,7 @@ delivered when its batch reaches the training loop.
 from __future__ import annotations
 
 import collections
+import threading
 import weakref
 from collections.abc import Collection, Sized
 from typing import Any
@@ -18,10 +19,14 @@ from torch.utils.data import IterableDataset
 from torch.utils.data.dataloader import _BaseDataLoaderIter
 
 from ._accelerate import Prepared, check_calling_loader
-from ._loader import calling_iterator, is_stateful, replayed_batches, smallest_batch
+from ._batched import datasets_in
+from ._loader import Counters, calling_iterator, is_stateful, note_workers, replayed_batches, smallest_batch
 from ._order import Indices
+from ._shards import ShardDataset
 
 _FOLLOWERS = "_strake_progress"  # the attribute of an iterator that holds the passes that feed it
+_ON_BATCH = "_strake_on_batch"  # the attribute that holds each result of Passes.follow, with the batches before a resume
+_REMEMBERED_STOPS = 1024  # more than any loader fetches ahead
 # Passes that ended outside a loader, as in list(sampler), each with its dataset's length. The
 # next loader of such a dataset, or of a Subset with the indices, is assumed to deliver them.
 _listed: weakref.WeakKeyDictionary[Progress, int] = weakref.WeakKeyDictionary()
@@ -46,7 +51,12 @@ class Progress:
         self.exhausted = False
         self.fetching = False  # the loader is asking for a batch after its first
         self.has_loader = False
-        self._in_order = True  # the batches so far hold the first indices, on every rank
+        self._thread = threading.get_ident()
+        self._in_order = True  # the batches so far hold the first indices
+        self._even = True  # the batches of all ranks have the same sizes
+        self._taken = 0  # the indices in all batches
+        # The latest values of _taken at which no index was held back, so that the batches held the first indices.
+        self._stops: collections.deque[int] = collections.deque(maxlen=_REMEMBERED_STOPS)
         self._batched = 0  # the indices in the batches that were in order
         self._ended = False  # the loader has found no further batch
         self._drained = False  # the loader has ended, and has delivered every batch that it fetched
@@ -58,15 +68,9 @@ class Progress:
             self._follow(iterator)
 
     def _follow(self, iterator: _BaseDataLoaderIter) -> None:
-        # A reference to the iterator would keep its workers running after the loop has ended.
-        self._counters: dict[str, Any] = vars(iterator)
-        this = weakref.ref(self)  # a cycle would keep the indices of earlier passes in memory
-        self._iterator = weakref.ref(iterator, lambda _: alive._keep_counters() if (alive := this()) else None)
-        self._counters.setdefault(_FOLLOWERS, weakref.WeakSet()).add(self)
+        self._counters = Counters(iterator)
+        vars(iterator).setdefault(_FOLLOWERS, weakref.WeakSet()).add(self)
         self.has_loader = True
-
-    def _keep_counters(self) -> None:
-        self._counters = {key: value for key, value in self._counters.items() if isinstance(value, int)}
 
     def exhaust(self, size: int) -> None:
         self.exhausted = True
@@ -75,7 +79,7 @@ class Progress:
 
     @property
     def running(self) -> bool:
-        return self.has_loader and self._iterator() is not None and not self._counters.get("_finished")
+        return self.has_loader and self._counters.iterator() is not None and not self._counters.get("_finished")
 
     @property
     def abandoned(self) -> bool:
@@ -93,29 +97,65 @@ class Progress:
         return self._ended and self.delivered_batches() >= self.fetched_batches()
 
     @property
-    def lost(self) -> bool:
+    def complete(self) -> bool:
+        """Whether the loop has got the last batch, even if it has not asked for another."""
+        if not self.has_loader:
+            return self.exhausted
+        return (self._ended or self.ends_after(self._taken)) and self.delivered_batches() >= self.fetched_batches()
+
+    @property
+    def within(self) -> bool:
+        """Whether the loop has got the first batch, but not the last."""
+        return bool(self.delivered_batches() if self.has_loader else self.drawn) and not self.complete
+
+    @property
+    def unordered(self) -> bool:
+        """Whether the loader has in_order=False."""
+        return self.has_loader and not self._counters.get("_in_order", True)
+
+    @property
+    def reordered(self) -> bool:
         """Whether the loader may have delivered more than delivered() says."""
-        return not self._in_order and not self.finished
+        return not self._in_order
+
+    def hidden_by(self) -> str | None:
+        """Return why only the program knows how far the training loop has come, or None."""
+        if self.reordered:
+            return "the DataLoader's batches do not follow the sampler's order"
+        if not self._even:
+            return "there are several ranks and the batch sampler has no batch_size"
+        if not self.has_loader and self._thread != threading.get_ident():
+            return "another thread reads the sampler"
+        return None
+
+    def stops_at(self, indices: int) -> bool:
+        """Return whether some number of batches held exactly that many of the first indices."""
+        return indices <= self._batched or indices in self._stops
 
     def unused_by(self, iterator: _BaseDataLoaderIter | None) -> bool:
-        return self.running and self._iterator() is iterator and not self._starts and not self._ended
+        return self.running and self._counters.iterator() is iterator and not self._starts and not self._ended
 
     def fetched_batches(self) -> int:
-        return _count(self._counters, "_send_idx")
+        return self._counters.get("_send_idx", self._counters.get("_num_yielded"))
 
     def delivered_batches(self) -> int:
-        return _count(self._counters, "_rcvd_idx")
+        return self._received_batches()
+
+    def _received_batches(self) -> int:
+        yielded = self._counters.get("_num_yielded")
+        # In an unordered loader, _rcvd_idx is only the oldest batch that is outstanding.
+        return yielded if self.unordered else self._counters.get("_rcvd_idx", yielded)
 
     def delivered(self) -> int:
         """Return how many of the first indices have all reached the training loop."""
-        if not self.has_loader or self.finished and not self._in_order:
+        if not self.has_loader or self.complete and not self._in_order:
             return self.drawn
         batches = self.delivered_batches()
         return next((start for batch, start in list(self._starts) if batch >= batches), self._batched)
 
     def _end(self) -> None:
         self._ended = True
-        self._drained = _count(self._counters, "_rcvd_idx") >= self.fetched_batches()
+        self._drained = self._received_batches() >= self.fetched_batches()
 
     def _add(self, iterator: _BaseDataLoaderIter, batch: Any) -> None:
         self._starts.append((self.fetched_batches(), self._batched))
@@ -127,9 +167,12 @@ class Progress:
         if not iterator._auto_collation and not isinstance(batch, list):
             batch = [batch]
         elif self._ranks > 1 and not getattr(iterator._index_sampler, "batch_size", None):
-            self._in_order = False  # other ranks may have had fewer samples
+            self._even = False
         if self._skipped and not self._batched:
-            self._batched = self._skipped * (getattr(iterator._index_sampler, "batch_size", None) or 0)
+            self._batched = self._taken = self._skipped * (getattr(iterator._index_sampler, "batch_size", None) or 0)
+        self._taken += len(batch) if isinstance(batch, Sized) else 0
+        if self._taken == self.drawn:
+            self._stops.append(self._taken)
         self._in_order = self._in_order and isinstance(batch, Sized) and self._is_next(batch)
         if self._in_order:
             self._batched = min(self._batched + len(batch), self.drawn)
@@ -173,10 +216,6 @@ class PreparedProgress(Progress):
         return self.drawn if self.finished else super().delivered()
 
 
-def _count(counters: dict[str, Any], with_workers: str) -> int:
-    return int(counters.get(with_workers, counters.get("_num_yielded", 0)))
-
-
 def _adopt_listed(iterator: _BaseDataLoaderIter) -> None:
     for progress, size in list(_listed.items()):
         if not isinstance(iterator._dataset, Sized) or len(iterator._dataset) in (size, progress.drawn):
@@ -184,11 +223,22 @@ def _adopt_listed(iterator: _BaseDataLoaderIter) -> None:
             progress._follow(iterator)
 
 
+def _follow_workers(iterator: _BaseDataLoaderIter) -> None:
+    """Begin a pass in which workers read an iterable dataset."""
+    note_workers(iterator)
+    shuffled = (layer for layer in datasets_in(iterator._dataset) if isinstance(layer, ShardDataset) and layer.shuffle)
+    vars(iterator)[_ON_BATCH] = [(shards._follow(iterator._num_workers), iterator._num_yielded) for shards in shuffled]
+
+
 def _next_index(iterator: _BaseDataLoaderIter, original: Any = _BaseDataLoaderIter._next_index) -> Any:
     attributes = vars(iterator)
-    first = not _count(attributes, "_send_idx")
+    first = not attributes.get("_send_idx", attributes.get("_num_yielded"))
     if first:
         check_calling_loader()
+    if first and "_send_idx" in attributes and not _can_follow(iterator):
+        _follow_workers(iterator)
+    for on_batch, before in attributes.get(_ON_BATCH, ()):
+        on_batch(iterator._num_yielded - before)
     if first and _listed and _can_follow(iterator) and not is_stateful(iterator):
         _adopt_listed(iterator)
     for progress in attributes.get(_FOLLOWERS, ()):

@@ -15,7 +15,7 @@ import torch
 import torch.utils.data
 
 from .. import errors
-from .._diagnostics import warn
+from .._handle import integer
 from . import _fingerprint
 from ._accelerate import Prepared, calling_prepared
 from ._counter import EpochCounter
@@ -23,6 +23,9 @@ from ._job import called_by_lightning, process_group
 from ._loader import is_stateful, replayed_batches, smallest_batch
 from ._order import ORDERS, Indices
 from ._progress import PreparedProgress, Progress, calling_loader
+from ._unseen import UnseenPass
+
+_UNKNOWN = -1  # the position in a state that cannot say where the pass was
 
 
 class DistributedSampler(torch.utils.data.DistributedSampler[int]):
@@ -36,10 +39,13 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     order="torch" shuffles as PyTorch's sampler does, which takes 8 bytes for each sample on every rank.
     order="computed" gives another shuffle, which takes no memory for each sample and begins at once
     at any position.
+
+    check_data=False loads a position even if the state names other data or another order.
     """
 
     _order_kind = "torch"
-    _fingerprint: int | None = None
+    _check_data = True
+    _marks: _fingerprint.Fingerprint | None = None  # computed again in each pass, since a Subset may change
     _replicas_given = False
     _awaits_group = False
     _epoch_counter = EpochCounter()
@@ -48,7 +54,8 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     # The iterator of a stateful loader that has loaded the state of a finished epoch.
     # Only this iterator resumes at the end, and so yields nothing. Any other starts at position 0.
     _finished_for: weakref.ref[Any] | None = None
-    _bypassed = False  # Accelerate takes this rank's batches from the sampler of rank 0
+    _bypassed_by: Prepared | None = None  # the loader that takes this rank's batches from the sampler of rank 0
+    _is_lost = False  # the loaded state has an unknown position
     _pass: Progress | None = None  # the pass that the state describes
     _order: tuple[int, int] | None = None  # the seed and the epoch of that pass, or of the loaded state
     # If a loader has fetched past the end of a pass: that pass, its number of batches, and its state at the time.
@@ -56,11 +63,11 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
 
     def __init__(
         self, dataset: Sized, num_replicas: int | None = None, rank: int | None = None, shuffle: bool = True,
-        seed: int = 0, drop_last: bool = False, *, order: str = "torch",
+        seed: int = 0, drop_last: bool = False, *, order: str = "torch", check_data: bool = True,
     ) -> None:
         if order not in ORDERS:
             raise errors.InvalidArgumentError(f"order={order!r} is unknown", 'use "torch" or "computed"')
-        self._order_kind, self._fingerprint = order, _fingerprint.of(dataset, order)
+        self._order_kind, self._check_data = order, check_data
         self._replicas_given = num_replicas is not None
         group = process_group()
         self._awaits_group = group is None and num_replicas is None and rank is None
@@ -70,18 +77,23 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
             raise errors.InvalidArgumentError(f"rank {rank} is not one of {num_replicas} ranks")
         super().__init__(cast(Any, dataset), num_replicas, rank, shuffle, seed, drop_last)
         self._size = len(dataset)
+        self._marks = _fingerprint.of(dataset, order)  # now, so that state_dict needs no request
+        self._unseen = UnseenPass()
         self._start = 0  # the position at which the current pass began
         self._yielded = 0  # what the pass had delivered when the sampler was pickled
         self._resuming = False  # the next pass begins at _start
 
     def __getstate__(self) -> dict[str, Any]:
-        return {**vars(self), "_yielded": self._delivered(), "_pass": None, "_earlier": None, "_finished_for": None}
+        of_process = dict.fromkeys(["_pass", "_earlier", "_finished_for", "_bypassed_by"])
+        return {**vars(self), "_yielded": self._delivered(), **of_process}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state, _pass=None)
         self._undivided = self._undivided or self._served > 1
         if "num_samples" not in state:  # pickled by an earlier release
             self._divide()
+        if "_unseen" not in state:
+            self._unseen, self.dataset = UnseenPass(), state.get("dataset", ())
 
     def _divide(self) -> None:
         self.num_samples = self._share(self._size)
@@ -104,6 +116,8 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
             self._earlier = None
         self._start, self._resuming = start, resuming
         self._yielded, self._pass, self._order, self._finished_for = 0, None, None, None
+        self._marks, self._is_lost = None, False
+        self._unseen.reset(self.epoch, start)
 
     def set_epoch(self, epoch: int) -> None:
         """Select the order of the next pass. Setting the epoch that was just loaded keeps its position."""
@@ -112,7 +126,9 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
             self.epoch = self._epoch_counter.epoch
             self._reset(0, resuming=False)
         prepared = calling_prepared()  # This may be the only call that a bypassed sampler gets.
-        self._bypassed = prepared is not None and not prepared.reads
+        self._bypassed_by = prepared if prepared and not prepared.reads else None
+        if prepared and prepared.ranks > 1:
+            self._leaves_division_to(prepared)  # fails on all ranks if it fails on rank 0
 
     def __len__(self) -> int:
         """The length of a resumed pass until it is over, and otherwise that of a whole one."""
@@ -120,7 +136,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         over = self._pass and self._pass.exhausted and not self._pass.running and not self._pass.abandoned
         # Lightning has its own count of the batches before the checkpoint, and reuses the first length for all epochs.
         start = 0 if over or self._start and called_by_lightning() else self._start
-        prepared = calling_prepared()
+        prepared = calling_prepared(self.num_replicas)
         if self._is_skipped(start, prepared):
             start = 0
         return self._undivided_length(start) if self._leaves_division_to(prepared) else self._pass_length(start)
@@ -144,13 +160,16 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
 
     def __iter__(self) -> Iterator[int]:
         self._join_group()
-        prepared = calling_prepared()
+        if missed := self._unseen.missed_choice():
+            self.set_epoch(missed[0])
+            self._reset(missed[1], resuming=True)
+        prepared = calling_prepared(self.num_replicas)
         if prepared and self.epoch == self._epoch_counter.epoch:  # otherwise the program assigns the attribute itself
             if prepared.resumes:
                 self._epoch_counter = self._epoch_counter.after_iter(prepared)
                 self.epoch = self._epoch_counter.epoch
             elif self.shuffle and prepared.division.epoch:
-                self._epoch_counter.warn_if_never_set()
+                self._epoch_counter.check_was_set()
         return self._indices(self.seed, self.epoch)
 
     def _indices(self, seed: int, epoch: int) -> Iterator[int]:
@@ -168,7 +187,15 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         if start and self._pass_length(start) < smallest_batch(loader) and called_by_lightning():
             # After a finished epoch, Lightning starts the workers first and calls set_epoch later.
             self.epoch, epoch, start = self.epoch + 1, epoch + 1, 0
+        if self._is_lost and self._order == (seed, epoch) and (prepared is None or prepared.reads):
+            raise errors.InvalidArgumentError(
+                f"the loaded state has no position in epoch {epoch}: it is from a rank whose sampler Accelerate "
+                "did not use, or from a loader with in_order=False",
+                "with dispatch_batches=True, save the state of rank 0; to go on, call set_epoch instead of loading",
+            )
         self._reset(start, resuming=False)
+        if loader is None:
+            self._unseen.begin(epoch)
         mine = self._share_of_order(seed, epoch, start)
         if loader is not None and prepared:
             progress: Progress = PreparedProgress(mine, loader, prepared)
@@ -180,10 +207,9 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         may_be_early = self.shuffle and called_by_lightning()
         for index in mine:
             if may_be_early and self._epoch_counter.epoch > epoch:
-                may_be_early = False
-                warn(
-                    f"Lightning began this pass before set_epoch({self.epoch}), so it has the order of epoch {epoch}; "
-                    "save and load the sampler's state with the checkpoint",
+                raise errors.InvalidArgumentError(
+                    f"Lightning began this pass before set_epoch({self.epoch}), so it has the order of epoch {epoch}",
+                    "save and load the sampler's state with the checkpoint, or call set_epoch in train_dataloader",
                 )
             progress.drawn += 1
             yield index
@@ -199,9 +225,9 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         if replayed_batches(loader) or self._is_skipped(self._start, prepared):
             return 0
         if self._start and prepared and prepared.skipped_batches:
-            warn(
-                f"the sampler resumes after {self._start} samples, and skip_first_batches then skips "
-                f"{prepared.skipped_batches} more batches; either load the sampler's state or skip batches",
+            raise errors.InvalidArgumentError(
+                f"the sampler resumes after {self._start} samples, and skip_first_batches would then skip "
+                f"{prepared.skipped_batches} more batches", "either load the sampler's state or skip batches",
             )
         return self._start
 
@@ -225,30 +251,64 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         If something else fetches ahead of the training loop, pass the number of samples that this
         rank has trained on in the current pass. That number may count a partial last batch as a full one.
         After a resume, it may also include the samples that were consumed before the resume.
+
+        Within an epoch, consumed is required if the sampler cannot see which indices were delivered, as inside
+        an IterableDataset. It is an error if no position describes them, as with in_order=False.
         """
         self._join_group()
         if is_stateful(calling_loader()):
             # Such a loader saves the state after each fetch, and keeps the state of the last delivered batch.
             state = self._state_of_pass(self._drawn())
+            if self._pass and self._pass.unordered and _is_within_epoch(state):
+                state["position"] = _UNKNOWN  # It asks for the state even if the program never saves it.
         else:
             state = self._delivered_state(consumed)
-        needs_mark = _is_within_epoch(state) or self._order_kind != "torch"
-        return _fingerprint.mark(state, self._fingerprint) if needs_mark else state
+        return self._fingerprint_of_pass().mark(state, _is_within_epoch(state))
+
+    def _fingerprint_of_pass(self) -> _fingerprint.Fingerprint:
+        self._marks = self._marks or _fingerprint.of(self.dataset, self._order_kind)
+        return self._marks
 
     def _delivered_state(self, consumed: int | None) -> dict[str, int]:
-        if self._bypassed:
-            warn(
-                "a resume from this rank's state will repeat samples of this epoch, because Accelerate uses only "
-                "the sampler of rank 0; save the state of rank 0, or set dispatch_batches=False",
-            )
-            return self._state(0)
-        if self._pass and self._pass.lost:
-            warn(
-                "a resume will repeat samples of this epoch: the DataLoader's batches do not follow the sampler's "
-                "order, or there are several ranks and the batch sampler has no batch_size",
-            )
-            return self._state(min(self._consumed(consumed), self._delivered()))
+        if self._bypassed_by or self._is_lost:
+            ended = self._bypassed_by and self._bypassed_by.ended
+            return {**self._state(0), "position": self._size if ended else _UNKNOWN}
+        if self._unseen.exists:
+            return self._unseen_state(consumed)
+        if self._pass and self._pass.within:
+            return self._state(self._consumed_within(self._pass, consumed))
         return self._state(self._consumed(consumed))
+
+    def _unseen_state(self, consumed: int | None) -> dict[str, int]:
+        if self._unseen.finished and consumed is None:
+            consumed = self._pass_length(0)
+        elif consumed is None and not self._unseen.untouched:
+            raise _needs_consumed("an IterableDataset reads it")
+        elif self._unseen.epoch_of_workers is None:
+            consumed = self._consumed(consumed)
+        state, epoch = self._state_of_pass(integer("consumed", consumed or 0)), self._unseen.epoch_of_workers
+        if epoch is not None and epoch != state["epoch"]:  # the workers have set it themselves
+            state.update(epoch=epoch, position=min((consumed or 0) * self.num_replicas, self._size))
+        return state
+
+    def _consumed_within(self, progress: Progress, consumed: int | None) -> int:
+        """Return how many of the first indices the loop has trained on, or fail if that is unknown."""
+        if progress.unordered:
+            raise errors.InvalidArgumentError(
+                "no position describes the batches that a DataLoader with in_order=False has delivered",
+                "leave in_order on, or save the sampler's state only between epochs",
+            )
+        if consumed is None and (reason := progress.hidden_by()):
+            raise _needs_consumed(reason)
+        if consumed is None or not progress.reordered:
+            return self._consumed(consumed)
+        if not progress.stops_at(integer("consumed", consumed)):
+            raise errors.InvalidArgumentError(
+                f"the DataLoader's batches do not follow the sampler's order, and have not held just its first "
+                f"{consumed} indices",
+                "save the state when the batch sampler holds no index back, or between epochs",
+            )
+        return consumed
 
     def _state(self, consumed: int) -> dict[str, int]:
         if self._earlier and not self._earlier[0].finished and self._earlier[0].delivered_batches() <= self._earlier[1]:
@@ -280,14 +340,14 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     def load_state_dict(self, state: Mapping[str, Any]) -> None:
         """Make the next pass continue where the state was taken.
 
-        A state saved between epochs works with any dataset. One saved within an epoch needs the same dataset version.
+        A state saved between epochs works with any dataset. One saved within an epoch needs the same samples.
         """
-        seed, fingerprint = _fingerprint.read(state)
+        seed, _ = _fingerprint.split_seed(state["seed"])
         epoch, position = state["epoch"], state["position"]
         if _is_within_epoch(state):
-            self._check_data(state["size"], seed, fingerprint)
-        elif position:
-            position = self._size
+            self._check_state(state)
+        else:
+            position = self._size if position > 0 else 0
 
         # A stateful loader loads the state only when a pass begins, which is after the program's set_epoch.
         loader = calling_loader()
@@ -299,20 +359,31 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         self._reset(position, resuming=True)
         self._finished_for = weakref.ref(loader) if finished_in_loader else None
         self.seed, self.epoch = self._order = seed, epoch
-        self._epoch_counter, self._bypassed = EpochCounter(self.epoch, chosen=True), False
+        self._unseen.reset(epoch, position)
+        self._epoch_counter, self._bypassed_by = EpochCounter(self.epoch, chosen=True), None
+        self._is_lost = state["position"] == _UNKNOWN
 
-    def _check_data(self, size: int, seed: int, fingerprint: int | None) -> None:
-        if size != self._size:
+    def _check_state(self, state: Mapping[str, Any]) -> None:
+        if state["size"] != self._size:
             raise errors.InvalidArgumentError(
-                f"the state is from within an epoch of {size} samples, and the dataset has {self._size}",
+                f"the state is from within an epoch of {state['size']} samples, and the dataset has {self._size}",
                 "resume with the same version of the dataset, or call set_epoch instead of loading this state",
             )
-        may_lack_mark = self._order_kind == "torch" or not _fingerprint.has_room(seed)
-        if fingerprint != self._fingerprint and not (fingerprint is None and may_lack_mark):
-            warn(
-                "the sampler's state is for another version or copy of the dataset, or another order=, so the rest of "
-                "this epoch may repeat some samples and leave out others; change those only between epochs",
+        if self._check_data and not _fingerprint.of(self.dataset, self._order_kind).matches(state):
+            raise errors.InvalidArgumentError(
+                "the sampler's state is from within an epoch of another version, selection or subset of the "
+                "dataset, or of another order=",
+                "resume with the same ones, or call set_epoch instead of loading this state; if the samples are "
+                "the same, as in a copy of the data that release 0.6.0 trained on, pass check_data=False",
             )
+
+
+def _needs_consumed(reason: str) -> errors.Error:
+    return errors.InvalidArgumentError(
+        f"the sampler cannot see its position in this epoch, because {reason}",
+        "call state_dict(consumed=n) with the number of samples that this rank has trained on in this pass, "
+        "or save the state between epochs",
+    )
 
 
 def _is_within_epoch(state: Mapping[str, int]) -> bool:

@@ -45,6 +45,9 @@ class Samples(BatchedDataset):
     def _data_version(self) -> object:
         return self._source._handle.info["id"], self._source._patterns
 
+    def _identity(self) -> str | None:
+        return self._source._handle.data_id()
+
     def _read(self, indices: Sequence[int]) -> list[Any]:
         samples = self._source.read_batch(indices, stall=get_worker_info() is None and not _being_timed.get())
         if self.transform is None:

@@ -6,13 +6,9 @@ import itertools
 from collections.abc import Callable, Generator, Iterator, Sequence
 from typing import Any, NamedTuple
 
-from torch.utils.data import get_worker_info
-
-from .._diagnostics import warn
+from .. import errors
 from ._loader import batch_being_filled, batches_taken_from
-
-# A worker may fetch a few batches ahead for a loop that has left the pass. Beyond this, the pass is in use.
-_MAX_PREFETCHED_BATCHES = 16
+from ._passes import Passes
 
 
 class Start(NamedTuple):
@@ -21,24 +17,25 @@ class Start(NamedTuple):
     seed: int
     epoch: int
     batch: int  # the loader's batch size
-    resumes: bool
 
 
 class ShardPass(Generator[Any, None, None]):
     """Yields the samples of read, passed through transform. A resume reads the earlier ones again, and drops them.
 
-    layout identifies everything that the order depends on, apart from Start. dispatched says that Accelerate
-    takes a batch for each of several ranks in every step.
+    layouts are checksums of everything that the order depends on, apart from Start. A state gets the first, and
+    may have any of them. dispatched says that Accelerate takes a batch for each of several ranks in every step.
     """
 
     def __init__(
         self, read: Callable[[Start], Iterator[Any]], transform: Callable[[Any], Any], *,
-        seed: int, epoch: Callable[[], int], layout: int, dispatched: bool,
+        seed: int, passes: Passes, shuffled: bool, layouts: Sequence[int], dispatched: bool, worker: int | None,
+        divided: bool,
     ) -> None:
-        self._read, self._transform = read, transform
-        self._seed, self._epoch, self._layout, self._dispatched = seed, epoch(), layout, dispatched
-        self._dataset_epoch = epoch
-        self._late_batches = 0  # batches begun after the dataset had gone on to a later epoch
+        self._read, self._transform, self._worker = read, transform, worker
+        self._seed, self._passes, self._layouts, self._dispatched = seed, passes, layouts, dispatched
+        self._epoch = None if shuffled else passes.epoch  # a shuffled pass gets it with the first sample
+        self._divided = divided  # among several ranks
+        self._on_use: Callable[[], None] | None = None
         self._samples: Iterator[Any] | None = None
         self._batch = 0  # unknown until the first sample
         self._yielded = 0
@@ -49,12 +46,13 @@ class ShardPass(Generator[Any, None, None]):
             raise StopIteration
         if self._samples is None:
             self._samples = self._begin()
-        if self._yielded % self._batch == 0 and self._dataset_epoch() > self._epoch:
-            self._count_late_batch()
+        if self._yielded >= self._batch:
+            self._use()
         try:
             sample = next(self._samples)
         except StopIteration:
             self._ended = True
+            self._use()
             raise
         self._yielded += 1
         try:
@@ -67,43 +65,47 @@ class ShardPass(Generator[Any, None, None]):
         raise kind if value is None else value
 
     def _begin(self) -> Iterator[Any]:
+        if self._epoch is None:
+            self._epoch, self._on_use = self._passes.begin(self._worker, self._divided)
         self._batch = self._batch or batch_being_filled()
         # A loader that an earlier release saved has only its own count of batches. Accelerate's
         # dispatcher saves in the middle of a step, and then corrects only that count.
         if not self._loaded or self._dispatched:
             self._yielded = batches_taken_from(self) * self._batch or self._yielded
-        samples = self._read(Start(self._seed, self._epoch, self._batch, self._loaded or self._yielded > 0))
-        return itertools.islice(samples, self._yielded, None)
+        return itertools.islice(self._read(Start(self._seed, self._epoch, self._batch)), self._yielded, None)
 
-    def _count_late_batch(self) -> None:
-        if self._late_batches == (0 if get_worker_info() is None else _MAX_PREFETCHED_BATCHES):
-            warn(
-                f"this pass over the ShardDataset began before set_epoch({self._dataset_epoch()}), so it has the "
-                f"samples of epoch {self._epoch}; call set_epoch earlier: under Lightning, also in train_dataloader, "
-                "with trainer.fit_loop.epoch_progress.current.processed",
-            )
-        self._late_batches += 1
+    def _use(self) -> None:
+        if self._on_use is not None:
+            self._on_use()
+            self._on_use = None
 
     def state_dict(self) -> tuple[int, ...]:
         """Return the state as one value, since torch.distributed.checkpoint refuses keys that a checkpoint lacks."""
-        return self._layout, self._seed, self._epoch, self._batch, self._yielded, self._ended
+        epoch = self._passes.upcoming if self._epoch is None else self._epoch
+        return self._layouts[0], self._seed, epoch, self._batch, self._yielded, self._ended
 
     def load_state_dict(self, state: Sequence[int]) -> None:
         layout, seed, epoch, batch, yielded, ended = state
-        if epoch < self._epoch:  # the program has gone on to a later epoch, which begins at its start
+        if epoch < self._passes.chosen:  # the program has gone on to a later epoch, which begins at its start
             self._loaded, self._dispatched = True, False
             return
+        if yielded and not ended:
+            self._check_resume(layout)
+        if self._epoch is None:
+            self._passes.resume(epoch, self._worker, self._divided)
         self._seed, self._epoch, self._batch, self._yielded = seed, epoch, batch, yielded
         self._samples, self._ended, self._loaded = None, bool(ended), True
-        if ended or not self._yielded:
-            return
-        if layout != self._layout:
-            warn(
-                "the loader's state is for other shards or options of the ShardDataset, or another number of ranks, "
-                "so the rest of this epoch repeats some samples and leaves out others",
+
+    def _check_resume(self, layout: int) -> None:
+        if layout not in self._layouts:
+            raise errors.InvalidArgumentError(
+                "the loader's state is from within an epoch of other shards or options of the ShardDataset, "
+                "or of another number of ranks or workers",
+                "resume with the same ones, or call set_epoch with the next epoch",
             )
-        if self._dispatched and get_worker_info() is not None:
-            warn(
+        if self._dispatched and self._worker is not None:
+            raise errors.InvalidArgumentError(
                 "with dispatch_batches=True and workers, Accelerate saves a stateful loader's state too late, so "
-                "the resume leaves out a batch for each rank but one; set dispatch_batches=False",
+                "the resume would leave out a batch for each rank but one",
+                "call set_epoch with the next epoch, and set dispatch_batches=False or num_workers=0",
             )

@@ -10,7 +10,6 @@ import random
 import sys
 import zlib
 from collections.abc import Callable, Iterable, Iterator
-from multiprocessing.context import get_spawning_popen
 from typing import Any, NamedTuple
 
 import torch
@@ -23,12 +22,12 @@ from .._file import File
 from .._handle import integer
 from .._selection import Names, select_files
 from ._accelerate import Division, calling_prepared, hidden_by_thread
-from ._attendance import Address, store_address, warn_if_alone
 from ._batched import transformed
 from ._counter import EpochCounter
 from ._epoch import Epoch
 from ._groups import endings_of, split_key
 from ._job import process_group
+from ._passes import Passes
 from ._shard_pass import ShardPass, Start
 
 Sample = dict[str, Any]
@@ -53,14 +52,16 @@ class ShardDataset(IterableDataset[Any]):
     through transform. extensions keeps only some of a sample's files.
 
     shuffle is the number of samples that each worker mixes in a buffer; any but 0 also shuffles the
-    shards. The order depends on seed and set_epoch. With samples_per_rank, every rank yields exactly
-    that many in a pass, and samples are left out or repeated to fit. num_replicas and rank default to
-    those of the process group, else to WORLD_SIZE and RANK. In a loader that Accelerate has prepared,
-    the dataset yields the samples of all ranks, and Accelerate divides them.
+    shards. The order depends on seed and set_epoch. On a single rank, each pass otherwise has the next epoch.
+
+    With samples_per_rank, every rank yields exactly that many in a pass, and samples are left out or
+    repeated to fit. num_replicas and rank then default to those of the process group, else to WORLD_SIZE and RANK.
+    Without it, a job of several ranks must pass them. In a loader that Accelerate has prepared, the dataset
+    needs neither: it yields the samples of all ranks, and Accelerate divides them.
     """
 
     _inherited_division: Division | None = None  # from the prepared loader that pickled it for a worker
-    _inherited_store: Address | None = None  # from the process that spawned this worker
+    _data: list[str | None] = []  # the ID of the data that holds each shard; empty in an earlier release's pickle
     _epoch_counter = EpochCounter()
 
     def __init__(
@@ -80,11 +81,10 @@ class ShardDataset(IterableDataset[Any]):
         self._endings = endings_of(extensions)
         with whole_call("open shards", cell, timeout):
             self._shards = select_files(name, _tar.ENDINGS, qos, timeout, cell)
+            self._data = [shard._handle.data_id() for shard in self._shards]
         self._strake_cell = self._shards[0]._handle.cell
-        # It is in shared memory, so that set_epoch reaches persistent workers.
-        self._epoch = _shared_number()
+        self._passes = Passes()
         self._counts = self._unknown_counts()
-        self._last_pass = _shared_number()  # a checksum of the last pass's order, or 0 after set_epoch
 
     def _unknown_counts(self) -> torch.Tensor:
         """Return a cache of each shard's number of samples, which all workers and epochs share."""
@@ -94,19 +94,15 @@ class ShardDataset(IterableDataset[Any]):
 
     def __getstate__(self) -> dict[str, Any]:
         # A spawned worker has neither the process group nor the loader.
-        return {
-            **vars(self), "_inherited": process_group() or self._inherited, "_inherited_division": self._division(),
-            "_inherited_store": store_address() if get_spawning_popen() else None,
-        }
+        inherited = {"_inherited": process_group() or self._inherited, "_inherited_division": self._division()}
+        return {**vars(self), **inherited}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
         if "_counts" not in state:  # pickled by an earlier release
             self._counts = self._unknown_counts()
-        if "_last_pass" not in state:
-            self._last_pass = _shared_number()
-        self._last_pass.share_memory_()
-        self._epoch.share_memory_()
+        if "_passes" not in state:
+            self._passes = Passes(int(state["_epoch"]))
         self._counts.share_memory_()
 
     @property
@@ -116,14 +112,12 @@ class ShardDataset(IterableDataset[Any]):
 
     @property
     def epoch(self) -> int:
-        return int(self._epoch)
+        return self._passes.epoch
 
     def set_epoch(self, epoch: int) -> None:
         """Select the order of the next pass. All ranks must set the same epoch, and not during a pass."""
         self._epoch_counter = self._epoch_counter.after_set_epoch(operator.index(epoch))
-        with torch.inference_mode():  # allows the writes whichever mode the dataset was created in
-            self._epoch.fill_(self._epoch_counter.epoch)
-            self._last_pass.zero_()
+        self._passes.choose(self._epoch_counter.epoch)
 
     def __len__(self) -> int:
         if self.samples_per_rank is None:
@@ -135,25 +129,43 @@ class ShardDataset(IterableDataset[Any]):
 
     def __iter__(self) -> Iterator[Any]:
         division = self._division()
-        ranks, rank = (1, 0) if division else self._given or process_group() or self._inherited or _launcher_ranks()
-        if ranks > 1 and hidden_by_thread(self):
-            warn(
-                f"a wrapper reads the ShardDataset in a thread, where it selects 1/{ranks} of the samples, which "
-                "Accelerate divides again; pass num_replicas=1, rank=0",
-            )
+        ranks, rank = (1, 0) if division else self._own_division()
         info = get_worker_info()
         workers, worker = (1, 0) if info is None else (info.num_workers, info.id)
         shards = [(shard.name.partition("@")[2].partition("/")[2], shard.size) for shard in self._shards]
+        options = self._endings, self.shuffle, self.samples_per_rank, ranks, workers
+        layouts = [_checksum(shards, *options)]  # that of release 0.6.0, and of its agent
+        if self._data and all(self._data):
+            layouts.insert(0, _checksum(self._data, shards, *options))
         return ShardPass(
             functools.partial(self._samples, _Reader(ranks, rank, workers, worker), division), self._transformed,
-            seed=self.seed, epoch=lambda: self.epoch, dispatched=bool(division and division.dispatched),
-            layout=_checksum(shards, self._endings, self.shuffle, self.samples_per_rank, ranks, workers),
+            seed=self.seed, passes=self._passes, shuffled=bool(self.shuffle), layouts=layouts,
+            dispatched=bool(division and division.dispatched), worker=None if info is None else worker,
+            divided=ranks > 1,
         )
+
+    def _follow(self, workers: int) -> Callable[[int], None]:
+        """Begin a pass in the process of a DataLoader that has workers. See Passes.follow."""
+        return self._passes.follow(workers, divided=self._division() is None and self._own_division()[0] > 1)
+
+    def _own_division(self) -> tuple[int, int]:
+        """Return the number of ranks and this rank, for a pass that Accelerate does not seem to divide."""
+        ranks, rank = self._given or process_group() or self._inherited or _launcher_ranks()
+        if ranks > 1 and hidden_by_thread(self):
+            raise errors.InvalidArgumentError(
+                f"a wrapper reads the ShardDataset in a thread, where it selects 1/{ranks} of the samples, which "
+                "Accelerate divides again", "pass num_replicas=1, rank=0",
+            )
+        if ranks > 1 and self._given is None and self.samples_per_rank is None:
+            raise errors.InvalidArgumentError(
+                f"the job has {ranks} ranks, and the ShardDataset cannot tell whether all of them read it",
+                f"to divide the samples, pass samples_per_rank, or num_replicas={ranks} and each process's rank; "
+                "to read all samples on one rank, pass num_replicas=1, rank=0",
+            )
+        return ranks, rank
 
     def _samples(self, reader: _Reader, division: Division | None, start: Start) -> Iterator[Sample]:
         ranks, rank, workers, worker = reader
-        if self.shuffle and worker == 0 and not self._is_discarded(division):
-            self._check_repeat(reader, start)
         order = f"{start.seed} {start.epoch}"
         length = None if self.samples_per_rank is None else self._length(self.samples_per_rank, division)
         epoch = Epoch(
@@ -167,49 +179,17 @@ class ShardDataset(IterableDataset[Any]):
             samples = self._check_resume(samples, division.resumes_after)
         if self.shuffle:
             samples = _shuffle(samples, self.shuffle, random.Random(f"{order} {rank} {worker}"))
-        if ranks > 1 and worker == 0 and self._given is None:
-            samples = self._check_other_ranks(samples, reader)
         return samples
-
-    def _is_discarded(self, division: Division | None) -> bool:
-        """Return whether nobody uses this rank's samples, because Accelerate dispatches those of rank 0.
-
-        The loop then does not wait for this rank's workers, so they may begin a pass after the next set_epoch.
-        """
-        rank = (process_group() or self._inherited or _launcher_ranks())[1]
-        return division is not None and division.dispatched and rank != 0
-
-    def _check_other_ranks(self, samples: Iterator[Sample], reader: _Reader) -> Iterator[Sample]:
-        address = store_address() or self._inherited_store
-        if address is None:
-            return samples
-        return warn_if_alone(
-            samples, address, _checksum(self.shards, self.shuffle), reader.rank,
-            f"rank {reader.rank} has read its 1/{reader.ranks} of the ShardDataset, and no other rank has begun to "
-            "read the rest; to read all samples on one rank, pass num_replicas=1, rank=0",
-        )
 
     def _transformed(self, sample: Sample) -> Any:
         return transformed(self.transform, sample, lambda: f"{sample.get('__key__')} of {sample.get('__url__')}")
 
-    def _check_repeat(self, reader: _Reader, start: Start) -> None:
-        """Warn if a pass repeats the last one, and the program has not asked for that with set_epoch."""
-        this_pass = _checksum(reader, start.seed, start.epoch)
-        if this_pass == int(self._last_pass) and not start.resumes:
-            warn(
-                "this pass over the ShardDataset has the same samples in the same order as the last one, because "
-                "set_epoch does not reach it; call its set_epoch before each pass, which Lightning and wrappers "
-                "such as ChainDataset do not do for you",
-            )
-        with torch.inference_mode():
-            self._last_pass.fill_(0 if start.resumes else this_pass)
-
     def _division(self) -> Division | None:
         """Return how Accelerate divides the samples, if it does so in place of the dataset."""
-        prepared = calling_prepared()
+        replicas = (self._given or process_group() or _launcher_ranks())[0]
+        prepared = calling_prepared(replicas)
         if prepared is None:
             return self._inherited_division
-        replicas = (self._given or process_group() or _launcher_ranks())[0]
         return prepared.division if prepared.division.replaces(replicas, self._given is not None) else None
 
     def _length(self, per_rank: int, division: Division | None) -> int:
@@ -229,16 +209,16 @@ class ShardDataset(IterableDataset[Any]):
         return division.batch if division and division.ranks > 1 else 1
 
     def _check_resume(self, samples: Iterator[Sample], resumes_after: int) -> Iterator[Sample]:
-        """Warn if a resume skips past the end.
+        """Fail if a resume skips past the end.
 
         If the dataset has no length, Trainer assumes that all its steps belong to epoch 0.
         """
         yield from samples
         counts = self._counts.tolist()
         if _UNKNOWN not in counts and sum(counts) <= resumes_after:
-            warn(
-                f"the resume skips more than {resumes_after} samples of an epoch of {sum(counts)}, so it loses its "
-                "place and repeats samples; give the ShardDataset samples_per_rank, so that Trainer can count epochs",
+            raise errors.InvalidArgumentError(
+                f"the resume skips more than {resumes_after} samples of an epoch of {sum(counts)}, so it has lost "
+                "its place", "give the ShardDataset samples_per_rank, so that Trainer can count epochs",
             )
 
     def _count(self, shard: int) -> int:
@@ -279,12 +259,6 @@ class ShardDataset(IterableDataset[Any]):
             yield sample
         if not keys and self._endings != ("",):
             raise errors.InvalidArgumentError(f"{shard.name} has no files with the extensions {self._endings}")
-
-
-def _shared_number() -> torch.Tensor:
-    number = torch.zeros((), dtype=torch.int64, device="cpu")
-    number.share_memory_()
-    return number
 
 
 def _checksum(*values: object) -> int:

@@ -46,6 +46,15 @@ def serve(rank, directory, pipe):
                 raise
 
 
+def refusal(job, *arguments, **options):
+    """Return the error that ends a job."""
+    try:
+        job(*arguments, **options)
+    except strake.InvalidArgumentError as error:
+        return str(error)
+    return "no error"
+
+
 def as_item(sample):
     return {"labels": int(sample["txt"] if isinstance(sample, dict) else sample)}
 
@@ -107,6 +116,8 @@ SOURCES = {  # Each returns a dataset and its sampler.
     "threaded shards": lambda: (Threaded(shards()), None),
     "threaded shards for one rank": lambda: (Threaded(shards(num_replicas=1, rank=0)), None),
     "shards": lambda: (shards(), None),
+    "shards with ranks": lambda: (shards(**own_rank()), None),
+    "wrapped shards with ranks": lambda: (ChainDataset([shards(**own_rank())]), None),
     "wrapped shards": lambda: (ChainDataset([shards()]), None),
     "sized shards": lambda: (shards(samples_per_rank=SAMPLES // RANKS), None),
     "sized shards with ranks": lambda: (shards(samples_per_rank=SAMPLES // RANKS, **own_rank()), None),

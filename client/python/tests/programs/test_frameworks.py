@@ -15,11 +15,10 @@ ALL = list(range(SAMPLES))
 SHARDS = ALL[:19], ALL[19:22], ALL[22:37], ALL[37:]
 MODES = [{"dispatch_batches": on, "split_batches": split} for on in (False, True) for split in (False, True)]
 DIVIDED = [
-    "sampled samples", "sampled files", "sampled records", "shards", "wrapped shards", "sized shards",
-    "sized shards with ranks",
+    "sampled samples", "sampled files", "sampled records", "shards with ranks", "wrapped shards with ranks",
+    "sized shards", "sized shards with ranks",
 ]
 UNDIVIDED = ["samples", "files", "records", "sampled for one rank", "sized shards for one rank"]
-SAME_ORDER = "set_epoch does not reach it"
 EPOCH_3 = {"size": SAMPLES, "seed": 0, "epoch": 3, "position": 0}
 
 every_mode = pytest.mark.parametrize("mode", MODES, ids=["pick", "pick-split", "dispatch", "dispatch-split"])
@@ -83,6 +82,12 @@ def run(cell, tmp_path_factory):
     ranks.stop()
 
 
+def refused(run, message, *job, **options):
+    """Check that both ranks raise an error."""
+    for said in run(loading.refusal, *job, **options):
+        assert message in said
+
+
 def together(lists):
     return sorted(sum(lists, []))
 
@@ -93,18 +98,21 @@ def test_ddp_trains_on_each_sample_once(run, source, workers):
     assert together(run(loading.ddp, source, num_workers=workers)) == ALL
 
 
+def test_ddp_on_shards_must_say_how_the_ranks_read(run):
+    refused(run, "pass samples_per_rank", loading.ddp, "shards")
+
+
 def test_a_workers_warning_of_repeats_reaches_the_user(run):
     first, second = run(loading.ddp_on_a_large_dataset, warns="rank 1 of 2 has 14 samples in this epoch and repeats 10")
     assert (len(first), len(set(first)), len(second), len(set(second))) == (24, 24, 24, 14)
 
 
 @every_mode
-@pytest.mark.parametrize("source", DIVIDED + UNDIVIDED)
+@pytest.mark.parametrize("source", [*DIVIDED, *UNDIVIDED, "shards", "wrapped shards"])
 def test_accelerate_delivers_each_sample_once(run, source, mode):
-    warns = SAME_ORDER if source == "wrapped shards" else None
-    first, second = zip(*run(loading.accelerate, source, mode, warns=warns))
+    first, second = zip(*run(loading.accelerate, source, mode))
     assert together(first) == together(second) == ALL
-    assert (first == second) == (source in ("samples", "files", "records", "wrapped shards"))  # which have no set_epoch
+    assert (first == second) == (source in ("samples", "files", "records"))  # which are not shuffled
 
 
 @every_mode
@@ -132,7 +140,7 @@ def test_a_spawned_worker_knows_of_accelerate(run):
     assert together(first) == together(second) == ALL and first != second
 
 
-@pytest.mark.parametrize("source", ["shards", "sampled files"])
+@pytest.mark.parametrize("source", ["shards with ranks", "sampled files"])
 def test_preparing_a_loader_leaves_the_original_as_it_was(run, source):
     assert together(run(loading.prepared_and_then_plain, source)) == ALL
 
@@ -143,9 +151,8 @@ def test_preparing_report_stalls_gives_the_right_samples_and_names_the_right_ord
 
 
 @pytest.mark.parametrize("source", ["shards for three ranks", "sampled for three ranks"])
-def test_a_division_for_other_ranks_is_kept_with_a_warning(run, source):
-    first, _ = zip(*run(loading.accelerate, source, {}, warns="leave out num_replicas and rank"))
-    assert set(together(first)) < set(ALL)
+def test_a_division_for_other_ranks_is_refused(run, source):
+    refused(run, "leave out num_replicas and rank", loading.accelerate, source, {})
 
 
 @pytest.mark.parametrize("source", ["files", "sampled files", "shards", "sized shards"])
@@ -160,11 +167,10 @@ def test_accelerate_counts_on_from_a_chosen_epoch_and_skips_within_it(run, sourc
     third = run(loading.from_epoch, source, mode, first=0, passes=3)
     assert run(loading.from_epoch, source, mode, first=1, passes=2) == third
     skipped = 2 * BATCH // (RANKS if mode["split_batches"] else 1)
-    warns = None
-    if source == "sampled files" and mode == MODES[2]:
-        skipped //= RANKS  # Here Accelerate skips batches of the sampler instead of steps, with any sampler.
-        warns = "skips 2 batches in all"
-    rest = run(loading.from_epoch, source, mode, first=2, passes=1, skip=2, warns=warns)
+    if source == "sampled files" and mode == MODES[2]:  # Here Accelerate skips batches of any sampler instead of steps.
+        refused(run, "skips 2 batches in all", loading.from_epoch, source, mode, 2, passes=1, skip=2, num_workers=1)
+        return
+    rest = run(loading.from_epoch, source, mode, first=2, passes=1, skip=2)
     assert rest == tuple(got[skipped:] for got in third)
 
 
@@ -184,16 +190,15 @@ def test_the_next_epoch_follows_a_resumed_pass_that_is_empty_on_some_rank(run, m
     assert got == run(loading.from_epoch, "sampled files", mode, first=4, passes=1)
 
 
-def test_a_sampler_that_set_epoch_does_not_reach_warns(run):
-    first, second = zip(*run(loading.batches_as_indices, warns=SAME_ORDER))
-    assert together(first) == ALL and first == second
+def test_a_sampler_that_set_epoch_does_not_reach_is_refused(run):
+    refused(run, "set_epoch does not reach it", loading.batches_as_indices)
 
 
 @pytest.mark.parametrize("persistent", [False, True])
-def test_workers_that_set_epoch_does_not_reach_warn(run, persistent):
+def test_workers_that_set_epoch_does_not_reach_advance_the_epoch(run, persistent):
     options = {"num_workers": 1, "persistent_workers": persistent}
-    first, second = zip(*run(loading.accelerate, "wrapped shards", {}, warns=SAME_ORDER, **options))
-    assert together(first) == ALL and first == second
+    first, second = zip(*run(loading.accelerate, "wrapped shards", {}, **options))
+    assert together(first) == together(second) == ALL and first != second
 
 
 @pytest.mark.parametrize("options", [{}, {"num_workers": 1, "persistent_workers": True}])
@@ -209,25 +214,25 @@ def test_each_new_loader_for_an_evaluation_has_the_same_epoch(run, source):
 
 
 @pytest.mark.parametrize("mode, workers", [(MODES[0], 0), (MODES[2], 1)])
-@pytest.mark.parametrize("source, warns", [
-    ("sampled by torch", "use strake.torch.DistributedSampler"),
-    ("sampled by torch, wrapped", "use strake.torch.DistributedSampler"),
-    ("sampled by torch for one rank", None),
-    ("threaded shards", "pass num_replicas=1, rank=0"),
-    ("threaded shards for one rank", None),
-])
-def test_samples_that_are_divided_twice_get_a_warning(run, source, warns, mode, workers):
-    got = run(loading.one_pass, source, mode, num_workers=workers, warns=warns)
-    assert (together(got) == ALL) == (warns is None)
+@pytest.mark.parametrize("source", ["sampled by torch", "sampled by torch, wrapped"])
+def test_a_sampler_that_would_divide_the_samples_twice_is_refused(run, source, mode, workers):
+    refused(run, "use strake.torch.DistributedSampler", loading.one_pass, source, mode, num_workers=workers)
+    assert together(run(loading.one_pass, "sampled by torch for one rank", mode, num_workers=workers)) == ALL
+
+
+@pytest.mark.parametrize("workers", [0, 1])
+def test_shards_that_a_thread_would_divide_twice_are_refused(run, workers):
+    refused(run, "Accelerate divides again", loading.one_pass, "threaded shards", MODES[0], num_workers=workers)
+    assert together(run(loading.one_pass, "threaded shards for one rank", MODES[0], num_workers=workers)) == ALL
 
 
 @every_mode
 @pytest.mark.parametrize("source, workers, batch", [("sampled files", 2, 4), ("sampled for one rank", 0, 10)])
 def test_the_sampler_resumes_after_any_step_of_accelerate(run, source, workers, batch, mode):
-    options = {"batch_size": batch, "warns": "save the state of rank 0" if mode["dispatch_batches"] else None}
+    options = {"batch_size": batch}
     whole = run(loading.with_states, source, mode, EPOCH_3, num_workers=workers, **options)
     states = [state for _, state in whole[0]]
-    assert states[-1] == {**EPOCH_3, "position": SAMPLES}
+    assert states[-1] == whole[1][-1][1] == {**EPOCH_3, "position": SAMPLES}
     assert mode["dispatch_batches"] or states == [state for _, state in whole[1]]
     for done, state in enumerate(states[:-1], 1):
         rest = run(loading.with_states, source, mode, state, **options)
@@ -237,12 +242,17 @@ def test_the_sampler_resumes_after_any_step_of_accelerate(run, source, workers, 
         assert [state for _, state in rest[0]] == states[done:]
 
 
+def test_the_state_of_a_rank_that_only_receives_batches_is_refused_by_a_rank_that_reads(run):
+    _, state = run(loading.with_states, "sampled files", MODES[2], EPOCH_3)[1][1]
+    refused(run, "save the state of rank 0", loading.with_states, "sampled files", MODES[0], state)
+
+
 @pytest.mark.parametrize("mode", MODES[:2])
 def test_a_resume_that_both_loads_the_state_and_skips_batches_skips_once(run, mode):
     whole = run(loading.with_states, "sampled files", mode, EPOCH_3)
     _, state = whole[0][1]
     assert run(loading.with_states, "sampled files", mode, state, skip=2) == tuple(steps[2:] for steps in whole)
-    run(loading.with_states, "sampled files", mode, state, skip=1, warns="skips 1 more batches")
+    refused(run, "skip 1 more batches", loading.with_states, "sampled files", mode, state, skip=1)
 
 
 @pytest.mark.parametrize("dimension", ["tp", "cp"])
@@ -250,32 +260,30 @@ def test_a_resume_that_both_loads_the_state_and_skips_batches_skips_once(run, mo
 def test_the_ranks_of_one_replica_get_the_same_batches(run, source, samples, dimension):
     (first, length), (second, _) = run(loading.on_mesh, source, dimension)
     assert first == second and len(first) == len(set(first)) == samples and length in (None, samples // BATCH)
-    run(loading.on_mesh, source, dimension, dispatch=True, warns="set dispatch_batches=False")
+    refused(run, "set dispatch_batches=False", loading.on_mesh, source, dimension, dispatch=True)
 
 
-def test_a_doubtful_division_on_a_mesh_gets_a_warning(run):
+def test_a_doubtful_division_on_a_mesh_is_refused(run):
     assert together(got for got, _ in run(loading.on_mesh, "sampled files", "dp_shard")) == ALL
-    run(loading.on_mesh, "sampled records", "tp", warns="leave out num_replicas and rank")
-    run(loading.on_mesh, "sampled files", "tp", announced=False, warns="all ranks get the same samples")
+    refused(run, "leave out num_replicas and rank", loading.on_mesh, "sampled records", "tp")
+    refused(run, "all ranks need the same samples", loading.on_mesh, "sampled files", "tp", announced=False)
 
 
-@pytest.mark.parametrize("source, mode, workers, stops, warns", [
-    ("sampled files", {}, 0, [2, 1], None), ("sampled files", {}, 2, [2, 1], None),
-    ("sampled files", MODES[2], 0, [2, 1], "save the state of rank 0"),
-    ("shards", {}, 0, [2, 1], None), ("shards", MODES[3], 2, [2, 1], None), ("sized shards", {}, 2, [], None),
-    ("shards", MODES[0], 0, [2], None),
+@pytest.mark.parametrize("source, mode, workers, stops", [
+    ("sampled files", {}, 0, [2, 1]), ("sampled files", {}, 2, [2, 1]), ("sampled files", MODES[2], 0, [2, 1]),
+    ("shards", {}, 0, [2, 1]), ("shards", MODES[3], 2, [2, 1]), ("sized shards", {}, 2, []),
+    ("shards", MODES[0], 0, [2]),
 ])
-def test_a_stateful_loader_resumes_under_accelerate(run, source, mode, workers, stops, warns):
+def test_a_stateful_loader_resumes_under_accelerate(run, source, mode, workers, stops):
     pytest.importorskip("torchdata")
-    got = run(loading.restarted_statefully, source, mode, stops, num_workers=workers, warns=warns)
+    got = run(loading.restarted_statefully, source, mode, stops, num_workers=workers)
     assert together(got) == ALL
     assert got == run(loading.from_epoch, source, mode, first=3, passes=1, num_workers=workers)
 
 
-def test_a_stateful_resume_that_the_dispatcher_misplaces_gets_a_warning(run):
+def test_a_stateful_resume_that_the_dispatcher_misplaces_is_refused(run):
     pytest.importorskip("torchdata")
-    got = run(loading.restarted_statefully, "shards", {}, [2], num_workers=2, warns="leaves out a batch")
-    assert len(together(got)) == SAMPLES - BATCH
+    refused(run, "leave out a batch", loading.restarted_statefully, "shards", {}, [2], num_workers=2)
 
 
 def test_the_samplers_state_includes_skipped_batches(run):
@@ -294,7 +302,7 @@ def test_trainer_trains_evaluates_and_resumes(run, tmp_path, source, mode, worke
     first, second = zip(*((got[:SAMPLES // RANKS], got[SAMPLES // RANKS:]) for got in trained))
     assert together(first) == together(second) == sorted(evaluated[0]) == ALL and first != second
     for step in 4, 8:
-        if source == "shards" and step == 8:
-            run(*job, resume=step, warns="give the ShardDataset samples_per_rank")
-        else:
+        if source == "shards" and step == 8 and not workers:  # with workers, rank 0 reads and fails alone
+            refused(run, "give the ShardDataset samples_per_rank", *job, resume=step)
+        elif source != "shards" or step == 4:
             assert [got for got, _ in run(*job, resume=step)] == [got[step * BATCH:] for got in trained], step

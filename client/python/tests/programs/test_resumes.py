@@ -6,6 +6,7 @@ import pytest
 import torch
 from torch.utils.data import BatchSampler, DataLoader
 
+import strake
 from conftest import import_files
 from strake.torch import DistributedSampler, Samples, ShardDataset
 from test_shards import shard
@@ -145,12 +146,13 @@ def test_lightning_trains_and_resumes(build, tmp_path, source, stateful, every, 
     assert fit(*build(source, stateful, **options), tmp_path, every=every, resume=step) == want[step * BATCH:]
 
 
-def test_lightning_gets_a_warning_if_nothing_sets_the_epoch_of_shards(build, tmp_path):
-    with pytest.warns(UserWarning, match="call its set_epoch"):
-        fit(*build("shards", False), tmp_path, forgetful=True)
+@any_workers
+def test_lightning_advances_the_epoch_of_shards_that_nothing_sets(build, tmp_path, options):
+    want = uninterrupted(*build("shards", False, **options), 3)
+    assert fit(*build("shards", False, **options), tmp_path, forgetful=True) == want
 
 
-def test_lightning_gets_a_warning_if_it_resumes_a_sampler_with_the_first_epochs_order(build, tmp_path):
+def test_lightning_is_refused_if_it_resumes_a_sampler_with_the_first_epochs_order(build, tmp_path):
     fit(*build("sampler"), tmp_path, forgetful=True)
-    with pytest.warns(UserWarning, match="the order of epoch 0"):
+    with pytest.raises(strake.InvalidArgumentError, match="the order of epoch 0"):
         fit(*build("sampler", num_workers=1), tmp_path, forgetful=True, resume=STEPS)
