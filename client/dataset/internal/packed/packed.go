@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"path"
-	"regexp"
 	"strings"
 
 	"strake/client/dataset/internal/tarfmt"
@@ -22,8 +21,6 @@ const (
 	bzip2Magic = "BZh"
 	xzMagic    = "\xfd7zXZ"
 )
-
-var compressedSuffix = regexp.MustCompile(`(?i)\.(gz|gzip|zstd?|bz2|xz)$`)
 
 // IsArchive reports whether a file's members are imported, rather than the file itself. A file that is
 // named like an archive counts as one, so that a damaged archive is refused rather than stored. A tar
@@ -46,7 +43,8 @@ func IsArchive(name string, r io.Reader) (bool, error) {
 	}
 	if err != nil && err != io.EOF {
 		isDamaged := errs.KindOf(err) == errs.Internal // and not merely beyond what the decoder supports
-		return isDamaged && compressedSuffix.MatchString(name), source.err
+		_, compressed := PlainName(name)
+		return isDamaged && compressed, source.err
 	}
 	if hasTarMagic(head) {
 		return true, nil
@@ -73,18 +71,16 @@ func hasTarMagic(head []byte) bool {
 	return len(head) == tarfmt.Block && string(head[257:262]) == "ustar"
 }
 
-var shortTarSuffix = regexp.MustCompile(`(?i)\.t(gz|bz2?|xz|zst)$`)
-
 // PlainName returns the name that a compressed file has once it is decompressed. It returns any
 // other name as it is.
 func PlainName(name string) (plain string, compressed bool) {
-	suffix := path.Ext(name)
-	switch {
-	case strings.HasPrefix(path.Base(name), "."): // Hidden files include macOS's ._NAME.gz, which is not compressed.
+	if strings.HasPrefix(path.Base(name), ".") { // Hidden files include macOS's ._NAME.gz, which is not compressed.
 		return name, false
-	case compressedSuffix.MatchString(suffix):
+	}
+	switch suffix := path.Ext(name); strings.ToLower(suffix) {
+	case ".gz", ".gzip", ".zst", ".zstd", ".bz2", ".xz":
 		return strings.TrimSuffix(name, suffix), true
-	case shortTarSuffix.MatchString(suffix):
+	case ".tgz", ".tbz", ".tbz2", ".txz", ".tzst":
 		return strings.TrimSuffix(name, suffix) + ".tar", true
 	}
 	return name, false
