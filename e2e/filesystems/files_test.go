@@ -179,11 +179,14 @@ func TestAFullFileSystemRefusesWritesUntilFilesGo(t *testing.T) {
 		a.write(first, pattern(1, 5*mib), 0)
 		b.write(second, pattern(2, 5*mib), 0)
 		must(w.t, first.Close(w.ctx))
-		fails(w.t, second.Sync(w.ctx), syscall.ENOSPC)
-		fails(w.t, second.Close(w.ctx), syscall.ENOSPC)
-		a.sees("b", nil)
+		must(w.t, second.Close(w.ctx)) // Both nodes have used the same room.
+		a.sees("b", pattern(2, 5*mib))
 		fails(w.t, b.trySave("b", pattern(2, 5*mib)), syscall.ENOSPC)
-		b.save("a", pattern(3, 8*mib))
+		third := a.open("a", create)
+		a.write(third, pattern(3, 8*mib), 0)
+		time.Sleep(time.Second)
+		fails(w.t, b.trySave("b", []byte("x")), syscall.ENOSPC) // The other node's uncommitted blocks count.
+		must(w.t, third.Close(w.ctx))
 		must(w.t, a.Remove(w.ctx, "a"))
 		b.save("b", pattern(2, 5*mib))
 		_, err := w.admin.ResizeVolume(w.ctx, "fs", 16*mib, false)

@@ -1,6 +1,7 @@
 package filesystems
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"syscall"
@@ -10,6 +11,7 @@ import (
 	"strake/client"
 	"strake/e2e/inprocess"
 	"strake/internal/files"
+	"strake/internal/files/node"
 	"strake/internal/layout"
 	"strake/internal/skiptest"
 )
@@ -86,5 +88,75 @@ func TestFilesCanBeRemovedAfterTheQuotaWasLoweredBelowTheirSize(t *testing.T) {
 		}
 		w.Within(time.Minute, "a file fits again", func() error { return a.trySave("new", data[:mib]) })
 		w.check()
+	})
+}
+
+// setStoredQuota sets the tenant's quota, and does not wait until the nodes know of it.
+func (w *world) setStoredQuota(bytes uint64) {
+	w.t.Helper()
+	_, err := w.admin.SetTenant(w.ctx, layout.DefaultTenant, client.TenantChange{QuotaStored: &bytes})
+	must(w.t, err)
+}
+
+// appendUntilFull appends pieces of a size until one is refused, and returns the bytes that were accepted.
+func (p *peer) appendUntilFull(h *node.Handle, size int) (accepted []byte) {
+	for i := uint64(0); ; i++ {
+		piece := pattern(i, size)
+		n, err := h.Append(p.w.ctx, piece)
+		accepted = append(accepted, piece[:n]...)
+		if err != nil {
+			fails(p.w.t, err, client.ErrNoSpace)
+			return accepted
+		}
+	}
+}
+
+func TestEachAcceptedWriteIsCommittedWhenTheSpaceRunsOut(t *testing.T) {
+	for name, c := range map[string]struct {
+		quota uint64
+		most  int
+	}{"the tenant's quota": {24 * mib, 24 * mib}, "the cell": {0, 256 * mib}} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, inprocess.Options{Direct: true, Chunkds: 3, DiskBytes: 160 * mib}, client.FileSystemOptions{Overcommit: true}, func(w *world) {
+				w.setStoredQuota(c.quota)
+				a := w.node()
+				big, log := a.open("big", create), a.open("log", create)
+				time.Sleep(3 * time.Second)
+				data := a.appendUntilFull(big, mib-7)
+				lines := a.appendUntilFull(log, 50_000)
+				must(w.t, errors.Join(big.Close(w.ctx), log.Close(w.ctx)))
+				if total := len(data) + len(lines); total > c.most || total < c.most/3 {
+					w.t.Errorf("%d bytes were accepted", total)
+				}
+				b := w.node()
+				b.sees("big", data)
+				b.sees("log", lines)
+				w.check()
+			})
+		})
+	}
+}
+
+func TestWhatWasAcceptedBeforeAQuotaFellIsCommittedFromTheMargin(t *testing.T) {
+	inWorld(t, inprocess.Options{Direct: true, Chunkds: 3}, client.FileSystemOptions{}, func(w *world) {
+		w.node().save("filler", pattern(1, 32*mib))
+		a, data, array := w.node(), pattern(2, 3*mib), pattern(3, 24*mib)
+		buffered, mapped := a.open("buffered", create), a.open("mapped", create)
+		a.write(buffered, data, 0)
+		must(w.t, mapped.Truncate(w.ctx, uint64(len(array))))
+		w.setStoredQuota(8 * mib)
+		time.Sleep(2 * time.Second)
+		for off := 0; off < len(array); off += mib {
+			must(w.t, mapped.WriteBack(w.ctx, array[off:][:mib], uint64(off)))
+		}
+		must(w.t, errors.Join(buffered.Sync(w.ctx), mapped.Close(w.ctx)))
+		fails(w.t, buffered.Truncate(w.ctx, 100*mib), syscall.ENOSPC)
+		if more := a.appendUntilFull(buffered, mib); len(more) > 0 {
+			w.t.Errorf("new writes have taken %d bytes of the margin", len(more))
+		}
+		must(w.t, buffered.Close(w.ctx))
+		b := w.node()
+		b.sees("buffered", data)
+		b.sees("mapped", array)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -66,7 +67,7 @@ func TestAQuotaStopsOnlyItsOwnerAndLosesNoAcceptedByte(t *testing.T) {
 		if got := a.fill(h, 300*time.Millisecond, syscall.EDQUOT); got != 2*mib {
 			w.t.Errorf("%d bytes were accepted", got)
 		}
-		w.limit(filespb.Account_USER, ada, mib, 3)
+		w.limit(filespb.Account_USER, ada, 2*mib, 3)
 		a.write(h, []byte("overwritten"), 0)
 		must(w.t, h.Close(w.ctx))
 		root.as(bob).save("other", pattern(2, 2*mib))
@@ -79,6 +80,7 @@ func TestAQuotaStopsOnlyItsOwnerAndLosesNoAcceptedByte(t *testing.T) {
 		big, _ := h.Attr()
 		_, err := a.FS.Link(w.ctx, big.Inode, files.RootInode, "fourth")
 		fails(w.t, err, syscall.EDQUOT)
+		w.limit(filespb.Account_USER, ada, mib, 3)
 		a.save("big", pattern(4, 2*mib)) // It only replaces what it truncates.
 		must(w.t, errors.Join(a.Rename(w.ctx, "big", "old"), a.Remove(w.ctx, "old")))
 		a.save("new", pattern(5, mib))
@@ -125,8 +127,10 @@ func TestAReleasedNodeIsRefusedOnlyNewNamesAndWriteLeases(t *testing.T) {
 		old.save("big", pattern(1, 2*mib))
 		time.Sleep(time.Second) // A heartbeat releases the lease.
 		fails(w.t, old.trySave("new", nil), syscall.ENOSPC)
-		_, err := old.open("big", os.O_WRONLY).Append(w.ctx, []byte("x"))
+		h := old.open("big", os.O_WRONLY)
+		_, err := h.Append(w.ctx, []byte("x"))
 		fails(w.t, err, syscall.ENOSPC)
+		must(w.t, h.Close(w.ctx))
 		old.sees("big", pattern(1, 2*mib))
 		must(w.t, old.Remove(w.ctx, "big"))
 		old.save("new", []byte("x"))
@@ -174,17 +178,81 @@ func TestHolesNeedRoomWhenTheyAreFilledOrAllocated(t *testing.T) {
 	})
 }
 
-func TestAMappedPageBeyondAQuotaCostsNoAcceptedWrite(t *testing.T) {
+func TestMappedPagesAreAnOverdraftThatStopsAllThatIsNew(t *testing.T) {
+	for refusal, limit := range map[error]uint64{syscall.ENOSPC: 0, syscall.EDQUOT: mib} {
+		t.Run(refusal.Error(), func(t *testing.T) {
+			inSmallWorld(t, int64(mib+4*limit), func(w *world) {
+				w.limit(filespb.Account_USER, ada, limit, 0)
+				a, array := w.node().as(ada), pattern(1, 3*mib)
+				h := a.open("mapped", create)
+				must(w.t, h.Truncate(w.ctx, 3*mib))
+				must(w.t, h.WriteBack(w.ctx, array, 0))
+				fails(w.t, h.Truncate(w.ctx, 4*mib), refusal)
+				_, err := h.Append(w.ctx, []byte("x"))
+				fails(w.t, err, refusal)
+				must(w.t, h.Close(w.ctx))
+				w.node().sees("mapped", array)
+				fails(w.t, a.trySave("empty", nil), refusal)
+				fails(w.t, a.Mkdir(w.ctx, "directory", 0o755), refusal)
+				must(w.t, a.Remove(w.ctx, "mapped"))
+				a.save("new", array[:mib])
+			})
+		})
+	}
+}
+
+func TestARemovedFileCountsOnceUntilItsLastReaderClosesIt(t *testing.T) {
+	for refusal, limit := range map[error]uint64{syscall.ENOSPC: 0, syscall.EDQUOT: 4 * mib} {
+		t.Run(refusal.Error(), func(t *testing.T) {
+			inSmallWorld(t, int64(4*mib+limit), func(w *world) {
+				w.limit(filespb.Account_USER, ada, limit, 0)
+				a, b := w.node().as(ada), w.node().as(ada)
+				a.save("held", pattern(1, 3*mib))
+				here, there := a.open("held", os.O_RDONLY), b.open("held", os.O_RDONLY)
+				leaves := func(when string, want int) {
+					w.t.Helper()
+					h := a.open("probe", create)
+					if got := a.fill(h, 0, refusal); got != want {
+						w.t.Errorf("%s, %d bytes were accepted, want %d", when, got, want)
+					}
+					must(w.t, errors.Join(h.Close(w.ctx), a.Remove(w.ctx, "probe")))
+				}
+				must(w.t, a.Remove(w.ctx, "held"))
+				leaves("after the removal", mib)
+				time.Sleep(3 * time.Second)
+				leaves("with readers on two nodes", mib)
+				must(w.t, here.Close(w.ctx))
+				w.crashNameServer()
+				time.Sleep(15 * time.Second)
+				leaves("with a reader on another node", mib)
+				must(w.t, there.Close(w.ctx))
+				time.Sleep(time.Second)
+				leaves("after the last close", 4*mib)
+			})
+		})
+	}
+}
+
+func TestExtendedAttributesAndLinkTargetsCountAgainstAQuota(t *testing.T) {
 	inSmallWorld(t, 4*mib, func(w *world) {
-		w.limit(filespb.Account_USER, ada, files.BlockSize, 0)
-		a, page := w.node().as(ada), pattern(1, files.BlockSize)
-		h := a.open("mapped", create)
-		must(w.t, h.Truncate(w.ctx, 2*files.BlockSize))
-		a.write(h, page, 0)
-		fails(w.t, h.WriteBack(w.ctx, page, files.BlockSize), syscall.EDQUOT)
-		h.Fail(syscall.EDQUOT)
-		fails(w.t, h.Close(w.ctx), syscall.EDQUOT)
-		a.sees("mapped", append(page, make([]byte, files.BlockSize)...))
+		w.limit(filespb.Account_USER, ada, 10*kib, 0)
+		a := w.node().as(ada)
+		link := func(name string) error {
+			_, err := a.FS.Symlink(w.ctx, files.RootInode, name, strings.Repeat("x", 3*kib), ada, team)
+			return err
+		}
+		dir, err := a.FS.Mkdir(w.ctx, files.RootInode, "d", 0o755, ada, team)
+		must(w.t, err)
+		set := func(bytes int) error {
+			_, err := a.FS.SetXattr(w.ctx, &filespb.SetXattr{Inode: uint64(dir.Inode), Xattr: &filespb.Xattr{Name: []byte("user.a"), Value: make([]byte, bytes)}})
+			return err
+		}
+		must(w.t, errors.Join(link("first"), set(5*kib)))
+		w.crashNameServer()
+		fails(w.t, link("second"), syscall.EDQUOT)
+		fails(w.t, set(8*kib), syscall.EDQUOT)
+		fails(w.t, a.trySave("file", []byte("x")), syscall.EDQUOT)
+		must(w.t, errors.Join(set(kib), link("second")))
 	})
 }
 

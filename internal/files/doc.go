@@ -46,4 +46,5 @@
 //	    F10, or a close or an unlock has reported its loss.
 //	F13 A lock passes to its node's next session only if no conflicting lock was granted in between, and its file was
 //	    not changed, renamed or removed. The node knows which locks it has lost before it uses that session.
+//	F14 A lack of space fails the write itself, which then changes nothing. An accepted write is committed, if necessary from a margin.
 package files

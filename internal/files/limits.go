@@ -43,6 +43,9 @@ const (
 	DataVolumeBytes  = 64 << 40
 )
 
+// OverdraftTime is how long a data volume may use the margin after its node has asked for that.
+const OverdraftTime = 5 * time.Second
+
 // QuotasAtOnce bounds the number of quotas that one call sets.
 const QuotasAtOnce = 500
 

@@ -50,30 +50,6 @@ func Killed(thread uint32) bool {
 // Ending reports whether a thread has been killed or is exiting, but is not gone yet.
 func Ending(thread uint32) bool { return exitStateOf(thread) != running }
 
-// DropsCloseError reports whether a thread that waits for a FLUSH is known to be in a system call other
-// than close. Linux ignores the result during dup2, exec and exit.
-func DropsCloseError(thread uint32) bool {
-	if Ending(thread) {
-		return true
-	}
-	answer := make(chan bool, 1)
-	go func() { // The read waits for an exec, which in turn waits for the mount.
-		call, _, _ := strings.Cut(string(readProc(thread, "syscall")), " ")
-		for try := 0; call == "running\n" && try < 1000; try++ { // It has sent its request, and is about to sleep.
-			time.Sleep(time.Millisecond)
-			call, _, _ = strings.Cut(string(readProc(thread, "syscall")), " ")
-		}
-		number, err := strconv.Atoi(call)
-		answer <- err == nil && number != syscall.SYS_CLOSE
-	}()
-	select {
-	case drops := <-answer:
-		return drops
-	case <-time.After(compareWait):
-		return true
-	}
-}
-
 // HasRunnableThread reports whether any thread of a process is running, or waits for a CPU.
 func HasRunnableThread(process uint32) bool {
 	var threads []os.DirEntry

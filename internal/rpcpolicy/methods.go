@@ -47,6 +47,7 @@ var methods = map[string]Policy{
 	"FileSystems/SetDataVolume":    {meta, chunk, Refused, routine},
 
 	"FileSystems/ListQuotas":        {meta, users, OwnVolume, reading},
+	"FileSystems/Overdraw":          {meta, users, OwnVolume, routine},
 	"FileSystems/SetQuotas":         {meta, users, OwnVolume, lasting},
 	"FileSystems/UpgradeFileSystem": {meta, users, OwnVolume, lasting},
 

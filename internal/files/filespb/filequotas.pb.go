@@ -192,7 +192,7 @@ type Balance struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Account       *Account               `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
 	UsedBytes     uint64                 `protobuf:"varint,2,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`          // with uncommitted writes and removed_bytes
-	RemovedBytes  uint64                 `protobuf:"varint,3,opt,name=removed_bytes,json=removedBytes,proto3" json:"removed_bytes,omitempty"` // of removed files that are still being written
+	RemovedBytes  uint64                 `protobuf:"varint,3,opt,name=removed_bytes,json=removedBytes,proto3" json:"removed_bytes,omitempty"` // of removed files that are still open
 	Names         uint64                 `protobuf:"varint,4,opt,name=names,proto3" json:"names,omitempty"`
 	LimitBytes    uint64                 `protobuf:"varint,5,opt,name=limit_bytes,json=limitBytes,proto3" json:"limit_bytes,omitempty"`
 	LimitNames    uint64                 `protobuf:"varint,6,opt,name=limit_names,json=limitNames,proto3" json:"limit_names,omitempty"`
@@ -272,6 +272,59 @@ func (x *Balance) GetLimitNames() uint64 {
 	return 0
 }
 
+// Space says what the cell and the tenant's quota leave to a file system's data.
+type Space struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Room          uint64                 `protobuf:"varint,1,opt,name=room,proto3" json:"room,omitempty"`           // the blocks that can be stored now, without waiting for garbage collection
+	Exhausted     bool                   `protobuf:"varint,2,opt,name=exhausted,proto3" json:"exhausted,omitempty"` // the margin is used up too
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Space) Reset() {
+	*x = Space{}
+	mi := &file_filequotas_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Space) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Space) ProtoMessage() {}
+
+func (x *Space) ProtoReflect() protoreflect.Message {
+	mi := &file_filequotas_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Space.ProtoReflect.Descriptor instead.
+func (*Space) Descriptor() ([]byte, []int) {
+	return file_filequotas_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Space) GetRoom() uint64 {
+	if x != nil {
+		return x.Room
+	}
+	return 0
+}
+
+func (x *Space) GetExhausted() bool {
+	if x != nil {
+		return x.Exhausted
+	}
+	return false
+}
+
 var File_filequotas_proto protoreflect.FileDescriptor
 
 const file_filequotas_proto_rawDesc = "" +
@@ -299,7 +352,10 @@ const file_filequotas_proto_rawDesc = "" +
 	"\vlimit_bytes\x18\x05 \x01(\x04R\n" +
 	"limitBytes\x12\x1f\n" +
 	"\vlimit_names\x18\x06 \x01(\x04R\n" +
-	"limitNamesB\x1fZ\x1dstrake/internal/files/filespbb\x06proto3"
+	"limitNames\"9\n" +
+	"\x05Space\x12\x12\n" +
+	"\x04room\x18\x01 \x01(\x04R\x04room\x12\x1c\n" +
+	"\texhausted\x18\x02 \x01(\bR\texhaustedB\x1fZ\x1dstrake/internal/files/filespbb\x06proto3"
 
 var (
 	file_filequotas_proto_rawDescOnce sync.Once
@@ -314,12 +370,13 @@ func file_filequotas_proto_rawDescGZIP() []byte {
 }
 
 var file_filequotas_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_filequotas_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_filequotas_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_filequotas_proto_goTypes = []any{
 	(Account_Kind)(0), // 0: strake.files.v1.Account.Kind
 	(*Account)(nil),   // 1: strake.files.v1.Account
 	(*Quota)(nil),     // 2: strake.files.v1.Quota
 	(*Balance)(nil),   // 3: strake.files.v1.Balance
+	(*Space)(nil),     // 4: strake.files.v1.Space
 }
 var file_filequotas_proto_depIdxs = []int32{
 	0, // 0: strake.files.v1.Account.kind:type_name -> strake.files.v1.Account.Kind
@@ -344,7 +401,7 @@ func file_filequotas_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_filequotas_proto_rawDesc), len(file_filequotas_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -949,6 +949,94 @@ func (x *ListQuotasReply) GetQuotas() []*Quota {
 	return nil
 }
 
+type OverdrawRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Volume        string                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"` // the data volume
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OverdrawRequest) Reset() {
+	*x = OverdrawRequest{}
+	mi := &file_filesystems_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OverdrawRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OverdrawRequest) ProtoMessage() {}
+
+func (x *OverdrawRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_filesystems_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OverdrawRequest.ProtoReflect.Descriptor instead.
+func (*OverdrawRequest) Descriptor() ([]byte, []int) {
+	return file_filesystems_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *OverdrawRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *OverdrawRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+type OverdrawReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OverdrawReply) Reset() {
+	*x = OverdrawReply{}
+	mi := &file_filesystems_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OverdrawReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OverdrawReply) ProtoMessage() {}
+
+func (x *OverdrawReply) ProtoReflect() protoreflect.Message {
+	mi := &file_filesystems_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OverdrawReply.ProtoReflect.Descriptor instead.
+func (*OverdrawReply) Descriptor() ([]byte, []int) {
+	return file_filesystems_proto_rawDescGZIP(), []int{14}
+}
+
 type ReportFileSystemRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Id     uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -966,7 +1054,7 @@ type ReportFileSystemRequest struct {
 
 func (x *ReportFileSystemRequest) Reset() {
 	*x = ReportFileSystemRequest{}
-	mi := &file_filesystems_proto_msgTypes[13]
+	mi := &file_filesystems_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -978,7 +1066,7 @@ func (x *ReportFileSystemRequest) String() string {
 func (*ReportFileSystemRequest) ProtoMessage() {}
 
 func (x *ReportFileSystemRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[13]
+	mi := &file_filesystems_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -991,7 +1079,7 @@ func (x *ReportFileSystemRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportFileSystemRequest.ProtoReflect.Descriptor instead.
 func (*ReportFileSystemRequest) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{13}
+	return file_filesystems_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReportFileSystemRequest) GetId() uint64 {
@@ -1054,7 +1142,7 @@ type HeldBySnapshots struct {
 
 func (x *HeldBySnapshots) Reset() {
 	*x = HeldBySnapshots{}
-	mi := &file_filesystems_proto_msgTypes[14]
+	mi := &file_filesystems_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1066,7 +1154,7 @@ func (x *HeldBySnapshots) String() string {
 func (*HeldBySnapshots) ProtoMessage() {}
 
 func (x *HeldBySnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[14]
+	mi := &file_filesystems_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1079,7 +1167,7 @@ func (x *HeldBySnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldBySnapshots.ProtoReflect.Descriptor instead.
 func (*HeldBySnapshots) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{14}
+	return file_filesystems_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HeldBySnapshots) GetTotal() uint64 {
@@ -1116,13 +1204,14 @@ type ReportFileSystemReply struct {
 	// The stamp changes with the quotas to enforce, which are listed only if the request had another.
 	QuotaStamp    uint64   `protobuf:"varint,13,opt,name=quota_stamp,json=quotaStamp,proto3" json:"quota_stamp,omitempty"`
 	Quotas        []*Quota `protobuf:"bytes,14,rep,name=quotas,proto3" json:"quotas,omitempty"`
+	Space         *Space   `protobuf:"bytes,15,opt,name=space,proto3" json:"space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportFileSystemReply) Reset() {
 	*x = ReportFileSystemReply{}
-	mi := &file_filesystems_proto_msgTypes[15]
+	mi := &file_filesystems_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1134,7 +1223,7 @@ func (x *ReportFileSystemReply) String() string {
 func (*ReportFileSystemReply) ProtoMessage() {}
 
 func (x *ReportFileSystemReply) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[15]
+	mi := &file_filesystems_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1147,7 +1236,7 @@ func (x *ReportFileSystemReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportFileSystemReply.ProtoReflect.Descriptor instead.
 func (*ReportFileSystemReply) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{15}
+	return file_filesystems_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReportFileSystemReply) GetSizeBytes() uint64 {
@@ -1248,6 +1337,13 @@ func (x *ReportFileSystemReply) GetQuotas() []*Quota {
 	return nil
 }
 
+func (x *ReportFileSystemReply) GetSpace() *Space {
+	if x != nil {
+		return x.Space
+	}
+	return nil
+}
+
 type IndexSnapshot struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1259,7 +1355,7 @@ type IndexSnapshot struct {
 
 func (x *IndexSnapshot) Reset() {
 	*x = IndexSnapshot{}
-	mi := &file_filesystems_proto_msgTypes[16]
+	mi := &file_filesystems_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1271,7 +1367,7 @@ func (x *IndexSnapshot) String() string {
 func (*IndexSnapshot) ProtoMessage() {}
 
 func (x *IndexSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[16]
+	mi := &file_filesystems_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1284,7 +1380,7 @@ func (x *IndexSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IndexSnapshot.ProtoReflect.Descriptor instead.
 func (*IndexSnapshot) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{16}
+	return file_filesystems_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *IndexSnapshot) GetId() uint64 {
@@ -1321,7 +1417,7 @@ type SetDataVolumeRequest struct {
 
 func (x *SetDataVolumeRequest) Reset() {
 	*x = SetDataVolumeRequest{}
-	mi := &file_filesystems_proto_msgTypes[17]
+	mi := &file_filesystems_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1333,7 +1429,7 @@ func (x *SetDataVolumeRequest) String() string {
 func (*SetDataVolumeRequest) ProtoMessage() {}
 
 func (x *SetDataVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[17]
+	mi := &file_filesystems_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1346,7 +1442,7 @@ func (x *SetDataVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDataVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetDataVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{17}
+	return file_filesystems_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SetDataVolumeRequest) GetId() uint64 {
@@ -1385,7 +1481,7 @@ type SetDataVolumeReply struct {
 
 func (x *SetDataVolumeReply) Reset() {
 	*x = SetDataVolumeReply{}
-	mi := &file_filesystems_proto_msgTypes[18]
+	mi := &file_filesystems_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1397,7 +1493,7 @@ func (x *SetDataVolumeReply) String() string {
 func (*SetDataVolumeReply) ProtoMessage() {}
 
 func (x *SetDataVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_filesystems_proto_msgTypes[18]
+	mi := &file_filesystems_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1410,7 +1506,7 @@ func (x *SetDataVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDataVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetDataVolumeReply) Descriptor() ([]byte, []int) {
-	return file_filesystems_proto_rawDescGZIP(), []int{18}
+	return file_filesystems_proto_rawDescGZIP(), []int{20}
 }
 
 var File_filesystems_proto protoreflect.FileDescriptor
@@ -1495,7 +1591,11 @@ const file_filesystems_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\"A\n" +
 	"\x0fListQuotasReply\x12.\n" +
-	"\x06quotas\x18\x01 \x03(\v2\x16.strake.files.v1.QuotaR\x06quotas\"\x81\x02\n" +
+	"\x06quotas\x18\x01 \x03(\v2\x16.strake.files.v1.QuotaR\x06quotas\"A\n" +
+	"\x0fOverdrawRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06volume\x18\x02 \x01(\tR\x06volume\"\x0f\n" +
+	"\rOverdrawReply\"\x81\x02\n" +
 	"\x17ReportFileSystemRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x123\n" +
@@ -1511,7 +1611,7 @@ const file_filesystems_proto_rawDesc = "" +
 	"\n" +
 	"AloneEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x88\x04\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xb6\x04\n" +
 	"\x15ReportFileSystemReply\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x01 \x01(\x04R\tsizeBytes\x12\x14\n" +
@@ -1531,7 +1631,8 @@ const file_filesystems_proto_rawDesc = "" +
 	"\vset_back_to\x18\f \x01(\tR\tsetBackTo\x12\x1f\n" +
 	"\vquota_stamp\x18\r \x01(\x04R\n" +
 	"quotaStamp\x12.\n" +
-	"\x06quotas\x18\x0e \x03(\v2\x16.strake.files.v1.QuotaR\x06quotas\"E\n" +
+	"\x06quotas\x18\x0e \x03(\v2\x16.strake.files.v1.QuotaR\x06quotas\x12,\n" +
+	"\x05space\x18\x0f \x01(\v2\x16.strake.files.v1.SpaceR\x05space\"E\n" +
 	"\rIndexSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
@@ -1541,7 +1642,7 @@ const file_filesystems_proto_rawDesc = "" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06exists\x18\x03 \x01(\bR\x06exists\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\x14\n" +
-	"\x12SetDataVolumeReply2\xfc\x05\n" +
+	"\x12SetDataVolumeReply2\xca\x06\n" +
 	"\vFileSystems\x12S\n" +
 	"\rGetFileSystem\x12%.strake.files.v1.GetFileSystemRequest\x1a\x1b.strake.files.v1.FileSystem\x12a\n" +
 	"\x0fListFileSystems\x12'.strake.files.v1.ListFileSystemsRequest\x1a%.strake.files.v1.ListFileSystemsReply\x12d\n" +
@@ -1549,7 +1650,8 @@ const file_filesystems_proto_rawDesc = "" +
 	"\x11UpgradeFileSystem\x12).strake.files.v1.UpgradeFileSystemRequest\x1a'.strake.files.v1.UpgradeFileSystemReply\x12O\n" +
 	"\tSetQuotas\x12!.strake.files.v1.SetQuotasRequest\x1a\x1f.strake.files.v1.SetQuotasReply\x12R\n" +
 	"\n" +
-	"ListQuotas\x12\".strake.files.v1.ListQuotasRequest\x1a .strake.files.v1.ListQuotasReply\x12d\n" +
+	"ListQuotas\x12\".strake.files.v1.ListQuotasRequest\x1a .strake.files.v1.ListQuotasReply\x12L\n" +
+	"\bOverdraw\x12 .strake.files.v1.OverdrawRequest\x1a\x1e.strake.files.v1.OverdrawReply\x12d\n" +
 	"\x10ReportFileSystem\x12(.strake.files.v1.ReportFileSystemRequest\x1a&.strake.files.v1.ReportFileSystemReply\x12[\n" +
 	"\rSetDataVolume\x12%.strake.files.v1.SetDataVolumeRequest\x1a#.strake.files.v1.SetDataVolumeReplyB\x1fZ\x1dstrake/internal/files/filespbb\x06proto3"
 
@@ -1565,7 +1667,7 @@ func file_filesystems_proto_rawDescGZIP() []byte {
 	return file_filesystems_proto_rawDescData
 }
 
-var file_filesystems_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_filesystems_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_filesystems_proto_goTypes = []any{
 	(*FileSystem)(nil),               // 0: strake.files.v1.FileSystem
 	(*NameServer)(nil),               // 1: strake.files.v1.NameServer
@@ -1580,46 +1682,52 @@ var file_filesystems_proto_goTypes = []any{
 	(*SetQuotasReply)(nil),           // 10: strake.files.v1.SetQuotasReply
 	(*ListQuotasRequest)(nil),        // 11: strake.files.v1.ListQuotasRequest
 	(*ListQuotasReply)(nil),          // 12: strake.files.v1.ListQuotasReply
-	(*ReportFileSystemRequest)(nil),  // 13: strake.files.v1.ReportFileSystemRequest
-	(*HeldBySnapshots)(nil),          // 14: strake.files.v1.HeldBySnapshots
-	(*ReportFileSystemReply)(nil),    // 15: strake.files.v1.ReportFileSystemReply
-	(*IndexSnapshot)(nil),            // 16: strake.files.v1.IndexSnapshot
-	(*SetDataVolumeRequest)(nil),     // 17: strake.files.v1.SetDataVolumeRequest
-	(*SetDataVolumeReply)(nil),       // 18: strake.files.v1.SetDataVolumeReply
-	nil,                              // 19: strake.files.v1.HeldBySnapshots.AloneEntry
-	(*Quota)(nil),                    // 20: strake.files.v1.Quota
+	(*OverdrawRequest)(nil),          // 13: strake.files.v1.OverdrawRequest
+	(*OverdrawReply)(nil),            // 14: strake.files.v1.OverdrawReply
+	(*ReportFileSystemRequest)(nil),  // 15: strake.files.v1.ReportFileSystemRequest
+	(*HeldBySnapshots)(nil),          // 16: strake.files.v1.HeldBySnapshots
+	(*ReportFileSystemReply)(nil),    // 17: strake.files.v1.ReportFileSystemReply
+	(*IndexSnapshot)(nil),            // 18: strake.files.v1.IndexSnapshot
+	(*SetDataVolumeRequest)(nil),     // 19: strake.files.v1.SetDataVolumeRequest
+	(*SetDataVolumeReply)(nil),       // 20: strake.files.v1.SetDataVolumeReply
+	nil,                              // 21: strake.files.v1.HeldBySnapshots.AloneEntry
+	(*Quota)(nil),                    // 22: strake.files.v1.Quota
+	(*Space)(nil),                    // 23: strake.files.v1.Space
 }
 var file_filesystems_proto_depIdxs = []int32{
 	1,  // 0: strake.files.v1.FileSystem.server:type_name -> strake.files.v1.NameServer
 	0,  // 1: strake.files.v1.ListFileSystemsReply.file_systems:type_name -> strake.files.v1.FileSystem
-	20, // 2: strake.files.v1.SetQuotasRequest.quotas:type_name -> strake.files.v1.Quota
-	20, // 3: strake.files.v1.ListQuotasReply.quotas:type_name -> strake.files.v1.Quota
+	22, // 2: strake.files.v1.SetQuotasRequest.quotas:type_name -> strake.files.v1.Quota
+	22, // 3: strake.files.v1.ListQuotasReply.quotas:type_name -> strake.files.v1.Quota
 	1,  // 4: strake.files.v1.ReportFileSystemRequest.server:type_name -> strake.files.v1.NameServer
-	14, // 5: strake.files.v1.ReportFileSystemRequest.held:type_name -> strake.files.v1.HeldBySnapshots
-	19, // 6: strake.files.v1.HeldBySnapshots.alone:type_name -> strake.files.v1.HeldBySnapshots.AloneEntry
-	16, // 7: strake.files.v1.ReportFileSystemReply.snapshots:type_name -> strake.files.v1.IndexSnapshot
-	20, // 8: strake.files.v1.ReportFileSystemReply.quotas:type_name -> strake.files.v1.Quota
-	2,  // 9: strake.files.v1.FileSystems.GetFileSystem:input_type -> strake.files.v1.GetFileSystemRequest
-	3,  // 10: strake.files.v1.FileSystems.ListFileSystems:input_type -> strake.files.v1.ListFileSystemsRequest
-	5,  // 11: strake.files.v1.FileSystems.RemoveFileSystem:input_type -> strake.files.v1.RemoveFileSystemRequest
-	7,  // 12: strake.files.v1.FileSystems.UpgradeFileSystem:input_type -> strake.files.v1.UpgradeFileSystemRequest
-	9,  // 13: strake.files.v1.FileSystems.SetQuotas:input_type -> strake.files.v1.SetQuotasRequest
-	11, // 14: strake.files.v1.FileSystems.ListQuotas:input_type -> strake.files.v1.ListQuotasRequest
-	13, // 15: strake.files.v1.FileSystems.ReportFileSystem:input_type -> strake.files.v1.ReportFileSystemRequest
-	17, // 16: strake.files.v1.FileSystems.SetDataVolume:input_type -> strake.files.v1.SetDataVolumeRequest
-	0,  // 17: strake.files.v1.FileSystems.GetFileSystem:output_type -> strake.files.v1.FileSystem
-	4,  // 18: strake.files.v1.FileSystems.ListFileSystems:output_type -> strake.files.v1.ListFileSystemsReply
-	6,  // 19: strake.files.v1.FileSystems.RemoveFileSystem:output_type -> strake.files.v1.RemoveFileSystemReply
-	8,  // 20: strake.files.v1.FileSystems.UpgradeFileSystem:output_type -> strake.files.v1.UpgradeFileSystemReply
-	10, // 21: strake.files.v1.FileSystems.SetQuotas:output_type -> strake.files.v1.SetQuotasReply
-	12, // 22: strake.files.v1.FileSystems.ListQuotas:output_type -> strake.files.v1.ListQuotasReply
-	15, // 23: strake.files.v1.FileSystems.ReportFileSystem:output_type -> strake.files.v1.ReportFileSystemReply
-	18, // 24: strake.files.v1.FileSystems.SetDataVolume:output_type -> strake.files.v1.SetDataVolumeReply
-	17, // [17:25] is the sub-list for method output_type
-	9,  // [9:17] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	16, // 5: strake.files.v1.ReportFileSystemRequest.held:type_name -> strake.files.v1.HeldBySnapshots
+	21, // 6: strake.files.v1.HeldBySnapshots.alone:type_name -> strake.files.v1.HeldBySnapshots.AloneEntry
+	18, // 7: strake.files.v1.ReportFileSystemReply.snapshots:type_name -> strake.files.v1.IndexSnapshot
+	22, // 8: strake.files.v1.ReportFileSystemReply.quotas:type_name -> strake.files.v1.Quota
+	23, // 9: strake.files.v1.ReportFileSystemReply.space:type_name -> strake.files.v1.Space
+	2,  // 10: strake.files.v1.FileSystems.GetFileSystem:input_type -> strake.files.v1.GetFileSystemRequest
+	3,  // 11: strake.files.v1.FileSystems.ListFileSystems:input_type -> strake.files.v1.ListFileSystemsRequest
+	5,  // 12: strake.files.v1.FileSystems.RemoveFileSystem:input_type -> strake.files.v1.RemoveFileSystemRequest
+	7,  // 13: strake.files.v1.FileSystems.UpgradeFileSystem:input_type -> strake.files.v1.UpgradeFileSystemRequest
+	9,  // 14: strake.files.v1.FileSystems.SetQuotas:input_type -> strake.files.v1.SetQuotasRequest
+	11, // 15: strake.files.v1.FileSystems.ListQuotas:input_type -> strake.files.v1.ListQuotasRequest
+	13, // 16: strake.files.v1.FileSystems.Overdraw:input_type -> strake.files.v1.OverdrawRequest
+	15, // 17: strake.files.v1.FileSystems.ReportFileSystem:input_type -> strake.files.v1.ReportFileSystemRequest
+	19, // 18: strake.files.v1.FileSystems.SetDataVolume:input_type -> strake.files.v1.SetDataVolumeRequest
+	0,  // 19: strake.files.v1.FileSystems.GetFileSystem:output_type -> strake.files.v1.FileSystem
+	4,  // 20: strake.files.v1.FileSystems.ListFileSystems:output_type -> strake.files.v1.ListFileSystemsReply
+	6,  // 21: strake.files.v1.FileSystems.RemoveFileSystem:output_type -> strake.files.v1.RemoveFileSystemReply
+	8,  // 22: strake.files.v1.FileSystems.UpgradeFileSystem:output_type -> strake.files.v1.UpgradeFileSystemReply
+	10, // 23: strake.files.v1.FileSystems.SetQuotas:output_type -> strake.files.v1.SetQuotasReply
+	12, // 24: strake.files.v1.FileSystems.ListQuotas:output_type -> strake.files.v1.ListQuotasReply
+	14, // 25: strake.files.v1.FileSystems.Overdraw:output_type -> strake.files.v1.OverdrawReply
+	17, // 26: strake.files.v1.FileSystems.ReportFileSystem:output_type -> strake.files.v1.ReportFileSystemReply
+	20, // 27: strake.files.v1.FileSystems.SetDataVolume:output_type -> strake.files.v1.SetDataVolumeReply
+	19, // [19:28] is the sub-list for method output_type
+	10, // [10:19] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_filesystems_proto_init() }
@@ -1635,7 +1743,7 @@ func file_filesystems_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_filesystems_proto_rawDesc), len(file_filesystems_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ const (
 	FileSystems_UpgradeFileSystem_FullMethodName = "/strake.files.v1.FileSystems/UpgradeFileSystem"
 	FileSystems_SetQuotas_FullMethodName         = "/strake.files.v1.FileSystems/SetQuotas"
 	FileSystems_ListQuotas_FullMethodName        = "/strake.files.v1.FileSystems/ListQuotas"
+	FileSystems_Overdraw_FullMethodName          = "/strake.files.v1.FileSystems/Overdraw"
 	FileSystems_ReportFileSystem_FullMethodName  = "/strake.files.v1.FileSystems/ReportFileSystem"
 	FileSystems_SetDataVolume_FullMethodName     = "/strake.files.v1.FileSystems/SetDataVolume"
 )
@@ -44,6 +45,9 @@ type FileSystemsClient interface {
 	// SetQuotas fails until the cell is finalized for release 0.6.0.
 	SetQuotas(ctx context.Context, in *SetQuotasRequest, opts ...grpc.CallOption) (*SetQuotasReply, error)
 	ListQuotas(ctx context.Context, in *ListQuotasRequest, opts ...grpc.CallOption) (*ListQuotasReply, error)
+	// Overdraw is for a node that was refused space for data which it has accepted. It lets a data volume use the margin
+	// for files.OverdraftTime. Leaders before release 0.7.0 refuse it.
+	Overdraw(ctx context.Context, in *OverdrawRequest, opts ...grpc.CallOption) (*OverdrawReply, error)
 	// ReportFileSystem is for a name server. It succeeds only while that holds the index volume's lease.
 	ReportFileSystem(ctx context.Context, in *ReportFileSystemRequest, opts ...grpc.CallOption) (*ReportFileSystemReply, error)
 	// SetDataVolume is for a name server. It creates or purges a data volume, unless that is done already.
@@ -118,6 +122,16 @@ func (c *fileSystemsClient) ListQuotas(ctx context.Context, in *ListQuotasReques
 	return out, nil
 }
 
+func (c *fileSystemsClient) Overdraw(ctx context.Context, in *OverdrawRequest, opts ...grpc.CallOption) (*OverdrawReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(OverdrawReply)
+	err := c.cc.Invoke(ctx, FileSystems_Overdraw_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *fileSystemsClient) ReportFileSystem(ctx context.Context, in *ReportFileSystemRequest, opts ...grpc.CallOption) (*ReportFileSystemReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReportFileSystemReply)
@@ -151,6 +165,9 @@ type FileSystemsServer interface {
 	// SetQuotas fails until the cell is finalized for release 0.6.0.
 	SetQuotas(context.Context, *SetQuotasRequest) (*SetQuotasReply, error)
 	ListQuotas(context.Context, *ListQuotasRequest) (*ListQuotasReply, error)
+	// Overdraw is for a node that was refused space for data which it has accepted. It lets a data volume use the margin
+	// for files.OverdraftTime. Leaders before release 0.7.0 refuse it.
+	Overdraw(context.Context, *OverdrawRequest) (*OverdrawReply, error)
 	// ReportFileSystem is for a name server. It succeeds only while that holds the index volume's lease.
 	ReportFileSystem(context.Context, *ReportFileSystemRequest) (*ReportFileSystemReply, error)
 	// SetDataVolume is for a name server. It creates or purges a data volume, unless that is done already.
@@ -182,6 +199,9 @@ func (UnimplementedFileSystemsServer) SetQuotas(context.Context, *SetQuotasReque
 }
 func (UnimplementedFileSystemsServer) ListQuotas(context.Context, *ListQuotasRequest) (*ListQuotasReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListQuotas not implemented")
+}
+func (UnimplementedFileSystemsServer) Overdraw(context.Context, *OverdrawRequest) (*OverdrawReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Overdraw not implemented")
 }
 func (UnimplementedFileSystemsServer) ReportFileSystem(context.Context, *ReportFileSystemRequest) (*ReportFileSystemReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportFileSystem not implemented")
@@ -318,6 +338,24 @@ func _FileSystems_ListQuotas_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _FileSystems_Overdraw_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(OverdrawRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FileSystemsServer).Overdraw(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: FileSystems_Overdraw_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FileSystemsServer).Overdraw(ctx, req.(*OverdrawRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _FileSystems_ReportFileSystem_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReportFileSystemRequest)
 	if err := dec(in); err != nil {
@@ -384,6 +422,10 @@ var FileSystems_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListQuotas",
 			Handler:    _FileSystems_ListQuotas_Handler,
+		},
+		{
+			MethodName: "Overdraw",
+			Handler:    _FileSystems_Overdraw_Handler,
 		},
 		{
 			MethodName: "ReportFileSystem",

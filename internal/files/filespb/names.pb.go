@@ -868,7 +868,7 @@ type Reply struct {
 	// If not 0, the directories in replies with this number stay as they are for files.DirectoryLease. It never falls.
 	DirectoryLease uint64            `protobuf:"varint,7,opt,name=directory_lease,json=directoryLease,proto3" json:"directory_lease,omitempty"`
 	HasQuotas      bool              `protobuf:"varint,8,opt,name=has_quotas,json=hasQuotas,proto3" json:"has_quotas,omitempty"`
-	OwnGrowth      uint64            `protobuf:"varint,9,opt,name=own_growth,json=ownGrowth,proto3" json:"own_growth,omitempty"` // the part of used that this session has reported as the growth of removed files
+	OwnGrowth      uint64            `protobuf:"varint,9,opt,name=own_growth,json=ownGrowth,proto3" json:"own_growth,omitempty"` // the part of used that this session has reported as the growth of its open files
 	Attr           *Attr             `protobuf:"bytes,10,opt,name=attr,proto3" json:"attr,omitempty"`
 	HasExtents     bool              `protobuf:"varint,11,opt,name=has_extents,json=hasExtents,proto3" json:"has_extents,omitempty"` // extents is the whole file
 	Extents        []*Extent         `protobuf:"bytes,12,rep,name=extents,proto3" json:"extents,omitempty"`
@@ -891,9 +891,13 @@ type Reply struct {
 	OverQuota      bool              `protobuf:"varint,29,opt,name=over_quota,json=overQuota,proto3" json:"over_quota,omitempty"` // with ENOSPC: a request without checks_quotas is refused for a quota
 	Balances       []*Balance        `protobuf:"bytes,30,rep,name=balances,proto3" json:"balances,omitempty"`
 	// These answer GetBalances.
-	Removed       uint64     `protobuf:"varint,31,opt,name=removed,proto3" json:"removed,omitempty"`   // the part of used in removed files that are still being written
-	Retained      uint64     `protobuf:"varint,32,opt,name=retained,proto3" json:"retained,omitempty"` // other blocks that are kept only for open files; they are not part of used
-	Changes       *Changes   `protobuf:"bytes,33,opt,name=changes,proto3" json:"changes,omitempty"`
+	Removed   uint64   `protobuf:"varint,31,opt,name=removed,proto3" json:"removed,omitempty"`   // the part of used in removed files that are still open
+	Retained  uint64   `protobuf:"varint,32,opt,name=retained,proto3" json:"retained,omitempty"` // other blocks that are kept only for open files; they are not part of used
+	Changes   *Changes `protobuf:"bytes,33,opt,name=changes,proto3" json:"changes,omitempty"`
+	Space     *Space   `protobuf:"bytes,34,opt,name=space,proto3" json:"space,omitempty"`                           // absent if a server runs a release before 0.7.0
+	IndexFull bool     `protobuf:"varint,35,opt,name=index_full,json=indexFull,proto3" json:"index_full,omitempty"` // the index takes no further extents
+	// After a Remove or a Rename, the file that has lost its last name. After a heartbeat, such files that the node has open.
+	Nameless      []uint64   `protobuf:"varint,36,rep,packed,name=nameless,proto3" json:"nameless,omitempty"`
 	Lease         *NameLease `protobuf:"bytes,40,opt,name=lease,proto3" json:"lease,omitempty"`
 	Recalled      *Term      `protobuf:"bytes,41,opt,name=recalled,proto3" json:"recalled,omitempty"` // answers a Watch: the node must drop this term
 	unknownFields protoimpl.UnknownFields
@@ -1157,6 +1161,27 @@ func (x *Reply) GetRetained() uint64 {
 func (x *Reply) GetChanges() *Changes {
 	if x != nil {
 		return x.Changes
+	}
+	return nil
+}
+
+func (x *Reply) GetSpace() *Space {
+	if x != nil {
+		return x.Space
+	}
+	return nil
+}
+
+func (x *Reply) GetIndexFull() bool {
+	if x != nil {
+		return x.IndexFull
+	}
+	return false
+}
+
+func (x *Reply) GetNameless() []uint64 {
+	if x != nil {
+		return x.Nameless
 	}
 	return nil
 }
@@ -1717,7 +1742,8 @@ type NameLease struct {
 	Term          *Term                  `protobuf:"bytes,1,opt,name=term,proto3" json:"term,omitempty"`
 	Nanoseconds   int64                  `protobuf:"varint,2,opt,name=nanoseconds,proto3" json:"nanoseconds,omitempty"`
 	Directories   []*Attr                `protobuf:"bytes,3,rep,name=directories,proto3" json:"directories,omitempty"`
-	Listing       bool                   `protobuf:"varint,4,opt,name=listing,proto3" json:"listing,omitempty"` // the reply's entries
+	Listing       bool                   `protobuf:"varint,4,opt,name=listing,proto3" json:"listing,omitempty"`                                // the reply's entries
+	ExactTimes    []uint64               `protobuf:"varint,5,rep,packed,name=exact_times,json=exactTimes,proto3" json:"exact_times,omitempty"` // the directories in the reply whose times are leased too
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1778,6 +1804,13 @@ func (x *NameLease) GetListing() bool {
 		return x.Listing
 	}
 	return false
+}
+
+func (x *NameLease) GetExactTimes() []uint64 {
+	if x != nil {
+		return x.ExactTimes
+	}
+	return nil
 }
 
 type LockHolder struct {
@@ -4056,8 +4089,7 @@ const file_names_proto_rawDesc = "" +
 	"\fget_balances\x18# \x01(\v2\x1c.strake.files.v1.GetBalancesH\x00R\vgetBalances\x12>\n" +
 	"\vget_changes\x18$ \x01(\v2\x1b.strake.files.v1.GetChangesH\x00R\n" +
 	"getChangesB\x04\n" +
-	"\x02op\"\xa8\n" +
-	"\n" +
+	"\x02op\"\x91\v\n" +
 	"\x05Reply\x12\x14\n" +
 	"\x05errno\x18\x01 \x01(\rR\x05errno\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\bR\aexpired\x12\x14\n" +
@@ -4096,7 +4128,11 @@ const file_names_proto_rawDesc = "" +
 	"\bbalances\x18\x1e \x03(\v2\x18.strake.files.v1.BalanceR\bbalances\x12\x18\n" +
 	"\aremoved\x18\x1f \x01(\x04R\aremoved\x12\x1a\n" +
 	"\bretained\x18  \x01(\x04R\bretained\x122\n" +
-	"\achanges\x18! \x01(\v2\x18.strake.files.v1.ChangesR\achanges\x120\n" +
+	"\achanges\x18! \x01(\v2\x18.strake.files.v1.ChangesR\achanges\x12,\n" +
+	"\x05space\x18\" \x01(\v2\x16.strake.files.v1.SpaceR\x05space\x12\x1d\n" +
+	"\n" +
+	"index_full\x18# \x01(\bR\tindexFull\x12\x1a\n" +
+	"\bnameless\x18$ \x03(\x04R\bnameless\x120\n" +
 	"\x05lease\x18( \x01(\v2\x1a.strake.files.v1.NameLeaseR\x05lease\x121\n" +
 	"\brecalled\x18) \x01(\v2\x15.strake.files.v1.TermR\brecalled\"\x9c\x02\n" +
 	"\x04Attr\x12\x14\n" +
@@ -4144,12 +4180,14 @@ const file_names_proto_rawDesc = "" +
 	"\tNameCache\x12/\n" +
 	"\adropped\x18\x01 \x01(\v2\x15.strake.files.v1.TermR\adropped\x12\x18\n" +
 	"\aentries\x18\x02 \x01(\rR\aentries\x12\x18\n" +
-	"\aguarded\x18\x03 \x03(\x04R\aguarded\"\xab\x01\n" +
+	"\aguarded\x18\x03 \x03(\x04R\aguarded\"\xcc\x01\n" +
 	"\tNameLease\x12)\n" +
 	"\x04term\x18\x01 \x01(\v2\x15.strake.files.v1.TermR\x04term\x12 \n" +
 	"\vnanoseconds\x18\x02 \x01(\x03R\vnanoseconds\x127\n" +
 	"\vdirectories\x18\x03 \x03(\v2\x15.strake.files.v1.AttrR\vdirectories\x12\x18\n" +
-	"\alisting\x18\x04 \x01(\bR\alisting\"\x8b\x01\n" +
+	"\alisting\x18\x04 \x01(\bR\alisting\x12\x1f\n" +
+	"\vexact_times\x18\x05 \x03(\x04R\n" +
+	"exactTimes\"\x8b\x01\n" +
 	"\n" +
 	"LockHolder\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
@@ -4398,7 +4436,8 @@ var file_names_proto_goTypes = []any{
 	(*ListNodes)(nil),              // 49: strake.files.v1.ListNodes
 	(*Node)(nil),                   // 50: strake.files.v1.Node
 	(*Balance)(nil),                // 51: strake.files.v1.Balance
-	(*Account)(nil),                // 52: strake.files.v1.Account
+	(*Space)(nil),                  // 52: strake.files.v1.Space
+	(*Account)(nil),                // 53: strake.files.v1.Account
 }
 var file_names_proto_depIdxs = []int32{
 	14, // 0: strake.files.v1.Request.cache:type_name -> strake.files.v1.NameCache
@@ -4442,42 +4481,43 @@ var file_names_proto_depIdxs = []int32{
 	29, // 38: strake.files.v1.Reply.xattrs:type_name -> strake.files.v1.Xattr
 	51, // 39: strake.files.v1.Reply.balances:type_name -> strake.files.v1.Balance
 	48, // 40: strake.files.v1.Reply.changes:type_name -> strake.files.v1.Changes
-	15, // 41: strake.files.v1.Reply.lease:type_name -> strake.files.v1.NameLease
-	13, // 42: strake.files.v1.Reply.recalled:type_name -> strake.files.v1.Term
-	8,  // 43: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
-	9,  // 44: strake.files.v1.Entry.extents:type_name -> strake.files.v1.Extent
-	13, // 45: strake.files.v1.NameCache.dropped:type_name -> strake.files.v1.Term
-	13, // 46: strake.files.v1.NameLease.term:type_name -> strake.files.v1.Term
-	8,  // 47: strake.files.v1.NameLease.directories:type_name -> strake.files.v1.Attr
-	10, // 48: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
-	10, // 49: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
-	29, // 50: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
-	9,  // 51: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
-	11, // 52: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
-	0,  // 53: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
-	28, // 54: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
-	28, // 55: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
-	36, // 56: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
-	1,  // 57: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
-	36, // 58: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
-	36, // 59: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
-	41, // 60: strake.files.v1.Reclaim.files:type_name -> strake.files.v1.LockedFile
-	36, // 61: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
-	36, // 62: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
-	45, // 63: strake.files.v1.ReportGrowth.files:type_name -> strake.files.v1.Growth
-	52, // 64: strake.files.v1.ReportGrowth.accounts:type_name -> strake.files.v1.Account
-	52, // 65: strake.files.v1.GetBalances.accounts:type_name -> strake.files.v1.Account
-	2,  // 66: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
-	4,  // 67: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
-	6,  // 68: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
-	3,  // 69: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
-	5,  // 70: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
-	7,  // 71: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
-	69, // [69:72] is the sub-list for method output_type
-	66, // [66:69] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	52, // 41: strake.files.v1.Reply.space:type_name -> strake.files.v1.Space
+	15, // 42: strake.files.v1.Reply.lease:type_name -> strake.files.v1.NameLease
+	13, // 43: strake.files.v1.Reply.recalled:type_name -> strake.files.v1.Term
+	8,  // 44: strake.files.v1.Entry.attr:type_name -> strake.files.v1.Attr
+	9,  // 45: strake.files.v1.Entry.extents:type_name -> strake.files.v1.Extent
+	13, // 46: strake.files.v1.NameCache.dropped:type_name -> strake.files.v1.Term
+	13, // 47: strake.files.v1.NameLease.term:type_name -> strake.files.v1.Term
+	8,  // 48: strake.files.v1.NameLease.directories:type_name -> strake.files.v1.Attr
+	10, // 49: strake.files.v1.NodeHeartbeat.abandoned:type_name -> strake.files.v1.Range
+	10, // 50: strake.files.v1.NodeHeartbeat.discarded:type_name -> strake.files.v1.Range
+	29, // 51: strake.files.v1.SetXattr.xattr:type_name -> strake.files.v1.Xattr
+	9,  // 52: strake.files.v1.Commit.extents:type_name -> strake.files.v1.Extent
+	11, // 53: strake.files.v1.Commit.positions:type_name -> strake.files.v1.VolumePosition
+	0,  // 54: strake.files.v1.Commit.stage:type_name -> strake.files.v1.Commit.Stage
+	28, // 55: strake.files.v1.Commit.deferred:type_name -> strake.files.v1.SetAttr
+	28, // 56: strake.files.v1.Commit.former:type_name -> strake.files.v1.SetAttr
+	36, // 57: strake.files.v1.AwaitLock.lock:type_name -> strake.files.v1.Lock
+	1,  // 58: strake.files.v1.AwaitLock.mode:type_name -> strake.files.v1.AwaitLock.Mode
+	36, // 59: strake.files.v1.SetLocks.locks:type_name -> strake.files.v1.Lock
+	36, // 60: strake.files.v1.SetLocks.added:type_name -> strake.files.v1.Lock
+	41, // 61: strake.files.v1.Reclaim.files:type_name -> strake.files.v1.LockedFile
+	36, // 62: strake.files.v1.LockedFile.holders:type_name -> strake.files.v1.Lock
+	36, // 63: strake.files.v1.LockedFile.waiters:type_name -> strake.files.v1.Lock
+	45, // 64: strake.files.v1.ReportGrowth.files:type_name -> strake.files.v1.Growth
+	53, // 65: strake.files.v1.ReportGrowth.accounts:type_name -> strake.files.v1.Account
+	53, // 66: strake.files.v1.GetBalances.accounts:type_name -> strake.files.v1.Account
+	2,  // 67: strake.files.v1.NameServers.StartNameServer:input_type -> strake.files.v1.StartNameServerRequest
+	4,  // 68: strake.files.v1.NameServers.StopNameServer:input_type -> strake.files.v1.StopNameServerRequest
+	6,  // 69: strake.files.v1.NameServers.Call:input_type -> strake.files.v1.Request
+	3,  // 70: strake.files.v1.NameServers.StartNameServer:output_type -> strake.files.v1.StartNameServerReply
+	5,  // 71: strake.files.v1.NameServers.StopNameServer:output_type -> strake.files.v1.StopNameServerReply
+	7,  // 72: strake.files.v1.NameServers.Call:output_type -> strake.files.v1.Reply
+	70, // [70:73] is the sub-list for method output_type
+	67, // [67:70] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_names_proto_init() }

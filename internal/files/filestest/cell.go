@@ -152,6 +152,10 @@ func (l leader) ReportFileSystem(_ context.Context, r *filespb.ReportFileSystemR
 	return &filespb.ReportFileSystemReply{SizeBytes: c.bytes, Format: files.FormatVersion}, nil
 }
 
+func (leader) Overdraw(context.Context, *filespb.OverdrawRequest, ...grpc.CallOption) (*filespb.OverdrawReply, error) {
+	return &filespb.OverdrawReply{}, nil
+}
+
 func (l leader) SetDataVolume(_ context.Context, r *filespb.SetDataVolumeRequest, _ ...grpc.CallOption) (*filespb.SetDataVolumeReply, error) {
 	c := l.cell
 	c.mu.Lock()

@@ -131,7 +131,7 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 			}
 		}
 		if err == nil && (setsAttributes || !resize) {
-			a, err = f.fs.SetAttr(ctx, r)
+			a, err = f.setAttrAs(ctx, in.Caller.Uid, r)
 		}
 		if err == syscall.ESTALE { // answer as if the change had come just before the removal
 			_, last := f.inodes.last(f.ids.Inode(in.NodeId))
@@ -144,6 +144,22 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 		}
 		return err
 	})
+}
+
+// setAttrAs sets attributes for a user. Only root may give a file to a group that has no room for it.
+func (f *fileSystem) setAttrAs(ctx context.Context, uid uint32, r *filespb.SetAttr) (node.Attr, error) {
+	_, last := f.inodes.last(files.Inode(r.Inode))
+	if r.Gid == nil || *r.Gid == last.GID || uid == 0 || !f.fs.LastUsage().HasQuotas {
+		return f.fs.SetAttr(ctx, r)
+	}
+	if err := f.regrouping.Acquire(ctx); err != nil {
+		return node.Attr{}, err
+	}
+	defer f.regrouping.Release()
+	if err := f.fs.CheckGroup(ctx, files.Inode(r.Inode), *r.Gid); err != nil {
+		return node.Attr{}, err
+	}
+	return f.fs.SetAttr(ctx, r)
 }
 
 // addUnprivileged makes a request also clear the set-user-ID and set-group-ID bits, and reports whether

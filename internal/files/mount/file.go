@@ -100,7 +100,7 @@ func (f *fileSystem) flushContent(in *fuse.FlushIn) fuse.Status {
 	}
 	return f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) error {
 		defer f.recordFile(h.inode)
-		return f.flushedLog(h, in.Pid, h.Flush(ctx))
+		return h.Flush(ctx)
 	})
 }
 
@@ -115,10 +115,7 @@ func (f *fileSystem) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 // only the node's log reports a loss.
 func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 	h := f.handle(in.Fh)
-	if h == nil { // An earlier process has closed the handle, and crashed before its reply.
-		return
-	}
-	if kept := f.keepLog(h); !kept {
+	if h != nil && !h.kept { // Otherwise an earlier process has served this request, and crashed before its reply.
 		f.releaseNumber(in.Fh)
 	}
 }

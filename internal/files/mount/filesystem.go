@@ -71,6 +71,7 @@ type fileSystem struct {
 	lastLookups   reopen.LastLookups[entryName]
 	writeBackRoom *semaphore.Weighted // in bytes
 	expirations   *task.Semaphore     // counts the tasks that make the kernel drop names
+	regrouping    *task.Semaphore     // held from the check of a group's quota until the group has the file
 	mountCtx      context.Context     // ends with the mount
 	end           context.CancelFunc
 	background    *background.Work
@@ -115,6 +116,7 @@ func newFileSystem(fs *node.FS, o Options, h Host) *fileSystem {
 		rt:            h.RT,
 		requests:      h.Requests,
 		expirations:   task.NewSemaphore(h.RT, expirationsAtOnce),
+		regrouping:    task.NewSemaphore(h.RT, 1),
 		background:    background.New(h.RT),
 		waits:         kernelwait.New(h.RT, o.Logger),
 		programOf:     h.ProgramOf,
@@ -150,7 +152,7 @@ func (f *fileSystem) connect(k Kernel) {
 	f.policy.UnlocksEarly = k.Minor() >= unlocksEarlySince
 	f.policy.MapsDirect = k.Offers(fuse.CAP_DIRECT_IO_ALLOW_MMAP)
 	f.refreshWrittenFiles()
-	f.watchKeptLogs()
+	f.closeKeptLogs()
 	f.followChanges()
 	if f.records != nil {
 		// A suspended mount sends no heartbeats, so it must not have to wait for this task to end.

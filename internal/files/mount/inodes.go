@@ -38,7 +38,6 @@ type inodes struct {
 	mu       sync.Mutex // guards the maps, their inodes, and the changing fields of all handles
 	byNumber map[files.Inode]*inode
 	byName   map[entryName]*inode // has the last name of each inode, and all names that the kernel may cache
-	keptLogs int                  // counts the inodes that have a keptLog
 	notices
 }
 
@@ -68,7 +67,6 @@ type inode struct {
 
 	handles []*handle
 	writers []*handle // the handles that can write
-	keptLog *handle   // a writer that stays open although the kernel has released it, or nil
 	// applying is held while a write or a write-back goes into the node and into cache. It is created by
 	// the first open for writing.
 	applying *task.Semaphore

@@ -35,9 +35,7 @@ type handle struct {
 	// The rest is guarded by inodes.mu.
 	opening   bool // no request has come with the handle yet
 	lossNoted bool // the inode has counted the loss of the handle's writes as a change
-	// unreported says that a close has left appended data uncommitted, without reporting an error: see
-	// keptlogs.go.
-	unreported bool
+	kept      bool // the kernel has released it: see keptlogs.go
 	// recorded is its crash-recovery record in the ledger (records.go). It is nil until the open has
 	// succeeded, and after the close.
 	recorded *record.Handle

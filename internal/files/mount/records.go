@@ -27,7 +27,7 @@ const recordInterval = time.Second
 
 func recordOf(h *handle) *record.Handle {
 	return &record.Handle{Number: h.number, Inode: h.inode.attr.Inode, Dir: h.name.dir, Name: []byte(h.name.name), Opener: h.opener, Flags: h.flags,
-		Direct: h.direct, SharedMemory: h.sharedMemory.Load(), Owners: h.Owners(), Unreported: h.unreported, Kept: h.inode.keptLog == h}
+		Direct: h.direct, SharedMemory: h.sharedMemory.Load(), Owners: h.Owners(), Kept: h.kept}
 }
 
 func labelOf(r *record.Handle) node.Label { return node.Label{Number: r.Number, Name: string(r.Name)} }
@@ -297,15 +297,12 @@ func (f *fileSystem) adoptOrphan(key string, r *record.Handle) (*node.Handle, er
 // restoreHandle registers a handle of an earlier process, before the first request.
 func (f *fileSystem) restoreHandle(r *record.Handle, opened *node.Handle, in *inode) *handle {
 	h := &handle{Handle: opened, number: r.Number, opener: r.Opener, name: entryName{r.Dir, string(r.Name)}, flags: r.Flags, inode: in,
-		direct: r.Direct, unreported: r.Unreported, recorded: r}
+		direct: r.Direct, kept: r.Kept, recorded: r}
 	h.sharedMemory.Store(r.SharedMemory)
 	h.SetLabel(labelOf(r))
 	h.SetPrograms(func(l locks.Lock) node.Program { return f.holderOf(h, l) })
 	f.handles[h.number] = h
 	f.inodes.add(h)
-	if r.Kept {
-		f.inodes.keep(h)
-	}
 	if h.Writable() {
 		in.recorded = &node.Exposure{Version: math.MaxUint64} // No real exposure has this value, so the next one is recorded.
 	}

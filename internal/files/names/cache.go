@@ -182,6 +182,6 @@ func (v *View) EmptyDirectories(first string, since int64) (list []*filespb.Remo
 func (s *State) EvictDirectories(list []*filespb.Remove, now int64) {
 	s.now = now
 	for _, r := range list {
-		_ = s.transact(func() syscall.Errno { return s.remove(r) }) // A directory that is no longer empty stays.
+		_ = s.transact(func() syscall.Errno { return s.remove(r, &filespb.Reply{}) }) // A directory that is no longer empty stays.
 	}
 }

@@ -53,23 +53,24 @@ func (s *State) commit(session files.Session, r *filespb.Commit, reply *filespb.
 	return errno
 }
 
-// enforceLimits refuses a commit that has grown a file past a limit. A commit that frees space always
-// succeeds, so that a full file system can be emptied. A cache makes room instead.
+// enforceLimits refuses a commit that has grown a file or the index past a margin. A commit that frees space always
+// succeeds, so that a full file system can be emptied. A cache makes room instead. The file system's size and the quotas
+// refuse no commit, because the node has accepted its writes.
 func (s *State) enforceLimits(before, after *inode) syscall.Errno {
-	if after.extents > files.MaxExtents {
+	grows := after.extents > before.extents
+	switch {
+	case grows && after.extents > withMargin(files.MaxExtents):
 		return syscall.EFBIG
-	}
-	if s.Cache {
+	case s.Cache:
 		s.evictToSize()
-		return 0
-	}
-	overSize := after.blocks > before.blocks && s.used > s.Bytes/files.BlockSize
-	overIndex := after.extents > before.extents && s.tree.Bytes() >= files.MaxIndexBytes
-	if overSize || overIndex {
+	case grows && uint64(s.tree.Bytes()) >= withMargin(files.MaxIndexBytes):
 		return syscall.ENOSPC
 	}
 	return 0
 }
+
+// withMargin adds the margin for accepted writes to a limit at which nodes refuse new ones.
+func withMargin(limit uint64) uint64 { return limit + limit/16 }
 
 // addAll claims a commit's extents, and maps them. The caller stores the inode.
 func (s *State) addAll(session files.Session, in *inode, r *filespb.Commit) syscall.Errno {

@@ -36,8 +36,11 @@ func (v *View) mayBeWithin(dir, other files.Inode) bool {
 	return reached == other || steps == maxWalk
 }
 
-// full reports whether the index has no room for another name or extent.
-func (v *View) full() bool { return v.names >= files.MaxNames || v.tree.Bytes() >= files.MaxIndexBytes }
+// full reports whether the index has no room for another name.
+func (v *View) full() bool { return v.names >= files.MaxNames || v.IndexFull() }
+
+// IndexFull reports whether the index has reached its largest size.
+func (v *View) IndexFull() bool { return v.tree.Bytes() >= files.MaxIndexBytes }
 
 // touch records that the entries of a directory have changed.
 func (s *State) touch(dir files.Inode) {
@@ -86,7 +89,7 @@ func (s *State) create(session files.Session, r *filespb.Create, reply *filespb.
 	if dir.mode&syscall.S_ISGID != 0 {
 		in.gid = dir.gid
 	}
-	if !s.mayName(&in) || in.is(syscall.S_IFREG) && !s.mayLock(&in) {
+	if !s.Books.HasRoom(in.owners(), uint64(len(r.Target)), 1) || in.is(syscall.S_IFREG) && !s.mayLock(&in) {
 		return syscall.EDQUOT
 	}
 	if errno := s.initialize(session, &in, &dir, r.Target); errno != 0 {
@@ -101,7 +104,7 @@ func (s *State) create(session files.Session, r *filespb.Create, reply *filespb.
 
 // makeRoomForName reports whether the index can take another name. A cache evicts files for it.
 func (s *State) makeRoomForName() bool {
-	if s.NoRoom {
+	if s.NoRoom || s.overSize() {
 		return false
 	}
 	return !s.full() || s.Cache && s.evict(s.used)
@@ -147,9 +150,9 @@ func (s *State) addLink(r *filespb.Link, reply *filespb.Reply) syscall.Errno {
 		return syscall.EPERM
 	case in.extraLinks+1 >= files.MaxLinks:
 		return syscall.EMLINK
-	case s.full() || s.NoRoom:
+	case s.full() || s.NoRoom || s.overSize():
 		return syscall.ENOSPC
-	case !s.mayName(&in):
+	case !s.Books.HasRoom(in.owners(), 0, 1):
 		return syscall.EDQUOT
 	}
 	s.names++
@@ -175,7 +178,7 @@ func (v *View) removable(in *inode, asDirectory bool) syscall.Errno {
 	return 0
 }
 
-func (s *State) remove(r *filespb.Remove) syscall.Errno {
+func (s *State) remove(r *filespb.Remove, reply *filespb.Reply) syscall.Errno {
 	name := string(r.GetName())
 	dir, in, errno := s.child(files.Inode(r.GetDir()), name)
 	if errno != 0 {
@@ -187,8 +190,16 @@ func (s *State) remove(r *filespb.Remove) syscall.Errno {
 	if errno := s.removable(&in, r.Directory); errno != 0 {
 		return errno
 	}
+	noteLastName(&in, reply)
 	s.unlink(dir.number, name, &in)
 	return 0
+}
+
+// noteLastName adds a file that is about to lose a name to the reply, if it has no other.
+func noteLastName(in *inode, reply *filespb.Reply) {
+	if in.is(syscall.S_IFREG) && in.extraLinks == 0 {
+		reply.Nameless = []uint64{uint64(in.number)}
+	}
 }
 
 // unlink removes a name. If it was the last name, it also removes the inode.
@@ -223,7 +234,7 @@ func (s *State) deleteInode(in *inode) {
 	}
 }
 
-func (s *State) rename(session files.Session, r *filespb.Rename) syscall.Errno {
+func (s *State) rename(session files.Session, r *filespb.Rename, reply *filespb.Reply) syscall.Errno {
 	dir, name := files.Inode(r.GetDir()), string(r.GetName())
 	toDir, toName := files.Inode(r.GetToDir()), string(r.GetToName())
 	_, in, errno := s.child(dir, name)
@@ -250,6 +261,7 @@ func (s *State) rename(session files.Session, r *filespb.Rename) syscall.Errno {
 		if errno := s.removable(&replaced, in.is(syscall.S_IFDIR)); errno != 0 {
 			return errno
 		}
+		noteLastName(&replaced, reply)
 		s.unlink(toDir, toName, &replaced)
 	}
 	// A rename after a close says that the file is complete. The kernel may send the release later.

@@ -2,6 +2,7 @@ package names
 
 import (
 	"strings"
+	"syscall"
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
@@ -11,8 +12,8 @@ import (
 
 // share is what an inode adds to the accounts of its owners.
 type share struct {
-	owners        quota.Owners
-	blocks, names int64
+	owners       quota.Owners
+	bytes, names int64
 }
 
 func (in *inode) owners() quota.Owners { return quota.OwnersOf(in.uid, in.gid) }
@@ -25,7 +26,15 @@ func shareOf(row kv.Entry) share {
 	if in.number == files.RootInode { // It has no name.
 		return share{}
 	}
-	return share{in.owners(), int64(in.blocks), int64(in.extraLinks) + 1}
+	return share{in.owners(), int64(in.chargedBytes()), int64(in.extraLinks) + 1}
+}
+
+// chargedBytes returns the space of an inode's blocks, its extended attributes and its target.
+func (in *inode) chargedBytes() uint64 {
+	if in.is(syscall.S_IFLNK) {
+		return in.size + in.xattrBytes
+	}
+	return in.blocks*files.BlockSize + in.xattrBytes
 }
 
 // countFiles returns the quota counters of a state that was loaded.
@@ -35,13 +44,13 @@ func (v *View) countFiles() *quota.Books {
 	for key, value := range v.tree.From(inodes, "") {
 		next := shareOf(kv.Entry{Key: key, Value: value})
 		if next.owners != run.owners {
-			books.Charge(run.owners, run.blocks, run.names)
+			books.Charge(run.owners, run.bytes, run.names)
 			run = share{owners: next.owners}
 		}
-		run.blocks += next.blocks
+		run.bytes += next.bytes
 		run.names += next.names
 	}
-	books.Charge(run.owners, run.blocks, run.names)
+	books.Charge(run.owners, run.bytes, run.names)
 	return books
 }
 
@@ -49,22 +58,20 @@ func (v *View) countFiles() *quota.Books {
 func (s *State) store(e kv.Entry) (undo kv.Entry) {
 	undo = s.tree.Apply(e)
 	if before, after := shareOf(undo), shareOf(e); before != after {
-		s.Books.Charge(before.owners, -before.blocks, -before.names)
-		s.Books.Charge(after.owners, after.blocks, after.names)
+		s.Books.Charge(before.owners, -before.bytes, -before.names)
+		s.Books.Charge(after.owners, after.bytes, after.names)
 	}
 	return undo
 }
 
-// mayName reports whether the quotas allow another name for an inode.
-func (s *State) mayName(in *inode) bool {
-	_, forName := s.Books.HasRoom(in.owners())
-	return forName
+// overSize reports whether the files take more than the file system's size. A cache evicts files instead.
+func (s *State) overSize() bool {
+	return !s.Cache && s.used+s.Books.Reported() > s.Bytes/files.BlockSize
 }
 
 // mayLock reports whether the quotas allow the requesting node to take a file's write lock.
 func (s *State) mayLock(in *inode) bool {
-	forBlock, _ := s.Books.HasRoom(in.owners())
-	return forBlock || s.checksQuotas
+	return s.checksQuotas || s.Books.HasRoom(in.owners(), files.BlockSize, 0)
 }
 
 // ReportGrowth records an open session's report of its uncommitted blocks.
@@ -75,9 +82,9 @@ func (s *State) ReportGrowth(session files.Session, r *filespb.ReportGrowth) {
 		owners, added := quota.OwnersOf(g.Uid, g.Gid), int64(min(g.Added, blocks))
 		switch in, errno := s.inode(files.Inode(g.Inode)); {
 		case errno != 0:
-			open[files.Inode(g.Inode)] = quota.Uncommitted{Owners: owners, Blocks: int64(blocks), Removed: true, Added: added}
+			open[files.Inode(g.Inode)] = quota.Uncommitted{Owners: owners, Added: added, Removed: true, Committed: int64(blocks) - added}
 		case in.version <= files.Clock(g.Version): // Otherwise a commit has overtaken the report.
-			open[in.number] = quota.Uncommitted{Owners: owners, Blocks: added}
+			open[in.number] = quota.Uncommitted{Owners: owners, Added: added}
 		}
 	}
 	s.Books.Report(session, r.Number, open)
@@ -91,4 +98,19 @@ func (v *View) Retained(h *Holders, except map[files.Inode]bool) (blocks uint64)
 		}
 	}
 	return blocks
+}
+
+// Nameless returns the removed files whose blocks are kept because a node has them open.
+func (v *View) Nameless(h *Holders) map[files.Inode]bool {
+	nameless := map[files.Inode]bool{}
+	for key, value := range v.tree.From(garbage, "") {
+		_, file := garbageOf(key, value)
+		if len(h.Open[file]) == 0 || nameless[file] {
+			continue
+		}
+		if _, errno := v.inode(file); errno != 0 {
+			nameless[file] = true
+		}
+	}
+	return nameless
 }

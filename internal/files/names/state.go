@@ -227,9 +227,9 @@ func (s *State) dispatch(r *filespb.Request, reply *filespb.Reply) syscall.Errno
 		return s.setXattr(op.SetXattr, reply)
 	case *filespb.Request_Remove:
 		s.evictUnlisted(session, op.Remove)
-		return s.remove(op.Remove)
+		return s.remove(op.Remove, reply)
 	case *filespb.Request_Rename:
-		return s.rename(session, op.Rename)
+		return s.rename(session, op.Rename, reply)
 	case *filespb.Request_SetAttr:
 		return s.setAttr(op.SetAttr, reply)
 	case *filespb.Request_Commit:

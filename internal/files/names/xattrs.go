@@ -51,6 +51,7 @@ func (s *State) setXattr(r *filespb.SetXattr, reply *filespb.Reply) syscall.Errn
 	case !exists && (r.MustExist || r.Remove):
 		return syscall.ENODATA
 	}
+	before := in.xattrBytes
 	if exists {
 		in.xattrBytes -= xattrSize(name, old)
 	}
@@ -58,8 +59,11 @@ func (s *State) setXattr(r *filespb.SetXattr, reply *filespb.Reply) syscall.Errn
 		s.delete(key)
 	} else {
 		in.xattrBytes += xattrSize(name, value)
-		if in.xattrBytes > files.MaxXattrBytes || s.tree.Bytes() >= files.MaxIndexBytes || s.NoRoom {
+		if in.xattrBytes > files.MaxXattrBytes || s.IndexFull() || s.NoRoom {
 			return syscall.ENOSPC
+		}
+		if in.xattrBytes > before && !s.Books.HasRoom(in.owners(), in.xattrBytes-before, 0) {
+			return syscall.EDQUOT
 		}
 		s.put(key, value)
 	}

@@ -40,6 +40,7 @@ func (fs *FS) listNeeds(beat *filespb.NodeHeartbeat) {
 // heartbeatArrived handles the reply to a heartbeat. The caller holds mu.
 func (fs *FS) heartbeatArrived(beat *filespb.NodeHeartbeat, reply *filespb.Reply) {
 	fs.volumes.Reported(beat)
+	fs.open.NoteNameless(reply.Nameless)
 	if len(reply.Ranges) > 0 {
 		fs.volumes.StartDiscarding(fs.tasks.Context(), reply.Ranges, fs.wake)
 	}

@@ -100,7 +100,18 @@ func (fs *FS) create(ctx context.Context, r *filespb.Request) (Attr, error) {
 // Remove removes an empty directory if directory is set, and otherwise a name of any other kind.
 func (fs *FS) Remove(ctx context.Context, dir files.Inode, name string, directory bool) error {
 	r := &filespb.Remove{Dir: uint64(dir), Name: []byte(name), Directory: directory}
-	_, err := fs.conn.Call(ctx, &filespb.Request{Op: &filespb.Request_Remove{Remove: r}}, nil)
+	return fs.unlink(ctx, &filespb.Request{Op: &filespb.Request_Remove{Remove: r}})
+}
+
+// unlink makes a request that may take a file's last name. If the node has that file open, its blocks go on counting.
+func (fs *FS) unlink(ctx context.Context, r *filespb.Request) error {
+	reply, err := fs.conn.Call(ctx, r, nil)
+	fs.mu.Lock()
+	isOpen := fs.open.NoteNameless(reply.GetNameless())
+	fs.mu.Unlock()
+	if isOpen {
+		_ = fs.open.ReportGrowth(ctx) // It is repeated after the next heartbeat.
+	}
 	return err
 }
 
@@ -128,8 +139,7 @@ func (fs *FS) Rename(ctx context.Context, dir files.Inode, name string, toDir fi
 		return err
 	}
 	r := &filespb.Rename{Dir: uint64(dir), Name: []byte(name), ToDir: uint64(toDir), ToName: []byte(toName), NoReplace: noReplace}
-	_, err := fs.conn.Call(ctx, &filespb.Request{Op: &filespb.Request_Rename{Rename: r}}, nil)
-	return err
+	return fs.unlink(ctx, &filespb.Request{Op: &filespb.Request_Rename{Rename: r}})
 }
 
 // Top returns the attributes of the top directory, as Lookup does for others.

@@ -25,18 +25,24 @@ type room struct {
 	renewedAt time.Time
 }
 
-// Take uses blocks of both owners, or reports false and uses none.
-func (l *Allowance) Take(o Owners, blocks int64, now time.Time) bool {
+// Has reports whether both owners are known to have room for some blocks.
+func (l *Allowance) Has(o Owners, blocks int64, now time.Time) bool {
 	for _, a := range o {
 		if r := l.rooms[a]; r == nil || r.blocks < blocks || now.Sub(r.renewedAt) > AllowanceAge {
 			return false
 		}
 	}
-	for _, a := range o {
-		l.rooms[a].blocks -= blocks
-		l.rooms[a].taken += blocks
-	}
 	return true
+}
+
+// Take uses blocks of both owners, even if they have no room.
+func (l *Allowance) Take(o Owners, blocks int64) {
+	for _, a := range o {
+		if r := l.rooms[a]; r != nil {
+			r.blocks -= blocks
+			r.taken += blocks
+		}
+	}
 }
 
 // BeginReport returns the accounts to ask for, which are the wanted ones and those in use. It forgets
@@ -65,7 +71,7 @@ func (l *Allowance) Renew(balances []*filespb.Balance, now time.Time) {
 	for _, b := range balances {
 		a, limit := AccountOf(b.Account), cmp.Or(b.LimitBytes, math.MaxUint64)
 		r := cmp.Or(l.rooms[a], &room{})
-		r.blocks, r.renewedAt = int64(limit/files.BlockSize)-int64(b.UsedBytes/files.BlockSize)-r.taken, now
+		r.blocks, r.renewedAt = int64(limit/files.BlockSize)-int64(files.Blocks(b.UsedBytes))-r.taken, now
 		l.rooms[a] = r
 	}
 }

@@ -13,29 +13,43 @@ type Books struct {
 	quotas  map[Account]*filespb.Quota
 	used    map[Account]usage
 	reports map[files.Session]*report
-	removed int64 // the blocks of all removed files in the reports
+	// nameless has the committed blocks of the removed files in the reports. They count once, however many nodes
+	// have the file open.
+	nameless map[files.Inode]*namelessFile
+	total    usage // of all reports
 }
 
-type usage struct{ blocks, removed, names int64 }
+// usage is in bytes, apart from the names. removed is a part of bytes.
+type usage struct{ bytes, removed, names int64 }
+
+func (u usage) plus(more usage) usage {
+	return usage{u.bytes + more.bytes, u.removed + more.removed, u.names + more.names}
+}
+
+type namelessFile struct {
+	owners  Owners
+	blocks  int64
+	reports int64
+}
 
 // Uncommitted is the space of an open file that the index does not show.
 type Uncommitted struct {
 	Owners Owners
-	Blocks int64
-	// Removed says that the file has no name. Added is then the part of Blocks that was never committed.
-	Removed bool
-	Added   int64
+	Added  int64 // the blocks that were never committed
+	// Removed says that the file has no name. Committed is then the rest of its blocks.
+	Removed   bool
+	Committed int64
 }
 
 type report struct {
 	number uint64
 	files  map[files.Inode]Uncommitted
-	added  int64 // the sum over its removed files
+	added  int64 // the sum over its files
 }
 
 // NewBooks returns the Books of an empty file system without quotas.
 func NewBooks() *Books {
-	return &Books{used: map[Account]usage{}, reports: map[files.Session]*report{}}
+	return &Books{used: map[Account]usage{}, reports: map[files.Session]*report{}, nameless: map[files.Inode]*namelessFile{}}
 }
 
 // SetQuotas replaces all quotas.
@@ -49,20 +63,19 @@ func (b *Books) SetQuotas(list []*filespb.Quota) {
 // HasQuotas reports whether any quota is set.
 func (b *Books) HasQuotas() bool { return len(b.quotas) > 0 }
 
-// Charge adds blocks and names in the index to their owners' usage. Negative values subtract.
-func (b *Books) Charge(o Owners, blocks, names int64) { b.add(o, usage{blocks: blocks, names: names}) }
+// Charge adds bytes and names in the index to their owners' usage. Negative values subtract.
+func (b *Books) Charge(o Owners, bytes, names int64) { b.add(o, usage{bytes: bytes, names: names}) }
 
 // AddUsage copies the usage from balances that another Books has produced.
 func (b *Books) AddUsage(list []*filespb.Balance) {
 	for _, m := range list {
-		b.used[AccountOf(m.Account)] = usage{int64(m.UsedBytes / files.BlockSize), int64(m.RemovedBytes / files.BlockSize), int64(m.Names)}
+		b.used[AccountOf(m.Account)] = usage{int64(m.UsedBytes), int64(m.RemovedBytes), int64(m.Names)}
 	}
 }
 
 func (b *Books) add(o Owners, more usage) {
 	for _, a := range o {
-		u := b.used[a]
-		u = usage{u.blocks + more.blocks, u.removed + more.removed, u.names + more.names}
+		u := b.used[a].plus(more)
 		b.used[a] = u
 		if u == (usage{}) {
 			delete(b.used, a)
@@ -78,25 +91,44 @@ func (b *Books) Report(session files.Session, number uint64, open map[files.Inod
 	b.EndSession(session)
 	r := &report{number: number, files: open}
 	b.reports[session] = r
-	for _, u := range open {
-		b.count(r, u, 1)
+	for file, u := range open {
+		b.count(r, file, u, 1)
 	}
 }
 
-func (b *Books) count(r *report, u Uncommitted, sign int64) {
-	change := usage{blocks: sign * u.Blocks}
-	if u.Removed {
-		change.removed = change.blocks
-		b.removed += change.blocks
-		r.added += sign * u.Added
+// count adds a file of a report to the usage, or with the sign -1 subtracts it.
+func (b *Books) count(r *report, file files.Inode, u Uncommitted, sign int64) {
+	r.added += sign * u.Added
+	b.addReported(u.Owners, sign*u.Added, u.Removed)
+	if !u.Removed {
+		return
 	}
-	b.add(u.Owners, change)
+	n := b.nameless[file]
+	if n == nil {
+		n = &namelessFile{owners: u.Owners, blocks: u.Committed}
+		b.nameless[file] = n
+		b.addReported(n.owners, n.blocks, true)
+	}
+	n.reports += sign
+	if n.reports == 0 {
+		delete(b.nameless, file)
+		b.addReported(n.owners, -n.blocks, true)
+	}
+}
+
+func (b *Books) addReported(o Owners, blocks int64, removed bool) {
+	change := usage{bytes: blocks * files.BlockSize}
+	if removed {
+		change.removed = change.bytes
+	}
+	b.total = b.total.plus(change)
+	b.add(o, change)
 }
 
 // Committed records that a session has committed a file, so the growth that it reported is now in the index.
 func (b *Books) Committed(session files.Session, file files.Inode) {
 	if r := b.reports[session]; r != nil {
-		b.count(r, r.files[file], -1)
+		b.count(r, file, r.files[file], -1)
 		delete(r.files, file)
 	}
 }
@@ -104,18 +136,21 @@ func (b *Books) Committed(session files.Session, file files.Inode) {
 // EndSession forgets a session's report.
 func (b *Books) EndSession(session files.Session) {
 	if r := b.reports[session]; r != nil {
-		for _, u := range r.files {
-			b.count(r, u, -1)
+		for file, u := range r.files {
+			b.count(r, file, u, -1)
 		}
 		delete(b.reports, session)
 	}
 }
 
-// Removed returns the blocks of all removed files that are being written.
-func (b *Books) Removed() uint64 { return uint64(b.removed) }
+// Reported returns the blocks of open files that the index does not show.
+func (b *Books) Reported() uint64 { return uint64(b.total.bytes) / files.BlockSize }
 
-// AddedToRemoved returns the part of Removed that a session has never committed.
-func (b *Books) AddedToRemoved(session files.Session) uint64 {
+// Removed returns the part of Reported that is in removed files.
+func (b *Books) Removed() uint64 { return uint64(b.total.removed) / files.BlockSize }
+
+// Added returns the part of Reported that a session has yet to commit.
+func (b *Books) Added(session files.Session) uint64 {
 	if r := b.reports[session]; r != nil {
 		return uint64(r.added)
 	}
@@ -125,12 +160,8 @@ func (b *Books) AddedToRemoved(session files.Session) uint64 {
 // RemovedFiles returns the files that Removed counts.
 func (b *Books) RemovedFiles() map[files.Inode]bool {
 	removed := map[files.Inode]bool{}
-	for _, r := range b.reports {
-		for file, u := range r.files {
-			if u.Removed {
-				removed[file] = true
-			}
-		}
+	for file := range b.nameless {
+		removed[file] = true
 	}
 	return removed
 }
@@ -146,7 +177,7 @@ func (b *Books) Accounts() []Account {
 func (b *Books) Balance(a Account) *filespb.Balance {
 	u := b.used[a]
 	bytes, names := b.limits(a)
-	return &filespb.Balance{Account: a.Message(), UsedBytes: uint64(u.blocks) * files.BlockSize, RemovedBytes: uint64(u.removed) * files.BlockSize,
+	return &filespb.Balance{Account: a.Message(), UsedBytes: uint64(u.bytes), RemovedBytes: uint64(u.removed),
 		Names: uint64(u.names), LimitBytes: bytes, LimitNames: names}
 }
 
@@ -164,13 +195,15 @@ func (b *Books) limits(a Account) (bytes, names uint64) {
 	return bytes, names
 }
 
-// HasRoom reports whether both owners may have one more block, and one more name.
-func (b *Books) HasRoom(o Owners) (forBlock, forName bool) {
-	forBlock, forName = true, true
-	for _, a := range o {
-		bytes, names := b.limits(a)
-		forBlock = forBlock && (bytes == 0 || uint64(b.used[a].blocks) < bytes/files.BlockSize)
-		forName = forName && (names == 0 || uint64(b.used[a].names) < names)
-	}
-	return forBlock, forName
+// HasRoom reports whether both owners may have more bytes and names. An owner who is over the limit on bytes has
+// room for nothing.
+func (b *Books) HasRoom(o Owners, bytes, names uint64) bool {
+	return Fits(b.Balance(o[0]), bytes, names) && Fits(b.Balance(o[1]), bytes, names)
+}
+
+// Fits is HasRoom for one account.
+func Fits(b *filespb.Balance, bytes, names uint64) bool {
+	bytesFit := b.LimitBytes == 0 || b.UsedBytes+bytes <= b.LimitBytes
+	namesFit := b.LimitNames == 0 || names == 0 || b.Names+names <= b.LimitNames
+	return bytesFit && namesFit
 }

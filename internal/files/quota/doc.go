@@ -2,12 +2,14 @@
 // I/O, keeps no time, and is not safe for concurrent use.
 //
 // The limits are in the cell's metadata. The name server counts the files when it loads the index, so the index stores
-// nothing about quotas. The name server itself refuses new names that exceed a limit.
+// nothing about quotas. The name server itself refuses the names, link targets and extended attributes that exceed a limit.
 //
 // Bytes are refused by the node at the write, and never at the commit. Each node reports by how much
 // its open files have grown, and learns how much room their owners have left. It uses that
 // [Allowance] for a short time, and reports again before it refuses a write. Nodes that write at once
 // can therefore use the same room, but only until their next reports.
+//
+// A removed file counts for as long as some node reports that it has the file open.
 //
 // A node of a release before 0.6.0 checks nothing. The name server refuses it the write locks of an
 // owner who has no room.

@@ -50,6 +50,7 @@ func (s *Server) complete(r *filespb.Request, reply *filespb.Reply) {
 	defer s.mu.Unlock()
 	s.lease(r, reply, directories)
 	s.addSpace(files.Session(r.Session), reply)
+	reply.Nameless = append(reply.Nameless, s.namelessIn(r.GetHeartbeat())...)
 }
 
 // changes answers a GetChanges. It lists only what is durable, and so what a lookup would find.

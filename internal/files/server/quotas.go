@@ -15,8 +15,25 @@ const maxBalances = 100_000
 // addSpace completes a reply with the usage that only the quota counters have. The caller holds mu.
 func (s *Server) addSpace(session files.Session, reply *filespb.Reply) {
 	books := s.state.Books
-	reply.Used += books.Removed()
-	reply.HasQuotas, reply.OwnGrowth = books.HasQuotas(), books.AddedToRemoved(session)
+	reply.Used += books.Reported()
+	reply.HasQuotas, reply.OwnGrowth = books.HasQuotas(), books.Added(session)
+	reply.Space, reply.IndexFull = s.fromCell.Space, s.state.IndexFull()
+}
+
+// namelessIn returns the removed files among those that a heartbeat lists as open. The caller holds mu.
+func (s *Server) namelessIn(beat *filespb.NodeHeartbeat) (list []uint64) {
+	for i := 0; i < len(beat.GetOpen()) && len(s.nameless) > 0; i += 2 {
+		if s.nameless[files.Inode(beat.Open[i])] {
+			list = append(list, beat.Open[i])
+		}
+	}
+	return list
+}
+
+func (s *Server) setNameless(nameless map[files.Inode]bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.nameless = nameless
 }
 
 // reportGrowth answers a ReportGrowth. The caller holds mu.

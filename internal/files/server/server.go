@@ -80,6 +80,7 @@ type Server struct {
 	fromCell    *filespb.ReportFileSystemReply // the leader's reply to the last report
 	settings    names.Settings                 // from that reply
 	quotas      knownQuotas
+	nameless    map[files.Inode]bool // the removed files that nodes had open at the last tick
 }
 
 // New returns a Server that ends with ctx. The caller must call Run.

@@ -162,6 +162,7 @@ func (c *Controller) ReportFileSystem(ctx context.Context, r *filespb.ReportFile
 	})
 	reply := &filespb.ReportFileSystemReply{SizeBytes: v.FileSystem.Bytes, Cache: v.FileSystem.Cache, TakesHeld: true, Format: c.format(view, v)}
 	reply.IndexFull, reply.SetBackTo = c.leader.Space.IndexFull(view, v), setBackTo
+	reply.Space = &filespb.Space{Room: c.leader.Space.DataRoom(view, v) / files.BlockSize, Exhausted: reply.IndexFull}
 	c.addDamage(view, v, reply)
 	addQuotas(view, v, r.GetQuotaStamp(), reply)
 	if v.FileSystem.Cache && r.GetServer().GetReady() {
@@ -180,6 +181,23 @@ func (c *Controller) ReportFileSystem(ctx context.Context, r *filespb.ReportFile
 		reply.Snapshots = append(reply.Snapshots, &filespb.IndexSnapshot{Id: uint64(f.ID), Name: f.Name, Seq: uint64(f.Seq)})
 	}
 	return reply, nil
+}
+
+// Overdraw implements filespb.FileSystemsServer.
+func (c *Controller) Overdraw(ctx context.Context, r *filespb.OverdrawRequest) (*filespb.OverdrawReply, error) {
+	view, err := c.store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	v, err := view.Resolve(wire.RefIn(r.GetTenant(), r.GetVolume(), 0))
+	if err != nil {
+		return nil, err
+	}
+	if !v.IsData() {
+		return nil, errs.New(errs.InvalidArgument, "", "%s is not a data volume of a file system", v.FullName())
+	}
+	c.leader.Space.Overdraw(view, &v)
+	return &filespb.OverdrawReply{}, nil
 }
 
 // SetDataVolume implements filespb.FileSystemsServer.

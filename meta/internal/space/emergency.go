@@ -15,10 +15,10 @@ import (
 const secondReleaseHint = "give up the writes that wait (strake detach %[1]s --force, and unmount it), " +
 	"then release the rest of the emergency reserve: strake volume set %[1]s --emergency-reserve 1h"
 
-// released returns how much of the emergency reserve a volume may use now.
+// released returns how much of the emergency reserve a volume may use now. The caller holds g.mu.
 func (g *Governor) released(view *state.View, v *state.Volume) govern.Release {
 	switch s, _ := VolumeSettings.Get(view, Key(v)); {
-	case !s.Emergency(g.now()) && !v.IsIndex():
+	case !s.Emergency(g.now()) && !v.IsIndex() && !g.overdraws(v.ID):
 		return govern.Unreleased
 	case s.EmergencyAll:
 		return govern.FullRelease

@@ -39,6 +39,7 @@ type Governor struct {
 	exclusive   map[layout.VolumeID]measured // guarded by mu
 	work        work                         // guarded by mu
 	tallies     map[layout.VolumeID]tally    // guarded by mu
+	overdrafts  overdrafts                   // guarded by mu
 	keptTallies int                          // guarded by mu: the number of tallies after the last forgetTallies
 }
 
@@ -55,6 +56,7 @@ func (g *Governor) Begin() {
 	defer g.mu.Unlock()
 	g.core, g.work = govern.New(), work{}
 	g.exclusive, g.tallies = map[layout.VolumeID]measured{}, map[layout.VolumeID]tally{}
+	g.overdrafts = newOverdrafts()
 }
 
 func (g *Governor) now() time.Time { return g.store.Runtime.Now() }
@@ -197,6 +199,7 @@ func (g *Governor) Tick(view *state.View) {
 	anyShort := g.core.Tick(g.now())
 	g.forgetExclusive(view)
 	g.forgetTallies(view)
+	g.forgetOverdrafts(view)
 	g.mu.Unlock()
 	if anyShort {
 		g.wakeWriters(view, govern.ReportAge, g.Short)

@@ -25,18 +25,27 @@ func (g *Governor) limitsOf(view *state.View, v govern.Volume, size uint64) *gov
 	if unused, reserved := s.unused[v.ID]; reserved {
 		v.Slack, v.Unused, v.UnusedQuota = int64(slack(size)), unused.tier, unused.quota
 	}
-	return govern.LimitsOf(v, &s.tiers[v.Tier], g.quota(s, view, v.Tenant))
+	quota := g.quota(s, view, v.Tenant)
+	if quota != nil && g.overdraws(v.ID) {
+		g.addMargin(view, v.Tenant, quota)
+	}
+	return govern.LimitsOf(v, &s.tiers[v.Tier], quota)
+}
+
+// storedAgainstQuota returns a tenant's stored quota, which is 0 if it has none, and the bytes that its segments take.
+func storedAgainstQuota(view *state.View, name string) (quota, stored int64) {
+	record, _ := tenant.Records.Get(view, name)
+	usage := view.Usage(name)
+	return int64(min(record.QuotaStored, layout.MaxVolumeBytes)), int64(usage.StoredBytes + usage.ReservedBytes)
 }
 
 // quota returns a tenant's stored quota, or nil if it has none. The caller holds g.mu.
 func (g *Governor) quota(s *usageSummary, view *state.View, name string) *govern.Quota {
-	record, _ := tenant.Records.Get(view, name)
-	if record.QuotaStored == 0 {
+	bytes, stored := storedAgainstQuota(view, name)
+	if bytes == 0 {
 		return nil
 	}
-	bytes, usage := min(record.QuotaStored, layout.MaxVolumeBytes), view.Usage(name)
-	q := &govern.Quota{Pool: s.pools[govern.Scope{Tenant: name}], Slack: int64(slack(bytes)),
-		Left: int64(bytes) - int64(usage.StoredBytes+usage.ReservedBytes)}
+	q := &govern.Quota{Pool: s.pools[govern.Scope{Tenant: name}], Slack: int64(slack(uint64(bytes))), Left: bytes - stored}
 	if q.Left-q.Pool.Reserved < q.Slack { // Reading the tenant's volumes is worthwhile only near the quota.
 		u := g.uncharged(s, view, name)
 		q.Pool.Garbage += u.garbage

@@ -29,7 +29,8 @@ func TestQuotasAreSetListedAndSeenThroughTheMount(t *testing.T) {
 		refuses 0 '"used_bytes": 1048576' strake fs quota ls ./a -o json
 		refuses 0 '"quota_bytes": 1048576' strake fs usage runs -o json
 		exec 3<a/file; rm a/file
-		until strake fs show runs | grep "retained *1.0 MiB"; do :; done
+		refuses 0 "1.0 MiB in removed files" strake fs show runs
+		refuses 1 "quota exceeded" dd if=/dev/zero of=a/file bs=4k count=1
 		exec 3<&-
 		strake fs quota rm runs --user $me; strake fs quota ls runs; mkdir a/third a/fourth
 
@@ -45,6 +46,27 @@ func TestQuotasAreSetListedAndSeenThroughTheMount(t *testing.T) {
 		refuses 2 "not the path of a mount" strake fs quota set ./a --default --names 1
 		refuses 2 "not the path of a mount" strake fs quota rm $PWD/a --default
 		refuses 2 "--bytes" strake fs quota set runs --default`)
+}
+
+func TestOnlyRootGivesAFileToAGroupThatHasNoRoomForIt(t *testing.T) {
+	needFUSE(t)
+	if os.Geteuid() != 0 {
+		skiptest.Missing(t, "it needs root")
+	}
+	setUp(t, nil)
+	unmountAtEnd(t, "a")
+	shell(t, refuses+`
+		export LC_ALL=C
+		strake fs create runs --size 64MiB; strake fs quota set runs --group 62000 --bytes 1MiB --names 3; strake fs quota ls runs
+		strake mount runs a; cd a
+		member() { setpriv --reuid 61001 --regid 61001 --groups 62000 "$@"; }
+		member sh -c 'head -c 600K /dev/zero | tee first >second; touch third fourth fifth'
+		member chgrp 62000 first
+		refuses 1 "quota exceeded" member chgrp 62000 second
+		member chgrp 62000 third fourth
+		refuses 1 "quota exceeded" member chgrp 62000 fifth
+		chgrp 62000 second
+		member chgrp 62000 second; member chgrp 61001 second`)
 }
 
 func TestASubdirectoryIsNotReachedByALinkThatItsOwnerCannotFollow(t *testing.T) {

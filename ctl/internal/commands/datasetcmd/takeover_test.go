@@ -15,7 +15,7 @@ var (
 	shortScenes = []string{"restart_keeps_files_maps_and_locks", "upgrade", "crash_during_requests", "jobs_outlive_crashes"}
 	longScenes  = []string{
 		"restarts_under_load", "restart_of_a_cache", "failed_upgrade", "crash_of_read_only_mounts", "crash_of_a_file_system",
-		"logs_that_can_be_read_outlive_a_crash", "exited_threads_belong_to_their_process", "rollback_without_space",
+		"logs_that_can_be_read_outlive_a_crash", "exited_threads_belong_to_their_process",
 		"a_lost_lock_stops_exactly_its_holders", "scripts_log_at_a_full_quota",
 		"crashes_without_end", "unmounting_ends_the_standby", "crashes_with_a_broken_configuration", "crashes_during_an_outage",
 		"killed_programs_exit_during_an_outage", "timeouts_during_an_outage", "read_only_mounts_during_an_outage",

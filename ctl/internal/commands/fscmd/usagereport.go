@@ -56,10 +56,10 @@ func openSpaceIn(r *filespb.Reply) openSpace {
 
 func (s openSpace) lines() (list [][2]string) {
 	if s.RemovedBytes > 0 {
-		list = append(list, [2]string{"removed", sizeText(s.RemovedBytes) + " in removed files that are still being written, which counts towards the size"})
+		list = append(list, [2]string{"removed", sizeText(s.RemovedBytes) + " in removed files that are still open, which counts towards the size and the quotas"})
 	}
 	if s.RetainedBytes > 0 {
-		list = append(list, [2]string{"retained", sizeText(s.RetainedBytes) + " of removed or replaced data that is still open, which counts only towards the tenant"})
+		list = append(list, [2]string{"retained", sizeText(s.RetainedBytes) + " of former versions that nodes still read, which counts only towards the tenant"})
 	}
 	return list
 }

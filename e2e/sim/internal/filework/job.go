@@ -112,7 +112,10 @@ func (p *program) print(j *job, h *node.Handle) {
 	}
 	n, err := h.Append(caller.With(background, caller.ID{Thread: jobThread, Request: j.request}), j.pending)
 	p.Note("line", uint64(j.descriptor.Inode), j.request, uint64(errs.KindOf(err)))
-	if err != nil {
+	switch refused := errs.KindOf(err) == errs.NoSpace && p.Scarce; {
+	case refused && n == 0 && h.Err() == nil: // The later checks show that it has changed nothing.
+		p.Rare("a line refused for lack of space")
+	case err != nil:
 		p.Fail("F-job: line %d of %s cannot be written: %v", j.request, j.name, err)
 	}
 	j.descriptor.Exposure = h.Exposure()

@@ -39,10 +39,8 @@ type Handle struct {
 	Direct        bool         `json:",omitempty"`
 	SharedMemory  bool         `json:",omitempty"`
 	Owners        []locks.Lock `json:",omitempty"`
-	// Unreported says that the file has uncommitted lines, and no program has received an error for them.
-	// Kept says that the file stays open only because of those lines.
-	Unreported bool `json:",omitempty"`
-	Kept       bool `json:",omitempty"`
+	// Kept says that the kernel has released the file, and that release 0.6.0 has left it open for its uncommitted lines.
+	Kept bool `json:",omitempty"`
 }
 
 // Name is a name that the kernel may have cached. Each file with such names has a list of them under NameKeys.

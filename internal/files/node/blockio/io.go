@@ -25,8 +25,13 @@ type IO struct {
 	cfg       Config
 	neighbors *neighbors.Cache
 
-	mu        *sync.Mutex // the node's; guards the field below
+	mu        *sync.Mutex // the node's; guards the fields below
 	evictedAt time.Time   // when the node last asked a cache to evict
+	// overdrafts counts the writes that are using the margin, and overdrawnUntil is when the leader's last permission
+	// ends. refusal is the error that has made them ask for it.
+	overdrafts     int
+	overdrawnUntil time.Time
+	refusal        error
 }
 
 // New returns an IO.

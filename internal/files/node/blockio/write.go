@@ -1,6 +1,7 @@
 package blockio
 
 import (
+	"context"
 	"time"
 
 	"strake/internal/errs"
@@ -17,18 +18,73 @@ const (
 	evictDelay = 5 * time.Second
 	// maxEmptyEvictions is how often a write may find nothing to evict before it fails.
 	maxEmptyEvictions = 3
+	// overdraftTries is how often a write asks for the margin. The permission can end while the write waits, or with
+	// the leader's term.
+	overdraftTries = 3
+	overdraftPoll  = 100 * time.Millisecond
 )
 
-// Write writes blocks. In a full cell, a cache evicts until they fit or it is empty.
+// Write writes blocks that the node has accepted from a program. If there is no space, it uses the margin, and a cache
+// evicts files.
 func (b *IO) Write(v *volumes.Volume, data []byte, address files.Address, durable bool) error {
-	write := v.Handle().WriteAt
+	method := v.Handle().WriteAt
 	if durable {
-		write = v.Handle().WriteDurable
+		method = v.Handle().WriteDurable
 	}
+	write := func() error { return method(b.cfg.Tasks.Context(), data, address.Offset()) }
+	if b.cfg.Evicts {
+		return b.writeOrEvict(write)
+	}
+	err := write()
+	for try := 0; try < overdraftTries && errs.KindOf(err) == errs.NoSpace; try++ {
+		err = b.writeToMargin(v, write, err)
+	}
+	return err
+}
+
+// writeToMargin repeats a write that was refused, with the leader's permission to use the margin.
+func (b *IO) writeToMargin(v *volumes.Volume, write func() error, refusal error) error {
+	b.countOverdraft(1, refusal)
+	defer b.countOverdraft(-1, refusal)
+	if b.cfg.Volumes.Overdraw(b.cfg.Tasks.Context(), v) != nil {
+		return refusal
+	}
+	return write()
+}
+
+func (b *IO) countOverdraft(change int, refusal error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.overdrafts += change
+	b.overdrawnUntil, b.refusal = b.cfg.Tasks.RT.Now().Add(files.OverdraftTime), refusal
+}
+
+// AwaitOwnSpace keeps a write that is not accepted yet out of the margin. It waits until the node's overdrafts have
+// ended, and fails with the cell's refusal if there is no other room meanwhile.
+func (b *IO) AwaitOwnSpace(ctx context.Context) error {
+	for {
+		b.mu.Lock()
+		overdrawn := b.overdrafts > 0 || b.cfg.Tasks.RT.Now().Before(b.overdrawnUntil)
+		room, refusal := b.cfg.Conn.LastUsage().Room, b.refusal
+		b.mu.Unlock()
+		switch {
+		case !overdrawn:
+			return nil
+		case room == 0:
+			return refusal
+		}
+		if err := b.cfg.Tasks.RT.Sleep(ctx, overdraftPoll); err != nil {
+			return err
+		}
+	}
+}
+
+// writeOrEvict repeats a cache's write, and evicts files until it fits or the cache is empty.
+func (b *IO) writeOrEvict(write func() error) error {
 	emptyEvictions := 0
 	for {
-		err := write(b.cfg.Tasks.Context(), data, address.Offset())
-		mayEvict := b.cfg.Evicts && errs.KindOf(err) == errs.NoSpace && emptyEvictions < maxEmptyEvictions
+		err := write()
+		mayEvict := errs.KindOf(err) == errs.NoSpace && emptyEvictions < maxEmptyEvictions
 		if !mayEvict {
 			return err
 		}

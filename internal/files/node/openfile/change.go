@@ -8,7 +8,6 @@ import (
 	"strake/internal/files/filespb"
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/blockio"
-	"strake/internal/files/node/blockmap"
 	"strake/internal/files/node/leasetime"
 	"strake/internal/files/redo"
 )
@@ -175,9 +174,6 @@ func (h *Handle) WriteStaged(ctx context.Context, s *blockio.Staged, from, n, of
 		if !isAligned || n == 0 || from+n > uint64(len(s.Data)) {
 			return syscall.EINVAL
 		}
-		if end > files.MaxFileBytes {
-			return syscall.EFBIG
-		}
 		defer f.endAdmission()
 		if err := f.admit(ctx, off, end); err != nil {
 			return err
@@ -188,13 +184,9 @@ func (h *Handle) WriteStaged(ctx context.Context, s *blockio.Staged, from, n, of
 		if err := f.spill(ctx); err != nil { // Older bytes in the buffer must not replace these later.
 			return err
 		}
-		if err := s.Use(); err != nil {
+		if err := f.mapStaged(s, from, off, end); err != nil {
 			return err
 		}
-		f.noteWrite(off/files.BlockSize, end)
-		address := s.Address.Plus(from / files.BlockSize)
-		f.beginWrite(s.Volume, blockmap.Extent{Block: off / files.BlockSize, Count: files.Blocks(n), Volume: s.Volume.Number(), Address: address, Dirty: true})
-		f.endWrite(nil)
 		f.table.mu.Lock()
 		defer f.table.mu.Unlock()
 		f.pages.Wrote(s.Data[from:][:n], off)

@@ -108,7 +108,7 @@ func (f *file) discardChanges() {
 	defer f.saveLog()
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()
-	f.table.Log.Error("a file's uncommitted changes are lost", "inode", f.inode, "err", f.unsettled)
+	f.table.Log.Error("a file's uncommitted changes are lost", "inode", f.inode, "name", f.name, "uid", f.attr.UID, "err", f.unsettled)
 	f.failWriters(f.unsettled)
 	f.unsettled = nil
 	f.revert()

@@ -40,6 +40,10 @@ type file struct {
 
 	refs    int // the handles, and the calls that are about to make one
 	writers int // the handles that can write
+	// name is the name by which the file was last opened, for the log. It may be empty.
+	name string
+	// nameless says that the name server has reported the file's removal.
+	nameless bool
 
 	// attr and extents include the node's own changes, except that attr.Version is that of the last commit.
 	attr      attrs.Attr

@@ -41,7 +41,7 @@ type Label struct {
 func (h *Handle) SetLabel(l Label) {
 	h.f.table.mu.Lock()
 	defer h.f.table.mu.Unlock()
-	h.label = l
+	h.label, h.f.name = l, l.Name
 	if h.f.locks != nil && h.f.locks.Has(h) {
 		h.f.saveLocks()
 	}
@@ -148,13 +148,6 @@ func (h *Handle) HasPrivateChanges() bool {
 	h.f.table.mu.Lock()
 	defer h.f.table.mu.Unlock()
 	return h.f.changed && h.f.removed()
-}
-
-// AwaitsSpace reports whether the redo log keeps the file's changes, because their commit was refused.
-func (h *Handle) AwaitsSpace() bool {
-	h.f.table.mu.Lock()
-	defer h.f.table.mu.Unlock()
-	return h.f.state().livesInLog() && isRefusal(h.f.interrupted) && !h.failed()
 }
 
 // failed reports whether a loss has been settled since the handle was opened. The caller holds mu.

@@ -86,22 +86,19 @@ func changeAtRandom(t *testing.T, random *rand.Rand, h *node.Handle, content []b
 }
 
 func TestAWriterKeepsAllItsBytesThroughPassingTroubles(t *testing.T) {
-	for name, trouble := range map[string]func(cell *filestest.Cell, fs *node.FS, change func()){
-		"the session ends":         func(cell *filestest.Cell, fs *node.FS, _ func()) { isolate(cell, fs, false, func() {}) },
-		"a commit's reply is lost": func(cell *filestest.Cell, fs *node.FS, _ func()) { isolate(cell, fs, true, func() {}) },
-		"the name server moves":    func(cell *filestest.Cell, _ *node.FS, _ func()) { cell.StartServer() },
-		"the volume is lost": func(cell *filestest.Cell, fs *node.FS, _ func()) {
+	for name, trouble := range map[string]func(cell *filestest.Cell, fs *node.FS){
+		"the session ends":         func(cell *filestest.Cell, fs *node.FS) { isolate(cell, fs, false, func() {}) },
+		"a commit's reply is lost": func(cell *filestest.Cell, fs *node.FS) { isolate(cell, fs, true, func() {}) },
+		"the name server moves":    func(cell *filestest.Cell, _ *node.FS) { cell.StartServer() },
+		"the volume is lost": func(cell *filestest.Cell, fs *node.FS) {
 			beat := tableOf(fs).Heartbeat()
 			for _, number := range beat.Volumes {
 				cell.Fence(filestest.DataVolume(files.VolumeNumber(number)))
 			}
 		},
-		"the cell is full": func(cell *filestest.Cell, _ *node.FS, change func()) {
+		"the cell is full": func(cell *filestest.Cell, _ *node.FS) {
 			fillCell(cell)
-			for range 2 {
-				change()
-				time.Sleep(2 * openfile.CommitAge)
-			}
+			time.Sleep(4 * openfile.CommitAge)
 			cell.SetFaults(filestest.Faults{})
 		},
 	} {
@@ -113,7 +110,7 @@ func TestAWriterKeepsAllItsBytesThroughPassingTroubles(t *testing.T) {
 				change := func() { want = changeAtRandom(t, random, h, want) }
 				for range 20 {
 					change()
-					trouble(cell, fs, change)
+					trouble(cell, fs)
 					change()
 					shown, _ := h.Attr()
 					must(t, h.Sync(t.Context()))
@@ -229,9 +226,9 @@ func TestALostLockCostsOnlyTheChangesOfItsProgram(t *testing.T) {
 	})
 }
 
-func TestAFullCellRefusesWhatTheLogCannotHoldAndLosesNothing(t *testing.T) {
+func TestWithoutAMarginAFullCellRefusesFurtherWritesAndLosesNothing(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
-		ctx, fs, content := t.Context(), openNode(t, cell), strings.Repeat("x", redo.MaxBytes)
+		ctx, fs, content := t.Context(), openNode(t, cell), strings.Repeat("x", redo.MaxBytes/2)
 		h := create(t, fs, "f", content)
 		fillCell(cell)
 		syncErr := h.Sync(ctx)
@@ -248,17 +245,20 @@ func TestAFullCellRefusesWhatTheLogCannotHoldAndLosesNothing(t *testing.T) {
 	})
 }
 
-func TestACommitThatTheSizeRefusesSucceedsOnceThereIsRoom(t *testing.T) {
+func TestTheSizeRefusesNoCommitButThenAllThatIsNew(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		ctx, fs, other := t.Context(), openNode(t, cell), openNode(t, cell)
 		h := create(t, fs, "log", "a line")
 		must(t, create(t, other, "filler", string(make([]byte, fileSystemBytes))).Close(ctx))
-		if err := h.Sync(ctx); err != syscall.ENOSPC {
-			t.Errorf("the sync returns %v", err)
-		}
-		must(t, other.Remove(ctx, files.RootInode, "filler", false))
-		time.Sleep(2 * openfile.CommitAge)
+		must(t, h.Sync(ctx))
 		sees(t, other, "log", []byte("a line"))
+		_, writeErr := h.WriteAt(ctx, []byte("x"), files.BlockSize)
+		_, mkdirErr := fs.Mkdir(ctx, files.RootInode, "d", 0o755, 0, 0)
+		for i, err := range []error{writeErr, mkdirErr, h.Truncate(ctx, 1<<20)} {
+			if err != syscall.ENOSPC {
+				t.Errorf("call %d returns %v", i, err)
+			}
+		}
 		must(t, h.Close(ctx))
 	})
 }

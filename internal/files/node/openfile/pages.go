@@ -3,7 +3,6 @@ package openfile
 import (
 	"context"
 	"slices"
-	"syscall"
 	"time"
 
 	"strake/internal/errs"
@@ -152,6 +151,7 @@ func (f *file) mayBeCut(end uint64) {
 
 // WriteBack writes the bytes that a mapping has changed in the cached pages of some blocks. It
 // never extends the file. If p ends within a page, the caller may have zeroed the rest of that page.
+// No program could learn of a refusal, so the blocks are an overdraft if they do not fit.
 //
 // What looks like a conflicting store may be a write that the kernel has yet to send. So a conflict
 // waits for ExpectWrite, and the caller must already have answered the kernel.
@@ -180,15 +180,11 @@ func (h *Handle) tryWriteBack(ctx context.Context, p []byte, off uint64) error {
 		p = p[:min(uint64(len(p)), untilEnd)]
 		differ := f.pages.Differs(off, len(p))
 		f.table.mu.Unlock()
-		var err error
+		f.overdraw(off, off+uint64(len(p)))
 		if differ {
-			err = f.merge(ctx, p, off)
-		} else {
-			_, err = f.write(ctx, p, off)
+			return f.merge(ctx, p, off)
 		}
-		if err == syscall.EDQUOT { // The file is about to fail, which must not cost the writes that were accepted.
-			_ = f.commit(filespb.Commit_WRITING) // Its writers get an error in any case.
-		}
+		_, err := f.accept(ctx, p, off, nil)
 		return err
 	})
 }
@@ -212,7 +208,7 @@ func (f *file) merge(ctx context.Context, p []byte, off uint64) error {
 		return errs.New(errs.Conflict, "", "a shared mapping has stored at offset %d of inode %d, over another node's value that it had not seen", off+uint64(at), f.inode).
 			WithHint("open the file, or take a lock on it, after the other node has written")
 	}
-	if _, err := f.write(ctx, merged, off); err != nil {
+	if _, err := f.accept(ctx, merged, off, nil); err != nil {
 		return err
 	}
 	f.table.mu.Lock()

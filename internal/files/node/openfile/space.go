@@ -13,31 +13,76 @@ import (
 	"strake/internal/files/redo"
 )
 
-// This file refuses blocks that would not fit, so that the error comes from the write rather than from
-// the close. Package quota describes the reports.
+// One rule applies at every kind of full: a write that would not fit fails, and a write that has succeeded is
+// committed, if necessary from a margin (invariant F14 of package files). This file applies the file system's
+// limits and the quotas of users and groups, and room.go those of the cell and the tenant. Package quota describes the reports.
+
+// reportedShare says when a node without quotas reports its growth: once that is more than this fraction of the free space.
+const reportedShare = 64
 
 // CheckRoom fails as a write of a range would for lack of space. It reserves nothing.
 func (h *Handle) CheckRoom(ctx context.Context, off, n uint64) error {
-	if off+n > files.MaxFileBytes {
-		return syscall.EFBIG
-	}
 	return h.change(ctx, 0, func() error {
 		defer h.f.endAdmission()
 		return h.f.admit(ctx, off, off+n)
 	})
 }
 
-// admit checks the space and the quotas before a write of a range of bytes. The caller must call
+// admit checks the limits and the quotas before a write of a range of bytes. The caller must call
 // endAdmission after the write. The caller holds busy.
 func (f *file) admit(ctx context.Context, from, to uint64) error {
+	if err := f.checkLimits(to); err != nil {
+		return err
+	}
 	blocks := f.blocksAdded(from, to)
 	if blocks == 0 {
 		return nil
 	}
+	return f.admitBlocks(ctx, blocks)
+}
+
+// admitExtension checks that a file may get a hole at its end. A hole takes no space, but a mapping can fill it
+// without asking, so an overdraft prevents new ones. The caller holds busy.
+func (f *file) admitExtension(ctx context.Context) error {
+	if f.table.IsCache {
+		return nil
+	}
+	f.table.mu.Lock()
+	exhausted := f.table.Conn.LastUsage().Exhausted
+	f.table.mu.Unlock()
+	if exhausted {
+		return syscall.ENOSPC
+	}
+	return f.admitBlocks(ctx, 0)
+}
+
+func (f *file) admitBlocks(ctx context.Context, blocks int64) error {
 	if err := f.checkSize(ctx, blocks); err != nil {
 		return err
 	}
 	return f.chargeOwners(ctx, blocks)
+}
+
+// overdraw counts the blocks of a write that cannot be refused against the quotas. The caller holds busy.
+func (f *file) overdraw(from, to uint64) {
+	blocks := f.blocksAdded(from, to)
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	f.table.allowance.Take(quota.OwnersOf(f.attr.UID, f.attr.GID), blocks)
+}
+
+// checkLimits fails if a write that ends at an offset would make the file or the index too large.
+func (f *file) checkLimits(end uint64) error {
+	t := f.table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch {
+	case end > files.MaxFileBytes || len(f.extents) >= files.MaxExtents:
+		return syscall.EFBIG
+	case t.Conn.LastUsage().IndexFull && !t.IsCache:
+		return syscall.ENOSPC
+	}
+	return nil
 }
 
 func (f *file) endAdmission() {
@@ -105,7 +150,8 @@ func (f *file) fits(blocks int64) bool {
 	return used+blocks <= int64(u.Blocks)
 }
 
-// chargeOwners fails with EDQUOT unless the file's user and group have room for more blocks.
+// chargeOwners fails with EDQUOT unless the file's user and group have room for more blocks. For no blocks, it fails if
+// one of them is over the quota.
 func (f *file) chargeOwners(ctx context.Context, blocks int64) error {
 	t := f.table
 	t.mu.Lock()
@@ -114,27 +160,65 @@ func (f *file) chargeOwners(ctx context.Context, blocks int64) error {
 		charged += min(0, f.growth)
 	}
 	take := func() bool {
-		taken := t.allowance.Take(owners, charged, t.RT.Now())
-		if taken {
-			f.admitted = blocks
+		if !t.allowance.Has(owners, charged, t.RT.Now()) {
+			return false
 		}
-		return taken
+		t.allowance.Take(owners, max(0, charged))
+		f.admitted = blocks
+		return true
 	}
-	allowed := charged <= 0 || !t.Conn.LastUsage().HasQuotas || take()
+	reusesBlocks := blocks > 0 && charged <= 0
+	allowed := reusesBlocks || !t.Conn.LastUsage().HasQuotas || take()
 	t.mu.Unlock()
 	if allowed {
 		return nil
 	}
-	err := t.report(ctx, owners[:], func() { allowed = take() })
+	err := t.report(ctx, owners[:], func([]*filespb.Balance) { allowed = take() })
 	if err == nil && !allowed {
 		return syscall.EDQUOT
 	}
 	return err
 }
 
+// CheckGroup fails with EDQUOT unless a group has room for an inode that is about to be given to it.
+func (t *Table) CheckGroup(ctx context.Context, inode files.Inode, gid uint32) error {
+	a, _, err := t.GetAttr(ctx, inode)
+	if err != nil || a.GID == gid {
+		return err
+	}
+	var fits bool
+	group := quota.Account{Kind: filespb.Account_GROUP, ID: gid}
+	err = t.report(ctx, []quota.Account{group}, func(balances []*filespb.Balance) {
+		fits = !slices.ContainsFunc(balances, func(b *filespb.Balance) bool {
+			return quota.AccountOf(b.Account) == group && !quota.Fits(b, a.Blocks*files.BlockSize, uint64(a.ExtraLinks)+1)
+		})
+	})
+	if err == nil && !fits {
+		return syscall.EDQUOT
+	}
+	return err
+}
+
+// NoteNameless records that some files have lost their last name, and reports whether the node has one of them open.
+// The caller holds mu.
+func (t *Table) NoteNameless(inodes []uint64) (open bool) {
+	for _, inode := range inodes {
+		if f := t.files[files.Inode(inode)]; f != nil {
+			f.nameless, open = true, true
+		}
+	}
+	return open
+}
+
+// keepsRemovedBlocks reports whether the file has no name, and is still open. The caller holds mu.
+func (f *file) keepsRemovedBlocks() bool {
+	onlyForLocks := f.refs == 1 && f.locks != nil // The table of locks outlasts the last handle.
+	return (f.removed() || f.nameless) && !onlyForLocks
+}
+
 // ReportGrowth reports to the name server any space that open files use and its index does not show.
 func (t *Table) ReportGrowth(ctx context.Context) error {
-	err := t.report(ctx, nil, func() {})
+	err := t.report(ctx, nil, func([]*filespb.Balance) {})
 	if errs.KindOf(err) == errs.Version { // A name server before release 0.6.0 counts only commits.
 		return nil
 	}
@@ -143,7 +227,7 @@ func (t *Table) ReportGrowth(ctx context.Context) error {
 
 // report sends a growth report. It also renews the allowance of the wanted accounts, and then calls renewed
 // under mu.
-func (t *Table) report(ctx context.Context, wanted []quota.Account, renewed func()) error {
+func (t *Table) report(ctx context.Context, wanted []quota.Account, renewed func([]*filespb.Balance)) error {
 	if err := t.reporting.Acquire(ctx); err != nil {
 		return err
 	}
@@ -156,7 +240,7 @@ func (t *Table) report(ctx context.Context, wanted []quota.Account, renewed func
 	}
 }
 
-func (t *Table) reportOnce(ctx context.Context, wanted []quota.Account, renewed func()) error {
+func (t *Table) reportOnce(ctx context.Context, wanted []quota.Account, renewed func([]*filespb.Balance)) error {
 	r := t.growthReport(wanted)
 	if r == nil {
 		return nil
@@ -164,7 +248,7 @@ func (t *Table) reportOnce(ctx context.Context, wanted []quota.Account, renewed 
 	_, err := t.Conn.Call(ctx, &filespb.Request{Op: &filespb.Request_ReportGrowth{ReportGrowth: r}}, func(reply *filespb.Reply) {
 		t.hasReported = len(r.Files) > 0
 		t.allowance.Renew(reply.Balances, t.RT.Now())
-		renewed()
+		renewed(reply.Balances)
 	})
 	if errs.KindOf(err) == errs.Version || err == syscall.EROFS {
 		t.mu.Lock()
@@ -178,10 +262,11 @@ func (t *Table) reportOnce(ctx context.Context, wanted []quota.Account, renewed 
 func (t *Table) growthReport(wanted []quota.Account) *filespb.ReportGrowth {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r, hasQuotas := &filespb.ReportGrowth{}, t.Conn.LastUsage().HasQuotas
+	r, u := &filespb.ReportGrowth{}, t.Conn.LastUsage()
+	growthMatters := u.HasQuotas || t.growth*reportedShare > int64(u.Blocks)-int64(u.Used)
 	for _, f := range t.files {
 		// The report restarts the allowance's count, so it must include the blocks of a write that has just been admitted.
-		if a, growth := f.attr, f.growth+f.admitted; f.removed() && !t.IsCache || growth > 0 && hasQuotas {
+		if a, growth := f.attr, f.growth+f.admitted; !t.IsCache && (f.keepsRemovedBlocks() || growth > 0 && growthMatters) {
 			r.Files = append(r.Files, &filespb.Growth{Inode: uint64(f.inode), Version: uint64(a.Version), Uid: a.UID, Gid: a.GID,
 				Blocks: a.Blocks + uint64(f.admitted), Added: uint64(max(0, growth))})
 		}

@@ -29,31 +29,24 @@ func (m *machine) restart(h *node.Handle) *node.Handle {
 }
 
 func TestARestartWithoutSpaceKeepsTheRefusedWrites(t *testing.T) {
-	for _, trouble := range []string{"a full cell", "a full file system", "a removed file", "a crash afterwards"} {
+	for _, trouble := range []string{"a full cell", "a removed file", "a crash afterwards"} {
 		t.Run(trouble, func(t *testing.T) {
 			inCell(t, func(t *testing.T, cell *filestest.Cell) {
 				ctx, m, other := t.Context(), newMachine(t, cell), openNode(t, cell)
-				h, filler := create(t, m.fs, "log", "one"), create(t, other, "filler", "")
-				if trouble == "a full file system" {
-					writeText(t, filler, string(make([]byte, fileSystemBytes)), 0)
-				}
-				must(t, filler.Close(ctx))
+				h := create(t, m.fs, "log", "one")
 				if trouble == "a removed file" {
 					must(t, m.fs.Remove(ctx, files.RootInode, "log", false))
 					must(t, h.Sync(ctx))
 				}
-				if trouble != "a full file system" {
-					fillCell(cell)
-				}
+				fillCell(cell)
 				appendWithin(t, h, " two", time.Second)
 				h = m.restart(m.restart(h))
 				if trouble == "a crash afterwards" {
 					h = m.takeOver(m.crash(h))[0]
 				}
-				appendWithin(t, h, " three", time.Second)
 
 				cell.SetFaults(filestest.Faults{})
-				must(t, other.Remove(ctx, files.RootInode, "filler", false))
+				appendWithin(t, h, " three", time.Second)
 				time.Sleep(2 * openfile.CommitAge)
 				reads(t, h, []byte("one two three"))
 				if trouble != "a removed file" {

@@ -68,6 +68,7 @@ type Table struct {
 
 	growth      int64 // the blocks by which open files have grown since their commits
 	allowance   quota.Allowance
+	room        roomTaken
 	hasReported bool   // the name server may have a report that lists files
 	generations uint64 // the last generation that a file was given
 }

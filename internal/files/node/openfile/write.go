@@ -7,6 +7,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/filespb"
+	"strake/internal/files/node/blockio"
 	"strake/internal/files/node/blockmap"
 	"strake/internal/files/node/connection"
 	"strake/internal/files/node/writebuf"
@@ -16,21 +17,35 @@ import (
 // committed. That bounds the size of the commit request.
 const maxSpills = 16384
 
-// write changes the content. The caller holds busy.
+// write changes the content, unless there is no space for that. The caller holds busy.
 func (f *file) write(ctx context.Context, p []byte, off uint64) (n int, err error) {
-	size, end := f.size(), off+uint64(len(p))
-	if end > files.MaxFileBytes {
-		return 0, syscall.EFBIG
-	}
+	end := off + uint64(len(p))
 	defer f.endAdmission()
 	if err := f.admit(ctx, off, end); err != nil {
 		return 0, err
 	}
+	if err := f.storeRefused(ctx); err != nil {
+		return 0, err
+	}
+	if len(p) == 0 || f.takeRoom(off, end) {
+		return f.accept(ctx, p, off, nil)
+	}
+	return f.writeThrough(ctx, p, off)
+}
+
+// accept changes the content without asking for space. The data goes into the buffer, unless stored has its blocks.
+// The caller holds busy.
+func (f *file) accept(ctx context.Context, p []byte, off uint64, stored *blockio.Staged) (n int, err error) {
+	size, end := f.size(), off+uint64(len(p))
 	if err := f.reserveLog(ctx, len(p)); err != nil {
 		return 0, err
 	}
 	logOnly, err := f.buffered(ctx, func() (err error) {
-		n, err = f.writeBuffer(ctx, p, off)
+		if stored == nil {
+			n, err = f.writeBuffer(ctx, p, off)
+		} else if err = f.mapStaged(stored, 0, off, end); err == nil {
+			n = len(p)
+		}
 		return err
 	})
 	if logOnly && len(p) > 0 {
@@ -56,6 +71,19 @@ func (f *file) writeBuffer(ctx context.Context, p []byte, off uint64) (n int, er
 		f.counted = files.Blocks(f.buffer.End())
 	}
 	return n, nil
+}
+
+// mapStaged makes staged blocks, from a byte on, the blocks of the file that hold a range of bytes. The buffer must be
+// empty. The caller holds busy.
+func (f *file) mapStaged(s *blockio.Staged, from, off, end uint64) error {
+	if err := s.Use(); err != nil {
+		return err
+	}
+	first, address := off/files.BlockSize, s.Address.Plus(from/files.BlockSize)
+	f.noteWrite(first, end)
+	f.beginWrite(s.Volume, blockmap.Extent{Block: first, Count: files.Blocks(end) - first, Volume: s.Volume.Number(), Address: address, Dirty: true})
+	f.endWrite(nil)
+	return nil
 }
 
 // noteWrite records a write that ends at an offset, before its blocks are mapped. The blocks from fromBlock
@@ -116,6 +144,11 @@ func (f *file) grow(blocks int64) {
 func (f *file) truncate(ctx context.Context, size uint64) error {
 	if size > files.MaxFileBytes {
 		return syscall.EFBIG
+	}
+	if size > f.size() {
+		if err := f.admitExtension(ctx); err != nil {
+			return err
+		}
 	}
 	if err := f.reserveLog(ctx, 0); err != nil {
 		return err

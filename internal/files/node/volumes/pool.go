@@ -126,7 +126,16 @@ func (p *Pool) openVolume(ctx context.Context, number files.VolumeNumber, write 
 	return p.Open(ctx, p.cfg.Tenant+"/"+files.DataVolume(p.cfg.ID, number), options)
 }
 
-// retryWhileUnavailable retries a step that reads a volume's log for as long as too many servers are down. The cell itself
+// Overdraw asks the leader to let one of the node's volumes use the margin.
+func (p *Pool) Overdraw(ctx context.Context, v *Volume) error {
+	r := &filespb.OverdrawRequest{Tenant: p.cfg.Tenant, Volume: files.DataVolume(p.cfg.ID, v.number)}
+	return p.retryWhileUnavailable(ctx, func() error {
+		_, err := p.cfg.Cell.Meta().Overdraw(ctx, r)
+		return err
+	})
+}
+
+// retryWhileUnavailable retries a step, such as reading a volume's log, for as long as too many servers are down. The cell itself
 // waits for servers only in reads and writes of data.
 func (p *Pool) retryWhileUnavailable(ctx context.Context, step func() error) error {
 	for try := 1; ; try++ {

@@ -221,39 +221,19 @@ def restart_with_true(directory):
         return request.recv(1000)
 
 
-def rollback_without_space():
-    """Like release 0.4.0, the program `true` prints nothing in its trial run."""
-    # This mount has no open segment, so its first commit needs a new one, which the quota refuses.
-    pid = mount("runs", "a")
+def scripts_log_at_a_full_quota():
+    pid = mount("runs", "a")  # It has no open segment, so its first commit needs a new one, which the quota refuses.
     mount("runs", "b")
     write("b/filler", os.urandom(24 << 20))
-    kept = os.open("a/kept", os.O_WRONLY | os.O_CREAT)  # The name server refuses new names once it hears of the quota.
+    log = os.open("a/job", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+    os.write(log, b"started\n")
     strake("tenant", "set", "default", "--quota-stored", "1MiB")
-    os.write(kept, b"kept")  # The file system has room, so only the commit is refused.
-    assert error_of(os.fsync, kept) == errno.ENOSPC
-    assert b"uncommitted writes" in restart_with_true("a")
     assert remount("a") == pid
-    strake("tenant", "set", "default", "--quota-stored", "1GiB")
-    until(lambda: error_of(os.fsync, kept) != errno.ENOSPC)
-    os.close(kept)
-    assert read("a/kept") == b"kept"
-
-
-def scripts_log_at_a_full_quota():
-    mount("runs", "a")
-    # This mount has no open segment, so its first commit needs a new one, which the quota refuses.
-    pid = mount("runs", "b")
-    write("a/job", b"")
-    write("a/filler", os.urandom(24 << 20))
-    strake("tenant", "set", "default", "--quota-stored", "1MiB")
-    subprocess.run(["bash", "-ec", "exec >>b/job; /bin/echo started; echo finished"], check=True)
-    assert remount("b") == pid
     crash(pid)
-    assert read("b/job") == b"started\nfinished\n"
-
-    strake("tenant", "set", "default", "--quota-stored", "1GiB")
-    until(lambda: read("a/job") == b"started\nfinished\n")
-    until(lambda: b"/job" not in strake("fs", "show", "runs").stdout)  # The mount has closed it.
+    os.close(log)
+    script = "while printf '%060000d\\n' 0 >>a/job; do echo accepted; done"
+    accepted = subprocess.run(["bash", "-c", script], capture_output=True).stdout.count(b"\n")
+    assert read("b/job").count(b"\n") == 1 + accepted
 
 
 def failed_upgrade():
