@@ -93,3 +93,19 @@ func (v *View) writeLockBlocker(session files.Session, in *inode) files.Session 
 	}
 	return 0
 }
+
+// Overtaken returns the writer whose next commit could undo a session's change of attributes, or nil. That commit
+// sets the time of the last write. The first commit of a file can also set its mode and its owner, unless they have
+// changed meanwhile, so it would undo a request that sets their present values.
+func (v *View) Overtaken(session files.Session, r *filespb.SetAttr) *filespb.LockHolder {
+	in, _ := v.inode(files.Inode(r.GetInode()))
+	if in.writer == 0 || in.writer == session || !v.UsesWriteLeases(in.writer) {
+		return nil
+	}
+	keeps := func(requested *uint32, present uint32) bool { return requested != nil && *requested == present }
+	mayBeDeferred := r.Atime != nil || keeps(r.Mode, in.mode&permissionBits) || keeps(r.Uid, in.uid) || keeps(r.Gid, in.gid)
+	if r.Mtime == nil && !(in.size == 0 && mayBeDeferred) {
+		return nil
+	}
+	return v.Holder(in.writer, in.number)
+}

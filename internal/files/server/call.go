@@ -162,6 +162,10 @@ func (s *Server) changeOrWait(ctx context.Context, r *filespb.Request) (reply *f
 		reply, err = s.awaitLock(ctx, session, r.GetAwaitLock())
 	case r.GetOpen().GetWrite() && s.durable.Load().UsesWriteLeases(session):
 		reply, err = s.awaitWriteLease(ctx, r)
+	case r.GetSetAttr() != nil:
+		if err = s.awaitEarlierWrites(ctx, session, r.GetSetAttr()); err == nil {
+			reply, err = s.change(ctx, r)
+		}
 	default:
 		reply, err = s.change(ctx, r)
 	}

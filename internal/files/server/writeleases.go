@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
@@ -34,6 +35,31 @@ func (s *Server) awaitWriteLease(ctx context.Context, r *filespb.Request) (reply
 	}
 	err = s.poll(ctx, file, &poll{wanted: wanted, try: try})
 	return reply, err
+}
+
+// awaitEarlierWrites recalls a file's write lease if its holder's commit could undo a change of attributes, and waits
+// until that node has committed. The clocks of two machines could not tell which change came later. If the wait takes
+// longer than pollTime, the error makes the node ask again.
+func (s *Server) awaitEarlierWrites(ctx context.Context, session files.Session, r *filespb.SetAttr) error {
+	s.mu.Lock()
+	first := s.state.Overtaken(session, r)
+	s.mu.Unlock()
+	if first == nil {
+		return nil
+	}
+	file, committed := files.Inode(r.Inode), false
+	try := func(*queue, time.Time) bool {
+		holder := s.state.Overtaken(session, r)
+		committed = holder == nil || holder.Since != first.Since // A later holder has written after the call began.
+		if !committed {
+			s.askHolder(file, holder)
+		}
+		return committed
+	}
+	if err := s.poll(ctx, file, &poll{try: try}); err != nil || committed {
+		return err
+	}
+	return errs.New(errs.Unavailable, "", "%s has yet to commit its writes to inode %d", first.Owner, file)
 }
 
 // holder describes a session that has a lock on a file, or returns nil for the session 0. The caller holds mu.

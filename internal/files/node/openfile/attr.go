@@ -95,7 +95,7 @@ func (f *file) setAttr(ctx context.Context, r *filespb.SetAttr) (attr attrs.Attr
 	defer f.saveLog()
 	_, err = f.table.Conn.Call(ctx, requests.SetAttr(r), func(reply *filespb.Reply) {
 		if r.Mtime != nil {
-			f.touched = false
+			f.touched, f.committed.mtime = false, *r.Mtime
 		}
 		if r.Atime != nil && f.deferred.Set != nil {
 			f.deferred.Set.Atime = nil

@@ -79,7 +79,8 @@ type file struct {
 type commit struct {
 	extents      blockmap.Map
 	size, blocks uint64
-	forked       bool // the file has a copy of the extents
+	mtime        int64 // as the name server had it
+	forked       bool  // the file has a copy of the extents
 }
 
 // changes describes what has happened to a file since its last commit.
@@ -152,7 +153,7 @@ func (f *file) loaded() bool { return f.generation != 0 }
 
 // markCommitted makes the file's present state the one to roll back to after a failure. The caller holds mu.
 func (f *file) markCommitted() {
-	f.committed = commit{extents: f.extents, size: f.attr.Size, blocks: f.attr.Blocks}
+	f.committed = commit{extents: f.extents, size: f.attr.Size, blocks: f.attr.Blocks, mtime: f.attr.Mtime}
 }
 
 // load installs the extents in a reply, unless the file has newer ones. The caller holds mu.

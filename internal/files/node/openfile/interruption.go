@@ -153,6 +153,9 @@ func (f *file) reconcile(reply *filespb.Reply) {
 	case now.Version == f.log.Base.Version || plantedbug.Is(plantedbug.ReplayOverConflict):
 		f.log.Rebase(f.log.Base)
 		f.stale = false
+		if now.Mtime != f.committed.mtime { // Another node has set it since this one lost the lock, and so after the last write.
+			f.touched, f.attr.Mtime, f.committed.mtime = false, now.Mtime, now.Mtime
+		}
 	case f.log.CommittedIn(now, next):
 		f.unmapDirty()
 		f.extents = f.attempted // The kernel's pages differ only in what other nodes have written since.

@@ -85,6 +85,47 @@ func TestNeitherACommitNorACloseChangesWhatStatHasShown(t *testing.T) {
 	})
 }
 
+func TestACommitUndoesNoLaterChangeOfAnotherNode(t *testing.T) {
+	withSkews(t, func(t *testing.T, cell *filestest.Cell, fs *node.FS) {
+		ctx, other := t.Context(), openNode(t, cell)
+		h := create(t, fs, "touched", "a line")
+		setOn(t, other, h, &filespb.SetAttr{Mtime: new(int64(5))})
+		must(t, h.Sync(ctx))
+		if got := statOn(t, other, h).Mtime; got != 5 {
+			t.Errorf("the commit has set the time to %d", got)
+		}
+		appendWithin(t, h, "more", time.Second)
+		must(t, h.Sync(ctx))
+		if statOn(t, other, h).Mtime == 5 {
+			t.Error("a later write has not set the time")
+		}
+
+		appendWithin(t, h, "more", time.Second)
+		cut := uint64(tableOf(fs).Conn.CurrentSession())
+		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver func() (*filespb.Reply, error)) (*filespb.Reply, error) {
+			if r.Session == cut {
+				return nil, errUnreachable()
+			}
+			return deliver()
+		}})
+		setOn(t, other, h, &filespb.SetAttr{Mtime: new(int64(6))})
+		cell.SetFaults(filestest.Faults{})
+		must(t, h.Close(ctx))
+		if got := statOn(t, other, h); got.Mtime != 6 || got.Size != 14 {
+			t.Errorf("after a lost session, the commit has left %+v", got)
+		}
+
+		h = create(t, fs, "private", "secret")
+		first := statOn(t, fs, h).Mode & 0o777
+		setOn(t, fs, h, &filespb.SetAttr{Mode: new(uint32(0o777))})
+		setOn(t, other, h, &filespb.SetAttr{Mode: &first})
+		must(t, h.Close(ctx))
+		if got := statOn(t, other, h).Mode & 0o777; got != first {
+			t.Errorf("the commit has set the mode to %o", got)
+		}
+	})
+}
+
 func TestEachWriteAdvancesTheChangeTime(t *testing.T) {
 	withSkews(t, func(t *testing.T, _ *filestest.Cell, fs *node.FS) {
 		h := create(t, fs, "f", "")
