@@ -64,8 +64,8 @@ const NameLease = 500 * time.Millisecond
 // DirectoryLease is the shortest lease on cached names. Nodes before release 0.6.0 always get this duration.
 const DirectoryLease = 50 * time.Millisecond
 
-// DirectoryAge is how long a node may show a directory's times without holding its listing, from the start of the call
-// that has found it. Name servers before release 0.6.0 rely on it, so it can never grow.
+// DirectoryAge is how long a node may show a directory's times without a lease on them, from the start of the call that has
+// found it. That applies in a cache, and to nodes before release 0.7.0. Name servers before release 0.6.0 rely on it, so it can never grow.
 const DirectoryAge = 500 * time.Millisecond
 
 // LogStalled is the problem that a name server reports while a write of its log hangs. The leader acts on this text, so it does not change.

@@ -20,6 +20,8 @@ const (
 	ioSize = 128 << 10
 	// sectorSize is the unit in which stat counts a file's space.
 	sectorSize = 512
+	// timeoutRounding is how much longer than a lifetime the kernel may keep attributes, because it counts in ticks.
+	timeoutRounding = 20 * time.Millisecond
 )
 
 func split(ns int64) (seconds uint64, nanoseconds uint32) {
@@ -81,13 +83,23 @@ func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.At
 		if !linked {
 			out.Nlink = 0
 		}
-		lifetime := f.inodes.described(a)
+		lifetime := f.limitLifetime(a, f.inodes.described(a))
 		if !f.mayHaveMissedNotice(askedAt) {
 			out.SetTimeout(lifetime)
 		}
 		f.reportSize(ctx, a)
 		return nil
 	})
+}
+
+// limitLifetime lets the kernel keep a directory's attributes only under the node's lease on them. No lookup renews
+// those of a directory at which a path starts, and the kernel checks permissions by them. A mount that caches names
+// follows other nodes' changes instead (notices.go).
+func (f *fileSystem) limitLifetime(a node.Attr, lifetime time.Duration) time.Duration {
+	if !isDirectory(a) || f.inodes.cacheNames > 0 || f.fs.ReadOnly() {
+		return lifetime
+	}
+	return min(lifetime, max(0, f.fs.LendDirectory(a)-timeoutRounding))
 }
 
 // getAttr answers for the top directory from memory if the cell takes longer than statTimeout.
@@ -105,10 +117,27 @@ func (f *fileSystem) getAttr(ctx context.Context, inode files.Inode) (a node.Att
 	switch {
 	case err == nil:
 		f.root.Store(&a)
+		f.topIsGuessed.Store(false)
 	case last != nil && err != syscall.ESTALE: // A mounted subdirectory can be removed.
+		f.topIsGuessed.Store(true)
 		return *last, true, nil
 	}
 	return a, linked, err
+}
+
+// confirmRights must precede a request that reveals the names in a directory. If the kernel may have checked the caller's
+// rights by attributes that getAttr took from memory, it waits for the real ones. If those differ, it fails with ESTALE,
+// which makes the kernel check again.
+func (f *fileSystem) confirmRights(ctx context.Context, dir files.Inode) error {
+	if dir != f.ids.Top || !f.topIsGuessed.Load() {
+		return nil
+	}
+	guessed := f.root.Load()
+	a, _, err := f.fs.GetAttr(ctx, dir)
+	if err == nil && (a.Mode != guessed.Mode || a.UID != guessed.UID || a.GID != guessed.GID) {
+		return syscall.ESTALE
+	}
+	return err
 }
 
 func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {

@@ -34,6 +34,11 @@ type page struct {
 
 func (f *fileSystem) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	d := &directory{inode: f.ids.Inode(in.NodeId)}
+	if f.topIsGuessed.Load() {
+		if status := f.requests.Run(&in.InHeader, func(ctx context.Context) error { return f.confirmRights(ctx, d.inode) }); status != fuse.OK {
+			return status
+		}
+	}
 	d.cut(0)
 	f.mu.Lock()
 	defer f.mu.Unlock()

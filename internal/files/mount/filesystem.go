@@ -64,6 +64,8 @@ type fileSystem struct {
 	programOf func(locks.Lock) node.Program // see Host
 	device    string                        // as in fusemount.Opened; it is set before there is any handle
 	root      atomic.Pointer[node.Attr]     // as last seen
+	// topIsGuessed says that the kernel has last got the top directory's attributes from root, and not from the name server.
+	topIsGuessed atomic.Bool
 
 	ids           *nodeid.Table
 	inodes        *inodes
@@ -132,6 +134,7 @@ func newFileSystem(fs *node.FS, o Options, h Host) *fileSystem {
 	f.policy = &coherence.Policy{Lifetime: max(attrTimeout, o.CacheNames), Leases: fs.UsesLeases(),
 		PageSize: uint64(fs.PageSize()), Without: h.Without}
 	f.inodes = newInodes(h.RT, f.policy, o.top(), f.invalidateAttributes, o.CacheNames)
+	fs.OnRevoke(f.invalidateAttributes)
 	// The kernel may still use the numbers that earlier processes have given it.
 	f.last = o.Connection.Takeovers() << numberBits
 	f.ids = nodeid.NewTable(o.top().Inode, f.last)

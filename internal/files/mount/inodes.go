@@ -127,6 +127,9 @@ func (c *inodes) found(name entryName, a node.Attr) (l lifetimes) {
 	in := c.addLookup(name, a)
 	l.name = c.nameLifetime(in, a)
 	l.attributes = c.reportFound(in, a)
+	if isDirectory(a) && in.lookups == 1 && c.cacheNames == 0 { // No invalidation reaches an inode that the kernel has yet to create.
+		l.attributes = 0
+	}
 	return l
 }
 

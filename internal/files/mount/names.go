@@ -27,7 +27,7 @@ func (f *fileSystem) fillEntry(at nodeid.Place, a node.Attr, l lifetimes, out *f
 		l.name = l.attributes
 	}
 	out.SetEntryTimeout(l.name)
-	out.SetAttrTimeout(l.attributes)
+	out.SetAttrTimeout(f.limitLifetime(a, l.attributes))
 }
 
 func (f *fileSystem) nameAt(at nodeid.Place) entryName {
@@ -57,6 +57,9 @@ func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, o
 		}
 	}()
 	status := f.entry(in, name, out, func(ctx context.Context) (node.Attr, error) {
+		if err := f.confirmRights(ctx, f.ids.Inode(in.NodeId)); err != nil {
+			return node.Attr{}, err
+		}
 		if r == nil || !f.policy.Follows(coherence.OpenAhead) {
 			return f.fs.Lookup(ctx, f.ids.Inode(in.NodeId), name)
 		}

@@ -10,7 +10,6 @@ import (
 	"strake/internal/files"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node"
-	"strake/internal/fusemount"
 	"strake/internal/layout"
 	"strake/internal/skiptest"
 	"strake/internal/task"
@@ -34,11 +33,16 @@ func openNode(t *testing.T, cell files.Cell) *node.FS {
 
 // mountOn mounts a new node. The test must unmount it while the name server still runs.
 func mountOn(t *testing.T, cell files.Cell, dir string, cacheNames time.Duration) (unmount func()) {
+	return mountWith(t, cell, dir, Options{CacheNames: cacheNames})
+}
+
+func mountWith(t *testing.T, cell files.Cell, dir string, o Options) (unmount func()) {
 	if _, err := os.Stat("/dev/fuse"); err != nil || os.Geteuid() != 0 {
 		skiptest.Missing(t, "it needs /dev/fuse and root")
 	}
-	fs, o := openNode(t, cell), fusemount.Options{Name: "fs", Logger: slog.New(slog.DiscardHandler), Writable: true}
-	m, err := Start(fs, dir, Options{Options: o, CacheNames: cacheNames})
+	fs := openNode(t, cell)
+	o.Name, o.Logger, o.Writable = "fs", slog.New(slog.DiscardHandler), true
+	m, err := Start(fs, dir, o)
 	must(t, err)
 	return func() {
 		must(t, m.Unmount())

@@ -66,9 +66,20 @@ func (c *Cache) usable(number files.Inode, now time.Time) (_ inode, ok bool) {
 	if !ok || c.guardsInode(number) {
 		return inode{}, false
 	}
-	l := c.listings[number]
-	hasExactTimes := !isDirectory(in.Attr) || l != nil && l.clock <= in.clock
-	return in, hasExactTimes || now.Sub(in.at) < files.DirectoryAge
+	since, leased := c.timesSince[number]
+	hasExactTimes := !isDirectory(in.Attr) || leased && since <= in.clock
+	return in, hasExactTimes || c.Evicts && now.Sub(in.at) < files.DirectoryAge
+}
+
+// Lend returns for how long the caller may keep a directory's attributes, whose change time it passes. That is 0 unless
+// they are under a lease. If the term ends earlier, the cache calls Revoke.
+func (c *Cache) Lend(dir files.Inode, ctime int64, now time.Time) time.Duration {
+	in, ok := c.usable(dir, now)
+	if !ok || in.Attr.Ctime != ctime || !now.Before(c.until) {
+		return 0
+	}
+	c.lent[dir] = struct{}{}
+	return c.until.Sub(now)
 }
 
 func (c *Cache) describe(number files.Inode, now time.Time) *filespb.Reply {

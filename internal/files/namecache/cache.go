@@ -1,6 +1,8 @@
 package namecache
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"strake/internal/files"
@@ -30,6 +32,10 @@ const (
 type Cache struct {
 	// Without is a rule that a simulation disables.
 	Without coherence.Rule
+	// Evicts says that the file system is a cache, whose name server cannot lease the times of directories.
+	Evicts bool
+	// Revoke must make the caller stop using the attributes that Lend has allowed it to keep.
+	Revoke func(dir files.Inode)
 
 	term    term
 	since   time.Time // when the term began
@@ -43,8 +49,7 @@ type Cache struct {
 }
 
 // term is a filespb.Term: one generation of the cache's content, which is leased and invalidated as a
-// whole. A name server before release 0.6.0 sends only a number, called a token, which is stored with the
-// epoch 0.
+// whole.
 type term struct{ epoch, number uint64 }
 
 func termOf(t *filespb.Term) term { return term{t.GetEpoch(), t.GetNumber()} }
@@ -59,7 +64,10 @@ type content struct {
 	inodes   map[files.Inode]inode
 	// directories has the names of the directories that were looked up one by one.
 	directories map[name]files.Inode
-	demand      map[files.Inode]demand
+	// timesSince has the directories whose times are leased, each with the clock from which that holds.
+	timesSince map[files.Inode]files.Clock
+	lent       map[files.Inode]struct{} // see Lend
+	demand     map[files.Inode]demand
 	// size counts all items that were added, including those that were dropped since.
 	size int
 }
@@ -82,6 +90,7 @@ func isDirectory(a *filespb.Attr) bool { return a.GetMode()&kindBits == director
 
 // begin empties the cache for a new term.
 func (c *Cache) begin(t term, now time.Time) {
+	c.revokeAll()
 	keeps := c.Without == coherence.FreshTerm && c.inodes != nil
 	c.term, c.since, c.until = t, now, time.Time{}
 	if !keeps {
@@ -89,14 +98,23 @@ func (c *Cache) begin(t term, now time.Time) {
 			listings:    map[files.Inode]*listing{},
 			inodes:      map[files.Inode]inode{},
 			directories: map[name]files.Inode{},
+			timesSince:  map[files.Inode]files.Clock{},
+			lent:        map[files.Inode]struct{}{},
 			demand:      map[files.Inode]demand{},
 		}
 	}
 }
 
+func (c *Cache) revokeAll() {
+	for _, dir := range slices.Sorted(maps.Keys(c.lent)) {
+		c.Revoke(dir)
+	}
+	clear(c.lent)
+}
+
 // drop ends all terms up to and including t.
 func (c *Cache) drop(t term) {
-	if c.dropped.before(t) && t.epoch != 0 { // The same token can be granted again after the cache was emptied.
+	if c.dropped.before(t) {
 		c.dropped = t
 	}
 	if !t.before(c.term) {
@@ -114,7 +132,8 @@ func (c *Cache) Dropped() *filespb.NameCache {
 
 // LoseSession empties the cache. The replies of that session must no longer be passed to Learn.
 func (c *Cache) LoseSession() {
-	*c = Cache{Without: c.Without, pending: c.pending}
+	c.revokeAll()
+	*c = Cache{Without: c.Without, Evicts: c.Evicts, Revoke: c.Revoke, pending: c.pending}
 }
 
 // Trim ends a term that is old or full. Called regularly, it also frees the memory of an idle node.

@@ -50,7 +50,6 @@ func TestANameIsKnownOnlyUnderItsLeaseAndWhileNoRequestMayChangeIt(t *testing.T)
 		"an earlier term":     {get(renewal(1, 4), time.Second), time.Second, false},
 		"a later term":        {get(renewal(1, 6), 0), 0, false},
 		"another name server": {get(renewal(2, 5), 0), 0, false},
-		"a token":             {get(&filespb.Reply{DirectoryLease: 5}, 0), 0, false},
 		"a lost session":      {(*Cache).LoseSession, 0, false},
 		"a change in flight":  {func(c *Cache) { c.Begin(commit, began) }, 0, false},
 		"a reply that a recall has overtaken": {func(c *Cache) {

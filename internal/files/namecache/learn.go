@@ -13,7 +13,7 @@ func (c *Cache) Learn(r *filespb.Request, reply *filespb.Reply, began time.Time)
 	if r.Number != 0 {
 		c.settle(r.Slot, clock)
 	}
-	lease := leaseIn(r, reply)
+	lease := reply.Lease
 	if lease == nil || !c.renew(lease, began) || clock < c.settledAt {
 		return
 	}
@@ -24,11 +24,21 @@ func (c *Cache) Learn(r *filespb.Request, reply *filespb.Reply, began time.Time)
 			c.addDirectory(name{files.Inode(lookup.Dir), string(lookup.Name)}, files.Inode(a.Inode))
 		}
 	}
+	for _, dir := range lease.ExactTimes {
+		c.addTimes(files.Inode(dir), clock)
+	}
 	switch {
 	case lease.Listing && lookup != nil:
 		c.addPage(files.Inode(lookup.Dir), nil, reply, began)
 	case lease.Listing:
 		c.addPage(files.Inode(r.GetList().GetDir()), r.GetList().GetAfter(), reply, began)
+	}
+}
+
+// addTimes records that a directory's times are leased from a clock on.
+func (c *Cache) addTimes(dir files.Inode, clock files.Clock) {
+	if since, known := c.timesSince[dir]; !known || clock < since {
+		c.timesSince[dir] = clock
 	}
 }
 
@@ -39,26 +49,11 @@ func (c *Cache) addDirectory(n name, number files.Inode) {
 	c.directories[n] = number
 }
 
-// leaseIn returns the lease of a reply, or nil. A name server before release 0.6.0 sends only a token,
-// which leaseIn converts to a lease (see term in cache.go).
-func leaseIn(r *filespb.Request, reply *filespb.Reply) *filespb.NameLease {
-	if reply.DirectoryLease == 0 {
-		return reply.Lease
-	}
-	lease := &filespb.NameLease{Term: &filespb.Term{Number: reply.DirectoryLease}, Nanoseconds: int64(files.DirectoryLease)}
-	if isDirectory(reply.Attr) && (r.GetLookup() != nil || r.GetGetAttr().GetInode() == files.RootInode) {
-		lease.Directories = []*filespb.Attr{reply.Attr}
-	}
-	return lease
-}
-
 // renew applies a lease, and reports true, if it belongs to the cache's term or begins a newer one. The
 // name server may have granted the lease at any time since the call began.
 func (c *Cache) renew(lease *filespb.NameLease, began time.Time) bool {
 	t := termOf(lease.Term)
-	isDropped := t.epoch != 0 && !c.dropped.before(t)
-	isOvertaken := t.before(c.term) && (t.epoch != 0 || c.term.epoch == 0) // A name server can be rolled back to tokens.
-	if isDropped || isOvertaken {
+	if !c.dropped.before(t) || t.before(c.term) {
 		return false
 	}
 	if t != c.term {

@@ -70,6 +70,7 @@ func (c *Cache) addPage(dir files.Inode, after []byte, reply *filespb.Reply, beg
 		l = &listing{parent: files.Inode(entries[0].Inode), clock: clock, at: began}
 		c.listings[dir], entries = l, entries[1:]
 		delete(c.demand, dir)
+		c.addTimes(dir, clock)
 	case !l.continuesAfter(after):
 		return
 	}

@@ -4,8 +4,8 @@
 // # The protocol
 //
 // A node can hold two kinds of object. A directory hold covers the directory's name and attributes,
-// although its times may lag. A listing covers the names in a directory, the absence of all others, and the
-// attributes, extents and targets of most of their inodes.
+// apart from its times. A listing covers those times, and as much as the node has fetched of the directory's names,
+// the absence of all others, and the attributes, extents and targets of their inodes.
 //
 // Everything that a node holds belongs to one term, which has one lease. Each reply to a read renews the
 // lease, and may add to the term. Heartbeats do not renew it, so an idle node delays no other node, and its

@@ -105,7 +105,12 @@ func (t *Table) MayList(session files.Session, dir files.Inode, now time.Time) b
 			return false
 		}
 	}
-	return t.holds < maxHolds/2 && !now.Before(t.contended[dir].until) && t.isQuiet(listingOf(dir), session, now)
+	return t.holds < maxHolds/2 && t.isCalm(dir, session, now)
+}
+
+// isCalm reports whether other sessions are unlikely to change a directory's names soon.
+func (t *Table) isCalm(dir files.Inode, session files.Session, now time.Time) bool {
+	return !now.Before(t.contended[dir].until) && t.isQuiet(listingOf(dir), session, now)
 }
 
 func (t *Table) isQuiet(o object, session files.Session, now time.Time) bool {
@@ -119,6 +124,23 @@ func (l Lease) AddListing(dir files.Inode) bool {
 		return false
 	}
 	l.table.hold(l.holder, listingOf(dir), time.Time{})
+	return true
+}
+
+// AddTimes reports whether the node may keep the times of a directory that it was just allowed to keep. Those change
+// with the names, so the node then holds the directory's listing, although it may have none of its entries. A directory
+// that the node has only seen in a listing gets a smaller share of the node's holds.
+func (l Lease) AddTimes(dir files.Inode, onlyListed bool) bool {
+	t, o, most := l.table, listingOf(dir), maxNodeHolds
+	if onlyListed {
+		most /= 4
+	}
+	_, held := l.holder.holds[o]
+	hasRoom := t.holds < maxHolds/2 && len(l.holder.holds) < most
+	if !held && !(hasRoom && t.isCalm(dir, l.node.Session, l.now)) || !l.isCurrent(o) {
+		return false
+	}
+	t.hold(l.holder, o, time.Time{})
 	return true
 }
 

@@ -250,7 +250,7 @@ func TestALargeDirectoryIsHeldInPartAndShuffledLookupsFetchNothing(t *testing.T)
 	})
 }
 
-func TestANodeKeepsDirectoriesWithANameServerThatKnowsOnlyTokens(t *testing.T) {
+func TestANodeCachesNothingWithANameServerThatKnowsOnlyTokens(t *testing.T) {
 	withFiles(t, func(t *testing.T, cell *filestest.Cell, writer, reader *FS, dir files.Inode) {
 		var lookups atomic.Int64
 		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver delivery) (*filespb.Reply, error) {
@@ -266,7 +266,7 @@ func TestANodeKeepsDirectoriesWithANameServerThatKnowsOnlyTokens(t *testing.T) {
 		for range 3 {
 			hasMode(t, reader, 0o755)
 		}
-		expect(t, "the lookups", lookups.Load(), 1)
+		expect(t, "the lookups", lookups.Load(), 3)
 		_, err := writer.SetAttr(t.Context(), &filespb.SetAttr{Inode: uint64(dir), Mode: new(uint32(0o700))})
 		must(t, err)
 		hasMode(t, reader, 0o700)
@@ -359,4 +359,26 @@ func changeName(t *testing.T, fs *FS, random *rand.Rand, dirs []files.Inode, nam
 	default:
 		appendTo(t, fs, a.Inode, "more")
 	}
+}
+
+func TestADirectorysTimesAreNeverBehindItsNames(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		ctx, writer, reader := t.Context(), openNode(t, cell), openNode(t, cell)
+		dir := mkdir(t, writer, files.RootInode, "d")
+		for i, learn := range []func(){func() {}, func() { list(t, reader, files.RootInode, true) }} {
+			time.Sleep(2 * time.Minute)
+			calls := countCalls(cell, reader)
+			learn()
+			for range 10 {
+				_, err := reader.Lookup(ctx, files.RootInode, "d")
+				must(t, err)
+			}
+			expect(t, "the calls for an unchanged directory", calls.Load(), 1)
+			time.Sleep(time.Millisecond)
+			save(t, writer, dir, fmt.Sprint(i), "")
+			got, err := reader.Lookup(ctx, files.RootInode, "d")
+			must(t, err)
+			expect(t, "the time", got.Mtime, time.Now().UnixNano())
+		}
+	})
 }

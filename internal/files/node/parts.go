@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"syscall"
+	"time"
 
 	"strake/internal/errs"
 	"strake/internal/files"
@@ -75,6 +76,12 @@ func (fs *FS) PageSize() int { return fs.open.PageSize }
 
 // OwnChanges returns a number that rises whenever one of the node's changes of the index has ended.
 func (fs *FS) OwnChanges() uint64 { return fs.conn.OwnChanges() }
+
+// OnRevoke is [connection.Conn.OnRevoke].
+func (fs *FS) OnRevoke(revoke func(dir files.Inode)) { fs.conn.OnRevoke(revoke) }
+
+// LendDirectory returns for how long the caller may keep a directory's attributes, unless the node revokes them.
+func (fs *FS) LendDirectory(a Attr) time.Duration { return fs.conn.LendDirectory(a.Inode, a.Ctime) }
 
 // Usage returns the current usage.
 func (fs *FS) Usage(ctx context.Context) (Usage, error) { return fs.conn.Usage(ctx) }

@@ -108,7 +108,29 @@ func (s *Server) lease(r *filespb.Request, reply *filespb.Reply, directories []*
 			e.Leased = e.Leased && lease.AddListed(dir, files.Inode(e.Inode))
 		}
 	}
+	if !s.state.Cache { // A cache can evict a file in any transaction.
+		out.ExactTimes = leaseTimes(lease, r, reply, out)
+	}
 	reply.Lease = out
+}
+
+// leaseTimes leases the times of the directories in a reply where it can, and returns those directories. It leaves out
+// the subdirectories in a listing that the node has not asked for, because changes in those should not recall it.
+func leaseTimes(lease namelease.Lease, r *filespb.Request, reply *filespb.Reply, out *filespb.NameLease) (list []uint64) {
+	for _, a := range out.Directories {
+		if lease.AddTimes(files.Inode(a.Inode), false) {
+			list = append(list, a.Inode)
+		}
+	}
+	if !out.Listing || r.GetList() == nil {
+		return list
+	}
+	for _, e := range reply.Entries {
+		if e.Leased && e.Mode == syscall.S_IFDIR && lease.AddTimes(files.Inode(e.Inode), true) {
+			list = append(list, e.Inode)
+		}
+	}
+	return list
 }
 
 // noteDropped records the terms that a request reports as dropped by its node. The caller holds mu.

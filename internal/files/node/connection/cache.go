@@ -48,6 +48,20 @@ func (c *Conn) learnNames(r *filespb.Request, reply *filespb.Reply, began time.T
 	}
 }
 
+// OnRevoke sets the function that ends what LendDirectory allows. It runs under mu, so it must not wait for the node.
+func (c *Conn) OnRevoke(revoke func(dir files.Inode)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.cache.Revoke = revoke
+}
+
+// LendDirectory is [namecache.Cache.Lend]. OnRevoke must precede it.
+func (c *Conn) LendDirectory(dir files.Inode, ctime int64) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.cache.Lend(dir, ctime, c.cfg.RT.LeaseNow())
+}
+
 // TrimNames frees the cached names if they are old. The caller holds mu.
 func (c *Conn) TrimNames() { c.cache.Trim(c.cfg.RT.LeaseNow()) }
 

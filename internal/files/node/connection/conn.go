@@ -72,7 +72,7 @@ func New(cfg Config, mu *sync.Mutex, info *filespb.FileSystem) *Conn {
 		connecting: task.NewSemaphore(cfg.RT, 1),
 		slots:      task.NewSemaphore(cfg.RT, files.Slots),
 		mu:         mu,
-		cache:      namecache.Cache{Without: cfg.Without},
+		cache:      namecache.Cache{Without: cfg.Without, Evicts: info.Cache},
 		marks:      map[files.Clock]int{},
 	}
 	for slot := range uint32(files.Slots) {
