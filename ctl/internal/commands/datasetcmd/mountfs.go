@@ -73,7 +73,9 @@ func (a *app) mountFileSystem(ctx, mountCtx context.Context, o mountOptions, not
 			return err
 		}
 		if snapshot == "" { // Opening a snapshot checks the class.
-			a.warnOfUnknownClass(mountCtx, cell, o)
+			if err := a.checkClass(mountCtx, cell, o); err != nil {
+				return err
+			}
 		}
 		name, err := resolveFileSystem(mountCtx, cell, info, o)
 		if err != nil {
@@ -103,16 +105,16 @@ func (a *app) mountFileSystem(ctx, mountCtx context.Context, o mountOptions, not
 	return err
 }
 
-// warnOfUnknownClass explains why a new mount will fail its reads and writes. It does not refuse the
-// mount, because namespace operations work without the class, and a script may create the class afterwards.
-func (a *app) warnOfUnknownClass(ctx context.Context, cell *client.Cell, o mountOptions) {
+// checkClass refuses a new mount whose class does not exist. It would accept writes that it could never commit.
+func (a *app) checkClass(ctx context.Context, cell *client.Cell, o mountOptions) error {
 	class := cmp.Or(o.class, a.Config.ProcessClass())
 	if class == "" || o.process != nil && !o.process.First() {
-		return
+		return nil
 	}
-	if _, err := cell.Class(ctx, class); errs.KindOf(err) == errs.NotFound {
-		a.Warnf("there is no class %q, so reads and writes will fail: %s", class, errs.HintOf(err))
+	if _, err := cell.Class(ctx, class); errs.KindOf(err) != errs.Version { // Older servers cannot list classes.
+		return err
 	}
+	return nil
 }
 
 // resolveFileSystem returns the name to open. It checks that the name still refers to the file system or

@@ -43,19 +43,18 @@ func TestAFileSystemFromCreationToRemoval(t *testing.T) {
 		strake volume undelete runs; strake mount runs a; test -e a/more`)
 }
 
-func TestAMountReportsAnUnknownClass(t *testing.T) {
+func TestAMountRefusesAnUnknownClass(t *testing.T) {
 	needFUSE(t)
 	setUp(t, nil)
-	unmountAtEnd(t, "a", "b", "c")
+	unmountAtEnd(t, "a")
 	shell(t, makeSource+refuses+`
 		strake fs create runs --size 1GiB; strake snapshot create runs@monday
-		for name in ds@v1 runs@monday; do
+		for name in ds@v1 runs@monday runs; do
 			refuses 1 "the classes are inference" strake mount $name a --class inferense
 		done
-		strake mount runs a --class inferense 2>warnings; grep "the classes are inference" warnings
 		export STRAKE_CLASS=inferense
-		strake mount runs b 2>warnings; grep "no class" warnings
-		strake mount runs c --class inference 2>warnings; if grep "no class" warnings; then exit 1; fi`)
+		refuses 1 "the classes are inference" strake mount runs a
+		strake mount runs a --class inference`)
 }
 
 func TestAColonWithoutASlashSuggestsASubdirectory(t *testing.T) {

@@ -24,7 +24,7 @@ func (a *app) setCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "set NAME", Short: "change a file system's size or class", Args: cli.ExactArgs(1),
 		Long: `Change a file system's size or class, while it is in use. With a size below what it uses, a
-file system takes no more data, and a cache evicts. "strake volume move" changes its tier.`,
+file system takes no more data or names, and a cache evicts. "strake volume move" changes its tier.`,
 		Example: "  strake fs set runs --size 100TiB\n  strake fs set runs --class checkpoint",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			resize := cmd.Flags().Changed("size")
@@ -49,8 +49,8 @@ func (a *app) set(ctx context.Context, cell *client.Cell, name string, o changes
 		return err
 	}
 	if size := o.size.WholeBlocks(); resize {
-		if size > 0 && uint64(size) < fs.UsedBytes && !o.yes {
-			return errs.New(errs.InvalidArgument, "resize "+fs.Name, "it uses %s, which is more than %s", sizeText(fs.UsedBytes), sizeText(size)).WithHint("add --yes to set that size")
+		if err := checkShrinking(fs, size); err != nil && !o.yes {
+			return err
 		}
 		if _, err := cell.ResizeVolumeWith(ctx, name, client.ResizeOptions{Size: size, Overcommit: o.overcommit}); err != nil {
 			return overcommitHint(err)
@@ -62,6 +62,19 @@ func (a *app) set(ctx context.Context, cell *client.Cell, name string, o changes
 		}
 	}
 	return a.show(ctx, cell, name)
+}
+
+// checkShrinking refuses a size that may be less than what a file system uses.
+func checkShrinking(fs client.FileSystemInfo, size int64) error {
+	switch op := "resize " + fs.Name; {
+	case size <= 0:
+	case uint64(size) < fs.UsedBytes:
+		return errs.New(errs.InvalidArgument, op, "it uses %s, which is more than %s", sizeText(fs.UsedBytes), sizeText(size)).WithHint("add --yes to set that size")
+	case size < fs.Size && !hasReported(fs):
+		return errs.New(errs.Unavailable, op, "its name server has not reported whether it uses more than %s", sizeText(size)).
+			WithHint("try again in a few seconds, or add --yes to set that size")
+	}
+	return nil
 }
 
 func (a *app) removeCommand() *cobra.Command {

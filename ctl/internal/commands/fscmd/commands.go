@@ -95,10 +95,15 @@ func formatText(fs client.FileSystemInfo) string {
 // reported formats a statistic that comes from the name server. It returns "-" if the name server has not
 // reported it.
 func reported(fs client.FileSystemInfo, figure any) string {
-	if fs.State == "starting" || fs.State == "failing" && fs.Names == 0 {
+	if !hasReported(fs) {
 		return "-"
 	}
 	return fmt.Sprint(figure)
+}
+
+// hasReported reports whether a name server has said what a file system uses.
+func hasReported(fs client.FileSystemInfo) bool {
+	return fs.State != "starting" && (fs.State != "failing" || fs.Names > 0)
 }
 
 func (a *app) listCommand() *cobra.Command {

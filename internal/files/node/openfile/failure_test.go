@@ -1,6 +1,8 @@
 package openfile_test
 
 import (
+	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -73,5 +75,28 @@ func TestATakeoverWaitsNeitherForItsFormerSessionNorForItsVolumes(t *testing.T) 
 			want += "line "
 		}
 		sees(t, first, "log", []byte(want))
+	})
+}
+
+func TestMissingBlocksAreCalledStaleOnlyIfTheNameServerSaysSo(t *testing.T) {
+	inCell(t, func(t *testing.T, cell *filestest.Cell) {
+		fs := openNode(t, cell)
+		must(t, create(t, fs, "f", "content").Close(t.Context()))
+		v, err := cell.Open(t.Context(), filestest.DataVolume(1), files.OpenOptions{Write: true, Data: true})
+		must(t, err)
+		must(t, v.Discard(t.Context(), 0, files.BlockSize))
+		must(t, v.Flush(t.Context()))
+		h := openName(t, openNode(t, cell), "f", false)
+		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver func() (*filespb.Reply, error)) (*filespb.Reply, error) {
+			if r.GetGetAttr() != nil {
+				return nil, errUnreachable()
+			}
+			return deliver()
+		}})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := h.ReadAt(ctx, make([]byte, 1), 0); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the read returns %v", err)
+		}
 	})
 }

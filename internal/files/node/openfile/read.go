@@ -66,10 +66,13 @@ func (f *file) markStale(generation uint64) {
 
 // missing returns the error for blocks that are not stored. Only a version that was dropped can have been freed.
 func (f *file) missing(ctx context.Context) error {
-	var current bool // It stays false if the call fails.
-	_, _ = f.table.Conn.Call(ctx, requests.GetAttr(f.inode), func(reply *filespb.Reply) {
+	var current bool
+	_, err := f.table.Conn.Call(ctx, requests.GetAttr(f.inode), func(reply *filespb.Reply) {
 		current = files.Clock(reply.Attr.Version) == f.attr.Version && !f.changed
 	})
+	if err != nil { // It is ESTALE for a file that was removed.
+		return err
+	}
 	if !current {
 		return syscall.ESTALE
 	}
