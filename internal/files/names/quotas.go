@@ -100,15 +100,11 @@ func (v *View) Retained(h *Holders, except map[files.Inode]bool) (blocks uint64)
 	return blocks
 }
 
-// Nameless returns the removed files whose blocks are kept because a node has them open.
+// Nameless returns the open files that have been removed. The view must be no older than the holders.
 func (v *View) Nameless(h *Holders) map[files.Inode]bool {
 	nameless := map[files.Inode]bool{}
-	for key, value := range v.tree.From(garbage, "") {
-		_, file := garbageOf(key, value)
-		if len(h.Open[file]) == 0 || nameless[file] {
-			continue
-		}
-		if _, errno := v.inode(file); errno != 0 {
+	for file := range h.Open {
+		if _, exists := v.tree.Get(inodeKey(file)); !exists {
 			nameless[file] = true
 		}
 	}

@@ -30,7 +30,7 @@ type sorter struct {
 func (s *sorter) run() {
 	end, view := s.journal.End(), s.durable.Load()
 	h := s.holders(end.Clock)
-	s.setNameless(view.Nameless(h))
+	s.setNameless(s.durable.Load().Nameless(h))
 	s.sinceRound++
 	s.sinceMeasured++
 	if !view.HasHeld() {
