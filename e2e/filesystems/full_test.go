@@ -160,3 +160,16 @@ func TestWhatWasAcceptedBeforeAQuotaFellIsCommittedFromTheMargin(t *testing.T) {
 		b.sees("mapped", array)
 	})
 }
+
+func TestAFullCellHasAMarginForMappedPages(t *testing.T) {
+	skiptest.Long(t, "it fills a cell")
+	inWorld(t, inprocess.Options{Direct: true, Chunkds: 3, DiskBytes: 160 * mib}, client.FileSystemOptions{Overcommit: true}, func(w *world) {
+		a, b, array := w.node(), w.node(), pattern(1, 512*kib)
+		filler, mapped := a.open("filler", create), b.open("mapped", create)
+		must(w.t, mapped.Truncate(w.ctx, uint64(len(array))))
+		a.appendUntilFull(filler, mib)
+		a.appendUntilFull(filler, 32*kib)
+		must(w.t, errors.Join(mapped.WriteBack(w.ctx, array, 0), mapped.Close(w.ctx), filler.Close(w.ctx)))
+		a.sees("mapped", array)
+	})
+}
