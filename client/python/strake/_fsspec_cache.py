@@ -17,6 +17,8 @@ from typing import Any
 
 from fsspec.implementations import cached
 
+from . import errors
+
 
 def install(target: type) -> None:
     """Change how the wrappers treat the file systems of one class."""
@@ -54,9 +56,22 @@ def _open(original: Callable[..., Any], cache: Any, path: str, mode: str = "rb",
 def _check_file(original: Callable[..., Any], cache: Any, path: str) -> Any:
     cache._check_cache()
     name = cache._strip_protocol(path)
-    if os.access(cache.storage[-1], os.W_OK):
-        _evict_if_stale(cache, name, cache.fs._key(name, while_written="open"))
+    key, is_writable = cache.fs._key(name, while_written="open"), os.access(cache.storage[-1], os.W_OK)
+    for directory in cache.storage[:-1] if is_writable else cache.storage:
+        _refuse_if_stale(Path(directory, cache._mapper(name)), name, key)
+    if is_writable:
+        _evict_if_stale(cache, name, key)
     return original(cache, path)
+
+
+def _refuse_if_stale(copy: Path, path: str, key: str) -> None:
+    """Check a copy in a directory that the wrapper only reads."""
+    stamp = _stamp_of(copy)
+    if copy.exists() and stamp.exists() and stamp.read_text() != key:
+        raise errors.ConflictError(
+            f"the read-only cache {copy.parent} has an outdated copy of {path}",
+            "read the file once with that directory as a writable cache, or leave the directory out",
+        )
 
 
 def _evict_if_stale(cache: Any, path: str, key: str) -> None:

@@ -161,6 +161,21 @@ def cached(request, fs, tmp_path):
 
 
 @pytest.mark.filterwarnings("ignore:removed")
+def test_an_outdated_copy_in_a_read_only_cache_is_refused(fs, cell, name, tmp_path):
+    def read(*directories):
+        storage = [str(tmp_path / directory) for directory in directories]
+        return fsspec.filesystem("simplecache", fs=fs, cache_storage=storage, skip_instance_cache=True).cat(path)
+
+    path = import_files(f"{name}@v1", {"file": b"old"}) + "/file"
+    assert read("shared") == read("shared", "own") == b"old"
+    cell.remove_snapshot(f"{name}@v1")
+    import_files(f"{name}@v1", {"file": b"new"})
+    with pytest.raises(strake.ConflictError, match="outdated copy"):
+        read("shared", "own")
+    assert read("shared") == read("shared", "own") == b"new"
+
+
+@pytest.mark.filterwarnings("ignore:removed")
 def test_a_cache_notices_a_replaced_tag(cached, cell, name):
     path, first = f"{name}@v1/file", cached()
     for content in DATA[:600_000], DATA[1:700_000]:

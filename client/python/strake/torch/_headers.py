@@ -31,7 +31,7 @@ _FORMATS = {
     rb"PAR1": ("a Parquet file", _CONVERT),
     rb"ARROW1\0\0|\xff{4}...\0\x10\0\0\0\0\0\x0a\0": ("an Arrow file", _CONVERT),
     rb"\x89HDF\r\n\x1a\n": ("an HDF5 file", _CONVERT),
-    rb'....\0{4}\{"': ("a safetensors file", "load it with strake.safetensors"),
+    rb'....\0{4}\{"[ -~]{3}': ("a safetensors file", "load it with strake.safetensors"),
     rb"\x80[\x04\x05]\x95....\0{4}": ("a pickle", _CONVERT),
     rb".{257}ustar(\x0000|  \0)": ("a tar archive", "import it as a source, or use strake.torch.ShardDataset"),
     rb"\x1f\x8b\x08[\0-\x1f]....[\0\x02\x04]": ("compressed with gzip", _DECOMPRESS),

@@ -302,13 +302,14 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
             raise _needs_consumed(reason)
         if consumed is None or not progress.reordered:
             return self._consumed(consumed)
-        if not progress.stops_at(integer("consumed", consumed)):
+        indices = integer("consumed", consumed) * self._served
+        if not progress.stops_at(indices):
             raise errors.InvalidArgumentError(
                 f"the DataLoader's batches do not follow the sampler's order, and have not held just its first "
-                f"{consumed} indices",
+                f"{indices} indices",
                 "save the state when the batch sampler holds no index back, or between epochs",
             )
-        return consumed
+        return indices
 
     def _state(self, consumed: int) -> dict[str, int]:
         if self._earlier and not self._earlier[0].finished and self._earlier[0].delivered_batches() <= self._earlier[1]:
