@@ -34,6 +34,8 @@ DIFFERENCES: dict[str, str] = {
         "a state of other shards is refused",
     "test_shards.py::test_a_pass_that_began_before_set_epoch_gets_a_warning":
         "a pass that has begun keeps its epoch, and has the right samples",
+    "test_connection.py::test_a_handle_never_switches_to_other_data":
+        'mode "wb" refuses a volume that holds data',
     "test_records.py::test_a_batch_is_one_request_and_workers_read":
         "opening the files takes one request, which checks their headers",
     "test_records.py::test_headers_and_snapshots":

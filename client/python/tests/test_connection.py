@@ -91,7 +91,7 @@ def test_reads_outlast_an_agent_restart(agent, blob, pets, name, how):
 
 def test_a_handle_never_switches_to_other_data(cell, name):
     def publish(data):
-        with strake.open(name, "wb", size=4096) as volume:
+        with strake.open(name, "r+b", size=4096) as volume:
             volume.write(data)
         cell.create_snapshots(f"{name}@s")
 

@@ -25,7 +25,7 @@ from ._order import Indices
 from ._shards import ShardDataset
 
 _FOLLOWERS = "_strake_progress"  # the attribute of an iterator that holds the passes that feed it
-_ON_BATCH = "_strake_on_batch"  # the attribute that holds each result of Passes.follow, with the batches before a resume
+_ON_BATCH = "_strake_on_batch"  # holds each result of Passes.follow, with the batches before a resume
 _REMEMBERED_STOPS = 1024  # more than any loader fetches ahead
 # Passes that ended outside a loader, as in list(sampler), each with its dataset's length. The
 # next loader of such a dataset, or of a Subset with the indices, is assumed to deliver them.
