@@ -85,6 +85,9 @@ func (v *Volume) Read(buf []byte, first layout.BlockNumber) error {
 	})
 }
 
+// Refresh makes a reader show what is durable now.
+func (v *Volume) Refresh() error { return v.c.timed(v.h.Map.Refresh) }
+
 // Place is where one block is stored.
 type Place = extent.Place
 

@@ -71,7 +71,7 @@ func (s *Sim) newClient(p *des.Process, o simclient.Options) *simclient.Client {
 	o.Builder, o.Coders, o.Pool, o.MemoryCap = s.bench.builder, &s.bench.coders, &s.bench.pool, memoryCap
 	o.Log, o.Wide = s.mismatchLog(), s.opts.wide()
 	if s.files != nil {
-		return simclient.New(world{s, p}, unwatched{s.Loop}, o)
+		return simclient.New(world{s, p}, unwatched{s.Oracle}, o)
 	}
 	return simclient.New(world{s, p}, watcher{s, p}, o)
 }

@@ -69,6 +69,7 @@ func (s *Sim) healAndKill(clients []*workload.Client) {
 	s.Healed = true
 	s.Note("healed")
 	s.net.Heal()
+	s.stopReader()
 	for _, c := range clients {
 		c.Kill()
 	}

@@ -18,7 +18,7 @@
 // of the seeds the cell is nearly full, and in some a quota limits the volumes. Some have two tiers of eight
 // servers (tiers.go), some change geometries (geometry.go), and some have a second tenant (tenants.go). Then
 // the network heals, the servers that are down come back, and the cell must converge. Every decision comes
-// from the seed. A range of seeds has zones and racks, which fail as a whole (racks.go).
+// from the seed. After each fault, one more process opens or refreshes each volume (reader.go). A range of seeds has zones and racks, which fail as a whole (racks.go).
 //
 // With Options.Files, three nodes use a file system instead (files.go). Its name server and the nodes are
 // the shipped code too, and internal/filework has their workload and checks.
@@ -26,7 +26,7 @@
 // # Packages
 //
 // Package des is the scheduler and the network, disk the chunk servers' storage, workload the clients'
-// operations, and oracle the checkers of P1 to P5. This package has the servers, the faults, and the checks
+// operations, and oracle the checkers of P1 to P5 and P8. This package has the servers, the faults, and the checks
 // that look at the servers' stores: redundancy.go (a rebuild never lowers redundancy, and terminates),
 // garbage.go (overwritten data is collected in a bounded number of rounds), held.go (snapshots retain only
 // the data that they refer to), full.go (a write that fits is not refused) and space.go (deleted data is

@@ -52,6 +52,7 @@ func (s *Sim) fault() {
 			if s.Log.Count > events {
 				s.faulted++
 			}
+			s.reader.wake()
 			return
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"strake/client/simclient"
 	"strake/e2e/sim/des"
 	"strake/e2e/sim/internal/filework"
+	"strake/e2e/sim/oracle"
 	"strake/e2e/sim/workload"
 	"strake/internal/errs"
 	"strake/internal/files"
@@ -46,6 +47,7 @@ func (s *Sim) playFiles() {
 		c.Program = func(cell *simclient.Client) { s.files.Run(machine, cell) }
 		c.Start()
 	}
+	s.startReader(filework.Name)
 	s.faults()
 	s.nameServerFaults()
 	s.Run(timeLimit, func() bool { return s.files.Ops >= s.opts.Ops && s.faulted >= minFaults })
@@ -235,14 +237,19 @@ func (e expiries) Handle(_ context.Context, r slog.Record) error {
 }
 
 // unwatched is the observer of a file system's volumes, whose blocks the oracle does not know.
-type unwatched struct{ *des.Loop }
+type unwatched struct{ o *oracle.Oracle }
 
 func (unwatched) Cut(layout.VolumeID, layout.Epoch, *stripe.Header)                 {}
 func (unwatched) Acked(layout.VolumeID, layout.Epoch, layout.Seq)                   {}
-func (unwatched) Flushed(layout.VolumeID, layout.Epoch, layout.Seq)                 {}
 func (unwatched) Moved(layout.VolumeID, layout.Epoch, layout.Seq, layout.SegmentID) {}
 func (unwatched) Decided(layout.VolumeID, layout.Epoch, simclient.Decision, error)  {}
 
+func (u unwatched) Flushed(v layout.VolumeID, _ layout.Epoch, seq layout.Seq) {
+	u.o.NoteFlushed(v, seq)
+}
+
+func (u unwatched) Rare(what string) { u.o.Rare(what) }
+
 func (u unwatched) Ended(v layout.VolumeID, e layout.Epoch, err error) {
-	u.Note("writer ends", uint64(v), uint64(e), uint64(errs.KindOf(err)))
+	u.o.Note("writer ends", uint64(v), uint64(e), uint64(errs.KindOf(err)))
 }

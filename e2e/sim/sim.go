@@ -95,8 +95,9 @@ type Sim struct {
 	chunks       []*chunkServer
 	servers      map[layout.ServerID]*chunkServer
 	clients      []*workload.Client
-	seen         int // log index up to which the checkers have run
-	parity       int // the smallest m of the volumes
+	reader       *faultReader // nil outside the time of faults
+	seen         int          // log index up to which the checkers have run
+	parity       int          // the smallest m of the volumes
 	features     features
 	room, filler uint64                     // the volumes' space, if it is limited; the bytes per device that others use
 	unflattened  bool                       // the full cell has no room to flatten a clone by copying what it inherits
@@ -152,6 +153,7 @@ func (s *Sim) play() (r Result) {
 
 // close frees what the run holds.
 func (s *Sim) close() {
+	s.stopReader()
 	for _, c := range s.clients {
 		c.Kill()
 	}
@@ -271,6 +273,7 @@ func (s *Sim) work() {
 	for _, c := range s.clients {
 		c.Start()
 	}
+	s.startReader(workload.Names[:]...)
 	s.faults()
 	if s.opts.racks() {
 		s.rackOutages()

@@ -31,6 +31,7 @@ const (
 	RefusedWhileReclaiming      // a write fails for lack of space while other volumes' garbage can be collected
 	SnapshotsKeepGarbage        // segments that snapshots hold are never compacted
 	FreedUnderAClone            // a compaction frees segments before the clones have caught up
+	SilenceIsAbsence            // a reader takes a shard that does not answer for one that lacks a stripe
 	WrongExtent                 // the map points to an adjacent place; the product itself must catch this and the next four
 	ShiftedReply                // a reply has the blocks and checksums of the preceding position
 	StaleReadBuffer             // a part of a reply's buffer holds another block
@@ -56,7 +57,7 @@ var names = [...]string{"none", "ack before fsync", "fence not persisted", "fenc
 	"delete before proof", "padding not zeroed", "lease by wall clock", "flush error dropped", "what was decided is not looked for",
 	"map root before flush", "barrier answered before flush", "freed while reachable", "an open snapshot freed", "relocation over a newer write",
 	"sync covers later appends", "log freed before the data file is synced", "half-covered segment not replayed", "only the first rot is decoded",
-	"refused while space is reclaimed", "snapshots keep garbage", "freed under a clone",
+	"refused while space is reclaimed", "snapshots keep garbage", "freed under a clone", "silence taken for absence",
 	"wrong extent", "shifted reply", "stale read buffer", "stale write buffer", "misdirected write",
 	"file committed before its flush", "name change answered before its log", "name change done twice", "open file freed", "file of a snapshot freed",
 	"replaced name server answers", "lock granted twice", "lost lock ignored", "unlock before commit", "turn on old content",

@@ -76,7 +76,11 @@ func (s *Server) GetVolume(ctx context.Context, r *pb.GetVolumeRequest) (*pb.Get
 		return nil, err
 	}
 	byName := r.GetId() == 0 // programs ask by id, and do not need the expensive fields
-	return &pb.GetVolumeReply{Volume: s.status.Volume(view, &v, byName)}, nil
+	reply := &pb.GetVolumeReply{Volume: s.status.Volume(view, &v, byName)}
+	if r.GetFlush() && v.Holder != 0 {
+		reply.FlushedSeq = uint64(s.leader.Barriers.FlushedForReader(ctx, v))
+	}
+	return reply, nil
 }
 
 // ExplainVolume implements pb.MetaServer.

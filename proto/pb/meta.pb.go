@@ -4834,6 +4834,7 @@ type GetVolumeRequest struct {
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Id            uint64                 `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`
+	Flush         bool                   `protobuf:"varint,4,opt,name=flush,proto3" json:"flush,omitempty"` // have the volume's writer flush, and wait briefly for its answer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4889,9 +4890,17 @@ func (x *GetVolumeRequest) GetId() uint64 {
 	return 0
 }
 
+func (x *GetVolumeRequest) GetFlush() bool {
+	if x != nil {
+		return x.Flush
+	}
+	return false
+}
+
 type GetVolumeReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        *Volume                `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	FlushedSeq    uint64                 `protobuf:"varint,2,opt,name=flushed_seq,json=flushedSeq,proto3" json:"flushed_seq,omitempty"` // the writer's answer to flush; 0 if there is no writer, or it did not answer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4931,6 +4940,13 @@ func (x *GetVolumeReply) GetVolume() *Volume {
 		return x.Volume
 	}
 	return nil
+}
+
+func (x *GetVolumeReply) GetFlushedSeq() uint64 {
+	if x != nil {
+		return x.FlushedSeq
+	}
+	return 0
 }
 
 type ListVolumesRequest struct {
@@ -12469,13 +12485,16 @@ const file_meta_proto_rawDesc = "" +
 	"\x05cache\x18H \x01(\bR\x05cache\"Z\n" +
 	"\x11CreateVolumeReply\x12)\n" +
 	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"N\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"d\n" +
 	"\x10GetVolumeRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\x04R\x02id\";\n" +
+	"\x02id\x18\x03 \x01(\x04R\x02id\x12\x14\n" +
+	"\x05flush\x18\x04 \x01(\bR\x05flush\"\\\n" +
 	"\x0eGetVolumeReply\x12)\n" +
-	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\"p\n" +
+	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\x12\x1f\n" +
+	"\vflushed_seq\x18\x02 \x01(\x04R\n" +
+	"flushedSeq\"p\n" +
 	"\x12ListVolumesRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\tR\x05after\x12\x12\n" +

@@ -13,6 +13,8 @@
 //     in which its last block enters the tree.
 //   - A write's payload stays in memory until every stripe with a part of it is flushed.
 //     Until then, reads copy from memory and do not ask the chunk servers.
+//   - A read-only Map shows every stripe that was flushed before it was loaded or refreshed. A shard
+//     that does not answer may hold any stripe (see doubt.go).
 //   - Once its writer has failed, a Map fails all lookups, because some of what it holds may never
 //     have become durable.
 //

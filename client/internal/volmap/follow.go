@@ -59,10 +59,25 @@ func (m *Map) Follow(ctx context.Context, view *pb.OpenVolumeReply) error {
 }
 
 func (m *Map) followLog(ctx context.Context, view *pb.OpenVolumeReply) error {
+	r, view, err := m.replayLive(ctx, view, m.follower.flushed)
+	if err == nil && m.inDoubt(r.tree.Applied(), r.reach) {
+		r, view, err = m.resolveDoubt(ctx, r.reach)
+	}
+	if err != nil {
+		return err
+	}
+	m.install(r.tree)
+	m.follower.remember(view, r.unflushed)
+	return nil
+}
+
+// replayLive replays a log that may change meanwhile, and also returns the view that the result is based on.
+// known is a seq that was flushed before view was taken.
+func (m *Map) replayLive(ctx context.Context, view *pb.OpenVolumeReply, known layout.Seq) (replayed, *pb.OpenVolumeReply, error) {
 	var first layout.Seq // what the first attempt saw flushed
 	for try := 1; ; try++ {
 		replayedView := view
-		r, err := m.cfg.Log.replay(ctx, view, m.follower.flushed)
+		r, err := m.cfg.Log.replay(ctx, view, known)
 		if try == 1 {
 			first = r.flushed
 		}
@@ -70,21 +85,19 @@ func (m *Map) followLog(ctx context.Context, view *pb.OpenVolumeReply) error {
 			err = errs.New(errs.Corrupt, "replay the log", "seq %d is missing, and seq %d was flushed", r.tree.Applied()+1, r.flushed)
 		}
 		if err != nil && (try == LoadTries || ctx.Err() != nil) {
-			return err
+			return r, nil, err
 		}
 		if err != nil || len(r.unflushed) > 0 {
 			var viewErr error
 			if view, viewErr = m.view(ctx); viewErr != nil {
-				return viewErr
+				return r, nil, viewErr
 			}
 		}
 		if err == nil && stillInLog(r.unflushed, view.Segments) {
-			m.install(r.tree)
-			m.follower.remember(replayedView, r.unflushed)
-			return nil
+			return r, replayedView, nil
 		}
 		if try == LoadTries {
-			return errs.New(errs.Busy, "replay the log", "the log after seq %d changed during every attempt to read it", r.flushed)
+			return r, nil, errs.New(errs.Busy, "replay the log", "the log after seq %d changed during every attempt to read it", r.flushed)
 		}
 	}
 }
@@ -121,20 +134,22 @@ func (m *Map) update(ctx context.Context, whole bool) error {
 }
 
 // extend applies the stripes after the tree's last stripe, by the rules of Follow. It reports false if the
-// log must be replayed instead: there is a new root, a stripe in the tree has left the log, or something
-// failed.
+// log must be replayed instead: there is a new root, a stripe in the tree has left the log, the log's end is
+// in doubt, or something failed.
 func (m *Map) extend(ctx context.Context, view *pb.OpenVolumeReply) bool {
 	f, applied := &m.follower, m.Applied()
 	if view.GetRoot().GetNumber() != f.root || !stillInLog(f.last, view.Segments) {
 		return false
 	}
-	headers, flushed, err := m.cfg.Log.headersAfter(ctx, applied, f.flushed, &pb.OpenVolumeReply{Segments: view.Segments})
-	headers = gapless(recovery.Replay(headers, cutsOf(view)), applied)
+	tail, err := m.cfg.Log.headersAfter(ctx, applied, f.flushed, &pb.OpenVolumeReply{Segments: view.Segments})
+	cuts := cutsOf(view)
+	reach := tail.reach(applied, cuts)
+	headers := gapless(recovery.Replay(tail.durable, cuts), applied)
 	end := applied + layout.Seq(len(headers))
-	if err != nil || end < flushed {
+	if err != nil || end < tail.flushed || m.inDoubt(end, reach) {
 		return false
 	}
-	unflushed := recovery.LastOf(headers, flushed, end)
+	unflushed := recovery.LastOf(headers, tail.flushed, end)
 	if len(unflushed) > 0 {
 		if now, err := m.view(ctx); err != nil || !stillInLog(unflushed, now.Segments) {
 			return false

@@ -13,6 +13,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/internal/plantedbug"
 	"strake/internal/task"
 	"strake/proto/frame"
 	"strake/proto/pb"
@@ -39,9 +40,10 @@ type Shards interface {
 
 // headerList is what the shards of one segment list.
 type headerList struct {
-	durable []*stripe.Header // sealed, or listed by all their participants
-	partial []*stripe.Header // listed by only some participants; durable only up to the flushed seq
-	flushed layout.Seq       // the highest seq that the segment shows to be flushed
+	durable  []*stripe.Header // sealed, or listed by all their participants
+	partial  []*stripe.Header // listed by only some participants; durable only up to the flushed seq
+	doubtful []*stripe.Header // those of partial that every participant which answered lists, so they may have been flushed
+	flushed  layout.Seq       // the highest seq that the segment shows to be flushed
 }
 
 // headerLists reads the headers of each data segment that holds stripes after covers.
@@ -121,32 +123,61 @@ func (l *Log) verifiedHeaders(ctx context.Context, s *session.Segment, i layout.
 
 // unsealedHeaders asks all shards of an unsealed segment. A shard lists only what it holds
 // durably. A stripe that all its participants list can be treated as flushed: a recovery keeps it if it
-// keeps the earlier stripes. A stripe that a participant may lack counts only if a later header says that
-// it was flushed.
+// keeps the earlier stripes. A stripe that a participant may lack counts only if it is known to be flushed.
+//
+// Once the answers show every stripe, the remaining shards get as much time again, and at least listHedge.
+// After that their contents count as unknown, so that a server that hangs does not delay an open for long.
 func (l *Log) unsealedHeaders(ctx context.Context, s *session.Segment, after layout.Seq) (headerList, error) {
-	lists, failed := make([][]*stripe.Header, len(s.Shards)), make([]error, len(s.Shards))
-	_ = l.forEach(ctx, len(lists), len(lists), func(_ context.Context, i int) error {
-		lists[i], failed[i] = l.list(ctx, s, layout.ShardIndex(i), after, 0)
-		return nil
-	})
-	answered := layout.Mask(0)
+	type answer struct {
+		shard layout.ShardIndex
+		list  []*stripe.Header
+		err   error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	rt := l.Session.RT
+	began, answers := rt.Now(), task.NewResults[answer](rt, len(s.Shards))
+	for i := range layout.ShardIndex(len(s.Shards)) {
+		answers.Go(func() answer {
+			list, err := l.list(ctx, s, i, after, 0)
+			return answer{i, list, err}
+		})
+	}
+	var answered layout.Mask
 	var lastErr error
-	for i, err := range failed {
-		if err == nil {
-			answered = answered.With(layout.ShardIndex(i))
-		} else {
-			lastErr = err
+	lists := make([][]*stripe.Header, len(s.Shards))
+	wait := context.Background() // the requests end with ctx
+	for range s.Shards {
+		a, late := answers.Next(wait)
+		if late != nil {
+			break
+		}
+		if a.err != nil {
+			lastErr = a.err
+			continue
+		}
+		wasBlind := !showsEveryStripe(s.Geometry, answered)
+		lists[a.shard], answered = a.list, answered.With(a.shard)
+		if wasBlind && showsEveryStripe(s.Geometry, answered) {
+			var stop context.CancelFunc
+			wait, stop = rt.WithTimeout(wait, max(listHedge, rt.Now().Sub(began)))
+			defer stop()
 		}
 	}
-	data, parity := s.Geometry.DataMask(), s.Geometry.ParityMask()
-	if answered&parity == 0 && answered&data != data {
-		return headerList{}, lastErr // the segment may hold a stripe that no answer shows
+	if !showsEveryStripe(s.Geometry, answered) {
+		return headerList{}, lastErr
 	}
-	return classify(lists), nil
+	return classify(lists, answered), nil
 }
 
-// classify sorts the stripes of one segment by whether all their participants list them.
-func classify(lists [][]*stripe.Header) (out headerList) {
+// showsEveryStripe reports whether each stripe of a segment has a participant among the shards.
+func showsEveryStripe(g layout.Geometry, shards layout.Mask) bool {
+	return shards&g.ParityMask() != 0 || shards&g.DataMask() == g.DataMask()
+}
+
+// classify sorts the stripes of one segment by which of their participants list them. A shard that
+// has not answered may have any stripe.
+func classify(lists [][]*stripe.Header, answered layout.Mask) (out headerList) {
 	var all []*stripe.Header
 	listedBy := map[layout.Seq]layout.Mask{}
 	for i, list := range lists {
@@ -161,8 +192,11 @@ func classify(lists [][]*stripe.Header) (out headerList) {
 	for _, h := range all {
 		if listedBy[h.Seq] == h.Participants() {
 			out.durable = append(out.durable, h)
-		} else {
-			out.partial = append(out.partial, h)
+			continue
+		}
+		out.partial = append(out.partial, h)
+		if listedBy[h.Seq] == h.Participants()&answered && !plantedbug.Is(plantedbug.SilenceIsAbsence) {
+			out.doubtful = append(out.doubtful, h)
 		}
 	}
 	return out

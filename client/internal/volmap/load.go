@@ -76,8 +76,8 @@ func (m *Map) Below(ctx context.Context, covers layout.Seq, view *pb.OpenVolumeR
 		b.Named = append(b.Named, s.Segment)
 	}
 	sealed := slices.DeleteFunc(slices.Clone(view.Segments), func(s *pb.Segment) bool { return s.Seal == nil })
-	headers, _, err := m.cfg.Log.headersAfter(ctx, covers, 0, &pb.OpenVolumeReply{Segments: sealed})
-	for _, h := range headers {
+	tail, err := m.cfg.Log.headersAfter(ctx, covers, 0, &pb.OpenVolumeReply{Segments: sealed})
+	for _, h := range tail.durable {
 		b.Sealed = append(b.Sealed, h.Seq)
 	}
 	return b, err
@@ -119,9 +119,14 @@ func (m *Map) Reload(ctx context.Context, cause error) error {
 	return m.loadAll(ctx, view, m.Applied())
 }
 
-// view fetches the volume's current state, and checks that the name still refers to it.
+// view fetches the volume's current state.
 func (m *Map) view(ctx context.Context) (*pb.OpenVolumeReply, error) {
-	view, err := m.cfg.Log.View(ctx, m.name)
+	return m.viewFrom(ctx, m.cfg.Log.View)
+}
+
+// viewFrom fetches the volume's current state, and checks that the name still refers to it.
+func (m *Map) viewFrom(ctx context.Context, fetch ViewFunc) (*pb.OpenVolumeReply, error) {
+	view, err := fetch(ctx, m.name)
 	if err == nil && layout.VolumeID(view.Volume.Id) != m.id {
 		err = errs.New(errs.NotFound, "", "the volume was removed or rolled back, and the name refers to other data").WithHint("open it again")
 	}

@@ -74,6 +74,7 @@ type replayed struct {
 	tree      *extent.Map
 	flushed   layout.Seq                      // the last seq that is known to be durable
 	unflushed map[layout.SegmentID]layout.Seq // for each segment, the last seq above flushed that is in tree
+	reach     layout.Seq                      // the last seq that may have been flushed; see logTail.reach
 }
 
 // replay builds an extent tree from the newest root and the stripes after it, up to the
@@ -83,11 +84,13 @@ func (l *Log) replay(ctx context.Context, view *pb.OpenVolumeReply, known layout
 	if err != nil {
 		return r, err
 	}
-	headers, flushed, err := l.headersAfter(ctx, tree.Covers(), known, view)
+	tail, err := l.headersAfter(ctx, tree.Covers(), known, view)
 	if err != nil {
 		return r, errs.Wrap(err, "replay the log after seq %d", tree.Covers())
 	}
-	headers = recovery.Replay(headers, cutsOf(view))
+	cuts := cutsOf(view)
+	reach := tail.reach(tree.Covers(), cuts)
+	headers := recovery.Replay(tail.durable, cuts)
 	for _, h := range headers {
 		if h.Seq > tree.Applied()+1 {
 			break
@@ -96,7 +99,7 @@ func (l *Log) replay(ctx context.Context, view *pb.OpenVolumeReply, known layout
 			break
 		}
 	}
-	return replayed{tree, flushed, recovery.LastOf(headers, flushed, tree.Applied())}, err
+	return replayed{tree, tail.flushed, recovery.LastOf(headers, tail.flushed, tree.Applied()), reach}, err
 }
 
 func cutsOf(view *pb.OpenVolumeReply) (cuts []recovery.Cut) {
@@ -115,35 +118,51 @@ func rootTree(root *pb.Root) (*extent.Map, error) {
 	return tree, errs.Wrap(err, "read map root %d", root.Number)
 }
 
-// headersAfter reads the durable stripe headers after a root, and returns them with the
-// last seq that is known to be flushed. A clone or snapshot also has its ancestors' stripes
+// logTail is what the shards list of a log after some seq.
+type logTail struct {
+	durable  []*stripe.Header
+	doubtful []*stripe.Header // stripes that only a shard which did not answer could show to be flushed or not
+	flushed  layout.Seq       // the last seq that is known to be flushed
+}
+
+// reach returns where the log ends if all doubtful stripes were flushed. If there are none, it returns 0.
+func (t logTail) reach(after layout.Seq, cuts []recovery.Cut) layout.Seq {
+	if len(t.doubtful) == 0 {
+		return 0
+	}
+	return after + layout.Seq(len(gapless(recovery.Replay(slices.Concat(t.durable, t.doubtful), cuts), after)))
+}
+
+// headersAfter reads the stripe headers after a root. A clone or snapshot also has its ancestors' stripes
 // up to their limits, which were flushed when it was created.
-func (l *Log) headersAfter(ctx context.Context, covers, known layout.Seq, view *pb.OpenVolumeReply) (all []*stripe.Header, flushed layout.Seq, err error) {
+func (l *Log) headersAfter(ctx context.Context, covers, known layout.Seq, view *pb.OpenVolumeReply) (t logTail, err error) {
 	lists, err := l.headerLists(ctx, covers, view.Segments)
 	if err != nil {
-		return nil, 0, err
+		return t, err
 	}
-	flushed = max(covers, known)
+	t.flushed = max(covers, known)
 	for _, list := range lists {
-		flushed = max(flushed, list.flushed)
+		t.flushed = max(t.flushed, list.flushed)
+		t.doubtful = append(t.doubtful, list.doubtful...)
 	}
-	all = durableHeaders(lists, flushed)
+	t.durable = durableHeaders(lists, t.flushed)
 	if len(view.Ancestors) == 0 {
-		return all, flushed, nil
+		return t, nil
 	}
 	var segments []*pb.Segment // all ancestors in one batch, because each in a long chain may have few segments
 	for _, a := range view.Ancestors {
 		segments = append(segments, a.Segments...)
 	}
 	if lists, err = l.headerLists(ctx, covers, segments); err != nil {
-		return nil, 0, errs.Wrap(err, "of an ancestor")
+		return t, errs.Wrap(err, "of an ancestor")
 	}
 	for _, a := range view.Ancestors {
 		later := func(h *stripe.Header) bool { return h.Seq > layout.Seq(a.Limit) }
-		all = append(all, slices.DeleteFunc(durableHeaders(lists[:len(a.Segments)], layout.Seq(a.Limit)), later)...)
+		t.durable = append(t.durable, slices.DeleteFunc(durableHeaders(lists[:len(a.Segments)], layout.Seq(a.Limit)), later)...)
 		lists = lists[len(a.Segments):]
 	}
-	return all, max(flushed, layout.Seq(view.Ancestors[0].Limit)), nil
+	t.flushed = max(t.flushed, layout.Seq(view.Ancestors[0].Limit))
+	return t, nil
 }
 
 // durableHeaders returns the headers that are durable, given that all stripes up to seq flushed are durable.

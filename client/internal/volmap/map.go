@@ -16,6 +16,9 @@ import (
 // pageParallel bounds the map pages that one call loads at once.
 const pageParallel = 16
 
+// ViewFunc fetches a volume's view; see Log.View.
+type ViewFunc func(context.Context, layout.VolumeName) (*pb.OpenVolumeReply, error)
+
 // Config holds a Map's dependencies and options.
 type Config struct {
 	Log    *Log
@@ -24,6 +27,8 @@ type Config struct {
 	ReadPage func(ctx context.Context, dst []byte, where extent.Extent) error
 	// Reopen returns the current state of a snapshot that is open. It is nil for other maps.
 	Reopen func(ctx context.Context) (*pb.OpenVolumeReply, error)
+	// RecoveredView is Log.View, but first recovers the volume if its writer is gone.
+	RecoveredView ViewFunc
 	// WriteOnce says that a block is never overwritten with different content. A follower can then tolerate a lost log
 	// or page.
 	WriteOnce bool

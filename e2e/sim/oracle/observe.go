@@ -25,6 +25,7 @@ func (o *Oracle) Acked(v layout.VolumeID, e layout.Epoch, seq layout.Seq) {
 // Flushed implements simclient.Observer.
 func (o *Oracle) Flushed(v layout.VolumeID, e layout.Epoch, seq layout.Seq) {
 	o.Note("flushed", uint64(v), uint64(e), uint64(seq))
+	o.NoteFlushed(v, seq)
 	o.Volume(v).claimFlushed(e, seq)
 }
 

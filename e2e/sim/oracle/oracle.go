@@ -33,13 +33,14 @@ type Oracle struct {
 	versions uint64      // block versions that were handed out
 	sealed   map[layout.SegmentID]*sealing
 	fences   map[layout.ShardKey]layout.Epoch // the highest fence epoch that each shard has acknowledged
-	buffers  [][]byte                         // the buffers of finished reads, for reuse
+	flushed  FlushedSeqs
+	buffers  [][]byte // the buffers of finished reads, for reuse
 }
 
 // New returns an Oracle that reports violations to l.
 func New(l *des.Loop) *Oracle {
 	return &Oracle{Loop: l, Snapshots: map[layout.SnapshotID]*Snapshot{}, Corrupted: map[layout.DeviceID]bool{},
-		sealed: map[layout.SegmentID]*sealing{}, fences: map[layout.ShardKey]layout.Epoch{}}
+		sealed: map[layout.SegmentID]*sealing{}, fences: map[layout.ShardKey]layout.Epoch{}, flushed: FlushedSeqs{}}
 }
 
 // AddVolume starts the history of a new volume.

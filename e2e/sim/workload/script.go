@@ -123,12 +123,14 @@ func (x *Script) verify(h *oracle.History, v *simclient.Volume, w *oracle.Writer
 
 // peek opens a volume for reading, and reads.
 func (x *Script) peek(at int) {
+	before := x.o.FlushedNow()
 	v, err := x.Client.Cell.OpenReader(Names[at])
 	x.o.Note("open reader", uint64(x.Client.Number), uint64(at), uint64(errs.KindOf(err)))
 	if err != nil {
 		x.Sleep(50*time.Millisecond, 500*time.Millisecond)
 		return
 	}
+	x.o.CheckFresh(v, before)
 	x.verify(x.o.Volume(v.ID), v, nil)
 }
 

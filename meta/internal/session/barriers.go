@@ -20,6 +20,9 @@ const (
 	// barrierRetry is the delay before a writer is asked again, because it may still have been opening the
 	// volume.
 	barrierRetry = 500 * time.Millisecond
+	// readerTimeout limits a reader's wait for a writer. It is short, because the writer may be dead, and the
+	// reader then learns more from the volume's recovery.
+	readerTimeout = 500 * time.Millisecond
 )
 
 // Barriers creates snapshots of volumes that are being written. A barrier asks a writer to
@@ -73,6 +76,15 @@ func (b *Barriers) Flushed(ctx context.Context, v state.Volume) (layout.Seq, err
 		return 0, err
 	}
 	return one.seq, nil
+}
+
+// FlushedForReader is Flushed for a reader that cannot tell from the shards where the log ends. It returns 0 if the
+// writer does not answer soon. The writer flushes anyway, so it can answer the next call.
+func (b *Barriers) FlushedForReader(ctx context.Context, v state.Volume) layout.Seq {
+	ctx, cancel := b.rt.WithTimeout(ctx, readerTimeout)
+	defer cancel()
+	seq, _ := b.Flushed(ctx, v)
+	return seq
 }
 
 // flush sends a barrier to each writer of the items' volumes, and fills in the answers.
