@@ -72,6 +72,22 @@ func TestATenantPastItsStoredQuotaGetsNothingNewUntilItFreesSpace(t *testing.T) 
 	})
 }
 
+func TestADiscardMakesNoRoomBeyondTheStoredQuota(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c, ctx := start(t, Options{Chunkds: 3}), t.Context()
+		acme := dialTenant(t, c, "acme")
+		imported(t, acme, "full", 16*mib)
+		create(t, acme, "v", 64*mib, 2, 1)
+		succeeds(t, errOf(c.Dial().SetTenant(ctx, "acme", client.TenantChange{QuotaStored: new(uint64(4 * mib))})))
+		v := open(t, acme, "v", writing)
+		for i := range int64(5) {
+			succeeds(t, v.Discard(ctx, 63*mib, block))
+			_, err := v.WriteAt(pattern(1, block), i*block)
+			fails(t, "a write after a discard", err, client.ErrNoSpace)
+		}
+	})
+}
+
 func TestATenantCanFillItsStoredQuotaAndOverwriteIt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		long(t)

@@ -164,7 +164,7 @@ func (c *Core) Granted(now time.Duration, id RequestID, segments []Segment, err 
 	c.noRoom, c.space.after = c.noRoom && asked.Urgent, 0
 	for _, g := range segments {
 		s := c.newSegment(g)
-		s.knownFailures = asked.failures
+		s.knownFailures, s.urgent = asked.failures, asked.Urgent
 		if g.Geometry.K < c.cfg.Geometry.K {
 			s.narrowedFor = asked.Avoid
 		}

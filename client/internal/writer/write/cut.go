@@ -10,6 +10,9 @@ import (
 // build cuts stripes from the pending writes while one is due and a segment can accept it.
 func (c *Core) build(now time.Duration) {
 	for c.pending.Len() > 0 {
+		if c.pending.At(0).r.Kind == stripe.Write {
+			c.closeUrgent()
+		}
 		s := c.forNew(now)
 		if s == nil || !c.due(now, s.pub.Geometry) {
 			return

@@ -71,7 +71,8 @@
 //   - Failed servers are avoided most recent first. If too few others remain, the list is
 //     halved repeatedly; dropping the whole list could pick the server that just failed.
 //   - In a full cell, a discard or a displaced stripe gets a segment from the reserve. That segment is sized
-//     for the displaced stripes, or has one row for a discard, so that new data cannot use up the reserve.
+//     for the displaced stripes, or has one row for a discard. It takes no new payload, which could otherwise
+//     use up the reserve or pass a quota.
 //   - Map segments have their own seqs and are never recovered by fencing: only a recorded
 //     root refers to their pages, which were synced before it. In the volume's seq order, a
 //     lost map stripe would cut off user data.

@@ -193,6 +193,20 @@ func (c *Core) close(s *segment, state segState) {
 	s.state = state
 }
 
+// closeUrgent takes the urgent segments out of use, so that a write with payload asks for an ordinary one.
+func (c *Core) closeUrgent() {
+	for i := len(c.open) - 1; i >= 0; i-- {
+		if c.open[i].urgent {
+			c.close(c.open[i], full)
+		}
+	}
+	for i := len(c.spares) - 1; i >= 0; i-- {
+		if c.spares[i].urgent {
+			c.close(c.spares[i], abandoned)
+		}
+	}
+}
+
 func remove[T comparable](list []T, v T) []T {
 	if i := slices.Index(list, v); i >= 0 {
 		return slices.Delete(list, i, i+1)

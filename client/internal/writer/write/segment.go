@@ -33,6 +33,7 @@ type segment struct {
 	pub           *Segment
 	state         segState
 	cold          bool               // opened for relocations; accepts no new client writes
+	urgent        bool               // granted from the reserve and beyond any quota, so it accepts no new payload
 	end           layout.ShardOffset // where the next row begins
 	last          layout.Seq         // highest seq placed here; later ones are higher
 	knownFailures int                // Core.failures when the segment was requested
@@ -61,6 +62,9 @@ func (c *Core) newSegment(g Segment) *segment {
 
 // room returns the most payload blocks that the segment's next stripe can hold.
 func (s *segment) room() layout.BlockCount {
+	if s.urgent {
+		return 0
+	}
 	return layout.BlockCount(s.pub.Geometry.K) * s.rows()
 }
 
