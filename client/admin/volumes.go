@@ -18,7 +18,7 @@ type VolumeOptions struct {
 	Size int64
 	// K and M are the data and parity shards of its segments: 1 <= K <= 16,
 	// 1 <= M <= 4, K+M at most the cell's servers. If both are 0, the volume gets the widest of 4+2, 2+2,
-	// 2+1 and 1+1 that fits the cell.
+	// 2+1 and 1+1 that fits the cell and, if it has several hosts, survives the loss of one.
 	K, M int
 	// Class is the default QoS class by name; "" is training.
 	Class string

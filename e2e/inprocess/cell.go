@@ -66,6 +66,8 @@ type Options struct {
 	DiskBytes   int64 // the disk size of each chunk server; 1 TiB
 	// Racks is the number of racks, over which the chunk servers are spread in turn. Default: 1.
 	Racks int
+	// ServersPerHost is how many chunk servers share a host, if there is one rack. Default: 1.
+	ServersPerHost int
 	// Seed determines what survives a power cut.
 	Seed uint64
 	// Client is the configuration that Dial uses. The cell fills in Addresses.

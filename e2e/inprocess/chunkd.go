@@ -83,7 +83,7 @@ func (s *Chunkd) domain() string {
 	if racks := s.cell.o.Racks; racks > 1 {
 		return fmt.Sprintf("zone/rack-%d/host-%d", s.number%racks, s.number)
 	}
-	return fmt.Sprintf("zone/rack/host-%d", s.number)
+	return fmt.Sprintf("zone/rack/host-%d", s.number/max(1, s.cell.o.ServersPerHost))
 }
 
 func (s *Chunkd) start() (err error) {

@@ -113,9 +113,14 @@ func (g Geometry) Replaces(segment Geometry, before bool) bool {
 	return segment != g && (before || segment.M != g.M || segment.K > g.K)
 }
 
-// DefaultGeometry returns the default geometry of a new volume in a cell with the given number of servers.
+// DefaultGeometries lists the geometries that a volume can get by default, the widest first.
+func DefaultGeometries() []Geometry {
+	return []Geometry{{K: 4, M: 2}, {K: 2, M: 2}, {K: 2, M: 1}, {K: 1, M: 1}}
+}
+
+// DefaultGeometry returns the widest of DefaultGeometries that fits a number of servers, or else the narrowest.
 func DefaultGeometry(servers int) Geometry {
-	for _, g := range []Geometry{{K: 4, M: 2}, {K: 2, M: 2}, {K: 2, M: 1}} {
+	for _, g := range DefaultGeometries() {
 		if g.Shards() <= servers {
 			return g
 		}

@@ -37,6 +37,9 @@ func (s *Server) CreateVolume(ctx context.Context, r *pb.CreateVolumeRequest) (*
 	if err != nil {
 		return nil, err
 	}
+	if geometry == (layout.Geometry{}) { // The state's own default counts only servers, and must stay as it is for old logs.
+		geometry = s.status.DefaultGeometry(s.store.View(), tier)
+	}
 	if err := s.status.CheckNewVolume(r, geometry, tier); err != nil {
 		return nil, err
 	}

@@ -123,6 +123,18 @@ func checkHostsIn(view *state.View, tier layout.Tier, hosts placement.Hosts, fou
 	return misplaced
 }
 
+// DefaultGeometry returns the geometry of a new volume for which none was chosen: the widest that fits the tier's
+// servers and survives the loss of a host. If the tier has only one host, it is the widest that fits.
+func (rp *Reporter) DefaultGeometry(view *state.View, tier layout.Tier) layout.Geometry {
+	t := &rp.overview(view).tiers[tier]
+	for _, g := range layout.DefaultGeometries() {
+		if _, survives := t.hosts.Protect(g); survives && g.Shards() <= t.servers {
+			return g
+		}
+	}
+	return layout.DefaultGeometry(t.servers)
+}
+
 // checkHostsOf is checkHosts for one volume.
 func (rp *Reporter) checkHostsOf(view *state.View, o *overview, v *state.Volume, c *conditions) {
 	hosts, own := o.hosts, o.tiers[v.Tier].hosts

@@ -67,7 +67,7 @@ func (rp *Reporter) addRoom(view *state.View, r *pb.StatusReply) {
 
 		cell := rp.tierOf(view, cluster, tier).Reclaimed(all.garbage)
 		cell.Promised = rp.Space.Promised(view, tier)
-		g := cell.Geometry(cmp.Or(chosen, layout.DefaultGeometry(rp.overview(view).tiers[tier].servers)))
+		g := cell.Geometry(cmp.Or(chosen, rp.DefaultGeometry(view, tier)))
 		room := withoutParity(uint64(max(cell.Room(g), 0)), g)
 
 		r.DataBytes += data

@@ -47,7 +47,7 @@ func (rp *Reporter) CheckSize(view *state.View, op string, size uint64, g layout
 			return refusal
 		}
 	}
-	g = cmp.Or(g, layout.DefaultGeometry(t.servers))
+	g = cmp.Or(g, rp.DefaultGeometry(view, tier))
 	if !g.Valid() || g.Shards() > t.servers || size/uint64(g.K) <= t.smallest {
 		return nil
 	}

@@ -62,7 +62,7 @@ func (a *app) createCommand() *cobra.Command {
 	f := c.Flags()
 	f.Var(&size, "size", "limit for the data of all files, such as 10G or 10GB")
 	f.BoolVar(&o.Cache, "cache", false, "remove the oldest files when it is full; this cannot be changed")
-	f.IntVar(&o.K, "k", 0, "data shards, 1 to 16 (default: the widest of 4+2, 2+2, 2+1, 1+1 that fits the cell)")
+	f.IntVar(&o.K, "k", 0, "data shards, 1 to 16 (default: the widest of 4+2, 2+2, 2+1, 1+1 that survives the loss of a host)")
 	f.IntVar(&o.M, "m", 0, "parity shards, 1 to 4: how many servers may be lost")
 	f.StringVar(&o.Class, "class", "", "default class: inference, training, checkpoint or background")
 	f.Var(&tier, "tier", "devices to store it on: hot or warm")

@@ -61,7 +61,7 @@ func (a *app) volumeCreate() *cobra.Command {
 		},
 	}
 	c.Flags().Var(&bytes, "size", "size, such as 10G or 10GB; rounded up to a multiple of 4 KiB")
-	c.Flags().IntVar(&o.K, "k", 0, "data shards, 1 to 16 (default: the widest of 4+2, 2+2, 2+1, 1+1 that fits the cell)")
+	c.Flags().IntVar(&o.K, "k", 0, "data shards, 1 to 16 (default: the widest of 4+2, 2+2, 2+1, 1+1 that survives the loss of a host)")
 	c.Flags().IntVar(&o.M, "m", 0, "parity shards, 1 to 4: how many servers may be lost")
 	c.Flags().StringVar(&o.Class, "class", "", "default class: inference, training, checkpoint or background")
 	c.Flags().Var(&tier, "tier", "devices to store it on: hot or warm")
