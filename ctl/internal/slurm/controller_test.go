@@ -38,6 +38,8 @@ type queue struct {
 	down error
 }
 
+func (*queue) Owner(context.Context) (string, error) { return "0a0a0a", nil }
+
 func (*queue) Cluster(context.Context) (string, error) { return "lab", nil }
 
 func (q *queue) Jobs(context.Context, JobID) (map[JobID]Job, error) {
@@ -266,6 +268,23 @@ func TestAJobGetsNoNodesForScratchThatTheCellCannotHold(t *testing.T) {
 			f.Fatal(err)
 		}
 	})
+}
+
+func TestAClusterLeavesTheScratchOfAnotherWithItsName(t *testing.T) {
+	run(t, func(f *fixture) {
+		const theirs = "vision/slurm.lab.1.n1.0b0b0b"
+		f.volume(theirs)
+		f.volume("vision/slurm.lab.1.n1.0a0a0a")
+		_, err := f.Sync(f.Context())
+		f.ok(err)
+		_, err = f.Teardown(f.Context(), 1, true)
+		f.ok(err)
+		f.holds(theirs)
+	})
+	config := "ClusterName = lab\nSlurmctldHost[0]        = %s\nSlurmctldHost[1]        = %s\nSlurmctldPort           = 6817\n"
+	if one := ownerOf(fmt.Sprintf(config, "a", "b")); one == ownerOf(fmt.Sprintf(config, "c", "b")) || one != ownerOf(fmt.Sprintf(config, "a", "c")) {
+		t.Error("the owner does not depend on exactly the primary controller")
+	}
 }
 
 func TestTeardownWaitsForTheJobAndFencesItsNode(t *testing.T) {

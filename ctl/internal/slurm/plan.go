@@ -87,26 +87,46 @@ func (s Site) withCell(ctx context.Context, tenant string, use func(*client.Cell
 // jobName is slurm.CLUSTER.ID. Several clusters can share a cell if their names differ.
 func jobName(cluster string, id JobID) string { return clusterPrefix(cluster) + id.String() }
 
-func clusterPrefix(cluster string) string { return "slurm." + namePart(cluster) + "." }
+func clusterPrefix(cluster string) string { return "slurm." + namePart(cluster, longestPart) + "." }
 
-// scratchVolume is TENANT/slurm.CLUSTER.ID.NODE.
-func (p Plan) scratchVolume(node string) string { return p.Tenant + "/" + p.Job + "." + namePart(node) }
+const (
+	longestPart = 22 // of a cluster's or node's name, within a volume's name
+	ownerLength = 6
+)
 
-// jobOf returns the job that a reservation or a scratch volume belongs to, or 0.
-func jobOf(cluster, name string, volume bool) JobID {
-	rest, ours := strings.CutPrefix(name[strings.Index(name, "/")+1:], clusterPrefix(cluster))
-	number, node, hasNode := strings.Cut(rest, ".")
+// scratchVolume is TENANT/slurm.CLUSTER.ID.NODE.OWNER. The owner keeps a cluster from deleting the volumes of another
+// that has the same name.
+func (p Plan) scratchVolume(node, owner string) string {
+	room := layout.MaxName - len(p.Job+".."+owner)
+	return p.Tenant + "/" + p.Job + "." + namePart(node, min(room, longestPart)) + "." + owner
+}
+
+// jobOf returns the job that a reservation belongs to, or 0.
+func jobOf(cluster, name string) JobID {
+	number, ours := strings.CutPrefix(name[strings.Index(name, "/")+1:], clusterPrefix(cluster))
 	id, err := ParseJobID(number)
-	if !ours || err != nil || id.String() != number || hasNode != volume || volume && node != namePart(node) {
+	if !ours || err != nil || id.String() != number {
 		return 0
 	}
 	return id
 }
 
+// jobOfVolume returns the job that a scratch volume belongs to, or 0. A volume that release 0.6.0 created names no owner.
+func jobOfVolume(cluster, owner, name string) JobID {
+	parts := strings.Split(name[strings.Index(name, "/")+1:], ".")
+	if len(parts) == 5 && parts[4] == owner {
+		parts = parts[:4]
+	}
+	if len(parts) != 4 || parts[3] != namePart(parts[3], longestPart) {
+		return 0
+	}
+	return jobOf(cluster, strings.Join(parts[:3], "."))
+}
+
 // namePart makes a cluster's or node's name valid as part of a volume's name. A name that it has to change gets
 // a hash, so that different names stay different.
-func namePart(name string) string {
-	const longest, hashLength = 22, 10
+func namePart(name string, longest int) string {
+	const hashLength = 10
 	plain := strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == '_' {
 			return r

@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
@@ -65,6 +68,8 @@ func (j Job) held() bool { return j.State == pending && j.Priority == 0 }
 type Scheduler interface {
 	// Cluster returns ClusterName.
 	Cluster(ctx context.Context) (string, error)
+	// Owner returns a short ID that tells this cluster from others of the same name.
+	Owner(ctx context.Context) (string, error)
 	// Jobs returns all jobs if id is 0, and otherwise at least that job, if Slurm knows it. For the
 	// leader of a heterogeneous job, it returns all components.
 	Jobs(ctx context.Context, id JobID) (map[JobID]Job, error)
@@ -80,6 +85,7 @@ type Commands struct{}
 // Lines of `scontrol show config`.
 var (
 	clusterPattern     = regexp.MustCompile(`(?m)^ClusterName\s*= (\S+)`)
+	controllerPattern  = regexp.MustCompile(`(?m)^(?:SlurmctldHost\[0\]|SlurmctldPort)\s*= (\S+)`)
 	privateJobsPattern = regexp.MustCompile(`(?m)^PrivateData\s*= .*\b(jobs|all)\b`)
 	slurmUserPattern   = regexp.MustCompile(`(?m)^SlurmUser\s*= .*\((\d+)\)`)
 )
@@ -107,6 +113,20 @@ func clusterOf(config string, uid int) (string, error) {
 			WithHint("run this command as SlurmUser or root")
 	}
 	return name[1], nil
+}
+
+// Owner implements Scheduler. The ID is a hash of the primary controller's address.
+func (Commands) Owner(ctx context.Context) (string, error) {
+	out, err := output(ctx, "scontrol", "show", "config")
+	return ownerOf(out), err
+}
+
+func ownerOf(config string) string {
+	hash := sha256.New()
+	for _, line := range controllerPattern.FindAllStringSubmatch(config, -1) {
+		fmt.Fprintln(hash, line[1])
+	}
+	return hex.EncodeToString(hash.Sum(nil))[:ownerLength]
 }
 
 // jobFields are squeue's names of the fields of Job.

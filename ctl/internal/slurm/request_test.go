@@ -135,15 +135,15 @@ func TestNamesAreValidDistinctAndLeadBackToTheirJob(t *testing.T) {
 	for _, cluster := range parts {
 		for _, node := range parts {
 			p := Plan{Tenant: "t", Job: jobName(cluster, id)}
-			volume := p.scratchVolume(node)
-			if _, err := layout.ParseVolumeName(volume); err != nil || seen[volume] || jobOf(cluster, volume, true) != id || jobOf(cluster, "t/"+p.Job, false) != id {
+			volume := p.scratchVolume(node, "0a0a0a")
+			if _, err := layout.ParseVolumeName(volume); err != nil || seen[volume] || jobOfVolume(cluster, "0a0a0a", volume) != id || jobOf(cluster, "t/"+p.Job) != id {
 				t.Errorf("cluster %q, node %q: %s: %v", cluster, node, volume, err)
 			}
 			seen[volume] = true
 		}
 	}
 	for _, name := range []string{"slurm.a.7", "slurm.ab.7.n", "slurm.a.07.n", "slurm.a.7.n.copy", "slurm.a.7.", "slurm.a.x.n", "my-slurm.a.7.n"} {
-		if id := jobOf("a", name, true); id != 0 {
+		if id := jobOfVolume("a", "0a0a0a", name); id != 0 {
 			t.Errorf("volume %s is taken for the scratch of job %s", name, id)
 		}
 	}

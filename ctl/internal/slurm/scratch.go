@@ -32,11 +32,15 @@ func (n Node) mountScratch(ctx context.Context, job Job, p Plan) error {
 	if _, err := exec.LookPath("mkfs.ext4"); err != nil {
 		return nodeFault{errs.New(errs.Unavailable, "", "%v", err).WithHint("install e2fsprogs")}
 	}
-	name, dir := p.scratchVolume(n.Name), n.path(job.ID, scratchDir)
+	owner, err := n.Slurm.Owner(ctx)
+	if err != nil {
+		return err
+	}
+	name, dir := p.scratchVolume(n.Name, owner), n.path(job.ID, scratchDir)
 	if err := errors.Join(makeDirs(dir), writeLines(n.path(job.ID, volumeFile), "", []string{name})); err != nil {
 		return err
 	}
-	err := n.withCell(ctx, p.Tenant, func(cell *client.Cell) error {
+	err = n.withCell(ctx, p.Tenant, func(cell *client.Cell) error {
 		if err := removeScratch(ctx, cell, name); err != nil { // left by an earlier run whose teardown failed
 			return err
 		}

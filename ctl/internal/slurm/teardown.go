@@ -41,20 +41,24 @@ type holdings struct {
 	volumes      map[JobID][]string
 }
 
-func listHoldings(ctx context.Context, cell *client.Cell, cluster string) (holdings, error) {
+func (c Controller) listHoldings(ctx context.Context, cell *client.Cell, cluster string) (holdings, error) {
 	h := holdings{cell, map[JobID][]client.Reservation{}, map[JobID][]string{}}
 	reservations, _, err := cell.Reservations(ctx, "")
 	if err != nil {
 		return h, err
 	}
 	for _, r := range reservations {
-		if id := jobOf(cluster, r.Job, false); id != 0 {
+		if id := jobOf(cluster, r.Job); id != 0 {
 			h.reservations[id] = append(h.reservations[id], r)
 		}
 	}
+	owner, err := c.Slurm.Owner(ctx)
+	if err != nil {
+		return h, err
+	}
 	volumes, err := cell.Volumes(ctx, cell.Tenant(), false)
 	for _, v := range volumes {
-		if id := jobOf(cluster, v.Name, true); id != 0 && v.Origin == "" { // a clone is a user's copy
+		if id := jobOfVolume(cluster, owner, v.Name); id != 0 && v.Origin == "" { // a clone is a user's copy
 			h.volumes[id] = append(h.volumes[id], v.Name)
 		}
 	}
@@ -78,7 +82,7 @@ func (h holdings) removeVolumes(ctx context.Context, id JobID, done *Changes) (e
 // visit calls use with the holdings that a tenant sees.
 func (c Controller) visit(ctx context.Context, cluster, tenant string, use func(holdings) error) error {
 	return c.withCell(ctx, tenant, func(cell *client.Cell) error {
-		h, err := listHoldings(ctx, cell, cluster)
+		h, err := c.listHoldings(ctx, cell, cluster)
 		if err != nil {
 			return err
 		}
