@@ -2,18 +2,16 @@ package telemetry
 
 import (
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"slices"
-	"strconv"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
-	"github.com/prometheus/procfs"
 
 	"strake/internal/identity"
+	"strake/internal/network"
 )
 
 // firstLoginUser is the lowest user ID that Linux distributions give to people.
@@ -48,23 +46,6 @@ func hasName(m *dto.Metric) bool {
 // fromOperator reports whether the socket at the other end of a loopback connection belongs to
 // root, a system user or the process's own user.
 func fromOperator(r *http.Request) bool {
-	proc, err := procfs.NewFS("/proc/self") // systemd may hide /proc/net
-	if err != nil {
-		return false
-	}
-	//lint:ignore SA1019 netlink is faster, but scrapes are rare
-	v4, _ := proc.NetTCP()
-	//lint:ignore SA1019 as above
-	v6, _ := proc.NetTCP6() // missing without IPv6
-	address := func(ip net.IP, port uint64) string {
-		return net.JoinHostPort(ip.String(), strconv.FormatUint(port, 10))
-	}
-	own := r.Context().Value(http.LocalAddrContextKey).(net.Addr).String()
-	for _, s := range append(v4, v6...) {
-		// A closed socket has no inode, and is listed as root's.
-		if s.Inode != 0 && address(s.LocalAddr, s.LocalPort) == r.RemoteAddr && address(s.RemAddr, s.RemPort) == own {
-			return s.UID < firstLoginUser || s.UID == uint64(os.Geteuid())
-		}
-	}
-	return false
+	uid, ok := network.LoopbackUser(r)
+	return ok && (uid < firstLoginUser || uid == os.Geteuid())
 }

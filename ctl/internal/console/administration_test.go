@@ -118,7 +118,7 @@ func TestAFailedServerComesBeforeItsEffects(t *testing.T) {
 func TestLoginsAreLimitedAndLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		site := guard((&fixed{}).site(t), "the password", slog.New(slog.NewTextHandler(&log, nil)))
+		site := guard((&fixed{}).site(t), Config{Password: "the password", Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		try := func(from, password string, times, want int) {
 			t.Helper()
 			for range times {

@@ -58,7 +58,7 @@ func Start(ctx context.Context, cfg Config) (*Console, error) {
 	watcher := watch.New(cfg.Cell, cfg.Interval)
 	ctx, stop := context.WithCancel(ctx)
 	c := &Console{url: urlOf(l.Addr(), cfg), stop: stop, server: &http.Server{
-		Handler: guard(newSite(watcher, cfg), cfg.Password, cfg.Logger), BaseContext: func(net.Listener) context.Context { return ctx },
+		Handler: guard(newSite(watcher, cfg), cfg), BaseContext: func(net.Listener) context.Context { return ctx },
 		ReadTimeout: headerTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
 		ErrorLog: slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelInfo),
 	}}

@@ -1,21 +1,25 @@
 package console
 
 import (
-	"log/slog"
 	"net/http"
 	"net/netip"
 	"net/url"
+	"os"
 	"strconv"
 	"strings"
 	"time"
+
+	"strake/internal/network"
 )
 
 const contentPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// guard admits the requests that have the password or, if there is none, name a loopback host.
-func guard(next http.Handler, password string, log *slog.Logger) http.Handler {
-	logins := newLogins(password, log)
+// guard admits the requests that have the password or, if there is none, name a loopback host. A console with
+// credentials and without a password also admits only its own user and root.
+func guard(next http.Handler, cfg Config) http.Handler {
+	password, logins := cfg.Password, newLogins(cfg.Password, cfg.Logger)
+	ownUserOnly := password == "" && cfg.Cell.Credentials != nil && cfg.Cell.Credentials.Files != nil
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", contentPolicy)
@@ -30,6 +34,8 @@ func guard(next http.Handler, password string, log *slog.Logger) http.Handler {
 		switch {
 		case password == "" && !loopbackHost((&url.URL{Host: r.Host}).Hostname()):
 			http.Error(w, "Without a password, the console answers only to localhost and loopback addresses.", http.StatusForbidden)
+		case ownUserOnly && !fromOwnUser(r):
+			http.Error(w, "Without a password, the console answers only to the user who started it. To admit others, start it with --password-file.", http.StatusForbidden)
 		case wait > 0:
 			h.Set("Retry-After", strconv.Itoa(int(wait.Seconds())+1))
 			http.Error(w, "Too many wrong passwords came from this address. Try again in a minute.", http.StatusTooManyRequests)
@@ -40,6 +46,11 @@ func guard(next http.Handler, password string, log *slog.Logger) http.Handler {
 			next.ServeHTTP(w, r)
 		}
 	})
+}
+
+func fromOwnUser(r *http.Request) bool {
+	uid, ok := network.LoopbackUser(r)
+	return ok && (uid == 0 || uid == os.Geteuid())
 }
 
 // loopbackHost reports whether a host is localhost or a loopback address, without relying on DNS.

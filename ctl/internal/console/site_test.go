@@ -240,7 +240,7 @@ func TestCommandsInAdviceAreSetAsCode(t *testing.T) {
 }
 
 func TestWithoutAPasswordOnlyLoopbackNamesAndReadsAreServed(t *testing.T) {
-	site := guard((&fixed{}).site(t), "", nil)
+	site := guard((&fixed{}).site(t), Config{})
 	for line, want := range map[string]int{
 		"GET http://127.0.0.1:7480/":                   200,
 		"GET http://LocalHost:9000/events":             200, // through an SSH tunnel

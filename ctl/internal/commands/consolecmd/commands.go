@@ -30,6 +30,7 @@ func Commands(a *cli.App) []*cobra.Command {
 jobs, volumes, datasets, repair and events. Every visitor sees what the console's credentials may
 see. It starts and keeps running while the cell is down.
 
+In a cell with TLS, it answers only to its own user and root, unless it has a --password-file.
 To listen beyond loopback, it needs --tls-cert, --tls-key and --password-file.
 
 Throughput is measured at the chunk servers, so it includes parity and hits in their read

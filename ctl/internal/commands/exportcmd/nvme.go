@@ -35,6 +35,7 @@ type nvmeOptions struct {
 	listen, hostsFile string
 	allowed           []string
 	insecure          bool
+	hasCredentials    bool
 }
 
 func (a *app) nvmeServe() *cobra.Command {
@@ -46,8 +47,8 @@ each. The gateway needs root and runs until it is stopped. Every write that it a
 is durable. Snapshots and tags are read-only. A volume that is gone or has another writer is
 logged and left out, unless that leaves none.
 
-Beyond loopback, every host must authenticate with a DH-HMAC-CHAP secret from --hosts-file,
-unless you pass the insecure flag. The data is not encrypted.
+Beyond loopback, and in a cell with TLS, every host must authenticate with a DH-HMAC-CHAP secret
+from --hosts-file, unless you pass the insecure flag. The data is not encrypted.
 
 For failover, run a gateway on each of two machines, each with its own --multipath-id, and
 connect to both. One is active. The other takes over when the active one dies.`,
@@ -65,6 +66,11 @@ connect to both. One is active. The other takes over when the active one dies.`,
 				return err
 			}
 			o.Logger, o.Guard = a.Logger(), a.nvmeGuard
+			policy, err := a.ClientPolicy()
+			if err != nil {
+				return err
+			}
+			o.hasCredentials = policy.Credentials != nil
 			if err := o.complete(cmd.Context()); err != nil {
 				return err
 			}
@@ -85,7 +91,7 @@ connect to both. One is active. The other takes over when the active one dies.`,
 	f.DurationVar(&o.IOTimeout, "io-timeout", 0, "fail a request that has waited this long for servers or space (default: wait without limit)")
 	onFullFlag(c, &o.OnFull)
 	f.BoolVar(&o.Force, "force", false, "take the volumes over from their current writers")
-	f.BoolVar(&o.insecure, network.InsecureFlag, false, "listen beyond loopback without authenticating hosts")
+	f.BoolVar(&o.insecure, network.InsecureFlag, false, "serve hosts that do not authenticate, also beyond loopback or in a cell with TLS")
 	return a.WithPprof(c)
 }
 
@@ -112,6 +118,10 @@ func (o *nvmeOptions) complete(ctx context.Context) (err error) {
 	if !o.Listen.Addr().IsLoopback() && !o.insecure && !nvmet.Authenticated(o.Hosts) {
 		return errs.Unsecured.Mark(errs.New(errs.PermissionDenied, "listen on "+o.Listen.String(), "the address is not on loopback and hosts could connect without authentication").
 			WithHint("give every host a secret in --hosts-file, listen on 127.0.0.1, or pass --%s", network.InsecureFlag))
+	}
+	if o.hasCredentials && !o.insecure && !nvmet.Authenticated(o.Hosts) {
+		return errs.Unsecured.Mark(errs.New(errs.PermissionDenied, "listen on "+o.Listen.String(), "the cell uses TLS, and any user of this machine could connect without authentication").
+			WithHint("give every host a secret in --hosts-file, use `strake attach` on this machine, or pass --%s", network.InsecureFlag))
 	}
 	return nvmet.Available(o.Transport)
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/ctl/internal/commands/cli"
+	"strake/internal/identity"
+	"strake/internal/identity/identitytest"
 	"strake/internal/network"
 )
 
@@ -35,6 +37,7 @@ func TestNVMeServeRefusesBadOptions(t *testing.T) {
 		{"v --allow-host node1", cli.ExitUsage, "show-hostnqn"},
 		{"v --listen 0.0.0.0", cli.ExitFailed, network.InsecureFlag},
 		{"v --listen 0.0.0.0 --allow-host nqn.2026-01.org.example:a", cli.ExitFailed, network.InsecureFlag},
+		{"v --credentials " + identitytest.New(t, nil).Dir(identity.Admin, "gateway"), cli.ExitFailed, "any user of this machine"},
 		{"v --hosts-file " + empty, cli.ExitFailed, "lists no host"},
 		{"v --hosts-file " + empty + ".missing", cli.ExitFailed, "no such file"},
 	} {
