@@ -20,7 +20,7 @@ import (
 //		Size int64
 //		// K and M are the data and parity shards of its segments: 1 <= K <= 16,
 //		// 1 <= M <= 4, K+M at most the cell's servers. If both are 0, the volume gets the widest of 4+2, 2+2,
-//		// 2+1 and 1+1 that fits the cell.
+//		// 2+1 and 1+1 that fits the cell and, if it has several hosts, survives the loss of one.
 //		K, M int
 //		// Class is the default QoS class by name; "" is training.
 //		Class string
@@ -123,8 +123,9 @@ func (c Cell) ResizeVolume(ctx context.Context, name string, size int64, shrink 
 	return c.Client.ResizeVolume(ctx, name, size, shrink)
 }
 
-// CloneVolume creates a writable volume from a snapshot without copying data.
-// Errors: ErrNotFound, ErrExists.
+// CloneVolume creates a writable volume from a snapshot without copying data. A caller who is not confined to a
+// tenant must name the clone's tenant, unless the snapshot is in the default one. Errors: ErrNotFound, ErrExists,
+// ErrInvalidArgument.
 func (c Cell) CloneVolume(ctx context.Context, snapshot, name string) (VolumeInfo, error) {
 	return c.Client.CloneVolume(ctx, snapshot, name)
 }
@@ -280,11 +281,6 @@ func (c Cell) ReleaseTag(ctx context.Context, name, by string) (SnapshotInfo, er
 //		With []string // a recipient sees only itself
 //	}
 type SharedTag = admin.SharedTag
-
-// ShareTag lets tenants read and clone a tag. Errors: ErrNotFound, ErrInvalidArgument, ErrTooLarge.
-func (c Cell) ShareTag(ctx context.Context, name string, tenants ...string) (SharedTag, error) {
-	return c.Client.ShareTag(ctx, name, tenants...)
-}
 
 // UnshareTag takes a tag back from some tenants, or from all if none is given. Their clones and
 // open handles keep working. Errors: ErrNotFound, ErrConflict if it is shared with AllTenants.

@@ -13,9 +13,12 @@ import (
 
 // OpenOptions control how a volume is opened.
 type OpenOptions struct {
-	// Write takes the volume's lease; without it the handle reads what was
-	// durable when it was opened, or at the last Refresh.
+	// Write takes the volume's lease. Without it, the handle reads what was durable when it was opened, or at
+	// the last Refresh. If garbage collection has freed some of that data since, the handle refreshes itself.
 	Write bool
+	// Fixed makes a read fail with ErrConflict instead of refreshing the handle, so that all reads
+	// between two calls of Refresh show one state of the volume.
+	Fixed bool
 	// Force takes the lease from a live writer, which is fenced immediately.
 	Force bool
 	// Class is the QoS class of this handle's I/O; "" is Config.Class, or else the volume's default.
@@ -67,7 +70,7 @@ func (c *Cell) open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 	if err != nil {
 		return nil, err
 	}
-	flow.Dense, flow.Salvage = o.dense, o.noWait
+	flow.Dense, flow.Salvage, flow.Fixed = o.dense, o.noWait, o.Fixed
 	flow.Plain = !o.Write && !o.index
 	var h *volume.Handle
 	switch {

@@ -20,6 +20,9 @@ import (
 // user logs a tenant's user in, with its credentials under who.
 func (c *secureCell) user(who, tenant, name string) {
 	c.t.Helper()
+	if _, _, code := c.run("0", "tenant show "+tenant); code != 0 {
+		c.ok("0", "tenant create "+tenant)
+	}
 	c.ok(who, "login --token "+c.ok("0", "ca token --role client --tenant "+tenant+" --name "+name))
 }
 
@@ -83,9 +86,9 @@ func TestARemovedServerLosesItsAccess(t *testing.T) {
 		must(t, err)
 		for _, m := range status.Members {
 			if i := int(m.Address[len(m.Address)-1] - '0'); m.Leader {
-				c.says("0", "meta rm --revoke "+m.Address, "it has the CA's key")
+				c.says("0", "meta rm "+m.Address, "it has the CA's key")
 				c.says("0", "ca revoked", identity.KeyID(c.credentials(fmt.Sprint(i), identity.Meta).Leaf()))
-				c.says("0", fmt.Sprint("meta rm 127.0.0.1:740", (i+1)%3), "can still read")
+				c.says("0", fmt.Sprint("meta rm --revoke=false 127.0.0.1:740", (i+1)%3), "can still read")
 			}
 		}
 	})
@@ -208,6 +211,7 @@ func TestATenantsAuditLogSaysWhoDestroyedItsData(t *testing.T) {
 		c := startSecureCell(t, "90d")
 		c.user("alice", "vision", "alice")
 		c.user("bob", "vision", "bob")
+		c.ok("0", "tenant create speech")
 		c.ok("gpu", "server join --name gpu --token "+c.ok("0", "ca token --role node --tenant vision,speech --valid 1m"))
 		c.ok("alice", "volume import v --create "+c.someData())
 		c.ok("bob", "volume import v "+c.someData())
@@ -246,8 +250,22 @@ func TestAMisspelledTenantGetsNothing(t *testing.T) {
 		}
 		c.refused("0", "ca token --role client --name a --tenant spech", "not-found", "no tenant spech")
 		c.refused("0", "tag share set@v1 speach", "not-found", "no tenant speach")
-		c.says("0", "tag share set@v1 team-b", "warning: there is no tenant team-b")
-		c.says("0", "tenant create team-b", "set@v1 is already shared")
+		for _, line := range []string{"ca token --role node --tenant speech,team-b", "tag share set@v1 team-b", "volume create team-b/v --size 1MiB",
+			"volume create v --size 1MiB --tenant team-b", "fs create team-b/f --size 16MiB", "volume clone set@v1 team-b/v",
+			"dataset import team-b/d@v1 " + c.someData(), "policy set team-b/ --every 1h --keep 2"} {
+			c.refused("0", line, "not-found", "no tenant team-b")
+		}
+		c.ok("0", "ca issue --role client --name offline --tenant team-b --out "+filepath.Join(c.dir, "offline"))
+		c.refused("offline", "volume create v --size 1MiB", "not-found", "no tenant team-b")
+
+		// A tenant does not learn that its recipient is unknown, and a later tenant of that name does not get the tag.
+		c.user("alice", "team-a", "alice")
+		for _, line := range []string{"volume create own --size 1MiB", "tag create own@v1", "tag share own@v1 team-b speech"} {
+			c.ok("alice", line)
+		}
+		c.ok("0", "tenant create team-b")
+		c.refused("offline", "volume export team-a/own@v1 -", "not-found", "")
+		c.ok("0", "volume export team-a/own@v1 - --tenant speech")
 	})
 }
 
@@ -265,6 +283,7 @@ func TestNoCommandReplacesAKeyByAccident(t *testing.T) {
 		for _, dir := range []string{"pending/client", "pending/meta"} { // keys that wait for an outside CA
 			must(t, identity.Files{Key: []byte(c.file("me/client/tls.key"))}.Write(filepath.Join(c.dir, dir)))
 		}
+		c.ok("0", "tenant create speech")
 		token := c.ok("0", "ca token --role client --tenant speech --name me")
 		c.refused("pending", "ca init", "already-exists", "tls.key")
 		c.refused("0", "ca issue --role admin --name x --out "+filepath.Join(c.dir, "pending/client"), "already-exists", "tls.key")
@@ -323,6 +342,29 @@ func TestARestoreOfTheMetadataRevivesNoAccess(t *testing.T) {
 		c.hides("0", "ca revoked", "tenant-removed", "share-ended")
 		c.user("new", "gone", "new")
 		c.ok("new", "volume create v --size 1MiB")
+	})
+}
+
+func TestARestoredCellAdmitsNoUserBeforeItKnowsTheRevocations(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := startSecureCell(t, "90d")
+		c.user("alice", "vision", "alice")
+		c.user("bob", "vision", "bob")
+		c.ok("alice", "volume create v --size 1MiB")
+		backup := filepath.Join(c.dir, "backup")
+		c.ok("0", "meta backup "+backup)
+		if info, err := os.Stat(backup); err != nil || info.Mode().Perm() != 0o600 {
+			t.Errorf("the backup is not private: %v, %v", info.Mode(), err)
+		}
+		c.ok("0", "ca revoke client/alice --yes")
+		time.Sleep(5 * time.Second)
+		c.restore(backup)
+
+		c.ok("0", "volume show vision/v")
+		c.says("alice", "volume rm v --now --yes", "admits no users until a chunk server")
+		c.startChunkds()
+		c.refused("alice", "volume rm v --now --yes", "unauthenticated", "is revoked")
+		c.ok("bob", "volume show v")
 	})
 }
 

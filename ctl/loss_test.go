@@ -51,7 +51,7 @@ func (c *upkeepCell) imported(name string, fill byte) (content []byte, seg *pb.S
 	c.t.Helper()
 	content, file := bytes.Repeat([]byte{fill}, 4<<20), filepath.Join(c.t.TempDir(), "in")
 	must(c.t, os.WriteFile(file, content, 0o644))
-	c.says("volume import "+name+" "+file, 0)
+	c.says("volume import --yes "+name+" "+file, 0)
 	c.eventually("its segment is finalized", func() string {
 		must(c.t, c.caller.Do(c.t.Context(), func(ctx context.Context, m pb.MetaClient) error {
 			r, err := m.OpenVolume(ctx, &pb.OpenVolumeRequest{Name: name})

@@ -26,14 +26,19 @@ func TestAdviceToRevokeSparesAMachineOfTheSameName(t *testing.T) {
 	})
 }
 
-func TestRenewingARevokedCertificateWarns(t *testing.T) {
+func TestARevokedCertificateIsNotRenewed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := startSecureCell(t, "90d")
 		c.hides("0", "ca renew", "revoked")
 		c.ok("1", "ca revoke admin/0 --yes")
 		time.Sleep(5 * time.Second)
-		c.ok("0", "ca renew")
-		c.says("0", "ca renew", "admin/0 in "+filepath.Join(c.dir, "0/admin")+" is revoked")
+		before := c.file("0/admin/tls.crt")
+		c.refused("0", "ca renew", "permission-denied", "admin/0 is revoked")
+		c.stop() // The metadata server has saved the revocation.
+		c.refused("0", "ca renew", "permission-denied", "admin/0 is revoked")
+		if c.file("0/admin/tls.crt") != before {
+			t.Error("the certificate was replaced")
+		}
 	})
 }
 

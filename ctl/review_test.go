@@ -102,7 +102,7 @@ func TestReadOnlyAccessChangesNothing(t *testing.T) {
 				c.ok(who, line)
 			}
 			for _, line := range []string{"volume create w --size 1MiB --k 2 --m 1", "volume rm v --yes", "snapshot create v@s", "volume rename v w",
-				"volume set v --k 1 --m 1", "volume resize v --size 1GiB", "tag rm v@t --yes", "volume import v " + c.someData()} {
+				"volume set v --k 1 --m 1", "volume resize v --size 1GiB", "tag rm v@t --yes", "volume import v --yes " + c.someData()} {
 				c.refused(who, line, "permission-denied", "read-only")
 			}
 			if _, err := c.dial(who).Open(t.Context(), "v", client.OpenOptions{Write: true, Force: true}); errs.KindOf(err) != errs.PermissionDenied {
@@ -154,6 +154,7 @@ func TestAUserSwitchesBetweenLogins(t *testing.T) {
 			}
 		}
 		for _, tenant := range []string{"vision", "speech"} {
+			c.ok("0", "tenant create "+tenant)
 			user(0, "login --as "+tenant+" --token "+c.ok("0", "ca token --role client --name alice --tenant "+tenant), "")
 			user(0, "volume create of-"+tenant+" --size 1MiB --k 2 --m 1", "")
 		}

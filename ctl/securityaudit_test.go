@@ -59,7 +59,7 @@ func TestJoinsAndRenewalsAreAudited(t *testing.T) {
 func TestCACommandsWarnOfMistakes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := startSecureCell(t, "90d")
-		c.says("0", "ca token --role node --tenant default,visoin", "warning: there is no tenant visoin")
+		c.says("0", "ca token --role node --tenant default,visoin", "there is no tenant visoin")
 		c.says("0", "ca rotate --finish --yes", "no rotation is in progress")
 		c.says("0", "ca revoke client/alcie --yes", "check the spelling")
 		c.says("0", "ca revoke chunk/2 --yes", "shards")
@@ -69,6 +69,8 @@ func TestCACommandsWarnOfMistakes(t *testing.T) {
 func TestANodeChoosesAmongItsTenants(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := startSecureCell(t, "90d")
+		c.ok("0", "tenant create vision")
+		c.ok("0", "tenant create speech")
 		c.ok("0", "volume create speech/mine --size 1MiB")
 		c.ok("gpu", "server join --name gpu --token "+c.ok("0", "ca token --role node --tenant vision,speech"))
 		c.refused("gpu", "volume ls --tenant other", "permission-denied", "may not act for tenant other")

@@ -35,7 +35,7 @@ func snapshotsByHand(t *testing.T) {
 	do("volume create v --size 4MiB")
 	do("volume import v " + one)
 	do("snapshot create v@one", "created v@one")
-	do("volume import v " + two)
+	do("volume import v --yes " + two)
 	do("snapshot create v@two")
 	do("snapshot diff v@one v@two", "0\t65536")
 	do("snapshot ls v", "v@one", "v@two")

@@ -18,6 +18,8 @@ import (
 func TestAUsersCertificateHasNoMoreAccessThanItsNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := startSecureCell(t, "90d")
+		c.ok("0", "tenant create vision")
+		c.ok("0", "tenant create speech")
 		c.ok("gpu", "server join --name gpu --token "+c.ok("0", "ca token --role node --tenant vision,speech"))
 		node, err := rpc.NewMeta(secureAddresses, network.Policy{Network: testNet, Credentials: c.credentials("gpu", identity.Node)})
 		must(t, err)

@@ -58,7 +58,9 @@ func TestAnImportThatIsStoppedKeepsWhatItRead(t *testing.T) {
 	}
 
 	p, out := idleImport(t, c, "term", content, "-o", "json")
-	check(t, p.Stop()) // wants exit code 0
+	if err := p.Stop(); err == nil || !strings.Contains(p.Tail(5), "--skip 300001") {
+		t.Errorf("after SIGTERM: got %v, want a failure with the command that resumes:\n%s", err, p.Tail(5))
+	}
 	var result struct {
 		Flushed  int64  `json:"flushed_bytes"`
 		SHA256   string `json:"sha256"`

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/internal/layout"
 	"strake/internal/pb/witnesspb"
 	"strake/proto/pb"
@@ -117,7 +118,9 @@ type Policy struct {
 	// Tags archives each tag. Retention does not remove those archives.
 	Tags bool `json:"tags,omitempty"`
 	// Checkpoints archives each checkpoint of the runs that Volume matches. Without a retention, all those archives stay.
-	Checkpoints   bool          `json:"checkpoints,omitempty"`
+	Checkpoints bool `json:"checkpoints,omitempty"`
+	// Partial says that Tags and Checkpoints are meant as they are. See WithDefaults.
+	Partial       bool          `json:"partial,omitempty"`
 	VerifyEvery   time.Duration `json:"verify_every_ns,omitempty"` // interval between verifications of its archives; 0 means never
 	VerifyPercent float64       `json:"verify_percent,omitempty"`  // percentage of the data that each verification reads; 0 means all
 
@@ -134,6 +137,15 @@ type Policy struct {
 	KeepsEarlier bool `json:"keeps_earlier,omitempty"`
 	// History is set only by Client.Policy. It is nil if the cell runs a release before 0.4.0.
 	History *PolicyHistory `json:"-"`
+}
+
+// WithDefaults returns the policy that SetPolicy stores. Unless it is Partial, a policy that archives on a schedule
+// also archives tags and, if it is for a pattern, checkpoints.
+func (p Policy) WithDefaults() Policy {
+	if p.Every > 0 && p.URL != "" && !p.Partial {
+		p.Tags, p.Checkpoints = true, p.Checkpoints || layout.IsPattern(p.Volume)
+	}
+	return p
 }
 
 // PolicyHistory is what the cell remembers of a policy and its volume. It is for package archive.
@@ -165,13 +177,21 @@ func sendPolicy[R any](ctx context.Context, c *Client, call func(context.Context
 	if err != nil {
 		return nil, err
 	}
+	p = p.WithDefaults()
+	if p.Partial { // Until the cell is finalized, it cannot record the choice, and does not ask for one.
+		status, err := c.Status(ctx)
+		if err != nil {
+			return nil, err
+		}
+		p.Partial = formatlevel.Level(status.FormatLevel) >= formatlevel.SafeDefaults
+	}
 	count := func(n int) uint32 { return uint32(min(uint64(n), 1<<32-1)) } // a negative count becomes too large to be accepted
 	reply, err := call(ctx, &pb.SetPolicyRequest{Policy: &pb.Policy{Tenant: n.Tenant, Volume: n.Volume,
 		EveryNs: int64(p.Every), Keep: count(p.Keep), Url: p.URL, Endpoint: p.Endpoint, Region: p.Region, Profile: p.Profile,
 		CredentialsFile: p.CredentialsFile, KeepArchives: count(p.KeepArchives), EvictAfterNs: int64(p.EvictAfter), KeyFile: p.KeyFile, Uncompressed: p.Uncompressed,
 		KeepHourly: count(p.KeepHourly), KeepDaily: count(p.KeepDaily), KeepWeekly: count(p.KeepWeekly), KeepMonthly: count(p.KeepMonthly),
 		Tags: p.Tags, Checkpoints: p.Checkpoints, VerifyEveryNs: int64(p.VerifyEvery), VerifyPercent: p.VerifyPercent,
-		KeepYearly: count(p.KeepYearly), Unencrypted: p.Unencrypted, Adopt: p.Adopt}})
+		KeepYearly: count(p.KeepYearly), Unencrypted: p.Unencrypted, Partial: p.Partial, Adopt: p.Adopt}})
 	return reply, errs.Wrap(err, "%s", op)
 }
 
@@ -259,7 +279,7 @@ func policyInfo(p *pb.Policy) Policy {
 		KeepHourly: int(p.KeepHourly), KeepDaily: int(p.KeepDaily), KeepWeekly: int(p.KeepWeekly), KeepMonthly: int(p.KeepMonthly),
 		Tags: p.Tags, Checkpoints: p.Checkpoints, VerifyEvery: time.Duration(p.VerifyEveryNs), VerifyPercent: p.VerifyPercent,
 		From: p.From, VerifiedAt: unixTime(int64(p.VerifiedUnix)), KeepYearly: int(p.KeepYearly), Unencrypted: p.Unencrypted,
-		Warning: p.Warning, KeepsEarlier: p.KeptUpTo != 0, History: policyHistory(p)}
+		Partial: p.Partial, Warning: p.Warning, KeepsEarlier: p.KeptUpTo != 0, History: policyHistory(p)}
 	if p.ArchivedUnix != 0 {
 		info.ArchivedAt = time.Unix(int64(p.ArchivedUnix), 0).UTC()
 	}

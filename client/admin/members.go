@@ -16,16 +16,16 @@ func (c *Client) AddMember(ctx context.Context, address string) error {
 	return err
 }
 
-// RemoveMember removes a metadata server from the cell. It keeps its certificate, so it can rejoin.
+// RemoveMember removes a metadata server from the cell. With TLS, it also revokes the server's key.
 func (c *Client) RemoveMember(ctx context.Context, address string) error {
-	_, err := c.RetireMember(ctx, address, false)
+	_, err := c.RetireMember(ctx, address, true)
 	return err
 }
 
 // revokeTimeout allows the leader to wait for a metadata server that is down.
 const revokeTimeout = 10 * time.Second
 
-// RetireMember is like RemoveMember, but also revokes the server's key if revoke is set, and reports what
+// RetireMember is like RemoveMember, but revokes the server's key only if revoke is set, and reports what
 // it revoked.
 func (c *Client) RetireMember(ctx context.Context, address string, revoke bool) (done Retired, err error) {
 	r, err := session.Call(ctx, c.session, "remove metadata server "+address, pb.MetaClient.RemoveMember, &pb.RemoveMemberRequest{Address: address})
@@ -41,9 +41,6 @@ func (c *Client) RetireMember(ctx context.Context, address string, revoke bool) 
 			return done, errs.New(errs.KindOf(err), "revoke the key of the removed server "+address, "%v", err).WithHint("strake ca revoke %s", key)
 		}
 		done.Revoked = append(done.Revoked, key)
-	}
-	if revoke && len(done.Revoked) == 0 {
-		done.Warnings = append(done.Warnings, "no key was revoked")
 	}
 	done.Warnings = append(done.Warnings, r.GetWarnings()...)
 	return done, nil

@@ -177,8 +177,9 @@ func (c *Client) RemoveSnapshot(ctx context.Context, name string) error {
 	return err
 }
 
-// CloneVolume creates a writable volume from a snapshot without copying data.
-// Errors: ErrNotFound, ErrExists.
+// CloneVolume creates a writable volume from a snapshot without copying data. A caller who is not confined to a
+// tenant must name the clone's tenant, unless the snapshot is in the default one. Errors: ErrNotFound, ErrExists,
+// ErrInvalidArgument.
 func (c *Client) CloneVolume(ctx context.Context, snapshot, name string) (VolumeInfo, error) {
 	op := "clone " + snapshot + " to " + name
 	n, err := c.tags.Resolve(ctx, op, snapshot)
@@ -188,6 +189,9 @@ func (c *Client) CloneVolume(ctx context.Context, snapshot, name string) (Volume
 	to, err := c.session.ParseVolume(op, name)
 	if err != nil {
 		return VolumeInfo{}, err
+	}
+	if err := layout.CheckCopyName(c.session.Tenant, n.Tenant, name); err != nil {
+		return VolumeInfo{}, errs.Wrap(err, "%s", op)
 	}
 	request := &pb.CloneVolumeRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Volume: n.Volume, Snapshot: n.Snapshot, ToTenant: to.Tenant, ToName: to.Volume}
 	r, err := session.Call(ctx, c.session, op, pb.MetaClient.CloneVolume, request)

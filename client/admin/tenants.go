@@ -134,7 +134,8 @@ type SharedTag struct {
 	With []string     `json:"with"` // a recipient sees only itself
 }
 
-// ShareTag lets tenants read and clone a tag. Errors: ErrNotFound, ErrInvalidArgument, ErrTooLarge.
+// ShareTag lets tenants read and clone a tag. Unlike Cell.ShareTag, it does not check for earlier data in the
+// tag's segments. Errors: ErrNotFound, ErrInvalidArgument, ErrTooLarge.
 func (c *Client) ShareTag(ctx context.Context, name string, tenants ...string) (SharedTag, error) {
 	return c.share(ctx, "share tag "+name, name, tenants, false)
 }

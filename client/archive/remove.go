@@ -35,15 +35,17 @@ type Removal struct {
 
 // Remove removes an archive, complete or not, and deletes the objects that no other archive
 // needs. If an earlier call was interrupted, it deletes the leftovers and returns ErrNotFound.
-// If a later tag has reused the name, Remove still removes the archive that was originally made under that
-// name. A repeated call therefore never removes a second archive.
+// If a later tag has reused the name, Remove refuses it, and each archive is removed by the name that List gives it.
 //
-// Errors: ErrBusy (an evicted tag needs it), ErrNotFound, and those of package s3.
+// Errors: ErrConflict (the name was reused), ErrBusy (an evicted tag needs it), ErrNotFound, and those of package s3.
 func (s *Store) Remove(ctx context.Context, name string, o RemoveOptions) (Removal, error) {
 	n, err := parseName(name)
 	var d *directory
 	if err == nil {
 		d, err = s.readDirectory(ctx, n)
+	}
+	if err == nil {
+		err = checkUnambiguous(d.list(n.Snapshot))
 	}
 	if err != nil {
 		return Removal{Name: n.String()}, errs.Wrap(err, "remove archive %s", name)
@@ -53,6 +55,15 @@ func (s *Store) Remove(ctx context.Context, name string, o RemoveOptions) (Remov
 	removal, err := s.remove(ctx, stored, o, func() error { return nil })
 	removal.Name = n.String()
 	return removal, err
+}
+
+// checkUnambiguous fails if List has found two archives for one snapshot's name.
+func checkUnambiguous(list []Info) error {
+	if len(list) < 2 {
+		return nil
+	}
+	return errs.New(errs.Conflict, "", "the name was used for two versions").
+		WithHint("write %s for the earlier one, or %s for the one that a restore reads", list[0].Name, list[1].Name)
 }
 
 // remove implements Remove. It calls unlisted as soon as the archive is gone, which may be long before its

@@ -15,6 +15,7 @@ import (
 	"strake/client/checkpoint"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/pb/opspb"
 	"strake/internal/task"
 )
 
@@ -74,6 +75,9 @@ func (s *Store) newRestorer(ctx context.Context, cell *client.Cell, name string,
 	if err != nil {
 		return nil, err
 	}
+	if err := layout.CheckCopyName(cell.Tenant(), found.name.Tenant, cmp.Or(o.As, name)); err != nil {
+		return nil, err
+	}
 	if o.As == "" || to.Snapshot == "" {
 		to.Snapshot = found.name.Snapshot
 	}
@@ -82,7 +86,7 @@ func (s *Store) newRestorer(ctx context.Context, cell *client.Cell, name string,
 
 func (s *Store) restorerOf(m match, cell *client.Cell, to layout.VolumeName, o RestoreOptions) *restorer {
 	r := s.repo(m.name)
-	return &restorer{repo: r, read: transfer.Strictly(r), manifest: m.Manifest, cell: cell, to: to, o: o, warning: m.warning}
+	return &restorer{repo: r, read: transfer.Strictly(r), manifest: m.Manifest, cell: cell, to: to, o: o, warning: m.warning, inOwnTenant: to.Tenant == m.name.Tenant}
 }
 
 // checkOwnTenant refuses a target that the caller may not write.
@@ -103,7 +107,16 @@ func (j *restorer) result() Result {
 	return Result{Info: infoOf(j.to, repo.Record{Root: repo.Root{Snapshot: j.to.Snapshot}, Manifest: j.manifest}), Transferred: contentOf(j.manifest.Images)}
 }
 
+// withTenant lets the restore add the archive's own tenant to the cell.
+func (j *restorer) withTenant(ctx context.Context) context.Context {
+	if j.inOwnTenant {
+		return opspb.MayAddTenant(ctx)
+	}
+	return ctx
+}
+
 func (j *restorer) restore(ctx context.Context) (result Result, err error) {
+	ctx = j.withTenant(ctx)
 	m := j.manifest
 	result = j.result()
 	defer func() { result.Warning = cmp.Or(j.warning, result.Warning, j.droppedSettings()) }()
@@ -132,6 +145,8 @@ func (j *restorer) restore(ctx context.Context) (result Result, err error) {
 // restorer fills a scratch volume, and has the cell adopt it. The scratch volume's name is derived from the
 // job, so processes with the same job find each other's work. Its lease lets one of them write.
 type restorer struct {
+	inOwnTenant bool // the target is in the archive's tenant, which a new cell lacks
+
 	repo     repo.Repo
 	read     transfer.Fetch
 	manifest *format.Manifest

@@ -15,6 +15,7 @@ import (
 	"strake/client/s3"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/pb/opspb"
 )
 
 // RestoredSettings is the result of RestoreSettings.
@@ -71,7 +72,7 @@ func (s *Store) RestoreSettings(ctx context.Context, cell *client.Cell, pattern,
 		if cell.Tenant() != "" && policiesTo == "" {
 			break // a tenant may not set policies, and has not asked for them
 		}
-		if done, err := s.restorePolicy(ctx, cell, policies[name], to.Dir().String(), policiesTo != ""); err != nil {
+		if done, err := s.restorePolicy(opspb.MayAddTenant(ctx), cell, policies[name], to.Dir().String(), policiesTo != ""); err != nil {
 			r.Warnings, r.FailedPolicies = append(r.Warnings, "the policy of "+name+" is not restored: "+err.Error()), append(r.FailedPolicies, name)
 		} else if done {
 			r.Policies = append(r.Policies, name)
@@ -191,6 +192,8 @@ func (s *Store) restorePolicy(ctx context.Context, cell *client.Cell, from recor
 	default:
 		p.URL = url
 	}
+	full := p.WithDefaults()
+	p.Partial = p.Partial || full.Tags != p.Tags || full.Checkpoints != p.Checkpoints // a recorded policy keeps its meaning
 	effect, err := PreviewPolicy(ctx, cell, p)
 	switch {
 	case errors.Is(err, errs.Conflict):

@@ -49,7 +49,7 @@ func (s *Store) salvage(ctx context.Context, cell *client.Cell, name string, o R
 	}
 	if job.manifest.FileSystem != nil {
 		out := Salvaged{Result: job.result()}
-		out.LostFiles, err = job.restoreFileSystem(ctx, true, &out.Result)
+		out.LostFiles, err = job.restoreFileSystem(job.withTenant(ctx), true, &out.Result)
 		return out, err
 	}
 	image := &job.manifest.Images[0]

@@ -176,7 +176,7 @@ func isComplete(r repo.Record) bool { return !r.Draft && r.Err == nil }
 // List returns the archives of a volume, or of a tenant if name is "TENANT/", or all of them if
 // it is empty. The archives of each volume are in the order in which their snapshots were taken.
 // A volume's name also selects the archives that it has under its former names. A name with a snapshot selects the archive
-// that Remove would remove, and then the one that Restore would read, if that is a different archive.
+// that was made under it, and then the one that Restore would read, if that is a different archive.
 func (s *Store) List(ctx context.Context, name string) ([]Info, error) {
 	volumes, err := s.root().Volumes(ctx, name)
 	if err != nil {

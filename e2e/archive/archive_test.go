@@ -181,7 +181,7 @@ func TestPoliciesRunInTheCellAcrossLeaders(t *testing.T) {
 		}
 		return len(names) == 2 && !strings.Contains(before, names[0])
 	})
-	s.run("policy set v --to " + store + " --s3-credentials " + s.credentials)
+	s.run("policy set v --yes --to " + store + " --s3-credentials " + s.credentials)
 
 	var stagers sync.WaitGroup
 	received := s.proxy.Received.Load()

@@ -119,6 +119,6 @@ func TestVolumeImportResumesOnlyTheSameObject(t *testing.T) {
 	s.wantOutput("volume export v -", data)
 
 	s.replaceAt("disk.img", "disk.img", random(2, len(data)))
-	s.refused("volume import v s3://bucket/disk.img", "conflict", "has changed")
+	s.refused("volume import v s3://bucket/disk.img --yes", "conflict", "has changed")
 	s.refused(resume, "conflict", "from the start")
 }

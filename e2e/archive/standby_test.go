@@ -214,7 +214,7 @@ func TestTheStandbyRunbook(t *testing.T) {
 	}
 	second.follow("standby.md", "Use what has arrived", 0, "train.img", export)
 	second.roundsIn("the export", second.readFile(export))
-	second.refused("volume import "+journalVolume+" "+export+" --force", "read-only", "standby promote")
+	second.refused("volume import "+journalVolume+" "+export+" --force --yes", "read-only", "standby promote")
 	second.wantListedReplicas(journalFiles, journalVolume)
 
 	second.run("standby rm vision/*") // At one step in two seconds, the step of the drill might be pruned before it is cloned.
@@ -226,7 +226,7 @@ func TestTheStandbyRunbook(t *testing.T) {
 
 	// The second cell takes over while the first still writes, and cannot reach the store.
 	second.proxy.Inject(func(*http.Request) s3test.Fault { return s3test.Drop })
-	promoted := replicasIn(second.run("standby promote vision/* -o json"))
+	promoted := replicasIn(second.run("standby promote vision/* --catch-up=false -o json"))
 	written := stop()
 	second.wantListedReplicas()
 	second.proxy.Inject(onlyReads)
@@ -288,10 +288,10 @@ func TestAPromotionCatchesUpOrChangesNothing(t *testing.T) {
 	backUp("new@tuesday", 2)
 
 	second.must(os.Rename(second.credentials, second.credentials+".away"))
-	second.refused("standby promote * --catch-up", "unavailable", "nothing is promoted")
+	second.refused("standby promote *", "unavailable", "nothing is promoted")
 	second.wantListedReplicas("v")
 	second.must(os.Rename(second.credentials+".away", second.credentials))
-	promoted := replicasIn(second.run("standby promote * --catch-up -o json"))
+	promoted := replicasIn(second.run("standby promote * -o json"))
 	for _, name := range []string{"v", "new"} {
 		if r := promoted[name]; r.State != "promoted" || r.Step != "tuesday" {
 			t.Errorf("%s is %+v", name, r)
@@ -316,8 +316,8 @@ func TestAPromotionWarnsOfWithdrawnDataAndSkipsAnEvictedDataset(t *testing.T) {
 	first.run("volume rm lab/d --now --yes")
 	publish("lab/d@v1", 3)
 	second.eventually("standby ls", contains("failing"))
-	second.refused("standby promote lab/ --catch-up", "conflict", "another volume")
-	out := second.run("standby promote lab/")
+	second.refused("standby promote lab/", "conflict", "another volume")
+	out := second.run("standby promote lab/ --catch-up=false")
 	t.Log(out)
 	for _, want := range []string{"it was failing", "another volume", "the newer archive lab/d@v1.", "lab/cold@v1, is evicted"} {
 		if !strings.Contains(out, want) {

@@ -151,7 +151,11 @@ func (c *cell) write(binary, name string, offset, n int) {
 	c.random.Read(data)
 	file := filepath.Join(c.t.TempDir(), "data")
 	must(c.t, os.WriteFile(file, data, 0o600))
-	c.run(binary, "volume import %s %s --offset %d", name, file, offset)
+	confirmation := "" // The releases overwrite without asking, and lack the flag.
+	if binary == c.current {
+		confirmation = "--yes"
+	}
+	c.run(binary, "volume import %s %s --offset %d %s", name, file, offset, confirmation)
 }
 
 // snapshot creates a snapshot or a tag.

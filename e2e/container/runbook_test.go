@@ -54,7 +54,7 @@ fill() { head -c "$1" /dev/urandom | stdin=-i strake volume import "${@:2}" - >/
 fill 20M train --create
 fill 3M lab/weights --create; strake tag create lab/weights@v1 >/dev/null
 sleep 1 # the next tag is newer by the clock
-fill 1M lab/weights; strake tag create lab/weights@v2 >/dev/null
+fill 1M lab/weights --yes; strake tag create lab/weights@v2 >/dev/null
 `+content)
 		shell(t, c, runbookBlock(t, "Back up the data")+`
 strake archive create lab/weights@v2 s3://backup/cell1

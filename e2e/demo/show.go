@@ -102,7 +102,7 @@ func (s *show) killImporter(ctx context.Context) error {
 	}
 	fmt.Printf("    it had said that %d bytes (%s) are durable\n", flushed, text(flushed))
 	say("a new writer takes the volume over; all that was durable is compared with the first volume's copy")
-	if err := s.strakeIn(ctx, "taken over", "volume", "import", "second", "-", "--offset", fmt.Sprint(mark), "--force"); err != nil {
+	if err := s.strakeIn(ctx, "taken over", "volume", "import", "second", "-", "--offset", fmt.Sprint(mark), "--force", "--yes"); err != nil {
 		return err
 	}
 	want, err := s.exportSum(ctx, "demo", 0, flushed)

@@ -154,7 +154,7 @@ const changeWhilePaused = `
 make_fs ext4 "$(attach "$VOLUME" --driver "$DRIVER")"
 dd if="$(pattern)" of=/mnt/file bs=4096 count=1 conv=fsync status=none
 kill_daemon
-strake volume import "$VOLUME" "$(pattern)" --force
+strake volume import "$VOLUME" "$(pattern)" --force --yes
 refused "has failed" strake attach "$VOLUME"
 refused "Input/output error" get /mnt/file 0 4096
 refused "has failed" strake attach "$VOLUME"
@@ -165,7 +165,7 @@ await target_is_empty
 
 const fencedDeviceFails = `
 dev=$(attach "$VOLUME" --driver "$DRIVER")
-strake volume import "$VOLUME" "$(pattern)" --force
+strake volume import "$VOLUME" "$(pattern)" --force --yes
 refused "Input/output error" put "$dev" 0 4096
 refused "Input/output error" get "$dev" 0 4096
 strake detach "$VOLUME"

@@ -76,7 +76,7 @@ no_io_errors nvme
 
 const fencedGatewayFails = `
 dev=$(namespace "$(exported uuid)")
-strake volume import "$VOLUME" "$(pattern)" --force
+strake volume import "$VOLUME" "$(pattern)" --force --yes
 refused "Input/output error" put "$dev" 0 4096
 refused "Input/output error" get "$dev" 0 4096
 grep deposed /tmp/gateway.log

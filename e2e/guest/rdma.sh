@@ -40,7 +40,7 @@ new_volume() {
   head -c $(($1 * mib)) /dev/urandom >/tmp/data
 }
 
-import() { strake-rdma volume import v /tmp/data "$@"; }
+import() { strake-rdma volume import v /tmp/data --yes "$@"; }
 compare() { strake-rdma volume export v - "$@" | cmp - /tmp/data; }
 
 # begin_import [FLAG...] starts to import /tmp/data, and returns after half of it. The rest waits for resume.
@@ -49,7 +49,7 @@ begin_import() {
   mkfifo /tmp/pipe
   local half=$(($(stat -c %s /tmp/data) / 2))
   { head -c $half /tmp/data; touch /tmp/half; await test -e /tmp/resume; tail -c +$((half + 1)) /tmp/data; } >/tmp/pipe &
-  { strake-rdma volume import v - "$@" </tmp/pipe && echo 0 >/tmp/status || echo $? >/tmp/status; } >/tmp/client.log 2>&1 &
+  { strake-rdma volume import v - --yes "$@" </tmp/pipe && echo 0 >/tmp/status || echo $? >/tmp/status; } >/tmp/client.log 2>&1 &
   await test -e /tmp/half
 }
 

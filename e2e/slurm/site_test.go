@@ -112,6 +112,10 @@ func (s *site) startCell(t testing.TB) {
 		return fmt.Sprint(err), err == nil
 	})
 	t.Cleanup(s.cell.Abandon)
+	for _, tenant := range []string{"vision", "speech"} {
+		_, err := s.cell.CreateTenant(t.Context(), tenant, client.TenantChange{})
+		check(t, err)
+	}
 	estimated := func(d client.DeviceCapacity) bool { return d.How != "calibrated" } // such a figure changes with the load
 	await(t, "the devices are measured", func() (string, bool) {
 		_, c, err := s.cell.Reservations(t.Context(), "")

@@ -53,6 +53,8 @@ done
 says "with sudo" as $alice strake volume ls
 install -d files
 echo private | install -m 644 /dev/stdin files/f
+strake tenant create vision >/dev/null
+strake tenant create speech >/dev/null
 strake dataset import vision/faces@v1 files >/dev/null
 strake ca token --role node --tenant vision,speech 2>/dev/null | strake server join --name gpu >/dev/null
 start strake agent serve --map-user $alice=vision --map-user $bob=speech --metrics 127.0.0.1:9420

@@ -6,6 +6,8 @@ import (
 	"hash/fnv"
 	"strings"
 	"unicode/utf8"
+
+	"strake/internal/errs"
 )
 
 // MaxName is the longest part of a name, in characters, each of which is one byte.
@@ -151,4 +153,14 @@ func CheckName(what, s string) error {
 		}
 	}
 	return nil
+}
+
+// CheckCopyName refuses a name without a tenant for a copy of another tenant's data, if the caller is not confined
+// to a tenant. Such a name would put the copy into the default tenant, whose users could read it.
+func CheckCopyName(callerTenant, sourceTenant, name string) error {
+	if callerTenant != "" || sourceTenant == DefaultTenant || sourceTenant == "" || strings.Contains(name, "/") {
+		return nil
+	}
+	return errs.New(errs.InvalidArgument, "", "the source belongs to tenant %s, but the name %s would give the copy to the tenant %s", sourceTenant, name, DefaultTenant).
+		WithHint("write %[1]s/%[2]s, or %[3]s/%[2]s if that tenant's users may read it", sourceTenant, name, DefaultTenant)
 }

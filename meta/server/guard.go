@@ -21,7 +21,10 @@ import (
 func (s *Server) guarded(method string, handle grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, req any) (any, error) {
 		before := s.store.View()
-		reply, err := tenancy.Guard(ctx, s.store, method, req, s.archiveJobs.Standbys.Guard(handle))
+		if err := s.issuer.AdmitAfterRestore(ctx); err != nil {
+			return nil, err
+		}
+		reply, err := tenancy.Guard(ctx, s.store, method, req, tenancy.RefuseUnknown(s.store, s.archiveJobs.Standbys.Guard(handle)))
 		err = s.audit.Record(ctx, before, tenancy.LogOf(ctx, before), method, req, err)
 		policy, _ := rpcpolicy.Of(method)
 		changed := err == nil && policy.Audited()

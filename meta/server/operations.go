@@ -52,7 +52,9 @@ func (o operations) RenameVolume(ctx context.Context, r *opspb.RenameVolumeReque
 			tx.Also = state.RenameVolume{Volume: state.VolumeRef{ID: v.ID}, Name: r.GetNewName()}
 			space.Rename(tx, &v, r.GetNewName())
 			standby.Rename(tx, &v, r.GetNewName())
-			reply.Warnings = archivejobs.Rename(tx, &v, r.GetNewName())
+			if reply.Warnings, err = archivejobs.Rename(tx, &v, r.GetNewName()); err != nil {
+				return err
+			}
 			return annotation.Rename(tx, &v, r.GetNewName())
 		})
 	}

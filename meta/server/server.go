@@ -119,13 +119,13 @@ func New(opts Options) *Server {
 		reserving: task.NewSemaphore(opts.Runtime, 1)}
 	s.names = nameservers.New(l, s.status)
 	s.status.Policies, s.status.Standbys, s.status.NameServers = s.archiveJobs, s.archiveJobs.Standbys, s.names
-	s.upgrade = &upgrade.Service{Store: store, Alive: l.Alive, EventLog: &l.EventLog,
+	s.issuer = &issuer.Service{Store: store, Policy: opts.Policy, Leading: s.leading, Record: s.recordIssue, RenewExpired: opts.RenewExpired}
+	s.upgrade = &upgrade.Service{Store: store, Alive: l.Alive, EventLog: &l.EventLog, Prepare: s.issuer.RecordTenants, ToDo: archivejobs.Incomplete,
 		NeedsLastAutomatic: func(view *state.View) bool {
 			return archivejobs.KeepsEarlierArchives(view) || s.names.AllowsLinks(view)
 		}}
 	s.status.Upgrade = s.upgrade
 	l.Space.CachesCanGiveWay = s.names.GiveWay
-	s.issuer = &issuer.Service{Store: store, Policy: opts.Policy, Leading: s.leading, Record: s.recordIssue, RenewExpired: opts.RenewExpired}
 	return s
 }
 

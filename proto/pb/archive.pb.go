@@ -497,6 +497,7 @@ type Policy struct {
 	KeepYearly      uint32                 `protobuf:"varint,27,opt,name=keep_yearly,json=keepYearly,proto3" json:"keep_yearly,omitempty"`
 	Unencrypted     bool                   `protobuf:"varint,28,opt,name=unencrypted,proto3" json:"unencrypted,omitempty"` // it may store plaintext on a prefix that has encrypted archives
 	Adopt           bool                   `protobuf:"varint,29,opt,name=adopt,proto3" json:"adopt,omitempty"`             // only in a request: the retention also applies to what was kept up to kept_up_to
+	Partial         bool                   `protobuf:"varint,36,opt,name=partial,proto3" json:"partial,omitempty"`         // it leaves out tags or checkpoints on purpose; needs format level 14
 	// Set by the cell.
 	ArchivedUnix  uint64   `protobuf:"varint,12,opt,name=archived_unix,json=archivedUnix,proto3" json:"archived_unix,omitempty"` // when the newest archived snapshot was taken
 	Problem       string   `protobuf:"bytes,13,opt,name=problem,proto3" json:"problem,omitempty"`
@@ -707,6 +708,13 @@ func (x *Policy) GetUnencrypted() bool {
 func (x *Policy) GetAdopt() bool {
 	if x != nil {
 		return x.Adopt
+	}
+	return false
+}
+
+func (x *Policy) GetPartial() bool {
+	if x != nil {
+		return x.Partial
 	}
 	return false
 }
@@ -1302,7 +1310,7 @@ const file_archive_proto_rawDesc = "" +
 	"\fStagingReply\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x16\n" +
 	"\x06queued\x18\x02 \x01(\bR\x06queued\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xb1\b\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xcb\b\n" +
 	"\x06Policy\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x19\n" +
@@ -1332,7 +1340,8 @@ const file_archive_proto_rawDesc = "" +
 	"\vkeep_yearly\x18\x1b \x01(\rR\n" +
 	"keepYearly\x12 \n" +
 	"\vunencrypted\x18\x1c \x01(\bR\vunencrypted\x12\x14\n" +
-	"\x05adopt\x18\x1d \x01(\bR\x05adopt\x12#\n" +
+	"\x05adopt\x18\x1d \x01(\bR\x05adopt\x12\x18\n" +
+	"\apartial\x18$ \x01(\bR\apartial\x12#\n" +
 	"\rarchived_unix\x18\f \x01(\x04R\farchivedUnix\x12\x18\n" +
 	"\aproblem\x18\r \x01(\tR\aproblem\x12\x1b\n" +
 	"\tidle_tags\x18\x0e \x03(\tR\bidleTags\x12\x12\n" +

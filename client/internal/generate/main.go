@@ -28,7 +28,7 @@ var names = []string{
 	"VolumeOptions", "VolumeInfo", "CreateVolume", "Volume", "Volumes", "ResizeVolume", "CloneVolume", "RemoveVolume",
 	"ResizeOptions", "ResizeVolumeWith", "ReserveSpace", "RenameVolume", "RollbackVolume", "UndeleteVolume",
 	"SnapshotInfo", "CreateSnapshots", "CreateTags", "Snapshot", "Snapshots", "RemoveSnapshot",
-	"HoldTag", "ReleaseTag", "SharedTag", "ShareTag", "UnshareTag", "SharedTags", "StagingStatus", "RequestStaging", "Staging",
+	"HoldTag", "ReleaseTag", "SharedTag", "UnshareTag", "SharedTags", "StagingStatus", "RequestStaging", "Staging",
 	"FileSystemOptions", "FileSystemInfo", "RemoveFileSystemOptions", "CreateFileSystem", "FileSystem", "FileSystems", "RemoveFileSystem",
 	"Rate", "Class", "Classes", "QoSChange", "SetVolumeQoS",
 	"Reservation", "Admission", "Capacity", "Reserve", "RenewReservation", "EndReservation", "Reservations",

@@ -106,6 +106,10 @@ func (m *Map) refresh(ctx context.Context, whole bool) error {
 // snapshot that helps only if the snapshot was compacted while the session was expired. Otherwise Reload
 // returns cause. A writer's map stays as it is, and Reload fails if the volume has had another writer since.
 func (m *Map) Reload(ctx context.Context, cause error) error {
+	if m.role == following && m.cfg.Fixed {
+		return errs.New(errs.Conflict, "", "the volume has changed since it was opened, and some of its earlier data is gone").
+			WithHint("read a snapshot of it instead")
+	}
 	if m.role != immutable {
 		return m.refresh(ctx, true)
 	}

@@ -2,6 +2,7 @@ package volmap
 
 import (
 	"context"
+	"iter"
 	"slices"
 
 	"strake/client/internal/extent"
@@ -52,6 +53,37 @@ func (l *Log) Locate(ctx context.Context, ids []layout.SegmentID) ([]*pb.Segment
 	}
 	l.Session.Places.Learn(r.Segments, r.Servers)
 	return r.Segments, nil
+}
+
+// LineagePage is a page of the segments of one volume. Their stripes up to seq Last belong to the lineage.
+type LineagePage struct {
+	Segments []*pb.Segment
+	Last     layout.Seq
+}
+
+// Lineage lists all segments of a volume whose log is read up to seq last, and then those of its ancestors, as far as
+// the caller may list them.
+func (l *Log) Lineage(ctx context.Context, volume layout.VolumeID, last layout.Seq) iter.Seq2[LineagePage, error] {
+	return func(yield func(LineagePage, error) bool) {
+		for request := (&pb.ListSegmentsRequest{Volume: uint64(volume)}); request.Volume != 0; {
+			page, err := session.Call(ctx, l.Session, "list segments", pb.MetaClient.ListSegments, request)
+			if errs.KindOf(err) == errs.NotFound { // the ancestor belongs to another tenant
+				return
+			} else if err != nil {
+				yield(LineagePage{}, err)
+				return
+			}
+			l.Session.Places.Learn(page.Segments, page.Servers)
+			if !yield(LineagePage{page.Segments, last}, nil) {
+				return
+			}
+			if page.More {
+				request.After = page.Segments[len(page.Segments)-1].Id
+			} else {
+				request.Volume, request.After, last = page.OriginVolume, 0, min(last, layout.Seq(page.OriginSeq))
+			}
+		}
+	}
 }
 
 // Stripes returns the headers of a segment's stripes that carry data, by offset.

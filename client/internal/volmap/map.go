@@ -34,6 +34,8 @@ type Config struct {
 	WriteOnce bool
 	// Salvage makes such a follower count unreachable servers as lost.
 	Salvage bool
+	// Fixed makes Reload fail for a follower, whose tree then changes only when its user asks for that.
+	Fixed bool
 }
 
 // Map is the extent map of one open volume or snapshot. One of LoadForWriting,

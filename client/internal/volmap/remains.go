@@ -34,18 +34,14 @@ const WholeLog = layout.Seq(math.MaxUint64)
 func (l *Log) Remains(ctx context.Context, volume layout.VolumeID, cut, last layout.Seq) (whole, newer *Remains, err error) {
 	var all []*stripe.Header
 	var unlisted atomic.Int64
-	for request := (&pb.ListSegmentsRequest{Volume: uint64(volume)}); request.Volume != 0; {
-		page, err := session.Call(ctx, l.Session, "list segments", pb.MetaClient.ListSegments, request)
-		if errs.KindOf(err) == errs.NotFound { // the ancestor belongs to another tenant
-			break
-		} else if err != nil {
+	for page, err := range l.Lineage(ctx, volume, last) {
+		if err != nil {
 			return nil, nil, err
 		}
-		l.Session.Places.Learn(page.Segments, page.Servers)
 		lists := make([][]*stripe.Header, len(page.Segments))
 		if err := l.forEach(ctx, len(lists), SegmentParallel, func(ctx context.Context, i int) error {
 			var complete bool
-			lists[i], complete = l.survivingHeaders(ctx, page.Segments[i], last)
+			lists[i], complete = l.survivingHeaders(ctx, page.Segments[i], page.Last)
 			if !complete {
 				unlisted.Add(1)
 			}
@@ -54,11 +50,6 @@ func (l *Log) Remains(ctx context.Context, volume layout.VolumeID, cut, last lay
 			return nil, nil, err
 		}
 		all = append(all, slices.Concat(lists...)...)
-		if page.More {
-			request.After = page.Segments[len(page.Segments)-1].Id
-		} else {
-			request.Volume, request.After, last = page.OriginVolume, 0, min(last, layout.Seq(page.OriginSeq))
-		}
 	}
 	slices.SortFunc(all, func(a, b *stripe.Header) int {
 		return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(a.Segment, b.Segment))

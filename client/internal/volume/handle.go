@@ -58,6 +58,7 @@ type Flow struct {
 	Dense     bool         // see reader.Reader
 	Plain     bool         // opening the index volume of a file system fails
 	Salvage   bool         // its reads do not wait for servers that are down
+	Fixed     bool         // see volmap.Config
 }
 
 // newHandle returns a handle whose map is not loaded yet.
@@ -70,7 +71,7 @@ func (s *Set) newHandle(v *pb.Volume, snapshot *pb.Snapshot, flow Flow) *Handle 
 		plain: flow.Plain, set: s, done: make(chan struct{})}
 	h.Stats = stats.Recorder{Meter: s.cfg.Meter, Trace: s.cfg.Trace, ID: h.ID, Name: h.Name, ClassName: s.Session.ClassName}
 	h.Map = volmap.New(volmap.Config{Log: s.Log, Budget: &s.maps, ReadPage: h.readPage, Reopen: h.reopenSnapshot,
-		RecoveredView: s.Takeover.ViewForReading, WriteOnce: flow.Dense, Salvage: flow.Salvage}, v)
+		RecoveredView: s.Takeover.ViewForReading, WriteOnce: flow.Dense, Salvage: flow.Salvage, Fixed: flow.Fixed}, v)
 	tenant := cmp.Or(s.Session.Tenant, v.Tenant)
 	h.calls = s.Session.Calls.Of(tenant)
 	h.Reader = reader.Reader{Shared: s.reading, Stats: &h.Stats, Map: h.Map, ID: h.ID, Name: h.Name, Class: h.Class, Limit: h.qos,

@@ -52,7 +52,10 @@ func (n *node) publishInline(ctx context.Context, target string, attributes map[
 
 // publishAgent binds the directory of a tenant's socket, which outlasts restarts of the agent.
 func (n *node) publishAgent(ctx context.Context, target, namespace string) error {
-	tenant := n.tenants.of(namespace)
+	tenant, err := n.tenants.forPods(namespace)
+	if err != nil {
+		return err
+	}
 	if layout.CheckName("tenant", tenant) != nil {
 		return unknownNamespace()
 	}

@@ -95,6 +95,17 @@ func (t Tenants) of(namespace string) string {
 	return namespace
 }
 
+// forPods returns the tenant whose volumes the pods of a namespace may reach without a claim. That is none for the
+// namespace default, unless it is mapped. The tenant of that name has every volume that an administrator has
+// created under a plain name.
+func (t Tenants) forPods(namespace string) (string, error) {
+	if _, mapped := t.ByNamespace[namespace]; !mapped && namespace == layout.DefaultTenant {
+		return "", errs.New(errs.PermissionDenied, "", "the namespace default has no tenant for datasets and the agent").
+			WithHint("use another namespace; an administrator can give the driver --namespace-tenant default=TENANT")
+	}
+	return t.of(namespace), nil
+}
+
 // dataset resolves a name that the author of a pod wrote. It refuses another tenant's
 // dataset without asking the cell, so the error does not reveal whether that exists.
 func (t Tenants) dataset(namespace, text string) (id, error) {
@@ -112,7 +123,12 @@ func (t Tenants) dataset(namespace, text string) (id, error) {
 		return id{}, invalid("dataset %q: %v", text, err).WithHint("set the attribute dataset to NAME@TAG")
 	case n.Snapshot == "":
 		return id{}, invalid("dataset %q has no tag", text).WithHint("name a version, such as imagenet@v1")
-	case n.Tenant != own && !slices.Contains(t.Shared, n.Tenant):
+	case slices.Contains(t.Shared, n.Tenant):
+	case n.Tenant == own:
+		if _, err := t.forPods(namespace); err != nil {
+			return id{}, err
+		}
+	default:
 		return id{}, errs.New(errs.PermissionDenied, "", "namespace %s uses tenant %s, and may not read datasets of tenant %s", namespace, own, n.Tenant).
 			WithHint("an administrator can share them with --shared-tenant, or create a PersistentVolume")
 	}

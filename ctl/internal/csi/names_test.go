@@ -24,6 +24,22 @@ func FuzzNamesBecomeValidAndStayDistinct(f *testing.F) {
 	})
 }
 
+func TestTheNamespaceDefaultReachesItsTenantOnlyIfItIsMapped(t *testing.T) {
+	mapped, shared := Tenants{ByNamespace: map[string]string{"default": "default"}}, Tenants{Shared: []string{"public"}}
+	if v, err := shared.dataset("default", "images@v1"); err == nil {
+		t.Errorf("a pod mounts %s", v)
+	}
+	if tenant, err := shared.forPods("default"); err == nil {
+		t.Errorf("a pod gets an agent for tenant %s", tenant)
+	}
+	if _, err := shared.dataset("default", "public/images@v1"); err != nil {
+		t.Error(err)
+	}
+	if _, err := mapped.dataset("default", "images@v1"); err != nil {
+		t.Error(err)
+	}
+}
+
 func FuzzAnInlineDatasetBelongsToItsNamespace(f *testing.F) {
 	for _, text := range []string{"images@v1", "b/images@v1", "a/../b/images@v1", "images@v1/b/c", "default/images@v1", "strake://b/images@v1"} {
 		f.Add(text)

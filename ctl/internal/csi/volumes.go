@@ -10,6 +10,7 @@ import (
 	"strake/client"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/pb/opspb"
 )
 
 // createRequest is a CreateVolume request that has been checked.
@@ -37,7 +38,7 @@ func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeReque
 	info, err := c.cell.Volume(ctx, o.id.volume())
 	created := missing(err)
 	if created {
-		info, err = c.create(ctx, o)
+		info, err = c.create(opspb.MayAddTenant(ctx), o)
 	}
 	if err != nil {
 		return nil, err
@@ -147,7 +148,7 @@ func (c *controller) create(ctx context.Context, o createRequest) (info client.V
 		_, err = sizeWithin(o.capacity, origin.Size)
 	}
 	if err == nil {
-		info, err = c.cell.CloneVolume(ctx, o.origin(), o.id.volume())
+		info, err = c.cell.CloneVolume(ctx, o.origin(), o.id.Tenant+"/"+o.id.Volume)
 	}
 	if err != nil {
 		_ = c.dropTemporaryOrigin(ctx, o) // a remaining snapshot is reused by a retry, or deleted with the source

@@ -919,6 +919,7 @@ type FinalizeCellReply struct {
 	FormatLevel   uint32                 `protobuf:"varint,2,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`
 	Features      []string               `protobuf:"bytes,3,rep,name=features,proto3" json:"features,omitempty"`       // that it turns on
 	Skipped       []uint64               `protobuf:"varint,4,rep,packed,name=skipped,proto3" json:"skipped,omitempty"` // the chunk servers that are down
+	ToDo          []string               `protobuf:"bytes,5,rep,name=to_do,json=toDo,proto3" json:"to_do,omitempty"`   // what the administrator has to do afterwards
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -977,6 +978,13 @@ func (x *FinalizeCellReply) GetFeatures() []string {
 func (x *FinalizeCellReply) GetSkipped() []uint64 {
 	if x != nil {
 		return x.Skipped
+	}
+	return nil
+}
+
+func (x *FinalizeCellReply) GetToDo() []string {
+	if x != nil {
+		return x.ToDo
 	}
 	return nil
 }
@@ -1342,12 +1350,13 @@ const file_operations_proto_rawDesc = "" +
 	"\x13FinalizeCellRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\x12\x1f\n" +
 	"\vskip_absent\x18\x02 \x01(\bR\n" +
-	"skipAbsent\"\x93\x01\n" +
+	"skipAbsent\"\xa8\x01\n" +
 	"\x11FinalizeCellReply\x12%\n" +
 	"\x0eprevious_level\x18\x01 \x01(\rR\rpreviousLevel\x12!\n" +
 	"\fformat_level\x18\x02 \x01(\rR\vformatLevel\x12\x1a\n" +
 	"\bfeatures\x18\x03 \x03(\tR\bfeatures\x12\x18\n" +
-	"\askipped\x18\x04 \x03(\x04R\askipped\"\x15\n" +
+	"\askipped\x18\x04 \x03(\x04R\askipped\x12\x13\n" +
+	"\x05to_do\x18\x05 \x03(\tR\x04toDo\"\x15\n" +
 	"\x13ListReleasesRequest\"n\n" +
 	"\x11ListReleasesReply\x12%\n" +
 	"\x0eleader_release\x18\x01 \x01(\tR\rleaderRelease\x122\n" +

@@ -3,6 +3,7 @@ package archivejobs
 import (
 	"slices"
 
+	"strake/internal/errs"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/standby"
 	"strake/meta/state"
@@ -106,19 +107,23 @@ func assign(tx *consensus.Tx, v *state.Volume, p policy, h history) {
 	}
 }
 
-// Rename makes a volume's policy follow it to a new name, and returns warnings for the user.
-func Rename(tx *consensus.Tx, v *state.Volume, name string) (warnings []string) {
+// Rename makes a volume's policy follow it to a new name, and returns warnings for the user. A pattern's copy becomes
+// the volume's own policy, unless a pattern for the new name protects the volume as well. A rename therefore ends no backups.
+func Rename(tx *consensus.Tx, v *state.Volume, name string) (warnings []string, _ error) {
 	patterns, renamed := patternsOf(tx.View), *v
 	renamed.Name = name
 	old, h := effectivePolicy(tx.View, patterns, v)
 	next := old
-	next.Volume, next.Family = name, v.FamilyID()
-	if old.isNone() || old.From != "" {
-		next = copyFromPatterns(patterns, &renamed).withResultsOf(old)
+	next.Volume, next.Family, next.From = name, v.FamilyID(), ""
+	if fromPattern := copyFromPatterns(patterns, &renamed); old.isNone() || old.From != "" && fromPattern.protectsLike(old) {
+		next = fromPattern.withResultsOf(old)
+	}
+	if other, _ := policies.Get(tx, policyKey(v.Tenant, name)); other.isPattern() && next.backsUp() {
+		return nil, errs.New(errs.Conflict, "", "its backups would end, because the policy of a training run has the name %s", name).WithHint("choose another name")
 	}
 	warnings = renameWarnings(tx.View, v, &renamed, old, next)
 	if _, recorded := histories.Get(tx, familyKey(v.FamilyID())); old.isNone() && !recorded {
-		return warnings // the next scan gives it a copy, if a pattern covers it
+		return warnings, nil // the next scan gives it a copy, if a pattern covers it
 	}
 	if storedFor(tx.View, v).isNone() && policies.Count(tx, "") >= maxPolicies {
 		next = policy{}
@@ -135,20 +140,28 @@ func Rename(tx *consensus.Tx, v *state.Volume, name string) (warnings []string) 
 		policies.Delete(tx, policyKey(v.Tenant, v.Name))
 	}
 	assign(tx, &renamed, next, h)
-	return warnings
+	return warnings, nil
+}
+
+// protectsLike reports whether a policy backs up all that another does, and encrypts it if the other does.
+func (p policy) protectsLike(other policy) bool {
+	return len(other.coverage().EndedBy(p.coverage())) == 0 && (other.KeyFile == "" || p.KeyFile != "")
 }
 
 // renameWarnings says which of the two names is left without backups.
 func renameWarnings(view *state.View, v, renamed *state.Volume, old, next policy) (warnings []string) {
-	if old.From != "" && next.From != old.From {
+	switch {
+	case old.From == "" || next.From == old.From:
+	case next.From == "" && !next.isNone():
+		warnings = append(warnings, "the pattern "+old.From+" no longer covers it, so it keeps those settings as a policy of its own")
+	default:
 		warnings = append(warnings, "the policy "+old.From+" no longer covers it")
 	}
 	other, _ := policies.Get(view, policyKey(renamed.Tenant, renamed.Name))
 	switch {
-	case other.isPattern() && !next.isNone():
-		warnings = append(warnings, renamed.FullName()+" has no backups while the policy of a run has its name")
 	case next.archivesVolume() || next.Every > 0 && !old.archivesVolume():
-	case old.backsUp() || other.backsUp() || wasBackedUp(view, renamed):
+	case old.backsUp():
+	case other.backsUp() || wasBackedUp(view, renamed):
 		warnings = append(warnings, renamed.FullName()+" now has no backups; give it a policy with `strake policy set`")
 	}
 	if old.backsUp() && old.From == "" && !copyFromPatterns(patternsOf(view), v).backsUp() {

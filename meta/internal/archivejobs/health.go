@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/internal/layout"
 	"strake/meta/state"
 )
@@ -34,6 +35,9 @@ func (c *Controller) Health(view *state.View, failing func(tenant, volume, cause
 		case p.Every > 0 && p.URL != "" && !p.isPattern() && age/overduePeriods > p.Every && age > minOverdue:
 			warnings = append(warnings, fmt.Sprintf("the policy of %s has archived nothing from the last %s", p.name(), layout.DurationText(age)))
 		}
+		if omission := p.omission(); omission != "" && formatlevel.Level(view.Version()) >= formatlevel.SafeDefaults {
+			failing(p.Tenant, p.name(), omission)
+		}
 		if warning := c.warningOf(p); warning != "" && p.From == "" {
 			warnings = append(warnings, fmt.Sprintf("the policy of %s: %s", p.name(), warning))
 		}
@@ -42,6 +46,16 @@ func (c *Controller) Health(view *state.View, failing func(tenant, volume, cause
 		failing("", "*/*", fmt.Sprintf("%s that patterns cover get no backups, because a cell has at most %d policies", layout.CountText(n, "volume", "volumes"), maxPolicies))
 	}
 	return warnings
+}
+
+// Incomplete describes the policies that Health reports for their omissions once the cell is finalized.
+func Incomplete(view *state.View) (list []string) {
+	for p := range listed(view) {
+		if omission := p.omission(); omission != "" {
+			list = append(list, "the policy of "+p.name()+": "+omission)
+		}
+	}
+	return list
 }
 
 // announce adds an event when a job begins to fail, and when it works again. The caller holds mu.

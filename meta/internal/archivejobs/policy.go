@@ -65,6 +65,8 @@ type policy struct {
 
 	KeepYearly  uint32 `cbor:"30,keyasint,omitempty" since:"11"`
 	Unencrypted bool   `cbor:"31,keyasint,omitempty" since:"11"`
+
+	Partial bool `cbor:"32,keyasint,omitempty" since:"14"` // it leaves out tags or checkpoints on purpose
 }
 
 func policyKey(tenant, volume string) string {
@@ -135,6 +137,27 @@ func (p policy) isExtended() bool {
 // backsUp reports whether the policy makes backups, as opposed to only evicting or staging.
 func (p policy) backsUp() bool { return p.Every > 0 || p.Tags || p.Checkpoints }
 
+// coverage returns what the policy backs up.
+func (p policy) coverage() retention.Coverage {
+	return retention.Coverage{Scheduled: p.Every > 0, Archived: p.URL != "", Tags: p.Tags, Checkpoints: p.Checkpoints}
+}
+
+// omission describes what a policy leaves out of its backups although nobody has chosen that, or returns "".
+// Releases before 0.7.0 stored such policies by default.
+func (p policy) omission() string {
+	var left []string
+	if !p.Tags {
+		left = append(left, "tags and dataset versions")
+	}
+	if p.Wildcard && !p.Checkpoints {
+		left = append(left, "checkpoints")
+	}
+	if len(left) == 0 || p.Partial || p.From != "" || p.Every == 0 || p.URL == "" {
+		return ""
+	}
+	return "it archives no " + strings.Join(left, ", and no ") + "; set it again with `strake policy set`, which includes them unless you give --tags=false or --checkpoints=false"
+}
+
 func (p policy) check() error {
 	endpoint, err := url.Parse(p.Endpoint)
 	var why string
@@ -182,7 +205,7 @@ func (c *Controller) policyIn(in *pb.Policy) policy {
 		URL: in.GetUrl(), Endpoint: in.GetEndpoint(), Region: in.GetRegion(), Profile: in.GetProfile(), Credentials: in.GetCredentialsFile(),
 		KeepArchives: in.GetKeepArchives(), EvictAfter: time.Duration(in.GetEvictAfterNs()), SetUnix: c.nowUnix(), KeyFile: in.GetKeyFile(), Uncompressed: in.GetUncompressed(),
 		KeepHourly: in.GetKeepHourly(), KeepDaily: in.GetKeepDaily(), KeepWeekly: in.GetKeepWeekly(), KeepMonthly: in.GetKeepMonthly(),
-		KeepYearly: in.GetKeepYearly(), Unencrypted: in.GetUnencrypted(),
+		KeepYearly: in.GetKeepYearly(), Unencrypted: in.GetUnencrypted(), Partial: in.GetPartial(),
 		Tags: in.GetTags(), Checkpoints: in.GetCheckpoints(), VerifyEvery: time.Duration(in.GetVerifyEveryNs()),
 		VerifyPPM: uint32(min(math.Ceil(math.Abs(in.GetVerifyPercent())*1e4), 2e6)), Wildcard: layout.IsPattern(policyKey(in.GetTenant(), in.GetVolume()))}
 }
@@ -193,5 +216,5 @@ func (c *Controller) policyOut(p policy) *pb.Policy {
 		ArchivedUnix: p.ArchivedUnix, Problem: c.problemOf(p), KeyFile: p.KeyFile, Uncompressed: p.Uncompressed,
 		KeepHourly: p.KeepHourly, KeepDaily: p.KeepDaily, KeepWeekly: p.KeepWeekly, KeepMonthly: p.KeepMonthly, Tags: p.Tags, Checkpoints: p.Checkpoints,
 		VerifyEveryNs: int64(p.VerifyEvery), VerifyPercent: float64(p.VerifyPPM) / 1e4, From: p.From, VerifiedUnix: p.VerifiedUnix,
-		KeepYearly: p.KeepYearly, Unencrypted: p.Unencrypted, Warning: c.warningOf(p)}
+		KeepYearly: p.KeepYearly, Unencrypted: p.Unencrypted, Partial: p.Partial, Warning: c.warningOf(p)}
 }

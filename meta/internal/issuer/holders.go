@@ -12,6 +12,7 @@ import (
 	"strake/internal/identity/ca"
 	"strake/internal/network"
 	"strake/meta/internal/consensus"
+	"strake/meta/internal/tenancy"
 	"strake/meta/state"
 	"strake/meta/state/table"
 	"strake/proto/pb"
@@ -225,6 +226,27 @@ func (s *Service) isRevoked(h holder) bool {
 		subjects = append(subjects, h.Name+"/"+h.Tenants[0])
 	}
 	return slices.ContainsFunc(subjects, s.Policy.Credentials.IsRevoked)
+}
+
+// RecordTenants records the tenants that have volumes, or that a valid certificate or a token names. In a cell
+// without TLS it does nothing.
+func (s *Service) RecordTenants(ctx context.Context) error {
+	if s.Policy.Credentials == nil {
+		return nil
+	}
+	if err := s.saveHolders(ctx); err != nil {
+		return err
+	}
+	var named []string
+	for _, h := range holders.All(s.Store.View(), "") {
+		if !s.isRevoked(h) {
+			named = append(named, h.Tenants...)
+		}
+	}
+	for _, g := range grants.All(s.Store.View(), "") {
+		named = append(named, g.Tenants...)
+	}
+	return tenancy.RecordExisting(ctx, s.Store, named)
 }
 
 // ListHolders implements pb.TrustServer.

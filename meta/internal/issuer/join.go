@@ -20,6 +20,7 @@ import (
 	"strake/internal/network"
 	"strake/meta/internal/audit"
 	"strake/meta/internal/consensus"
+	"strake/meta/internal/tenancy"
 	"strake/meta/state/table"
 	"strake/proto/pb"
 )
@@ -86,6 +87,9 @@ func (s *Service) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequ
 	if self := s.Store.Peek(nil); !self.GetFormed() || s.Policy.Insecure {
 		token.Addresses, err = self.GetId(), s.keepLocally(hash(token.Secret[:]), g)
 	} else if err = s.Leading(); err == nil {
+		if err := tenancy.CheckKnown(s.Store.View(), g.Tenants); err != nil {
+			return nil, err
+		}
 		token.Addresses, err = strings.Join(s.members(), ","), s.keep(ctx, hash(token.Secret[:]), g)
 	}
 	if err != nil {

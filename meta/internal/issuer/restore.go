@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
 	"strake/meta/internal/consensus"
@@ -47,6 +48,24 @@ func wantsRevocations(ctx context.Context, view *state.View) bool {
 	return last != view.Restoration()
 }
 
+// AdmitAfterRestore refuses all but administrators and servers until a chunk server has told a restored cell of
+// the revocations that followed the backup.
+func (s *Service) AdmitAfterRestore(ctx context.Context) error {
+	view, caller := s.Store.View(), network.Caller(ctx).Peer
+	restoration := view.Restoration()
+	if restoration == s.admitted.Load() || s.Policy.Insecure || caller.Role&(identity.Client|identity.Node) == 0 || caller.Leaf() == nil {
+		return nil
+	}
+	for _, last := range restoredFrom.All(view, "") {
+		if last == restoration {
+			s.admitted.Store(restoration)
+			return nil
+		}
+	}
+	return errs.New(errs.Unavailable, "", "the metadata was restored, and the cell admits no users until a chunk server has told it which ones are revoked").
+		WithHint("start the chunk servers")
+}
+
 // RestoreRevocations implements pb.TrustServer. It skips revocations that would lock out a metadata server.
 func (s *Service) RestoreRevocations(ctx context.Context, r *pb.RestoreRevocationsRequest) (*pb.RestoreRevocationsReply, error) {
 	if !wantsRevocations(ctx, s.Store.View()) {
@@ -72,6 +91,7 @@ func (s *Service) RestoreRevocations(ctx context.Context, r *pb.RestoreRevocatio
 			return nil, err
 		}
 	}
+	s.Policy.Credentials.Revoke(s.revoked()) // before AdmitAfterRestore lets users in
 	return &pb.RestoreRevocationsReply{}, s.Store.Update(ctx, 0, func(tx *consensus.Tx) error {
 		restoredFrom.Put(tx, identity.KeyID(network.Caller(ctx).Peer.Leaf()), tx.Restoration())
 		return nil

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"strake/internal/errs"
@@ -38,6 +39,8 @@ type Service struct {
 	Record func(context.Context, audit.Issue, error)
 	// RenewExpired also renews certificates that have expired, to revive a cell.
 	RenewExpired bool
+
+	admitted atomic.Uint64 // the last restore whose revocations are known to have returned
 
 	rotating sync.Mutex // held during RotateCA
 

@@ -15,6 +15,7 @@
 //	    ID is passed on to the handler.
 //	T4  Tenants cannot collide in command IDs or job names.
 //	T5  A tenant inherits nothing from a removed one of the same name.
+//	T6  In a finalized cell with TLS, no typed name creates a tenant (see unknown.go).
 //
 // The package keeps no state outside the replicated tables.
 package tenancy

@@ -124,6 +124,11 @@ func (s *Service) CreateTenant(ctx context.Context, r *pb.SetTenantRequest) (*pb
 	if err := s.cleanUp(ctx, r.GetTenant(), s.backfillRemovalTime, leaveShares); err != nil {
 		return nil, err
 	}
+	if hasCertificate(ctx) {
+		if err := forgetShares(ctx, s.store, r.GetTenant()); err != nil {
+			return nil, err
+		}
+	}
 	return s.set(ctx, r, func(view *state.View) error {
 		if record, ok := tenant.Records.Get(view, r.GetTenant()); ok && !record.Removed {
 			return errs.New(errs.AlreadyExists, "", "it already exists").WithHint("change it with `strake tenant set %s`", r.GetTenant())

@@ -62,8 +62,8 @@ func liveShares(view *state.View, prefix string) iter.Seq2[state.Frozen, share] 
 	}
 }
 
-// ShareTag implements pb.TenantsServer. It accepts recipients that do not exist, because a
-// refusal would reveal which do.
+// ShareTag implements pb.TenantsServer. From a confined caller it accepts recipients that do not exist, because a
+// refusal would reveal which do. See forgetShares.
 func (s *Service) ShareTag(ctx context.Context, r *pb.ShareTagRequest) (*pb.SharedTag, error) {
 	if err := checkRecipients(r); err != nil {
 		return nil, err
@@ -73,6 +73,11 @@ func (s *Service) ShareTag(ctx context.Context, r *pb.ShareTagRequest) (*pb.Shar
 		f, err := tx.FindSnapshot(ref, r.GetName())
 		if err != nil {
 			return err
+		}
+		if hasCertificate(ctx) && Of(ctx) == "" && !r.GetUnshare() {
+			if err := CheckKnown(tx.View, r.GetWith()); err != nil {
+				return err
+			}
 		}
 		return changeShare(tx, &f, r, s.store.Runtime.Now().UnixNano())
 	})

@@ -39,8 +39,12 @@ func (s *Service) Finalize(ctx context.Context, r *opspb.FinalizeCellRequest) (*
 	if err := refusal(report, olderMembers, absentMembers); err != nil {
 		return nil, err
 	}
+	reply.ToDo = s.ToDo(view)
 	if r.GetDryRun() {
 		return reply, nil
+	}
+	if err := s.Prepare(ctx); err != nil {
+		return nil, err
 	}
 	if err := s.Store.Raise(ctx, formatlevel.Newest); err != nil {
 		return nil, err

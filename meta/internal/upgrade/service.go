@@ -32,6 +32,11 @@ type Service struct {
 	// They carry no version, because their calls must succeed while a metadata server is old or down.
 	NeedsLastAutomatic func(*state.View) bool
 
+	// Prepare stores the records that the newest level relies on. It runs before the cell is finalized, and may be repeated.
+	Prepare func(context.Context) error
+	// ToDo lists what the administrator has to do once the cell is finalized.
+	ToDo func(*state.View) []string
+
 	Clients Clients
 
 	announced atomic.Uint32 // the level of the latest event

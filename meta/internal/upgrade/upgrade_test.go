@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -25,6 +26,7 @@ const silence = 3 * time.Second
 func newService(t *testing.T) *Service {
 	store := consensustest.New(t, 2)
 	return &Service{Store: store, Alive: fleet.NewLiveness(store.Runtime, silence), EventLog: &eventlog.Log{},
+		Prepare: func(context.Context) error { return nil }, ToDo: func(*state.View) []string { return nil },
 		NeedsLastAutomatic: func(*state.View) bool { return false }}
 }
 

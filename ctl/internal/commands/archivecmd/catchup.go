@@ -16,7 +16,7 @@ import (
 
 const (
 	catchUpPoll    = 500 * time.Millisecond
-	withoutCatchUp = "to promote what has arrived, leave out --catch-up"
+	withoutCatchUp = "to promote what has arrived, add --catch-up=false"
 )
 
 // catchUp waits until the replicas that match a pattern have everything that their stores held when it was

@@ -26,11 +26,14 @@ archives each, keeps the newest, and evicts the volume's tags that nobody has op
 A snapshot is not removed before it is archived.
 
 Instead of a volume, name a tenant as TENANT/, or a pattern in quotes such as 'train-*' or '*/*'. It
-covers today's and future volumes that have no policy of their own. --checkpoints covers the
-training runs with that name or pattern.
+covers today's and future volumes that have no policy of their own.
+
+With --every and --to, a policy also archives all tags, which include the versions of datasets. For a
+tenant or a pattern, it archives the checkpoints of the matching training runs too. --tags=false and
+--checkpoints=false leave those out. Without --every, --tags or --checkpoints archives only those.
 
 Settings that you omit return to their defaults. If that or a lower number would delete snapshots
-or archives, the command names the archives and needs --yes.
+or archives, or end any backups, the command says which and needs --yes.
 
 If a volume comes under a policy that keeps less in any other way, as when its own is removed, that policy
 leaves the snapshots and archives from before. So does a shorter --every whose numbers reach less far back.
@@ -47,7 +50,7 @@ func (a *app) policySet() *cobra.Command {
 		Use: "set VOLUME|PATTERN", Short: "create or replace the policy of a volume, a tenant or a pattern", Long: policyHelp, Args: cli.ExactArgs(1),
 		Example: "  strake policy set train --every 30m --keep 4 --to s3://backup/cell1 --s3-credentials /etc/strake/s3 --keep-archives 48\n" +
 			"  strake policy set imagenet --evict-after 14d --to s3://archive/datasets --s3-credentials /etc/strake/s3\n" +
-			"  strake policy set vision/ --every 1h --keep 2 --keep-daily 7 --tags --checkpoints --to s3://backup/cell1 --s3-credentials /etc/strake/s3",
+			"  strake policy set vision/ --every 1h --keep 2 --keep-daily 7 --to s3://backup/cell1 --s3-credentials /etc/strake/s3",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := checkKeyFlag(c, p.KeyFile); err != nil {
 				return err
@@ -67,6 +70,7 @@ func (a *app) policySet() *cobra.Command {
 				}
 				p.Endpoint = u.String()
 			}
+			p = withChosenContent(c.Flags(), p)
 			set := func(ctx context.Context, cell *client.Cell) error { return a.setPolicy(ctx, cell, p, yes) }
 			if p.Checkpoints || layout.IsPattern(p.Volume) {
 				return a.WithCell(c.Context(), set)
@@ -75,7 +79,7 @@ func (a *app) policySet() *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.BoolVar(&yes, "yes", false, "confirm that the new retention deletes snapshots or archives")
+	f.BoolVar(&yes, "yes", false, "confirm that the new policy deletes snapshots or archives, or ends backups")
 	f.DurationVar(&p.Every, "every", 0, "time between snapshots")
 	f.IntVar(&p.Keep, "keep", 0, "number of snapshots to keep on flash")
 	f.StringVar(&p.URL, "to", "", "store for the archives, s3://BUCKET/PREFIX")
@@ -86,8 +90,8 @@ func (a *app) policySet() *cobra.Command {
 	f.IntVar(&p.KeepMonthly, "keep-monthly", 0, "also keep the last archive of this many months")
 	f.IntVar(&p.KeepYearly, "keep-yearly", 0, "also keep the last archive of this many years")
 	f.BoolVar(&p.Adopt, "adopt", false, "apply the retention also to what was kept from an earlier policy")
-	f.BoolVar(&p.Tags, "tags", false, "archive every tag, and keep those archives")
-	f.BoolVar(&p.Checkpoints, "checkpoints", false, "archive every checkpoint of the runs with this name or pattern")
+	f.BoolVar(&p.Tags, "tags", false, "archive every tag, and keep those archives (default: with --every and --to)")
+	f.BoolVar(&p.Checkpoints, "checkpoints", false, "archive every checkpoint of the runs with this name or pattern (default: for a pattern with --every and --to)")
 	f.DurationVar(&p.VerifyEvery, "verify-every", 0, "read the archives back this often, such as 7d")
 	f.Var((*percent)(&p.VerifyPercent), "verify-sample", "share of the data that each verification reads, such as 5%; all without this flag")
 	f.StringVar(&p.KeyFile, "encryption-key", "", "absolute path of the key file on the chunk servers")
@@ -125,7 +129,10 @@ func (a *app) adminHint(err error) error {
 }
 
 func (a *app) setPolicy(ctx context.Context, cell *client.Cell, p client.Policy, yes bool) error {
-	old, _ := cell.Policy(ctx, p.Volume) // zero if there is none
+	old, err := cell.Policy(ctx, p.Volume)
+	if err != nil && errs.KindOf(err) != errs.NotFound {
+		return cli.InvalidAsUsage(a.adminHint(err))
+	}
 	if old.KeyFile != "" && p.KeyFile == "" && p.URL != "" && !yes && !p.Unencrypted {
 		return errs.New(errs.InvalidArgument, "set the policy of "+qualified(p.Volume), "it would stop encrypting").WithHint("repeat --encryption-key %s, or add --unencrypted", old.KeyFile)
 	}
@@ -134,6 +141,11 @@ func (a *app) setPolicy(ctx context.Context, cell *client.Cell, p client.Policy,
 		return &errs.Error{Kind: errs.NotFound, Cause: err, Hint: "for all volumes of that tenant, write " + p.Volume + "/"}
 	} else if err != nil {
 		return cli.InvalidAsUsage(a.adminHint(err))
+	}
+	if !yes {
+		if err := checkBackupsContinue(ctx, cell, old, p); err != nil {
+			return errs.Wrap(a.adminHint(err), "set the policy of %s", qualified(p.Volume))
+		}
 	}
 	loss := lossText(effect)
 	if loss != "" && !yes {

@@ -23,13 +23,14 @@ import (
 const promotionTimeout = 2 * time.Minute
 
 const promoteHelp = `Make the replicas that match a pattern writable, each with the content of its newest step, and end the
-standbys within that pattern. A step that has not fully arrived is dropped. The command needs neither
-the store nor the other cell, and prints the recovery point of each replica. It names
-any newer archive that it knows of, which the replica then never gets. It also reports why a replica was
-failing, and which of its tags and checkpoints the source has removed. Neither changes the exit code.
+standbys within that pattern. The command prints the recovery point of each replica, and which of its
+tags and checkpoints the source has removed.
 
---catch-up first checks the store, and waits until everything there has arrived. If that fails for any
-name, or you interrupt the wait, nothing is promoted. Use it whenever the store can be reached.
+It first checks the store, and waits until everything there has arrived, because a promoted replica
+can never catch up. If that fails for any name, or you interrupt the wait, nothing is promoted.
+
+--catch-up=false promotes what has arrived, and needs neither the store nor the other cell. It drops
+a step that has not fully arrived, and names any newer archive that it knows of.
 
 It does not fence the other cell. If that still runs, stop its jobs first.
 
@@ -41,7 +42,7 @@ func (a *app) standbyPromote() *cobra.Command {
 	var catchUp bool
 	c := &cobra.Command{
 		Use: "promote PATTERN", Short: "make replicas writable, after a disaster or for a move", Long: promoteHelp, Args: cli.ExactArgs(1),
-		Example: "  strake standby promote 'vision/*' --catch-up\n  strake standby promote vision/train",
+		Example: "  strake standby promote 'vision/*'\n  strake standby promote vision/train --catch-up=false",
 		RunE: func(c *cobra.Command, args []string) error {
 			p, err := a.standbyPattern(args[0])
 			if err != nil {
@@ -57,7 +58,7 @@ func (a *app) standbyPromote() *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&catchUp, "catch-up", false, "first copy what the store has and the replicas lack")
+	c.Flags().BoolVar(&catchUp, "catch-up", true, "first copy what the store has and the replicas lack")
 	return c
 }
 

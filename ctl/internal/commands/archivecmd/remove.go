@@ -21,6 +21,8 @@ If a tag was evicted to the archive, the command asks the tag's cell, and refuse
 needs it. Otherwise it needs no cell. If the archive's cell answers, it gets an event
 that names the archive.
 
+If a tag's name was used again, name the version as "strake archive ls" does, with its ID.
+
 If your tenant is not "default", write TENANT/NAME@SNAPSHOT or give --tenant.`
 
 func (a *app) remove() *cobra.Command {
@@ -73,10 +75,11 @@ func refuseRemoval(ctx context.Context, store *archive.Store, name string) error
 	} else if len(list) == 0 {
 		return errs.New(errs.NotFound, op, "%s has no such archive", store.URL()).WithHint("list the archives with `strake archive ls %s`", store.URL())
 	}
-	refusal := errs.New(errs.InvalidArgument, op, "this %s archive with %s of data would be lost", list[0].State, sizeText(list[0].Content))
 	if len(list) > 1 {
-		refusal.Message += "; it is the earlier version, " + list[0].Name + ", and the current one is " + list[1].Name
+		return errs.New(errs.Conflict, op, "the name was used for two versions").
+			WithHint("write %s for the earlier one, or %s for the one that a restore reads, and add --yes", list[0].Name, list[1].Name)
 	}
+	refusal := errs.New(errs.InvalidArgument, op, "this %s archive with %s of data would be lost", list[0].State, sizeText(list[0].Content))
 	if list[0].Evicted {
 		refusal.Message += "; a tag was evicted to it, so it may be the only copy"
 	}

@@ -80,7 +80,7 @@ func (a *app) checkNames(ctx context.Context, meta *rpc.Meta, roles identity.Rol
 	for _, t := range reply.GetTenants() {
 		existing = append(existing, t.GetName())
 	}
-	return a.CheckTenants(id.Tenants, existing, "the token's holder would have no quotas")
+	return cli.CheckTenants(id.Tenants, existing)
 }
 
 // milliseconds converts d, and returns at least 1. The cell refuses 1 ms as too short, whereas 0 would

@@ -3,6 +3,7 @@ package cacmd
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"log/slog"
 	"path/filepath"
@@ -121,7 +122,7 @@ func (a *app) renewCommand() *cobra.Command {
 clients renew by themselves, so this is for certificates that they cannot write or do not use.
 
 Where the CA's key is available, it signs, and the certificates may have expired. Otherwise
-any metadata server signs; the cell needs no quorum.`,
+any metadata server signs; the cell needs no quorum. A revoked certificate is not renewed.`,
 		Example: "  strake ca renew\n  strake ca renew ./ci --ca ./credentials/meta",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dirs, err := a.existing(args)
@@ -139,9 +140,6 @@ any metadata server signs; the cell needs no quorum.`,
 			if failed != nil {
 				return failed
 			}
-			if authority != nil {
-				a.warnIfRevoked(cmd.Context(), dirs)
-			}
 			return a.printCredentials(dirs...)
 		},
 	}
@@ -149,26 +147,27 @@ any metadata server signs; the cell needs no quorum.`,
 	return c
 }
 
-// warnIfRevoked asks the cell whether certificates that were renewed offline are revoked. It prints nothing
-// if no cell answers promptly.
-func (a *app) warnIfRevoked(ctx context.Context, dirs []string) {
-	ctx, cancel := context.WithTimeout(ctx, revocationCheckTimeout)
-	defer cancel()
-	for _, dir := range dirs {
-		own, err := identity.Load(dir)
-		if err != nil {
-			continue
-		}
-		meta, err := rpc.NewMeta(a.Config.Cell, network.Policy{Network: a.Program.Network, Credentials: own})
-		if err != nil {
-			return
-		}
-		_, err = pb.NewTrustClient(meta.Leader()).GetTrust(ctx, &pb.GetTrustRequest{})
-		meta.Close()
-		if own.RevokedBy(err) {
-			a.Warnf("%s in %s is revoked, so the cell refuses it although it is renewed\n  issue a new certificate under another name: strake ca issue --help", own.Identity(), dir)
+// checkNotRevoked refuses a certificate that is revoked according to the metadata server's saved revocations, or to
+// the cell, if that answers promptly.
+func (a *app) checkNotRevoked(ctx context.Context, own *identity.Credentials) error {
+	revoked := errs.New(errs.PermissionDenied, "renew the certificate", "%s is revoked", own.Identity()).
+		WithHint("issue a new certificate under another name: strake ca issue --help")
+	if server, err := identity.Load(filepath.Join(a.root(), identity.Meta.String())); err == nil {
+		if _, err := server.VerifyAt([]*x509.Certificate{own.Leaf()}, x509.ExtKeyUsageClientAuth, own.Leaf().NotAfter); own.RevokedBy(err) {
+			return revoked
 		}
 	}
+	meta, err := rpc.NewMeta(a.Config.Cell, network.Policy{Network: a.Program.Network, Credentials: own})
+	if err != nil {
+		return nil // No cell is configured, and none is needed.
+	}
+	defer meta.Close()
+	ctx, cancel := context.WithTimeout(ctx, revocationCheckTimeout)
+	defer cancel()
+	if _, err = pb.NewTrustClient(meta.Leader()).GetTrust(ctx, &pb.GetTrustRequest{}); own.RevokedBy(err) {
+		return revoked
+	}
+	return nil
 }
 
 // renew renews the certificate in dir. authority signs it, or the cell does if authority is nil. colocated
@@ -188,6 +187,9 @@ func (a *app) renew(ctx context.Context, authority *ca.Authority, dir string, co
 	}
 	if !missed && !authority.Signed(own.Leaf()) {
 		return errs.New(errs.InvalidArgument, "renew the certificate", "another CA issued it").WithHint("name that CA's directory with --ca, or issue a new certificate")
+	}
+	if err := a.checkNotRevoked(ctx, own); err != nil {
+		return err
 	}
 	cert, err := authority.Renew(own.Leaf())
 	if err != nil {

@@ -48,6 +48,7 @@ type finalization struct {
 	FormatLevel   uint32   `json:"format_level"`
 	Features      []string `json:"features"`
 	Skipped       []uint64 `json:"skipped_servers"`
+	ToDo          []string `json:"to_do"`
 }
 
 func finalize(ctx context.Context, cell *client.Cell, r *opspb.FinalizeCellRequest) (finalization, error) {
@@ -59,7 +60,7 @@ func finalize(ctx context.Context, cell *client.Cell, r *opspb.FinalizeCellReque
 		return finalization{}, err
 	}
 	return finalization{DryRun: r.DryRun, PreviousLevel: reply.PreviousLevel, FormatLevel: reply.FormatLevel,
-		Features: cli.OrEmpty(reply.Features), Skipped: cli.OrEmpty(reply.Skipped)}, nil
+		Features: cli.OrEmpty(reply.Features), Skipped: cli.OrEmpty(reply.Skipped), ToDo: cli.OrEmpty(reply.ToDo)}, nil
 }
 
 // checkLeaderFinalizes returns an error that names the leader if its release does not support finalizing.
@@ -92,5 +93,11 @@ func (f finalization) print(w io.Writer) {
 	}
 	for _, id := range f.Skipped {
 		fmt.Fprintf(w, "chunk server %d is down; it uses the new formats once it runs the new release\n", id)
+	}
+	if len(f.ToDo) > 0 {
+		fmt.Fprintln(w, "\nin the finalized cell, `strake status` reports these as problems:")
+	}
+	for _, step := range f.ToDo {
+		cli.Hanging(w, "  - ", step)
 	}
 }

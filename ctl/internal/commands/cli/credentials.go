@@ -37,7 +37,10 @@ func (a *App) ServerPolicy(role identity.Role, insecure bool) (network.Policy, e
 		return network.Policy{}, wrongRole(own, role)
 	}
 	if _, hidden := identity.Locate(a.Config.Credentials, role); own == nil && hidden != "" {
-		a.hidden = errUnreadableCredentials(hidden).WithHint("as root: chmod 755 %s %s && chown -R %d %s", filepath.Dir(filepath.Dir(hidden)), filepath.Dir(hidden), os.Geteuid(), hidden)
+		a.hidden = errUnreadableCredentials(hidden).WithHint("as root: chmod 755 %s %s && chown -R %d %s\nfor a cell without TLS, give --credentials none", filepath.Dir(filepath.Dir(hidden)), filepath.Dir(hidden), os.Geteuid(), hidden)
+		if role != identity.Node && !insecure { // A node is only a client, and a cell with TLS refuses it.
+			return network.Policy{}, a.hidden
+		}
 		a.Logger().Warn("starting without TLS", "err", a.hidden, "hint", errs.HintOf(a.hidden))
 	}
 	a.own = &client.Credentials{Files: own, Optional: insecure && role != identity.Node, OptionalOnLoopback: a.Config.Credentials == "" && role == identity.Node}

@@ -123,12 +123,6 @@ func (a *App) Release(ctx context.Context, f func() error) error {
 	return nil
 }
 
-// Terminated reports whether SIGTERM ended ctx: an orderly stop, not a failure.
-func Terminated(ctx context.Context) bool {
-	var s stopped
-	return errors.As(context.Cause(ctx), &s) && s.signal == syscall.SIGTERM
-}
-
 // Interrupted reports whether err is the result of a signal that ended ctx.
 func Interrupted(ctx context.Context, err error) bool {
 	return errors.As(context.Cause(ctx), new(stopped)) && (errors.Is(err, errs.Canceled) || errors.Is(err, context.Canceled))

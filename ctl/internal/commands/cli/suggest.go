@@ -56,9 +56,9 @@ func didYouMean(suggestions []string) string {
 	return "did you mean " + strings.Join(suggestions, " or ") + "?"
 }
 
-// CheckTenants refuses an unknown tenant name that is one typo away from an existing tenant, and warns of
-// other unknown names. Those are allowed, because a tenant works without being created.
-func (a *App) CheckTenants(names, existing []string, consequence string) error {
+// CheckTenants refuses an unknown tenant name that is one typo away from an existing tenant, and suggests that one.
+// A cell with TLS refuses the other unknown names itself.
+func CheckTenants(names, existing []string) error {
 	for _, name := range names {
 		if slices.Contains(existing, name) {
 			continue
@@ -67,7 +67,6 @@ func (a *App) CheckTenants(names, existing []string, consequence string) error {
 			return errs.New(errs.NotFound, "", "there is no tenant %s", name).
 				WithHint("did you mean %s? Otherwise run first: strake tenant create %s", existing[i], name)
 		}
-		a.Warnf("there is no tenant %s; %s. Check the name, or run: strake tenant create %[1]s", name, consequence)
 	}
 	return nil
 }

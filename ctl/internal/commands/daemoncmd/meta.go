@@ -135,7 +135,7 @@ func (a *app) metaAdd() *cobra.Command {
 
 func (a *app) metaRemove() *cobra.Command {
 	var revoke bool
-	c := a.memberVerb("rm ADDRESS", "remove a metadata server from the cell", "  strake meta rm b:7400 --revoke",
+	c := a.memberVerb("rm ADDRESS", "remove a metadata server from the cell, and revoke its key", "  strake meta rm b:7400",
 		func(ctx context.Context, cell *client.Cell, address string) error {
 			retired, err := cell.RetireMember(ctx, address, revoke)
 			if err != nil {
@@ -143,7 +143,7 @@ func (a *app) metaRemove() *cobra.Command {
 			}
 			return cacmd.PrintRetired(a.App, address, "removed "+address, retired)
 		})
-	c.Flags().BoolVar(&revoke, "revoke", false, "also revoke its key; leave this out if it will rejoin with an empty directory")
+	c.Flags().BoolVar(&revoke, "revoke", true, "revoke its key; give --revoke=false if it will rejoin with an empty directory and the same certificate")
 	return c
 }
 

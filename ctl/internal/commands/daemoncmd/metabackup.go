@@ -27,10 +27,10 @@ func (a *app) metaBackup() *cobra.Command {
 		Use: "backup FILE", Short: "write a backup of the cell's metadata", Args: cli.ExactArgs(1),
 		Long: `Write a consistent, checksummed backup of the cell's metadata: volumes, the placement of their
 segments, and leases. It does not contain the volumes' data. FILE is a file, a block device, a
-pipe, or - for standard output.`,
+pipe, or - for standard output. Only its owner can read a new file.`,
 		Example: "  strake meta backup /backup/cell-2026-11-30",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithTarget(cmd.Context(), args[0], force, a.NewNotes(), func(to *hostio.Target) error {
+			return a.WithTargetOptions(cmd.Context(), args[0], hostio.TargetOptions{Note: a.NewNotes().Add, Overwrite: force, Private: true}, func(to *hostio.Target) error {
 				return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 					n, err := writeBackup(ctx, cell, to)
 					if err != nil || to.IsStdout() {
@@ -133,7 +133,7 @@ func checkNewDirectory(dir string) error {
 // afterRestore lists what an administrator must do again once the restored server runs.
 func afterRestore() []string {
 	return []string{
-		"Start the chunk servers before you let users in. With TLS, they restore the revocations, tenant removals and withdrawn shares that followed the backup.",
+		"Start the chunk servers. With TLS, users are admitted once one of them has restored the revocations, tenant removals and withdrawn shares that followed the backup.",
 		"Make new tokens for those who have not used theirs yet: all tokens are canceled (strake ca token).",
 		"Repeat the later changes to tenants, shares and policies (strake tenant ls, strake tag shares, strake policy ls).",
 		"Check each policy, and then set it again with --adopt. Until then, it deletes no snapshot or archive from before the restore.",

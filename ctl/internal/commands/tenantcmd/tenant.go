@@ -107,27 +107,12 @@ func (a *app) create() *cobra.Command {
 		Example: "  strake tenant create vision --quota-bytes 100TiB --quota-stored 200TiB --quota-volumes 5000 --limit 20GiB",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withTenant(cmd.Context(), args[0], func(ctx context.Context, cell *client.Cell) (client.TenantInfo, error) {
-				t, err := cell.CreateTenant(ctx, args[0], s.change(cmd.Flags()))
-				if err == nil && t.Volumes == 0 {
-					a.warnOfShares(ctx, cell, t.Name)
-				}
-				return t, err
+				return cell.CreateTenant(ctx, args[0], s.change(cmd.Flags()))
 			})
 		},
 	}
 	s.add(c.Flags())
 	return c
-}
-
-// warnOfShares warns of tags that were shared with a new tenant's name before the tenant existed, perhaps
-// by mistake.
-func (a *app) warnOfShares(ctx context.Context, cell *client.Cell, name string) {
-	shares, _ := cell.SharedTags(ctx) // the tenant has been created, so an error only skips the warning
-	for _, s := range shares {
-		if slices.Contains(s.With, name) {
-			a.Warnf("%s is already shared with this name; if that was a mistake: strake tag unshare %[1]s %s", s.Tag.Name, name)
-		}
-	}
 }
 
 func (a *app) set() *cobra.Command {

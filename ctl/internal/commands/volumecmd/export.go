@@ -32,6 +32,10 @@ func (a *app) volumeExport() *cobra.Command {
 		Use: "export NAME FILE", Short: "copy a volume to a file, a device or standard output (-)", Args: cli.ExactArgs(2),
 		Long: `Copy a volume, or a range of it, to a file, a block device, a pipe or standard output (-).
 
+The copy shows the volume at one moment, also while it is being written. For that, the command
+reads a temporary snapshot. If the cell refuses one, as it does to read-only users, the command
+fails once garbage collection has freed data that it needs.
+
 A file is sparse, takes time in proportion to the volume's data, and appears under its name only
 when it is complete. A block device must be large enough and not mounted. If the data goes to
 standard output, the result is printed on standard error. Text output omits the SHA-256 when

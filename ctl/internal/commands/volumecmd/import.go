@@ -1,6 +1,7 @@
 package volumecmd
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,7 +24,7 @@ import (
 // importOptions holds the flags of volume import.
 type importOptions struct {
 	offset, flushEvery, skip cli.Size
-	force, noSHA256          bool
+	force, yes, noSHA256     bool
 	class                    string
 	stopTimeout              time.Duration
 	object                   objectOptions
@@ -34,13 +35,15 @@ const importHelp = `Copy a file, a block device, a pipe, standard input (-), an 
 into a volume. A directory is stored as the stream that "tar c" would write. A qcow2, VMDK or
 compressed file is copied as it is, not converted.
 
-Holes and zero blocks take no space, and still replace the volume's old content. --create creates
-the volume at the size needed. Text output omits the SHA-256 when holes exceed 16 GiB; -o json
-includes it unless --no-sha256 is given, and prints {"flushed_bytes":N} after each flush.
+If the volume holds data where the source would go, the command needs --yes. The rest of the volume
+keeps its content. Holes and zero blocks take no space, and still replace the old content.
+
+--create creates the volume at the size needed. Text output omits the SHA-256 when holes exceed 16 GiB;
+-o json includes it unless --no-sha256 is given, and prints {"flushed_bytes":N} after each flush.
 
 SIGTERM and Ctrl-C stop the import within a second: it flushes what it has read if the cell
 responds in time, releases the volume, and prints the command that resumes (--skip). The exit code
-is 0 after SIGTERM, with "complete": false in the JSON result, and 1 after Ctrl-C.`
+is then 1, and the JSON result has "complete": false.`
 
 func (a *app) volumeImport() *cobra.Command {
 	o := importOptions{flushEvery: 64 << 20}
@@ -66,6 +69,7 @@ func (a *app) volumeImport() *cobra.Command {
 	c.Flags().Var(&o.skip, "skip", "resume an import: skip this many bytes of the source, which the volume already has")
 	c.Flags().Var(&o.flushEvery, "flush-every", "flush after each such amount of data, at least 4MiB")
 	c.Flags().BoolVar(&o.force, "force", false, "take the volume over from a live writer, which is fenced")
+	c.Flags().BoolVar(&o.yes, "yes", false, "confirm that data in the volume is overwritten")
 	c.Flags().BoolVar(&o.noSHA256, "no-sha256", false, noSHA256Help)
 	cli.JobFlag(c)
 	c.Flags().StringVar(&o.class, "class", "", "class of its writes (default: the volume's)")
@@ -117,7 +121,11 @@ func (j *importJob) run(ctx context.Context, stdin io.Reader) (err error) {
 		vol, err := cell.Open(ctx, j.name, client.OpenOptions{Write: true, Force: j.force, Class: j.class})
 		if err != nil {
 			j.removeIfUnused(ctx, err)
-			return cli.TakeOverHint(err, "volume import "+j.name+" "+hostio.Quote(j.path))
+			command := "volume import " + j.name + " " + hostio.Quote(j.path)
+			if j.yes {
+				command += " --yes"
+			}
+			return cli.TakeOverHint(err, command)
 		}
 		return j.importInto(ctx, vol)
 	})
@@ -129,7 +137,7 @@ func (j *importJob) needed() int64 {
 	return min(int64(j.offset), tooLarge) + min(max(j.source.Size, int64(j.skip)), tooLarge)
 }
 
-// prepareVolume creates the volume, or checks its size before another writer is fenced.
+// prepareVolume creates the volume, or checks its size and content before another writer is fenced.
 func (j *importJob) prepareVolume(ctx context.Context) error {
 	if j.creates() {
 		return j.createVolume(ctx)
@@ -142,8 +150,41 @@ func (j *importJob) prepareVolume(ctx context.Context) error {
 		return errs.As(err, errs.NotFound, "").(*errs.Error).WithHint("add --create to create it, or list the volumes: strake volume ls")
 	case err == nil && v.Size < j.needed() && !j.grows():
 		return errs.Wrap(doesNotFit(j.name, v.Size, j.needed()), "import into %s", j.name)
+	case err == nil && !j.yes && j.skip == 0:
+		return errs.Wrap(j.checkEmpty(ctx), "import into %s", j.name)
 	}
 	return err
+}
+
+// checkEmpty fails if the import would overwrite data. A source of unknown size may reach the volume's end.
+func (j *importJob) checkEmpty(ctx context.Context) error {
+	vol, err := j.cell.Open(ctx, j.name, client.OpenOptions{Class: j.class})
+	if err != nil {
+		return err
+	}
+	defer j.app.Release(ctx, vol.Close)
+	at, end := min(int64(j.offset), vol.Size()), vol.Size()
+	if j.source.Size != hostio.UnknownSize {
+		end = min(end, j.needed())
+	}
+	for e, err := range vol.Extents(ctx, at, end-at) {
+		if err != nil {
+			return err
+		}
+		from, to := max(at, e.Offset), min(end, e.Offset+e.Length)
+		if to-from < layout.BlockSize { // The import shares a block with data, as when it appends to that.
+			part := make([]byte, to-from)
+			if _, err := vol.ReadAtContext(ctx, part, from); err != nil {
+				return err
+			}
+			if bytes.Count(part, []byte{0}) == len(part) {
+				continue
+			}
+		}
+		return errs.New(errs.AlreadyExists, "", "it would overwrite the data that the volume holds from offset %d on", from).
+			WithHint("add --yes to overwrite it; `strake snapshot create %s@NAME` keeps the present content", j.name)
+	}
+	return nil
 }
 
 // importInto copies the source into the volume, closes it, and reports the outcome: complete, stopped by a
@@ -177,10 +218,10 @@ func (j *importJob) importInto(ctx context.Context, vol *client.Volume) error {
 		return j.failed(err, r, "then start again: ")
 	case !cli.Interrupted(ctx, err):
 		return j.failed(err, r, "then resume: ")
-	case cli.Terminated(ctx):
-		return j.print(r, func(w io.Writer) {
-			fmt.Fprintf(w, "stopped: %d bytes (%s) were imported and are durable\n\nresume:  %s\n", r.Flushed, layout.SizeText(uint64(r.Flushed)), j.resumeCommand(r))
-		})
+	case j.app.JSON():
+		if err := json.NewEncoder(j.app.Out).Encode(r); err != nil {
+			return err
+		}
 	}
 	return j.failed(context.Cause(ctx), r, "")
 }
@@ -238,6 +279,8 @@ func (j *importJob) resumeCommand(r CopyResult) string {
 	}
 	if skip > 0 && !j.source.Archive {
 		command += fmt.Sprintf(" --skip %d", skip)
+	} else if !j.creates() || j.created != nil { // it starts over, on top of what this run has written
+		command += " --yes"
 	}
 	return command + j.object.resumeFlags(skip > 0)
 }

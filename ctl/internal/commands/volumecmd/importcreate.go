@@ -99,7 +99,7 @@ func (j *importJob) createVolume(ctx context.Context) error {
 	j.volume.Size, j.volume.Class, j.volume.Tier = bytes, j.app.Config.Class, j.tier.String()
 	v, err := j.cell.CreateVolume(ctx, j.name, j.volume)
 	if errors.Is(err, errs.AlreadyExists) {
-		return errs.As(err, errs.AlreadyExists, "").(*errs.Error).WithHint("choose another name, or omit --create to overwrite the volume's content")
+		return errs.As(err, errs.AlreadyExists, "").(*errs.Error).WithHint("choose another name, or replace --create with --yes to overwrite the volume's content")
 	}
 	if err != nil {
 		return overcommitHint(err, j.volume.Overcommit)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"strake/client"
+	"strake/ctl/internal/commands/cli"
 	"strake/ctl/transfer"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -25,8 +26,8 @@ type exportable interface {
 // openExport opens a volume for export. With --salvage, cut is the Cut of the salvaged volume.
 func openExport(ctx context.Context, cell *client.Cell, name string, o exportOptions) (_ exportable, cut *uint64, err error) {
 	if !o.salvage {
-		vol, err := cell.Open(ctx, name, client.OpenOptions{Class: o.class})
-		return wholeVolume{vol, name}, nil, salvageHint(err, name)
+		vol, err := openOneState(ctx, cell, name, o.class)
+		return wholeVolume{vol, cli.NameIn(cell, name)}, nil, salvageHint(err, name)
 	}
 	s, err := cell.Salvage(ctx, name, o.class)
 	if err != nil {
@@ -40,6 +41,9 @@ type wholeVolume struct {
 	*client.Volume
 	asked string // its name on the command line
 }
+
+// Name returns the name on the command line, since the handle may be that of a temporary snapshot.
+func (v wholeVolume) Name() string { return v.asked }
 
 // Read returns all bytes or an error.
 func (v wholeVolume) Read(ctx context.Context, p []byte, off int64) ([]client.Span, error) {

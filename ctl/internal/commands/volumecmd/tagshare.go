@@ -18,12 +18,16 @@ import (
 )
 
 func (a *app) tagShare() *cobra.Command {
-	var all bool
+	var all, yes bool
 	c := &cobra.Command{
 		Use: "share VOLUME@NAME [TENANT...]", Short: "let other tenants read and clone a tag", Args: someArgs,
 		Long: `Let other tenants read and clone a tag. They name it with its owner: TENANT/VOLUME@NAME.
-They can also read data that the volume held before the tag and that is still stored, so share
-only tags of volumes that never held anything private.`,
+
+Sharing copies nothing. If the tag's segments still hold data that was overwritten or removed before
+the tag was created, a modified client could read that too, and the command needs --yes.
+
+In a cell with TLS, a recipient must exist already. If you are confined to a tenant, the cell does
+not tell you which others exist, and a share with a misspelled name has no effect.`,
 		Example: "  strake tag share imagenet@v3 speech robotics\n  strake tag share imagenet@v3 --all",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all == (len(args) > 1) {
@@ -32,33 +36,36 @@ only tags of volumes that never held anything private.`,
 			if all {
 				args = append(args, admin.AllTenants)
 			}
-			return a.changeShare(cmd.Context(), "share tag", args, a.shareChecked)
+			return a.changeShare(cmd.Context(), "share tag", args, func(cell *client.Cell, ctx context.Context, tag string, with ...string) (client.SharedTag, error) {
+				if err := checkRecipients(ctx, cell, with); err != nil {
+					return client.SharedTag{}, errs.Wrap(err, "share tag %s", tag)
+				}
+				if yes {
+					return cell.ShareTagWithHistory(ctx, tag, with...)
+				}
+				return cell.ShareTag(ctx, tag, with...)
+			})
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "share it with every tenant, including future ones")
+	c.Flags().BoolVar(&yes, "yes", false, "share it without checking for data from before the tag")
 	return c
 }
 
-// shareChecked shares a tag after looking for misspelled recipients, if the caller may list tenants.
-func (a *app) shareChecked(cell *client.Cell, ctx context.Context, tag string, with ...string) (client.SharedTag, error) {
-	switch {
-	case slices.Contains(with, admin.AllTenants):
-	case cell.Tenant() != "":
-		a.Infof("check the spelling: you cannot list other tenants, and any future tenant with such a name can read the tag")
-	default:
-		tenants, err := cell.Tenants(ctx)
-		var existing []string
-		for _, t := range tenants {
-			existing = append(existing, t.Name)
-		}
-		if err == nil {
-			err = a.CheckTenants(with, existing, "any future tenant with that name can read the tag")
-		}
-		if err != nil {
-			return client.SharedTag{}, errs.Wrap(err, "share tag %s", tag)
-		}
+// checkRecipients looks for misspelled tenants, if the caller may list tenants.
+func checkRecipients(ctx context.Context, cell *client.Cell, with []string) error {
+	if slices.Contains(with, admin.AllTenants) || cell.Tenant() != "" {
+		return nil
 	}
-	return cell.ShareTag(ctx, tag, with...)
+	tenants, err := cell.Tenants(ctx)
+	if err != nil {
+		return err
+	}
+	var existing []string
+	for _, t := range tenants {
+		existing = append(existing, t.Name)
+	}
+	return cli.CheckTenants(with, existing)
 }
 
 func (a *app) tagUnshare() *cobra.Command {
