@@ -88,6 +88,24 @@ func TestACopyOfATenantsDataNeedsItsTenantInTheName(t *testing.T) {
 		c.do("volume clone vision/v@s default/copy")
 		c.do("volume clone v@s copy --tenant vision")
 		c.do("volume show vision/copy")
+		must(t, os.WriteFile("file", []byte("text"), 0o644))
+		c.do("dataset import vision/d@v1 file")
+		c.refuses("dataset import derived@v1 --base vision/d@v1", "write vision/derived@v1")
+		c.do("dataset import vision/derived@v1 --base vision/d@v1")
+	})
+}
+
+func TestWeakeningAClonesParityNeedsYes(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := copyCell{t, devTest(t, 3)}
+		t.Chdir(t.TempDir())
+		must(t, os.WriteFile("data", noise(70_000), 0o644))
+		c.do("volume create v --size 1MiB --k 1 --m 2")
+		c.do("volume import v data")
+		c.do("snapshot create v@s")
+		c.do("volume clone v@s clone")
+		c.refuses("volume set v --k 1 --m 1", "strake volume flatten clone")
+		c.do("volume set v --k 1 --m 1 --yes")
 	})
 }
 

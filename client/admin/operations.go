@@ -55,12 +55,14 @@ func (c *Client) volumeWith(ctx context.Context, n layout.VolumeName, warnings [
 type GeometryOptions struct {
 	K, M       int
 	Overcommit bool // allow a geometry with which the volume's size exceeds the cell's capacity
+	// WeakenClones allows a lower M although the volume's clones, which share its data, then survive fewer failures too.
+	WeakenClones bool
 }
 
 // SetGeometry changes the geometry of a volume or a file system with its snapshots, and returns at once. Garbage
 // collection rewrites the data while it stays in use; VolumeInfo.ReshapeBytes shows what is left.
 //
-// Errors: ErrNotFound, ErrInvalidArgument (also for too few servers), ErrNoSpace, ErrPermissionDenied.
+// Errors: ErrNotFound, ErrInvalidArgument (also for too few servers), ErrNoSpace, ErrPermissionDenied, ErrConflict (see WeakenClones).
 func (c *Client) SetGeometry(ctx context.Context, name string, o GeometryOptions) (VolumeInfo, error) {
 	op := "change the geometry of " + name
 	n, err := c.session.ParseVolume(op, name)
@@ -70,7 +72,7 @@ func (c *Client) SetGeometry(ctx context.Context, name string, o GeometryOptions
 	if o.K < 1 || o.K > layout.MaxData || o.M < 1 || o.M > layout.MaxParity {
 		return VolumeInfo{}, errs.New(errs.InvalidArgument, op, "invalid geometry %d+%d", o.K, o.M).WithHint("k is 1 to %d, m is 1 to %d", layout.MaxData, layout.MaxParity)
 	}
-	r, err := c.operations().SetGeometry(ctx, &opspb.SetGeometryRequest{Tenant: n.Tenant, Name: n.Volume, K: uint32(o.K), M: uint32(o.M), Overcommit: o.Overcommit})
+	r, err := c.operations().SetGeometry(ctx, &opspb.SetGeometryRequest{Tenant: n.Tenant, Name: n.Volume, K: uint32(o.K), M: uint32(o.M), Overcommit: o.Overcommit, WeakenClones: o.WeakenClones})
 	if err != nil {
 		return VolumeInfo{}, errs.Wrap(err, "%s", op)
 	}

@@ -25,7 +25,6 @@ type archiveSet struct {
 	archives   []Info
 	faults     []fault
 	mostRecent versions.Version // of the checkpoints; set by resolve
-
 }
 
 // fault is a part of the store that a restore needs and cannot get.

@@ -80,13 +80,17 @@ func snapshotSource(ctx context.Context, cell *client.Cell, name string) (*sourc
 	}
 	src := &source{cell: cell, snapshots: []string{info.Name}, bytes: info.Content,
 		manifest: format.Manifest{Kind: format.KindSnapshot, TakenAt: info.CreatedAt, Origin: originOf(cell, info)}}
-	// An error is ignored. Retention then merely keeps more, and opening a file system's snapshot fails
-	// later.
-	if v, err := cell.Volume(ctx, strings.Split(info.Name, "@")[0]); err == nil {
+	v, err := cell.Volume(ctx, strings.Split(info.Name, "@")[0])
+	if err != nil && !errors.Is(err, errs.NotFound) { // The volume of a shared tag is not visible.
+		return nil, err
+	}
+	if err == nil {
 		if slices.Contains(prefix.IDsOf(v), info.VolumeID) { // another volume may have taken the name meanwhile
 			src.manifest.Origin.Oldest, src.manifest.Origin.Family = slices.Min(append(v.FormerIDs, v.ID)), v.FamilyID
 		}
-		src.manifest.Setback = tagSetback(ctx, cell, v, info)
+		if src.manifest.Setback, err = tagSetback(ctx, cell, v, info); err != nil {
+			return nil, err
+		}
 		if v.FileSystem {
 			src.manifest.FileSystem = &format.FileSystem{Size: v.Size}
 		}
@@ -205,7 +209,9 @@ func (s *Store) upload(ctx context.Context, src *source, o CreateOptions) (repo.
 	for i := range m.Images {
 		m.Images[i].Key = s.keys.Current().ID()
 	}
-	m.Settings = settings.Record(ctx, src.cell, src.name, m.Checkpoint != nil, m.Policy)
+	if m.Settings, err = settings.Record(ctx, src.cell, src.name, m.Checkpoint != nil, m.Policy); err != nil {
+		return repo.Record{}, Result{}, err
+	}
 	m.Name, m.CreatedAt = src.name.String(), time.Now().UTC().Truncate(time.Second)
 	record, err := draft.Commit(ctx, &m)
 	if errors.Is(err, repo.ErrAborted) {

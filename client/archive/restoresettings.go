@@ -62,8 +62,10 @@ func (s *Store) RestoreSettings(ctx context.Context, cell *client.Cell, pattern,
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(tenants)) {
-		if done, err := restoreTenant(ctx, cell, name, tenants[name]); err != nil {
-			r.Warnings = append(r.Warnings, "the settings of tenant "+name+" are not restored: "+err.Error())
+		if done, failure := restoreTenant(ctx, cell, name, tenants[name]); failure != nil {
+			r.Warnings = append(r.Warnings, "the settings of tenant "+name+" are not restored: "+failure.Error())
+			err = cmp.Or[error](err, errs.New(errs.KindOf(failure), "restore the settings of tenant "+name, "%v", failure).
+				WithHint("it has no quotas; fix the cause and run the command again, or use `strake tenant set`"))
 		} else if done {
 			r.Tenants = append(r.Tenants, name)
 		}
@@ -155,8 +157,11 @@ func recordsOf(set *archiveSet) (list []recorded) {
 }
 
 func restoreTenant(ctx context.Context, cell *client.Cell, name string, t *settings.Tenant) (done bool, _ error) {
-	if now, err := cell.LookUpTenant(ctx, name); t == nil || err == nil && settings.OfTenant(now) != nil {
+	if t == nil {
 		return false, nil
+	}
+	if now, err := cell.LookUpTenant(ctx, name); !errors.Is(err, errs.NotFound) && (err != nil || settings.OfTenant(now) != nil) {
+		return false, err
 	}
 	change := client.TenantChange{QuotaBytes: &t.QuotaBytes, QuotaVolumes: &t.QuotaVolumes, QuotaStored: &t.QuotaStored, QuotaBandwidth: &t.QuotaBandwidth,
 		LimitBytes: &t.Limit.Bytes, LimitOps: &t.Limit.Ops, Classes: &t.Classes, Geometries: &t.Geometries}
@@ -174,6 +179,8 @@ func (s *Store) restorePolicy(ctx context.Context, cell *client.Cell, from recor
 	unrecorded := p.Every == 0 && p.URL == ""
 	if now, err := cell.Policy(ctx, p.Volume); err == nil && (now.From == "" || unrecorded) {
 		return false, nil
+	} else if err != nil && !errors.Is(err, errs.NotFound) {
+		return false, err
 	}
 	if !p.Checkpoints && !layout.IsPattern(p.Volume) && from.Removed {
 		if _, err := cell.Volume(ctx, p.Volume); errors.Is(err, errs.NotFound) { // it was left out

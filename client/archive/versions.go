@@ -85,33 +85,39 @@ func (s *Store) needsOwnManifest(ctx context.Context, src *source, m *format.Man
 // volume's content descends, as when an old tag is restored. The setback makes the tag sort before that
 // snapshot. Staging also moves a tag to another branch, so a tag that may have been evicted gets no
 // setback.
-func tagSetback(ctx context.Context, cell *client.Cell, v client.VolumeInfo, tag client.SnapshotInfo) uint64 {
+func tagSetback(ctx context.Context, cell *client.Cell, v client.VolumeInfo, tag client.SnapshotInfo) (uint64, error) {
 	isAncestor := func(s client.SnapshotInfo) bool { return s.VolumeID == v.ID || s.Name == v.Origin }
 	if tag.Kind != format.KindTag || tag.EvictionEpoch > 0 || isAncestor(tag) {
-		return 0
+		return 0, nil
 	}
-	list, _ := prefix.Snapshots(ctx, cell, v.Name, false) // A failure only affects ordering, so it must not fail the archive.
+	list, err := prefix.Snapshots(ctx, cell, v.Name, false)
 	for _, s := range slices.Backward(list) {
 		if s.ID < tag.ID && isAncestor(s) {
-			return tag.ID - s.ID + 1
+			return tag.ID - s.ID + 1, err
 		}
 	}
-	return 0
+	return 0, err
 }
 
 // checkpointSetback returns the setback that sorts a checkpoint before the more recent ones of its run,
 // even if those have lower IDs. id is the ID of the snapshot that holds its metadata.
-func checkpointSetback(ctx context.Context, cell *client.Cell, c *checkpoint.Checkpoint, id uint64) (setback uint64) {
-	saves, _ := checkpoint.List(ctx, cell, c.Run) // A failure only affects ordering, so it must not fail the archive.
+func checkpointSetback(ctx context.Context, cell *client.Cell, c *checkpoint.Checkpoint, id uint64) (setback uint64, _ error) {
+	saves, err := checkpoint.List(ctx, cell, c.Run)
+	if err != nil {
+		return 0, err
+	}
 	own := slices.IndexFunc(saves, func(s checkpoint.Info) bool { return s.ID == c.ID })
 	metadata, _ := c.MetadataLocation()
 	for i := own + 1; own >= 0 && i < len(saves); i++ {
 		later, err := cell.Snapshot(ctx, saves[i].ID+strings.TrimPrefix(metadata, c.ID))
+		if err != nil && errs.KindOf(err) != errs.NotFound { // A save can be unfinished, or freed meanwhile.
+			return 0, err
+		}
 		if err == nil && later.ID < id {
 			setback = max(setback, id-later.ID+uint64(i-own))
 		}
 	}
-	return setback
+	return setback, nil
 }
 
 // recordVersions updates the store's catalog of the cell's versions, after an archive was made without a

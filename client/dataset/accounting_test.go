@@ -109,7 +109,10 @@ func TestEveryLineIsASampleOnceOrItsFileIsNamed(t *testing.T) {
 			o.Exclude = patterns(broken)
 		}
 		var accounted int
-		for _, g := range importWith(t, cell, name, o, Path(dir)).Groups {
+		var groups []FileGroup
+		o.Summary = func(all []FileGroup) { groups = all }
+		importWith(t, cell, name, o, Path(dir))
+		for _, g := range groups {
 			accounted += int(g.Files)
 		}
 		if accounted != len(files)-len(broken) {

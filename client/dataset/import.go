@@ -78,6 +78,9 @@ type ImportOptions struct {
 	// KeepBroken treats the broken files of the inputs, such as a truncated shard, in that way too.
 	// Otherwise the import refuses them.
 	KeepBroken bool
+	// Summary, if not nil, is called at the end of a successful import with an index of samples. Its groups
+	// account for every regular file of the version.
+	Summary func([]FileGroup)
 	// Decompress stores the files named *.gz, *.zst, *.bz2 and *.xz, including those of Base,
 	// decompressed and without that suffix. It needs up to 4 GiB in TempDir, and room for the
 	// largest such file that is a member of an archive.
@@ -144,8 +147,6 @@ type ImportResult struct {
 	ScannedFiles int64 `json:"scanned_files,omitempty"`
 	// UnindexedFiles counts the files that should have samples, but could not be indexed.
 	UnindexedFiles int64 `json:"unindexed_files,omitempty"`
-	// Groups accounts for every regular file of a version with an index of samples.
-	Groups []FileGroup `json:"file_groups,omitempty"`
 }
 
 // importer is the state of one import. Only the goroutine that called Import uses it.
@@ -248,6 +249,9 @@ func importDataset(ctx context.Context, cell *client.Cell, name string, o *Impor
 	if err != nil && ctx.Err() == nil && t.created && storedNothing && closed && !errors.Is(err, errs.LeaseLost) {
 		_ = cell.RemoveVolume(stop, t.vol.Name(), true) // err says why the import failed
 	}
+	if err == nil && o.Summary != nil && im.indexer != nil {
+		o.Summary(im.indexer.tally.sorted())
+	}
 	if err == nil && o.Unmatched != nil {
 		for _, pattern := range patterns.unmatched() {
 			o.Unmatched(pattern)
@@ -287,6 +291,11 @@ func checkImport(ctx context.Context, cell *client.Cell, name string, o *ImportO
 		return n, errs.New(errs.InvalidArgument, "", "--remove needs --base").WithHint("--exclude leaves out files of the sources")
 	case o.Workers < 0 || o.Workers > MaxWorkers:
 		return n, errs.New(errs.InvalidArgument, "", "the number of workers must be 1 to %d, not %d", MaxWorkers, o.Workers)
+	}
+	if base, err := layout.ParseVolumeNameIn(cell.Tenant(), o.Base); err == nil { // openBase reports a malformed name.
+		if err := layout.CheckCopyName(cell.Tenant(), base.Tenant, name); err != nil {
+			return n, err
+		}
 	}
 	if _, err := exclude.Parse(o.Lines); err != nil {
 		return n, err

@@ -145,7 +145,6 @@ func (x *indexer) appendTo(ctx context.Context, files *localIndex) (err error) {
 	if err := x.kinds.checkMatched(); err != nil {
 		return err
 	}
-	x.result.Groups = x.tally.sorted()
 	w, t := bufio.NewWriterSize(files.file, 1<<20), &files.trailer
 	if t.Samples, err = x.Build(ctx, w, files.Scan(ctx, t.Files, 0, t.Files.Records)); err != nil {
 		return err

@@ -2,6 +2,7 @@ package hostio
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -12,13 +13,16 @@ import (
 	"strake/internal/errs"
 )
 
-// sizedFile reads a regular file or block device up to the size it had when it was opened. A file that
-// shrinks meanwhile is an error; any other change produces a warning.
+// ErrChanged marks the error for a source that has changed while it was read.
+const ErrChanged errs.Reason = "source-changed"
+
+// sizedFile reads a regular file or block device up to the size it had when it was opened. It fails if the file
+// shrinks meanwhile, or changes in another way without SourceOptions.MayChange.
 type sizedFile struct {
 	f       *os.File
 	name    string
 	opened  fs.FileInfo
-	note    func(string)
+	options SourceOptions
 	at, end int64
 	dataEnd int64 // the bytes from at to here are known to be data
 }
@@ -37,11 +41,14 @@ func (s *sizedFile) Read(p []byte) (int, error) {
 }
 
 func (s *sizedFile) shrunk(size int64) error {
-	return errs.New(errs.Conflict, "read "+s.name, "the file shrank by %d bytes while it was read", s.end-size).
-		WithHint("import it again when nothing is writing to it")
+	return s.changed(fmt.Sprintf("shrank by %d bytes", s.end-size))
 }
 
-// finish returns io.EOF unless the file shrank. It leaves the file's offset at the end,
+func (s *sizedFile) changed(how string) error {
+	return ErrChanged.Mark(errs.New(errs.Conflict, "read "+s.name, "the file %s while it was read", how).WithHint("stop what writes to it"))
+}
+
+// finish returns io.EOF unless the file has changed. It leaves the file's offset at the end,
 // as a plain reader of standard input would.
 func (s *sizedFile) finish() error {
 	info, err := s.f.Stat()
@@ -55,7 +62,10 @@ func (s *sizedFile) finish() error {
 	case info.Size() < s.opened.Size():
 		return s.shrunk(info.Size())
 	case info.Size() > s.end || !info.ModTime().Equal(s.opened.ModTime()):
-		s.note(s.name + " changed while it was read: the copy may be inconsistent, and lacks anything that was appended")
+		if !s.options.MayChange {
+			return s.changed("changed")
+		}
+		s.options.Note(s.name + " changed while it was read: the copy may be inconsistent, and lacks anything that was appended")
 	}
 	return io.EOF
 }

@@ -33,9 +33,10 @@ type Source struct {
 
 // SourceOptions configure OpenSource.
 type SourceOptions struct {
-	Stdin   io.Reader    // what "-" reads
-	Note    func(string) // receives warnings, possibly on another goroutine
-	Archive bool         // read a directory as a tar stream instead of refusing it
+	Stdin     io.Reader    // what "-" reads
+	Note      func(string) // receives warnings, possibly on another goroutine
+	Archive   bool         // read a directory as a tar stream instead of refusing it
+	MayChange bool         // accept a file that changes while it is read, and a device that is in use
 }
 
 // OpenSource opens path for reading. It waits for the writer of a FIFO.
@@ -72,9 +73,9 @@ func (s *Source) open(path string, o SourceOptions) error {
 		return errs.New(errs.InvalidArgument, "read "+s.name, "it is a directory").WithHint("name a file instead")
 	case info.IsDir():
 		s.Close()
-		return s.openDirectory(path, o.Note)
+		return s.openDirectory(path, o)
 	case isBlockDevice(info), info.Mode().IsRegular() && !generated(f, info):
-		return s.openSized(f, info, o.Note)
+		return s.openSized(f, info, o)
 	}
 	return nil
 }
@@ -101,7 +102,7 @@ func generated(f *os.File, info fs.FileInfo) bool {
 	return err == nil && s.Blocks == 0 && info.Size() == 0 || s.Type == unix.SYSFS_MAGIC
 }
 
-func (s *Source) openSized(f *os.File, info fs.FileInfo, note func(string)) error {
+func (s *Source) openSized(f *os.File, info fs.FileInfo, o SourceOptions) error {
 	offset, n, err := remaining(f)
 	if err != nil {
 		return err
@@ -110,11 +111,11 @@ func (s *Source) openSized(f *os.File, info fs.FileInfo, note func(string)) erro
 		if offset+n == 0 {
 			return errs.New(errs.InvalidArgument, "read "+s.name, "the block device has a size of 0").WithHint("check its name with lsblk")
 		}
-		if claimed(f) {
-			note(s.name + " is mounted or in use: the copy is inconsistent if anything writes to it meanwhile")
+		if claimed(f) && !o.MayChange {
+			return ErrChanged.Mark(errs.New(errs.Busy, "read "+s.name, "the device is mounted or in use, so its copy could be inconsistent").WithHint("unmount it"))
 		}
 	}
-	s.sized = &sizedFile{f: f, name: s.name, opened: info, note: note, at: offset, end: offset + n}
+	s.sized = &sizedFile{f: f, name: s.name, opened: info, options: o, at: offset, end: offset + n}
 	s.reader, s.Size, s.Holes = s.sized, n, s.sized.countHoles()
 	return nil
 }

@@ -129,7 +129,7 @@ func TestGNUTarFindsNoDifference(t *testing.T) {
 	}
 }
 
-func TestFileThatChangesIsReported(t *testing.T) {
+func TestFileThatChangesIsRefused(t *testing.T) {
 	const size = 4 << 20 // more than the packer reads ahead
 	for name, newSize := range map[string]int64{"shrinks": size / 2, "grows": 2 * size} {
 		dir := t.TempDir()
@@ -143,10 +143,7 @@ func TestFileThatChangesIsReported(t *testing.T) {
 		must(t, os.Truncate(path, newSize))
 		for _, s := range sources {
 			_, _, err := drain(t.Context(), s.Source)
-			switch {
-			case name == "grows" && (err != nil || !strings.Contains(s.notes, path+" changed")):
-				t.Errorf("%s: got %v and the notes %q", name, err, s.notes)
-			case name == "shrinks" && (!errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), path)):
+			if !errors.Is(err, errs.Conflict) || !errors.Is(err, ErrChanged) || !strings.Contains(err.Error(), path) {
 				t.Errorf("%s: got %v, want a conflict that names the file", name, err)
 			}
 		}

@@ -21,16 +21,16 @@ const (
 
 // openDirectory makes the source a directory's tar stream. A first pass computes the
 // stream's size and checks that every file is readable.
-func (s *Source) openDirectory(dir string, note func(string)) error {
+func (s *Source) openDirectory(dir string, o SourceOptions) error {
 	var size counter
-	if err := walk(dir, note, size.add); err != nil {
+	if err := walk(dir, o.Note, size.add); err != nil {
 		return err
 	}
 	r, w := io.Pipe()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		w.CloseWithError(pack(w, dir, note))
+		w.CloseWithError(pack(w, dir, o))
 	}()
 	s.Size, s.Archive = int64(size)+2*tarRecord, true
 	s.reader, s.closer = r, packer{r, done}
@@ -70,7 +70,7 @@ func (c *counter) add(path string, h *tar.Header) error {
 }
 
 // pack writes a directory as `tar c -C DIR .` does, in name order.
-func pack(w io.Writer, dir string, note func(string)) error {
+func pack(w io.Writer, dir string, o SourceOptions) error {
 	buffered := bufio.NewWriterSize(w, 32<<10)
 	t, buf := tar.NewWriter(buffered), make([]byte, 1<<20)
 	quiet := func(string) {} // the first pass reported what is left out
@@ -87,7 +87,7 @@ func pack(w io.Writer, dir string, note func(string)) error {
 		if err != nil {
 			return err
 		}
-		_, err = io.CopyBuffer(t, &sizedFile{f: f, name: path, opened: info, note: note, end: h.Size}, buf)
+		_, err = io.CopyBuffer(t, &sizedFile{f: f, name: path, opened: info, options: o, end: h.Size}, buf)
 		return err
 	})
 	if err != nil {

@@ -229,9 +229,14 @@ func TestUnusableBlockDeviceIsUntouched(t *testing.T) {
 		if err := export(t.Context(), device, TargetOptions{Overwrite: true}); errs.KindOf(err) != want {
 			t.Errorf("got %v, want %v", err, want)
 		}
-		s := openSource(t, device)
-		if !bytes.HasPrefix(old, content(t, s)) || want == errs.Busy && !strings.Contains(s.notes, "in use") {
-			t.Errorf("%v: the device was changed, or reading it gave the notes %q", want, s.notes)
+		if want == errs.Busy {
+			if _, err := OpenSource(t.Context(), device, SourceOptions{}); errs.KindOf(err) != errs.Busy {
+				t.Errorf("reading a device that is in use: got %v", err)
+			}
+			holder.Close()
+		}
+		if !bytes.HasPrefix(old, content(t, openSource(t, device))) {
+			t.Errorf("%v: the device was changed", want)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/space"
 	"strake/meta/internal/standby"
+	"strake/meta/internal/status"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -79,6 +80,9 @@ func (o operations) SetGeometry(ctx context.Context, r *opspb.SetGeometryRequest
 		return nil, err
 	}
 	old, _ := view.Resolve(ref) // the command refuses an unknown volume
+	if err := status.CheckClonesKeepParity(view, &old, g); err != nil && !r.GetWeakenClones() {
+		return nil, err
+	}
 	if err := o.s.setGeometry(ctx, ref, g, r.GetOvercommit()); err != nil {
 		return nil, err
 	}

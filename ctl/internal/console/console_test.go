@@ -47,6 +47,8 @@ func withCell(t *testing.T, o inprocess.Options, test func(*testing.T, *inproces
 	})
 }
 
+const visitorPassword = "correct horse battery"
+
 // visitor reads the pages of a console.
 type visitor struct {
 	t    *testing.T
@@ -57,10 +59,11 @@ type visitor struct {
 
 func visit(t *testing.T, cell *inprocess.Cell, as network.Policy) visitor {
 	cfg := cell.Config(client.Config{})
-	if as.Credentials != nil {
-		cfg.Credentials = &client.Credentials{Files: as.Credentials}
+	var password string
+	if as.Credentials != nil { // The simulated network cannot say which user has connected.
+		cfg.Credentials, password = &client.Credentials{Files: as.Credentials}, visitorPassword
 	}
-	c, err := Start(t.Context(), Config{Listen: "127.0.0.1:0", Cell: cfg, Interval: time.Second, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	c, err := Start(t.Context(), Config{Listen: "127.0.0.1:0", Cell: cfg, Password: password, Interval: time.Second, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	must(t, err)
 	t.Cleanup(c.Close)
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return cfg.Network.Dial(ctx, addr) }
@@ -68,7 +71,10 @@ func visit(t *testing.T, cell *inprocess.Cell, as network.Policy) visitor {
 }
 
 func (v visitor) text(path string) string {
-	r, err := v.http.Get(v.url + path)
+	request, err := http.NewRequest(http.MethodGet, v.url+path, nil)
+	must(v.t, err)
+	request.SetBasicAuth("visitor", visitorPassword)
+	r, err := v.http.Do(request)
 	must(v.t, err)
 	defer r.Body.Close()
 	page, err := io.ReadAll(r.Body)

@@ -451,6 +451,7 @@ type SetGeometryRequest struct {
 	K             uint32                 `protobuf:"varint,3,opt,name=k,proto3" json:"k,omitempty"`
 	M             uint32                 `protobuf:"varint,4,opt,name=m,proto3" json:"m,omitempty"`
 	Overcommit    bool                   `protobuf:"varint,5,opt,name=overcommit,proto3" json:"overcommit,omitempty"`
+	WeakenClones  bool                   `protobuf:"varint,6,opt,name=weaken_clones,json=weakenClones,proto3" json:"weaken_clones,omitempty"` // go ahead although clones then survive the loss of fewer servers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -516,6 +517,13 @@ func (x *SetGeometryRequest) GetM() uint32 {
 func (x *SetGeometryRequest) GetOvercommit() bool {
 	if x != nil {
 		return x.Overcommit
+	}
+	return false
+}
+
+func (x *SetGeometryRequest) GetWeakenClones() bool {
+	if x != nil {
+		return x.WeakenClones
 	}
 	return false
 }
@@ -1319,7 +1327,7 @@ const file_operations_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x19\n" +
 	"\bnew_name\x18\x04 \x01(\tR\anewName\"/\n" +
 	"\x11RenameVolumeReply\x12\x1a\n" +
-	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"|\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"\xa1\x01\n" +
 	"\x12SetGeometryRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\f\n" +
@@ -1327,7 +1335,8 @@ const file_operations_proto_rawDesc = "" +
 	"\x01m\x18\x04 \x01(\rR\x01m\x12\x1e\n" +
 	"\n" +
 	"overcommit\x18\x05 \x01(\bR\n" +
-	"overcommit\".\n" +
+	"overcommit\x12#\n" +
+	"\rweaken_clones\x18\x06 \x01(\bR\fweakenClones\".\n" +
 	"\x10SetGeometryReply\x12\x1a\n" +
 	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"b\n" +
 	"\x15SetMaintenanceRequest\x12\x16\n" +

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/internal/space"
 	"strake/meta/state"
@@ -72,7 +73,7 @@ func (e *explanation) tolerance() {
 	}
 }
 
-// GeometryWarnings lists what a change of geometry means for a volume and for its clones. was is the
+// GeometryWarnings lists what a change of geometry means for a volume. was is the
 // volume before the change.
 func (rp *Reporter) GeometryWarnings(was *state.Volume, to layout.Geometry) []string {
 	view, list := rp.Store.View(), rp.Warnings(was.ID)
@@ -80,20 +81,26 @@ func (rp *Reporter) GeometryWarnings(was *state.Volume, to layout.Geometry) []st
 	if to.M < was.Geometry.M {
 		list = append(list, fmt.Sprintf("it now survives the loss of %s, not %d", survives, was.Geometry.M))
 	}
-	if clones, removed := weakened(view, was, to); len(clones)+len(removed) > 0 {
-		hint := "to give a removed clone a copy in its own geometry, undelete and flatten it"
-		if len(clones) > 0 {
-			hint = "to give a clone a copy in its own geometry: strake volume flatten " + clones[0]
-		}
-		list = append(list, fmt.Sprintf("the data that it shares with %s is rewritten too, and then survives the loss of only %s\n%s",
-			listed("clone", slices.Concat(clones, removed)), survives, hint))
-	}
 	for _, branch := range origins(view, was) {
 		if branch.FamilyID() != was.FamilyID() { // after a rollback the origin is a former branch, which is rewritten too
 			return append(list, "what it shares with its origin keeps the origin's geometry; to copy that: strake volume flatten "+was.FullName())
 		}
 	}
 	return list
+}
+
+// CheckClonesKeepParity refuses a new geometry for a volume if that lowers the parity of data that its clones read.
+func CheckClonesKeepParity(view *state.View, v *state.Volume, to layout.Geometry) error {
+	clones, removed := weakened(view, v, to)
+	if len(clones)+len(removed) == 0 {
+		return nil
+	}
+	hint := "to give a removed clone a copy in its own geometry, undelete and flatten it"
+	if len(clones) > 0 {
+		hint = "first give each clone a copy in its own geometry: strake volume flatten " + clones[0]
+	}
+	return errs.New(errs.Conflict, "", "the data that it shares with %s would be rewritten too, and then survive the loss of only %s",
+		listed("clone", slices.Concat(clones, removed)), layout.CountText(int(to.M), "server", "servers")).WithHint("%s\nor add --yes", hint)
 }
 
 // weakened names the volumes that read data of v, and have more parity shards than a new geometry of v.

@@ -25,18 +25,18 @@ type Quota struct {
 	Names *uint64 `json:"names,omitempty"`
 }
 
-// quotasOf returns a file system's quotas, or nil if they cannot be read.
-func quotasOf(ctx context.Context, cell *client.Cell, n layout.VolumeName) []Quota {
+// quotasOf returns a file system's quotas.
+func quotasOf(ctx context.Context, cell *client.Cell, n layout.VolumeName) ([]Quota, error) {
 	reply, err := files.CellOf(cell).Meta().ListQuotas(ctx, &filespb.ListQuotasRequest{Tenant: n.Tenant, Volume: n.Volume})
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	list := []Quota{}
 	for _, q := range reply.Quotas {
 		a := quota.AccountOf(q.Account)
 		list = append(list, Quota{a.KindName(), a.ID, q.Bytes, q.Names})
 	}
-	return list
+	return list, nil
 }
 
 // RestoreQuotas gives a file system exactly the recorded quotas, if the archive has a record of them.

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"reflect"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
@@ -54,22 +56,34 @@ func OfTenant(t client.TenantInfo) *Tenant {
 }
 
 // Record returns the settings for the archive of a volume or, if isRun is set, of a run under a policy. It leaves out
-// what it cannot read, because a missing setting must not fail the archive.
-func Record(ctx context.Context, cell *client.Cell, n layout.VolumeName, isRun bool, policy string) json.RawMessage {
+// what does not exist, or what the caller may not read. It fails if the cell does not answer, because a restore
+// would take the missing settings for absent ones.
+func Record(ctx context.Context, cell *client.Cell, n layout.VolumeName, isRun bool, policy string) (json.RawMessage, error) {
 	var s Settings
 	var used []string
+	var failure error
+	found := func(err error) bool {
+		if kind := errs.KindOf(err); kind != errs.NotFound && kind != errs.PermissionDenied && kind != errs.Version {
+			failure = cmp.Or(failure, err)
+		}
+		return err == nil
+	}
 	n.Snapshot = ""
-	if v, err := cell.Volume(ctx, n.String()); err == nil && !isRun {
-		s.Volume, policy, used = Volume{v.K, v.M, v.Class, v.Tier, v.Limit, v.GuaranteedBytes > 0}, v.Name, []string{v.Class}
-		if v.FileSystem {
-			s.Quotas = quotasOf(ctx, cell, n)
+	if !isRun {
+		if v, err := cell.Volume(ctx, n.String()); found(err) {
+			s.Volume, policy, used = Volume{v.K, v.M, v.Class, v.Tier, v.Limit, v.GuaranteedBytes > 0}, v.Name, []string{v.Class}
+			if v.FileSystem {
+				s.Quotas, err = quotasOf(ctx, cell, n)
+				found(err)
+			}
 		}
 	}
-	if t, err := cell.LookUpTenant(ctx, n.Tenant); err == nil {
+	if t, err := cell.LookUpTenant(ctx, n.Tenant); found(err) {
 		s.Tenant, used = OfTenant(t), append(used, t.Classes...)
 	}
-	classes, _ := cell.Classes(ctx)
-	s.Classes = slices.DeleteFunc(classes, func(c client.Class) bool { return c.Builtin || !slices.Contains(used, c.Name) })
+	if classes, err := cell.Classes(ctx); found(err) {
+		s.Classes = slices.DeleteFunc(classes, func(c client.Class) bool { return c.Builtin || !slices.Contains(used, c.Name) })
+	}
 	s.ByTenant = cell.Tenant() != ""
 	if policy != "" && !s.ByTenant {
 		p, err := cell.Policy(ctx, policy)
@@ -78,12 +92,12 @@ func Record(ctx context.Context, cell *client.Cell, n layout.VolumeName, isRun b
 		}
 		p.ArchivedAt, p.VerifiedAt, p.Problem, p.IdleTags = (time.Time{}), (time.Time{}), "", nil
 		p.Warning, p.KeepsEarlier = "", false
-		if err == nil {
+		if found(err) {
 			s.Policies = []client.Policy{p}
 		}
 	}
 	encoded, _ := json.Marshal(s) // all its types can be encoded
-	return encoded
+	return encoded, errs.Wrap(failure, "record the settings")
 }
 
 // Decode is the inverse of Record.

@@ -108,7 +108,7 @@ func InputName(path string) string {
 
 // ReadIOTrace is iotrace.Read for a file or standard input, with progress.
 func (a *App) ReadIOTrace(cmd *cobra.Command, path, only string, visit func(iotrace.Record) error) (iotrace.Info, error) {
-	source, err := hostio.OpenSource(cmd.Context(), path, hostio.SourceOptions{Stdin: cmd.InOrStdin(), Note: a.NewNotes().Add})
+	source, err := hostio.OpenSource(cmd.Context(), path, hostio.SourceOptions{MayChange: true, Stdin: cmd.InOrStdin(), Note: a.NewNotes().Add})
 	if err != nil {
 		return iotrace.Info{}, err
 	}

@@ -218,6 +218,8 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 	o.Progress = progress.update
 	var unmatched []string
 	o.Unmatched = func(pattern string) { unmatched = append(unmatched, pattern) }
+	var groups []dataset.FileGroup
+	o.Summary = func(all []dataset.FileGroup) { groups = all }
 	notes := a.NewNotes()
 	var unindexed int64
 	o.Unindexed = func(name, reason string) {
@@ -251,9 +253,10 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 	}
 	result := struct {
 		dataset.ImportResult
-		Seconds float64  `json:"seconds"`
-		Notes   []string `json:"notes,omitempty"`
-	}{r, time.Since(begun).Seconds(), notes.All()}
+		Groups  []dataset.FileGroup `json:"file_groups,omitempty"`
+		Seconds float64             `json:"seconds"`
+		Notes   []string            `json:"notes,omitempty"`
+	}{r, groups, time.Since(begun).Seconds(), notes.All()}
 	return a.Print(result, func(w io.Writer) {
 		fmt.Fprintf(w, "imported %s: %s, %s, in %.1f s\n", r.Name, count(r.Files, "file"), sizeText(r.Bytes), result.Seconds)
 		if r.KeptFiles > 0 {
@@ -270,7 +273,7 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 		}
 		if r.SampleIndexVersion != 0 {
 			fmt.Fprintf(w, "indexed %s in %s; scanned %s\n", count(r.Samples, "sample"), sizeText(r.SampleIndexBytes), count(r.ScannedFiles, "file"))
-			printGroups(w, r.Name, r.Groups)
+			printGroups(w, r.Name, groups)
 		}
 	})
 }

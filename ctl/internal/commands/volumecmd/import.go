@@ -25,6 +25,7 @@ import (
 type importOptions struct {
 	offset, flushEvery, skip cli.Size
 	force, yes, noSHA256     bool
+	allowChanges             bool
 	class                    string
 	stopTimeout              time.Duration
 	object                   objectOptions
@@ -70,6 +71,7 @@ func (a *app) volumeImport() *cobra.Command {
 	c.Flags().Var(&o.flushEvery, "flush-every", "flush after each such amount of data, at least 4MiB")
 	c.Flags().BoolVar(&o.force, "force", false, "take the volume over from a live writer, which is fenced")
 	c.Flags().BoolVar(&o.yes, "yes", false, "confirm that data in the volume is overwritten")
+	c.Flags().BoolVar(&o.allowChanges, "allow-changes", false, "accept files that change while they are read, and a device that is mounted")
 	c.Flags().BoolVar(&o.noSHA256, "no-sha256", false, noSHA256Help)
 	cli.JobFlag(c)
 	c.Flags().StringVar(&o.class, "class", "", "class of its writes (default: the volume's)")
@@ -96,9 +98,11 @@ func (j *importJob) run(ctx context.Context, stdin io.Reader) (err error) {
 	if s3.IsURL(j.path) {
 		j.source, err = j.openObject(ctx)
 	} else {
-		j.source, err = hostio.OpenSource(ctx, j.path, hostio.SourceOptions{Stdin: stdin, Note: j.notes.Add, Archive: true})
+		j.source, err = hostio.OpenSource(ctx, j.path, hostio.SourceOptions{Stdin: stdin, Note: j.notes.Add, Archive: true, MayChange: j.allowChanges})
 	}
-	if err != nil {
+	if errors.Is(err, hostio.ErrChanged) {
+		return errs.As(err, errs.KindOf(err), "import into %s", j.name).(*errs.Error).WithHint("%s, or add --allow-changes", errs.HintOf(err))
+	} else if err != nil {
 		return errs.Wrap(err, "import into %s", j.name)
 	}
 	defer j.source.Close()
@@ -214,6 +218,9 @@ func (j *importJob) importInto(ctx context.Context, vol *client.Volume) error {
 			j.printCreated(w, r.Created)
 			r.text(w, "imported")
 		})
+	case errors.Is(err, hostio.ErrChanged): // What the volume has so far may be out of date.
+		j.skip, r.Flushed = 0, 0
+		return j.failed(err, r, "or add --allow-changes; then start again: ")
 	case !cli.Interrupted(ctx, err) && r.Flushed == 0 && j.creates():
 		return j.failed(err, r, "then start again: ")
 	case !cli.Interrupted(ctx, err):

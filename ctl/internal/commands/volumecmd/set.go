@@ -92,6 +92,7 @@ func (a *app) volumeSet() *cobra.Command {
 	f.IntVar(&s.geometry.K, "k", 0, "data shards, 1 to 16")
 	f.IntVar(&s.geometry.M, "m", 0, "parity shards, 1 to 4: how many servers may be lost")
 	f.BoolVar(&s.geometry.Overcommit, "overcommit", false, "allow a geometry with which its size exceeds the cell's capacity; rewriting pauses while the cell is full")
+	f.BoolVar(&s.geometry.WeakenClones, "yes", false, "confirm a lower --m although the volume's clones then survive fewer failures too")
 	f.BoolVar(&s.wait, "wait", false, "wait until all data has the new geometry, and show progress")
 	return c
 }
