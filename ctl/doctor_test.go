@@ -153,7 +153,7 @@ func plantSecrets(t *testing.T, c *secureCell) (secrets []string, log string) {
 	must(t, os.WriteFile(s3File, []byte(s3Text), 0o600))
 	c.ok("0", "volume create train --size 1MiB --k 2 --m 1")
 	c.ok("0", "policy set train --to s3://backup/cell --endpoint http://127.0.0.1:1 --s3-credentials "+s3File)
-	c.ok("0", "policy set train --to s3://backup/"+key+" --endpoint http://127.0.0.1:1 --s3-credentials "+s3File)
+	c.ok("0", "policy set train --yes --to s3://backup/"+key+" --endpoint http://127.0.0.1:1 --s3-credentials "+s3File)
 	misplaced := strings.TrimSpace(c.ok("0", "ca token --role chunk"))
 	c.run("0", "ca revoke "+misplaced+" --yes")
 

@@ -39,6 +39,27 @@ func TestAnImportOverwritesDataOnlyWithYes(t *testing.T) {
 	})
 }
 
+func TestAResumedImportChecksWhatTheVolumeHolds(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c, data := newCopyCell(t), noise(40_000)
+		changed := bytes.Clone(data)
+		changed[9000]++
+		for name, content := range map[string][]byte{"start": data[:30_001], "whole": data, "changed": changed} {
+			must(t, os.WriteFile(name, content, 0o644))
+		}
+		c.do("volume create v --size 1MiB")
+		c.refuses("volume import v whole --skip 1000 --yes", "does not hold the 1000 bytes")
+		c.do("volume import v start")
+		c.refuses("volume import v changed --skip 20000 --yes", "does not hold the 20000 bytes")
+		c.refuses("volume import v changed --skip 5000", "from offset 9000")
+		c.do("volume import v whole --skip 20000")
+		if got, _ := c.do("volume export v - --bytes 40000"); got != string(data) {
+			t.Error("the volume has other content than the source")
+		}
+		c.do("volume import v changed --skip 5000 --yes")
+	})
+}
+
 // changingWriter calls change before it accepts its first bytes.
 type changingWriter struct {
 	got    bytes.Buffer

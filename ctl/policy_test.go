@@ -55,6 +55,7 @@ func TestBackupsEndOnlyWithAConfirmation(t *testing.T) {
 		for _, name := range []string{"vision/train*", "vision/train-*", "vision/train-a"} {
 			c.refuses("policy set "+name+" --every 1h --keep 5", "it would end the archives of snapshots")
 		}
+		c.refuses("policy set vision/train* --every 1h --keep 2"+toStore+".mistyped", "its backups would fail")
 		c.do("volume rename train-a final --tenant vision")
 		if p := c.policyOf("vision/final"); p.URL == "" || !p.Tags || p.Every == 0 {
 			t.Errorf("after a rename, the policy is %+v", p)

@@ -55,7 +55,7 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("nothing was judged: %+v", kept)
 		}
-		if _, bad, code := run("volume", "import", "v", in, "--trace", trace, "--cell", cell); code != 0 {
+		if _, bad, code := run("volume", "import", "v", in, "--yes", "--trace", trace, "--cell", cell); code != 0 {
 			t.Fatalf("import: %s", bad)
 		}
 		asked(t, cell, &kept, "slo")

@@ -72,7 +72,7 @@ func TestARenameThatLeavesANameWithoutBackupsSaysSo(t *testing.T) {
 		for _, c := range [][3]string{
 			{"db", "db-old", "the name db has no backups"},
 			{"next", "db", "db now has no backups"},
-			{"gold-1", "plain", "plain now has no backups"},
+			{"gold-1", "plain", "keeps those settings as a policy of its own"},
 			{"unrelated", "other", ""},
 		} {
 			if got := w.rename(c[0], c[1]); !strings.Contains(got, c[2]) || (got == "") != (c[2] == "") {

@@ -128,7 +128,7 @@ func (j *restorer) prepareFileSystem(ctx context.Context, view *names.View, resu
 	head, m := headOf(j.to), j.manifest
 	fs, err := j.cell.FileSystem(ctx, head)
 	if errors.Is(err, errs.NotFound) {
-		err = j.createAsArchived(func(o client.VolumeOptions) (err error) {
+		err = j.createAsArchived(ctx, func(ctx context.Context, o client.VolumeOptions) (err error) {
 			fs, err = j.cell.CreateFileSystem(ctx, head, client.FileSystemOptions{Size: max(m.FileSystem.Size, int64(view.UsedBytes())),
 				K: o.K, M: o.M, Tier: o.Tier, Class: o.Class, Overcommit: true})
 			return err

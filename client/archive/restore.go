@@ -282,20 +282,20 @@ func (j *restorer) createScratch(ctx context.Context, size int64) (isNew bool, _
 	if j.shares {
 		return false, orRetry(transfer.Resize(ctx, j.cell, j.scratch(), size))
 	}
-	create := func(o client.VolumeOptions) error {
+	create := func(ctx context.Context, o client.VolumeOptions) error {
 		o.Size, o.Overcommit = size, true
 		_, err := j.cell.CreateVolume(ctx, j.scratch(), o)
 		return err
 	}
 	head, err := j.cell.Volume(ctx, headOf(j.to))
 	if err != nil {
-		return true, j.createAsArchived(create)
+		return true, j.createAsArchived(ctx, create)
 	}
 	o := client.VolumeOptions{K: j.o.K, M: j.o.M, Tier: head.Tier}
 	if o.K == 0 {
 		o.K, o.M, o.Class = head.K, head.M, head.Class
 	}
-	return false, create(o)
+	return false, create(ctx, o)
 }
 
 // fill creates or resumes the scratch volume, and returns the snapshot of the whole image.

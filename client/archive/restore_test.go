@@ -7,8 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"strake/client"
 	"strake/client/archive"
 	"strake/client/checkpoint"
+	"strake/e2e/inprocess"
 	"strake/internal/errs"
 )
 
@@ -105,6 +107,22 @@ func TestRestoreAllMarksTheVersionsThatTheSourceHasRemoved(t *testing.T) {
 		}))
 		if !slices.Equal(marked, []string{"d@v1", "run@step-1"}) {
 			w.Errorf("marked as removed: %v", marked)
+		}
+	})
+}
+
+func TestARestoreDropsAGeometryThatWouldNotSurviveAHost(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.must(second(w.cell.CreateVolume(w.Context(), "v", client.VolumeOptions{Size: mib, K: 2, M: 1})))
+		w.archived("v@s")
+		w.newCell(inprocess.Options{ServersPerHost: 2})
+		for name, k := range map[string]int{"default": 0, "chosen": 2} {
+			r, err := w.store.Restore(w.Context(), w.cell, "v@s", archive.RestoreOptions{As: name, K: k, M: k / 2})
+			w.must(err)
+			v, err := w.cell.Volume(w.Context(), name)
+			if err != nil || v.K != max(k, 1) || strings.Contains(r.Warning, "geometry 2+1") != (k == 0) {
+				w.Errorf("%s: got %d+%d, the warning %q, and %v", name, v.K, v.M, r.Warning, err)
+			}
 		}
 	})
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // createAsArchived calls create with the archived settings, unless the restore options override them.
-func (j *restorer) createAsArchived(create func(client.VolumeOptions) error) error {
-	dropped, err := settings.Decode(j.manifest.Settings).Volume.Create(client.VolumeOptions{K: j.o.K, M: j.o.M, Tier: j.o.Tier}, create)
+func (j *restorer) createAsArchived(ctx context.Context, create func(context.Context, client.VolumeOptions) error) error {
+	dropped, err := settings.Decode(j.manifest.Settings).Volume.Create(ctx, client.VolumeOptions{K: j.o.K, M: j.o.M, Tier: j.o.Tier}, create)
 	if err == nil {
 		j.dropped = dropped
 	}
@@ -56,7 +56,7 @@ func (j *restorer) droppedSettings() string {
 	if len(j.dropped) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("this cell does not allow %s its former %s; see `strake volume set`", headOf(j.to), strings.Join(j.dropped, ", "))
+	return fmt.Sprintf("this cell does not allow %s its former %s, so it has the default; see `strake volume show` and `strake volume set`", headOf(j.to), strings.Join(j.dropped, ", "))
 }
 
 // restoreClasses adds an archive's QoS classes that the cell lacks. It ignores errors, because restoring

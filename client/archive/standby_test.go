@@ -78,6 +78,7 @@ func TestUsersReadAndCloneAReplicaButCannotChangeIt(t *testing.T) {
 		s.archived("vision/d@later")
 		s.change("vision/own", mib, nil)
 		s.archived("vision/own@1")
+		s.must(second(there.cell.CreateTenant(ctx, "vision", client.TenantChange{})))
 		there.change("vision/own", mib, writes{0: random(3, block)})
 		own := there.content("vision/own")
 		s.follow()

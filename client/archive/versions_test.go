@@ -145,7 +145,8 @@ func TestATagWithAReusedNameIsEvictedAndItsArchiveProtected(t *testing.T) {
 		w.must(w.evict("d@v1"))
 		remove := func(name string) error { return second(w.store.Remove(w.Context(), name, archive.InCell(w.cell))) }
 		w.wantError(remove("d@v1.2"), errs.Busy, "only copy")
-		w.must(remove("d@v1"))
+		w.wantError(remove("d@v1"), errs.Conflict, "two versions")
+		w.must(remove("d@v1.1"))
 		w.wantError(remove("d@v1"), errs.NotFound, "no such archive")
 		w.must(w.store.Stage(w.Context(), w.cell, "d@v1", nil))
 		w.awaitTags("d", "v1:corrected")

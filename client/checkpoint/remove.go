@@ -104,7 +104,7 @@ func (r *remover) removeAll(ctx context.Context, saves []*storedSave) (removal R
 			keep = "for " + layout.DurationText(settings.KeepRemoved)
 		}
 		removal.Warnings = []string{fmt.Sprintf(
-			"removed or replaced steps %v of the run %s, which another job saved; %s they keep their space, and `strake checkpoint undelete %[2]s` restores them",
+			"removed or replaced steps %v of the run %s, which another job saved; %s they keep their space, and `strake checkpoint undelete %[2]s` restores them, with --replace if a step was saved again",
 			removal.Undeletable, r.run, keep)}
 	}
 	return removal, failures

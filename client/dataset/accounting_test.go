@@ -245,6 +245,19 @@ func TestOneImportReplacesADirectory(t *testing.T) {
 	check(t, cell, "ds@v3", tree{"keep": "2", "VERSION": "2"})
 }
 
+func TestASourceForADirectoryOfTheBaseNeedsItsPrefix(t *testing.T) {
+	cell, corrected := startCell(t), tree{"train/0": "new"}.dir(t)
+	importWith(t, cell, "ds@v1", ImportOptions{}, Path(tree{"train/0": "old"}.dir(t)))
+	for _, source := range []string{"/train/0", "/train", "/train/"} {
+		_, err := Import(t.Context(), cell, "ds@v2", ImportOptions{Base: "ds@v1"}, Path(corrected+source))
+		wantError(t, err, client.ErrInvalidArgument, `not into the base's directory "train"`)
+	}
+	importWith(t, cell, "ds@v2", ImportOptions{Base: "ds@v1", Prefix: "train"}, Path(corrected+"/train"))
+	importWith(t, cell, "ds@v3", ImportOptions{Base: "ds@v1"}, Path(corrected))
+	check(t, cell, "ds@v2", tree{"train/0": "new"})
+	check(t, cell, "ds@v3", tree{"train/0": "new"})
+}
+
 func TestAPatternForAPathOutsideTheDatasetIsRefused(t *testing.T) {
 	cell, dir := startCell(t), tree{"src/test/answers": "1", "src/train": "2"}.dir(t)+"/src"
 	for _, o := range []ImportOptions{{Exclude: []string{dir + "/test"}}, {Exclude: []string{"src/test/"}}, {Exclude: []string{"/test"}, Prefix: "p"}} {

@@ -94,7 +94,7 @@ func (x *exclusions) noteKept(name string, isDir bool) {
 
 // check fails if the version would have files that it should lack, or lack files that it should have.
 func (x *exclusions) check() error {
-	const pathsHint = "patterns apply to paths in the dataset, not on this machine; correct it, and the import resumes"
+	const pathsHint = "patterns have no braces, and apply to paths in the dataset, not on this machine; correct it, and the import resumes"
 	if unmatched := x.remove.Unmatched(); len(unmatched) > 0 {
 		return errs.New(errs.InvalidArgument, "", "--remove matched nothing in the base for %q", unmatched[0]).WithHint(pathsHint)
 	}

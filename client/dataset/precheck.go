@@ -90,21 +90,19 @@ func (in Input) localInfo() fs.FileInfo {
 	return info
 }
 
-// checkPlace refuses a single file that would go to the top of the dataset, although its path ends with
-// a directory of the base. The file that it was meant to replace, or to join, would be read without it.
+// checkPlace refuses a file, or a directory's content, that would go to the top of the dataset, although its path ends with
+// a directory of the base. The files that it was meant to replace, or to join, would be read without it.
 func (b *base) checkPlace(ctx context.Context, o *ImportOptions, in Input) error {
-	isArchive := tarzip.Match(in.label) && !o.storesWhole(in.label)
-	if info := in.localInfo(); info == nil || !info.Mode().IsRegular() || isArchive || in.under != "" {
-		return nil
+	from, names := in.topEntries(o)
+	for _, name := range names {
+		if o.Decompress {
+			name, _ = packed.PlainName(name)
+		}
+		if _, err := b.Lookup(ctx, name); !errors.Is(err, ErrNoEntry) {
+			return err
+		}
 	}
-	name := filepath.Base(in.label)
-	if o.Decompress {
-		name, _ = packed.PlainName(name)
-	}
-	if _, err := b.Lookup(ctx, name); !errors.Is(err, ErrNoEntry) {
-		return err
-	}
-	for dir := cleanName(path.Dir(in.label)); dir != ""; _, dir, _ = strings.Cut(dir, "/") {
+	for dir := cleanName(from); dir != ""; _, dir, _ = strings.Cut(dir, "/") {
 		e, err := b.Lookup(ctx, dir)
 		if err != nil && !errors.Is(err, ErrNoEntry) {
 			return err
@@ -115,4 +113,24 @@ func (b *base) checkPlace(ctx context.Context, o *ImportOptions, in Input) error
 		}
 	}
 	return nil
+}
+
+// topEntries returns the names that a local input puts at the top of the dataset, and the directory that has them.
+// It returns nothing for any other input.
+func (in Input) topEntries(o *ImportOptions) (dir string, names []string) {
+	isArchive := tarzip.Match(in.label) && !o.storesWhole(in.label)
+	switch info := in.localInfo(); {
+	case info == nil || in.under != "":
+	case info.IsDir():
+		entries, _ := os.ReadDir(in.label) // The import proper reports an error.
+		for _, e := range entries {
+			if !scan.IsHidden(e.Name()) && !scan.IsMetadata(e.Name()) {
+				names = append(names, e.Name())
+			}
+		}
+		return path.Clean(in.label), names
+	case info.Mode().IsRegular() && !isArchive:
+		return path.Dir(in.label), []string{filepath.Base(in.label)}
+	}
+	return "", nil
 }

@@ -20,7 +20,7 @@ import (
 
 const (
 	indexedKinds = "the index covers WebDataset shards (.tar), JSON Lines (.jsonl, .ndjson, .json), .txt files, and the files that --lines names, " +
-		"but not metadata such as README.txt"
+		"but metadata such as README.txt only if --lines has its exact name"
 	// selectBatch is how many files are looked up in the index of samples at once.
 	selectBatch = 4096
 	// maxNamedProblems is how many files with problems a selection's error names.

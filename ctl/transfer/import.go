@@ -17,7 +17,9 @@ type Import struct {
 	Volume     *client.Volume
 	Source     *hostio.Source
 	Offset     int64 // where in the volume the source begins
-	Skip       int64 // bytes of the source that the volume has already
+	Skip       int64 // bytes of the source that the volume has already; Run compares them
+	Unread     int64 // the first of the skipped bytes, for which the source has only a hole
+	Preserve   bool  // fail instead of changing a byte of the volume that is not zero
 	FlushEvery int64 // bytes read between two flushes
 	SHA256     bool
 
@@ -55,6 +57,7 @@ type importer struct {
 	Import
 	sum       digest
 	out       writer
+	held      []byte     // receives the volume's bytes for a comparison
 	at        int64      // bytes of the source that were processed
 	unflushed int64      // bytes read since the last flush began
 	flushing  chan error // the result of the flush in flight; nil if there is none
@@ -107,6 +110,14 @@ func (c *importer) next(ctx, work context.Context, buf []byte) (end, err error) 
 		if full := c.Grow(work, off+n); full != nil {
 			return full, nil
 		}
+	}
+	if skipping && c.at >= c.Unread {
+		err = c.checkSkipped(work, data, off, n)
+	} else if !skipping && c.Preserve {
+		err = c.checkUnused(work, data, off, n)
+	}
+	if err != nil {
+		return err, nil
 	}
 	switch {
 	case skipping:

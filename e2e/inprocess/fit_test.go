@@ -211,10 +211,7 @@ func TestACloneShowsTheToleranceOfWhatItInherits(t *testing.T) {
 		if v := described(t, cell, "payroll"); v.Tolerance != 2 || v.Weakest != "" {
 			t.Errorf("a new clone of 1+2 has tolerance %d by %q", v.Tolerance, v.Weakest)
 		}
-		gold, err := cell.SetGeometry(t.Context(), "gold", client.GeometryOptions{K: 2, M: 1})
-		if err != nil || !anyContains(gold.Warnings, "payroll") {
-			t.Errorf("the change warns %q, %v; want it to name the clone", gold.Warnings, err)
-		}
+		succeeds(t, errOf(cell.SetGeometry(t.Context(), "gold", client.GeometryOptions{K: 2, M: 1, WeakenClones: true})))
 		awaitRewrite(t, c, cell, "gold")
 		if v := described(t, cell, "payroll"); v.M != 2 || v.Tolerance != 1 || v.Weakest != "2+1" || !v.WeakestInherited {
 			t.Errorf("the clone is described as %+v, want tolerance 1 by inherited 2+1", v)

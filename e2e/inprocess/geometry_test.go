@@ -30,13 +30,13 @@ func TestAGeometryChangeThatDoesNotFitIsRefused(t *testing.T) {
 }
 
 func TestTheDefaultGeometrySurvivesAHost(t *testing.T) {
-	for _, want := range []struct{ servers, perHost, k, m int }{{3, 2, 1, 1}, {6, 3, 2, 2}, {6, 2, 4, 2}, {6, 6, 4, 2}} {
-		bubble(t, func(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		for _, want := range []struct{ servers, perHost, k, m int }{{3, 2, 1, 1}, {6, 3, 2, 2}, {6, 2, 4, 2}, {6, 6, 4, 2}} {
 			cell := start(t, Options{Chunkds: want.servers, ServersPerHost: want.perHost}).Dial()
 			v := got[client.VolumeInfo](t)(cell.CreateVolume(t.Context(), "v", client.VolumeOptions{Size: mib}))
 			if v.K != want.k || v.M != want.m {
 				t.Errorf("%d servers, %d on a host: got %d+%d, want %d+%d", want.servers, want.perHost, v.K, v.M, want.k, want.m)
 			}
-		})
-	}
+		}
+	})
 }

@@ -189,6 +189,7 @@ func TestTwoJobsOfOneTenantGetTheirReservationsBesideAGreedyThird(t *testing.T) 
 func TestATenantCannotUseAnotherTenantsJob(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, _ := startEmulated(t, true)
+		withTenants(t, c, "acme", "rival")
 		acme := c.DialAs(c.PolicyOf(identity.Client, "trainer", "acme"))
 		rival := c.DialAs(c.PolicyOf(identity.Client, "rival", "rival"))
 		createTagged(t, acme, "v", "t", pattern(1, jobPiece))

@@ -313,9 +313,9 @@ func TestLoweringParityNamesARemovedClone(t *testing.T) {
 		freeze(t, cell, "gold@v1")
 		succeeds(t, errOf(cell.CloneVolume(t.Context(), "gold@v1", "payroll")))
 		succeeds(t, cell.RemoveVolume(t.Context(), "payroll", false))
-		gold, err := cell.SetGeometry(t.Context(), "gold", client.GeometryOptions{K: 2, M: 1})
-		if err != nil || !anyContains(gold.Warnings, "payroll (removed)") {
-			t.Errorf("the change warns %q, %v; want it to name the clone", gold.Warnings, err)
+		_, err := cell.SetGeometry(t.Context(), "gold", client.GeometryOptions{K: 2, M: 1})
+		if errs.KindOf(err) != errs.Conflict || !strings.Contains(err.Error(), "payroll (removed)") {
+			t.Errorf("got %v, want a conflict that names the clone", err)
 		}
 	})
 }

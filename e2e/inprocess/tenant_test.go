@@ -251,7 +251,7 @@ func TestACertificateDecidesTheTenantAndRefusalsAreAudited(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, ctx := start(t, Options{Chunkds: 3, TLS: true}), t.Context()
 		policy := c.PolicyOf(identity.Client, "bob", "acme")
-		admin, bob := c.Dial(), c.DialAs(policy)
+		admin, bob := withTenants(t, c, "acme"), c.DialAs(policy)
 		createTagged(t, admin, "v", "t", pattern(1, block))
 		createTagged(t, bob, "v", "t", pattern(2, block))
 		holds(t, open(t, admin, "acme/v@t", client.OpenOptions{}), pattern(2, block), 0)
@@ -266,7 +266,7 @@ func TestACertificateDecidesTheTenantAndRefusalsAreAudited(t *testing.T) {
 			for _, e := range got[[]client.AuditEntry](t)(bob.Audit(ctx, client.AuditQuery{})) {
 				seen = append(seen, e.Caller+" "+e.Call+" "+e.Result)
 			}
-			if !slices.Equal(seen, []string{"client/bob CreateVolume ok", "client/bob AcquireLease ok", "client/bob CreateSnapshots ok",
+			if !slices.Equal(seen, []string{"admin/admin CreateTenant ok", "client/bob CreateVolume ok", "client/bob AcquireLease ok", "client/bob CreateSnapshots ok",
 				"client/bob OpenVolume not-found", "client/bob OpenSession permission-denied", "client/bob RemoveTenant permission-denied"}) {
 				return fmt.Errorf("it has %q", seen)
 			}

@@ -82,7 +82,7 @@ var (
 		bytes ops ttl_ms left_ms stall_ns bound dry_run unshare failed revocations certificate secret public_keys public_key replaces user ca_key
 		reserve_space reserve space copies needed garbage reclaimable write_limit waiting shortage snapshots_stamp volume_stamp
 		unmeasured data_shards rebased hidden checkpoint_bytes limit_bytes limit_ops files cache file_system any_geometry since_unix_ms until_unix_ms
-		follows_compaction wide times_calls p99_ns timely late host`)
+		follows_compaction wide times_calls p99_ns timely late host flush partial weaken_clones`)
 )
 
 // fill sets the naming fields of a request, each from the objects that pick returns for it. It

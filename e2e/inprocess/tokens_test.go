@@ -19,11 +19,23 @@ import (
 // patient are the times of a cell whose tests let many minutes pass.
 var patient = server.Timing{SessionTTL: time.Minute, ServerSilence: time.Minute, Control: 5 * time.Second, RecoverAfter: time.Second}
 
+// withTenants creates the tenants that do not exist yet, and returns an administrator's connection.
+func withTenants(t *testing.T, c *Cell, names ...string) *client.Cell {
+	t.Helper()
+	admin := c.Dial()
+	for _, name := range names {
+		if _, err := admin.CreateTenant(t.Context(), name, client.TenantChange{}); errs.KindOf(err) != errs.AlreadyExists {
+			succeeds(t, err)
+		}
+	}
+	return admin
+}
+
 // tenantVolume creates the volume v of a new tenant, and opens it for writing as that tenant.
 func tenantVolume(t *testing.T, c *Cell, tenant string) (network.Policy, *client.Cell, *client.Volume) {
 	t.Helper()
 	policy := c.PolicyOf(identity.Client, "user-"+tenant, tenant)
-	create(t, c.Dial(), tenant+"/v", 64*mib, 2, 1)
+	create(t, withTenants(t, c, tenant), tenant+"/v", 64*mib, 2, 1)
 	cell := c.DialAs(policy)
 	return policy, cell, open(t, cell, tenant+"/v", writing)
 }

@@ -96,7 +96,7 @@ func classBytes(t *testing.T, admin *client.Cell, class layout.Class) (read, wri
 func TestOpenHandlesFollowTheVolumesClassUnlessTheyHaveTheirOwn(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, data := start(t, Options{Chunkds: 3, Direct: true, TLS: true}), pattern(1, mib)
-		admin, acme := c.Dial(), c.DialAs(c.PolicyOf(identity.Client, "trainer", "acme"))
+		admin, acme := withTenants(t, c, "acme"), c.DialAs(c.PolicyOf(identity.Client, "trainer", "acme"))
 		createTagged(t, acme, "v", "t", data)
 		follower, own := open(t, acme, "v@t", client.OpenOptions{}), open(t, acme, "v@t", client.OpenOptions{Class: "training"})
 		w := open(t, acme, "v", writing)

@@ -284,13 +284,13 @@ type reason struct {
 	addr       string
 	text       string
 	leaderless bool   // the server answered, but knows no leader
-	advice     string // the error's hint, if the server rejected the caller's certificate
+	advice     string // the error's hint, if the server has refused the caller
 }
 
 // note records an address's last error.
 func (r *reasons) note(addr string, err error) {
 	now := reason{addr: addr, text: err.Error(), leaderless: errs.KindOf(err) == errs.NotLeader && leaderOf(err) == ""}
-	if errs.KindOf(err) == errs.Unauthenticated {
+	if kind := errs.KindOf(err); kind == errs.Unauthenticated || kind == errs.Unavailable {
 		now.advice = errs.HintOf(err)
 	}
 	for i := range r.list {

@@ -16,6 +16,8 @@ from ._values import StrPath
 
 Names = StrPath | Iterable[StrPath]
 
+# The names of tar files that are unfinished, renamed by a second download, or compressed in another way.
+_OTHER_TAR = re.compile(r"\.(tar\.(\d+|part|crdownload|incomplete|lz4?|lzma|br|zstd)|tbz2?|txz|tzst)$", re.IGNORECASE)
 _MAX_EXPANSION = 10_000_000
 
 
@@ -74,9 +76,9 @@ def _find(files: Dataset, pattern: str, endings: tuple[str, ...] | None) -> list
             return []
         root, parts = pattern[:wildcard.start()].rpartition("/")[0], pattern.split("/")
         return _below(files, root, lambda path: _matches(path.split("/"), parts), lambda path: _leads_to(path, parts))
-    paths = _below(files, pattern, lambda path: path.lower().endswith(endings or ""), lambda path: True)
     if endings is not None:
-        return paths
+        return _archives(files, pattern, endings)
+    paths = _below(files, pattern, lambda path: True, lambda path: True)
     if len(kinds := sorted({os.path.splitext(basename(path))[1] for path in paths})) > 1:
         directory = join(files._handle.name, pattern).rstrip("/")
         examples = {os.path.splitext(basename(path))[1]: path for path in paths}
@@ -84,6 +86,19 @@ def _find(files: Dataset, pattern: str, endings: tuple[str, ...] | None) -> list
         raise errors.InvalidArgumentError(
             f"{directory} has files of several kinds: {', '.join(kind or 'no extension' for kind in kinds[:8])}",
             f"select some with a pattern, such as {directory}/*{largest}",
+        )
+    return paths
+
+
+def _archives(files: Dataset, directory: str, endings: tuple[str, ...]) -> list[str]:
+    """Return the tar files below a directory. Other files often describe them, and are passed over."""
+    paths = _below(
+        files, directory, lambda path: path.lower().endswith(endings) or bool(_OTHER_TAR.search(path)), lambda _: True,
+    )
+    if other := next((path for path in paths if not path.lower().endswith(endings)), None):
+        raise errors.InvalidArgumentError(
+            f"{join(files._handle.name, other)} seems to be a shard, but its name has none of the endings {endings}",
+            "select the shards with a pattern, or correct the file in a new version",
         )
     return paths
 

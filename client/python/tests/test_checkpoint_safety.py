@@ -71,9 +71,10 @@ def caching_planner():
     return FirstPlan()
 
 
-def on_two_ranks(directory, function):
+def on_two_ranks(directory, function, sends_tracebacks=True):
     def run(rank):
-        copyreg.pickle(types.CodeType, lambda _: (str, ()))  # PyTorch 2.6 cannot send an error on Python 3.13
+        if sends_tracebacks:
+            copyreg.pickle(types.CodeType, lambda _: (str, ()))  # PyTorch 2.6 cannot do that on Python 3.13
         dist.init_process_group("gloo", init_method=f"file://{directory}/store", rank=rank, world_size=2)
         function()
         dist.barrier()
@@ -171,7 +172,7 @@ def test_all_ranks_are_refused_and_any_of_them_may_have_loaded_or_coordinated(ce
             dcp.save(sharded(step), storage_writer=CheckpointWriter(name, step), planner=caching_planner())
 
     save(name, 50)
-    on_two_ranks(tmp_path, job)
+    on_two_ranks(tmp_path, job, sends_tracebacks=False)
     assert steps(cell, name) == [50, 80, 70, 11, 12]
 
 

@@ -87,3 +87,14 @@ def test_a_file_that_is_not_plain_records_is_refused(name):
 def test_bad_input_is_refused(corpus, path, options, message):
     with pytest.raises(strake.Error, match=message):
         RecordDataset(f"{corpus}/{path}", **{"length": 2, "dtype": "uint16", **options})
+
+
+def test_a_file_that_is_cut_extended_or_a_web_page_is_refused(cell):
+    damaged = import_files("damaged-records@v1", {
+        "cut.npy": npy(TOKENS)[:1128], "joined.npy": npy(TOKENS) * 2, "page.bin": b"<!DOCTYPE html>\n<p>Not found</p>",
+    })
+    for name in "cut.npy", "joined.npy":
+        with pytest.raises(strake.CorruptError, match="its header describes 2128"):
+            RecordDataset(f"{damaged}/{name}", 10, dtype="uint16")
+    with pytest.raises(strake.InvalidArgumentError, match="a web page"):
+        RecordDataset(f"{damaged}/page.bin", 2, dtype="uint16")

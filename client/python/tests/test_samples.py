@@ -117,6 +117,26 @@ def test_the_sampler_notices_other_samples(corpus):
         DistributedSampler(second + first).load_state_dict(sampler.state_dict())
 
 
+def test_the_sampler_notices_other_samples_without_the_class_for_pytorch(corpus):
+    first, second = (strake.Samples([f"{corpus}/train/{n}.jsonl" for n in files]) for files in ("01", "10"))
+    sampler = DistributedSampler(first)
+    next(iter(sampler))
+    DistributedSampler(first).load_state_dict(sampler.state_dict())
+    with pytest.raises(strake.InvalidArgumentError, match="another version"):
+        DistributedSampler(second).load_state_dict(sampler.state_dict())
+
+
+@pytest.mark.parametrize("one, other", [
+    ({}, {"shuffle": False}), ({"shuffle": False}, {}), ({}, {"order": "computed"}),
+])
+def test_the_sampler_refuses_a_position_in_another_order(corpus, one, other):
+    lines = Samples(f"{corpus}/train")
+    sampler = DistributedSampler(lines, **one)
+    next(iter(sampler))
+    with pytest.raises(strake.InvalidArgumentError, match="another order= or shuffle="):
+        DistributedSampler(lines, **other, check_data=False).load_state_dict(sampler.state_dict())
+
+
 def test_the_sampler_accepts_another_name_for_the_same_samples(corpus):
     saved, sampler = (DistributedSampler(Samples(f"{corpus}/{path}")) for path in ("train", "train/*.jsonl"))
     first = next(iter(saved))

@@ -119,6 +119,11 @@ def test_a_damaged_shard_is_not_taken_for_a_short_one(laion, path):
         list(ShardDataset(f"{laion}/damaged/{path}"))
 
 
+def test_a_directory_with_a_shard_under_another_name_is_refused(cell):
+    with pytest.raises(strake.InvalidArgumentError, match="b.tar.1 seems to be a shard"):
+        ShardDataset(import_files("renamed-shards@v1", {"a.tar": bytes(10240), "b.tar.1": bytes(10240)}))
+
+
 def test_mistakes_are_named(laion):
     with pytest.raises(strake.InvalidArgumentError, match="a.cls occurs twice, or apart"):
         list(ShardDataset(f"{laion}/apart.tar"))

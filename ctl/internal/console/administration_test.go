@@ -26,7 +26,7 @@ func TestAnAdministratorSeesTenantsBackupsCheckpointsAccessAndAudit(t *testing.T
 		must(t, err)
 		writeVolume(t, admin, "acme/own")
 		writeVolume(t, admin, "forgotten")
-		must(t, admin.SetPolicy(ctx, client.Policy{Volume: "acme/", Every: time.Hour, Keep: 1, URL: "s3://backup/", CredentialsFile: t.TempDir() + "/missing"}))
+		must(t, admin.SetPolicy(ctx, client.Policy{Volume: "acme/", Every: time.Hour, Keep: 1, Partial: true, URL: "s3://backup/", CredentialsFile: t.TempDir() + "/missing"}))
 		save, err := checkpoint.Begin(ctx, admin, "llama", 700)
 		must(t, err)
 		_, err = save.Commit(ctx, []int64{0}, []byte("metadata"))

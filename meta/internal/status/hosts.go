@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/internal/wire"
 	"strake/meta/placement"
@@ -133,6 +134,16 @@ func (rp *Reporter) DefaultGeometry(view *state.View, tier layout.Tier) layout.G
 		}
 	}
 	return layout.DefaultGeometry(t.servers)
+}
+
+// CheckSurvivesHost refuses a geometry that would not survive the loss of a host, if the default one would.
+func (rp *Reporter) CheckSurvivesHost(view *state.View, tier layout.Tier, g layout.Geometry) error {
+	hosts := rp.overview(view).tiers[tier].hosts
+	_, survives := hosts.Protect(g)
+	if _, defaultSurvives := hosts.Protect(rp.DefaultGeometry(view, tier)); survives || !defaultSurvives {
+		return nil
+	}
+	return errs.New(errs.InvalidArgument, "", "the geometry %v would not survive the loss of one of the %d hosts", g, len(hosts.Names))
 }
 
 // checkHostsOf is checkHosts for one volume.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"strake/internal/pb/opspb"
 	"strake/internal/rpcnotice"
 	"strake/meta/state"
 	"strake/meta/state/tenant"
@@ -18,7 +19,7 @@ func AnnounceImplicit(ctx context.Context, before, after *state.View, request an
 	case interface{ GetTenant() string }:
 		name = r.GetTenant()
 	}
-	if name == "" || exists(before, name) || !exists(after, name) {
+	if name == "" || opspb.AddsTenant(ctx) || exists(before, name) || !exists(after, name) {
 		return
 	}
 	if _, explicit := tenant.Records.Get(after, name); !explicit {

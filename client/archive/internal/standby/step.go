@@ -66,7 +66,7 @@ func (j *job) createReplica(ctx context.Context, a archived) error {
 	if !errors.Is(err, errs.NotFound) {
 		return err
 	}
-	_, err = settings.Decode(a.Settings).Volume.Create(client.VolumeOptions{}, func(o client.VolumeOptions) (err error) {
+	_, err = settings.Decode(a.Settings).Volume.Create(ctx, client.VolumeOptions{}, func(ctx context.Context, o client.VolumeOptions) (err error) {
 		if a.FileSystem != nil {
 			_, err = j.cell.CreateFileSystem(ctx, name, client.FileSystemOptions{Size: a.FileSystem.Size, K: o.K, M: o.M, Tier: o.Tier, Class: o.Class, Overcommit: true})
 			return err

@@ -27,7 +27,7 @@ func scanLines(in *input, kind Kind, found func(Sample)) error {
 			if count == 0 {
 				return ErrDocument
 			}
-			return broken("it starts as JSON Lines, but line %d, at byte %d, is not an object; get an intact copy, or name it *.jsonl", number, l.start)
+			return broken("it starts as JSON Lines, but line %d, at byte %d, is not an object; get an intact copy, or name it *.jsonl if its lines are other JSON values", number, l.start)
 		case kind == JSONLines && !l.looksLikeJSON():
 			if count == 0 && l.leavesValueOpen() && !in.ended {
 				return errors.New("its first JSON value spans several lines; put each on one line with `jq -c .`, or `jq -c '.[]'` for an array")
@@ -43,6 +43,8 @@ func scanLines(in *input, kind Kind, found func(Sample)) error {
 		found(Sample{Extent: Extent{l.start, l.end - l.start}})
 	}
 	switch {
+	case in.zeros.hole > 0:
+		return broken("it has a run of zeros at byte %d, as an unfinished download does; get a complete copy", in.zeros.hole)
 	case count == 1 && first.hasReturn():
 		return errReturns
 	case count == 1 && kind == JSONLines && first.first == '[':

@@ -63,6 +63,7 @@ var errTooLarge = errors.New("it has a sample of more than 4 GiB")
 // archive/tar pulls its input, whereas an import pushes it, so the scan runs as a coroutine.
 type Scanner struct {
 	input
+	kind   Kind
 	head   []byte
 	resume func() (struct{}, bool)
 	stop   func()
@@ -71,7 +72,7 @@ type Scanner struct {
 
 // New returns a scanner that calls found for each sample, in order, during Feed and Close.
 func New(kind Kind, found func(Sample)) *Scanner {
-	s := &Scanner{}
+	s := &Scanner{kind: kind}
 	s.resume, s.stop = iter.Pull(func(yield func(struct{}) bool) {
 		s.wait = yield
 		if kind == Tar {
@@ -90,6 +91,11 @@ func New(kind Kind, found func(Sample)) *Scanner {
 // Feed scans the next bytes of the file. It does not keep p.
 func (s *Scanner) Feed(p []byte) {
 	s.head = append(s.head, p[:min(len(p), headBytes-len(s.head))]...)
+	if s.kind == Tar {
+		s.zeros.add(p)
+	} else {
+		s.zeros.addText(p)
+	}
 	s.unread = p
 	s.resume()
 }
@@ -128,6 +134,7 @@ type input struct {
 	offset int64               // the file offset at which unread starts
 	wait   func(struct{}) bool // waits for the next Feed, and returns false after Close
 	ended  bool
+	zeros  zeros
 }
 
 // fill waits until there are unread bytes, and returns false at the end of the file.

@@ -127,7 +127,17 @@ var cases = []struct {
 	{Tar, shard("a.x=12")[:513], "error: broken: it is truncated"},
 	{Tar, shard("a.x=1") + strings.Repeat("x", 512), "error: broken: it has no valid tar header at byte 2048"},
 	{Tar, "", "error: broken: it is empty"},
+	{JSONLines, padded(strings.Repeat("{}\n", 200)+"{", 2000) + "}\n", "error: broken: it has a run of zeros at byte 601"},
+	{Text, padded(strings.Repeat("a", 600), 2000) + "\nb", "error: broken: it has a run of zeros at byte 600"},
+	{Text, strings.Repeat("\n", 600) + "a\x00\x00b", "a\x00\x00b"},
+	{Tar, padded(shard("a.x=12")[:513], 15360), "error: broken: it has only zeros from byte 513 on"},
+	{Tar, padded(shard("a.x=1"), 3*EmptyTarBytes), "error: broken: it has only zeros from byte 513 on"},
+	{Tar, padded(shard("a.x=1\x00"), 1<<16), "a x=1\x00"},
+	{Tar, padded(shard("a.x=1", "a.y="), 15360), "a x=1 y="},
 }
+
+// padded fills data to a size with zeros.
+func padded(data string, size int) string { return data + strings.Repeat("\x00", size-len(data)) }
 
 func TestFilesAsPeopleSaveThem(t *testing.T) {
 	for _, c := range cases {

@@ -31,6 +31,7 @@ type tarScan struct {
 	found func(Sample)
 
 	hasFiles, hasSamples bool
+	lastMemberEnd        int64 // without its padding
 
 	// These describe the current sample, which exists if it has fields.
 	sample   Sample
@@ -64,6 +65,8 @@ func scanTar(in *input, found func(Sample)) error {
 		}
 	}
 	switch {
+	case t.hasSamples && in.zeros.cutTar(t.lastMemberEnd):
+		return broken("it has only zeros from byte %d on, as an unfinished download does; get a complete copy, or pack it again", in.zeros.dataEnd)
 	case t.hasSamples:
 		return nil
 	case t.hasFiles:
@@ -102,7 +105,8 @@ func (t *tarScan) archive() error {
 		if data.Length > MaxSampleBytes {
 			return errTooLarge
 		}
-		end := tarfmt.Round(data.Offset + data.Length)
+		t.lastMemberEnd = data.Offset + data.Length
+		end := tarfmt.Round(t.lastMemberEnd)
 		if err := t.member(h, Extent{start, end - start}, data); err != nil {
 			return err
 		}

@@ -10,8 +10,9 @@ from typing import Any
 
 import torch.utils.data
 
-from .. import errors
+from .. import _dataset, _samples, errors
 
+PLAIN_DATASETS = _dataset.Dataset, _samples.Samples  # strake's own classes that need no PyTorch
 _LISTED_DATASETS = 64  # a list with no dataset among this many items holds something else, such as samples
 
 
@@ -81,12 +82,11 @@ def wrapped_by(dataset: object) -> Iterator[object]:
 
 
 def _datasets_among(values: Iterable[object]) -> Iterator[object]:
+    kinds = torch.utils.data.Dataset, *PLAIN_DATASETS
     for value in values:
-        if isinstance(value, torch.utils.data.Dataset):
+        if isinstance(value, kinds):
             yield value
-        elif isinstance(value, (list, tuple)) and any(
-            isinstance(item, torch.utils.data.Dataset) for item in value[:_LISTED_DATASETS]
-        ):
+        elif isinstance(value, (list, tuple)) and any(isinstance(item, kinds) for item in value[:_LISTED_DATASETS]):
             yield from _datasets_among(value)
 
 

@@ -15,11 +15,13 @@ import threading
 import time
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from traceback import StackSummary
 from typing import IO, Any
 
 import torch
 from torch.distributed.checkpoint import (
-    LoadPlan, LoadPlanner, Metadata, ReadItem, SavePlan, SavePlanner, StorageReader, StorageWriter, WriteItem,
+    CheckpointException, LoadPlan, LoadPlanner, Metadata, ReadItem, SavePlan, SavePlanner, StorageReader,
+    StorageWriter, WriteItem,
 )
 from torch.distributed.checkpoint.metadata import MetadataIndex
 from torch.distributed.checkpoint.planner import LoadItemType, WriteItemType
@@ -171,6 +173,17 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
         return dataclasses.replace(plan, storage_data=self._history)
 
     def prepare_global_plan(self, plans: list[SavePlan]) -> list[SavePlan]:
+        try:
+            return self._begin(plans)
+        except errors.Error as error:
+            if len(plans) == 1:
+                raise
+            # Each rank raises an exception that it gets in place of its plan. PyTorch would add a traceback, which
+            # some of its releases cannot pickle on Python 3.13, and the other ranks would then wait for ever.
+            failure: Any = CheckpointException("plan", {torch.distributed.get_rank(): (error, StackSummary())})
+            return [failure] * len(plans)
+
+    def _begin(self, plans: list[SavePlan]) -> list[SavePlan]:
         if self._claim is not None:
             self.step = self._claim.step(self._next_step)
         # A planner that caches plans passes on the other ranks' histories only the first time, so they are kept.

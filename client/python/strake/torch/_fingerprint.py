@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from ._batched import BatchedDataset, datasets_in
 from ._identity import digest, identity_of
+from ._order import ORDERS
 
 _KEY = "fingerprint"
 _SHORT = 1 << 16  # the number of fingerprints that fit into a seed
@@ -47,13 +48,22 @@ class Fingerprint(NamedTuple):
         return whole in (None, *known) and short in (None, *(value % _SHORT for value in known))
 
 
-def of(dataset: object, order: str) -> Fingerprint:
+def of(dataset: object, order: str, shuffle: bool) -> Fingerprint:
     versions = [layer._data_version() for layer in datasets_in(dataset) if isinstance(layer, BatchedDataset)]
-    if not versions and order == "torch":
+    identity = identity_of(dataset)
+    if not versions and identity is None and order == "torch":
         return Fingerprint(None, None, True)
-    of_snapshots, identity = zlib.crc32(repr((order, versions)).encode()) % _SHORT, identity_of(dataset)
-    value = of_snapshots if identity is None else int(digest(order, identity), 16) >> 65
+    of_snapshots = zlib.crc32(repr((order, versions)).encode()) % _SHORT
+    value = of_snapshots if identity is None else int(digest(order if shuffle else None, identity), 16) >> 65
     return Fingerprint(value, of_snapshots, order == "torch")
+
+
+def has_other_order(state: Mapping[str, Any], dataset: object) -> bool:
+    """Return whether a state that does not fit a sampler is marked with its data, and so with another order."""
+    _, short = split_seed(state["seed"])
+    choices = [*((order, True) for order in ORDERS), ("torch", False)]
+    marks = (of(dataset, order, shuffle) for order, shuffle in choices)
+    return short is not None and any(mark.value is not None and mark.value % _SHORT == short for mark in marks)
 
 
 def split_seed(stored: int) -> tuple[int, int | None]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import contextlib
+import math
 import re
 
 import torch
@@ -39,6 +40,7 @@ _FORMATS = {
     rb"\xfd7zXZ\0": ("compressed with xz", _DECOMPRESS),
     rb"\x28\xb5\x2f\xfd": ("compressed with zstd", _DECOMPRESS),
     rb"\x04\x22\x4d\x18": ("compressed with LZ4", "decompress it before the import"),
+    rb"(?i:\s*<(!doctype html|html[ >]))": ("a web page", "download it again"),
     rb"version https://git-lfs": ("a Git LFS pointer", "run `git lfs pull` before the import"),
 }
 
@@ -66,13 +68,22 @@ def _npy_header_length(file: File, start: bytes, dtype: torch.dtype | None) -> i
     length = int.from_bytes(start[8:at], "little")
     try:
         fields = ast.literal_eval(file.pread(at, min(length, _MAX_NPY_HEADER)).decode())
-        stored, by_column = fields["descr"], fields["fortran_order"]
+        stored, by_column, elements = fields["descr"], fields["fortran_order"], math.prod(fields["shape"])
     except (ValueError, SyntaxError, KeyError, TypeError, RecursionError):
         raise errors.CorruptError(f"{file.name} has a malformed header", "import an intact copy") from None
     if by_column:
         raise errors.InvalidArgumentError(f"{file.name} is in Fortran order", "save it in C order")
-    if dtype is not None and npy_dtype(stored) != dtype:
-        raise errors.InvalidArgumentError(f"{file.name} holds elements of type {stored}, not {dtype}")
+    element = npy_dtype(stored)
+    if dtype is not None and element != dtype:
+        raise errors.InvalidArgumentError(
+            f"{file.name} holds elements of type {stored}, not {dtype}",
+            f"pass dtype={element}" if element else "save it with a little-endian type of torch",
+        )
+    if element is not None and file.size != (size := at + length + elements * element.itemsize):
+        raise errors.CorruptError(
+            f"{file.name} has {file.size} bytes, and its header describes {size}",
+            "import an intact copy, with one array in each file",
+        )
     return at + length
 
 

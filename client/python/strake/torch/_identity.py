@@ -9,7 +9,7 @@ from typing import Any
 
 import torch.utils.data
 
-from ._batched import BatchedDataset, datasets_in, wrapped_by
+from ._batched import PLAIN_DATASETS, BatchedDataset, datasets_in, wrapped_by
 
 
 def digest(*values: object) -> str:
@@ -32,7 +32,10 @@ def identity_of(dataset: object) -> str | None:
 
     Return None if no part is in strake, or if the agent is too old to identify one.
     """
-    own = {id(layer): layer._identity() for layer in datasets_in(dataset) if isinstance(layer, BatchedDataset)}
+    own = {
+        id(layer): layer._identity() if isinstance(layer, BatchedDataset) else layer._handle.data_id()
+        for layer in datasets_in(dataset) if isinstance(layer, (BatchedDataset, *PLAIN_DATASETS))
+    }
     return _describe(dataset, own) if own and all(own.values()) else None
 
 

@@ -40,7 +40,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     order="computed" gives another shuffle, which takes no memory for each sample and begins at once
     at any position.
 
-    check_data=False loads a position even if the state names other data or another order.
+    check_data=False loads a position even if the state names other data.
     """
 
     _order_kind = "torch"
@@ -77,7 +77,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
             raise errors.InvalidArgumentError(f"rank {rank} is not one of {num_replicas} ranks")
         super().__init__(cast(Any, dataset), num_replicas, rank, shuffle, seed, drop_last)
         self._size = len(dataset)
-        self._marks = _fingerprint.of(dataset, order)  # now, so that state_dict needs no request
+        self._marks = _fingerprint.of(dataset, order, shuffle)  # now, so that state_dict needs no request
         self._unseen = UnseenPass()
         self._start = 0  # the position at which the current pass began
         self._yielded = 0  # what the pass had delivered when the sampler was pickled
@@ -266,7 +266,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         return self._fingerprint_of_pass().mark(state, _is_within_epoch(state))
 
     def _fingerprint_of_pass(self) -> _fingerprint.Fingerprint:
-        self._marks = self._marks or _fingerprint.of(self.dataset, self._order_kind)
+        self._marks = self._marks or _fingerprint.of(self.dataset, self._order_kind, self.shuffle)
         return self._marks
 
     def _delivered_state(self, consumed: int | None) -> dict[str, int]:
@@ -370,12 +370,19 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
                 f"the state is from within an epoch of {state['size']} samples, and the dataset has {self._size}",
                 "resume with the same version of the dataset, or call set_epoch instead of loading this state",
             )
-        if self._check_data and not _fingerprint.of(self.dataset, self._order_kind).matches(state):
+        if _fingerprint.of(self.dataset, self._order_kind, self.shuffle).matches(state):
+            return
+        if _fingerprint.has_other_order(state, self.dataset):
+            raise errors.InvalidArgumentError(
+                "the sampler's state is from within an epoch of another order= or shuffle=",
+                "resume with the same ones, or call set_epoch instead of loading this state",
+            )
+        if self._check_data:
             raise errors.InvalidArgumentError(
                 "the sampler's state is from within an epoch of another version, selection or subset of the "
                 "dataset, or of another order=",
-                "resume with the same ones, or call set_epoch instead of loading this state; if the samples are "
-                "the same, as in a copy of the data that release 0.6.0 trained on, pass check_data=False",
+                "resume with the same ones, or call set_epoch instead of loading this state; if the samples and the "
+                "order are the same, as in a copy of the data that release 0.6.0 trained on, pass check_data=False",
             )
 
 

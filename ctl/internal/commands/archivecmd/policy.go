@@ -147,6 +147,10 @@ func (a *app) setPolicy(ctx context.Context, cell *client.Cell, p client.Policy,
 			return errs.Wrap(a.adminHint(err), "set the policy of %s", qualified(p.Volume))
 		}
 	}
+	if effect.StoreError != nil && old.URL != "" && !reachesStoreAs(p, old) && !yes {
+		return errs.New(errs.InvalidArgument, "set the policy of "+qualified(p.Volume), "its backups would fail, because the cell cannot use the store: %v", effect.StoreError).
+			WithHint("check --to, --endpoint and the credentials, or add --yes")
+	}
 	loss := lossText(effect)
 	if loss != "" && !yes {
 		keep := "raise --keep and --keep-archives"
@@ -180,6 +184,14 @@ func (a *app) setPolicy(ctx context.Context, cell *client.Cell, p client.Policy,
 		notes.Add("the policy is set, but the cell could not check its store: " + effect.StoreError.Error())
 	}
 	return a.Print(p, func(w io.Writer) { printPolicies(w, []client.Policy{p}) })
+}
+
+// reachesStoreAs reports whether two policies use the same store in the same way.
+func reachesStoreAs(p, other client.Policy) bool {
+	access := func(p client.Policy) [6]string {
+		return [...]string{p.URL, p.Endpoint, p.Region, p.CredentialsFile, p.Profile, p.KeyFile}
+	}
+	return access(p) == access(other)
 }
 
 // historySpan returns the time that a policy's history covers without its calendar settings.
@@ -240,6 +252,12 @@ func settingsOf(p, except client.Policy) (flags []string) {
 	add(p.Every > 0 && except.Every == 0, "every", p.Every)
 	add(p.Keep > 0 && except.Keep == 0, "keep", p.Keep)
 	add(p.URL != "" && except.URL == "", "to", p.URL)
+	if p.URL != "" && except.URL == "" {
+		add(p.CredentialsFile != "", "s3-credentials", p.CredentialsFile)
+		add(p.Profile != "", "profile", p.Profile)
+		add(p.Endpoint != "", "endpoint", p.Endpoint)
+		add(p.Region != "", "region", p.Region)
+	}
 	add(p.KeepArchives > 0 && except.KeepArchives == 0, "keep-archives", p.KeepArchives)
 	add(p.EvictAfter > 0 && except.EvictAfter == 0, "evict-after", p.EvictAfter)
 	add(p.KeepHourly > 0 && except.KeepHourly == 0, "keep-hourly", p.KeepHourly)

@@ -32,7 +32,8 @@ const importHelp = `Store the union of the sources as one version of a dataset. 
 contents are imported; a zip file or a tar file, plain or compressed with gzip, zstd, bzip2 or xz,
 whose members are imported; any other file, which is stored under its name; or - for an archive on
 standard input. s3://BUCKET/KEY is a file if an object has that key, and otherwise the objects below
-it. strakefs://NAME[@SNAPSHOT]/PATH is a file or a directory in a file system of the cell.
+it. strakefs://NAME[@SNAPSHOT]/PATH is a file or a directory in a file system of the cell; --tenant
+names its tenant.
 A range in braces, such as train-{000..127}.tar, names several files.
 
 The volume is created and grown as needed; one that holds other data is refused. If it holds an

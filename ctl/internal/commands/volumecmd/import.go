@@ -44,7 +44,8 @@ keeps its content. Holes and zero blocks take no space, and still replace the ol
 
 SIGTERM and Ctrl-C stop the import within a second: it flushes what it has read if the cell
 responds in time, releases the volume, and prints the command that resumes (--skip). The exit code
-is then 1, and the JSON result has "complete": false.`
+is then 1, and the JSON result has "complete": false. A resumed import fails unless the volume holds the
+skipped bytes. Of an object, it compares the ETag and the last 64 KiB of those bytes.`
 
 func (a *app) volumeImport() *cobra.Command {
 	o := importOptions{flushEvery: 64 << 20}
@@ -89,6 +90,7 @@ type importJob struct {
 	notes      *cli.Notes
 
 	source    *hostio.Source
+	unread    int64 // the skipped bytes of an object that are not downloaded
 	cell      *client.Cell
 	created   *client.VolumeInfo // set if this run created the volume
 	firstSize int64              // the volume's size before this import grew it
@@ -152,6 +154,8 @@ func (j *importJob) prepareVolume(ctx context.Context) error {
 		return nil
 	case errors.Is(err, errs.NotFound) && j.skip == 0:
 		return errs.As(err, errs.NotFound, "").(*errs.Error).WithHint("add --create to create it, or list the volumes: strake volume ls")
+	case errors.Is(err, errs.NotFound):
+		return errs.As(err, errs.NotFound, "").(*errs.Error).WithHint("--skip resumes an import into a volume that exists; to begin one, leave it out")
 	case err == nil && v.Size < j.needed() && !j.grows():
 		return errs.Wrap(doesNotFit(j.name, v.Size, j.needed()), "import into %s", j.name)
 	case err == nil && !j.yes && j.skip == 0:
@@ -221,6 +225,9 @@ func (j *importJob) importInto(ctx context.Context, vol *client.Volume) error {
 	case errors.Is(err, hostio.ErrChanged): // What the volume has so far may be out of date.
 		j.skip, r.Flushed = 0, 0
 		return j.failed(err, r, "or add --allow-changes; then start again: ")
+	case errors.Is(err, transfer.ErrOtherData):
+		j.skip, r.Flushed = 0, 0
+		return j.failed(err, r, "to replace the volume's data: ")
 	case !cli.Interrupted(ctx, err) && r.Flushed == 0 && j.creates():
 		return j.failed(err, r, "then start again: ")
 	case !cli.Interrupted(ctx, err):
@@ -241,6 +248,7 @@ func (j *importJob) copy(ctx, work context.Context, vol *client.Volume) (CopyRes
 	hashed, unhashed := j.app.wantsSHA256(j.noSHA256, j.source.Holes)
 	durable, err := transfer.Import{
 		Volume: vol, Source: j.source, Offset: int64(j.offset), Skip: int64(j.skip), FlushEvery: int64(j.flushEvery), SHA256: hashed,
+		Unread: j.unread, Preserve: j.skip > 0 && !j.yes, // without --skip, prepareVolume has checked the volume
 		Grow:     func(ctx context.Context, end int64) error { return j.grow(ctx, vol, end) },
 		Progress: bar.Add, Flushed: j.app.flushed,
 		Head: func(p []byte) {
@@ -284,10 +292,15 @@ func (j *importJob) resumeCommand(r CopyResult) string {
 	if j.creates() && j.created == nil || j.grows() && j.source.Size == hostio.UnknownSize && skip > 0 {
 		command += j.creation.flags()
 	}
-	if skip > 0 && !j.source.Archive {
+	resumes := skip > 0 && !j.source.Archive
+	if resumes {
 		command += fmt.Sprintf(" --skip %d", skip)
-	} else if !j.creates() || j.created != nil { // it starts over, on top of what this run has written
+	}
+	if j.yes || !resumes && (!j.creates() || j.created != nil) { // A new start writes on top of what this run has written.
 		command += " --yes"
+	}
+	if j.allowChanges {
+		command += " --allow-changes"
 	}
 	return command + j.object.resumeFlags(skip > 0)
 }

@@ -40,7 +40,10 @@ func (o *objectOptions) resumeFlags(skips bool) (text string) {
 	return text
 }
 
-// openObject opens the source if it is an S3 object. It does not download the skipped bytes.
+// comparedBytes is how many of an object's skipped bytes are downloaded, to see that this is the right volume.
+const comparedBytes = 64 << 10
+
+// openObject opens the source if it is an S3 object.
 func (j *importJob) openObject(ctx context.Context) (*hostio.Source, error) {
 	u, err := s3.ParseURL(j.path)
 	if err != nil {
@@ -59,7 +62,7 @@ func (j *importJob) openObject(ctx context.Context) (*hostio.Source, error) {
 	case want != "" && want != o.ETag:
 		return nil, errs.New(errs.Conflict, "", "%s has changed: its ETag is %s", u, o.ETag).WithHint("import it from the start, without --skip and --if-match")
 	}
-	skip := min(int64(j.skip), o.Size)
-	j.object.etag, j.noSHA256 = o.ETag, j.noSHA256 || skip > 0
-	return hostio.NewStream(u.String(), o.Size, skip, bucket.Stream(ctx, o, skip)), nil
+	j.unread = max(0, min(int64(j.skip), o.Size)-comparedBytes)
+	j.object.etag, j.noSHA256 = o.ETag, j.noSHA256 || j.skip > 0
+	return hostio.NewStream(u.String(), o.Size, j.unread, bucket.Stream(ctx, o, j.unread)), nil
 }

@@ -90,7 +90,7 @@ func overcommitHint(err error, overcommit bool) error {
 func created(w io.Writer, v client.VolumeInfo, geometryGiven bool) {
 	fmt.Fprintf(w, "created %s: %s, %d+%d, class %s\n\n", v.Name, layout.SizeText(uint64(v.Size)), v.K, v.M, v.Class)
 	if !geometryGiven && v.K+v.M < 4+2 {
-		fmt.Fprintf(w, "! using %d+%d: the default 4+2 needs 6 chunk servers and the cell has fewer (dead ones do not count): strake server ls\n"+
+		fmt.Fprintf(w, "! using %d+%d: the default 4+2 needs 6 chunk servers that are not dead, and 3 hosts to survive the loss of one: strake server ls\n"+
 			"  once you have added servers: strake volume set %s --k 4 --m 2\n\n", v.K, v.M, v.Name)
 	}
 	cli.Pairs(w, [][2]string{
