@@ -40,8 +40,11 @@ func issue(t *testing.T, authority *ca.Authority, role identity.Role, tenants ..
 // serveNBDOverTLS exports the volumes a/v and b/v of a new cell, and returns the URI of the first.
 func serveNBDOverTLS(t *testing.T) (*inprocess.Cell, string) {
 	program, c := binary(t), inprocess.Start(t, inprocess.Options{TLS: true, Chunkds: 3, Direct: true})
-	for _, name := range []string{"a/v", "b/v"} {
-		if _, err := c.Dial().CreateVolume(t.Context(), name, client.VolumeOptions{Size: 8 << 20, K: 2, M: 1}); err != nil {
+	for _, tenant := range []string{"a", "b"} {
+		if _, err := c.Dial().CreateTenant(t.Context(), tenant, client.TenantChange{}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Dial().CreateVolume(t.Context(), tenant+"/v", client.VolumeOptions{Size: 8 << 20, K: 2, M: 1}); err != nil {
 			t.Fatal(err)
 		}
 	}

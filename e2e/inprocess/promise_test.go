@@ -2,6 +2,7 @@ package inprocess
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -314,7 +315,7 @@ func TestLoweringParityNamesARemovedClone(t *testing.T) {
 		succeeds(t, errOf(cell.CloneVolume(t.Context(), "gold@v1", "payroll")))
 		succeeds(t, cell.RemoveVolume(t.Context(), "payroll", false))
 		_, err := cell.SetGeometry(t.Context(), "gold", client.GeometryOptions{K: 2, M: 1})
-		if errs.KindOf(err) != errs.Conflict || !strings.Contains(err.Error(), "payroll (removed)") {
+		if !errors.Is(err, client.ErrConflict) || !strings.Contains(err.Error(), "payroll (removed)") {
 			t.Errorf("got %v, want a conflict that names the clone", err)
 		}
 	})

@@ -39,6 +39,8 @@ func TestManifests(t *testing.T) {
 func importImages(t *testing.T) {
 	images := t.TempDir()
 	writeFile(t, filepath.Join(images, "train/cat.txt"), "a cat")
+	run(t, "strake", "tenant", "create", "vision")
+	run(t, "strake", "tenant", "create", "speech")
 	run(t, "strake", "dataset", "import", "vision/images@v1", images)
 	run(t, "strake", "dataset", "import", "speech/words@v1", images)
 }

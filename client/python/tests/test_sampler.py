@@ -375,7 +375,7 @@ def test_a_position_fits_only_the_same_samples(cell, name, versions, tmp_path, t
         sampler_of(versions[1]), sampler_of(versions[0], order=other_order),
         sampler_of(versions[0], range(1, 9)), sampler_of(versions[0], [1, 0, *range(2, 8)]),
     ]):
-        with pytest.raises((strake.InvalidArgumentError, dcp.CheckpointException), match="another version"):
+        with pytest.raises((strake.InvalidArgumentError, dcp.CheckpointException), match="another (version|order)"):
             transfer(saved, other, tmp_path / str(n))
 
 
