@@ -2,6 +2,7 @@ package compat
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,6 +19,9 @@ var (
 	subcommandLine = regexp.MustCompile(`(?m)^([a-z][a-z-]*)\t`)
 	exampleLine    = regexp.MustCompile(`(?m)^  strake ([^|<>#'"$\n\[A-Z]+)$`)
 )
+
+// changedDefaults has the flags whose default was unsafe. The changelog has an upgrade step for each.
+var changedDefaults = []string{"strake meta rm --revoke", "strake standby promote --catch-up"}
 
 // TestCommandsAndFlagsOfTheReleaseStillWork walks the release's help. Every
 // command and flag must exist with the same shorthand and default, and every
@@ -72,7 +76,7 @@ func checkFlag(t *testing.T, cmd *cobra.Command, name, shorthand string, takesVa
 		t.Errorf("%s --%s: the shorthand -%s is gone", cmd.CommandPath(), name, shorthand)
 	case takesValue != (f.NoOptDefVal == ""):
 		t.Errorf("%s --%s: whether it takes a value has changed", cmd.CommandPath(), name)
-	case !sameDefault(f, value):
+	case !sameDefault(f, value) && !slices.Contains(changedDefaults, cmd.CommandPath()+" --"+name):
 		t.Errorf("%s --%s: the default changed from %q to %q", cmd.CommandPath(), name, value, f.DefValue)
 	}
 }
