@@ -2,6 +2,7 @@ package inprocess
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -24,7 +25,7 @@ func withTenants(t *testing.T, c *Cell, names ...string) *client.Cell {
 	t.Helper()
 	admin := c.Dial()
 	for _, name := range names {
-		if _, err := admin.CreateTenant(t.Context(), name, client.TenantChange{}); errs.KindOf(err) != errs.AlreadyExists {
+		if _, err := admin.CreateTenant(t.Context(), name, client.TenantChange{}); !errors.Is(err, client.ErrExists) {
 			succeeds(t, err)
 		}
 	}

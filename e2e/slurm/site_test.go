@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -230,7 +231,10 @@ func (j job) finish() {
 	j.await("COMPLETED")
 }
 
-// holdings lists the job's reservation and volumes.
+// ownerSuffix ends the name of a scratch volume. It depends on the controller's port.
+var ownerSuffix = regexp.MustCompile(`\.[0-9a-f]{6}$`)
+
+// holdings lists the job's reservation, and its volumes without ownerSuffix.
 func (j job) holdings() (names []string) {
 	reservations, _, err := j.cell.Reservations(j.t.Context(), "")
 	check(j.t, err)
@@ -240,7 +244,7 @@ func (j job) holdings() (names []string) {
 	volumes, err := j.cell.Volumes(j.t.Context(), "", false)
 	check(j.t, err)
 	for _, v := range volumes {
-		names = append(names, v.Name)
+		names = append(names, ownerSuffix.ReplaceAllString(v.Name, ""))
 	}
 	return slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(name+".", "/"+j.name()+".") })
 }
