@@ -144,8 +144,8 @@ func (w *world) credentials(role string) string {
 func (w *world) command(args ...string) {
 	w.t.Helper()
 	r, err := w.cluster.Run(w.t.Context(), args...)
-	if err != nil {
-		w.t.Fatalf("%v\n%s", err, r.Stderr)
+	if err != nil || r.Code != 0 {
+		w.t.Fatalf("strake %s: exit code %d, %v\n%s", args, r.Code, err, r.Stderr)
 	}
 }
 

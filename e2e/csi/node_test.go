@@ -27,6 +27,9 @@ const (
 func (w *world) importDataset(name string) {
 	dir := w.t.TempDir()
 	check(w.t, os.WriteFile(filepath.Join(dir, "sample"), []byte(name+strings.Repeat("x", sampleBytes)), 0o644))
+	if tenant, _, found := strings.Cut(name, "/"); found {
+		_, _ = w.cluster.Run(w.t.Context(), "tenant", "create", tenant, "--credentials", w.credentials("admin")) // It may exist already.
+	}
 	w.command("dataset", "import", name, dir, "--credentials", w.credentials("admin"))
 }
 
