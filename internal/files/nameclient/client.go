@@ -82,6 +82,10 @@ func (c *Client) Send(ctx context.Context, r *filespb.Request, awaitNewer bool) 
 		case errs.Deadline:
 			timeouts++
 		case errs.Unavailable, errs.Overloaded, errs.Canceled:
+		case errs.Corrupt: // The name server cannot load the index. A server that is down may have the missing blocks.
+			if !c.cfg.Served() {
+				return nil, false, err
+			}
 		case errs.Version:
 			if !awaitNewer {
 				return nil, false, err
