@@ -49,7 +49,7 @@ func (f *follower) remember(view *pb.OpenVolumeReply, unflushed map[layout.Segme
 // Stripes that were flushed before the view was taken are in segments that it names. Later
 // ones may be in other segments, so the log may have a gap there, and the map ends at it.
 // During the replay a segment may also be freed, or a recovery may cut off a stripe that was
-// not flushed. Follow then tries again with a fresh view. A gap that persists below a seq
+// not flushed, or one that it has copied to a new segment. Follow then tries again with a fresh view. A gap that persists below a seq
 // that was seen flushed is data loss, and an error, unless the volume is written once.
 func (m *Map) Follow(ctx context.Context, view *pb.OpenVolumeReply) error {
 	if m.cfg.WriteOnce {
@@ -75,8 +75,10 @@ func (m *Map) followLog(ctx context.Context, view *pb.OpenVolumeReply) error {
 // known is a seq that was flushed before view was taken.
 func (m *Map) replayLive(ctx context.Context, view *pb.OpenVolumeReply, known layout.Seq) (replayed, *pb.OpenVolumeReply, error) {
 	var first layout.Seq // what the first attempt saw flushed
+	open := m.movable(view)
 	for try := 1; ; try++ {
 		replayedView := view
+		open = slices.DeleteFunc(open, func(s *pb.Segment) bool { return !isOpenIn(view, s) })
 		r, err := m.cfg.Log.replay(ctx, view, known)
 		if try == 1 {
 			first = r.flushed
@@ -87,19 +89,35 @@ func (m *Map) replayLive(ctx context.Context, view *pb.OpenVolumeReply, known la
 		if err != nil && (try == LoadTries || ctx.Err() != nil) {
 			return r, nil, err
 		}
-		if err != nil || len(r.unflushed) > 0 {
+		if err != nil || len(r.unflushed) > 0 || len(open) > 0 {
 			var viewErr error
 			if view, viewErr = m.view(ctx); viewErr != nil {
 				return r, nil, viewErr
 			}
 		}
-		if err == nil && stillInLog(r.unflushed, view.Segments) {
+		if err == nil && stillInLog(r.unflushed, view.Segments) && !anyRecovered(open, view) {
 			return r, replayedView, nil
 		}
 		if try == LoadTries {
 			return r, nil, errs.New(errs.Busy, "replay the log", "the log after seq %d changed during every attempt to read it", r.flushed)
 		}
 	}
+}
+
+// movable returns the segments of a view from which a recovery could move flushed stripes. The readers of a volume that is
+// written once have none, because they pass the seq that they need to CatchUp.
+func (m *Map) movable(view *pb.OpenVolumeReply) []*pb.Segment {
+	return slices.DeleteFunc(slices.Clone(view.Segments), func(s *pb.Segment) bool { return s.Seal != nil || s.Map || m.cfg.WriteOnce })
+}
+
+func isOpenIn(view *pb.OpenVolumeReply, s *pb.Segment) bool {
+	return slices.ContainsFunc(view.Segments, func(other *pb.Segment) bool { return other.Id == s.Id && other.Seal == nil })
+}
+
+// anyRecovered reports whether a later writer may have sealed one of the segments, which were open. Its shards then no
+// longer list the stripes that the recovery has copied to a segment of its own.
+func anyRecovered(segments []*pb.Segment, now *pb.OpenVolumeReply) bool {
+	return slices.ContainsFunc(segments, func(s *pb.Segment) bool { return s.Epoch < now.Volume.Epoch && !isOpenIn(now, s) })
 }
 
 // stillInLog reports whether the log still holds the replayed stripes that are not known to
@@ -150,8 +168,8 @@ func (m *Map) extend(ctx context.Context, view *pb.OpenVolumeReply) bool {
 		return false
 	}
 	unflushed := recovery.LastOf(headers, tail.flushed, end)
-	if len(unflushed) > 0 {
-		if now, err := m.view(ctx); err != nil || !stillInLog(unflushed, now.Segments) {
+	if open := m.movable(view); len(unflushed) > 0 || len(open) > 0 {
+		if now, err := m.view(ctx); err != nil || !stillInLog(unflushed, now.Segments) || anyRecovered(open, now) {
 			return false
 		}
 	}

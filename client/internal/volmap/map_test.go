@@ -2,6 +2,7 @@ package volmap
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -98,6 +99,28 @@ func TestAReaderShowsNothingThatWasCutOffWhileItOpened(t *testing.T) {
 	}
 	if shown, err := m.Lookup(t.Context(), layout.Range{Count: 1}); err != nil || len(shown) != 1 || shown[0].Place.Segment != 6 {
 		t.Errorf("block 0 is %+v, %v; want it in segment 6", shown, err)
+	}
+}
+
+// While a reader waited for the shards of an open segment, a recovery copied its flushed stripe and cut it off there.
+func TestAReaderFindsAFlushedStripeThatARecoveryMovedWhileItOpened(t *testing.T) {
+	for _, refresh := range []bool{false, true} {
+		c := &scripted{}
+		before, after := c.view(header(5, 1, 1, 0)), c.view(header(6, 2, 1, 0))
+		before.Segments[0].Epoch, after.Segments[0].Epoch, after.Volume = 1, 2, &pb.Volume{Id: 1, Name: "v", Epoch: 2}
+		maps.DeleteFunc(c.lists, func(key layout.ShardKey, _ []byte) bool { return key.Segment == 5 })
+		m := c.newMap()
+		c.views = []*pb.OpenVolumeReply{after}
+		if refresh {
+			c.views = []*pb.OpenVolumeReply{before, before, after}
+		}
+		err := m.Follow(t.Context(), before)
+		if refresh && err == nil {
+			err = m.update(t.Context(), false)
+		}
+		if err != nil || m.Applied() != 1 {
+			t.Errorf("refresh=%v: the reader has the log up to seq %d, and %v; want seq 1", refresh, m.Applied(), err)
+		}
 	}
 }
 
