@@ -53,7 +53,7 @@ func TestAPodReachesTheAgentOnlyAsItsTenant(t *testing.T) {
 	w.await("the pod reaches the new agent", func() bool { _, err := inPod("prefetch", "images@v1"); return err == nil })
 	check(t, n.unpublish(v, n.target(v)))
 
-	_, err = w.cell.CreateTenant(t.Context(), "vision", client.TenantChange{Classes: &[]string{"training"}})
+	_, err = w.cell.SetTenant(t.Context(), "vision", client.TenantChange{Classes: &[]string{"training"}})
 	check(t, err)
 	v = inline("vision", "dataset", "images@v1", "class", "inference")
 	wantCode(t, n.publish(v, n.target(v), true), codes.PermissionDenied, "class")
