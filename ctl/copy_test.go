@@ -109,7 +109,7 @@ func TestHolesAndZerosReplaceOldContentAndTakeNoSpace(t *testing.T) {
 			source = pipeOf(t, image)
 		}
 		c.do("volume import " + name + " old --create")
-		r := c.result(fmt.Sprintf("volume import %s %s --offset %d", name, source, offset))
+		r := c.result(fmt.Sprintf("volume import %s %s --offset %d --yes", name, source, offset))
 		if r.Bytes != int64(len(image)) || r.SHA256 != fmt.Sprintf("%x", sha256.Sum256(image)) {
 			t.Errorf("%s at %d: got %+v", source, offset, r)
 		}
@@ -123,10 +123,11 @@ func TestHolesAndZerosReplaceOldContentAndTakeNoSpace(t *testing.T) {
 			t.Errorf("%s at %d: %d bytes are allocated", source, offset, data)
 		}
 	}
-	c.do("volume import v0 old")
-	r := c.result("volume import v0 image --skip 3000001")
-	if got, _ := c.do("volume export v0 - --bytes " + fmt.Sprint(len(image))); got != string(old[:3000001])+string(image[3000001:]) ||
-		r.SHA256 != fmt.Sprintf("%x", sha256.Sum256(image)) {
+	c.do("volume import v0 old --yes")
+	c.refuses("volume import v0 image --skip 3000001 --yes", "does not hold")
+	c.do("volume import v0 --yes " + pipeOf(t, image[:3000001]))
+	r := c.result("volume import v0 image --skip 3000001 --yes")
+	if got, _ := c.do("volume export v0 - --bytes " + fmt.Sprint(len(image))); got != string(image) || r.SHA256 != fmt.Sprintf("%x", sha256.Sum256(image)) {
 		t.Error("after --skip into a hole, the content or the digest differs")
 	}
 }
@@ -185,7 +186,7 @@ func TestImportCreatesTheVolumeAtTheSizeNeeded(t *testing.T) {
 		t.Error("a resumed import has other content")
 	}
 	refusedAll(t, c.address, []refusal{
-		{"volume import v0 dir --create", "already-exists", "omit --create"},
+		{"volume import v0 dir --create", "already-exists", "replace --create with --yes"},
 		{"volume import new dir/file --create --size 1M", "out-of-range", "--size 5124KiB"},
 		{"volume import new dir/file --create --skip 1", "not-found", "new"},
 		{"volume import new dir/file --create --class nobody", "invalid-argument", "nobody"},
