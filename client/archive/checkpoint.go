@@ -48,7 +48,8 @@ func checkpointSource(ctx context.Context, cell *client.Cell, c *checkpoint.Chec
 		src.snapshots, about.RankBytes = append(src.snapshots, rank.Snapshot), append(about.RankBytes, rank.Bytes)
 		src.bytes += rank.Bytes
 	}
-	if src.manifest.Setback, err = checkpointSetback(ctx, cell, c, snapshot.ID); err != nil {
+	src.manifest.Setback, err = checkpointSetback(ctx, cell, c, snapshot.ID)
+	if err != nil {
 		return nil, err
 	}
 	src.name, err = parseName(c.Run + "@" + format.StepName(c.Step))

@@ -88,7 +88,8 @@ func snapshotSource(ctx context.Context, cell *client.Cell, name string) (*sourc
 		if slices.Contains(prefix.IDsOf(v), info.VolumeID) { // another volume may have taken the name meanwhile
 			src.manifest.Origin.Oldest, src.manifest.Origin.Family = slices.Min(append(v.FormerIDs, v.ID)), v.FamilyID
 		}
-		if src.manifest.Setback, err = tagSetback(ctx, cell, v, info); err != nil {
+		src.manifest.Setback, err = tagSetback(ctx, cell, v, info)
+		if err != nil {
 			return nil, err
 		}
 		if v.FileSystem {
@@ -209,7 +210,8 @@ func (s *Store) upload(ctx context.Context, src *source, o CreateOptions) (repo.
 	for i := range m.Images {
 		m.Images[i].Key = s.keys.Current().ID()
 	}
-	if m.Settings, err = settings.Record(ctx, src.cell, src.name, m.Checkpoint != nil, m.Policy); err != nil {
+	m.Settings, err = settings.Record(ctx, src.cell, src.name, m.Checkpoint != nil, m.Policy)
+	if err != nil {
 		return repo.Record{}, Result{}, err
 	}
 	m.Name, m.CreatedAt = src.name.String(), time.Now().UTC().Truncate(time.Second)

@@ -74,7 +74,8 @@ func (x *exclusions) beginInput(label string) {
 	for _, r := range x.rules {
 		r.sourcePaths = nil
 		for _, top := range []string{"", path.Base(label), label, absolute} {
-			if top = cleanName(top); r.anchored && !r.pattern.Match(top, true) {
+			top = cleanName(top)
+			if r.anchored && !r.pattern.Match(top, true) {
 				r.sourcePaths = append(r.sourcePaths, top)
 			}
 		}

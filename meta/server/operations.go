@@ -53,7 +53,8 @@ func (o operations) RenameVolume(ctx context.Context, r *opspb.RenameVolumeReque
 			tx.Also = state.RenameVolume{Volume: state.VolumeRef{ID: v.ID}, Name: r.GetNewName()}
 			space.Rename(tx, &v, r.GetNewName())
 			standby.Rename(tx, &v, r.GetNewName())
-			if reply.Warnings, err = archivejobs.Rename(tx, &v, r.GetNewName()); err != nil {
+			reply.Warnings, err = archivejobs.Rename(tx, &v, r.GetNewName())
+			if err != nil {
 				return err
 			}
 			return annotation.Rename(tx, &v, r.GetNewName())

@@ -115,7 +115,7 @@ class Handle:
         )
 
     def data_id(self) -> str | None:
-        """Identify the data. For a dataset or its samples, all copies have the same ID. An older agent gives None."""
+        """Identify the data. For a dataset or its samples, all copies have the same ID. A 0.6.0 agent gives None."""
         if "data_id" not in self.info:
             try:
                 self.info["data_id"] = self.call("data_id")["id"]

@@ -179,7 +179,7 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
             if len(plans) == 1:
                 raise
             # Each rank raises an exception that it gets in place of its plan. PyTorch would add a traceback, which
-            # some of its releases cannot pickle on Python 3.13, and the other ranks would then wait for ever.
+            # some of its releases cannot pickle on Python 3.13, and the other ranks would then hang.
             failure: Any = CheckpointException("plan", {torch.distributed.get_rank(): (error, StackSummary())})
             return [failure] * len(plans)
 
