@@ -111,10 +111,8 @@ func (a *app) checkClass(ctx context.Context, cell *client.Cell, o mountOptions)
 	if class == "" || o.process != nil && !o.process.First() {
 		return nil
 	}
-	if _, err := cell.Class(ctx, class); errs.KindOf(err) != errs.Version { // Older servers cannot list classes.
-		return err
-	}
-	return nil
+	_, err := cell.Class(ctx, class)
+	return err
 }
 
 // resolveFileSystem returns the name to open. It checks that the name still refers to the file system or
