@@ -1,9 +1,6 @@
 // Package chunkd is the chunk server process. It assembles the devices, the data plane and the control
 // service, and reports to the metadata service.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // It owns the order of startup and shutdown. Package store owns data on disk; package server owns connections.
 //
 // Invariants:

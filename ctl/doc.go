@@ -2,9 +2,6 @@
 // client library or a server's Run function. The package owns the command line, its
 // output and its exit codes.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // Every command makes these promises, on which the docs and tests rely:
 //
 // I1. Exit code 0 means success, 1 a refusal or failure with a typed error on stderr, and 2 wrong usage. The

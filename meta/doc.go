@@ -1,8 +1,5 @@
 // Package meta is the metadata server: one process of a cell's metadata service.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // It owns how a process becomes a member (form.go decides, join.go queries the peers and acts) and how it starts and
 // stops. Each package below it has one job: state is the state machine, placement and reconcile make decisions,
 // replica replicates the state machine, server is the API, and internal/leader runs the leader's controllers.

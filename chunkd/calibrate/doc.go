@@ -1,9 +1,6 @@
 // Package calibrate measures a device's throughput for large reads and writes, and its
 // IOPS for 4 KiB ones.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // The package owns the procedure and its bounds. It does not own the device or store the result. The device's
 // scheduler dispatches each I/O as background work, so foreground requests have priority. I/O that other users
 // complete during the measurement counts towards the result, because the device performed it.

@@ -2,9 +2,6 @@
 // (superblock.go), the index keys and values (key.go, shard.go, mark.go) and the append
 // log's records (logrecord.go).
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // The package is pure: it converts between bytes and values. Each format starts with a drawing, followed by its
 // encoder, decoder and validation. Numbers are little-endian in values, and big-endian in keys so that keys sort.
 // Every format is frozen within its version. A decoder rejects an unknown version, and any flipped bit. The

@@ -1,9 +1,6 @@
 // Package readcache keeps the blocks that a chunk server's clients read repeatedly. Data files
 // bypass the page cache, so this is the server's only cache of data.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // Invariants:
 //
 //	I1  The cache never takes more memory than it was given. It holds no pointers and lives

@@ -1,8 +1,5 @@
 // Package sched decides when work on a device is dispatched.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // A Scheduler sits between the requests of all connections and one device. Work waits in the scheduler rather than
 // in the device or the page cache, because only there can it still be reordered. There are two implementations.
 // QoS serves tenants and classes by their reservations, weights and limits; it is the shell around package mclock,

@@ -2,9 +2,6 @@
 // the control service (Control, gRPC). It owns connections, buffers and the order of replies. It does not own
 // devices: the caller passes in the stores, and the package opens no file.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // Invariants:
 //
 //	I1  Each fully received request is answered exactly once, or its connection is closed.

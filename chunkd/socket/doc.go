@@ -1,8 +1,5 @@
 // Package socket exists only to preserve released names.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // Deprecated: the chunk server no longer uses this package.
 package socket
 

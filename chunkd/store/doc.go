@@ -1,9 +1,6 @@
 // Package store keeps the shards of one chunk server device: their units, stripe headers, fences
 // and seals. Everything is in one directory, which it accesses only through package vfs.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // The store knows nothing of volume owners, tokens, classes or the network. It gives readers the
 // sums with which they verify its blocks (see internal/blocksum), and does not start repairs.
 //

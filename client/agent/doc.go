@@ -3,9 +3,6 @@
 // over a Unix socket and share memory with it. docs/guides/agent.md describes how to run it, and
 // proto/agent/README.md the protocol.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // A Server owns its connections to one cell, the node cache and the socket. A session owns
 // everything that one application connection holds, and releases it when the connection
 // ends. Conn and Shared are the client side.

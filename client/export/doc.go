@@ -2,9 +2,6 @@
 // share: nbd (the protocol and the kernel's client), ublk, loop and nvmet. Package
 // attach runs a kernel driver as a daemon. All of them use only the public client API.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // A Volume differs from a client.Volume in the ways that a file system needs:
 //
 //	E1  While servers are unreachable, I/O waits. It fails only after

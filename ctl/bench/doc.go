@@ -3,9 +3,6 @@
 // uses the client library as any program does, and knows the servers only by their processes and their
 // control API.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // In the interference benchmark, a victim is a load whose latency is measured while another load, the
 // aggressor, competes with it. The gap benchmarks inject a fault and measure the longest interval without a
 // durable write.

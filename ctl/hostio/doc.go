@@ -2,9 +2,6 @@
 // directories, symbolic links, block and character devices, FIFOs, standard input and
 // output, and inherited descriptors (/dev/fd/N). It knows nothing of volumes.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // I1. Opening checks everything that can be known in advance and changes no existing data.
 //
 // I2. Every call that takes a context returns when the context ends, even while the

@@ -1,8 +1,5 @@
 // Package cluster forwards released names to strake/ctl/bench/cluster.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // Deprecated: use strake/ctl/bench/cluster.
 package cluster
 

@@ -1,8 +1,5 @@
 // Package workload forwards released names to strake/ctl/bench/workload.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // Deprecated: use strake/ctl/bench/workload.
 package workload
 

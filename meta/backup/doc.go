@@ -2,9 +2,6 @@
 // snapshot of the state and a checksum. It does not interpret the snapshot or open
 // files.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // A backup, little-endian, version 1, frozen:
 //
 //	0        8         12       16       n = 16+length        end-32

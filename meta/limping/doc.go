@@ -1,9 +1,6 @@
 // Package limping detects fail-slow devices: those that respond, but so slowly that
 // clients do better without them.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // A Judge holds the evidence of one leader's term, and returns verdicts. It reads no clock, and takes no
 // action. The leader records a verdict, and then keeps new segments and writers away from the device.
 // A verdict never marks a shard lost.

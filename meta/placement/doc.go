@@ -1,8 +1,5 @@
 // Package placement chooses the devices of a segment.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // It owns the rules: distinct failure domains, weights by free space and load, bounded scatter, narrowing, and the
 // growth of segments. It has no state or randomness of its own. The caller passes in a cluster and a random source,
 // and the same inputs always yield the same devices.

@@ -1,9 +1,6 @@
 // Package reconcile decides what the metadata leader does next. It compares the replicated state with the heartbeats
 // and renewals that the leader receives, and returns tasks.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // It decides which servers are down, which sessions have expired, which segments to finalize, drop or
 // delete, which volumes to recover or purge, and how long to wait before a retry. It has no clock,
 // connection or log. The caller reports what it received and when, asks for a plan, runs the tasks, and

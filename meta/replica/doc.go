@@ -2,9 +2,6 @@
 // member's directory (log, snapshots, marker), its raft connections and its leadership. It knows nothing about the
 // meaning of commands (see Machine), about gRPC, or about when a cell forms.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // # Invariants
 //
 //	I1  After the first log operation that fails, hangs or finds corruption, nothing more is acknowledged and the

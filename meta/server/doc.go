@@ -1,8 +1,5 @@
 // Package server is the metadata API (pb.Meta).
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // A handler converts its request, and then proposes a command, reads a view of the state,
 // or calls one of the leader's controllers. Decisions are made elsewhere: by the state
 // machine, by placement and by the planner. The controllers and their soft state are in

@@ -1,9 +1,6 @@
 // Package state is the metadata service's state machine: commands in, state,
 // results and events out.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // It makes every decision that must be the same on all metadata servers: which session may write a volume and
 // in which epoch, where segments are and how they were sealed, and what may be deleted. It does no placement
 // (the leader chooses, and the command carries the choice), failure detection or I/O. Apply reads no clock

@@ -1,9 +1,6 @@
 // Package agent is the codec of the protocol between applications and the node agent.
 // proto/agent/README.md specifies the protocol.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // The package does no I/O and has no state. Decoders accept any bytes: they never panic,
 // and allocate in proportion to their input.
 package agent

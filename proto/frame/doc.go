@@ -1,8 +1,5 @@
 // Package frame encodes the data plane protocol between clients and chunk servers.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // A connection carries frames both ways. Requests are numbered by the client
 // and answered in any order; each is answered exactly once. A frame is a fixed
 // header, `meta` (the fields of its kind, see body.go) and payload (user bytes

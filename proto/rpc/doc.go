@@ -1,9 +1,6 @@
 // Package rpc holds the gRPC connections of the control plane, and its health service.
 // It serves strake's own client and servers; applications use package client.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // A [Pool] has one connection per address. [Meta] follows the metadata leader: it tries the
 // cell's addresses, follows redirects, and retries until the caller's context ends. Every
 // mutation carries a command ID, so a retry after a lost reply is harmless.

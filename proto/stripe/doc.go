@@ -1,9 +1,6 @@
 // Package stripe is the codec of the stripe header. Every participant of a stripe stores this record with its
 // unit, and it is the only description of the unit's content.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // The header is sent in Append frames and stored unchanged. Version 1 is little-endian and frozen:
 //
 //	 0  4  magic "SKH1"

@@ -1,9 +1,6 @@
 // Package tlsconn runs crypto/tls over a connection that carries bulk data. On a trusted fabric, it can instead
 // switch to cleartext after the handshake. Package network runs the handshake.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // A tls.Conn makes one system call for each record of 16 KiB, and one record for each write.
 // A [Conn] gathers small buffers into full records and collects records for one large write.
 // It reads a large message in equally large steps.

@@ -2,9 +2,6 @@
 // the segments of one volume, so that a chunk server can authorize requests without asking
 // the metadata service.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // A metadata server signs with the key of its own certificate and attaches the certificate.
 // There is therefore no other key to store or distribute: a chunk server that trusts the
 // cell's CA can verify any token, and the signing key rotates whenever the certificate is

@@ -1,9 +1,6 @@
 // Package transport is the client side of the frame protocol. Clients use it to reach chunk
 // servers, and a chunk server uses it to read from others during a rebuild.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // A Transport opens connections and a Pool keeps them. A Conn carries many calls at once and
 // completes each exactly once. Sockets are read and written directly; any other stream, such
 // as the in-memory network's, goes through buffers. A connection can also move to

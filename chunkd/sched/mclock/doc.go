@@ -1,9 +1,6 @@
 // Package mclock decides in which order a device serves the work of all tenants
 // and classes, and how much of it at once.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // It implements mClock (Gulati, Merchant, Varman: mClock: Handling Throughput Variability for Hypervisor IO
 // Scheduling, OSDI 2010), with one Core for each device. The work of one tenant in one class is a flow, regardless
 // of the connections it arrives on. A flow has a reservation (served before any share by weight), a weight (its

@@ -1,6 +1,3 @@
 // Package jobs runs policies and stages tags in a chunk server's process, at the request of the
 // metadata leader. Each job has a session of its own, and ends with its call.
-//
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
 package jobs

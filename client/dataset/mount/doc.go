@@ -1,8 +1,5 @@
 // Package mount shows a dataset as a read-only directory tree, through FUSE.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // A dataset never changes, so the kernel may cache names, attributes, listings and data
 // without limit. A node's ID is the entry's ID in the dataset, and a directory offset is
 // the ID of the last entry returned. The file system therefore keeps no state for

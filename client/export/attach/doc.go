@@ -1,9 +1,6 @@
 // Package attach makes volumes block devices of this machine. A Daemon serves one
 // device through the best driver that the kernel has.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // Each attachment has a directory below Host.RunDir, which is on tmpfs and so lasts
 // exactly as long as the kernel's devices do:
 //

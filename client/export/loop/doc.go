@@ -1,9 +1,6 @@
 // Package loop attaches a disk as a loop device over a FUSE file. It works on kernels
 // that have neither ublk nor nbd.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // The FUSE file system holds one file, and is detached from the directory tree as soon
 // as the loop device has opened that file. So it leaves no mount behind, and it ends
 // when the loop device is cleared. Both layers use direct I/O, so nothing is cached

@@ -1,9 +1,6 @@
 // Package nbd serves disks over the Network Block Device protocol, to any client
 // (Server) or to this machine's kernel (Driver).
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // It implements fixed newstyle negotiation, STARTTLS (see Guard), structured replies and the
 // base:allocation context. All connections to an export share one Disk, so a flush on any of
 // them covers the writes that completed on all of them, as NBD_FLAG_CAN_MULTI_CONN promises.

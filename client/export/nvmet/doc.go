@@ -4,9 +4,6 @@
 //
 //	initiator --TCP or RDMA--> nvmet --> /dev/ublkbN or /dev/nbdN --> gate --> export.Volume
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // Each volume is a subsystem with one namespace. With multipath, several gateways export
 // the same subsystem, and the one that holds the volume's lease is the active path. The others are
 // standbys. A gateway that has lost the lease is deposed. The gate passes I/O on only while its path is

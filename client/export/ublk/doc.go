@@ -1,9 +1,6 @@
 // Package ublk serves an export.Disk as /dev/ublkbN through the kernel's ublk driver.
 // It needs Linux 6.5 or later, and 6.16 or later to resize a device.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // Each hardware queue has one thread with its own io_uring, because the kernel ties a
 // queue to the thread that first fetches from it. The thread starts a goroutine for each
 // request. The goroutine calls the Disk, posts the result and signals an eventfd. The

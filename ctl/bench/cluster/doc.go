@@ -1,9 +1,6 @@
 // Package cluster runs a cell as separate processes on loopback, to be killed,
 // paused and restarted by tests and by the demo.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // It owns the processes, ports, directories and logs. Tests use the cell through the client library or the
 // strake command.
 //

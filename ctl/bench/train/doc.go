@@ -1,9 +1,6 @@
 // Package train measures how busy a cell keeps emulated accelerators, and how fast it saves
 // and loads checkpoints.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // The loop is that of MLPerf Storage. In each step an accelerator waits for its next batch,
 // sleeps for the compute time, and waits at a barrier for the others. Its loader has a few
 // workers, each of which reads one batch ahead, one file after another. Accelerator

@@ -2,9 +2,6 @@
 // drives those processes. A worker reads one [Request] per line of JSON on standard input
 // and writes one [Reply] for each.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // Each block holds its number and a generation (content.go), so a worker detects wrong data.
 // Each slot of the queue depth is a goroutine; what they share is atomic or guarded by
 // Recorder.mu.

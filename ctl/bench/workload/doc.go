@@ -1,9 +1,6 @@
 // Package workload writes self-verifying blocks, and checks what a volume
 // holds after a crash against what its writer did.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // Every block carries its volume, its number, the number of the operation that wrote it and its position in
 // that operation, all under a checksum. Operations are derived from a seed, so the checker needs only two
 // facts about a writer that was killed: how many operations it began, and which of them were flushed.

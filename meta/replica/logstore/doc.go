@@ -2,9 +2,6 @@
 // the entry that was written at that index or an error. The package owns the log files in one directory, and the
 // caller stores the list of them (see Catalogue). It does not interpret terms or decide how errors are handled.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // # Format
 //
 // A file is named after the index of its first entry, in hexadecimal. It is created at its full length, and the

@@ -1,8 +1,5 @@
 // Package mux lets a metadata server's two protocols share one port.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // A raft connection begins with an RPC number from 0 to 4. A gRPC connection begins with the HTTP/2 preface, whose
 // first byte is 'P'. Mux reads that byte and hands the connection to the matching listener. It closes connections
 // that begin with any other byte. An operator therefore configures only one list of addresses. TLS is terminated

@@ -1,9 +1,6 @@
 // Package smallfile stores one small value in a file that is replaced atomically. A read returns the value that was
 // written last, the one before it, or an error.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 //	0        8        12       16
 //	| magic  | crc32c | length | body ... |
 //

@@ -1,9 +1,6 @@
 // Package table keeps typed records in the replicated state, for features whose rules the
 // leader can evaluate before it proposes a change: join tokens, signing keys, policies.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // A feature declares a [Table] in its own package, reads it from any view of the state, and
 // changes it in a [Batch]. The command state.UpdateTables applies a batch atomically, and only if
 // no table has changed since the leader read them.

@@ -1,9 +1,6 @@
 // Package build turns a stripe's payload into the units of its participants, and
 // back.
 //
-// This package is frozen and not for users. Its released names are kept for compatibility, but new code
-// belongs in an internal package.
-//
 // It owns the order of the payload in the units (see proto/stripe), the padding, and the checksums of all units.
 // It knows nothing of servers. Data is never copied: a unit is a list of slices of the writer's payload, padded
 // with a shared block of zeros. Only parity has its own memory, which comes from a pool.
