@@ -367,18 +367,18 @@ bench: ## the packages' benchmarks
 
 bench-python: build ## Python against the Go client, and a DataLoader against the local disk: [FILES=100000] [SECONDS=n]
 	$(BUILD) -o bin/baseline ./e2e/python/baseline
-	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=examples python3 client/python/bench.py \
+	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=client/python:examples python3 e2e/python/bench.py \
 	  --baseline bin/baseline --seconds $(SECONDS) $(if $(FILES),--files $(FILES))
 
 bench-trainer: build ## a DataLoader, small files, a stream, a mapped model, listing, unpacking and saving, on each path, cold; needs root: [TLS=1] [OTHER=directory] [FILES=12000] [CASES=pattern]
-	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=examples python3 -B client/python/bench_trainer.py \
+	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=client/python:examples python3 -B e2e/python/bench_trainer.py \
 	  $(if $(TLS),--tls) $(if $(OTHER),--other $(OTHER)) $(if $(FILES),--files $(FILES)) $(if $(CASES),--cases '$(CASES)')
 
 bench-versions: build ## what the digest and the diff of a new version read, and a mapped model through a default mount; needs root: [MIB=10240]
-	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=examples python3 -B client/python/bench_versions.py $(if $(MIB),--mib $(MIB))
+	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=client/python:examples python3 -B e2e/python/bench_versions.py $(if $(MIB),--mib $(MIB))
 
 bench-samples: build ## shuffled tar samples and lines, opening 100 million lines, and indexing, cold with TLS: [CASES="tar lines scale import"]
-	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=examples OMP_NUM_THREADS=1 python3 -B client/python/bench_samples.py \
+	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=client/python:examples OMP_NUM_THREADS=1 python3 -B e2e/python/bench_samples.py \
 	  $(if $(CASES),--cases $(CASES))
 
 bench-files: build ## a name server's rate, memory and failover, handovers, a shared log, a reader of 256 nodes, fs usage, and a KV cache

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs client/python/bench_models.py with its arguments, on a new cell of 18 chunk servers with links of MBIT Mbit/s.
+# Runs bench_models.py with its arguments, on a new cell of 18 chunk servers with links of MBIT Mbit/s.
 # The cell stores the models while it runs STRAKE_OLD_BIN, and is then restarted with STRAKE_BIN.
 # The devices are directories in TMPDIR. The processes are in namespaces that have no way out. It needs root.
 set -eu
@@ -35,8 +35,8 @@ with_cell() {
       --calibrate=false --read-cache 0 --scrub-cycle 0 $without_tls 2>>"$work/log" &
     servers+=($!)
   done
-  "$here/root.sh" env STRAKE_BIN="$binary" PYTHONPATH="$here/../../examples" OMP_NUM_THREADS=1 \
-    python3 "$here/../../client/python/bench_models.py" --dir "$work" --mbit "$mbit" --servers $((${#servers[@]} - 1)) "$@"
+  "$here/root.sh" env STRAKE_BIN="$binary" PYTHONPATH="$here/../../client/python:$here/../../examples" OMP_NUM_THREADS=1 \
+    python3 "$here/bench_models.py" --dir "$work" --mbit "$mbit" --servers $((${#servers[@]} - 1)) "$@"
   kill "${servers[@]}"
   wait
 }

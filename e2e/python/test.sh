@@ -15,7 +15,7 @@ step() {
 log=$(mktemp) || exit 1
 trap 'rm -f "$log"' EXIT
 {
-  step flake8 . ../../examples
+  step flake8 . ../../examples ../../e2e/python/bench*.py
   step mypy --cache-dir ~/.cache/mypy
   step python3 ../../examples/train.py
   step python3 ../../examples/checkpoint.py

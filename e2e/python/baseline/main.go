@@ -1,4 +1,4 @@
-// Command baseline times random reads with the Go client, for client/python/bench.py to
+// Command baseline times random reads with the Go client, for e2e/python/bench.py to
 // compare with. It prints the duration of each batch in seconds, as a JSON array.
 package main
 

@@ -320,7 +320,7 @@ def measure(load: Load, source: Source) -> dict[str, float]:
 def epoch(source: Source, flags: list[str], workers: int) -> tuple[Load, Source]:
     """Return the case of a DataLoader epoch. Importing PyTorch and listing the files are not a part of its load."""
     here = Path(__file__).resolve().parent
-    program = [here / "../../e2e/python/root.sh", "python3", here / "bench_loader.py", f"--workers={workers}", *flags]
+    program = [here / "root.sh", "python3", here / "bench_loader.py", f"--workers={workers}", *flags]
     loader: Any = None
 
     @contextlib.contextmanager
