@@ -16,10 +16,11 @@ from typing import Any, TypeVar, cast
 
 import fsspec
 
-from . import _dcp, _file, _fsspec_cache, errors
+from . import _file, errors
 from ._cell import Cell, resolve, whole_call
 from ._dataset import Dataset, Entry
 from ._diagnostics import warn
+from ._frameworks import dcp, fsspec_cache
 from ._fsspec_file import BufferedFile, open_for_writing
 from ._handle import Handle, Range
 from ._tree import basename, contains, resolve_link
@@ -66,7 +67,7 @@ class StrakeFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
 
     @staticmethod
     def _get_kwargs_from_urls(path: str) -> dict[str, Any]:
-        _dcp.install()  # torch.distributed.checkpoint may be asking about a checkpoint_id
+        dcp.install()  # torch.distributed.checkpoint may be asking about a checkpoint_id
         return {}
 
     def invalidate_cache(self, path: str | None = None) -> None:
@@ -277,7 +278,7 @@ class StrakeFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
             return
         # A cached copy will be wrong: the write may be refused, and if it succeeds, zeros follow
         # the data in the volume.
-        _fsspec_cache.invalidate(lpath)
+        fsspec_cache.invalidate(lpath)
         if mode == "create" and self.exists(rpath):
             raise errors.ExistsError(f"{rpath} exists")
         with open(lpath, "rb") as source:
@@ -336,7 +337,7 @@ def _follow(dataset: Dataset, directory: str, entry: Entry) -> Entry:
 # These methods of fsspec make several calls each.
 for _name in "cat du expand_path find get glob head pipe pipe_file put read_block read_text sizes tail touch".split():
     setattr(StrakeFileSystem, _name, _bounded(getattr(StrakeFileSystem, _name)))
-_fsspec_cache.install(StrakeFileSystem)
+fsspec_cache.install(StrakeFileSystem)
 # An installed package is found by its entry point. This covers a package that is on sys.path but
 # not installed.
 fsspec.register_implementation("strake", StrakeFileSystem, clobber=True)

@@ -17,9 +17,10 @@ from typing import Any
 
 import fsspec
 
-from . import _dcp, _shared_path, errors
+from . import _shared_path, errors
 from ._cell import Cell, Record, resolve, whole_call
 from ._file import File
+from ._frameworks import dcp
 from ._fsspec_file import BufferedFile
 from ._shared_file import FileHandle, writable_file
 
@@ -51,7 +52,7 @@ class SharedFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
 
     @staticmethod
     def _get_kwargs_from_urls(path: str) -> Record:
-        _dcp.install()  # torch.distributed.checkpoint may be asking about a checkpoint_id
+        dcp.install()  # torch.distributed.checkpoint may be asking about a checkpoint_id
         return {}
 
     @classmethod

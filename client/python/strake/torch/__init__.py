@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from .. import _dcp
+from .._frameworks import dcp as _dcp
 from ._batched import ConcatDataset
 from ._data import Dataset, report_stalls
 from ._records import RecordDataset

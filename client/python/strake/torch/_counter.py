@@ -5,6 +5,8 @@ overwrite an epoch that the program has set with set_epoch, or loaded from a sav
 also involves two loaders, because skip_first_batches makes a temporary one for the resumed pass. So
 once the program has set an epoch or resumed, each new loader continues from the previous one's
 count, instead of from 0.
+
+The pickles of datasets and samplers name this module.
 """
 
 from __future__ import annotations
@@ -12,7 +14,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from .. import errors
-from ._accelerate import Prepared, beginning_pass
+from .._frameworks.accelerate import Prepared, beginning_pass
 
 
 class EpochCounter(NamedTuple):

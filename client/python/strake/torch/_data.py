@@ -17,13 +17,13 @@ from torch.utils.data import DataLoader, DistributedSampler, RandomSampler, Sequ
 from .. import _dataset, _tar, errors
 from .._cell import Cell, resolve, whole_call
 from .._diagnostics import warn
+from .._frameworks.accelerate import READ_BY_ACCELERATE, class_for
+from .._frameworks.job import called_by_lightning, process_group
 from .._tree import Tree, contains, is_hidden, join, may_be_directory
 from .._values import StrPath
-from ._accelerate import LOADERS, is_prepared
 from ._batched import BatchedDataset, check_index, datasets_in, transformed
 from ._groups import Groups, endings_of
 from ._identity import digest, digest_of_numbers
-from ._job import called_by_lightning, process_group
 from ._shards import ShardDataset
 
 T = TypeVar("T")
@@ -31,7 +31,6 @@ Found = tuple[str, int, bool]  # a file's path, its index, and whether the path 
 _Groups = Groups  # its name in the pickles of earlier releases
 
 _IMAGES = (".jpg", ".jpeg", ".png", ".ppm", ".bmp", ".pgm", ".tif", ".tiff", ".webp")  # what ImageFolder accepts
-_READ_BY_ACCELERATE = ("_drop_last", "_non_blocking", "_is_accelerate_prepared")  # private attributes of its loaders
 _REPORT_INTERVAL = 1.0  # seconds
 # True while report_stalls times a batch, so that the batch's reads are not counted again.
 _being_timed = contextvars.ContextVar("strake_being_timed", default=False)
@@ -297,21 +296,14 @@ class report_stalls(Generic[T]):
         return len(cast(Sized, self._batches))
 
     def __getattr__(self, name: str) -> Any:
-        if name.startswith("_") and name not in _READ_BY_ACCELERATE:
+        if name.startswith("_") and name not in READ_BY_ACCELERATE:
             raise AttributeError(name)
         return getattr(self._batches, name)
 
     @property  # type: ignore[misc]
     def __class__(self) -> type:
         """Show Accelerate's isinstance the loader's class, where it would otherwise deliver the wrong samples."""
-        caller = sys._getframe(1)
-        module = caller.f_globals.get("__name__")
-        if module == LOADERS:  # skip_first_batches builds another loader of the same class
-            return type(self._batches)
-        if (module, caller.f_code.co_name) == ("accelerate.accelerator", "_prepare_one"):
-            if isinstance(self._batches, DataLoader) and not is_prepared(self._batches):
-                return self._class_to_prepare(self._batches)
-        return type(self)
+        return class_for(sys._getframe(1), self, self._batches, self._class_to_prepare)
 
     def _class_to_prepare(self, loader: DataLoader[Any]) -> type:
         """Have Accelerate prepare the loader in place of this wrapper, unless the samples are right without that."""

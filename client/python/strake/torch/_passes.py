@@ -5,7 +5,7 @@ the first batch changes nothing, and one rank may take it alone. That is unsafe 
 among ranks: their shares would overlap if one had made more passes than another. Such a pass needs set_epoch.
 
 Workers cannot tell a look from a pass, because they fetch ahead. So the loader's process follows their passes
-for them (see _progress.py), and they read the epoch when they are asked for their first sample.
+for them (see _frameworks/progress.py), and they read the epoch when they are asked for their first sample.
 """
 
 from __future__ import annotations

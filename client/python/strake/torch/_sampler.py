@@ -1,7 +1,7 @@
 """A distributed sampler that can resume in the middle of an epoch.
 
 A pass is one iteration over the sampler. An index is drawn when the sampler yields it, and
-delivered when its batch reaches the training loop (see _progress.py). A prepared loader is one that
+delivered when its batch reaches the training loop (see _frameworks/progress.py). A prepared loader is one that
 Hugging Face's Accelerate has wrapped, and a stateful loader is torchdata's StatefulDataLoader.
 """
 
@@ -15,14 +15,14 @@ import torch
 import torch.utils.data
 
 from .. import errors
+from .._frameworks.accelerate import Prepared, calling_prepared
+from .._frameworks.job import called_by_lightning, process_group
+from .._frameworks.loader import is_stateful, replayed_batches, smallest_batch
+from .._frameworks.progress import PreparedProgress, Progress, calling_loader
 from .._handle import integer
 from . import _fingerprint
-from ._accelerate import Prepared, calling_prepared
 from ._counter import EpochCounter
-from ._job import called_by_lightning, process_group
-from ._loader import is_stateful, replayed_batches, smallest_batch
 from ._order import ORDERS, Indices
-from ._progress import PreparedProgress, Progress, calling_loader
 from ._unseen import UnseenPass
 
 _UNKNOWN = -1  # the position in a state that cannot say where the pass was

@@ -7,7 +7,7 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from .. import errors
-from ._loader import batch_being_filled, batches_taken_from
+from .._frameworks.loader import batch_being_filled, batches_taken_from
 from ._passes import Passes
 
 

@@ -19,14 +19,15 @@ from .. import _tar, errors
 from .._cell import Cell, whole_call
 from .._diagnostics import warn
 from .._file import File
+from .._frameworks.accelerate import calling_prepared, hidden_by_thread
+from .._frameworks.job import process_group
 from .._handle import integer
 from .._selection import Names, select_files
-from ._accelerate import Division, calling_prepared, hidden_by_thread
+from ._accelerate import Division
 from ._batched import transformed
 from ._counter import EpochCounter
 from ._epoch import Epoch
 from ._groups import endings_of, split_key
-from ._job import process_group
 from ._passes import Passes
 from ._shard_pass import ShardPass, Start
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from torch.utils.data import get_worker_info
 
-from ._loader import calling_iterator, loader_of_worker
+from .._frameworks.loader import calling_iterator, loader_of_worker
 from ._shared import Shared
 
 

@@ -53,7 +53,7 @@ def _redirect(original: Any, reader: bool) -> None:
         url = os.fspath(path) if isinstance(path, (str, os.PathLike)) else None
         if cls is not original or not isinstance(url, str) or not url.startswith("strake://"):
             return object.__new__(cls)
-        from .torch._checkpoint import storage_for
+        from ..torch._checkpoint import storage_for
         return storage_for(url, reader, options.get("cell"))
 
     original.__new__ = staticmethod(new)

@@ -17,7 +17,7 @@ from typing import Any
 
 from fsspec.implementations import cached
 
-from . import errors
+from .. import errors
 
 
 def install(target: type) -> None:

@@ -18,11 +18,11 @@ from typing import Any
 from torch.utils.data import IterableDataset
 from torch.utils.data.dataloader import _BaseDataLoaderIter
 
-from ._accelerate import Prepared, check_calling_loader
-from ._batched import datasets_in
-from ._loader import Counters, calling_iterator, is_stateful, note_workers, replayed_batches, smallest_batch
-from ._order import Indices
-from ._shards import ShardDataset
+from ..torch._batched import datasets_in
+from ..torch._order import Indices
+from ..torch._shards import ShardDataset
+from .accelerate import Prepared, check_calling_loader
+from .loader import Counters, calling_iterator, is_stateful, note_workers, replayed_batches, smallest_batch
 
 _FOLLOWERS = "_strake_progress"  # the attribute of an iterator that holds the passes that feed it
 _ON_BATCH = "_strake_on_batch"  # holds each result of Passes.follow, with the batches before a resume
