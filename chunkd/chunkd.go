@@ -237,8 +237,9 @@ func (s *Server) serve() {
 	if jobs, ok := s.cfg.Recoverer.(pb.ArchiveJobsServer); ok {
 		pb.RegisterArchiveJobsServer(s.grpc, jobs)
 	}
-	s.stopNames = s.cfg.serveNames(s.grpc)
-	if s.stopNames == nil {
+	if s.cfg.ServeNames != nil {
+		s.stopNames = s.cfg.ServeNames(s.grpc)
+	} else {
 		s.log.Info("this chunk server runs no name servers of file systems, because Config.ServeNames is not set")
 	}
 	linkpb.RegisterLinksServer(s.grpc, s.witness())

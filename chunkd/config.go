@@ -38,23 +38,6 @@ type Recoverer interface {
 	Follow(cell layout.CellID, addresses string)
 }
 
-// nameServerHost is implemented by the Recoverer of a program written for release 0.3.0, which had no
-// Config.ServeNames.
-type nameServerHost interface {
-	ServeNames(grpc.ServiceRegistrar) (stop func())
-}
-
-// serveNames starts the name server service if one is configured. It returns a function that stops it, or nil.
-func (c *Config) serveNames(on grpc.ServiceRegistrar) (stop func()) {
-	if c.ServeNames != nil {
-		return c.ServeNames(on)
-	}
-	if host, ok := c.Recoverer.(nameServerHost); ok {
-		return host.ServeNames(on)
-	}
-	return nil
-}
-
 // Config configures a chunk server.
 type Config struct {
 	Cell             string      // metadata addresses, comma-separated
@@ -86,8 +69,7 @@ type Config struct {
 	Policy    network.Policy
 	Recoverer Recoverer // nil means that RecoverVolume is refused
 	// ServeNames registers the service that runs the name servers of file systems, and returns a function that
-	// stops them. If it is nil, the Recoverer's method of that name is used. Without either, this server runs no
-	// name servers.
+	// stops them. If it is nil, this server runs no name servers.
 	ServeNames func(grpc.ServiceRegistrar) (stop func())
 
 	Limits  server.Limits

@@ -1,10 +1,6 @@
 package client
 
-import (
-	"context"
-
-	"strake/client/admin"
-)
+import "strake/client/admin"
 
 // The types of the methods for evicted tags and policies. Package [strake/client/admin] documents
 // them, and package [strake/client/archive] moves the data.
@@ -15,8 +11,3 @@ type (
 	PolicyLoss    = admin.PolicyLoss
 	PolicyStore   = admin.PolicyStore
 )
-
-// Dial opens a session for another job of a chunk server.
-func (j *Janitor) Dial(ctx context.Context, job string) (*Cell, error) {
-	return Dial(ctx, j.configAs(job))
-}

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync/atomic"
-	"time"
 
 	"strake/client/admin"
 	"strake/client/internal/buffer"
@@ -19,11 +18,8 @@ import (
 	"strake/client/internal/session"
 	"strake/client/internal/volume"
 	"strake/internal/cpuyield"
-	"strake/internal/dialoptions"
-	"strake/internal/layout"
 	"strake/internal/membudget"
 	"strake/internal/network/rdma"
-	"strake/internal/privatefield"
 	"strake/proto/transport"
 )
 
@@ -88,22 +84,15 @@ type Config struct {
 	RDMAFallback func(error)
 	// Network carries the connections. Default: TCP.
 	Network Network
-	// Deprecated: Tuning exists for strake's own tests. Leave it zero.
-	Tuning Tuning
+	// Internal is for strake's own programs. Leave it zero. It is unstable: any release may change it.
+	Internal InternalConfig
 
-	transport transport.Transport // set by Counted; nil means a new one
-	yield     *cpuyield.Yielder   // shared with the transport; nil means a new one
-	rdma      *rdma.Host          // also shared with the transport; nil means a new one
-	cell      layout.CellID       // the only cell that may answer; 0 means any
-	janitor   bool                // other clients may take its leases without force
-	loaded    bool                // the Config came from LoadConfig
-	rdmaPKey  string              // set by LoadConfig; empty means STRAKE_RDMA_PKEY
-	loginErr  error               // why LoadConfig got no certificate from the agent
-
-	privateOptions
+	yield    *cpuyield.Yielder // shared with the transport; nil means a new one
+	rdma     *rdma.Host        // also shared with the transport; nil means a new one
+	loaded   bool              // the Config came from LoadConfig
+	rdmaPKey string            // set by LoadConfig; empty means STRAKE_RDMA_PKEY
+	loginErr error             // why LoadConfig got no certificate from the agent
 }
-
-type privateOptions = privatefield.Value[dialoptions.Options]
 
 // Waiting describes a call that has been blocked for at least 5 s. Its fields are:
 //
@@ -117,20 +106,6 @@ type Waiting = blockedCall
 //	Dial(ctx context.Context, address string) (net.Conn, error)
 //	Listen(ctx context.Context, address string) (net.Listener, error)
 type Network = dialer
-
-// Tuning changes how often background work runs. Zero fields select the defaults.
-//
-// Deprecated: Tuning exists for strake's own tests. Applications should leave it zero.
-type Tuning struct {
-	// MapHeaders is the number of stripes after which a map checkpoint is due; default 1 Mi.
-	MapHeaders int64
-	// CloseHeaders is how many stripes trigger a checkpoint when a volume is closed;
-	// default 512.
-	CloseHeaders int64
-	// CleanEvery is how often a writer checks whether its volume needs cleaning;
-	// default 5 s, negative: never.
-	CleanEvery time.Duration
-}
 
 // writeBudget returns the budget from which writers borrow, or nil if the application has set their cap.
 func (c Config) writeBudget() *membudget.Budget {
@@ -148,14 +123,14 @@ func (c Config) withDefaults() Config {
 	if c.MapCap == 0 {
 		c.MapCap = 256 << 20
 	}
-	if c.Tuning.MapHeaders == 0 {
-		c.Tuning.MapHeaders = extent.DueHeaders
+	if c.Internal.MapHeaders == 0 {
+		c.Internal.MapHeaders = extent.DueHeaders
 	}
-	if c.Tuning.CloseHeaders == 0 {
-		c.Tuning.CloseHeaders = 512
+	if c.Internal.CloseHeaders == 0 {
+		c.Internal.CloseHeaders = 512
 	}
-	if c.Tuning.CleanEvery == 0 {
-		c.Tuning.CleanEvery = gc.DefaultInterval
+	if c.Internal.CleanEvery == 0 {
+		c.Internal.CleanEvery = gc.DefaultInterval
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -169,12 +144,12 @@ func (c Config) withDefaults() Config {
 // tenants, servers and maintenance. `go doc strake/client/admin.Client` lists them.
 type Cell struct {
 	*admin.Client // the methods for operators, such as Drain and Scrub
-	backendField
 
-	cfg     Config
-	session *session.Session
-	peers   *peers.Peers
-	volumes *volume.Set
+	cfg       Config
+	session   *session.Session
+	transport *transport.TCP
+	peers     *peers.Peers
+	volumes   *volume.Set
 
 	rdmaWorks *atomic.Bool // see checkRDMA
 }
@@ -193,24 +168,19 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 		cfg.yield = cpuyield.New()
 	}
 	c := &Cell{cfg: cfg.withJob(), rdmaWorks: new(atomic.Bool)}
-	c.linkBackend()
-	private := privatefield.In(&cfg.privateOptions)
 	host, _ := os.Hostname() // Without a host name, the leader shows the client's address.
-	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
-		session.Config{Owner: cfg.Owner, Host: host, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, MismatchLog: private.MismatchLog,
+	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.Internal.Cell,
+		session.Config{Owner: cfg.Owner, Host: host, Tenant: cfg.Tenant, Janitor: cfg.Internal.Janitor, Log: cfg.Logger, MismatchLog: cfg.Internal.MismatchLog,
 			Waiting: cfg.Waiting, WaitForServers: cfg.WaitForServers})
 	if err != nil {
 		return nil, cfg.adviseVariables(cfg.explainLogin(err))
 	}
 	c.keepCredentials(ctx)
-	t := cfg.transport
-	if t == nil {
-		t = transport.NewTCP(cfg.policy(), transport.Settings{Yield: cfg.yield})
-	}
-	c.peers = peers.New(c.session, t, cfg.yield)
+	c.transport = transport.NewTCP(cfg.policy(), transport.Settings{Yield: cfg.yield})
+	c.peers = peers.New(c.session, c.transport, cfg.yield)
 	c.volumes = volume.NewSet(c.peers, volume.Config{Buffers: &buffer.Pool{}, MemoryCap: max(cfg.MemoryCap, 64<<20), WriteBudget: cfg.writeBudget(), MapCap: cfg.MapCap,
-		MapHeaders: cfg.Tuning.MapHeaders, CloseHeaders: cfg.Tuning.CloseHeaders, GC: gc.Policy{Interval: cfg.Tuning.CleanEvery},
-		Processors: cmp.Or(private.Processors, runtime.GOMAXPROCS(0)), Meter: cfg.Meter, Trace: cfg.Trace, SharedBuffers: cfg.SharedBuffers, RecoverApart: c.recoverApart})
+		MapHeaders: cfg.Internal.MapHeaders, CloseHeaders: cfg.Internal.CloseHeaders, GC: gc.Policy{Interval: cfg.Internal.CleanEvery},
+		Processors: cmp.Or(cfg.Internal.Processors, runtime.GOMAXPROCS(0)), Meter: cfg.Meter, Trace: cfg.Trace, SharedBuffers: cfg.SharedBuffers, RecoverApart: c.recoverApart})
 	c.Client = admin.New(c.session, c.volumes.Takeover, c.tags(), c.truncate)
 	return c, nil
 }
@@ -226,7 +196,7 @@ func (c *Cell) Blocked() []Waiting { return c.session.Blocked() }
 // addresses.
 func (c *Cell) config() Config {
 	cfg := c.cfg
-	cfg.cell, cfg.Addresses = c.session.Cell(), c.session.Conn.Whereabouts()
+	cfg.Internal.Cell, cfg.Addresses = c.session.Cell(), c.session.Conn.Whereabouts()
 	return cfg
 }
 

@@ -4,70 +4,21 @@ import (
 	"context"
 	"fmt"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
 	"strake/client/internal/salvage"
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
-	"strake/internal/files/server"
 	"strake/internal/layout"
-	"strake/internal/privatefield"
 	"strake/proto/pb"
 )
-
-// nameServerHeaders is the number of stripes after which an index volume's map checkpoint is due. A name
-// server that takes over must replay the stripes since the last checkpoint.
-const nameServerHeaders = 16 << 10
-
-// backendField has an unexported name, so that embedding it adds no field to the API.
-type backendField = privatefield.Value[fileBackend]
-
-// linkBackend lets files.CellOf and leaderlink.Of reach c. A copy of a Cell needs a link of its own.
-func (c *Cell) linkBackend() { *privatefield.In(&c.backendField) = fileBackend{c} }
-
-// Leader implements leaderlink.Backend.
-func (b fileBackend) Leader() grpc.ClientConnInterface { return b.cell.session.Conn.Leader() }
-
-// FileBackend returns a value that only strake's own programs can use.
-//
-// Deprecated: Use package strake/client/filesys.
-func (c *Cell) FileBackend() any { return fileBackend{c} }
-
-// ServeNames lets a chunk server run name servers, until it calls stop. It is the value for chunkd.Config.ServeNames.
-//
-// This released method is why the package imports the name server. The linker leaves that code out of a program
-// that has no Janitor.
-func (j *Janitor) ServeNames(on grpc.ServiceRegistrar) (stop func()) {
-	host := server.NewHost(func(ctx context.Context) (files.Cell, func(), error) {
-		cfg := j.config()
-		cfg.Owner = ""
-		cfg = NewJanitor(cfg).configAs(layout.NameServerJob)
-		cfg.Tuning.MapHeaders = nameServerHeaders
-		cell, err := Dial(ctx, cfg)
-		if err != nil {
-			return nil, nil, err
-		}
-		return fileBackend{cell.ForJob("", "")}, func() { _ = cell.Close() }, nil // at worst, the session expires
-	}, j.config().withDefaults().Logger)
-	audited, stopReports := j.reportWriters(host)
-	filespb.RegisterNameServersServer(on, audited)
-	return func() {
-		host.Close()
-		stopReports()
-	}
-}
 
 // fileBackend implements files.Cell.
 type fileBackend struct{ cell *Cell }
 
-func (b fileBackend) OpenPlain(ctx context.Context, name string, o files.OpenOptions) (*Volume, error) {
-	return b.cell.Open(ctx, name, OpenOptions{Write: o.Write, dense: o.Data, noWait: o.Salvage, index: true})
-}
-
 func (b fileBackend) Open(ctx context.Context, name string, o files.OpenOptions) (files.Volume, error) {
-	v, err := b.OpenPlain(ctx, name, o)
+	v, err := b.cell.Internal().OpenFileVolume(ctx, name, o)
 	if err != nil {
 		return nil, err
 	}

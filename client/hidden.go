@@ -1,7 +1,6 @@
 package client
 
 import (
-	"strake/client/internal/extent"
 	"strake/client/internal/session"
 	"strake/client/internal/writer"
 	"strake/internal/errs"
@@ -21,9 +20,4 @@ type (
 	blockedCall = session.Waiting
 	dialer      = network.Network
 	completion  = writer.Completion
-)
-
-const (
-	mapPageVersion = extent.PageVersion
-	mapRootVersion = extent.RootVersion
 )

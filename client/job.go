@@ -12,7 +12,7 @@ import (
 
 // withJob takes the job and its class from the environment, where a scheduler puts them.
 func (c Config) withJob() Config {
-	if !c.janitor {
+	if !c.Internal.Janitor {
 		c.Job = cmp.Or(c.Job, strings.TrimSpace(os.Getenv("STRAKE_JOB")))
 		c.Class = cmp.Or(c.Class, strings.TrimSpace(os.Getenv("STRAKE_CLASS")))
 	}
@@ -24,7 +24,6 @@ func (c Config) withJob() Config {
 func (c *Cell) ForJob(job, class string) *Cell {
 	other := *c
 	other.cfg.Job, other.cfg.Class = job, class
-	other.linkBackend()
 	return &other
 }
 

@@ -2,30 +2,27 @@ package client_test
 
 import (
 	"os/exec"
-	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
-
-	"strake/internal/skiptest"
 )
 
-// Package client imports the name server for Janitor.ServeNames, which few programs call.
-func TestAPlainProgramDoesNotLinkTheNameServer(t *testing.T) {
-	skiptest.Long(t, "it links a program")
-	binary := filepath.Join(t.TempDir(), "plain")
-	if output, err := exec.Command("go", "build", "-o", binary, "./testdata/plain").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, output)
-	}
-	output, err := exec.Command("go", "tool", "nm", binary).Output()
+func TestTheClientImportsNoServer(t *testing.T) {
+	list := exec.Command("go", "list", "-deps", "strake/client")
+	list.Stderr = t.Output()
+	output, err := list.Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(string(output), " T strake/client.(*Cell).Open\n") {
-		t.Fatal("the list of symbols lacks a method that the program calls")
+	imports := strings.Fields(string(output))
+	if !slices.Contains(imports, "strake/client/internal/session") {
+		t.Fatalf("the list lacks a package that the client imports:\n%s", output)
 	}
-	for line := range strings.Lines(string(output)) {
-		if strings.Contains(line, " T strake/internal/files/server.(") || strings.Contains(line, " T strake/internal/files/names.(") {
-			t.Fatalf("the program has %s", line)
+	server := regexp.MustCompile(`^strake/((meta|chunkd|client/agent)(/|$)|internal/files/)`)
+	for _, path := range imports {
+		if server.MatchString(path) && path != "strake/internal/files/filespb" {
+			t.Errorf("package client imports %s", path)
 		}
 	}
 }

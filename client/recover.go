@@ -74,3 +74,16 @@ func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions)
 	}
 	return r, errs.Wrap(err, "%s", op)
 }
+
+// recoverApart recovers a volume under a session of its own.
+func (c *Cell) recoverApart(ctx context.Context, id VolumeID) error {
+	cfg := c.config()
+	cfg.Owner = layout.RecoveryOwner(cfg.Owner)
+	cell, err := Dial(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	defer cell.Close()
+	_, _, err = cell.Internal().Recover(ctx, id, "it is opened for reading")
+	return err
+}

@@ -9,7 +9,6 @@ import (
 	"strake/client/internal/volume"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/leafpb"
 	"strake/proto/pb"
 )
 
@@ -70,19 +69,6 @@ type VerifyOptions struct {
 // DigestTag reads a tag's data in the background class, computes its content digest and
 // records it. Chunk servers do this for every new tag; applications need not call it.
 func (c *Cell) DigestTag(ctx context.Context, id uint64) error { return c.tags().Record(ctx, id) }
-
-// DigestTag is like Cell.DigestTag in a session of its own, but does not read the parts of the
-// tag that it shares with earlier ones.
-func (j *Janitor) DigestTag(ctx context.Context, id SnapshotID) error {
-	cell, err := Dial(ctx, j.config())
-	if err != nil {
-		return err
-	}
-	defer cell.Close()
-	tags := cell.tags()
-	tags.Leaves = leafpb.NewLeafHashesClient(cell.session.Conn.Leader())
-	return tags.Record(ctx, uint64(id))
-}
 
 // VerifyTag calls VerifyTagWith, with read as the Progress function and no other option.
 func (c *Cell) VerifyTag(ctx context.Context, name string, read func(n int64)) (TagReport, error) {

@@ -14,7 +14,7 @@ import (
 func TestADrainEndsUnderAnIdleWriter(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newUpkeepCell(t, 6)
-		cell, err := client.Dial(t.Context(), client.Config{Network: testNet, Addresses: c.address, Tuning: client.Tuning{MapHeaders: 2}})
+		cell, err := client.Dial(t.Context(), client.Config{Network: testNet, Addresses: c.address, Internal: client.InternalConfig{MapHeaders: 2}})
 		must(t, err)
 		defer cell.Close()
 		_, err = cell.CreateVolume(t.Context(), "v", client.VolumeOptions{Size: 1 << 20})

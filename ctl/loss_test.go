@@ -227,7 +227,7 @@ func TestNoStepIsAdvisedThatTheCellRefuses(t *testing.T) {
 func TestSalvageListsWhatALostPageOfTheMapNamed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := lossCell(t)
-		cell, err := client.Dial(t.Context(), client.Config{Network: testNet, Addresses: c.address, Tuning: client.Tuning{MapHeaders: 1}})
+		cell, err := client.Dial(t.Context(), client.Config{Network: testNet, Addresses: c.address, Internal: client.InternalConfig{MapHeaders: 1}})
 		must(t, err)
 		defer cell.Close()
 		const size = 64 << 20

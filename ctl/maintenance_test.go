@@ -18,6 +18,7 @@ import (
 
 	"strake/chunkd"
 	"strake/client"
+	"strake/client/janitor"
 	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/meta"
@@ -36,7 +37,7 @@ type upkeepCell struct {
 	dirs    []string
 	chunkds []*chunkd.Server // nil means down
 	caller  *rpc.Meta
-	janitor *client.Janitor
+	janitor *janitor.Janitor
 }
 
 func newUpkeepCell(t *testing.T, n int) *upkeepCell {
@@ -64,9 +65,9 @@ func startUpkeepCell(t testing.TB, n int, emulate string, fs func(string) (vfs.F
 				group.Go(s.Close)
 			}
 		}
-		must(t, errors.Join(group.Wait(), c.janitor.Close(), m.Close()))
+		must(t, errors.Join(group.Wait(), m.Close()))
 	})
-	c.janitor = client.NewJanitor(client.Config{Network: testNet, Addresses: c.address, Logger: log})
+	c.janitor = janitor.New(client.Config{Network: testNet, Addresses: c.address, Logger: log})
 	c.caller, err = rpc.NewMeta(c.address, policy())
 	must(t, err)
 	t.Cleanup(c.caller.Close)
@@ -91,7 +92,7 @@ func (c *upkeepCell) join() {
 
 func (c *upkeepCell) up(i int, log *slog.Logger) (err error) {
 	c.chunkds[i], err = chunkd.Start(c.t.Context(), chunkd.Config{ReserveBytes: 4096, Policy: policy(), Cell: c.address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0", Domain: fmt.Sprintf("z/r/h%d", i),
-		Devices: []string{c.dirs[i]}, Emulate: c.emulate, FS: c.fs, Recoverer: c.janitor, Logger: log.With("at", i+1), Upkeep: chunkd.Upkeep{SweepEvery: 300 * time.Millisecond}})
+		Devices: []string{c.dirs[i]}, Emulate: c.emulate, FS: c.fs, Recoverer: c.janitor, ServeNames: c.janitor.ServeNames, Logger: log.With("at", i+1), Upkeep: chunkd.Upkeep{SweepEvery: 300 * time.Millisecond}})
 	return err
 }
 

@@ -49,7 +49,7 @@ func TestListingsMarkLostSnapshots(t *testing.T) {
 func TestSalvageFindsDataWithoutTheMap(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, ctx := lossCell(t), t.Context()
-		cell, err := client.Dial(ctx, client.Config{Network: testNet, Addresses: c.address, Tuning: client.Tuning{MapHeaders: 1}})
+		cell, err := client.Dial(ctx, client.Config{Network: testNet, Addresses: c.address, Internal: client.InternalConfig{MapHeaders: 1}})
 		must(t, err)
 		defer cell.Close()
 		const blocks = 8192

@@ -15,6 +15,7 @@ import (
 
 	"strake/chunkd"
 	"strake/client"
+	"strake/client/janitor"
 	"strake/internal/identity"
 	"strake/internal/network"
 	"strake/internal/vfs"
@@ -82,10 +83,11 @@ func (c *secureCell) startMeta(i int, renewExpired bool) {
 
 func (c *secureCell) startChunkd(i int) (err error) {
 	own := c.credentials(fmt.Sprint(i), identity.Chunk)
+	jobs := janitor.New(client.Config{Addresses: secureAddresses, Network: testNet, Credentials: &client.Credentials{Files: own}})
 	c.chunkds[i], err = chunkd.Start(c.t.Context(), chunkd.Config{Cell: secureAddresses, Listen: fmt.Sprintf("127.0.0.1:741%d", i), Domain: fmt.Sprintf("z/r/%d", i),
 		Devices: []string{"device"}, FS: func(string) (vfs.FS, error) { return c.disks[1][i], nil }, ReserveBytes: 4096,
-		Recoverer: client.NewJanitor(client.Config{Addresses: secureAddresses, Network: testNet, Credentials: &client.Credentials{Files: own}}),
-		Logger:    slog.New(slog.NewTextHandler(c, nil)), Policy: network.Policy{Network: testNet, Credentials: own}})
+		Recoverer: jobs, ServeNames: jobs.ServeNames,
+		Logger: slog.New(slog.NewTextHandler(c, nil)), Policy: network.Policy{Network: testNet, Credentials: own}})
 	return err
 }
 

@@ -13,13 +13,13 @@ import (
 
 	"strake/chunkd/format"
 	"strake/chunkd/store"
-	"strake/client"
 	"strake/client/agent"
 	"strake/client/archive"
 	"strake/client/checkpoint"
 	"strake/client/dataset"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/files"
+	"strake/internal/layout"
 	adapter "strake/internal/network/rdma/verbs"
 	"strake/meta/backup"
 	"strake/meta/replica/logstore"
@@ -88,7 +88,7 @@ type build struct {
 func formats() map[string]int {
 	return map[string]int{
 		"checkpoint-manifest": checkpoint.Version, "frame": frame.Version, "wire": pb.WireVersion, "stripe-header": stripe.Version, "command": state.Version, "snapshot": state.Version,
-		"map-page": client.MapPageVersion, "map-root": client.MapRootVersion, "backup": backup.Version, "raft-log": logstore.Version,
+		"map-page": layout.MapPageVersion, "map-root": layout.MapRootVersion, "backup": backup.Version, "raft-log": logstore.Version,
 		"agent-protocol": wire.Version, "node-cache": agent.CacheVersion, "dataset-index": dataset.FormatVersion, "archive": archive.FormatVersion, "file-system": files.FormatVersion,
 		"sample-index": dataset.SampleIndexVersion,
 		"index":        store.IndexVersion, "superblock": format.SuperblockVersion, "shard-record": format.ShardVersion, "shard-mark": format.MarkVersion, "log-record": format.LogVersion,

@@ -13,6 +13,7 @@ import (
 
 	"strake/chunkd"
 	"strake/client"
+	"strake/client/janitor"
 	"strake/e2e/disks"
 	"strake/internal/identity"
 	"strake/internal/vfs"
@@ -63,8 +64,7 @@ func serveOn(address string, args []string) error {
 	if err := flags.Parse(args[2:]); err != nil {
 		return err
 	}
-	recoverer := client.NewJanitor(client.Config{Addresses: cfg.Cell, Logger: log})
-	defer recoverer.Close()
-	cfg.Recoverer = recoverer
+	recoverer := janitor.New(client.Config{Addresses: cfg.Cell, Logger: log})
+	cfg.Recoverer, cfg.ServeNames = recoverer, recoverer.ServeNames
 	return chunkd.Run(ctx, cfg)
 }

@@ -19,7 +19,7 @@ type killed struct{ c *cluster.Cluster }
 
 // Dial implements property.Cell.
 func (k killed) Dial(ctx context.Context) (*client.Cell, error) {
-	return client.Dial(ctx, client.Config{Addresses: k.c.Cell, Tuning: client.Tuning{CleanEvery: 200 * time.Millisecond, MapHeaders: 200, CloseHeaders: 1}})
+	return client.Dial(ctx, client.Config{Addresses: k.c.Cell, Internal: client.InternalConfig{CleanEvery: 200 * time.Millisecond, MapHeaders: 200, CloseHeaders: 1}})
 }
 
 // Harm implements property.Cell: SIGKILL to a chunk server, or to the metadata server.

@@ -11,7 +11,6 @@ import (
 	"strake/client/agent/internal/cached"
 	"strake/internal/agentwire"
 	"strake/internal/errs"
-	"strake/internal/leaderlink"
 	"strake/internal/pb/objectivepb"
 	wire "strake/proto/agent"
 )
@@ -182,7 +181,7 @@ func TestHitsAndMissesCountOnceTowardsAnObjective(t *testing.T) {
 	a.expect(h, 0, data[:12288]) // the objective covers its miss, but not the whole call
 	hits := a.cacheStatus().HitBytes
 	n.restart() // the session reports as it closes
-	reply, err := objectivepb.NewClientLatencyClient(leaderlink.Of(n.admin)).GetClientLatency(t.Context(), &objectivepb.GetClientLatencyRequest{})
+	reply, err := objectivepb.NewClientLatencyClient(n.admin.Internal().Leader()).GetClientLatency(t.Context(), &objectivepb.GetClientLatencyRequest{})
 	n.must(err)
 	if hits == 0 || len(reply.Calls) != 1 || reply.Calls[0].Hour.Timely+reply.Calls[0].Hour.Late != 3 {
 		t.Errorf("got %v with %d bytes of hits, want 3 calls and some hits", reply, hits)

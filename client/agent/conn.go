@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/internal/errs"
-	"strake/internal/privatefield"
 	wire "strake/proto/agent"
 )
 
@@ -45,12 +44,9 @@ type Options struct {
 	WaitForAgent bool
 	// Logger, if not nil, reports what a request is waiting for after 10 s, and then every minute.
 	Logger *slog.Logger
-
-	mountRelease
+	// MountRelease is the release that a mount reports to the agent. Other clients leave it empty.
+	MountRelease string
 }
-
-// mountRelease lets strake's own mount command report its release to the agent.
-type mountRelease = privatefield.Value[string]
 
 // Conn is a connection to an agent. It runs one request at a time and is not safe for
 // concurrent use. A context that ends during a request may break the connection.
@@ -85,7 +81,7 @@ func connect(ctx context.Context, path string, o Options) (*Conn, error) {
 		o.Cell = ""
 	}
 	o.Socket = path
-	hello := wire.Hello{Version: wire.Version, Cell: o.Cell, Job: o.Job, Class: o.Class, MountRelease: *privatefield.In(&o.mountRelease)}
+	hello := wire.Hello{Version: wire.Version, Cell: o.Cell, Job: o.Job, Class: o.Class, MountRelease: o.MountRelease}
 	if err := c.Call(ctx, "hello", hello, &c.Agent); err != nil {
 		_ = c.Close()
 		return nil, errs.Wrap(err, "connect to the agent at %s", path)

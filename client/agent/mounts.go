@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"strake/internal/leaderlink"
 	"strake/internal/pb/opspb"
 	"strake/internal/task"
 	wire "strake/proto/agent"
@@ -37,7 +36,7 @@ func (s *Server) reportMounts(ctx context.Context) {
 		if mounts := s.mounts(); len(mounts) > 0 {
 			call, cancel := context.WithTimeout(ctx, reportMountsEvery)
 			// A leader may be absent, or too old for the call. The next report tries again.
-			_, _ = opspb.NewOperationsClient(leaderlink.Of(s.cell)).ReportMounts(call, &opspb.ReportMountsRequest{Host: host, Mounts: mounts})
+			_, _ = opspb.NewOperationsClient(s.cell.Internal().Leader()).ReportMounts(call, &opspb.ReportMountsRequest{Host: host, Mounts: mounts})
 			cancel()
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"strake/internal/agentwire"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
-	"strake/internal/privatefield"
 	"strake/internal/task"
 	wire "strake/proto/agent"
 )
@@ -40,12 +39,7 @@ type Shared struct {
 	// reporter holds the connection for stall reports, which may be nil. It is empty while a report is in
 	// progress. Close closes it.
 	reporter chan *Conn
-
-	contentID
 }
-
-// contentID lets strake's own command check that a mount's next process reads the same content.
-type contentID = privatefield.Value[string]
 
 // lane is a connection with the dataset open and a buffer registered.
 type lane struct {
@@ -66,11 +60,13 @@ func OpenShared(ctx context.Context, name string, o Options) (*Shared, error) {
 		return nil, err
 	}
 	s.size, s.open.ExpectID = l.handle.Size, l.handle.ID
-	*privatefield.In(&s.contentID) = l.handle.ID
 	s.agent = l.conn.Agent
 	s.idle <- l
 	return s, nil
 }
+
+// ContentID identifies the dataset's content. With it, a mount checks that its next process reads the same content.
+func (s *Shared) ContentID() string { return s.open.ExpectID }
 
 func (s *Shared) connect(ctx context.Context) (l *lane, err error) {
 	l = &lane{count: &s.lanes}

@@ -11,12 +11,9 @@ import (
 	"strake/client"
 	"strake/internal/calltime"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/iotimeout"
-	"strake/internal/leaderlink"
 	"strake/internal/pb/opspb"
-	"strake/internal/privatefield"
 	"strake/internal/task"
 	wire "strake/proto/agent"
 )
@@ -84,13 +81,12 @@ func TestAMountBehindTheAgentIsListedWithItsRelease(t *testing.T) {
 	n := startNode(t, 0)
 	n.importFiles("d@v1", map[string][]byte{"f": {1}})
 	for job, release := range map[string]string{"trainer": "", "models": "9.9"} {
-		o := Options{Socket: n.cfg.Socket, Job: job}
-		*privatefield.In(&o) = release
+		o := Options{Socket: n.cfg.Socket, Job: job, MountRelease: release}
 		shared, err := OpenShared(t.Context(), "d@v1", o)
 		n.must(err)
 		defer shared.Close()
 	}
-	leader := opspb.NewOperationsClient(leaderlink.Of(n.admin))
+	leader := opspb.NewOperationsClient(n.admin.Internal().Leader())
 	_, err := leader.ReportMounts(t.Context(), &opspb.ReportMountsRequest{Host: "gpu7", Mounts: n.server.mounts()})
 	n.must(err)
 	reply, err := leader.ListReleases(t.Context(), &opspb.ListReleasesRequest{})
@@ -107,7 +103,7 @@ func TestAMountOfAFileSystemIsNotReportedAsAnOldMount(t *testing.T) {
 	_, err := n.admin.CreateFileSystem(t.Context(), "runs", client.FileSystemOptions{Size: 64 << 20})
 	n.must(err)
 	n.must(n.connect("").saveFile("f", []byte{1}))
-	info, err := files.CellOf(n.admin).Meta().GetFileSystem(t.Context(), &filespb.GetFileSystemRequest{Tenant: "default", Volume: "runs"})
+	info, err := n.admin.Internal().Files().Meta().GetFileSystem(t.Context(), &filespb.GetFileSystemRequest{Tenant: "default", Volume: "runs"})
 	n.must(err)
 	n.must(n.connect(defaultMountJob).call("fs.open_data", params{"name": "runs", "secret": info.GetServer().GetSecret()}, nil))
 	if mounts := n.server.mounts(); len(mounts) > 0 {

@@ -11,7 +11,6 @@ import (
 	"strake/client"
 	"strake/client/archive/internal/transfer"
 	"strake/internal/errs"
-	"strake/internal/leaderlink"
 	"strake/proto/pb"
 )
 
@@ -98,7 +97,7 @@ func (j *restorer) bases(ctx context.Context) (list []base) {
 func (j *restorer) targetSnapshots(ctx context.Context) (list []*pb.Snapshot) {
 	request := &pb.ListSnapshotsRequest{Tenant: j.to.Tenant, Volume: j.to.Volume, Space: true} // Snapshots are marked lost only with Space.
 	for {
-		reply, _ := pb.NewMetaClient(leaderlink.Of(j.cell)).ListSnapshots(ctx, request)
+		reply, _ := pb.NewMetaClient(j.cell.Internal().Leader()).ListSnapshots(ctx, request)
 		for _, s := range reply.GetSnapshots() {
 			if s.TakesRestores && s.EvictedUrl == "" && !s.Lost {
 				list = append(list, s)
@@ -113,7 +112,7 @@ func (j *restorer) targetSnapshots(ctx context.Context) (list []*pb.Snapshot) {
 
 // update writes the difference to the scratch volume, whose lease the caller holds.
 func (j *restorer) update(ctx context.Context, vol *client.Volume, progress func(bytes int64)) error {
-	scratch, err := pb.NewMetaClient(leaderlink.Of(j.cell)).GetVolume(ctx, &pb.GetVolumeRequest{Id: vol.Position().Volume})
+	scratch, err := pb.NewMetaClient(j.cell.Internal().Leader()).GetVolume(ctx, &pb.GetVolumeRequest{Id: vol.Position().Volume})
 	if err != nil {
 		return err
 	}
@@ -133,7 +132,7 @@ func (j *restorer) update(ctx context.Context, vol *client.Volume, progress func
 func (j *restorer) adopt(ctx context.Context, snapshot uint64) error {
 	if !j.staging {
 		request := &pb.AdoptSnapshotRequest{Tenant: j.to.Tenant, Snapshot: snapshot, Volume: j.to.Volume, Name: j.to.Snapshot, Digest: j.manifest.Images[0].Digest[:]}
-		_, err := pb.NewArchivesClient(leaderlink.Of(j.cell)).AdoptSnapshot(ctx, request)
+		_, err := pb.NewArchivesClient(j.cell.Internal().Leader()).AdoptSnapshot(ctx, request)
 		if !errors.Is(err, errs.Version) { // Version means that a metadata server may run an older release.
 			return err
 		}

@@ -19,7 +19,7 @@ func (w *world) limitNames(uid uint32, count *uint64) {
 	w.Helper()
 	q := &filespb.Quota{Account: &filespb.Account{Kind: filespb.Account_USER, Id: uid}, Names: count}
 	request := &filespb.SetQuotasRequest{Command: task.Real.Uint64() | 1, Volume: "runs", Quotas: []*filespb.Quota{q}}
-	w.must(second(files.CellOf(w.cell).Meta().SetQuotas(w.Context(), request)))
+	w.must(second(w.cell.Internal().Files().Meta().SetQuotas(w.Context(), request)))
 }
 
 // makesTwoDirectories checks what a user gets for the second of them.

@@ -92,7 +92,7 @@ func (j *restorer) restoreFileSystem(ctx context.Context, salvage bool, result *
 		return nil, err
 	}
 	cell := j.cell.ForJob(j.cell.Job(), j.o.Class)
-	fs, err := node.Open(ctx, node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: files.CellOf(cell),
+	fs, err := node.Open(ctx, node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: cell.Internal().Files(),
 		Name: layout.VolumeName{Tenant: j.to.Tenant, Volume: j.to.Volume}, Owner: "strake archive restore", Restoring: true})
 	if err != nil {
 		return nil, err

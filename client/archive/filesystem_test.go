@@ -31,7 +31,7 @@ func (w *world) onNode(name string, f func(paths.Walker)) {
 	w.Helper()
 	n, err := layout.ParseVolumeName(name)
 	w.must(err)
-	fs, err := node.Open(w.Context(), node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: files.CellOf(w.cell), Name: n})
+	fs, err := node.Open(w.Context(), node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: w.cell.Internal().Files(), Name: n})
 	w.must(err)
 	defer fs.Close(w.Context())
 	f(paths.Walker{FS: fs})
@@ -199,7 +199,7 @@ func TestAFileSystemCannotBeUsedUntilItsRestoreIsComplete(t *testing.T) {
 		refused := 0
 		for n := 1; second(w.killedAt(n).Restore(ctx, w.cell, "runs@1", archive.RestoreOptions{As: "copy"})) != nil; n++ {
 			if info, err := w.cell.FileSystem(ctx, "copy"); err == nil {
-				_, err := node.Open(ctx, node.Config{RT: task.Real, Cell: files.CellOf(w.cell), Name: layout.VolumeName{Volume: "copy"}})
+				_, err := node.Open(ctx, node.Config{RT: task.Real, Cell: w.cell.Internal().Files(), Name: layout.VolumeName{Volume: "copy"}})
 				if w.wantError(err, client.ErrBusy, "restore"); info.State != "restoring" {
 					w.Fatalf("%+v", info)
 				}

@@ -8,9 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"strake/chunkd"
-	"strake/client"
 	"strake/client/archive/jobs"
+	"strake/client/janitor"
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
 	"strake/internal/network/memnet"
@@ -55,7 +54,7 @@ func behindFirewall(t *testing.T, test func(*world, *firewall)) {
 				w, f := &world{T: t, bucket: &bucket{objects: map[string][]byte{}}}, &firewall{failAfter: failAfter}
 				var started atomic.Int32
 				w.servers = inprocess.Start(t, inprocess.Options{Network: memnet.New(), Chunkds: 3, Direct: true,
-					Recoverer: func(j *client.Janitor) chunkd.Recoverer {
+					Recoverer: func(j *janitor.Janitor) inprocess.Jobs {
 						return firewalledJobs{bucketJobs{jobs.Server{Janitor: j}, w}, f, started.Add(1)}
 					}})
 				w.store, w.cell = w.newStore(), w.servers.Dial()

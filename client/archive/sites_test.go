@@ -10,7 +10,6 @@ import (
 
 	"strake/client/archive"
 	"strake/e2e/inprocess"
-	"strake/internal/leaderlink"
 	"strake/internal/pb/standbypb"
 )
 
@@ -64,7 +63,7 @@ func (s *sites) allowDownloads(n int) (refused *atomic.Bool) {
 }
 
 func (s *sites) standbys() standbypb.StandbysClient {
-	return standbypb.NewStandbysClient(leaderlink.Of(s.second.cell))
+	return standbypb.NewStandbysClient(s.second.cell.Internal().Leader())
 }
 
 // follow sets the standby, which also retries its jobs at once.

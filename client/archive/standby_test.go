@@ -16,7 +16,6 @@ import (
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/leaderlink"
 	"strake/internal/pb/standbypb"
 	"strake/internal/skiptest"
 )
@@ -102,7 +101,7 @@ func TestUsersReadAndCloneAReplicaButCannotChangeIt(t *testing.T) {
 		there.wantError(user.RemoveVolume(ctx, "d", true), client.ErrReadOnly, "standby promote vision/d")
 		there.wantError(user.RemoveSnapshot(ctx, "d@later"), client.ErrBusy, "needs this step")
 		for tenant, want := range map[string]int{"vision": 2, "speech": 0} {
-			list, err := standbypb.NewStandbysClient(leaderlink.Of(there.dialAs(tenant))).ListStandbys(ctx, &standbypb.StandbyPattern{})
+			list, err := standbypb.NewStandbysClient(there.dialAs(tenant).Internal().Leader()).ListStandbys(ctx, &standbypb.StandbyPattern{})
 			if s.must(err); len(list.Replicas) != want || len(list.Standbys) > 0 || strings.Contains(list.String(), "chunk server") {
 				t.Errorf("%s should see %d replicas and nothing of the store, and sees %v", tenant, want, list)
 			}

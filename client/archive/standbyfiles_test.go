@@ -108,7 +108,7 @@ func (w *world) editAtRandom(on paths.Walker, r *rand.Rand, name string) {
 // checkFiles fails unless the index is consistent, and all data is readable.
 func (w *world) checkFiles(name string) {
 	w.Helper()
-	fs, err := node.Open(w.Context(), node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: files.CellOf(w.cell),
+	fs, err := node.Open(w.Context(), node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: w.cell.Internal().Files(),
 		Name: layout.VolumeName{Tenant: layout.DefaultTenant, Volume: name}, Frozen: true})
 	w.must(err)
 	defer fs.Close(w.Context())

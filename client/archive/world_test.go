@@ -16,11 +16,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"strake/chunkd"
 	"strake/client"
 	"strake/client/archive"
 	"strake/client/archive/internal/job"
 	"strake/client/archive/jobs"
+	"strake/client/janitor"
 	"strake/client/s3"
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
@@ -173,7 +173,7 @@ type world struct {
 	*testing.T
 	servers *inprocess.Cell
 	cell    *client.Cell
-	janitor atomic.Pointer[client.Janitor] // of the chunk servers
+	janitor atomic.Pointer[janitor.Janitor] // of the chunk servers
 	bucket  *bucket
 	store   *archive.Store
 
@@ -236,7 +236,7 @@ func inWorld(t *testing.T, test func(w *world)) {
 func (w *world) newCell(o inprocess.Options) {
 	o.Network, o.Chunkds, o.Direct = memnet.New(), 3, true
 	o.Network.Latency = 50 * time.Microsecond
-	o.Recoverer = func(j *client.Janitor) chunkd.Recoverer {
+	o.Recoverer = func(j *janitor.Janitor) inprocess.Jobs {
 		w.janitor.Store(j)
 		if w.jobsUseBucket {
 			return bucketJobs{jobs.Server{Janitor: j}, w}

@@ -9,7 +9,6 @@ import (
 	"strake/client/dataset/internal/index"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/leaderlink"
 	"strake/proto/pb"
 )
 
@@ -64,7 +63,7 @@ func rewind(ctx context.Context, cell *client.Cell, snapshot string, epoch uint6
 		return err
 	}
 	request := &pb.RollbackVolumeRequest{Command: rand.Uint64() | 1, Tenant: n.Tenant, Volume: n.Volume, Snapshot: n.Snapshot, RewindEpoch: epoch}
-	_, err = pb.NewMetaClient(leaderlink.Of(cell)).RollbackVolume(ctx, request)
+	_, err = pb.NewMetaClient(cell.Internal().Leader()).RollbackVolume(ctx, request)
 	return err
 }
 

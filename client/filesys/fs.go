@@ -21,7 +21,6 @@ import (
 	"strake/client/filesys/internal/nodecache"
 	"strake/internal/calltime"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/files/mount"
 	"strake/internal/files/mount/subdir"
 	"strake/internal/files/node"
@@ -30,7 +29,6 @@ import (
 	"strake/internal/fusemount"
 	"strake/internal/iofs"
 	"strake/internal/layout"
-	"strake/internal/privatefield"
 	"strake/internal/task"
 )
 
@@ -46,12 +44,17 @@ type Options struct {
 	Salvage bool
 	// NodeCache, if not nil, reads files through the cache of an agent on this machine, whenever there is one.
 	NodeCache *NodeCache
-
-	command
+	// Internal is for the strake command. Leave it zero. It is unstable: any release may change it.
+	Internal InternalOptions
 }
 
-// command carries private options that only the strake command sets.
-type command = privatefield.Value[mount.CommandOptions]
+// InternalOptions are the options of the strake command's mounts. They are unstable: any release may change them.
+type InternalOptions struct {
+	// Connection, if not nil, lets other processes take the mount over.
+	Connection *fusemount.Connection
+	// Subdir, if not empty, is the path of the directory to mount.
+	Subdir string
+}
 
 // NodeCache says which agent's cache to use.
 type NodeCache struct {
@@ -95,15 +98,14 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 	for _, group := range groups {
 		f.walker.User.Groups = append(f.walker.User.Groups, uint32(group))
 	}
-	cfg := node.Config{RT: task.Real, Log: f.log, Cell: files.CellOf(cell), Name: n, Salvage: o.Salvage,
+	cfg := node.Config{RT: task.Real, Log: f.log, Cell: cell.Internal().Files(), Name: n, Salvage: o.Salvage,
 		Owner: fmt.Sprintf("%s on %s, pid %d", filepath.Base(os.Args[0]), host, os.Getpid())}
 	if o.NodeCache != nil && !o.Salvage {
 		f.cache = nodecache.New(cell, agent.Options{Socket: o.NodeCache.Socket, Cell: o.NodeCache.Addresses, AnyCell: true, SkipPrivate: true,
 			Job: cmp.Or(cell.Job(), "mount"), Class: o.Class}, f.log)
 		cfg.Cache = f.cache
 	}
-	command := privatefield.In(&o.command)
-	f.connection = command.Connection
+	f.connection = o.Internal.Connection
 	f.inheritance, err = mount.Inherit(f.connection, &cfg)
 	if err != nil {
 		return nil, err
@@ -112,9 +114,9 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 	if err != nil {
 		return nil, err
 	}
-	if command.Subdir != "" {
-		f.name += ":" + path.Join("/", command.Subdir)
-		f.top, err = subdir.Find(ctx, f.walker, command.Subdir, f.connection)
+	if o.Internal.Subdir != "" {
+		f.name += ":" + path.Join("/", o.Internal.Subdir)
+		f.top, err = subdir.Find(ctx, f.walker, o.Internal.Subdir, f.connection)
 		if err != nil {
 			_ = f.walker.FS.Close(ctx) // It has no open files.
 			return nil, errs.Wrap(err, "mount %s", name)

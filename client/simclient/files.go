@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// FileBackend is files.CellOf on the simulated network.
+// FileBackend returns the cell as a file system uses it, on the simulated network.
 func (c *Client) FileBackend() files.Cell { return fileBackend{c} }
 
 type fileBackend struct{ c *Client }

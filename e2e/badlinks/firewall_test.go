@@ -10,7 +10,6 @@ import (
 
 	"strake/client"
 	"strake/e2e/internal/hardware"
-	"strake/internal/leaderlink"
 	"strake/internal/pb/opspb"
 )
 
@@ -53,7 +52,7 @@ func TestAServerBehindAFaultyLinkDoesNotCountAsRedundancy(t *testing.T) {
 		must(w.t, err)
 		_, err = v.WriteDurable(w.t.Context(), w.content, 0)
 		must(w.t, errors.Join(err, v.Close()))
-		leader := opspb.NewOperationsClient(leaderlink.Of(w.admin))
+		leader := opspb.NewOperationsClient(w.admin.Internal().Leader())
 		refusals := func(except uint64) (n int) {
 			for id := uint64(1); id <= chunkServers; id++ {
 				if _, err := leader.MayStop(w.t.Context(), &opspb.MayStopRequest{Servers: []uint64{id}}); err != nil && id != except {

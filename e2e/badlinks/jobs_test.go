@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"strake/chunkd"
 	"strake/client"
+	"strake/client/janitor"
 	"strake/e2e/inprocess"
 	"strake/e2e/internal/hardware"
 	"strake/internal/layout"
@@ -16,7 +16,7 @@ import (
 
 // hangingDigest is a janitor on which the cell's first digest hangs until the leader ends it.
 type hangingDigest struct {
-	*client.Janitor
+	*janitor.Janitor
 	started *atomic.Int32
 	done    *atomic.Bool
 	tag     chan layout.SnapshotID
@@ -47,7 +47,7 @@ func TestAJobMovesAwayFromABadLink(t *testing.T) {
 				w.outlives(promised, "another server computes the digest", done.Load)
 			}, oneMeta, func(_ *world, o *inprocess.Options) {
 				tag = make(chan layout.SnapshotID, 1)
-				o.Recoverer = func(j *client.Janitor) chunkd.Recoverer { return hangingDigest{j, &started, &done, tag} }
+				o.Recoverer = func(j *janitor.Janitor) inprocess.Jobs { return hangingDigest{j, &started, &done, tag} }
 			})
 		})
 	}
@@ -63,10 +63,10 @@ func TestANameServerWhoseLogHangsMoves(t *testing.T) {
 		w.neverSaw("link-faulty")
 	}, oneMeta, func(w *world, o *inprocess.Options) {
 		var next atomic.Int32
-		o.Recoverer = func(*client.Janitor) chunkd.Recoverer {
+		o.Recoverer = func(*janitor.Janitor) inprocess.Jobs {
 			host := w.sw.AddHost(linkRate)
 			hosts[next.Add(1)-1] = host
-			return client.NewJanitor(client.Config{Network: host})
+			return janitor.New(client.Config{Network: host})
 		}
 	})
 }

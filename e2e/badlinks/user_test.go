@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/files"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/layout"
@@ -55,7 +54,7 @@ func newUser(t *testing.T, dial func() *client.Cell) *user {
 }
 
 func (u *user) mount(cell *client.Cell) paths.Walker {
-	fs, err := node.Open(u.t.Context(), node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: files.CellOf(cell),
+	fs, err := node.Open(u.t.Context(), node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: cell.Internal().Files(),
 		Name: layout.VolumeName{Volume: "fs"}, Owner: "a test"})
 	must(u.t, err)
 	u.t.Cleanup(func() {

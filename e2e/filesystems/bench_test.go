@@ -58,7 +58,7 @@ func (p *processes) dial() *client.Cell {
 }
 
 func (p *processes) node(cell *client.Cell) *node.FS {
-	fs, err := node.Open(p.b.Context(), node.Config{RT: task.Real, Log: quiet, Cell: files.CellOf(cell), Name: layout.VolumeName{Volume: "fs"}})
+	fs, err := node.Open(p.b.Context(), node.Config{RT: task.Real, Log: quiet, Cell: cell.Internal().Files(), Name: layout.VolumeName{Volume: "fs"}})
 	must(p.b, err)
 	p.b.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)

@@ -323,7 +323,7 @@ func TestAReplacedNameServerCannotCreateADataVolume(t *testing.T) {
 		w.crashNameServer()
 		w.Within(time.Minute, "the first name server is refused", func() error {
 			r := &filespb.SetDataVolumeRequest{Id: w.info().ID, Number: 1, Exists: true, Epoch: 1}
-			if _, err := files.CellOf(w.admin).Meta().SetDataVolume(w.ctx, r); errs.KindOf(err) != errs.LeaseLost {
+			if _, err := w.admin.Internal().Files().Meta().SetDataVolume(w.ctx, r); errs.KindOf(err) != errs.LeaseLost {
 				return fmt.Errorf("its request returns %v", err)
 			}
 			return nil

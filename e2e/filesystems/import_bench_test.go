@@ -14,7 +14,6 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/host"
-	"strake/internal/files"
 	"strake/internal/files/mount"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
@@ -72,7 +71,7 @@ func (p *processes) installPackage() (modules []module) {
 func BenchmarkImport(b *testing.B) {
 	p, counted, dir := startProcesses(b, 6), &link{}, b.TempDir()
 	p.installPackage()
-	fs, err := node.Open(b.Context(), node.Config{RT: task.Real, Log: quiet, Cell: through{files.CellOf(p.dial()), counted}, Name: layout.VolumeName{Volume: "fs"}})
+	fs, err := node.Open(b.Context(), node.Config{RT: task.Real, Log: quiet, Cell: through{p.dial().Internal().Files(), counted}, Name: layout.VolumeName{Volume: "fs"}})
 	must(b, err)
 	m, err := mount.Start(fs, dir, mount.Options{Options: fusemount.Options{Name: "fs", Logger: quiet}})
 	must(b, err)
@@ -98,7 +97,7 @@ func BenchmarkManyImports(b *testing.B) {
 		return func(f figures) {
 			nodes := make([]*node.FS, *importingNodes)
 			must(b, inParallel(len(nodes), func(i int) (err error) {
-				cfg := node.Config{RT: task.Real, Log: quiet, Cell: files.CellOf(cells[i%len(cells)]), Name: layout.VolumeName{Volume: "fs"}}
+				cfg := node.Config{RT: task.Real, Log: quiet, Cell: cells[i%len(cells)].Internal().Files(), Name: layout.VolumeName{Volume: "fs"}}
 				nodes[i], err = node.Open(b.Context(), cfg)
 				return err
 			}))

@@ -74,11 +74,11 @@ func rigWith(t *testing.T, o mount.Options, shared bool, beforeMounting ...func(
 		return fs
 	}
 	r := &rig{t: t, dir: filepath.Join(t.TempDir(), "mount")}
-	r.other = paths.Walker{FS: open(files.CellOf(c.Dial())), User: paths.User{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}}
+	r.other = paths.Walker{FS: open(c.Dial().Internal().Files()), User: paths.User{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}}
 	for _, prepare := range beforeMounting {
 		prepare(r)
 	}
-	cell := files.CellOf(c.Dial())
+	cell := c.Dial().Internal().Files()
 	if !shared {
 		cell = unshared{cell}
 	}

@@ -32,7 +32,7 @@ func inSmallWorld(t *testing.T, size int64, test func(*world)) {
 func (w *world) limit(kind filespb.Account_Kind, id uint32, bytes, names uint64) {
 	w.t.Helper()
 	q := &filespb.Quota{Account: &filespb.Account{Kind: kind, Id: id}, Bytes: &bytes, Names: &names}
-	_, err := files.CellOf(w.admin).Meta().SetQuotas(w.ctx, &filespb.SetQuotasRequest{Command: task.Real.Uint64() | 1, Volume: "fs", Quotas: []*filespb.Quota{q}})
+	_, err := w.admin.Internal().Files().Meta().SetQuotas(w.ctx, &filespb.SetQuotasRequest{Command: task.Real.Uint64() | 1, Volume: "fs", Quotas: []*filespb.Quota{q}})
 	must(w.t, err)
 	time.Sleep(2 * time.Second)
 }

@@ -57,7 +57,7 @@ func (w *world) churn(p *peer) {
 
 // frozen opens the file system, or with a name its snapshot, as `strake fs check` and `strake mount --salvage` do.
 func (w *world) frozen(snapshot string, salvage bool) (*peer, error) {
-	fs, err := node.Open(w.ctx, node.Config{RT: task.Real, Log: quiet, Cell: files.CellOf(w.admin), Frozen: true, NoWait: true,
+	fs, err := node.Open(w.ctx, node.Config{RT: task.Real, Log: quiet, Cell: w.admin.Internal().Files(), Frozen: true, NoWait: true,
 		Name: layout.VolumeName{Volume: "fs", Snapshot: snapshot}, Salvage: salvage})
 	if err != nil {
 		return nil, err
@@ -408,7 +408,7 @@ func TestTheNameServerListsItsNodesAndWhatTheyWrite(t *testing.T) {
 		must(w.t, a.Mkdir(w.ctx, "run", 0o755))
 		must(w.t, a.Mkdir(w.ctx, "run/7", 0o755))
 		a.open("run/7/log", create)
-		cell := files.CellOf(w.admin)
+		cell := w.admin.Internal().Files()
 		info, err := cell.Meta().GetFileSystem(w.ctx, &filespb.GetFileSystemRequest{Volume: "fs"})
 		must(w.t, err)
 		reply, err := cell.Call(w.ctx, info.Server.Address, &filespb.Request{FileSystem: info.Id, Secret: info.Server.Secret,

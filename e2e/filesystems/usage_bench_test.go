@@ -90,7 +90,7 @@ func (p *processes) takeIndex() files.Volume {
 	must(b, err)
 	b.Cleanup(cell.Abandon)
 	for {
-		index, err := files.CellOf(cell).Open(ctx, "fs", files.OpenOptions{Write: true})
+		index, err := cell.Internal().Files().Open(ctx, "fs", files.OpenOptions{Write: true})
 		if errs.KindOf(err) != errs.LeaseHeld {
 			must(b, err)
 			return index

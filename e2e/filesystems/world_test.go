@@ -15,8 +15,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"strake/chunkd"
 	"strake/client"
+	"strake/client/janitor"
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
 	"strake/internal/files"
@@ -62,7 +62,7 @@ type world struct {
 
 // hosting is a chunk server's Recoverer that gives the world the sessions of its name servers.
 type hosting struct {
-	*client.Janitor
+	*janitor.Janitor
 	w *world
 }
 
@@ -75,7 +75,7 @@ func (h hosting) ServeNames(on grpc.ServiceRegistrar) func() {
 		h.w.mu.Lock()
 		defer h.w.mu.Unlock()
 		h.w.servers = append(h.w.servers, cell)
-		return files.CellOf(cell), func() { cell.Close() }, nil
+		return cell.Internal().Files(), func() { cell.Close() }, nil
 	}, quiet)
 	filespb.RegisterNameServersServer(on, host)
 	return host.Close
@@ -88,7 +88,7 @@ func inWorld(t *testing.T, o inprocess.Options, fs client.FileSystemOptions, tes
 		defer cancel()
 		w := &world{t: t, ctx: ctx}
 		if o.Network = memnet.New(); !o.TLS { // with which only the chunk servers have the right certificate
-			o.Recoverer = func(j *client.Janitor) chunkd.Recoverer { return hosting{j, w} }
+			o.Recoverer = func(j *janitor.Janitor) inprocess.Jobs { return hosting{j, w} }
 		}
 		w.Cell = inprocess.Start(t, o)
 		w.admin = w.Dial()
@@ -131,7 +131,7 @@ func (w *world) stores(most uint64) {
 // check fails the test unless the index is consistent and all files can be read.
 func (w *world) check() {
 	w.t.Helper()
-	fs, err := node.Open(w.ctx, node.Config{RT: task.Real, Log: quiet, Cell: files.CellOf(w.admin), Name: layout.VolumeName{Volume: "fs"}, Frozen: true})
+	fs, err := node.Open(w.ctx, node.Config{RT: task.Real, Log: quiet, Cell: w.admin.Internal().Files(), Name: layout.VolumeName{Volume: "fs"}, Frozen: true})
 	must(w.t, err)
 	defer fs.Close(w.ctx)
 	if report, err := fs.Check(w.ctx, true, func(int64) {}); err != nil || len(report.Problems) > 0 {
@@ -223,7 +223,7 @@ func (w *world) nodeOf(name layout.VolumeName, wrap func(files.Cell) files.Cell)
 	w.t.Helper()
 	p := &peer{link: &link{}, w: w, session: w.Dial()}
 	var err error
-	p.FS, err = node.Open(w.ctx, node.Config{RT: task.Real, Log: quiet, Cell: through{wrap(files.CellOf(p.session)), p.link}, Name: name, Owner: "a test"})
+	p.FS, err = node.Open(w.ctx, node.Config{RT: task.Real, Log: quiet, Cell: through{wrap(p.session.Internal().Files()), p.link}, Name: name, Owner: "a test"})
 	must(w.t, err)
 	p.close = sync.OnceFunc(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)

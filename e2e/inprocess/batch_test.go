@@ -49,8 +49,8 @@ func TestABatchCostsAFewFramesAndOneWritePerServer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const size, parts, servers = 4 * mib, 4, 6
 		network := memnet.New()
-		cfg, counters := client.Counted(client.Config{Network: network})
-		cell := Start(t, Options{Network: network, Direct: true, Client: cfg}).Dial()
+		cell := Start(t, Options{Network: network, Direct: true}).Dial()
+		counters := cell.Internal().Traffic
 		create(t, cell, "v", size, 4, 2)
 		want := pattern(1, size)
 		for at := 0; at < size; at += size / parts { // each writer fills a segment of its own

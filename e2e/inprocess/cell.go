@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
 
 	"strake/chunkd"
 	"strake/client"
+	"strake/client/janitor"
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
 	"strake/internal/network"
@@ -82,7 +84,7 @@ type Options struct {
 	// MetaDisk is like Disk, but for a metadata server.
 	MetaDisk func(server int) (vfs.FS, error)
 	// Recoverer extends what chunk servers do for the leader, as package client/archive/jobs does.
-	Recoverer func(*client.Janitor) chunkd.Recoverer
+	Recoverer func(*janitor.Janitor) Jobs
 	// NoObjective forms a cell without the default latency objective, as earlier releases did.
 	NoObjective bool
 	// BeforeChunkds is called once the metadata servers have started.
@@ -97,9 +99,15 @@ type Options struct {
 	Connections int
 }
 
+// Jobs is what a chunk server does as a client of its cell. A *janitor.Janitor implements it.
+type Jobs interface {
+	chunkd.Recoverer
+	ServeNames(grpc.ServiceRegistrar) (stop func())
+}
+
 func (o Options) withDefaults() Options {
 	if o.Recoverer == nil {
-		o.Recoverer = func(j *client.Janitor) chunkd.Recoverer { return j }
+		o.Recoverer = func(j *janitor.Janitor) Jobs { return j }
 	}
 	if o.Chunkds == 0 {
 		o.Chunkds = 6
@@ -135,7 +143,7 @@ type Cell struct {
 	t       T
 	o       Options
 	log     *journal
-	janitor *client.Janitor
+	janitor *janitor.Janitor
 }
 
 // Start starts a cell and waits until it is healthy. It is closed when the test
@@ -172,7 +180,7 @@ func (c *Cell) start() (err error) {
 	if err := c.startMetas(); err != nil {
 		return err
 	}
-	c.janitor = client.NewJanitor(c.configAs(c.PolicyOf(identity.Chunk, "janitor"), client.Config{Owner: "janitor", Logger: c.logger("janitor")}))
+	c.janitor = janitor.New(c.configAs(c.PolicyOf(identity.Chunk, "janitor"), client.Config{Owner: "janitor", Logger: c.logger("janitor")}))
 	if c.o.BeforeChunkds != nil {
 		c.o.BeforeChunkds(c)
 	}
@@ -222,9 +230,6 @@ func (c *Cell) close() error {
 		group.Go(s.stop)
 	}
 	err := group.Wait()
-	if c.janitor != nil {
-		err = errors.Join(err, c.janitor.Close())
-	}
 	for _, m := range c.Metas {
 		group.Go(m.Stop)
 	}

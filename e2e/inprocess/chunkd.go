@@ -10,6 +10,7 @@ import (
 
 	"strake/chunkd"
 	"strake/client"
+	"strake/client/janitor"
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
@@ -87,8 +88,9 @@ func (s *Chunkd) domain() string {
 }
 
 func (s *Chunkd) start() (err error) {
+	jobs := s.cell.o.Recoverer(s.janitor())
 	cfg := chunkd.Config{Cell: s.cell.Address, Domain: s.domain(), Devices: []string{fmt.Sprintf("device-%d", s.number)},
-		Recoverer: s.cell.o.Recoverer(s.janitor()), Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
+		Recoverer: jobs, ServeNames: jobs.ServeNames, Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
 		Tier: s.Tier, Policy: s.Policy, Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
 	cfg.Tuning.ReadCache = s.cell.o.ReadCache
 	cfg.Limits.Connections = s.cell.o.Connections
@@ -121,11 +123,11 @@ func (s *Chunkd) start() (err error) {
 	return err
 }
 
-func (s *Chunkd) janitor() *client.Janitor {
+func (s *Chunkd) janitor() *janitor.Janitor {
 	if !s.cell.o.JobsOnHosts {
 		return s.cell.janitor
 	}
-	return client.NewJanitor(s.cell.configAs(s.Policy, client.Config{Logger: s.cell.logger(fmt.Sprint("janitor ", s.number))}))
+	return janitor.New(s.cell.configAs(s.Policy, client.Config{Logger: s.cell.logger(fmt.Sprint("janitor ", s.number))}))
 }
 
 func (s *Chunkd) open(string) (vfs.FS, error) {

@@ -13,7 +13,7 @@ import (
 )
 
 // unattended is a client whose volumes are cleaned when a test says so.
-var unattended = client.Config{Tuning: client.Tuning{CleanEvery: -1, MapHeaders: 1 << 40, CloseHeaders: 1}}
+var unattended = client.Config{Internal: client.InternalConfig{CleanEvery: -1, MapHeaders: 1 << 40, CloseHeaders: 1}}
 
 // storedOf is what a volume's sealed segments take.
 func storedOf(t *testing.T, cell *client.Cell) uint64 {
@@ -90,7 +90,7 @@ func TestARootCountsWhatWasOverwrittenUnseen(t *testing.T) {
 }
 
 // attended is a client whose writers clean often.
-var attended = client.Config{Tuning: client.Tuning{CleanEvery: 50 * time.Millisecond, MapHeaders: 200, CloseHeaders: 1}}
+var attended = client.Config{Internal: client.InternalConfig{CleanEvery: 50 * time.Millisecond, MapHeaders: 200, CloseHeaders: 1}}
 
 // world is a volume and its snapshots beside what they must hold.
 type world struct {

@@ -8,7 +8,6 @@ import (
 	"strake/client"
 	"strake/client/export"
 	"strake/client/filesys"
-	"strake/internal/leaderlink"
 	"strake/internal/pb/objectivepb"
 	"strake/proto/pb"
 )
@@ -25,7 +24,7 @@ func startMonitored(t *testing.T) (*Cell, *client.Cell) {
 }
 
 func clientLatency(t *testing.T, cell *client.Cell) *objectivepb.GetClientLatencyReply {
-	leader := objectivepb.NewClientLatencyClient(leaderlink.Of(cell))
+	leader := objectivepb.NewClientLatencyClient(cell.Internal().Leader())
 	return got[*objectivepb.GetClientLatencyReply](t)(leader.GetClientLatency(t.Context(), &objectivepb.GetClientLatencyRequest{}))
 }
 

@@ -10,11 +10,7 @@ import (
 )
 
 // chain is a clone of a clone of a clone.
-type chain struct {
-	client.Config
-	counters func() client.TransportCounters
-	cell     *client.Cell
-}
+type chain struct{ cell *client.Cell }
 
 const (
 	chainBase = 16 * mib
@@ -22,14 +18,8 @@ const (
 	deepest   = 64
 )
 
-// newChain counts what its client asks data servers for.
-func newChain(c *Cell) *chain {
-	h := &chain{}
-	h.Config, h.counters = client.Counted(c.Config(c.o.Client))
-	c.o.Client = h.Config
-	h.cell = c.Dial()
-	return h
-}
+// calls counts what the client has asked data servers for.
+func (h *chain) calls() uint64 { return h.cell.Internal().Traffic().Calls }
 
 // grow writes a volume and then as many parts over it as `parts`, each by a writer of its
 // own, hence in a segment of its own: the first `flat` of them in the volume itself, each
@@ -77,19 +67,19 @@ func (h *chain) grow(t testing.TB, base string, parts, flat int) (name string, w
 // opened opens a volume for reading, and gives how many calls that took.
 func (h *chain) opened(t testing.TB, name string) (v *client.Volume, calls uint64) {
 	t.Helper()
-	before := h.counters().Calls
+	before := h.calls()
 	v, err := h.cell.Open(t.Context(), name, client.OpenOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return v, h.counters().Calls - before
+	return v, h.calls() - before
 }
 
 // scan reads a volume in pieces, all of it, and gives how many calls that took. It goes
 // through in steps of seven pieces, so that nothing is read ahead.
 func (h *chain) scan(t testing.TB, v *client.Volume, want []byte, piece int) uint64 {
 	t.Helper()
-	p, before := make([]byte, piece), h.counters().Calls
+	p, before := make([]byte, piece), h.calls()
 	for i := range len(want) / piece {
 		at := i * 7 % (len(want) / piece) * piece // the number of pieces is a power of two
 		if _, err := v.ReadAt(p, int64(at)); err != nil {
@@ -99,7 +89,7 @@ func (h *chain) scan(t testing.TB, v *client.Volume, want []byte, piece int) uin
 			t.Fatalf("at %d: it holds something else", at)
 		}
 	}
-	return h.counters().Calls - before
+	return h.calls() - before
 }
 
 // TestA64thCloneIsReadAsAVolumeOfItsOwn counts the calls that an open, single blocks and
@@ -108,7 +98,7 @@ func TestA64thCloneIsReadAsAVolumeOfItsOwn(t *testing.T) {
 	long(t)
 	bubble(t, func(t *testing.T) {
 		c := start(t, Options{Direct: true, Client: unattended})
-		h := newChain(c)
+		h := &chain{c.Dial()}
 		flat, want := h.grow(t, "flat", deepest, deepest)
 		deep, same := h.grow(t, "deep", deepest, 0)
 		if !slices.Equal(want, same) {
@@ -139,18 +129,18 @@ func TestA64thCloneIsReadAsAVolumeOfItsOwn(t *testing.T) {
 // BenchmarkChain opens and reads a volume, the clone of one, and one that is 64 deep,
 // all with the same content and written alike; a client closes as it does by default.
 func BenchmarkChain(b *testing.B) {
-	c := Start(b, Options{Direct: true, Client: client.Config{Tuning: client.Tuning{CleanEvery: -1}}})
-	h := newChain(c)
+	c := Start(b, Options{Direct: true, Client: client.Config{Internal: client.InternalConfig{CleanEvery: -1}}})
+	h := &chain{c.Dial()}
 	for _, depth := range []int{0, 1, deepest} {
 		name, want := h.grow(b, fmt.Sprintf("v%d", depth), deepest, deepest-depth)
 		v, _ := h.opened(b, name)
 		b.Run(fmt.Sprintf("depth=%d/open", depth), func(b *testing.B) {
-			before := h.counters().Calls
+			before := h.calls()
 			for range b.N {
 				again, _ := h.opened(b, name)
 				must(b, again.Close())
 			}
-			b.ReportMetric(float64(h.counters().Calls-before)/float64(b.N), "calls/op")
+			b.ReportMetric(float64(h.calls()-before)/float64(b.N), "calls/op")
 		})
 		h.scan(b, v, want, mib)
 		b.Run(fmt.Sprintf("depth=%d/seqread", depth), func(b *testing.B) { h.read(b, v, mib, false) })
@@ -161,7 +151,7 @@ func BenchmarkChain(b *testing.B) {
 
 func (h *chain) read(b *testing.B, v *client.Volume, piece int64, random bool) {
 	r, p := rand.New(rand.NewPCG(1, 1)), make([]byte, piece)
-	before := h.counters().Calls
+	before := h.calls()
 	b.SetBytes(piece)
 	for i := range int64(b.N) {
 		at := i * piece % chainBase
@@ -172,5 +162,5 @@ func (h *chain) read(b *testing.B, v *client.Volume, piece int64, random bool) {
 			b.Fatal(err)
 		}
 	}
-	b.ReportMetric(float64(h.counters().Calls-before)/float64(b.N), "calls/op")
+	b.ReportMetric(float64(h.calls()-before)/float64(b.N), "calls/op")
 }

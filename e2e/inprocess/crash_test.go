@@ -23,7 +23,7 @@ func TestACrashedWritersVolumeIsAPrefix(t *testing.T) {
 	for _, lost := range []int{0, 1, 2} {
 		t.Run(fmt.Sprintf("with %d servers lost", lost), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				c := start(t, Options{Seed: uint64(lost), Client: client.Config{Tuning: client.Tuning{MapHeaders: 40}}})
+				c := start(t, Options{Seed: uint64(lost), Client: client.Config{Internal: client.InternalConfig{MapHeaders: 40}}})
 				r := rand.New(rand.NewPCG(9, uint64(lost)))
 				for round := range rounds {
 					crash(t, c, r, fmt.Sprintf("v%d", round), lost)

@@ -362,7 +362,7 @@ func TestAMetadataOutageStopsNobody(t *testing.T) {
 // while no metadata server answers, for longer than a leader's election takes.
 func TestAFirstReadOutlastsAnElection(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := start(t, Options{Chunkds: 3, Client: client.Config{Tuning: client.Tuning{CloseHeaders: 1}}})
+		c := start(t, Options{Chunkds: 3, Client: client.Config{Internal: client.InternalConfig{CloseHeaders: 1}}})
 		cell, v := volume(t, c, 8*mib, 2, 1)
 		want := pattern(1, 4*mib)
 		write(t, v, want, 0)

@@ -15,7 +15,7 @@ func TestAFlattenedCloneNeedsItsParentNoMore(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		timing := quick()
 		timing.CleanAfter = 100 * time.Millisecond
-		c := start(t, Options{Client: client.Config{Tuning: client.Tuning{CleanEvery: 100 * time.Millisecond, CloseHeaders: 1}}, Timing: timing})
+		c := start(t, Options{Client: client.Config{Internal: client.InternalConfig{CleanEvery: 100 * time.Millisecond, CloseHeaders: 1}}, Timing: timing})
 		cell, v := volume(t, c, 32*mib, 4, 2)
 		base, mine := pattern(1, 12*mib), pattern(2, 3*mib)
 		write(t, v, base, 0)
@@ -74,7 +74,7 @@ func TestWhatARollbackLeftBehindComesBackByItself(t *testing.T) {
 		const size = 16 * mib
 		timing := quick()
 		timing.CleanAfter = 100 * time.Millisecond
-		c := start(t, Options{Client: client.Config{Tuning: client.Tuning{CloseHeaders: 1}}, Timing: timing})
+		c := start(t, Options{Client: client.Config{Internal: client.InternalConfig{CloseHeaders: 1}}, Timing: timing})
 		cell, v := volume(t, c, size, 4, 2)
 		model := pattern(1, size)
 		write(t, v, model, 0)

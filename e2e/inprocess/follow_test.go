@@ -27,12 +27,12 @@ func TestCatchingUpCostsWhatIsNew(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := start(t, Options{Direct: true, ShardLength: 64 * mib})
 		_, w := volume(t, c, 1<<30, 4, 2)
-		cfg, traffic := client.Counted(c.Config(client.Config{}))
-		cell, err := client.Dial(t.Context(), cfg)
+		cell, err := client.Dial(t.Context(), c.Config(client.Config{}))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer cell.Close()
+		traffic := cell.Internal().Traffic
 		for i := range 500 {
 			write(t, w, pattern(uint64(i), block), int64(i)*block)
 		}

@@ -12,9 +12,10 @@ import (
 func counting(t *testing.T) (cell *client.Cell, calls func(f func()) uint64) {
 	t.Helper()
 	network := memnet.New()
-	cfg, counters := client.Counted(client.Config{Network: network, Tuning: unattended.Tuning})
-	c := start(t, Options{Network: network, Direct: true, Client: cfg})
-	return c.Dial(), func(f func()) uint64 {
+	c := start(t, Options{Network: network, Direct: true, Client: unattended})
+	cell = c.Dial()
+	counters := cell.Internal().Traffic
+	return cell, func(f func()) uint64 {
 		before := counters().Calls
 		f()
 		return counters().Calls - before

@@ -57,7 +57,7 @@ func TestWhatASnapshotHoldsBackIsTold(t *testing.T) {
 func TestWhatAHiddenSnapshotHoldsIsTold(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const size = 8 * mib
-		c := start(t, Options{Client: client.Config{Tuning: client.Tuning{CloseHeaders: 1}}})
+		c := start(t, Options{Client: client.Config{Internal: client.InternalConfig{CloseHeaders: 1}}})
 		cell, v := volume(t, c, size, 4, 2)
 		write(t, v, pattern(1, size), 0)
 		freeze(t, cell, "v@a")
@@ -83,7 +83,7 @@ func TestWhatAHiddenSnapshotHoldsIsTold(t *testing.T) {
 func TestWhatIsLiveAfterARollbackIsNotTheSnapshots(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const part, stored = 4 * mib, 6 * mib // without parity, and with it
-		c := start(t, Options{Chunkds: 3, Client: client.Config{Tuning: client.Tuning{CloseHeaders: 1}}})
+		c := start(t, Options{Chunkds: 3, Client: client.Config{Internal: client.InternalConfig{CloseHeaders: 1}}})
 		cell, v := volume(t, c, 3*part, 2, 1)
 		write(t, v, pattern(1, 3*part), 0)
 		closed(t, v)

@@ -44,7 +44,7 @@ func newSite(t *testing.T) *site {
 }
 
 func (s *site) try(host string, drives bays, options ...func(*chunkd.Config)) (*chunkd.Server, error) {
-	cfg := chunkd.Config{ReserveBytes: smallReserve, Policy: s.Policy, Cell: s.Address, Listen: "127.0.0.1:0", Domain: "zone/rack/" + host, Recoverer: s.janitor, Drain: drain, Logger: s.logger(host),
+	cfg := chunkd.Config{ReserveBytes: smallReserve, Policy: s.Policy, Cell: s.Address, Listen: "127.0.0.1:0", Domain: "zone/rack/" + host, Recoverer: s.janitor, ServeNames: s.janitor.ServeNames, Drain: drain, Logger: s.logger(host),
 		DiskTimeout: time.Hour, FS: func(dir string) (vfs.FS, error) { return drives[dir], nil }}
 	for dir := range drives {
 		cfg.Devices = append(cfg.Devices, dir)

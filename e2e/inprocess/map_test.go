@@ -13,7 +13,7 @@ import (
 func TestMapCheckpointsCarryAVolume(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const blocks = 2000
-		c := start(t, Options{Chunkds: 4, Client: client.Config{Tuning: client.Tuning{MapHeaders: 60, CloseHeaders: 20}}})
+		c := start(t, Options{Chunkds: 4, Client: client.Config{Internal: client.InternalConfig{MapHeaders: 60, CloseHeaders: 20}}})
 		cell, v := volume(t, c, blocks*block, 2, 1)
 		r := rand.New(rand.NewPCG(3, 3))
 		var h history
@@ -58,7 +58,7 @@ func TestMapCheckpointsCarryAVolume(t *testing.T) {
 func TestMapsStayUnderTheirCapWhoeverWrites(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const blocks, mapCap = 8 << 10, 48 << 10
-		c := start(t, Options{Chunkds: 3, Client: client.Config{MapCap: mapCap, Tuning: client.Tuning{MapHeaders: 1, CleanEvery: -1}}})
+		c := start(t, Options{Chunkds: 3, Client: client.Config{MapCap: mapCap, Internal: client.InternalConfig{MapHeaders: 1, CleanEvery: -1}}})
 		cell := c.Dial()
 		var volumes []*client.Volume
 		for i := range 3 {
@@ -101,7 +101,7 @@ func TestMapsStayUnderTheirCapWhoeverWrites(t *testing.T) {
 func TestOverwrittenSpaceComesBack(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		long(t)
-		c := start(t, Options{Chunkds: 3, Client: client.Config{Tuning: client.Tuning{MapHeaders: 20, CloseHeaders: 1}}})
+		c := start(t, Options{Chunkds: 3, Client: client.Config{Internal: client.InternalConfig{MapHeaders: 20, CloseHeaders: 1}}})
 		cell, v := volume(t, c, 4*mib, 2, 1)
 		p := pattern(1, mib)
 		for i := range int64(150) {
@@ -129,7 +129,7 @@ func TestOverwrittenSpaceComesBack(t *testing.T) {
 func TestAReaderOfALiveVolumeSeesWhatWasFlushed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const blocks = 400
-		c := start(t, Options{Client: client.Config{Tuning: client.Tuning{MapHeaders: 150}}})
+		c := start(t, Options{Client: client.Config{Internal: client.InternalConfig{MapHeaders: 150}}})
 		_, v := volume(t, c, blocks*block, 4, 2)
 		other := c.Dial()
 		reader := open(t, other, "v", client.OpenOptions{})
@@ -167,7 +167,7 @@ func TestAReaderOfALiveVolumeSeesWhatWasFlushed(t *testing.T) {
 func TestAReaderOutlivesTheSegmentsItKnows(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		long(t)
-		c := start(t, Options{Chunkds: 3, Client: client.Config{Tuning: client.Tuning{MapHeaders: 20, CloseHeaders: 1}}})
+		c := start(t, Options{Chunkds: 3, Client: client.Config{Internal: client.InternalConfig{MapHeaders: 20, CloseHeaders: 1}}})
 		cell, v := volume(t, c, 4*mib, 2, 1)
 		p := pattern(1, mib)
 		for i := range int64(4) {

@@ -8,7 +8,6 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
-	"strake/internal/leaderlink"
 	"strake/internal/pb/opspb"
 )
 
@@ -66,7 +65,7 @@ func TestDataFromAnOutageStaysWhereItIsWhileTheMovesArePaused(t *testing.T) {
 		c := start(t, Options{Chunkds: 9, Racks: 3})
 		cell, v := volume(t, c, 8*mib, 4, 2)
 		pause := func(paused bool) {
-			if _, err := opspb.NewOperationsClient(leaderlink.Of(cell)).PauseRackMoves(t.Context(), &opspb.PauseRackMovesRequest{Paused: paused}); err != nil {
+			if _, err := opspb.NewOperationsClient(cell.Internal().Leader()).PauseRackMoves(t.Context(), &opspb.PauseRackMovesRequest{Paused: paused}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -109,7 +108,7 @@ func TestNoServerMayStopRightAfterAnotherWasKilled(t *testing.T) {
 			for _, s := range servers {
 				request.Servers = append(request.Servers, uint64(s.ID()))
 			}
-			_, err := opspb.NewOperationsClient(leaderlink.Of(cell)).MayStop(t.Context(), request)
+			_, err := opspb.NewOperationsClient(cell.Internal().Leader()).MayStop(t.Context(), request)
 			return err
 		}
 		if err := errors.Join(mayStop(false, c.Chunkds[0]), mayStop(true, c.Chunkds[:2]...)); err != nil {

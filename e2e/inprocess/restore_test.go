@@ -137,7 +137,7 @@ func rooted(t *testing.T, c *Cell, v *client.Volume, content []byte) {
 // The backup seals a map segment at its newest root; the shards were finalized with later pages.
 func TestASegmentThatGrewAfterTheBackupIsFinalizedAnew(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := start(t, Options{Chunkds: 3, Client: client.Config{Tuning: client.Tuning{MapHeaders: 1, CloseHeaders: 1, CleanEvery: -1}}})
+		c := start(t, Options{Chunkds: 3, Client: client.Config{Internal: client.InternalConfig{MapHeaders: 1, CloseHeaders: 1, CleanEvery: -1}}})
 		_, v := volume(t, c, mib, 2, 1)
 		want := pattern(1, 64<<10)
 		rooted(t, c, v, want)

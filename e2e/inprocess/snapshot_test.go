@@ -242,7 +242,7 @@ func TestRollbackKeepsWhatTheVolumeWas(t *testing.T) {
 
 func TestARemovedSnapshotIsReadableWhileItIsOpenAndItsSpaceComesBackAfter(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := start(t, Options{Client: client.Config{Tuning: client.Tuning{CloseHeaders: 1}}})
+		c := start(t, Options{Client: client.Config{Internal: client.InternalConfig{CloseHeaders: 1}}})
 		cell, v := volume(t, c, 16*mib, 4, 2)
 		old := pattern(1, 8*mib)
 		write(t, v, old, 0)

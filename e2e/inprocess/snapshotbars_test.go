@@ -42,9 +42,9 @@ type shelved struct {
 	random      *rand.Rand
 }
 
-func newShelved(b *testing.B, size int64, tuning client.Tuning) *shelved {
+func newShelved(b *testing.B, size int64, tuning client.InternalConfig) *shelved {
 	b.Helper()
-	c := Start(b, Options{Direct: true, MetaDisk: disksIn(b.TempDir(), "meta"), Client: client.Config{Tuning: tuning}})
+	c := Start(b, Options{Direct: true, MetaDisk: disksIn(b.TempDir(), "meta"), Client: client.Config{Internal: tuning}})
 	w := &shelved{cell: c.Dial(), other: c.Dial(), size: size, random: rand.New(rand.NewPCG(1, 1))}
 	w.v = made(b, w.cell, "v", size)
 	scatter(b, w.v, size)
@@ -88,7 +88,7 @@ func BenchmarkSnapshots(b *testing.B) {
 	for _, size := range []int64{gib, 1024 * gib} {
 		b.Run(fmt.Sprintf("GiB=%d", size/gib), func(b *testing.B) {
 			begun := time.Now()
-			w := newShelved(b, size, client.Tuning{CleanEvery: -1, CloseHeaders: 1})
+			w := newShelved(b, size, client.InternalConfig{CleanEvery: -1, CloseHeaders: 1})
 			for _, snapshots := range []int{10, 10_000} {
 				w.grow(b, snapshots)
 				w.reopen(b)
@@ -174,7 +174,7 @@ func (w *shelved) list(ctx context.Context) error {
 // BenchmarkOpenWithoutARoot opens a snapshot of a volume of 1 TiB that was made before
 // any map root: all headers are replayed.
 func BenchmarkOpenWithoutARoot(b *testing.B) {
-	w := newShelved(b, 1024*gib, client.Tuning{CleanEvery: -1, MapHeaders: 1 << 40})
+	w := newShelved(b, 1024*gib, client.InternalConfig{CleanEvery: -1, MapHeaders: 1 << 40})
 	w.grow(b, 1)
 	b.Run("open", w.open)
 }
@@ -182,7 +182,7 @@ func BenchmarkOpenWithoutARoot(b *testing.B) {
 // BenchmarkRemoveVolumeWithSnapshots removes a volume with 10,000 snapshots for good, and
 // tells how long others' commands waited for it. Run it with -benchtime 1x.
 func BenchmarkRemoveVolumeWithSnapshots(b *testing.B) {
-	w := newShelved(b, 64*mib, client.Tuning{CleanEvery: -1})
+	w := newShelved(b, 64*mib, client.InternalConfig{CleanEvery: -1})
 	w.grow(b, 10_000)
 	must(b, w.v.Close())
 	_, err := w.other.CreateVolume(b.Context(), "w", client.VolumeOptions{Size: mib, K: 4, M: 2})

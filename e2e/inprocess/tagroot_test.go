@@ -10,7 +10,7 @@ import (
 // after many small writes: those who open the tag, thousands maybe, replay none of them.
 func TestATagOfAVolumeThatIsWrittenHasARootOfItsOwn(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := start(t, Options{Client: client.Config{Tuning: client.Tuning{CleanEvery: -1, MapHeaders: 1 << 40, CloseHeaders: 8}}})
+		c := start(t, Options{Client: client.Config{Internal: client.InternalConfig{CleanEvery: -1, MapHeaders: 1 << 40, CloseHeaders: 8}}})
 		_, v := volume(t, c, 16*mib, 4, 2)
 		model := pattern(1, 64*block)
 		for at := int64(0); at < 64*block; at += block {

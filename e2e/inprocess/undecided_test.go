@@ -15,7 +15,7 @@ import (
 // a segment that it knows: they call flushed what no shard that is asked has ever had.
 func TestAVolumeWhoseShardsContradictEachOtherIsToldAsUndecided(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := start(t, Options{Chunkds: 3, Client: client.Config{Tuning: client.Tuning{CleanEvery: -1}}})
+		c := start(t, Options{Chunkds: 3, Client: client.Config{Internal: client.InternalConfig{CleanEvery: -1}}})
 		first, v := volume(t, c, 16*mib, 2, 1)
 		written := func(times, bytes int) {
 			for range times {
@@ -48,7 +48,7 @@ func TestAVolumeWhoseShardsContradictEachOtherIsToldAsUndecided(t *testing.T) {
 func leftOpen(t *testing.T, content []byte, gone int) (*Cell, *client.Cell) {
 	timing := quick()
 	timing.RecoverAfter = time.Hour
-	c := start(t, Options{Chunkds: 3, Timing: timing, Client: client.Config{Tuning: client.Tuning{MapHeaders: 1, CleanEvery: -1}}})
+	c := start(t, Options{Chunkds: 3, Timing: timing, Client: client.Config{Internal: client.InternalConfig{MapHeaders: 1, CleanEvery: -1}}})
 	first, v := volume(t, c, mib, 2, 1)
 	rooted(t, c, v, content)
 	first.Abandon()

@@ -101,9 +101,6 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 		if f.test && f.dir == "proto/rpc" {
 			allowed = append(allowed, "internal/files/filespb", "internal/pb/leafpb", "internal/pb/linkpb", "internal/pb/opspb", "internal/pb/standbypb", "internal/pb/witnesspb") // it checks the policy of every service
 		}
-		if f.test && f.dir == "client/archive" {
-			allowed = append(allowed, "chunkd") // the interface through which chunk servers run its jobs
-		}
 		f.imports(func(p string, s *ast.ImportSpec) {
 			to, mine := strings.CutPrefix(p, module)
 			switch {

@@ -3,15 +3,15 @@ package jobs
 import (
 	"context"
 
-	"strake/client"
 	"strake/client/archive"
 	"strake/client/archive/internal/job"
+	"strake/client/janitor"
 	"strake/proto/pb"
 )
 
 // Server is a chunk server's Recoverer that also implements pb.ArchiveJobsServer.
 type Server struct {
-	*client.Janitor
+	*janitor.Janitor
 	pb.UnimplementedArchiveJobsServer
 }
 

@@ -8,7 +8,6 @@ import (
 	"strake/client/dataset"
 	"strake/internal/errs"
 	"strake/internal/fusemount"
-	"strake/internal/privatefield"
 )
 
 // Options configure Start.
@@ -34,12 +33,9 @@ type Options struct {
 	Logger *slog.Logger
 	// Stalls, if not nil, receives the time in which at least one request was waiting.
 	Stalls interface{ ReportStall(time.Duration) }
-
-	connection
+	// Connection, if not nil, lets other processes take the mount over.
+	Connection *fusemount.Connection
 }
-
-// connection is a private option with which the strake command lets other processes take over the mount.
-type connection = privatefield.Value[*fusemount.Connection]
 
 // Mount is a mounted dataset.
 type Mount struct{ m *fusemount.Mount }
@@ -55,7 +51,7 @@ func Start(d *dataset.Dataset, dir string, o Options) (*Mount, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	fs := newFileSystem(context.Background(), v, o)
-	options := fusemount.Options{Name: o.Name, ReadAhead: o.ReadAhead, AllowOther: o.AllowOther, Logger: o.Logger, Connection: *privatefield.In(&o.connection)}
+	options := fusemount.Options{Name: o.Name, ReadAhead: o.ReadAhead, AllowOther: o.AllowOther, Logger: o.Logger, Connection: o.Connection}
 	options.LargeReadAhead = o.ReadAhead == 0 && v.mostlyModels(o.Timeout)
 	m, err := fusemount.Start(fs, dir, options, fs.requests.Close)
 	if err != nil {

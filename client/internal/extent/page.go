@@ -30,10 +30,8 @@ import (
 // pages as well as corrupt ones. The kind, level and first key must also match the parent's entry. A page does not
 // identify its volume, because a clone shares its parent's pages.
 const (
-	pageMagic = 0x4d584b53 // "SKXM"
-	// PageVersion is the version of the pages that this program writes.
-	PageVersion = 1
-	pageHeader  = 16
+	pageMagic  = 0x4d584b53 // "SKXM"
+	pageHeader = 16
 )
 
 // These are the size limits of pages, in bytes. A leaf is one block, so that a random 4 KiB write dirties no more map
@@ -47,7 +45,7 @@ const (
 
 func appendHeader(b []byte, kind Kind, level uint8, first uint64) []byte {
 	b = binary.LittleEndian.AppendUint32(b, pageMagic)
-	b = append(b, PageVersion, byte(kind), level, 0)
+	b = append(b, layout.MapPageVersion, byte(kind), level, 0)
 	return binary.LittleEndian.AppendUint64(b, first)
 }
 
@@ -84,7 +82,7 @@ func openPage(ref PageRef, b []byte) ([]byte, error) {
 		return nil, bad("checksum mismatch")
 	case binary.LittleEndian.Uint32(b) != pageMagic || b[7] != 0:
 		return nil, bad("not a map page")
-	case b[4] != PageVersion:
+	case b[4] != layout.MapPageVersion:
 		return nil, unknownVersion("read map page", b[4])
 	case Kind(b[5]) != ref.Kind || b[6] != ref.Level || binary.LittleEndian.Uint64(b[8:]) != ref.First:
 		return nil, bad("page of kind %d, level %d, first %d, want %d, %d, %d",

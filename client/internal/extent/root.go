@@ -26,15 +26,13 @@ import (
 //	60  4  CRC32C of all bytes before
 const (
 	rootMagic = 0x52584b53 // "SKXR"
-	// RootVersion is the version of the roots that this program writes.
-	RootVersion = 1
-	rootLen     = 64
+	rootLen   = 64
 )
 
 func encodeRoot(covers layout.Seq, p PageRef) Root {
 	le := binary.LittleEndian
 	b := le.AppendUint32(make([]byte, 0, rootLen), rootMagic)
-	b = append(b, RootVersion, 0, 0, 0)
+	b = append(b, layout.MapRootVersion, 0, 0, 0)
 	for _, v := range [...]uint64{uint64(covers), uint64(p.Segment), uint64(p.Offset)} {
 		b = le.AppendUint64(b, v)
 	}
@@ -51,7 +49,7 @@ func decodeRoot(b Root) (p PageRef, err error) {
 		return p, badRoot("not a map root (%d bytes)", len(b))
 	case crc32.Checksum(b[:rootLen-4], stripe.Castagnoli) != le.Uint32(b[rootLen-4:]):
 		return p, badRoot("checksum mismatch")
-	case b[4] != RootVersion:
+	case b[4] != layout.MapRootVersion:
 		return p, unknownVersion("read map root", b[4])
 	case !allZero(b[5:8]) || !allZero(b[52:60]):
 		return p, badRoot("reserved bytes are set")
@@ -85,5 +83,5 @@ func badRoot(format string, args ...any) error {
 }
 
 func unknownVersion(op string, v byte) error {
-	return errs.New(errs.Version, op, "unsupported version %d (this program reads version %d)", v, PageVersion)
+	return errs.New(errs.Version, op, "unsupported version %d (this program reads version %d)", v, layout.MapPageVersion)
 }

@@ -61,7 +61,6 @@ type load struct {
 	content  *content
 	cell     *client.Cell
 	borrowed bool // another load owns the cell
-	counters func() client.TransportCounters
 	volume   *client.Volume
 	buffers  [][]byte     // by slot
 	randoms  []*rand.Rand // by slot; kept across runs, or a run would find the previous run's blocks cached
@@ -75,17 +74,16 @@ func newLoad(ctx context.Context, j Job) (*load, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg, counters := client.Counted(cfg)
 	cell, err := client.Dial(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
-	return newLoadIn(ctx, j, cell, counters)
+	return newLoadIn(ctx, j, cell)
 }
 
 // newLoadIn is like newLoad but uses an existing connection.
-func newLoadIn(ctx context.Context, j Job, cell *client.Cell, counters func() client.TransportCounters) (l *load, err error) {
-	l = &load{job: j, content: newContent(), cell: cell, counters: counters}
+func newLoadIn(ctx context.Context, j Job, cell *client.Cell) (l *load, err error) {
+	l = &load{job: j, content: newContent(), cell: cell}
 	l.allocate()
 	if !j.Case.Cold {
 		err = l.open(ctx)
@@ -107,7 +105,7 @@ func (l *load) allocate() {
 
 // newSharedLoad returns another load that uses the connections of l.
 func (l *load) newSharedLoad(ctx context.Context, j Job) (*load, error) {
-	other, err := newLoadIn(ctx, j, l.cell, l.counters)
+	other, err := newLoadIn(ctx, j, l.cell)
 	other.borrowed = true
 	return other, err
 }
@@ -180,7 +178,7 @@ type counts struct {
 func (l *load) count() counts {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	t := l.counters()
+	t := l.cell.Internal().Traffic()
 	n := counts{copied: t.BytesCopied, calls: t.Reads + t.Writes, allocations: m.Mallocs}
 	if l.volume != nil {
 		stats := statsByName(l.volume.Stats())

@@ -10,7 +10,7 @@ import (
 
 func TestRunDoesNotRepeatOffsetsOfPreviousRun(t *testing.T) {
 	j := Job{Size: cases.GiB, Case: cases.Case{Block: 4 * cases.KiB, Depth: 1, Random: true, Cold: true}}
-	l, err := newLoadIn(t.Context(), j, nil, nil)
+	l, err := newLoadIn(t.Context(), j, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,6 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
-	"strake/internal/leaderlink"
 	"strake/internal/pb/objectivepb"
 )
 
@@ -28,7 +27,7 @@ type ClientAttainment struct {
 
 // clientLatency returns what clients have reported, or nil if the leader's release does not collect that.
 func clientLatency(ctx context.Context, cell *client.Cell) (*objectivepb.GetClientLatencyReply, error) {
-	reply, err := objectivepb.NewClientLatencyClient(leaderlink.Of(cell)).GetClientLatency(ctx, &objectivepb.GetClientLatencyRequest{})
+	reply, err := objectivepb.NewClientLatencyClient(cell.Internal().Leader()).GetClientLatency(ctx, &objectivepb.GetClientLatencyRequest{})
 	if errs.KindOf(err) == errs.Version {
 		return nil, nil
 	}

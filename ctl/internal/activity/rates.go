@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/layout"
 	"strake/internal/pb/objectivepb"
@@ -100,7 +99,7 @@ type Sample struct {
 
 // addDataVolumes makes the requests to a file system's data volumes count toward the file system.
 func (l *Sample) addDataVolumes(ctx context.Context, cell *client.Cell) error {
-	reply, err := files.CellOf(cell).Meta().ListFileSystems(ctx, &filespb.ListFileSystemsRequest{})
+	reply, err := cell.Internal().Files().Meta().ListFileSystems(ctx, &filespb.ListFileSystemsRequest{})
 	for _, fs := range reply.GetFileSystems() {
 		for _, id := range fs.DataVolumeIds {
 			l.countedAs[id] = fs.Id

@@ -17,6 +17,7 @@ import (
 	"strake/client"
 	"strake/client/agent"
 	"strake/client/archive/jobs"
+	"strake/client/janitor"
 	"strake/internal/errs"
 	"strake/internal/network"
 	"strake/internal/network/rdma"
@@ -55,7 +56,7 @@ type Cell struct {
 	Address string
 	Meta    *meta.Server
 	chunkds []*chunkd.Server
-	janitor *client.Janitor
+	janitor *janitor.Janitor
 	agent   *agent.Server       // nil means none
 	Socket  string              // the agent's, or empty
 	Metrics *telemetry.Endpoint // nil means none
@@ -74,7 +75,7 @@ func Start(ctx context.Context, o Options, log *slog.Logger, progress func(forma
 		return nil, err
 	}
 	d := &Cell{Meta: m, Address: m.Addr().String()}
-	d.janitor = client.NewJanitor(client.Config{Addresses: d.Address, Network: o.Network, Logger: log, Credentials: &client.Credentials{}})
+	d.janitor = janitor.New(client.Config{Addresses: d.Address, Network: o.Network, Logger: log, Credentials: &client.Credentials{}})
 	ready, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err = d.startChunkds(ready, devices, o, log, progress); err == nil {
@@ -146,7 +147,7 @@ func (d *Cell) Stop() error {
 	for _, s := range d.chunkds {
 		group.Go(s.Close)
 	}
-	return errors.Join(err, group.Wait(), d.janitor.Close(), d.Meta.Close())
+	return errors.Join(err, group.Wait(), d.Meta.Close())
 }
 
 // devDevices creates a directory for each chunk server.

@@ -10,7 +10,6 @@ import (
 	"strake/client"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/leaderlink"
 	"strake/internal/pb/standbypb"
 )
 
@@ -98,7 +97,7 @@ func (l List) Matching(p layout.Pattern) List {
 
 // Client returns the client of a cell's service.
 func Client(cell *client.Cell) standbypb.StandbysClient {
-	return standbypb.NewStandbysClient(leaderlink.Of(cell))
+	return standbypb.NewStandbysClient(cell.Internal().Leader())
 }
 
 // Read fetches a cell's List. A cell that runs an earlier release has no standbys.

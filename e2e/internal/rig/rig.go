@@ -9,7 +9,6 @@ import (
 	"strake/e2e/internal/hardware"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
-	"strake/internal/privatefield"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
 	"strake/meta/server"
@@ -59,7 +58,7 @@ func Start(t inprocess.T, m Machines, o inprocess.Options) *Rig {
 	o.Network, o.Direct, o.Host = wires, true, r.sw.AddHost(0)
 	o.Timing = server.Timing{Control: time.Second} // The zero value would select the short times of tests.
 	// Raising GOMAXPROCS instead would let several threads run the bubble's timers, which can crash the race detector.
-	privatefield.In(&o.Client).Processors = nodeCores
+	o.Client.Internal.Processors = nodeCores
 	o.Chunkds, o.Disks, o.DiskBytes = m.Servers, r.disksOf, m.DriveBytes
 	o.ChunkdHost = func(server int) network.Network { return r.Hosts[server] }
 	r.Cell = inprocess.Start(t, o)

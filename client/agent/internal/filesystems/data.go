@@ -44,7 +44,7 @@ func (p *Pool) OpenData(ctx context.Context, c Caller, r OpenData) (*Data, error
 	if err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "%s", op)
 	}
-	info, err := files.CellOf(c.Cell).Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Tenant: name.Tenant, Volume: name.Volume})
+	info, err := c.Cell.Internal().Files().Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Tenant: name.Tenant, Volume: name.Volume})
 	if err != nil {
 		return nil, errs.Wrap(err, "%s", op)
 	}
@@ -151,7 +151,7 @@ func (d *dataVolumes) open(ctx context.Context, v *dataVolume, k dataKey, cell *
 	if v.Volume != nil {
 		return nil
 	}
-	plain, err := files.OpenPlain(ctx, cell.ForJob(k.job, k.class), k.name, files.OpenOptions{Data: true})
+	plain, err := cell.ForJob(k.job, k.class).Internal().OpenFileVolume(ctx, k.name, files.OpenOptions{Data: true})
 	if err == nil {
 		v.Volume = d.wrap(k.tenant, plain)
 	}

@@ -11,7 +11,6 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/files/prefetch"
@@ -205,7 +204,7 @@ func (p *Pool) open(ctx context.Context, s *shared, k key, c Caller) (err error)
 	}
 	host, _ := os.Hostname()
 	cfg := node.Config{RT: task.Real, Log: p.log.With("file_system", k.name.String()), Name: k.name,
-		Cell: files.CellOf(c.Cell.ForJob(k.job, k.class)), Owner: fmt.Sprintf("%s through the agent on %s", k.job, host)}
+		Cell: c.Cell.ForJob(k.job, k.class).Internal().Files(), Owner: fmt.Sprintf("%s through the agent on %s", k.job, host)}
 	if p.data.wrap != nil {
 		s.data = &Data{volumes: p.data, cell: c.Cell, class: k.class}
 		cfg.Cache = s.data

@@ -36,7 +36,7 @@ type Source struct {
 func Open(ctx context.Context, cell *client.Cell, id uint64, snapshot layout.VolumeName) (*Source, error) {
 	s := &Source{cell: cell, tenant: snapshot.Tenant, id: id, used: map[uint64][]client.Extent{}, ends: map[uint64]files.Position{}}
 	var err error
-	s.index, err = files.OpenPlain(ctx, cell, snapshot.Tenant+"/"+snapshot.Volume+"@"+snapshot.Snapshot, files.OpenOptions{})
+	s.index, err = cell.Internal().OpenFileVolume(ctx, snapshot.Tenant+"/"+snapshot.Volume+"@"+snapshot.Snapshot, files.OpenOptions{})
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func Open(ctx context.Context, cell *client.Cell, id uint64, snapshot layout.Vol
 
 // ReadIndex returns the present index of a file system.
 func ReadIndex(ctx context.Context, cell *client.Cell, name layout.VolumeName) (*names.View, error) {
-	index, err := files.OpenPlain(ctx, cell, name.Tenant+"/"+name.Volume, files.OpenOptions{})
+	index, err := cell.Internal().OpenFileVolume(ctx, name.Tenant+"/"+name.Volume, files.OpenOptions{})
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ type Data struct {
 
 // Data opens a data volume, which the caller must close.
 func (s *Source) Data(ctx context.Context, number uint64) (*Data, error) {
-	v, err := files.OpenPlain(ctx, s.cell, s.tenant+"/"+files.DataVolume(s.id, files.VolumeNumber(number)), files.OpenOptions{Data: true})
+	v, err := s.cell.Internal().OpenFileVolume(ctx, s.tenant+"/"+files.DataVolume(s.id, files.VolumeNumber(number)), files.OpenOptions{Data: true})
 	if err != nil {
 		return nil, err
 	}

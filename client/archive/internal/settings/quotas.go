@@ -27,7 +27,7 @@ type Quota struct {
 
 // quotasOf returns a file system's quotas.
 func quotasOf(ctx context.Context, cell *client.Cell, n layout.VolumeName) ([]Quota, error) {
-	reply, err := files.CellOf(cell).Meta().ListQuotas(ctx, &filespb.ListQuotasRequest{Tenant: n.Tenant, Volume: n.Volume})
+	reply, err := cell.Internal().Files().Meta().ListQuotas(ctx, &filespb.ListQuotasRequest{Tenant: n.Tenant, Volume: n.Volume})
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (s Settings) RestoreQuotas(ctx context.Context, cell *client.Cell, n layout
 	if s.Quotas == nil {
 		return nil
 	}
-	leader := files.CellOf(cell).Meta()
+	leader := cell.Internal().Files().Meta()
 	present, err := leader.ListQuotas(ctx, &filespb.ListQuotasRequest{Tenant: n.Tenant, Volume: n.Volume})
 	if err != nil && errs.KindOf(err) != errs.Version {
 		return err

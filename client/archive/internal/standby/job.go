@@ -13,7 +13,6 @@ import (
 	"strake/client/archive/internal/versions"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/leaderlink"
 	"strake/internal/pb/standbypb"
 )
 
@@ -23,7 +22,7 @@ const backgroundClass = "background"
 // function that closes it.
 func Run(ctx context.Context, cell *client.Cell, token uint64, open func(client.Policy) (prefix.Prefix, func(), error)) error {
 	ctx = standbypb.AsStandbyJob(ctx, token)
-	leader := standbypb.NewStandbysClient(leaderlink.Of(cell))
+	leader := standbypb.NewStandbysClient(cell.Internal().Leader())
 	spec, err := leader.GetStandbyJob(ctx, &standbypb.GetStandbyJobRequest{})
 	if err != nil {
 		return err

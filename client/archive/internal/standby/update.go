@@ -87,7 +87,7 @@ func (t target) updateFileSystem(ctx context.Context, a archived, earlier []arch
 	if err := transfer.Resize(ctx, t.cell, t.name.String(), max(a.FileSystem.Size, int64(index.UsedBytes()))); err != nil {
 		return err
 	}
-	u.To, err = node.Open(ctx, node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: jobCell{files.CellOf(t.cell), t.token},
+	u.To, err = node.Open(ctx, node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: jobCell{t.cell.Internal().Files(), t.token},
 		Name: t.name, Owner: "the standby", Restoring: true})
 	if err != nil {
 		return err

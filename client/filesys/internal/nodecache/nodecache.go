@@ -14,7 +14,6 @@ import (
 	"strake/client/agent"
 	"strake/internal/agentwire"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/node"
 	wire "strake/proto/agent"
@@ -186,7 +185,7 @@ func (c *Cache) connect(ctx context.Context, id uint64) (*lane, error) {
 // openData presents the name server's secret to the agent. The agent refuses it if the name now refers to another file
 // system.
 func (c *Cache) openData(ctx context.Context, l *lane, id uint64) error {
-	info, err := files.CellOf(c.cell).Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: id})
+	info, err := c.cell.Internal().Files().Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: id})
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 
 	"strake/client"
 	"strake/client/agent"
-	"strake/internal/files"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/layout"
@@ -24,7 +23,7 @@ func createHub(t *testing.T) {
 	defer cell.Close()
 	_, err = cell.CreateFileSystem(ctx, "runs", client.FileSystemOptions{Size: 64 << 20})
 	must(t, err)
-	fs, err := node.Open(ctx, node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: files.CellOf(cell), Name: layout.VolumeName{Volume: "runs"}, Owner: "a test"})
+	fs, err := node.Open(ctx, node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: cell.Internal().Files(), Name: layout.VolumeName{Volume: "runs"}, Owner: "a test"})
 	must(t, err)
 	defer fs.Close(ctx)
 	w := paths.Walker{FS: fs, User: paths.User{UID: uint32(os.Geteuid())}}

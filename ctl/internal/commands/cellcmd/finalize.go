@@ -12,7 +12,6 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/formatlevel"
-	"strake/internal/leaderlink"
 	"strake/internal/pb/opspb"
 )
 
@@ -55,7 +54,7 @@ func finalize(ctx context.Context, cell *client.Cell, r *opspb.FinalizeCellReque
 	if err := checkLeaderFinalizes(ctx, cell); err != nil {
 		return finalization{}, err
 	}
-	reply, err := opspb.NewOperationsClient(leaderlink.Of(cell)).FinalizeCell(ctx, r)
+	reply, err := opspb.NewOperationsClient(cell.Internal().Leader()).FinalizeCell(ctx, r)
 	if err != nil {
 		return finalization{}, err
 	}

@@ -14,7 +14,6 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/leaderlink"
 	"strake/internal/pb/opspb"
 	"strake/internal/task"
 )
@@ -87,7 +86,7 @@ func (a *app) checkStop(ctx context.Context, cell *client.Cell, names []string, 
 	slices.Sort(request.Servers)
 	request.Servers = slices.Compact(request.Servers)
 	subject := layout.CountText(len(request.Servers), "chunk server", "chunk servers") + " (" + strings.Trim(fmt.Sprint(request.Servers), "[]") + ")"
-	reply, err := opspb.NewOperationsClient(leaderlink.Of(cell)).MayStop(ctx, request)
+	reply, err := opspb.NewOperationsClient(cell.Internal().Leader()).MayStop(ctx, request)
 	if err != nil {
 		return errs.Wrap(err, "stop %s", subject)
 	}

@@ -13,7 +13,6 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/leaderlink"
 	"strake/internal/pb/opspb"
 )
 
@@ -35,7 +34,7 @@ and rebuilds, drains, tier moves and a rebalance that you have started go on. "s
 segments that are left, and says whether their moves are paused.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
-				_, err := opspb.NewOperationsClient(leaderlink.Of(cell)).PauseRackMoves(ctx, &opspb.PauseRackMovesRequest{Paused: paused})
+				_, err := opspb.NewOperationsClient(cell.Internal().Leader()).PauseRackMoves(ctx, &opspb.PauseRackMovesRequest{Paused: paused})
 				if err != nil {
 					return errs.Wrap(err, "%s the moves between zones and racks", verb)
 				}

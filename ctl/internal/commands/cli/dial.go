@@ -10,7 +10,6 @@ import (
 	"strake/internal/discovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/privatefield"
 	"strake/internal/rpcnotice"
 )
 
@@ -73,7 +72,7 @@ func (a *App) ClientConfig() client.Config {
 		cfg.Owner = fmt.Sprintf("%s on %s, pid %d", a.command, host, os.Getpid())
 	}
 	if !a.JSON() { // Programs expect nothing but the error on standard error, as one JSON value.
-		privatefield.In(&cfg).MismatchLog = a.Logger()
+		cfg.Internal.MismatchLog = a.Logger()
 	}
 	return cfg
 }

@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"log/slog"
 	"net/netip"
-	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"strake/chunkd"
-	"strake/chunkd/janitor"
-	"strake/client"
 	"strake/client/archive/jobs"
+	"strake/client/janitor"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/identity"
@@ -56,8 +53,7 @@ func (a *app) chunkdServe() *cobra.Command {
 			}
 			asClient := a.ClientConfig()
 			asClient.Logger, asClient.Owner = cfg.Logger, "" // Each job sets its own owner name.
-			recoverer := client.NewJanitor(asClient)
-			defer recoverer.Close()
+			recoverer := janitor.New(asClient)
 			cfg.Recoverer = jobs.Server{Janitor: recoverer}
 			cfg.ServeNames = recoverer.ServeNames
 			cfg.Ready = func() { announceReady(cfg.Logger) }
@@ -101,35 +97,6 @@ func limitCapacity(cfg *chunkd.Config, capacity cli.Size) error {
 	}
 	if capacity > 0 {
 		cfg.FS = limited(uint64(capacity))
-	}
-	return nil
-}
-
-// maintenanceFlags holds the flags that pace a chunk server's rebuilds and scrubs.
-type maintenanceFlags struct {
-	rebuildRate, scrubRate cli.Size // bytes per second
-	scrubCycle             time.Duration
-}
-
-func newMaintenanceFlags() *maintenanceFlags {
-	return &maintenanceFlags{scrubRate: janitor.DefaultScrubRate, scrubCycle: janitor.DefaultScrubCycle}
-}
-
-func (u *maintenanceFlags) add(f *pflag.FlagSet) {
-	f.Var(&u.rebuildRate, "rebuild-rate", "maximum rebuild writes per second on this server; 0: spare device capacity. Data without redundancy is exempt")
-	f.Var(&u.scrubRate, "scrub-rate", "bytes per second that 'strake scrub start' reads from each device; does not limit periodic scrubs")
-	f.DurationVar(&u.scrubCycle, "scrub-cycle", u.scrubCycle, "period in which each device is scrubbed once; 0: only on 'strake scrub start'")
-}
-
-// into copies the flags' values into to. It returns InvalidArgument if they are out of range.
-func (u *maintenanceFlags) into(to *chunkd.Upkeep) error {
-	if u.scrubRate == 0 || u.scrubCycle < 0 || u.scrubCycle > 0 && u.scrubCycle < time.Minute {
-		return errs.New(errs.InvalidArgument, "serve chunks", "a scrub of %s a second in %v", u.scrubRate.String(), u.scrubCycle).
-			WithHint("give --scrub-rate at least 1, and --scrub-cycle at least 1m, or 0 for none")
-	}
-	to.RebuildRate, to.ScrubRate, to.ScrubCycle = int64(u.rebuildRate), int64(u.scrubRate), u.scrubCycle
-	if u.scrubCycle == 0 {
-		to.ScrubCycle = -1 // never
 	}
 	return nil
 }

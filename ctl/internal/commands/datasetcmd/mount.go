@@ -22,7 +22,6 @@ import (
 	filesmount "strake/internal/files/mount"
 	"strake/internal/fusemount"
 	"strake/internal/iotimeout"
-	"strake/internal/privatefield"
 )
 
 const mountHelp = `Mount a file system (NAME) for reading and writing, or read-only its snapshot or a dataset,
@@ -192,20 +191,19 @@ func (a *app) openForMount(ctx, mountCtx context.Context, o mountOptions, f serv
 			return err
 		}
 		options := agent.Options{Cell: a.Config.Cell, AnyCell: !a.CellChosen(), Job: cmp.Or(a.Config.Job, "mount"), Class: o.class,
-			SkipPrivate: true, WaitForAgent: true, Logger: a.Logger().With("dataset", o.name)}
-		*privatefield.In(&options) = a.Program.Version
+			SkipPrivate: true, WaitForAgent: true, Logger: a.Logger().With("dataset", o.name), MountRelease: a.Program.Version}
 		switch shared, err := agent.OpenShared(ctx, a.NameForAgent(o.name), options); {
 		case err == nil: // the process ends with the mount, which closes the connections
 			if d, cell := a.bypassAgent(ctx, shared, o.name); d != nil {
 				defer a.Release(mountCtx, cell.Close)
-				return f(d, *privatefield.In(shared), shared, true)
+				return f(d, shared.ContentID(), shared, true)
 			}
 			d, err := dataset.Open(ctx, shared, dataset.Options{Name: o.name, CacheBytes: indexCacheBytes})
 			if err != nil {
 				return err
 			}
 			a.WarnOfAgentsRDMA()
-			return f(d, *privatefield.In(shared), shared, false)
+			return f(d, shared.ContentID(), shared, false)
 		case !errors.Is(err, agent.ErrNoAgent):
 			return err
 		}
@@ -251,8 +249,7 @@ func (a *app) serve(ctx context.Context, d *dataset.Dataset, from source, o moun
 	var m *mount.Mount
 	ownerOnly := o.user.ids != nil && !o.allowOther
 	options := mount.Options{Name: source, Root: o.root, Timeout: o.timeout, ReadAhead: int64(o.readAhead),
-		AllowOther: o.allowOther || ownerOnly, OwnerOnly: ownerOnly, Logger: log, Stalls: from}
-	*privatefield.In(&options) = o.connection()
+		AllowOther: o.allowOther || ownerOnly, OwnerOnly: ownerOnly, Logger: log, Stalls: from, Connection: o.connection()}
 	err := o.user.asRoot(func() (err error) {
 		m, err = mount.Start(d, o.dir, options)
 		return err

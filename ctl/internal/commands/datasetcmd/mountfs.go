@@ -14,11 +14,8 @@ import (
 	"strake/client/filesys"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/files/filespb"
-	"strake/internal/files/mount"
 	"strake/internal/layout"
-	"strake/internal/privatefield"
 )
 
 // closeTimeout is how long a mount that gets a signal tries to commit its open files.
@@ -82,7 +79,7 @@ func (a *app) mountFileSystem(ctx, mountCtx context.Context, o mountOptions, not
 			return err
 		}
 		options := filesys.Options{Class: o.class, Salvage: o.salvage, Logger: a.Logger().With("file_system", o.name)}
-		*privatefield.In(&options) = mount.CommandOptions{Connection: o.connection(), Subdir: o.root}
+		options.Internal = filesys.InternalOptions{Connection: o.connection(), Subdir: o.root}
 		if !o.direct && !a.Tracing() { // --trace can record only this process's own client
 			options.NodeCache = &filesys.NodeCache{Addresses: a.Config.Cell}
 		}
@@ -156,7 +153,7 @@ func stepToMount(ctx context.Context, cell *client.Cell, info client.FileSystemI
 	if strings.Contains(o.name, "@") {
 		return "", nil
 	}
-	fs, err := files.CellOf(cell).Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: info.ID})
+	fs, err := cell.Internal().Files().Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: info.ID})
 	return fs.GetStandbyStep(), err
 }
 

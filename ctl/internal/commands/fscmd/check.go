@@ -44,7 +44,7 @@ exit code is 1 if it finds a problem.`,
 
 // openNode opens a file system or its snapshot as a node of its own.
 func (a *app) openNode(ctx context.Context, cell *client.Cell, name string, cfg node.Config) (_ *node.FS, err error) {
-	cfg.RT, cfg.Log, cfg.Cell = task.Real, a.Logger(), files.CellOf(cell)
+	cfg.RT, cfg.Log, cfg.Cell = task.Real, a.Logger(), cell.Internal().Files()
 	cfg.Name, err = layout.ParseVolumeNameIn(cell.Tenant(), name)
 	if err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "open file system")
@@ -93,7 +93,7 @@ func describe(ctx context.Context, cell *client.Cell, name string) *filespb.File
 	if err != nil {
 		return nil
 	}
-	info, _ := files.CellOf(cell).Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Tenant: n.Tenant, Volume: n.Volume})
+	info, _ := cell.Internal().Files().Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Tenant: n.Tenant, Volume: n.Volume})
 	return info
 }
 

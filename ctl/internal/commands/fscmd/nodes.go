@@ -9,7 +9,6 @@ import (
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/node"
 )
@@ -37,7 +36,7 @@ type shownNode struct {
 func askNameServer(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo, r *filespb.Request) (*filespb.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, nameServerTimeout)
 	defer cancel()
-	backend := files.CellOf(cell)
+	backend := cell.Internal().Files()
 	info, err := backend.Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: fs.ID})
 	if err != nil {
 		return nil, err
@@ -69,7 +68,7 @@ func listNodes(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo)
 
 // hasOldServers reports whether a server's release keeps the nodes from sharing their locks.
 func hasOldServers(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo) bool {
-	info, err := files.CellOf(cell).Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: fs.ID})
+	info, err := cell.Internal().Files().Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: fs.ID})
 	return err == nil && !node.AllowsSharedLocks(info)
 }
 

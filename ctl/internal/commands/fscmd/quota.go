@@ -93,7 +93,7 @@ func (a *app) changeQuota(ctx context.Context, cell *client.Cell, name string, q
 	if err != nil {
 		return err
 	}
-	leader, account := files.CellOf(cell).Meta(), quota.AccountOf(q.Account)
+	leader, account := cell.Internal().Files().Meta(), quota.AccountOf(q.Account)
 	removes, op := q.Bytes == nil && q.Names == nil, "change the quotas of "+fs.Name
 	info, err := leader.GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: fs.ID})
 	if err != nil {
@@ -123,7 +123,7 @@ func (a *app) changeQuota(ctx context.Context, cell *client.Cell, name string, q
 
 // storedQuotas returns a quota.Books with a file system's quota limits, but without usage.
 func storedQuotas(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo) (*quota.Books, error) {
-	leader, op := files.CellOf(cell).Meta(), "list the quotas of "+fs.Name
+	leader, op := cell.Internal().Files().Meta(), "list the quotas of "+fs.Name
 	info, err := leader.GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: fs.ID})
 	if err != nil {
 		return nil, errs.Wrap(err, "%s", op)

@@ -1,4 +1,4 @@
-package client
+package janitor
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/peer"
 
+	"strake/client"
 	"strake/internal/errs"
 	"strake/internal/files/filespb"
 	"strake/internal/files/names"
@@ -25,7 +26,7 @@ const maxWriters, maxReports = 1 << 16, 4096
 type writerReporter struct {
 	filespb.NameServersServer
 	janitor *Janitor
-	reports chan OpenReport
+	reports chan client.OpenReport
 
 	mu       sync.Mutex
 	reported map[[2]uint64]bool // guarded by mu: by file system and session
@@ -33,7 +34,7 @@ type writerReporter struct {
 
 // reportWriters wraps a host until stop is called.
 func (j *Janitor) reportWriters(host filespb.NameServersServer) (_ filespb.NameServersServer, stop func()) {
-	w := &writerReporter{NameServersServer: host, janitor: j, reports: make(chan OpenReport, maxReports), reported: map[[2]uint64]bool{}}
+	w := &writerReporter{NameServersServer: host, janitor: j, reports: make(chan client.OpenReport, maxReports), reported: map[[2]uint64]bool{}}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { w.run(ctx) })
@@ -75,7 +76,7 @@ func (w *writerReporter) note(ctx context.Context, r *filespb.Request) {
 	if len(w.reported) == maxWriters {
 		clear(w.reported)
 	}
-	report := OpenReport{ID: r.FileSystem, Write: true, Via: "name-server", User: user.String()}
+	report := client.OpenReport{ID: r.FileSystem, Write: true, Via: "name-server", User: user.String()}
 	if from, ok := peer.FromContext(ctx); ok && from.Addr != nil {
 		report.Host, _, _ = net.SplitHostPort(from.Addr.String())
 	}
@@ -90,7 +91,7 @@ func (w *writerReporter) note(ctx context.Context, r *filespb.Request) {
 // while reports are queued.
 func (w *writerReporter) run(ctx context.Context) {
 	retry := task.Backoff{First: time.Second, Max: time.Minute}
-	var cell *Cell
+	var cell *client.Cell
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
@@ -103,7 +104,7 @@ func (w *writerReporter) run(ctx context.Context) {
 				if err == nil {
 					err = cell.ReportOpen(ctx, report)
 				}
-				if kind := KindOf(err); !kind.Retryable() && kind != errs.Deadline || task.Real.Sleep(ctx, retry.Delay(attempt)) != nil {
+				if kind := errs.KindOf(err); !kind.Retryable() && kind != errs.Deadline || task.Real.Sleep(ctx, retry.Delay(attempt)) != nil {
 					break
 				}
 			}
