@@ -135,7 +135,7 @@ type Policy struct {
 	// under this policy, or from before a restore of the metadata, because no administrator has reviewed
 	// what the retention would delete.
 	KeepsEarlier bool `json:"keeps_earlier,omitempty"`
-	// History is set only by Client.Policy. It is nil if the cell runs a release before 0.4.0.
+	// History is set only by Client.Policy.
 	History *PolicyHistory `json:"-"`
 }
 
@@ -202,7 +202,6 @@ type PolicyStore struct {
 	ArchivedAt time.Time // when the newest archive's snapshot was taken
 	Err        error     // why the store could not be listed, or ErrConflict if it is another cell's
 
-	// Servers of releases before 0.4.0 set none of the remaining fields.
 	History   *PolicyHistory // as it would be under the policy
 	Loss      *PolicyLoss
 	Encrypted bool // the store has encrypted archives; set only for a policy that may not store plaintext beside them
@@ -218,12 +217,6 @@ type PolicyLoss struct {
 func (c *Client) InspectPolicy(ctx context.Context, p Policy) (found PolicyStore, _ error) {
 	const attemptTimeout = 12 * time.Second // longer than the leader's own timeout for the store
 	r, err := sendPolicy(ctx, c, pb.NewArchivesClient(c.session.Conn.LeaderWithin(attemptTimeout)).GetPolicyStore, p)
-	if errs.KindOf(err) == errs.Version {
-		if p.URL != "" {
-			found.Err = errs.New(errs.Version, "", "the metadata servers run an older release")
-		}
-		return found, nil
-	}
 	if f := r.GetFailure(); f != nil {
 		found.Err = &errs.Error{Kind: errs.Kind(f.Kind), Message: f.Message, Hint: f.Hint}
 	}
@@ -302,5 +295,5 @@ func (c *Client) ReportArchiveRemoval(ctx context.Context, name, reason string) 
 		return err
 	}
 	_, err = c.witness().RemoveArchive(ctx, &witnesspb.RemovalReport{Tenant: n.Tenant, Volume: n.Volume, Archive: n.Snapshot, Reason: reason})
-	return errs.Wrap(unlessOlderCell(err), "%s", op)
+	return errs.Wrap(err, "%s", op)
 }

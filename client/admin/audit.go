@@ -83,18 +83,10 @@ func (c *Client) ReportOpen(ctx context.Context, o OpenReport) error {
 		report = c.witness().OpenForWriting
 	}
 	_, err := report(ctx, r)
-	return errs.Wrap(unlessOlderCell(err), op)
+	return errs.Wrap(err, op)
 }
 
 func (c *Client) witness() witnesspb.WitnessClient {
 	return witnesspb.NewWitnessClient(c.session.Conn.Leader())
 }
 
-// unlessOlderCell returns err, or nil if err only means that the cell's release is too old to accept the
-// report.
-func unlessOlderCell(err error) error {
-	if errs.KindOf(err) == errs.Version {
-		return nil
-	}
-	return err
-}

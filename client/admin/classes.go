@@ -75,16 +75,9 @@ func (c *Client) AddClass(ctx context.Context, class Class) (Class, error) {
 }
 
 func (c *Client) setClass(ctx context.Context, op string, class Class, add bool) (Class, error) {
-	request := &pb.SetClassRequest{Command: c.session.NewCommand(), Add: add, KnowsDscp: true, Class: &pb.QosClass{Number: class.Number, Name: class.Name,
+	request := &pb.SetClassRequest{Command: c.session.NewCommand(), Add: add, KnowsDscp: true, StopEnforcing: !class.Enforce, Class: &pb.QosClass{Number: class.Number, Name: class.Name,
 		Reservation: rateToPB(class.Reservation), Limit: rateToPB(class.Limit), Weight: class.Weight, TargetNs: int64(class.Target),
 		SloNs: int64(class.SLO), SloBytes: class.SLOBytes, Dscp: class.DSCP, Changed: class.Changed, Enforce: class.Enforce}}
-	if !add && !class.Enforce && class.SLO != 0 { // older servers refuse the field, so it is set only if needed
-		was, err := c.Class(ctx, class.Name)
-		if err != nil {
-			return Class{}, errs.Wrap(err, "%s", op)
-		}
-		request.StopEnforcing = was.Enforce
-	}
 	r, err := session.Call(ctx, c.session, op, pb.MetaClient.SetClass, request)
 	return classOf(r.GetClass()), err
 }

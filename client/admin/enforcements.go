@@ -28,9 +28,6 @@ type Slowdown struct {
 // Enforcements describes the classes that have Class.Enforce set.
 func (c *Client) Enforcements(ctx context.Context) ([]Enforcement, error) {
 	r, err := pb.NewObjectivesClient(c.session.Leader).ListEnforcements(ctx, &pb.ListEnforcementsRequest{})
-	if errs.KindOf(err) == errs.Version { // older servers enforce nothing
-		return nil, nil
-	}
 	var list []Enforcement
 	for _, p := range r.GetEnforcements() {
 		e := Enforcement{Class: p.Class, State: p.State, Late: p.Late, Slowed: []Slowdown{}}

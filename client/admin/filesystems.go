@@ -74,7 +74,7 @@ func (c *Client) fileSystems() filespb.FileSystemsClient {
 }
 
 // CreateFileSystem creates a file system. It shares the name space of volumes, and the methods for volumes resize it, set
-// its class and tier, take its snapshots, and undelete or purge it. It gets the newest format that all servers know.
+// its class and tier, take its snapshots, and undelete or purge it. It gets the newest format.
 // Errors: those of CreateVolume.
 func (c *Client) CreateFileSystem(ctx context.Context, name string, o FileSystemOptions) (FileSystemInfo, error) {
 	options := VolumeOptions{Size: o.Size, K: o.K, M: o.M, Class: o.Class, Tier: o.Tier, Overcommit: o.Overcommit}
@@ -82,15 +82,14 @@ func (c *Client) CreateFileSystem(ctx context.Context, name string, o FileSystem
 	if _, err := c.createVolume(ctx, op, name, options, &pb.CreateVolumeRequest{FileSystem: true, Cache: o.Cache}); err != nil {
 		return FileSystemInfo{}, err
 	}
-	if err := c.UpgradeFileSystem(ctx, name, false); err != nil && errs.KindOf(err) != errs.Version {
+	if err := c.UpgradeFileSystem(ctx, name, false); err != nil {
 		return FileSystemInfo{}, errs.Wrap(err, "%s", op)
 	}
 	return c.FileSystem(ctx, name)
 }
 
-// UpgradeFileSystem lets a file system hold hard links, pipes, sockets and extended attributes. Once it holds any, release
-// 0.3.0 can still mount it, but not read its new snapshots or archives. With dryRun it only checks that the
-// servers allow the upgrade. Errors: ErrNotFound, and ErrVersion while a server runs that release.
+// UpgradeFileSystem lets a file system hold hard links, pipes, sockets and extended attributes. With dryRun it only
+// checks that the upgrade is allowed. Error: ErrNotFound.
 func (c *Client) UpgradeFileSystem(ctx context.Context, name string, dryRun bool) error {
 	op := "upgrade file system " + name
 	n, err := c.session.ParseVolume(op, name)
@@ -99,9 +98,6 @@ func (c *Client) UpgradeFileSystem(ctx context.Context, name string, dryRun bool
 	}
 	request := &filespb.UpgradeFileSystemRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Volume: n.Volume, DryRun: dryRun}
 	_, err = c.fileSystems().UpgradeFileSystem(ctx, request)
-	if errs.KindOf(err) == errs.Version && errs.HintOf(err) == "" { // The leader does not know the call.
-		return errs.New(errs.Version, op, "the metadata service runs an older release").WithHint("upgrade all servers first")
-	}
 	return errs.Wrap(err, "%s", op)
 }
 

@@ -111,9 +111,6 @@ func (c *Client) Reserve(ctx context.Context, r Reservation, dry bool) (Admissio
 		Reservation: &pb.Reservation{Job: r.Job, Class: r.Class, Tenant: r.Tenant, Tier: uint32(tier), Rate: rateToPB(r.Rate), TtlMs: uint64(r.TTL.Milliseconds()),
 			CheckpointBytes: r.CheckpointBytes}}
 	a, err := session.Call(ctx, c.session, op, pb.MetaClient.Reserve, request)
-	if err == nil && a.GetReservation().GetCheckpointBytes() != r.CheckpointBytes {
-		err = errs.New(errs.Version, op, "the metadata servers have left out the bandwidth for checkpoints").WithHint("upgrade them, remove the reservation, and make it again")
-	}
 	return Admission{Reservation: reservationOf(a.GetReservation()), Fits: a.GetFits(), Capacity: rateFromPB(a.GetCapacity()),
 		Reserved: rateFromPB(a.GetReserved()), Short: rateFromPB(a.GetShort()), Expected: time.Duration(a.GetExpectedMs()) * time.Millisecond,
 		Devices: capacitiesFromPB(a.GetDevices()), Unmeasured: int(a.GetUnmeasured()), UnknownLinks: int(a.GetUnknownLinks())}, err

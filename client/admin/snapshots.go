@@ -139,12 +139,9 @@ func (c *Client) Snapshots(ctx context.Context, volume string, after uint64, mos
 }
 
 // SnapshotsWithSpace is like Snapshots, but also sets FreesBytes and CleanableBytes. To compute them, each
-// page scans the volume's segments. Servers of older releases leave them 0.
+// page scans the volume's segments.
 func (c *Client) SnapshotsWithSpace(ctx context.Context, volume string, after uint64, most int, tags bool) (list []SnapshotInfo, next uint64, err error) {
-	if list, next, err = c.snapshots(ctx, volume, after, most, tags, true); errs.KindOf(err) == errs.Version {
-		return c.Snapshots(ctx, volume, after, most, tags)
-	}
-	return list, next, err
+	return c.snapshots(ctx, volume, after, most, tags, true)
 }
 
 func (c *Client) snapshots(ctx context.Context, volume string, after uint64, most int, tags, space bool) (list []SnapshotInfo, next uint64, err error) {

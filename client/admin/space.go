@@ -63,9 +63,6 @@ func (c *Client) CheckImport(ctx context.Context, name string) error {
 	if err == nil {
 		_, err = callSpace(ctx, c, op, pb.SpaceClient.GetImportAdmission, &pb.GetImportAdmissionRequest{Tenant: n.Tenant})
 	}
-	if errs.KindOf(err) == errs.Version { // older servers have no such limit
-		return nil
-	}
 	return err
 }
 
@@ -84,9 +81,6 @@ type CellChange struct {
 // CellSettings returns the cell's settings.
 func (c *Client) CellSettings(ctx context.Context) (CellSettings, error) {
 	r, err := callSpace(ctx, c, "look up the cell's settings", pb.SpaceClient.GetCellSettings, &pb.GetCellSettingsRequest{})
-	if errs.KindOf(err) == errs.Version { // older servers have no settings
-		return CellSettings{KeepRemoved: 24 * time.Hour}, nil
-	}
 	return cellSettings(r), err
 }
 

@@ -45,7 +45,7 @@ type CellStatus struct {
 	// and in a cell of one server.
 	Overwrites string `json:"overwrites,omitempty"`
 	// FormatLevel numbers the formats that the cell may store. It and the fields below are zero for a
-	// confined caller, and while the metadata leader runs a release before 0.5.0.
+	// confined caller.
 	FormatLevel uint32 `json:"format_level,omitempty"`
 	// Finalized reports whether that level is the newest that the leader supports.
 	Finalized bool `json:"finalized,omitempty"`
@@ -57,13 +57,11 @@ type CellStatus struct {
 	// For a confined caller, they are its own data, and the room within its quotas.
 	DataBytes uint64 `json:"data_bytes"`
 	RoomBytes uint64 `json:"room_bytes"`
-	// RoomGeometry is the geometry that RoomBytes assumes for the hot tier, such as 4+2. It is empty, and
-	// DataBytes and RoomBytes are zero, while the metadata leader runs a release before 0.5.0.
+	// RoomGeometry is the geometry that RoomBytes assumes for the hot tier, such as 4+2.
 	RoomGeometry string `json:"room_geometry,omitempty"`
 	// CanLose holds, for each level, how many arbitrary failure domains can be lost now without making data unreadable.
 	// Its keys are "server", plus each of "zone", "rack" and "host" into which the cell is divided. It is
-	// empty for a confined caller, in a cell without data, while a large cell is being surveyed, and before
-	// release 0.6.0.
+	// empty for a confined caller, in a cell without data, and while a large cell is being surveyed.
 	CanLose map[string]uint32 `json:"can_lose,omitempty"`
 	// CanLoseText describes CanLose in words, such as "any 1 rack, or any 2 servers".
 	CanLoseText string `json:"can_lose_text,omitempty"`
@@ -99,7 +97,7 @@ type ServerInfo struct {
 	Devices  []DeviceInfo `json:"devices"`
 	// MaintenanceUntil is set while the server is in maintenance, during which its absence starts no rebuild.
 	MaintenanceUntil time.Time `json:"maintenance_until,omitzero"`
-	// Transport is nil for a server that is down, or of an earlier release.
+	// Transport is nil for a server that is down.
 	Transport *TransportInfo `json:"transport,omitempty"`
 }
 

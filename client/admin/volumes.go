@@ -72,8 +72,7 @@ type VolumeInfo struct {
 	// Health is healthy, degraded, at-risk or lost, according to the worst segment that the volume or its
 	// snapshots need. Client.Volume and Volumes set it; other calls may leave it empty.
 	Health string `json:"health,omitempty"`
-	// FamilyID is the first ID that the volume had, which no rollback changes. It is 0 if the cell runs a
-	// release before 0.4.0.
+	// FamilyID is the first ID that the volume had, which no rollback changes.
 	FamilyID uint64 `json:"-"`
 	// Limit is the rate limit that SetVolumeQoS has set.
 	Limit Rate `json:"limit,omitzero"`

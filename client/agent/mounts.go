@@ -35,7 +35,7 @@ func (s *Server) reportMounts(ctx context.Context) {
 	for task.Real.Sleep(ctx, reportMountsEvery) == nil {
 		if mounts := s.mounts(); len(mounts) > 0 {
 			call, cancel := context.WithTimeout(ctx, reportMountsEvery)
-			// A leader may be absent, or too old for the call. The next report tries again.
+			// A leader may be absent. The next report tries again.
 			_, _ = opspb.NewOperationsClient(s.cell.Internal().Leader()).ReportMounts(call, &opspb.ReportMountsRequest{Host: host, Mounts: mounts})
 			cancel()
 		}

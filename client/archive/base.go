@@ -133,7 +133,7 @@ func (j *restorer) adopt(ctx context.Context, snapshot uint64) error {
 	if !j.staging {
 		request := &pb.AdoptSnapshotRequest{Tenant: j.to.Tenant, Snapshot: snapshot, Volume: j.to.Volume, Name: j.to.Snapshot, Digest: j.manifest.Images[0].Digest[:]}
 		_, err := pb.NewArchivesClient(j.cell.Internal().Leader()).AdoptSnapshot(ctx, request)
-		if !errors.Is(err, errs.Version) { // Version means that a metadata server may run an older release.
+		if !errors.Is(err, errs.Version) { // Version means that the cell cannot record a digest while a metadata server is unreachable.
 			return err
 		}
 		if j.shares { // Only a full copy can be adopted without a digest.

@@ -38,8 +38,8 @@ func keptUpTo(p client.Policy) uint64 {
 	return p.History.KeptUpTo
 }
 
-// policySnapshots lists the snapshots of a volume that policies have taken, oldest first. A leader of an
-// earlier release keeps no history, and then the snapshots are identified by their names.
+// policySnapshots lists the snapshots of a volume that policies have taken, oldest first. A policy that the
+// caller has built has no history, and then the snapshots are identified by their names.
 func policySnapshots(ctx context.Context, cell *client.Cell, p client.Policy, volume client.VolumeInfo) ([]client.SnapshotInfo, error) {
 	if p.Every == 0 {
 		return nil, nil

@@ -44,6 +44,10 @@ DIFFERENCES: dict[str, str] = {
         "leaving out what a link leads to needs follow_links=False",
     "test_checkpoint_safety.py::test_what_another_job_frees_or_replaces_can_be_undeleted":
         "going back to an earlier step is allowed or refused, and has no warning",
+    "test_fsspec.py::test_a_clone_holds_data_also_for_an_older_agent":
+        "it patches a private method to act as an agent before 0.6.0, which is refused",
+    "test_image_folder.py::test_an_older_agent_gives_the_same":
+        "it patches a private method to act as an agent before 0.6.0, which is refused",
 }
 # These are not run, because their failure would leave state behind that breaks later tests.
 NOT_RUN: dict[str, str] = {

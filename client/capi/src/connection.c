@@ -22,6 +22,18 @@ enum {
 	MAX_ATTEMPTS = 3
 };
 
+/* Refuses an agent before release 0.6.0, by its reply to hello. A version that names no release passes. */
+static int check_release(const strake *s, strake_error *error)
+{
+	char release[64];
+	strake__string(s->body, "release", release, sizeof release);
+	const char *number = release + (*release == 'v');
+	if (strncmp(number, "0.", 2) != 0 || number[2] < '1' || number[2] > '5' || number[3] != '.')
+		return 0;
+	return strake__fail(error, STRAKE_VERSION, "upgrade strake on this node, and restart the agent",
+			    "the agent at %s runs strake %s, and this library needs 0.6.0 or later", s->path, release);
+}
+
 int strake__connect_to(strake *s, const char *path, strake_error *error)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -41,6 +53,8 @@ int strake__connect_to(strake *s, const char *path, strake_error *error)
 				    "start an agent with `strake agent serve`, or unset STRAKE_AGENT", "connect to the agent at %s: %m", path);
 	else
 		kind = strake__invoke(s, "hello", strake__json("{\"version\":1,\"cell\":%q,\"job\":%q,\"class\":%q}", s->cell, s->job, s->qos), error);
+	if (!kind)
+		kind = check_release(s, error);
 	if (kind)
 		strake__hang_up(s);
 	return kind;

@@ -47,8 +47,6 @@ static void ask(const strake *s, char *reason, size_t size)
 		kind = strake__invoke(&other, "waiting", strake__json("{\"name\":%q}", s->wait.name), NULL);
 	if (!kind)
 		strake__string(other.body, "reason", reason, size);
-	else if (kind == STRAKE_INVALID_ARGUMENT) /* an older agent */
-		snprintf(reason, size, "the agent has not finished the request; its log may say why");
 	strake__hang_up(&other);
 	free(other.body);
 }

@@ -15,7 +15,7 @@ import (
 const minCachedBlocks = 1024
 
 // leafCache is one tag's view of the leader's cache of leaf hashes. A digest does not depend on it,
-// so after an error, such as from an older leader, the cache simply stops finding and storing leaves.
+// so after an error the cache simply stops finding and storing leaves.
 type leafCache struct {
 	leader leafpb.LeafHashesClient // nil if there is no cache
 	tag    uint64

@@ -50,14 +50,8 @@ func (t Tags) Record(ctx context.Context, id uint64) error {
 	}
 	v1, blocks := d.v1.Sum()
 	v2, blocksV2 := d.v2.Sum()
-	record := func(r *pb.MarkTagReadyRequest) error {
-		_, err := session.Call(ctx, t.Session, "record the digest of "+v.Name(), pb.MetaClient.MarkTagReady, r)
-		return err
-	}
-	err = record(&pb.MarkTagReadyRequest{Snapshot: id, Digest: v1[:], Blocks: blocks, DigestV2: v2[:], BlocksV2: blocksV2})
-	if errs.KindOf(err) == errs.Version { // an older leader rejects fields that it does not know
-		err = record(&pb.MarkTagReadyRequest{Snapshot: id, Digest: v1[:], Blocks: blocks})
-	}
+	request := &pb.MarkTagReadyRequest{Snapshot: id, Digest: v1[:], Blocks: blocks, DigestV2: v2[:], BlocksV2: blocksV2}
+	_, err = session.Call(ctx, t.Session, "record the digest of "+v.Name(), pb.MetaClient.MarkTagReady, request)
 	return err
 }
 

@@ -105,9 +105,9 @@ func (*model) ReserveRelocation(context.Context, layout.ShardOffset) (layout.Geo
 	return geometry, layout.MaxShardLength, nil
 }
 
-// ReportSpace answers as a metadata service of an older release.
-func (*model) ReportSpace(context.Context, *pb.ReportSpaceRequest) (*pb.ReportSpaceReply, error) {
-	return nil, errs.New(errs.Version, "", "no such call")
+// ReportSpace asks for a collection only while writes wait.
+func (*model) ReportSpace(_ context.Context, r *pb.ReportSpaceRequest) (*pb.ReportSpaceReply, error) {
+	return &pb.ReportSpaceReply{Collect: r.Waiting}, nil
 }
 
 func (m *model) Locate(_ context.Context, ids []layout.SegmentID) (list []*pb.Segment, _ error) {

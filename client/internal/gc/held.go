@@ -32,7 +32,7 @@ func (c *Collector) survey(ctx context.Context, u *usage, s *collection, info *p
 			Least: c.core.LeastGarbage(), Geometry: target, Busy: s.busy, Reshaping: info.Reshaping, Shape: c.core.Shape()})
 	}
 	switch kind := errs.KindOf(err); {
-	case kind == errs.Version: // until all metadata servers are upgraded
+	case kind == errs.Version: // The cell cannot raise its format level while a metadata server is unreachable.
 		return false
 	case err == nil:
 		c.failedSurveys, u.survey = 0, found

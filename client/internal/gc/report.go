@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/space/backpressure"
 	"strake/internal/space/collect"
@@ -44,7 +43,7 @@ func (c *Collector) assess(ctx context.Context, s *collection) (u usage, err err
 		}
 		c.describe(&u, info)
 		surveyed := c.core.Shape()
-		u.Stripes, u.Busy, u.lowOnSpace = stripes, s.busy, info.Pressed
+		u.Stripes, u.Busy = stripes, s.busy
 		if err := c.report(ctx, s, c.core.Report(&u.Usage, c.cfg.Writer.Starved()), &u); err != nil {
 			return u, err
 		}
@@ -68,9 +67,6 @@ func (c *Collector) report(ctx context.Context, s *collection, r backpressure.Re
 	reply, err := c.cfg.Space.ReportSpace(ctx, &pb.ReportSpaceRequest{Needed: uint64(r.Needed), Garbage: uint64(r.Garbage),
 		Reclaimable: uint64(r.Reclaimable), WriteLimit: uint64(r.WriteLimit), Waiting: r.Waiting, Unmeasured: r.Unmeasured, Shortage: r.Shortage,
 		VolumeStamp: r.Stamp, DataShards: uint32(r.DataShards), Exclusive: u.survey.Exclusive, SnapshotsStamp: u.survey.Stamp})
-	if errs.KindOf(err) == errs.Version { // The leader predates reports.
-		reply, err = &pb.ReportSpaceReply{Collect: u.lowOnSpace || r.Waiting}, nil
-	}
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,6 @@ type usage struct {
 	data, pages []extent.SegmentLive // all of the map's segments
 	blocked     int64                // bytes in segments that snapshots need
 	survey      compact.Survey       // the survey of those segments
-	lowOnSpace  bool                 // the cell is filling up; the only signal from a leader that predates space reports
 }
 
 // describe fills in the rest of u from the volume's record in the metadata service.

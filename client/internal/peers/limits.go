@@ -69,8 +69,7 @@ func (s *Peers) NoteReply(class layout.Class, r *frame.Reply, now time.Time) {
 }
 
 // Slowed reports whether a reply says that its class is throttled while it has a ceiling, which protects another class's latency.
-// A server of release 0.5.0 indicates a ceiling only through the reply's Window.
-func Slowed(r *frame.Reply) bool { return r.Throttled && (r.Slowed || r.Window != 0) }
+func Slowed(r *frame.Reply) bool { return r.Throttled && r.Slowed }
 
 // SinceSlowed returns how long ago a reply in the class was last Slowed.
 func (s *Peers) SinceSlowed(class layout.Class, now time.Time) time.Duration {

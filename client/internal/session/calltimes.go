@@ -52,7 +52,7 @@ func (r *callReport) collect(calls *calltime.Counts) {
 	}
 }
 
-// learnObjectives sets the objectives that calls are measured against. A leader of an earlier release sends none.
+// learnObjectives sets the objectives that calls are measured against.
 func (s *Session) learnObjectives(list []*objectivepb.Objective) {
 	objectives := map[layout.Class]qos.SLO{}
 	for _, o := range list {

@@ -7,32 +7,28 @@ import (
 
 	"google.golang.org/grpc"
 
-	"strake/internal/errs"
 	"strake/internal/pb/objectivepb"
 	"strake/internal/task"
 	"strake/proto/pb"
 )
 
-// oldLeader refuses to close a session with a field that it does not know.
-type oldLeader struct {
+// closingLeader records the requests to close a session.
+type closingLeader struct {
 	service
 	counts []int // in each request
 }
 
-func (m *oldLeader) Do(ctx context.Context, call func(context.Context, pb.MetaClient) error) error {
+func (m *closingLeader) Do(ctx context.Context, call func(context.Context, pb.MetaClient) error) error {
 	return call(ctx, m)
 }
 
-func (m *oldLeader) CloseSession(_ context.Context, r *pb.CloseSessionRequest, _ ...grpc.CallOption) (*pb.CloseSessionReply, error) {
+func (m *closingLeader) CloseSession(_ context.Context, r *pb.CloseSessionRequest, _ ...grpc.CallOption) (*pb.CloseSessionReply, error) {
 	m.counts = append(m.counts, len(r.Calls))
-	if len(r.Calls) > 0 {
-		return nil, errs.New(errs.Version, "", "unknown field")
-	}
 	return &pb.CloseSessionReply{}, nil
 }
 
-func TestUnacknowledgedCallsAreRepeatedAndDoNotPreventAClose(t *testing.T) {
-	leader := &oldLeader{}
+func TestUnacknowledgedCallsAreRepeatedAndSentWithTheClose(t *testing.T) {
+	leader := &closingLeader{}
 	s := New(task.Real, leader, Config{})
 	s.learnObjectives([]*objectivepb.Objective{{Class: 1, P99Ns: 1}})
 	for range 3 {
@@ -42,7 +38,7 @@ func TestUnacknowledgedCallsAreRepeatedAndDoNotPreventAClose(t *testing.T) {
 		}
 	}
 	s.Close()
-	if want := []int{2, 0}; !slices.Equal(leader.counts, want) {
+	if want := []int{2}; !slices.Equal(leader.counts, want) {
 		t.Errorf("the requests to close had %v counts, want %v", leader.counts, want)
 	}
 }

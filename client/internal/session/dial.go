@@ -8,6 +8,7 @@ import (
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/internal/release"
 	"strake/internal/task"
 	"strake/proto/pb"
 	"strake/proto/rpc"
@@ -19,11 +20,13 @@ const (
 	// electionTimeout limits the wait for a cell whose metadata servers answer but have no
 	// leader. It covers a hung leader followed by several split votes.
 	electionTimeout = 20 * time.Second
+	// peekLeaderTimeout limits the question for the leader's release.
+	peekLeaderTimeout = time.Second
 )
 
 // Dial connects to a cell and opens a session; the caller then calls Start. If cell is
 // not 0, only that cell may answer. Dial fails after DialTimeout if no server answers,
-// and waits longer for an election.
+// and waits longer for an election. It fails with Version if the leader is older than release.OldestPeer.
 func Dial(ctx context.Context, addresses string, policy network.Policy, cell layout.CellID, cfg Config) (*Session, error) {
 	if err := layout.CheckName("tenant", cfg.Tenant); err != nil && cfg.Tenant != "" {
 		return nil, errs.As(err, errs.InvalidArgument, "connect to the cell")
@@ -44,7 +47,24 @@ func Dial(ctx context.Context, addresses string, policy network.Policy, cell lay
 		return nil, err
 	}
 	conn.Bind(uint64(s.cell))
+	if err := s.checkLeader(ctx); err != nil {
+		s.Close()
+		return nil, err
+	}
 	return s, nil
+}
+
+// checkLeader refuses a metadata leader of a release that this client does not work with. A leader that
+// does not answer in time passes, because it has opened the session and may just have been replaced.
+func (s *Session) checkLeader(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, peekLeaderTimeout)
+	defer cancel()
+	leader, _ := Do(ctx, s.Meta, pb.MetaClient.Peek, &pb.PeekRequest{})
+	if !release.IsTooOld(leader.GetVersion()) {
+		return nil
+	}
+	return errs.New(errs.Version, "connect to the cell", "the metadata leader runs strake %s, and this program needs %s or later", leader.Version, release.OldestPeer).
+		WithHint("upgrade the cell's servers to %s first, with the commands of that release", release.OldestPeer)
 }
 
 func (s *Session) openAfterElection(ctx context.Context) error {

@@ -2,7 +2,6 @@ package session
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"strake/client/internal/writer/write"
@@ -47,14 +46,6 @@ func (l Lease) Allocate(ctx context.Context, a *write.Allocation) ([]write.Segme
 	ctx, cancel := s.RT.WithTimeout(ctx, AllocateTimeout)
 	defer cancel()
 	r, err := DoWithin(ctx, s.Meta, AllocateTimeout, pb.MetaClient.AllocateSegments, request)
-	if errs.KindOf(err) == errs.Version && request.Wide { // An older leader has taken over, and rejects wide writes.
-		request.Wide = false
-		r, err = DoWithin(ctx, s.Meta, AllocateTimeout, pb.MetaClient.AllocateSegments, request)
-	}
-	if errs.KindOf(err) == errs.Version { // an older leader rejects the field, and changes no geometry
-		request.AnyGeometry = false
-		r, err = DoWithin(ctx, s.Meta, AllocateTimeout, pb.MetaClient.AllocateSegments, request)
-	}
 	if err != nil {
 		return nil, errs.Wrap(err, "allocate segments")
 	}
@@ -104,8 +95,7 @@ func (l Lease) Release(ctx context.Context, last layout.Seq) error {
 func (l Lease) Abandon(ctx context.Context) {
 	ctx, cancel := l.Session.RT.WithTimeout(context.WithoutCancel(ctx), CleanupTimeout)
 	defer cancel()
-	// An older metadata server ignores the abandon flag, and rejects this seq.
-	_ = l.release(ctx, math.MaxUint64, true)
+	_ = l.release(ctx, 0, true)
 }
 
 func (l Lease) release(ctx context.Context, last uint64, abandon bool) error {

@@ -108,9 +108,6 @@ func (s *Session) Open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.Tenant != "" && r.Tenant != s.Tenant {
-		return errs.New(errs.Version, "act as tenant "+s.Tenant, "the metadata servers do not support tenants").WithHint("upgrade them")
-	}
 	s.cell, s.Tenant = layout.CellID(r.Cell), r.Tenant
 	return nil
 }
@@ -259,11 +256,7 @@ func (s *Session) Close() {
 	ctx, cancel := s.RT.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	request := &pb.CloseSessionRequest{Session: s.id.Load(), Stalls: s.stalls.take(), Calls: s.callReport.final(&s.Calls)}
-	_, err := Do(ctx, s.Meta, pb.MetaClient.CloseSession, request)
-	if errs.KindOf(err) == errs.Version && len(request.Calls) > 0 { // a leader of an earlier release has just taken over
-		request.Calls = nil
-		_, _ = Do(ctx, s.Meta, pb.MetaClient.CloseSession, request)
-	}
+	_, _ = Do(ctx, s.Meta, pb.MetaClient.CloseSession, request)
 	s.Abandon()
 }
 

@@ -151,9 +151,6 @@ func (t *Tokens) fetch(ctx context.Context, volumes []layout.VolumeID, done func
 		return nil
 	}
 	reply, err := t.service.GetTokens(ctx, &pb.GetTokensRequest{Session: uint64(s.ID()), Volumes: convert[uint64](volumes)})
-	if errs.KindOf(err) == errs.Version { // a release without tokens, whose chunk servers need none
-		return nil
-	}
 	if err != nil {
 		return errs.Wrap(err, op)
 	}

@@ -71,7 +71,7 @@ def history(others: Iterable[History] = ()) -> History:
 
 
 def with_extras(request: Callable[[dict[str, Any]], T], params: dict[str, Any], **extras: Any) -> T:
-    """Make a request with params and extras, or without the extras if the agent is too old for them."""
+    """Make a request with params and extras, or without the extras for an agent of release 0.6.0, which lacks them."""
     try:
         return request({**params, **extras})
     except errors.InvalidArgumentError as error:

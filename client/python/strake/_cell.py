@@ -76,8 +76,7 @@ class Cell:
     ) -> Record:
         """Create a volume. size is in bytes, or text such as "10GiB", and is rounded up to 4 KiB."""
         params = {"name": name, "size": _volume_size(size), "class": qos, "k": k, "m": m, "overcommit": overcommit}
-        # None is not sent, so that an older agent accepts the call.
-        return self._change("volume.create", {**params, "tier": tier, "reserve_space": reserve_space or None})
+        return self._change("volume.create", {**params, "tier": tier, "reserve_space": reserve_space})
 
     def volume(self, name: str) -> Record:
         """Describe a volume."""

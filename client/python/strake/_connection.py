@@ -9,6 +9,7 @@ import itertools
 import json
 import math
 import os
+import re
 import select
 import socket
 import struct
@@ -86,6 +87,7 @@ class Connection:
             # A call without a deadline blocks in recv, and so saves a poll for each reply.
             self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, _RECEIVE_TICK)
             self.welcome = self.call("hello", {"version": VERSION, **hello})
+            _check_release(path, self.welcome["release"])
         except BaseException:
             self.close()
             raise
@@ -311,8 +313,6 @@ class Connection:
         try:
             with _wait.at_most(_ASK_TIMEOUT), contextlib.closing(Connection(self._path, self._hello)) as other:
                 return str(other.call("waiting", {"name": what.rpartition(" ")[2]})["reason"])
-        except errors.InvalidArgumentError:  # an older agent
-            return "the agent has not finished the request; its log may say why"
         except OSError:
             return self._unresponsive_reason
 
@@ -378,6 +378,15 @@ class Connection:
     def __del__(self) -> None:
         if hasattr(self, "_socket"):
             self._socket.close()
+
+
+def _check_release(path: str, release: str) -> None:
+    """Refuse an agent before release 0.6.0. A build can have any version, so one that names no release passes."""
+    if re.match(r"v?0\.[1-5]\.", release):
+        raise errors.VersionError(
+            f"the agent at {path} runs strake {release}, and this library needs 0.6.0 or later",
+            "upgrade strake on this node, and restart the agent",
+        )
 
 
 def _encode_call(method: str, params: dict[str, Any]) -> bytes:

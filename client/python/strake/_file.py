@@ -14,7 +14,6 @@ from . import errors
 from ._buffer import bytes_of
 from ._cell import Cell, resolve
 from ._connection import FLUSH
-from ._diagnostics import is_unknown_method
 from ._handle import Handle, Range, integer, pack
 from ._values import StrPath
 from ._wait import Wait
@@ -52,7 +51,7 @@ def open(
         handle = Handle(cell, params, exclusive=write, timeout=timeout)
         file = File(handle, volume, 0, handle.info["size"])
         try:
-            if "w" in mode and not _is_empty(handle):
+            if "w" in mode and not handle.call("empty")["empty"]:
                 raise errors.ReadOnlyError(
                     f"open {name}: mode {mode!r} needs an empty volume, and this one holds data",
                     f'mode "r+b" writes in place; to start over, run `strake volume rm {volume}` and create it again',
@@ -61,16 +60,6 @@ def open(
             file.close()
             raise
         return file
-
-
-def _is_empty(handle: Handle) -> bool:
-    try:
-        return bool(handle.call("empty")["empty"])
-    except errors.InvalidArgumentError as error:
-        if not is_unknown_method(error):
-            raise
-    record = handle.cell.volume(handle.name)
-    return not any(record.get(field) for field in ("live_bytes", "stored_bytes", "origin"))
 
 
 def find_file(dataset: Handle, path: str) -> Range:

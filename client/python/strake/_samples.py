@@ -13,7 +13,6 @@ from ._buffer import Buffer
 from ._cell import Cell, resolve
 from ._connection import CONCURRENT, MAX_RANGES, READ_SAMPLES, STALL, Connection
 from ._dataset import BatchReader, encode_request, split_copies
-from ._diagnostics import is_unknown_method
 from ._handle import Handle
 from ._selection import Names
 
@@ -51,12 +50,7 @@ class Samples(BatchReader[Any]):
                 )
         self._patterns = [pattern for _, _, pattern in resolved]
         params = {"name": tag, "class": qos, "patterns": self._patterns}
-        try:
-            self._handle = Handle(self.cell, params, method="samples.open", timeout=timeout)
-        except errors.InvalidArgumentError as error:
-            if not is_unknown_method(error):
-                raise
-            raise errors.VersionError("the agent cannot read samples", "upgrade it to strake 0.6.0 or later") from None
+        self._handle = Handle(self.cell, params, method="samples.open", timeout=timeout)
         self._length: int = self._handle.info["samples"]
         self._tar: bool = self._handle.info["tar"]
 

@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterator
 
 from . import errors
 from ._dataset import Dataset, Entry, _entry
-from ._diagnostics import is_unknown_method
 
 
 class Tree:
@@ -16,12 +15,7 @@ class Tree:
 
     def __init__(self, files: Dataset, follow: bool = True) -> None:
         self._files, self.follow = files, follow
-        try:
-            self._targets = dict(self._ask_for_links())
-        except errors.InvalidArgumentError as error:
-            if not is_unknown_method(error):
-                raise
-            self._targets = dict(self._search_for_links("")) if follow else {}
+        self._targets = dict(self._ask_for_links())
         self._links = sorted(self._targets)
         self._broken: set[str] = set()  # the links met so far that lead out of the dataset, or to nothing
 
@@ -33,13 +27,6 @@ class Tree:
                 yield link["path"], _entry(link["resolved"]) if "resolved" in link else None
             if not (after := page["next"]):
                 return
-
-    def _search_for_links(self, directory: str) -> Iterator[tuple[str, Entry | None]]:
-        for entry in self._nodes(directory):
-            if entry.type == "directory":
-                yield from self._search_for_links(entry.path)
-            else:
-                yield entry.path, resolve_link(self._files, entry.path)
 
     def _nodes(self, directory: str) -> Iterator[Entry]:
         return itertools.takewhile(lambda entry: entry.type != "file", self._files.scandir(directory))

@@ -132,6 +132,13 @@ def test_a_private_agent_starts_where_none_runs(cell, blob, tmp_path_factory):
     assert data == DATA[:4].hex() and int(pid) != cell._connection().welcome["pid"]
 
 
+@pytest.mark.parametrize("release", ["0.5.0", "v0.3.0-2-gabc"])
+def test_an_agent_before_0_6_0_is_refused(agent, monkeypatch, release):
+    monkeypatch.setattr("strake._connection.Connection.call", lambda *_: {"release": release})
+    with pytest.raises(strake.VersionError, match="needs 0.6.0 or later"):
+        strake.Cell(agent=agent.socket).volumes()
+
+
 def test_connection_failures_say_what_is_wrong(agent, monkeypatch, tmp_path):
     with pytest.raises(strake.UnavailableError, match="missing.sock"):
         strake.Cell(agent=str(tmp_path / "missing.sock")).volumes()

@@ -62,16 +62,10 @@ def test_a_write_that_would_leave_old_data_is_refused(fs, full, write):
         assert f.read() == bytes(5000) + b"old" + bytes(3189)
 
 
-def test_a_clone_holds_data_also_for_an_older_agent(fs, cell, blob, full, monkeypatch):
+def test_a_clone_holds_data(fs, cell, blob, full):
     cell.clone_volume(blob, f"{full}-clone")
     with pytest.raises(strake.ReadOnlyError):
         fs.touch(f"{full}-clone")
-    call = strake._handle.Handle.call
-    monkeypatch.setattr(strake._handle.Handle, "call", lambda self, method, **p: call(self, f"no-{method}", **p))
-    for path in full, f"{full}-clone":
-        with pytest.raises(strake.ReadOnlyError):
-            fs.touch(path)
-    fs.pipe_file(f"{full}-new", b"new", size=4096)
 
 
 def test_an_empty_volume_can_be_written(fs, name, tmp_path):

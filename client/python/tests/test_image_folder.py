@@ -69,14 +69,6 @@ def test_generated_trees(name, tmp_path, seed):
     assert_same(pickle.loads(pickle.dumps(ours)), theirs)
 
 
-def test_an_older_agent_gives_the_same(name, tmp_path, monkeypatch):
-    call = strake._handle.Handle.call
-    monkeypatch.setattr(
-        strake._handle.Handle, "call", lambda self, method, **p: call(self, method.replace("links", "unknown"), **p),
-    )
-    assert_same(*pair(name, tmp_path, 0))
-
-
 def test_changing_samples_changes_the_items(name, tmp_path):
     both = pair(name, tmp_path, 0)
     for ds in both:

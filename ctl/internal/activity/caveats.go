@@ -16,9 +16,6 @@ func Caveats(list []Attainment) (notes []string) {
 			max(0, time.Since(a.ServerRestartedAt)).Round(time.Second)))
 	}
 	c := a.Clients
-	if c == nil {
-		return append(notes, "there is no figure from clients, because the metadata leader runs a release before 0.5.0")
-	}
 	if a.Tenant != "" {
 		notes = append(notes, fmt.Sprintf("these are the calls of tenant %s; only an administrator sees the servers' figures", a.Tenant))
 	}

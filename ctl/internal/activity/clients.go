@@ -25,23 +25,17 @@ type ClientAttainment struct {
 	OldClients int `json:"old_clients"`
 }
 
-// clientLatency returns what clients have reported, or nil if the leader's release does not collect that.
+// clientLatency returns what clients have reported.
 func clientLatency(ctx context.Context, cell *client.Cell) (*objectivepb.GetClientLatencyReply, error) {
 	reply, err := objectivepb.NewClientLatencyClient(cell.Internal().Leader()).GetClientLatency(ctx, &objectivepb.GetClientLatencyRequest{})
-	if errs.KindOf(err) == errs.Version {
-		return nil, nil
-	}
 	return reply, errs.Wrap(err, "get the clients' latency")
 }
 
-// clientAttainment sums the tenants' calls in a class. It returns nil if reported is nil.
-func clientAttainment(class uint32, reported *objectivepb.GetClientLatencyReply) *ClientAttainment {
-	if reported == nil {
-		return nil
-	}
-	a := &ClientAttainment{Counted: time.Duration(reported.CountedNs), OldClients: int(reported.OldClients)}
+// clientAttainment sums the tenants' calls in a class.
+func clientAttainment(class uint32, reported *objectivepb.GetClientLatencyReply) ClientAttainment {
+	a := ClientAttainment{Counted: time.Duration(reported.GetCountedNs()), OldClients: int(reported.GetOldClients())}
 	var all []client.SLOFigures
-	for _, t := range reported.Calls {
+	for _, t := range reported.GetCalls() {
 		if t.Class != class {
 			continue
 		}
@@ -67,8 +61,6 @@ func (a Attainment) clientNotes() (notes []string) {
 		"check the clients' CPUs, their network and their volumes' limits"
 	c := a.Clients
 	switch {
-	case c == nil:
-		return nil
 	case a.Verdict == VerdictServersOnly:
 		notes = append(notes, fmt.Sprintf(onlyServers, a.Class, lateText(1-c.Kept1h), "hour"))
 	case a.Judged5m > 0 && a.Burn5m <= 1 && c.Burn5m > 1:

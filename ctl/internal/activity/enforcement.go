@@ -48,7 +48,7 @@ func (a Attainment) advice() string {
 	switch {
 	case a.Burn5m > 1:
 		return fmt.Sprintf("the servers themselves answered %s late in the last 5 minutes, so check their devices and load with `strake top`", lateText(1-a.Kept5m))
-	case a.Judged5m > 0 && len(a.Silent) == 0 && a.Clients != nil && a.Clients.Burn5m > 1:
+	case a.Judged5m > 0 && len(a.Silent) == 0 && a.Clients.Burn5m > 1:
 		return "the servers meet it, so check its clients and their network"
 	}
 	return "check the servers' devices, the clients and their network"

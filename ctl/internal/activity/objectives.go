@@ -35,8 +35,8 @@ type Attainment struct {
 	// ServerRestartedAt is the latest restart of a chunk server in the last hour. Its earlier requests are not counted.
 	ServerRestartedAt time.Time `json:"server_restarted_at,omitzero"`
 
-	// Clients is nil if the leader's release does not collect the clients' metrics.
-	Clients *ClientAttainment `json:"clients,omitempty"`
+	// Clients has what the clients have measured.
+	Clients ClientAttainment `json:"clients"`
 	// Verdict combines the servers' and the clients' results for the last hour.
 	Verdict string `json:"verdict"`
 	// Tenant is the tenant that the caller is confined to, if any. Clients then has only that tenant's
@@ -137,7 +137,7 @@ func (a Attainment) verdict() string {
 	switch {
 	case !a.Met:
 		return VerdictMissed
-	case !atClients && (atServers || a.Clients == nil):
+	case !atClients && atServers:
 		return VerdictClientsUnknown
 	case !atClients:
 		return VerdictNoRequests
@@ -150,4 +150,4 @@ func (a Attainment) verdict() string {
 }
 
 // HasClientFigure reports whether clients have reported any call in the last hour.
-func (a Attainment) HasClientFigure() bool { return a.Clients != nil && a.Clients.Judged1h > 0 }
+func (a Attainment) HasClientFigure() bool { return a.Clients.Judged1h > 0 }

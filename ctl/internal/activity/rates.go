@@ -94,7 +94,7 @@ type Sample struct {
 	countedAs map[uint64]uint64 // maps a former ID to the volume's ID, and a data volume's ID to its file system's
 
 	Enforcements []client.Enforcement
-	reported     *objectivepb.GetClientLatencyReply // nil if the leader runs an earlier release
+	reported     *objectivepb.GetClientLatencyReply
 }
 
 // addDataVolumes makes the requests to a file system's data volumes count toward the file system.

@@ -100,12 +100,9 @@ func Client(cell *client.Cell) standbypb.StandbysClient {
 	return standbypb.NewStandbysClient(cell.Internal().Leader())
 }
 
-// Read fetches a cell's List. A cell that runs an earlier release has no standbys.
+// Read fetches a cell's List.
 func Read(ctx context.Context, cell *client.Cell) (List, error) {
 	reply, err := Client(cell).ListStandbys(ctx, &standbypb.StandbyPattern{})
-	if errs.KindOf(err) == errs.Version {
-		err = nil
-	}
 	return ListOf(reply), errs.Wrap(err, "list the standbys")
 }
 

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"strake/client"
-	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/quota"
@@ -47,7 +46,7 @@ func (s Settings) RestoreQuotas(ctx context.Context, cell *client.Cell, n layout
 	}
 	leader := cell.Internal().Files().Meta()
 	present, err := leader.ListQuotas(ctx, &filespb.ListQuotasRequest{Tenant: n.Tenant, Volume: n.Volume})
-	if err != nil && errs.KindOf(err) != errs.Version {
+	if err != nil {
 		return err
 	}
 	for batch := range slices.Chunk(quotaChanges(present.GetQuotas(), s.Quotas), files.QuotasAtOnce) {

@@ -63,7 +63,7 @@ func Record(ctx context.Context, cell *client.Cell, n layout.VolumeName, isRun b
 	var used []string
 	var failure error
 	found := func(err error) bool {
-		if kind := errs.KindOf(err); kind != errs.NotFound && kind != errs.PermissionDenied && kind != errs.Version {
+		if kind := errs.KindOf(err); kind != errs.NotFound && kind != errs.PermissionDenied {
 			failure = cmp.Or(failure, err)
 		}
 		return err == nil

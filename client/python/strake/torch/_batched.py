@@ -46,7 +46,7 @@ class BatchedDataset(torch.utils.data.Dataset[Any]):
         return None
 
     def _identity(self) -> str | None:
-        """Return an ID of the samples and their order that all copies share, or None if the agent is too old."""
+        """Return an ID of the samples and their order that all copies share, or None with an agent of release 0.6.0."""
         raise NotImplementedError
 
     def __getitem__(self, index: int) -> Any:

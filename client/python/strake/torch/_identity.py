@@ -30,7 +30,7 @@ def digest_of_numbers(numbers: Any) -> str:
 def identity_of(dataset: object) -> str | None:
     """Return a digest that is the same for all copies of the data. Parts that are not in strake add only their length.
 
-    Return None if no part is in strake, or if the agent is too old to identify one.
+    Return None if no part is in strake, or if the agent runs release 0.6.0, which cannot identify one.
     """
     own = {
         id(layer): layer._identity() if isinstance(layer, BatchedDataset) else layer._handle.data_id()

@@ -73,10 +73,7 @@ func (a *app) unpinCommand() *cobra.Command {
 	}, func(ctx context.Context, conn *agent.Conn, args []string) error {
 		t := parseTarget(args[0])
 		forAgent := target{name: a.NameForAgent(t.name), path: t.path}
-		request := map[string]any{"name": forAgent.name}
-		if t.path != "" { // An agent of release 0.3.0 refuses this parameter.
-			request["path"] = []byte(t.path)
-		}
+		request := map[string]any{"name": forAgent.name, "path": []byte(t.path)}
 		if err := conn.Call(ctx, "cache.unpin", request, nil); err != nil {
 			return err
 		}

@@ -99,12 +99,7 @@ func (a *app) prefetch(ctx context.Context, conn *agent.Conn, t target, pin bool
 	}
 	var step wire.Prefetched
 	request := agentwire.Prefetch{Prefetch: wire.Prefetch{Handle: h.Handle, Pin: pin}, Shuffled: true}
-	err = conn.Call(ctx, "cache.prefetch", request, &step)
-	if errs.KindOf(err) == errs.InvalidArgument { // An older agent can only fetch in order.
-		request.Shuffled = false
-		err = conn.Call(ctx, "cache.prefetch", request, &step)
-	}
-	if err != nil {
+	if err := conn.Call(ctx, "cache.prefetch", request, &step); err != nil {
 		return result, err
 	}
 	result = prefetchResult{Name: h.Name, Pinned: pin}

@@ -2,7 +2,6 @@ package archivecmd
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -23,9 +22,7 @@ const (
 // called. There is no timeout, because a copy can take arbitrarily long.
 func (a *app) catchUp(ctx context.Context, cell *client.Cell, p layout.Pattern) error {
 	reply, err := standbys.Client(cell).CheckStandbys(ctx, patternRequest(p))
-	if errors.Is(err, errs.Version) {
-		return errs.New(errs.Version, "", "the metadata leader runs an older release").WithHint("upgrade it; %s", withoutCatchUp)
-	} else if err != nil {
+	if err != nil {
 		return a.adminHint(err)
 	}
 	asked, notes, announced := standbys.ListOf(reply).Standbys, a.NewNotes(), map[string]bool{}

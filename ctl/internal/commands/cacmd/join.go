@@ -150,12 +150,6 @@ func (a *app) join(ctx context.Context, token ca.Token, name string, replace boo
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	joined, err := trust.JoinReplacing(ctx, a.Program.Network, token, strings.ToLower(name), replaced)
-	if errs.KindOf(err) == errs.Version && len(replaced) > 0 {
-		if token.Roles&(identity.Servers|identity.Node) == 0 {
-			return errReplace("the cell is too old to tell whether the token is for the holder of the credentials in %s", a.root())
-		}
-		joined, err = trust.Join(ctx, a.Program.Network, token, strings.ToLower(name)) // for a machine, joining again only rotates its key
-	}
 	if err != nil {
 		return err
 	}

@@ -120,9 +120,6 @@ func holdersOf(ctx context.Context, meta *rpc.Meta, name string) (tenants, keys 
 		return nil, nil, nil // so that the audit log shows the caller's real request as refused, not this lookup
 	}
 	reply, err := pb.NewTrustClient(meta.Leader()).ListHolders(ctx, &pb.ListHoldersRequest{Name: name})
-	if errs.KindOf(err) == errs.Version { // an older cell does not track holders
-		return nil, nil, nil
-	}
 	for _, h := range reply.GetHolders() {
 		tenants, keys = append(tenants, h.GetTenants()...), append(keys, h.GetKeyId())
 	}

@@ -95,7 +95,7 @@ func (a *app) serverRemove() *cobra.Command {
 				return err
 			}
 			if !yes {
-				if err := cell.MayRemoveServer(ctx, id); isRefusal(err) {
+				if err := cell.MayRemoveServer(ctx, id); err != nil {
 					return err
 				}
 				return errs.New(errs.InvalidArgument, "remove server "+strconv.FormatUint(id, 10), "%s with %s would be removed; it could only rejoin as a new server", s.Address, layout.CountText(len(s.Devices), "device", "devices")).
@@ -162,7 +162,7 @@ func (a *app) replaceDevice(ctx context.Context, cell *client.Cell, id uint64, y
 				continue
 			}
 			if !yes {
-				if err := cell.MayChangeDevice(ctx, id, change); isRefusal(err) {
+				if err := cell.MayChangeDevice(ctx, id, change); err != nil {
 					return err
 				}
 				return errs.New(errs.InvalidArgument, op, "%s in %s of server %d would be removed permanently and rebuilt from the other shards", layout.SizeText(d.UsedBytes), d.Path, s.ID).
@@ -187,6 +187,3 @@ func drainHint(ctx context.Context, cell *client.Cell, d *client.DeviceInfo) str
 	return fmt.Sprintf("; `strake device drain %d` moves its shards first, with no loss of redundancy", d.ID)
 }
 
-// isRefusal reports whether err is a refusal, as opposed to the reply of a leader that is too old to support
-// the preflight check.
-func isRefusal(err error) bool { return err != nil && errs.KindOf(err) != errs.Version }

@@ -20,7 +20,7 @@ func (a *app) cellFinalize() *cobra.Command {
 	c := &cobra.Command{
 		Use: "finalize", Short: "finish an upgrade: turn on the new formats, which rules out a rollback", Args: cli.ExactArgs(0),
 		Long: `Let the cell store the newest formats. This is the last step of an upgrade, and cannot be
-undone: afterwards the servers cannot return to an earlier release. Clients of earlier releases
+undone: afterwards the servers cannot return to an earlier release. Clients of release 0.6.0
 keep working. A new cell is finalized already, and repeating the command changes nothing.
 
 All servers must be up and run the new release. The error names those that do not.`,
@@ -51,30 +51,12 @@ type finalization struct {
 }
 
 func finalize(ctx context.Context, cell *client.Cell, r *opspb.FinalizeCellRequest) (finalization, error) {
-	if err := checkLeaderFinalizes(ctx, cell); err != nil {
-		return finalization{}, err
-	}
 	reply, err := opspb.NewOperationsClient(cell.Internal().Leader()).FinalizeCell(ctx, r)
 	if err != nil {
 		return finalization{}, err
 	}
 	return finalization{DryRun: r.DryRun, PreviousLevel: reply.PreviousLevel, FormatLevel: reply.FormatLevel,
 		Features: cli.OrEmpty(reply.Features), Skipped: cli.OrEmpty(reply.Skipped), ToDo: cli.OrEmpty(reply.ToDo)}, nil
-}
-
-// checkLeaderFinalizes returns an error that names the leader if its release does not support finalizing.
-func checkLeaderFinalizes(ctx context.Context, cell *client.Cell) error {
-	s, err := cell.Status(ctx)
-	if err != nil {
-		return err
-	}
-	for _, m := range s.Members {
-		if m.Leader && s.FormatLevel == 0 && s.Tenant == "" {
-			return errs.New(errs.Version, "", "the metadata leader %s runs an older release", m.Address).
-				WithHint("upgrade the metadata servers, and then the chunk servers")
-		}
-	}
-	return nil
 }
 
 func (f finalization) print(w io.Writer) {

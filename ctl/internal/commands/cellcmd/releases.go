@@ -39,7 +39,7 @@ func (a *app) cellReleases() *cobra.Command {
 		Long: `List each server and each connected client with its host and its release. Clients are agents, mounts,
 gateways, commands and Go programs. Python and C programs work through an agent, and are not listed.
 
-A mount that reads through an agent appears within 10 s, once that agent runs release 0.6.0 or later.
+A mount that reads through an agent appears within 10 s.
 The release is unknown for a metadata server that does not answer, and for a client that has not
 reached this leader yet.`,
 		Example: "  strake cell releases\n  strake cell releases --different -o json",

@@ -37,7 +37,7 @@ func (a *app) scrubStop() *cobra.Command {
 					})
 				}
 				if i := slices.IndexFunc(list, func(d client.ScrubInfo) bool { return d.Running }); err == nil && i >= 0 {
-					return errs.New(errs.Conflict, "stop the scrub", "it still runs on server %d", list[i].Server).WithHint("retry; a server of an older release cannot stop it")
+					return errs.New(errs.Conflict, "stop the scrub", "it still runs on server %d", list[i].Server).WithHint("run the command again")
 				}
 				return err
 			})

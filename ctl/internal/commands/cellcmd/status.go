@@ -93,7 +93,7 @@ func standbyText(s *standbys.Summary) string {
 	return text
 }
 
-// formatsText says whether the servers can be rolled back, if the leader reports that.
+// formatsText says whether the servers can be rolled back. It is empty for a caller that is confined to a tenant.
 func formatsText(s client.CellStatus) string {
 	switch {
 	case s.FormatLevel == 0:

@@ -64,7 +64,7 @@ func (a *app) mountFileSystem(ctx, mountCtx context.Context, o mountOptions, not
 		switch kind := errs.KindOf(err); {
 		case kind == errs.NotFound && snapshot == "" && !isVolume(mountCtx, cell, volume):
 			return cli.Usage(errs.As(err, errs.InvalidArgument, "").(*errs.Error).WithHint(mountNameHint))
-		case kind == errs.NotFound || kind == errs.Version:
+		case kind == errs.NotFound:
 			return notDataset
 		case err != nil:
 			return err

@@ -51,9 +51,6 @@ func (a *app) createCommand() *cobra.Command {
 				return a.Print(fs, func(w io.Writer) {
 					size.NoteRounding(w)
 					fmt.Fprintf(w, "created %s %s: %s, %d+%d, class %s\n\n", kind(fs), fs.Name, sizeText(fs.Size), fs.K, fs.M, fs.Class)
-					if fs.Format < files.LinksFormat {
-						fmt.Fprintf(w, "some servers run release 0.3.0, so it has no hard links or sockets until:  strake fs upgrade %s\n", fs.Name)
-					}
 					fmt.Fprintf(w, "mount it on each node:  strake mount %s DIR\n", fs.Name)
 				})
 			})
@@ -163,9 +160,6 @@ func (a *app) show(ctx context.Context, cell *client.Cell, name string) error {
 		lines = append(lines, out.openSpace.lines()...)
 		if fs.Problem != "" {
 			lines = append(lines, [2]string{"problem", fs.Problem})
-		}
-		if hasOldServers(ctx, cell, fs) {
-			lines = append(lines, [2]string{"locks", "not shared between nodes, because a server runs release 0.3.0"})
 		}
 		if fs.Health == "lost" || fs.State == "failing" {
 			lines = append(lines, [2]string{"next", "strake fs check " + fs.Name})

@@ -77,9 +77,6 @@ func listLocks(ctx context.Context, cell *client.Cell, name string) (lockList, e
 	}
 	op := "list the locks of " + fs.Name
 	reply, err := askNameServer(ctx, cell, fs, &filespb.Request{Op: &filespb.Request_ListLocks{ListLocks: &filespb.ListLocks{}}})
-	if errs.KindOf(err) == errs.Version {
-		return lockList{}, errs.New(errs.Version, op, "its name server runs release 0.3.0, with which locks hold only within each node").WithHint("upgrade all servers")
-	}
 	if err != nil {
 		return lockList{}, errs.Wrap(err, "%s", op)
 	}

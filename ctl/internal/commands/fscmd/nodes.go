@@ -10,7 +10,6 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/files/filespb"
-	"strake/internal/files/node"
 )
 
 // nameServerTimeout bounds the wait for a list from the name server.
@@ -64,12 +63,6 @@ func listNodes(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo)
 		list = append(list, one)
 	}
 	return list
-}
-
-// hasOldServers reports whether a server's release keeps the nodes from sharing their locks.
-func hasOldServers(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo) bool {
-	info, err := cell.Internal().Files().Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: fs.ID})
-	return err == nil && !node.AllowsSharedLocks(info)
 }
 
 func printNodes(w io.Writer, list []shownNode) {

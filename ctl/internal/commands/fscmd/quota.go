@@ -129,9 +129,6 @@ func storedQuotas(ctx context.Context, cell *client.Cell, fs client.FileSystemIn
 		return nil, errs.Wrap(err, "%s", op)
 	}
 	reply, err := leader.ListQuotas(ctx, &filespb.ListQuotasRequest{Tenant: info.Tenant, Volume: info.Name})
-	if errs.KindOf(err) == errs.Version {
-		return nil, errs.New(errs.Version, op, "the metadata service runs an older release").WithHint("upgrade all servers, and run `strake cell finalize`")
-	}
 	books := quota.NewBooks()
 	books.SetQuotas(reply.GetQuotas())
 	return books, errs.Wrap(err, "%s", op)

@@ -13,21 +13,13 @@ import (
 	"strake/internal/files"
 )
 
-// upgradeWarning describes what stops working for older clients after an upgrade.
-const upgradeWarning = "once it holds a hard link, a pipe, a socket or an extended attribute, clients of release 0.3.0 can no longer " +
-	"read its new snapshots, check it, archive it or restore its new archives, and chunk servers of that release cannot serve it"
-
 func (a *app) upgradeCommand() *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use: "upgrade NAME", Short: "allow hard links, pipes, sockets and extended attributes in an older file system", Args: cli.ExactArgs(1),
 		Long: `Allow hard links, pipes, sockets and extended attributes in a file system that release 0.3.0
 created, or that was created while some chunk servers ran that release. It takes effect at once,
-also on the nodes that have it mounted, and cannot be undone.
-
-Mounts of release 0.3.0 keep reading and writing the file system. But once it holds one of those
-things, clients of that release can no longer read its new snapshots, check it, archive it or
-restore its new archives.`,
+also on the nodes that have it mounted, and cannot be undone.`,
 		Example: "  strake fs upgrade runs --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithVolume(cmd.Context(), "upgrade file system", args[0], func(ctx context.Context, cell *client.Cell) error {
@@ -50,7 +42,7 @@ func (a *app) upgrade(ctx context.Context, cell *client.Cell, name string, yes b
 			return err
 		}
 		if !yes {
-			return errs.New(errs.InvalidArgument, op, "%s", upgradeWarning).WithHint("add --yes to upgrade it; mounts of that release keep working")
+			return errs.New(errs.InvalidArgument, op, "this cannot be undone").WithHint("add --yes to upgrade it")
 		}
 	}
 	return a.Print(map[string]any{"name": fs.Name, "format": files.FormatVersion, "upgraded": needed}, func(w io.Writer) {

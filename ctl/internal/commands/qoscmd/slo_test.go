@@ -50,7 +50,6 @@ func TestSLOShowsTheClientsBesideTheServers(t *testing.T) {
 		{client.SLOFigures{}, &reply{CountedNs: int64(time.Minute)}, "no-requests", "cover only the last 1m0s"},
 		{timely, &reply{}, "clients-unknown", "what applications see is unknown"},
 		{timely, &reply{OldClients: 2}, "clients-unknown", "leave out 2 connected clients"},
-		{timely, nil, "clients-unknown", "the metadata leader runs a release before"},
 	} {
 		classes := []client.Class{{Name: "inference", Number: 1, SLO: time.Millisecond}}
 		list := activity.Attainments(classes, []client.ServerFigures{{SLOs: []client.SLOFigures{c.servers}}}, c.clients)
@@ -95,7 +94,7 @@ func TestAdviceForAnObjectiveOutOfReachNamesTheSideThatIsLate(t *testing.T) {
 		{timely, late, "check its clients and their network"},
 		{timely, timely, "check the servers' devices, the clients and their network"},
 	} {
-		wantInSLO(t, activity.Attainment{Compliance: c.servers, Clients: &activity.ClientAttainment{Compliance: c.clients},
+		wantInSLO(t, activity.Attainment{Compliance: c.servers, Clients: activity.ClientAttainment{Compliance: c.clients},
 			Enforcement: &client.Enforcement{State: "out-of-reach", Late: 0.5}}, c.want)
 	}
 }

@@ -102,7 +102,7 @@ func (j *importJob) createVolume(ctx context.Context) error {
 		return errs.As(err, errs.AlreadyExists, "").(*errs.Error).WithHint("choose another name, or replace --create with --yes to overwrite the volume's content")
 	}
 	if err != nil {
-		return overcommitHint(err, j.volume.Overcommit)
+		return overcommitHint(err)
 	}
 	j.created = &v
 	for _, warning := range v.Warnings {
@@ -123,7 +123,7 @@ func (j *importJob) grow(ctx context.Context, vol *client.Volume, end int64) err
 			return vol.Refresh(ctx)
 		}
 		if extra == 0 || !errors.Is(err, errs.NoSpace) {
-			return overcommitHint(err, j.volume.Overcommit)
+			return overcommitHint(err)
 		}
 	}
 }

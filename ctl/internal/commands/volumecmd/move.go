@@ -31,7 +31,7 @@ move, move the volume back. Data that a clone shares stays in the tier of its or
 			return a.WithVolume(cmd.Context(), "move volume", args[0], func(ctx context.Context, cell *client.Cell) error {
 				v, err := cell.MoveVolume(ctx, args[0], client.MoveOptions{Tier: tier.String(), Overcommit: overcommit})
 				if err != nil {
-					return overcommitHint(err, overcommit)
+					return overcommitHint(err)
 				}
 				if !detach {
 					if v, err = a.awaitMove(ctx, cell, v); err != nil {

@@ -199,7 +199,7 @@ func (s *settings) changes(ctx context.Context, cell *client.Cell, name string, 
 	}
 	add([]string{"k", "m"}, func() (client.VolumeInfo, error) {
 		v, err := cell.SetGeometry(ctx, name, s.geometry)
-		return v, overcommitHint(err, s.geometry.Overcommit)
+		return v, overcommitHint(err)
 	})
 	if s.reserve {
 		add([]string{"reserve-space"}, reserve)

@@ -51,7 +51,7 @@ func (a *app) volumeCreate() *cobra.Command {
 				if err != nil && o.ReserveSpace {
 					return err
 				} else if err != nil {
-					return overcommitHint(err, o.Overcommit)
+					return overcommitHint(err)
 				}
 				return a.Print(v, func(w io.Writer) {
 					bytes.NoteRounding(w)
@@ -74,16 +74,12 @@ func (a *app) volumeCreate() *cobra.Command {
 const overcommitHelp = "allow a size beyond the cell's capacity; writes fail once the cell is full"
 
 // overcommitHint adds advice to the refusal of a size beyond the cell's capacity.
-func overcommitHint(err error, overcommit bool) error {
+func overcommitHint(err error) error {
 	cannotOvercommit := errors.Is(err, errs.OverQuota) || errors.Is(err, errs.CannotReserve)
 	if errs.KindOf(err) != errs.NoSpace || cannotOvercommit {
 		return err
 	}
-	hint := "choose a smaller size, add devices, or add --overcommit (only written data takes space)"
-	if overcommit { // a server of an older release ignores the request's field
-		hint = "--overcommit needs newer metadata servers: upgrade all of them"
-	}
-	return errs.As(err, errs.NoSpace, "").(*errs.Error).WithHint("%s", hint)
+	return errs.As(err, errs.NoSpace, "").(*errs.Error).WithHint("choose a smaller size, add devices, or add --overcommit (only written data takes space)")
 }
 
 // created prints a new volume's description and suggests the next commands.

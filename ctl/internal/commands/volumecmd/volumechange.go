@@ -56,7 +56,7 @@ func (a *app) resize(ctx context.Context, cell *client.Cell, name string, o clie
 	}
 	v, err := cell.ResizeVolumeWith(ctx, name, o)
 	if err != nil && o.Size > old.Size {
-		return overcommitHint(err, o.Overcommit)
+		return overcommitHint(err)
 	}
 	if err != nil {
 		return err
