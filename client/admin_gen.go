@@ -76,8 +76,7 @@ type VolumeOptions = admin.VolumeOptions
 //		// Health is healthy, degraded, at-risk or lost, according to the worst segment that the volume or its
 //		// snapshots need. Cell.Volume and Volumes set it; other calls may leave it empty.
 //		Health string
-//		// FamilyID is the first ID that the volume had, which no rollback changes. It is 0 if the cell runs a
-//		// release before 0.4.0.
+//		// FamilyID is the first ID that the volume had, which no rollback changes.
 //		FamilyID uint64
 //		// Limit is the rate limit that SetVolumeQoS has set.
 //		Limit Rate
@@ -363,7 +362,7 @@ type FileSystemInfo = admin.FileSystemInfo
 type RemoveFileSystemOptions = admin.RemoveFileSystemOptions
 
 // CreateFileSystem creates a file system. It shares the name space of volumes, and the methods for volumes resize it, set
-// its class and tier, take its snapshots, and undelete or purge it. It gets the newest format that all servers know.
+// its class and tier, take its snapshots, and undelete or purge it. It gets the newest format.
 // Errors: those of CreateVolume.
 func (c Cell) CreateFileSystem(ctx context.Context, name string, o FileSystemOptions) (FileSystemInfo, error) {
 	return c.Client.CreateFileSystem(ctx, name, o)
@@ -557,7 +556,7 @@ func (c Cell) Reservations(ctx context.Context, job string) ([]Reservation, Capa
 //		// and in a cell of one server.
 //		Overwrites string
 //		// FormatLevel numbers the formats that the cell may store. It and the fields below are zero for a
-//		// confined caller, and while the metadata leader runs a release before 0.5.0.
+//		// confined caller.
 //		FormatLevel uint32
 //		// Finalized reports whether that level is the newest that the leader supports.
 //		Finalized bool
@@ -569,13 +568,11 @@ func (c Cell) Reservations(ctx context.Context, job string) ([]Reservation, Capa
 //		// For a confined caller, they are its own data, and the room within its quotas.
 //		DataBytes uint64
 //		RoomBytes uint64
-//		// RoomGeometry is the geometry that RoomBytes assumes for the hot tier, such as 4+2. It is empty, and
-//		// DataBytes and RoomBytes are zero, while the metadata leader runs a release before 0.5.0.
+//		// RoomGeometry is the geometry that RoomBytes assumes for the hot tier, such as 4+2.
 //		RoomGeometry string
 //		// CanLose holds, for each level, how many arbitrary failure domains can be lost now without making data unreadable.
 //		// Its keys are "server", plus each of "zone", "rack" and "host" into which the cell is divided. It is
-//		// empty for a confined caller, in a cell without data, while a large cell is being surveyed, and before
-//		// release 0.6.0.
+//		// empty for a confined caller, in a cell without data, and while a large cell is being surveyed.
 //		CanLose map[string]uint32
 //		// CanLoseText describes CanLose in words, such as "any 1 rack, or any 2 servers".
 //		CanLoseText string

@@ -89,4 +89,3 @@ func (c *Client) ReportOpen(ctx context.Context, o OpenReport) error {
 func (c *Client) witness() witnesspb.WitnessClient {
 	return witnesspb.NewWitnessClient(c.session.Conn.Leader())
 }
-

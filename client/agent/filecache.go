@@ -36,7 +36,6 @@ func (c *session) checkNotFileData(name string) error {
 }
 
 func openData(ctx context.Context, c *session, p filesystems.OpenData) (result handleParams, _ error) {
-	c.mount.Store(nil) // A mount of a file system has its own session, under which the cell lists it.
 	if !c.server.cache.enabled() {
 		return result, c.server.cache.missing()
 	}

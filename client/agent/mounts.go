@@ -13,16 +13,11 @@ import (
 	wire "strake/proto/agent"
 )
 
-const (
-	reportMountsEvery = 10 * time.Second
-	// defaultMountJob is a mount's default job name. Before release 0.6.0, it is the only sign that a
-	// client is a mount.
-	defaultMountJob = "mount"
-)
+const reportMountsEvery = 10 * time.Second
 
 // noteMount records the client's release if the connection is from a mount.
 func (c *session) noteMount(hello wire.Hello) {
-	if hello.MountRelease != "" || hello.Job == defaultMountJob {
+	if hello.MountRelease != "" {
 		const longest = 64
 		c.mount.Store(&opspb.Mount{Pid: c.peer.pid, Release: strings.ToValidUTF8(hello.MountRelease[:min(len(hello.MountRelease), longest)], "")})
 	}

@@ -11,7 +11,6 @@ import (
 	"strake/client"
 	"strake/internal/calltime"
 	"strake/internal/errs"
-	"strake/internal/files/filespb"
 	"strake/internal/iotimeout"
 	"strake/internal/pb/opspb"
 	"strake/internal/task"
@@ -94,20 +93,6 @@ func TestAMountBehindTheAgentIsListedWithItsRelease(t *testing.T) {
 	mounts := slices.DeleteFunc(reply.Programs, func(p *opspb.Program) bool { return p.Host != "gpu7" })
 	if len(mounts) != 1 || mounts[0].Release != "9.9" {
 		t.Errorf("the mounts are %v, want one of release 9.9", mounts)
-	}
-}
-
-func TestAMountOfAFileSystemIsNotReportedAsAnOldMount(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, 64<<20)
-	_, err := n.admin.CreateFileSystem(t.Context(), "runs", client.FileSystemOptions{Size: 64 << 20})
-	n.must(err)
-	n.must(n.connect("").saveFile("f", []byte{1}))
-	info, err := n.admin.Internal().Files().Meta().GetFileSystem(t.Context(), &filespb.GetFileSystemRequest{Tenant: "default", Volume: "runs"})
-	n.must(err)
-	n.must(n.connect(defaultMountJob).call("fs.open_data", params{"name": "runs", "secret": info.GetServer().GetSecret()}, nil))
-	if mounts := n.server.mounts(); len(mounts) > 0 {
-		t.Errorf("the agent reports %v, although that mount has a session of its own", mounts)
 	}
 }
 

@@ -109,10 +109,11 @@ func TestNodesThatWriteAtOnceOvershootAGroupsQuotaByTwoSecondsAtMost(t *testing.
 	})
 }
 
-// beforeQuotas is a files.Cell whose node, like one of release 0.5.0, ignores what replies say of quotas.
-type beforeQuotas struct{ files.Cell }
+// withoutQuotas is a files.Cell whose node does not check the quotas, and ignores what replies say of quotas.
+type withoutQuotas struct{ files.Cell }
 
-func (c beforeQuotas) Call(ctx context.Context, address string, r *filespb.Request) (*filespb.Reply, error) {
+func (c withoutQuotas) Call(ctx context.Context, address string, r *filespb.Request) (*filespb.Reply, error) {
+	r.ChecksQuotas = false
 	reply, err := c.Cell.Call(ctx, address, r)
 	if err == nil {
 		reply.HasQuotas, reply.OverQuota = false, false
@@ -120,9 +121,9 @@ func (c beforeQuotas) Call(ctx context.Context, address string, r *filespb.Reque
 	return reply, err
 }
 
-func TestAReleasedNodeIsRefusedOnlyNewNamesAndWriteLeases(t *testing.T) {
+func TestANodeThatChecksNoQuotasIsRefusedOnlyNewNamesAndWriteLeases(t *testing.T) {
 	inSmallWorld(t, 64*mib, func(w *world) {
-		old := w.nodeOf(layout.VolumeName{Volume: "fs"}, func(cell files.Cell) files.Cell { return beforeQuotas{cell} }).as(ada)
+		old := w.nodeOf(layout.VolumeName{Volume: "fs"}, func(cell files.Cell) files.Cell { return withoutQuotas{cell} }).as(ada)
 		w.limit(filespb.Account_USER, ada, mib, 0)
 		old.save("big", pattern(1, 2*mib))
 		time.Sleep(time.Second) // A heartbeat releases the lease.

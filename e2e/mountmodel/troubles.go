@@ -131,7 +131,7 @@ func (m *faultyMachine) restart(downtime time.Duration) {
 	}
 	err := fusemount.ErrNotIdle
 	if p.requests == 0 {
-		err = m.kernel.FS.(fusemount.Suspender).Suspend(context.Background(), fusemount.Abilities{UncommittedWrites: true})
+		err = m.kernel.FS.(fusemount.Suspender).Suspend(context.Background())
 	}
 	if err == nil {
 		m.replaceProcess(downtime)

@@ -55,7 +55,7 @@ type world struct {
 	mayLose bool
 	// zeroedLate says that a kernel has called linux.Config.ZeroedLate.
 	zeroedLate bool
-	// oldServer makes new nodes work as with a name server of release 0.3.0.
+	// oldServer makes new nodes work without shared locks, like a mount that began before its servers had them.
 	oldServer bool
 	// namesChange says that another node replaces the files that programs open.
 	namesChange bool

@@ -6,6 +6,6 @@ import wire "strake/proto/agent"
 type Prefetch struct {
 	wire.Prefetch
 	// Shuffled lets the agent choose the order. Offset is then a position in that order: 0, or the Next of an earlier result
-	// on the same handle. Agents up to 0.4.0 refuse it.
+	// on the same handle.
 	Shuffled bool `json:"shuffled,omitempty"`
 }

@@ -3,7 +3,7 @@ package agentwire
 import wire "strake/proto/agent"
 
 // ReportPressure is a flag of a read. If the chunk servers have signaled backpressure during the read, the
-// reply's body is then one byte of the bits below. Agents before release 0.6.0 ignore the flag.
+// reply's body is then one byte of the bits below.
 const ReportPressure wire.Flags = 8
 
 // The bits of that byte. Throttled says that a server has rate-limited the read, and Crowded that a server

@@ -61,11 +61,11 @@ const PageEntries = 1024
 // NameLease is the longest lease on a node's cached names, and so how long a paused node can delay a change.
 const NameLease = 500 * time.Millisecond
 
-// DirectoryLease is the shortest lease on cached names. Nodes before release 0.6.0 always get this duration.
+// DirectoryLease is the shortest lease on cached names.
 const DirectoryLease = 50 * time.Millisecond
 
 // DirectoryAge is how long a node may show a directory's times without a lease on them, from the start of the call that has
-// found it. That applies in a cache, and to nodes before release 0.7.0. Name servers before release 0.6.0 rely on it, so it can never grow.
+// found it. That applies in a cache, and to nodes before release 0.7.0.
 const DirectoryAge = 500 * time.Millisecond
 
 // LogStalled is the problem that a name server reports while a write of its log hangs. The leader acts on this text, so it does not change.

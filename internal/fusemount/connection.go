@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"os"
-	"strconv"
 
 	"golang.org/x/sys/unix"
 
 	"strake/internal/errs"
 	"strake/internal/fusemount/ledger"
+	"strake/internal/release"
 )
 
 // Connection is all that a process needs to take a mount over from another: the kernel's device, the
@@ -39,17 +39,11 @@ const (
 	takeoversKey = "takeovers"
 	dirKey       = "directory"
 	entryKey     = "table-entry"
-	// inputsKey has the value of takeovers in the last process that has recorded each slot's overflow
-	// buffer (an input; see slots.go).
-	inputsKey = "inputs"
-	// maintainedKey has the value of takeovers in the last process that kept the keys under Maintained up
-	// to date.
+	// inputsKey and maintainedKey have the value of takeovers. Release 0.6.0 discards the slots' inputs and the
+	// advisory locks if they have another value, and no earlier release writes maintainedKey.
+	inputsKey     = "inputs"
 	maintainedKey = "maintainer"
 )
-
-// Maintained is the prefix of the ledger keys that releases before 0.6.0 do not keep up to date. They are
-// removed after such a process has served the mount.
-const Maintained = "maintained/"
 
 // NewConnection returns a connection for a new mount that other processes can take over.
 func NewConnection() (*Connection, error) {
@@ -87,6 +81,10 @@ func Inherit(descriptors []int) (*Connection, error) {
 	if err := errors.Join(slotsErr, ledgerErr); err != nil {
 		return nil, err
 	}
+	if l.Get(maintainedKey) == nil {
+		return nil, errs.New(errs.Version, "", "the mount's last process ran a release before %s", release.OldestPeer).
+			WithHint("remount it with release %s first, or unmount it and mount it again", release.OldestPeer)
+	}
 	c := &Connection{Ledger: l, device: files[0], slots: requests, dir: string(l.Get(dirKey))}
 	if _, err := l.GetJSON(takeoversKey, &c.takeovers); err != nil {
 		return nil, err
@@ -94,24 +92,8 @@ func Inherit(descriptors []int) (*Connection, error) {
 	if _, err := l.GetJSON(entryKey, &c.entry); err != nil {
 		return nil, err
 	}
-	if string(l.Get(inputsKey)) != strconv.FormatUint(c.takeovers, 10) {
-		requests.forgetInputs()
-	}
-	if err := c.maintain(); err != nil {
-		return nil, err
-	}
 	c.takeovers++
 	return c, errors.Join(l.PutJSON(takeoversKey, c.takeovers), l.PutJSON(inputsKey, c.takeovers), l.PutJSON(maintainedKey, c.takeovers))
-}
-
-// maintain removes the keys that the last process may have left outdated.
-func (c *Connection) maintain() (err error) {
-	if string(c.Ledger.Get(maintainedKey)) != strconv.FormatUint(c.takeovers, 10) {
-		for _, key := range c.Ledger.Keys(Maintained) {
-			err = errors.Join(err, c.Ledger.Put(key, nil))
-		}
-	}
-	return err
 }
 
 // Simulated returns a connection without a kernel, for a process that has the given number of predecessors.

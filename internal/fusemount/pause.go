@@ -23,19 +23,11 @@ const (
 	pausePolling  = time.Millisecond
 )
 
-// Abilities says what the next process can take over, beyond what release 0.4.0 can. It is a stable format:
-// either process may be of a later release.
-type Abilities struct {
-	// UncommittedWrites says that the next process can take over writes that a file system has accepted but
-	// cannot commit at present.
-	UncommittedWrites bool `json:"uncommitted_writes"`
-}
-
 // Suspender is a file system with state that the next process needs.
 type Suspender interface {
 	// Suspend puts that state into the ledger, while no request is in progress. If it fails, the file system works as before.
 	// It returns ErrNotIdle if it needs further requests first.
-	Suspend(ctx context.Context, next Abilities) error
+	Suspend(ctx context.Context) error
 }
 
 // ErrNotIdle is the error of a Suspender that should be asked again.
@@ -43,9 +35,9 @@ var ErrNotIdle = errors.New("the file system is not idle")
 
 // Suspend permanently stops serving the mount, so that another process can take it over without any program
 // noticing. If it fails, the mount works as before.
-func (c *Connection) Suspend(ctx context.Context, next Abilities) error {
+func (c *Connection) Suspend(ctx context.Context) error {
 	for timeout := firstPauseTimeout; ; timeout = min(2*timeout, maxPauseTimeout) {
-		err := c.server.suspend(ctx, next, timeout)
+		err := c.server.suspend(ctx, timeout)
 		if err == nil {
 			return nil
 		}
@@ -59,7 +51,7 @@ func (c *Connection) Suspend(ctx context.Context, next Abilities) error {
 	}
 }
 
-func (s *server) suspend(ctx context.Context, next Abilities, timeout time.Duration) error {
+func (s *server) suspend(ctx context.Context, timeout time.Duration) error {
 	s.pause()
 	for deadline := time.Now().Add(timeout); ; time.Sleep(pausePolling) {
 		s.mu.Lock()
@@ -79,7 +71,7 @@ func (s *server) suspend(ctx context.Context, next Abilities, timeout time.Durat
 		}
 	}
 	if fs, ok := s.fs.(Suspender); ok {
-		return fs.Suspend(ctx, next)
+		return fs.Suspend(ctx)
 	}
 	return nil
 }

@@ -18,14 +18,11 @@ var repeatable = []uint32{
 
 // mayRepeat reports whether the request in a slot (slots.go) can be served again after a takeover.
 //
-// Repeating a write is safe, because a file system recognizes a repeated append by its request number. That
-// does not hold for a request that a process of release 0.4.0 has read. The slot of such a request has no
-// overflow buffer (input) recorded.
+// Repeating a write is safe, because a file system recognizes a repeated append by its request number.
 func (s slot) mayRepeat() bool {
 	switch opcode := copyOf[fuse.InHeader](s.request()).Opcode; opcode {
 	case opWrite:
-		_, hasInput := s.input()
-		return hasInput && !isWriteBack(s.request())
+		return !isWriteBack(s.request())
 	case opSetAttr:
 		const ftruncate = fuse.FATTR_FH | fuse.FATTR_SIZE
 		return copyOf[fuse.SetAttrIn](s.request()).Valid&ftruncate == ftruncate

@@ -50,14 +50,14 @@ func newSlots() (*slots, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := file.Truncate(sharedBytes); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
 	return mapSlots(file)
 }
 
 // mapSlots takes over the file, even if it fails.
 func mapSlots(file *os.File) (*slots, error) {
-	if err := file.Truncate(sharedBytes); err != nil { // A file from release 0.4.0 has no inputs.
-		return nil, errors.Join(err, file.Close())
-	}
 	memory, err := unix.Mmap(int(file.Fd()), 0, sharedBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
 		return nil, errors.Join(os.NewSyscallError("mmap", err), file.Close())
@@ -85,14 +85,6 @@ func (s *slots) whole(from slot) []byte {
 	input := s.inputAt(index)
 	copy(input, from.room())
 	return input[:from.length()]
-}
-
-// forgetInputs clears the inputs of all slots. It is needed after a takeover from release 0.4.0, which
-// reuses slots without recording their inputs.
-func (s *slots) forgetInputs() {
-	for index := range slotCount {
-		s.at(index).setInput(-1)
-	}
 }
 
 func (s *slots) close() error { return errors.Join(unix.Munmap(s.memory), s.file.Close()) }

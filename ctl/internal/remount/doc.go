@@ -2,7 +2,7 @@
 // command line, and learns its role from a variable.
 //
 // For a planned restart, [Restart] asks the mount through a socket. The mount first runs the new program as a trial, which opens what
-// is mounted, prints what it can take over, and exits.
+// is mounted, and exits.
 // The mount then suspends its work and executes the program, so its process ID stays.
 //
 // For a crash, a mount in the background has a standby: a child that holds the connection open and waits. When the mount's process is

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"slices"
@@ -100,6 +101,8 @@ func Join(ctx context.Context, o Options) (*Process, error) {
 	case first:
 		p.params.WorkDir, _ = os.Getwd() // Without one, only absolute paths can have worked.
 		p.Connection, err = fusemount.NewConnection()
+	case trial:
+		err = checkMountRelease(ctx)
 	case successor:
 		p.Connection, err = fusemount.Inherit(p.params.Connection)
 	case standby:
@@ -117,7 +120,7 @@ func (p *Process) TakesOver() bool { return p.params.Role == successor || p.para
 
 // Verify takes the ID of the content that the process has opened, and must be called before serving it. The
 // kernel keeps its cached names and pages, so a mount can never switch to different content. A trial that
-// passes prints its abilities, and gets ErrDone.
+// passes gets ErrDone.
 func (p *Process) Verify(content string) error {
 	switch {
 	case p.First():
@@ -125,7 +128,7 @@ func (p *Process) Verify(content string) error {
 	case content != p.params.Content:
 		return errs.New(errs.Conflict, "", "the name now stands for something else than what is mounted").WithHint("unmount it, and mount it again")
 	case p.params.Role == trial:
-		_ = json.NewEncoder(os.Stdout).Encode(fusemount.Abilities{UncommittedWrites: true}) // Without them, the mount assumes none.
+		fmt.Println(`{"uncommitted_writes":true}`) // Without this, a mount of release 0.6.0 does not pass on uncommitted writes.
 		return ErrDone
 	}
 	return nil

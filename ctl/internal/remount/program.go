@@ -43,7 +43,7 @@ func hasHungUp(conn *net.UnixConn) bool {
 }
 
 // pathFor returns the path under which a mount of root may run this process's program. A mount of release 0.4.0 runs any path
-// that it gets, so the command checks the path in the mount's namespace.
+// that it gets before the trial can refuse that mount, so the command checks the path in the mount's namespace.
 func pathFor(mount *unix.Ucred, path string) (string, error) {
 	top := fmt.Sprintf("/proc/%d/root", mount.Pid)
 	if _, err := os.Stat(top); err != nil || executable.Protected(top, path) { // Without that view, only the mount can check.

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -97,13 +96,13 @@ func (p *Process) serveRequest(ctx context.Context, conn *net.UnixConn) error {
 		return errs.New(errs.Unavailable, "", "a new process has taken it over, and waits for the cell").
 			WithHint("check `strake status`, and run the command again when the cell is back")
 	}
-	var printed bytes.Buffer
-	if err := p.try(ctx, program, &printed); err != nil {
+	if err := p.try(ctx, program); err != nil {
 		return err
 	}
-	var next fusemount.Abilities
-	_ = json.NewDecoder(&printed).Decode(&next) // Release 0.4.0 prints nothing.
-	return p.replace(ctx, program, next, conn)
+	if err := checkProgramRelease(ctx, program.Path, program.Name); err != nil {
+		return err
+	}
+	return p.replace(ctx, program, conn)
 }
 
 // awaitServing reports whether the process serves the mount within the timeout.
@@ -115,13 +114,13 @@ func (p *Process) awaitServing(ctx context.Context, timeout time.Duration) bool 
 }
 
 // try makes sure that a program can serve the mount.
-func (p *Process) try(ctx context.Context, program *executable.Program, stdout io.Writer) error {
+func (p *Process) try(ctx context.Context, program *executable.Program) error {
 	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program.Path)
 	cmd.Args, cmd.Env, cmd.Dir = os.Args, p.environment(p.paramsFor(trial)), p.workDir()
-	cmd.Stdout, cmd.Stderr = stdout, &stderr
+	cmd.Stderr = &stderr
 	cmd.Cancel = func() error { return fusemount.AsOriginalUser(cmd.Process.Kill) }
 	var err error
 	needsMount := p.Connection.UsedByChildDuring(func() {
@@ -158,7 +157,7 @@ func causeIn(stderr []byte) string {
 
 // replace suspends the mount, and executes a program in place of this one. It returns only on a failure
 // that leaves the mount working as before.
-func (p *Process) replace(ctx context.Context, program *executable.Program, next fusemount.Abilities, requester *net.UnixConn) error {
+func (p *Process) replace(ctx context.Context, program *executable.Program, requester *net.UnixConn) error {
 	p.replacing.Lock()
 	defer p.replacing.Unlock()
 	o, copies, err := p.successorParams(requester)
@@ -169,7 +168,7 @@ func (p *Process) replace(ctx context.Context, program *executable.Program, next
 	ctx, cancel := context.WithTimeout(ctx, suspendTimeout)
 	defer cancel()
 	dir, env := p.workDir(), p.environment(o)
-	if err := p.Connection.Suspend(ctx, next); err != nil {
+	if err := p.Connection.Suspend(ctx); err != nil {
 		return err
 	}
 

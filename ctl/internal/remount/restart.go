@@ -108,8 +108,8 @@ func deviceOf(dir string) string {
 	return m.Device
 }
 
-// checkProgram refuses a program that a mount would have to read from itself. Both the command and the
-// mount check this, because in release 0.4.0 neither does.
+// checkProgram refuses a program that a mount would have to read from itself. The mount checks this too,
+// but the command must refuse first, because pathFor may replace the path.
 func checkProgram(program, device string) error {
 	if fusemount.PassesThrough(program, device) {
 		return errs.New(errs.Conflict, "", "%s lies on the mount, which cannot serve its own program", program).
@@ -126,7 +126,7 @@ func Restart(ctx context.Context, m Mount, request Request) (Result, error) {
 	conn, err := net.DialUnix("unix", nil, addressOf(m.Device))
 	if err != nil {
 		return Result{}, errs.New(errs.Unavailable, "", "no process answers for it").WithHint("unmount it, and mount it again; " +
-			"a mount cannot restart if its process has ended, is older than release 0.4.0, runs in another container, or has --trace or --salvage")
+			"a mount cannot restart if its process has ended, is older than release 0.6.0, runs in another container, or has --trace or --salvage")
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()

@@ -106,7 +106,7 @@ func TestTheNameOfADirectoryIsCachedForASecondAtMost(t *testing.T) {
 	}
 }
 
-func TestTheNextProcessKnowsTheCachedNamesOrRestartsEveryOpen(t *testing.T) {
+func TestTheNextProcessKnowsTheCachedNames(t *testing.T) {
 	file := node.Attr{Inode: 2, Mode: syscall.S_IFREG}
 	before := &fileSystem{ids: nodeid.NewTable(files.RootInode, 0), inodes: newInodes(task.Real, &coherence.Policy{}, Options{}.top(), nil, time.Hour)}
 	var want []lookup
@@ -120,12 +120,5 @@ func TestTheNextProcessKnowsTheCachedNamesOrRestartsEveryOpen(t *testing.T) {
 	next.resume(&state)
 	if got := next.skippedLookups(file.Inode, 0); !slices.Equal(got, want) || next.unknownNames {
 		t.Errorf("the next process would check %v, want %v, and restart all opens: %v", got, want, next.unknownNames)
-	}
-
-	state.ListsCachedNames = false
-	upgraded := &fileSystem{rt: task.Real, policy: &coherence.Policy{}, inodes: newInodes(task.Real, &coherence.Policy{}, Options{}.top(), nil, time.Hour)}
-	upgraded.inodes.resume(&state)
-	if current, err := upgraded.verifyCached(t.Context(), 7, file, 0); current || err != nil {
-		t.Errorf("after a process of release 0.4.0, an open is not restarted: %v", err)
 	}
 }

@@ -98,7 +98,7 @@ func Start(fs *node.FS, dir string, o Options) (*fusemount.Mount, error) {
 	o.Locks = fs.SharesLocks()
 	o.Writable = o.Writable && !fs.ReadOnly()
 	if o.Writable && !o.Locks {
-		o.Logger.Warn("locks hold only within this node, because a server runs release 0.3.0; mount again once all are upgraded")
+		o.Logger.Warn("locks hold only within this node, because the mount began before its servers shared locks; mount again")
 	}
 	f := newFileSystem(fs, o, realHost(o))
 	if fs.ReadOnly() {

@@ -130,7 +130,7 @@ func (f *fileSystem) Readlink(_ <-chan struct{}, in *fuse.InHeader) ([]byte, fus
 	if a.Target != "" {
 		return []byte(a.Target), fuse.OK
 	}
-	status := f.requests.Run(in, func(ctx context.Context) (err error) { // a name server of release 0.3.0 needs a separate call
+	status := f.requests.Run(in, func(ctx context.Context) (err error) {
 		a.Target, err = f.fs.Readlink(ctx, f.ids.Inode(in.NodeId))
 		if err == syscall.ESTALE {
 			return syscall.ENOENT

@@ -30,7 +30,7 @@ type suspended struct {
 	Handles     []suspendedHandle
 	Restarts    []suspendedRestart
 	Directories map[uint64]suspendedDirectory
-	// ListsCachedNames says that the inodes have Cached, which release 0.4.0 leaves out.
+	// ListsCachedNames is always set. Without it, release 0.6.0 ignores Cached in the inodes.
 	ListsCachedNames bool
 	UnknownNames     bool
 }
@@ -43,7 +43,7 @@ type suspendedInode struct {
 	Changes                                     coherence.Revision
 	Reloads                                     uint64
 	InvalidatedAt, SizeAt, PagesAt, RefreshedAt coherence.Revision
-	NamedUntil, DescribedAt, ChangedAt          time.Time
+	DescribedAt, ChangedAt                      time.Time
 	HasName, HadXattrs, Leased, StaleLease      bool
 	MayHavePages, WasRead                       bool
 	Cached                                      []suspendedName
@@ -80,7 +80,7 @@ type suspendedDirectory struct {
 }
 
 // Suspend implements fusemount.Suspender.
-func (f *fileSystem) Suspend(ctx context.Context, next fusemount.Abilities) error {
+func (f *fileSystem) Suspend(ctx context.Context) error {
 	for deadline := f.rt.Now().Add(idleWait); !f.background.StopIfIdle(); {
 		if f.rt.Now().After(deadline) {
 			return fusemount.ErrNotIdle
@@ -90,7 +90,7 @@ func (f *fileSystem) Suspend(ctx context.Context, next fusemount.Abilities) erro
 	pending := f.restarts.TakeAll()
 	s, handles := f.describeState(pending)
 	var err error
-	s.Node, err = f.fs.Suspend(ctx, handles, next.UncommittedWrites)
+	s.Node, err = f.fs.Suspend(ctx, handles)
 	if err != nil {
 		f.abortSuspend(pending)
 		if err == node.ErrMidAppend {
@@ -161,7 +161,6 @@ func (c *inodes) describe(in *inode) suspendedInode {
 	}
 	for _, n := range in.cached {
 		s.Cached = append(s.Cached, suspendedName{n.dir, n.name, c.byName[n] == in})
-		s.NamedUntil = c.rt.Now().Add(c.cacheNames) // Only release 0.4.0 reads it.
 	}
 	return s
 }
@@ -260,17 +259,11 @@ func (f *fileSystem) inherit(o Options) error {
 
 func (c *inodes) resume(s *suspended) {
 	c.afterCrash, c.unknownNames = s.AfterCrash, s.UnknownNames
-	if !s.ListsCachedNames {
-		c.inheritUnknownNames()
-	}
 	for _, saved := range s.Inodes {
 		in := saved.resume(c.policy)
 		c.byNumber[in.attr.Inode] = in
 		if saved.HasName {
 			c.byName[in.name] = in
-		}
-		if !s.ListsCachedNames && c.cacheNames > 0 {
-			in.cached = []entryName{in.name}
 		}
 		for _, n := range saved.Cached {
 			name := entryName{n.Dir, n.Name}

@@ -7,8 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
@@ -48,11 +46,7 @@ type Client struct {
 	cfg Config
 	// server is the name server that the leader last reported, or nil if there is none yet.
 	server atomic.Pointer[filespb.NameServer]
-	// refusesCtime is the last value of server that has refused a commit's change time.
-	refusesCtime atomic.Pointer[filespb.NameServer]
-	// refusesCache is the last value of server that has refused the description of the node's cache.
-	refusesCache atomic.Pointer[filespb.NameServer]
-	gone         atomic.Pointer[error]
+	gone   atomic.Pointer[error]
 }
 
 // New returns a Client that begins with a name server, which may be nil.
@@ -63,8 +57,7 @@ func New(cfg Config, server *filespb.NameServer) *Client {
 }
 
 // Send delivers a request to the current name server, and reports whether that took several attempts.
-// With awaitNewer, it also waits while the name server is too old for the request.
-func (c *Client) Send(ctx context.Context, r *filespb.Request, awaitNewer bool) (reply *filespb.Reply, repeated bool, err error) {
+func (c *Client) Send(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, repeated bool, err error) {
 	rt := c.cfg.RT
 	began, notice := rt.Now(), noticeAfter
 	timeouts := 0
@@ -82,12 +75,8 @@ func (c *Client) Send(ctx context.Context, r *filespb.Request, awaitNewer bool) 
 		case errs.Deadline:
 			timeouts++
 		case errs.Unavailable, errs.Overloaded, errs.Canceled:
-		case errs.Corrupt: // The name server cannot load the index. A server that is down may have the missing blocks.
+		case errs.Corrupt, errs.Version: // The name server cannot load the index. A server that is down may have the missing blocks, or a newer release.
 			if !c.cfg.Served() {
-				return nil, false, err
-			}
-		case errs.Version:
-			if !awaitNewer {
 				return nil, false, err
 			}
 		default:
@@ -121,46 +110,9 @@ func (c *Client) attempt(ctx context.Context, server *filespb.NameServer, r *fil
 	if server == nil {
 		return nil, errs.New(errs.Unavailable, "", "the file system has no name server yet")
 	}
-	address := func(cache *filespb.NameCache) *filespb.Request {
-		return &filespb.Request{FileSystem: c.cfg.ID, Secret: server.Secret, Session: r.Session, Slot: r.Slot, Number: r.Number, Cache: cache, Op: r.Op}
-	}
-	if r.Cache != nil && c.refusesCache.Load() != server {
-		reply, err := c.call(ctx, server, address(r.Cache))
-		if errs.KindOf(err) != errs.Version {
-			return reply, err
-		}
-		c.refusesCache.Store(server) // The server runs a release before 0.6.0.
-	}
-	if r.GetCommit() != nil {
-		return c.attemptCommit(ctx, server, address(nil))
-	}
-	return c.call(ctx, server, address(nil))
-}
-
-// call sends a request. It retries with ChecksQuotas set if the request is refused for lack of that field.
-func (c *Client) call(ctx context.Context, server *filespb.NameServer, addressed *filespb.Request) (*filespb.Reply, error) {
-	reply, err := c.cfg.Cell.Call(ctx, server.Address, addressed)
-	if !reply.GetOverQuota() {
-		return reply, err
-	}
-	addressed = proto.CloneOf(addressed)
-	addressed.ChecksQuotas = true // Only now is the name server known to accept that field.
-	return c.cfg.Cell.Call(ctx, server.Address, addressed)
-}
-
-// attemptCommit leaves the change time out for a name server before release 0.5.0, which refuses a
-// request with a field that it does not know.
-func (c *Client) attemptCommit(ctx context.Context, server *filespb.NameServer, r *filespb.Request) (*filespb.Reply, error) {
-	if c.refusesCtime.Load() != server {
-		reply, err := c.cfg.Cell.Call(ctx, server.Address, r)
-		if errs.KindOf(err) != errs.Version {
-			return reply, err
-		}
-		c.refusesCtime.Store(server)
-	}
-	r = proto.CloneOf(r)
-	r.GetCommit().Ctime = nil
-	return c.cfg.Cell.Call(ctx, server.Address, r)
+	return c.cfg.Cell.Call(ctx, server.Address, &filespb.Request{
+		FileSystem: c.cfg.ID, Secret: server.Secret, Session: r.Session, Slot: r.Slot, Number: r.Number, Cache: r.Cache, Op: r.Op, ChecksQuotas: true,
+	})
 }
 
 // locate asks the leader for the name server. If the leader does not answer, the last known server is kept.

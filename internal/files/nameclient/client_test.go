@@ -40,7 +40,7 @@ func TestOnlyANodeThatWasServedWaitsForADamagedIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for served, want := range map[bool]errs.Kind{true: errs.OK, false: errs.Corrupt} {
 			cfg := Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: &recoveringCell{failures: 3}, Served: func() bool { return served }}
-			if _, _, err := New(cfg, &filespb.NameServer{}).Send(t.Context(), &filespb.Request{}, false); errs.KindOf(err) != want {
+			if _, _, err := New(cfg, &filespb.NameServer{}).Send(t.Context(), &filespb.Request{}); errs.KindOf(err) != want {
 				t.Errorf("served=%v: got %v, want %v", served, err, want)
 			}
 		}

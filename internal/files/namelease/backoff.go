@@ -62,12 +62,6 @@ func (h *holder) backOff(now time.Time) {
 	if h.until.Before(now) {
 		now = h.until
 	}
-	h.pause(now.Add(min(pauseFactor*now.Sub(h.recalledAt), longestPause)))
+	h.pausedUntil = now.Add(min(pauseFactor*now.Sub(h.recalledAt), longestPause))
 	h.listsFrom = now.Add(shortestBackoff)
-}
-
-func (h *holder) pause(until time.Time) {
-	if until.After(h.pausedUntil) {
-		h.pausedUntil = until
-	}
 }

@@ -19,11 +19,9 @@ type Change struct {
 	// Inodes has the inodes that are moved or removed, or whose attributes or extents change, apart from a
 	// directory's times.
 	Inodes []files.Inode
-	// OfDirectory says that Inodes has a directory, and Moves says that this directory is moved.
-	OfDirectory, Moves bool
 	// By is the node that makes the change. It invalidates its own cache entries for the names in its
 	// request and for the inodes in Guarded, which is called guarding them.
-	By      Node
+	By      files.Session
 	Guarded []files.Inode
 }
 
@@ -63,9 +61,6 @@ func (t *Table) conflicts(c Change) (others, own []object) {
 // true, and call Prepare again.
 func (t *Table) Prepare(c Change, now time.Time) (wait time.Duration, recall []files.Session) {
 	others, own := t.conflicts(c)
-	if h := t.nodes[c.By]; h != nil && c.By.UsesTokens && c.OfDirectory && len(own) > 0 && now.Before(h.pausedUntil) {
-		h.pause(now.Add(shortestBackoff)) // The node is probably changing a whole tree, so more conflicts will follow.
-	}
 	if !t.isAnyHeld(others, t.nodes[c.By]) && !t.isAnyHeld(own, nil) {
 		return 0, nil
 	}
@@ -74,11 +69,8 @@ func (t *Table) Prepare(c Change, now time.Time) (wait time.Duration, recall []f
 		if n == c.By {
 			objects = own
 		}
-		if !t.markConflicts(n, h, objects, now) {
+		if !t.markConflicts(h, objects, now) {
 			continue
-		}
-		if n.UsesTokens { // It cannot be recalled, so the next change would wait as well.
-			h.pause(now.Add(shortestBackoff))
 		}
 		if !now.Before(h.until) || t.without == coherence.RecalledLease {
 			t.endTerm(h, now)
@@ -87,7 +79,7 @@ func (t *Table) Prepare(c Change, now time.Time) (wait time.Duration, recall []f
 		wait = max(wait, h.until.Sub(now))
 		if h.recalledAt.IsZero() {
 			h.recalledAt = now
-			recall = append(recall, n.Session)
+			recall = append(recall, n)
 		}
 	}
 	if wait > 0 {
@@ -113,10 +105,9 @@ func (t *Table) isAnyHeld(objects []object, except *holder) bool {
 }
 
 // markConflicts reports whether a node may use one of the objects. Each listing that it may use is marked as contended.
-func (t *Table) markConflicts(n Node, h *holder, objects []object, now time.Time) (found bool) {
+func (t *Table) markConflicts(h *holder, objects []object, now time.Time) (found bool) {
 	for _, o := range objects {
-		until, held := h.holds[o]
-		if !held || n.UsesTokens && !now.Before(until) {
+		if _, held := h.holds[o]; !held {
 			continue
 		}
 		found = true
@@ -136,12 +127,9 @@ func (t *Table) Record(c Change, before, after files.Clock, now time.Time) {
 		if after == before {
 			continue
 		}
-		t.changed[o] = t.changed[o].followedBy(c.By.Session, after, now)
+		t.changed[o] = t.changed[o].followedBy(c.By, after, now)
 		if !o.listing { // No node has the inode any more, so its next change need not wait.
 			t.listed.removeInode(o.inode)
 		}
-	}
-	if c.Moves {
-		t.moved = after
 	}
 }

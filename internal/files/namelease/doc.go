@@ -34,11 +34,4 @@
 //   - A listing whose lease conflicted with a change. The backoff doubles with each further conflict.
 //   - Any listing, to a node that was just recalled.
 //   - Anything, to a node that has made a change wait, for a multiple of that wait.
-//
-// # Nodes before release 0.6.0
-//
-// These nodes cannot be recalled, and hold only directories, each for files.DirectoryAge. Their term is a
-// token, and they ignore one that is lower than their last. So a token is at most one more than a durable
-// clock, which ensures that the next name server's tokens are not lower. They trust an old name again when
-// they next receive its directory, so moving a directory raises every token.
 package namelease

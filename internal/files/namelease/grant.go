@@ -7,18 +7,14 @@ import (
 	"strake/internal/files/coherence"
 )
 
-// usedFor is how long a node that uses tokens (a release before 0.6.0; see doc.go) is assumed to use a
-// directory. The margin allows for a node whose clock is slower than the name server's.
-const usedFor = files.DirectoryAge * 6 / 5
-
 // Lease lets a node use its term, which is the current generation of its cache. Its methods add objects to
 // the term, and must be called before the Table is used otherwise.
 type Lease struct {
-	Term   uint64 // the term's number, or the token for a node that uses tokens
+	Term   uint64
 	Length time.Duration
 
 	table  *Table
-	node   Node
+	node   files.Session
 	holder *holder
 	clock  files.Clock
 	now    time.Time
@@ -26,10 +22,9 @@ type Lease struct {
 
 // Reply describes a reply that is about to be sent.
 type Reply struct {
-	To Node
-	// Clock is the clock of the state that the reply shows, and Durable is the clock of the newest durable
-	// state.
-	Clock, Durable files.Clock
+	To files.Session
+	// Clock is the clock of the state that the reply shows.
+	Clock files.Clock
 	// ServesUntil is when the name server's own lease ends. That lease was valid at some time during the call.
 	ServesUntil time.Time
 	// ReadOnly says that the node is not entitled to delay writers, so its lease is short.
@@ -40,7 +35,7 @@ type Reply struct {
 func (t *Table) Renew(r Reply, now time.Time) (_ Lease, ok bool) {
 	h := t.nodes[r.To]
 	if h == nil {
-		h = &holder{floor: r.Durable, until: now, holds: map[object]time.Time{}}
+		h = &holder{until: now, holds: map[object]struct{}{}}
 		t.nodes[r.To] = h
 	}
 	if !h.recalledAt.IsZero() && !now.Before(h.until) {
@@ -49,13 +44,7 @@ func (t *Table) Renew(r Reply, now time.Time) (_ Lease, ok bool) {
 	if !h.recalledAt.IsZero() || now.Before(h.pausedUntil) {
 		return Lease{}, false
 	}
-	if r.To.UsesTokens {
-		h.floor = max(h.floor, t.moved)
-		if r.Durable < h.floor {
-			return Lease{}, false
-		}
-		h.term = uint64(h.floor) + 1
-	} else if h.term == 0 {
+	if h.term == 0 {
 		t.lastTerm++
 		h.term = t.lastTerm
 	}
@@ -70,7 +59,7 @@ func (t *Table) Renew(r Reply, now time.Time) (_ Lease, ok bool) {
 // its call, so the shortest lease always ends in time.
 func (t *Table) length(r Reply, now time.Time) time.Duration {
 	switch {
-	case r.To.UsesTokens || r.ReadOnly:
+	case r.ReadOnly:
 		return files.DirectoryLease
 	case t.without == coherence.BoundedLease:
 		return files.NameLease
@@ -93,13 +82,13 @@ func (l Lease) AddDirectory(dir files.Inode) bool {
 	if !hasRoom || !l.isCurrent(o) {
 		return false
 	}
-	t.hold(l.holder, o, l.now.Add(usedFor))
+	t.hold(l.holder, o)
 	return true
 }
 
 // MayList reports whether it is worth adding a listing to the reply to a session.
 func (t *Table) MayList(session files.Session, dir files.Inode, now time.Time) bool {
-	if h := t.nodes[Node{Session: session}]; h != nil {
+	if h := t.nodes[session]; h != nil {
 		backsOff := !h.recalledAt.IsZero() || now.Before(h.pausedUntil) || now.Before(h.listsFrom)
 		if backsOff || len(h.holds) >= maxNodeHolds/2 {
 			return false
@@ -120,10 +109,10 @@ func (t *Table) isQuiet(o object, session files.Session, now time.Time) bool {
 
 // AddListing reports whether the node may keep a listing in the reply. It then holds the directory too.
 func (l Lease) AddListing(dir files.Inode) bool {
-	if !l.table.MayList(l.node.Session, dir, l.now) || !l.isCurrent(listingOf(dir)) || !l.AddDirectory(dir) {
+	if !l.table.MayList(l.node, dir, l.now) || !l.isCurrent(listingOf(dir)) || !l.AddDirectory(dir) {
 		return false
 	}
-	l.table.hold(l.holder, listingOf(dir), time.Time{})
+	l.table.hold(l.holder, listingOf(dir))
 	return true
 }
 
@@ -137,15 +126,15 @@ func (l Lease) AddTimes(dir files.Inode, onlyListed bool) bool {
 	}
 	_, held := l.holder.holds[o]
 	hasRoom := t.holds < maxHolds/2 && len(l.holder.holds) < most
-	if !held && !(hasRoom && t.isCalm(dir, l.node.Session, l.now)) || !l.isCurrent(o) {
+	if !held && !(hasRoom && t.isCalm(dir, l.node, l.now)) || !l.isCurrent(o) {
 		return false
 	}
-	t.hold(l.holder, o, time.Time{})
+	t.hold(l.holder, o)
 	return true
 }
 
 // AddListed reports whether the node may keep an inode of a listing that was just added.
 func (l Lease) AddListed(dir, inode files.Inode) bool {
 	t, o := l.table, attributesOf(inode)
-	return l.isCurrent(o) && t.isQuiet(o, l.node.Session, l.now) && t.listed.add(dir, inode)
+	return l.isCurrent(o) && t.isQuiet(o, l.node, l.now) && t.listed.add(dir, inode)
 }

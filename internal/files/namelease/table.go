@@ -23,7 +23,7 @@ const (
 // Table has the leases of one name server. It is not safe for concurrent use.
 type Table struct {
 	without  coherence.Rule
-	nodes    map[Node]*holder
+	nodes    map[files.Session]*holder
 	lastTerm uint64
 
 	// holders counts the nodes that hold each object, and holds is the sum of those counts.
@@ -34,17 +34,9 @@ type Table struct {
 	// changed has the latest change of each recently changed object. No other object has changed after the clock in forgotten.
 	changed   map[object]lastChange
 	forgotten files.Clock
-	moved     files.Clock // of the last move of any directory
 	// withheld has the objects that must not be leased because a change is pending, and when that restriction expires.
 	withheld  map[object]time.Time
 	contended map[files.Inode]backoff // by directory
-}
-
-// Node identifies a node's cache. A session can pass to a process of another release.
-type Node struct {
-	Session files.Session
-	// UsesTokens says that its release is before 0.6.0.
-	UsesTokens bool
 }
 
 // object is a directory's listing, or else the name and the attributes of an inode.
@@ -57,13 +49,12 @@ func listingOf(dir files.Inode) object      { return object{dir, true} }
 func attributesOf(inode files.Inode) object { return object{inode, false} }
 
 // holder is the state of one node. A term is one generation of the node's cache, which is leased and
-// invalidated as a whole. Nodes before release 0.6.0 get a token in its place: see doc.go.
+// invalidated as a whole.
 type holder struct {
-	term  uint64      // 0 from the end of one term until the next lease
-	floor files.Clock // for a node that uses tokens, its next token must exceed this
-	until time.Time   // when its lease ends
-	// holds has the objects of its term. With tokens, each has the time from which the node no longer uses it.
-	holds map[object]time.Time
+	term  uint64    // 0 from the end of one term until the next lease
+	until time.Time // when its lease ends
+	// holds has the objects of its term.
+	holds map[object]struct{}
 
 	recalledAt time.Time // zero unless a change waits for its term to end
 	// It gets no lease before pausedUntil, and no listing before listsFrom.
@@ -74,7 +65,7 @@ type holder struct {
 func New(without coherence.Rule) *Table {
 	return &Table{
 		without:   without,
-		nodes:     map[Node]*holder{},
+		nodes:     map[files.Session]*holder{},
 		holders:   map[object]int{},
 		listed:    newListedInodes(),
 		changed:   map[object]lastChange{},
@@ -83,12 +74,12 @@ func New(without coherence.Rule) *Table {
 	}
 }
 
-func (t *Table) hold(h *holder, o object, until time.Time) {
+func (t *Table) hold(h *holder, o object) {
 	if _, held := h.holds[o]; !held {
 		t.holders[o]++
 		t.holds++
 	}
-	h.holds[o] = until
+	h.holds[o] = struct{}{}
 }
 
 func (t *Table) release(h *holder, o object) {
@@ -113,13 +104,12 @@ func (t *Table) endTerm(h *holder, now time.Time) {
 		h.backOff(now)
 	}
 	h.term, h.until, h.recalledAt = 0, now, time.Time{}
-	h.floor++
-	h.holds = map[object]time.Time{} // An emptied map would keep its memory.
+	h.holds = map[object]struct{}{} // An emptied map would keep its memory.
 }
 
 // Recalled returns the term that a node should drop, or 0.
 func (t *Table) Recalled(session files.Session) (term uint64) {
-	if h := t.nodes[Node{Session: session}]; h != nil && !h.recalledAt.IsZero() {
+	if h := t.nodes[session]; h != nil && !h.recalledAt.IsZero() {
 		return h.term
 	}
 	return 0
@@ -128,7 +118,7 @@ func (t *Table) Recalled(session files.Session) (term uint64) {
 // Dropped records that a node has stopped using the given term and all earlier ones. It reports whether a change was
 // waiting for that.
 func (t *Table) Dropped(session files.Session, term uint64, now time.Time) (awaited bool) {
-	h := t.nodes[Node{Session: session}]
+	h := t.nodes[session]
 	if h == nil || h.term == 0 || term < h.term {
 		return false
 	}
@@ -139,24 +129,19 @@ func (t *Table) Dropped(session files.Session, term uint64, now time.Time) (awai
 
 // Forget releases all leases of a session that was closed, or whose process has exited.
 func (t *Table) Forget(session files.Session, now time.Time) {
-	for _, n := range []Node{{session, false}, {session, true}} {
-		if h := t.nodes[n]; h != nil {
-			t.endTerm(h, now)
-			delete(t.nodes, n)
-		}
+	if h := t.nodes[session]; h != nil {
+		t.endTerm(h, now)
+		delete(t.nodes, session)
 	}
 }
 
-// Prune removes idle nodes, old records of changes, and expired holds and backoffs. It must be called regularly.
+// Prune removes idle nodes, old records of changes, and expired backoffs. It must be called regularly.
 func (t *Table) Prune(durable files.Clock, now time.Time) {
 	idle := idleAfter
 	if t.holds > maxHolds/4 || t.listed.count > maxListed/2 {
 		idle = time.Second
 	}
 	for n, h := range t.nodes {
-		if n.UsesTokens {
-			t.releaseUnused(h, now)
-		}
 		if now.Sub(h.until) > idle && now.After(h.pausedUntil) {
 			t.endTerm(h, now)
 			delete(t.nodes, n)
@@ -170,13 +155,4 @@ func (t *Table) Prune(durable files.Clock, now time.Time) {
 	}
 	maps.DeleteFunc(t.withheld, func(_ object, until time.Time) bool { return !now.Before(until) })
 	maps.DeleteFunc(t.contended, func(_ files.Inode, b backoff) bool { return now.Sub(b.until) > longestBackoff })
-}
-
-// releaseUnused releases the directories that are too old for a node with tokens.
-func (t *Table) releaseUnused(h *holder, now time.Time) {
-	for o, until := range h.holds {
-		if !now.Before(until) {
-			t.release(h, o)
-		}
-	}
 }

@@ -13,10 +13,7 @@ const (
 	before, after       files.Clock = 100, 101
 )
 
-var (
-	user, bystander, changer = Node{Session: 1}, Node{Session: 2}, Node{Session: 3}
-	oldUser, oldBystander    = Node{4, true}, Node{5, true}
-)
+const user, bystander, changer files.Session = 1, 2, 3
 
 func expect[T comparable](t *testing.T, what string, got, want T) {
 	t.Helper()
@@ -36,22 +33,22 @@ func newRig() *rig { return &rig{New(""), time.Unix(1, 0), before} }
 
 func (r *rig) pass(d time.Duration) { r.now = r.now.Add(d) }
 
-func (r *rig) renew(n Node) (Lease, bool) {
-	return r.Renew(Reply{To: n, Clock: r.durable, Durable: r.durable, ServesUntil: r.now.Add(time.Second)}, r.now)
+func (r *rig) renew(n files.Session) (Lease, bool) {
+	return r.Renew(Reply{To: n, Clock: r.durable, ServesUntil: r.now.Add(time.Second)}, r.now)
 }
 
 // term returns that of a plain reply, or 0.
-func (r *rig) term(n Node) uint64 {
+func (r *rig) term(n files.Session) uint64 {
 	l, _ := r.renew(n)
 	return l.Term
 }
 
-func (r *rig) find(n Node, dir files.Inode) bool {
+func (r *rig) find(n files.Session, dir files.Inode) bool {
 	l, ok := r.renew(n)
 	return ok && l.AddDirectory(dir)
 }
 
-func (r *rig) list(n Node, dir files.Inode, inodes ...files.Inode) bool {
+func (r *rig) list(n files.Session, dir files.Inode, inodes ...files.Inode) bool {
 	l, ok := r.renew(n)
 	return ok && l.AddListing(dir) && !slices.ContainsFunc(inodes, func(inode files.Inode) bool { return !l.AddListed(dir, inode) })
 }
@@ -63,7 +60,7 @@ func (r *rig) wait(c Change) time.Duration {
 
 func (r *rig) record(c Change) { r.Record(c, r.durable, r.durable+1, r.now) }
 
-func commit(by Node) Change { return Change{Inodes: []files.Inode{file}, By: by} }
+func commit(by files.Session) Change { return Change{Inodes: []files.Inode{file}, By: by} }
 
 func TestAChangeEndsOnlyTheTermsThatHoldWhatItAffects(t *testing.T) {
 	r := newRig()
@@ -72,11 +69,11 @@ func TestAChangeEndsOnlyTheTermsThatHoldWhatItAffects(t *testing.T) {
 	term, otherTerm := r.term(user), r.term(bystander)
 	wait, recall := r.Prepare(commit(changer), r.now)
 	expect(t, "the wait", wait, files.NameLease)
-	expect(t, "only the user is recalled", slices.Equal(recall, []files.Session{user.Session}), true)
+	expect(t, "only the user is recalled", slices.Equal(recall, []files.Session{user}), true)
 	expect(t, "the user's renewal", r.term(user), 0)
 	expect(t, "the bystander's renewal", r.term(bystander), otherTerm)
-	expect(t, "an earlier term's confirmation", r.Dropped(user.Session, term-1, r.now), false)
-	expect(t, "the confirmation", r.Dropped(user.Session, r.Recalled(user.Session), r.now), true)
+	expect(t, "an earlier term's confirmation", r.Dropped(user, term-1, r.now), false)
+	expect(t, "the confirmation", r.Dropped(user, r.Recalled(user), r.now), true)
 	expect(t, "the second wait", r.wait(commit(changer)), 0)
 	expect(t, "the next term is new", r.term(user) > otherTerm, true)
 }
@@ -116,7 +113,7 @@ func TestAReplyFromBeforeAChangeAddsNothingHoweverLateItIs(t *testing.T) {
 	for _, durable := range []files.Clock{before, after} {
 		r.pass(time.Hour)
 		r.Prune(durable, r.now)
-		l, _ := r.Renew(Reply{To: user, Clock: before, Durable: durable}, r.now)
+		l, _ := r.Renew(Reply{To: user, Clock: before}, r.now)
 		expect(t, "the listing or the directory", l.AddListing(dir) || l.AddDirectory(otherDir), false)
 	}
 	expect(t, "the changes that are left", len(r.changed), 0)
@@ -135,7 +132,7 @@ func TestALeaseEndsSoonAfterTheNameServersOwn(t *testing.T) {
 func TestTheTableIsBoundedAndEmptiesWhenNodesAreIdle(t *testing.T) {
 	r, next := newRig(), files.Inode(0)
 	for session := range files.Session(2 * maxHolds / maxNodeHolds) {
-		l, _ := r.renew(Node{Session: session})
+		l, _ := r.renew(session)
 		next++
 		for listed := next; l.AddListing(listed) && l.AddListed(listed, next) && next%(maxListed/8) != 0; {
 			next++
@@ -149,36 +146,4 @@ func TestTheTableIsBoundedAndEmptiesWhenNodesAreIdle(t *testing.T) {
 	r.pass(2 * time.Second)
 	r.Prune(r.durable, r.now)
 	expect(t, "what is left", len(r.nodes)+len(r.holders)+r.holds+r.listed.count+len(r.listed.dirs)+len(r.listed.inodes), 0)
-}
-
-func TestAChangeRaisesOnlyTheTokensOfTheNodesThatUseItsDirectory(t *testing.T) {
-	r, removal := newRig(), Change{Inodes: []files.Inode{dir}, OfDirectory: true, By: changer}
-	r.find(oldUser, dir)
-	r.find(oldBystander, otherDir)
-	token := r.term(oldUser)
-	expect(t, "the wait", r.wait(removal), files.DirectoryLease)
-	r.pass(files.DirectoryLease)
-	expect(t, "the user's renewal", r.term(oldUser), 0)
-	expect(t, "the bystander's renewal", r.term(oldBystander), token)
-	expect(t, "a new use of the directory", r.find(oldBystander, dir), false)
-	r.pass(files.DirectoryLease)
-	expect(t, "the second wait", r.wait(removal), 0)
-	r.record(removal)
-
-	r.pass(longestPause)
-	expect(t, "the user's token before the change is durable", r.term(oldUser), 0)
-	r.durable = after
-	expect(t, "the user's next token", r.term(oldUser), token+1)
-	expect(t, "the bystander's next token", r.term(oldBystander), token)
-}
-
-func TestAMoveWaitsForNoFormerUserButRaisesEveryToken(t *testing.T) {
-	r, move := newRig(), Change{Inodes: []files.Inode{dir}, OfDirectory: true, Moves: true}
-	r.find(oldUser, dir)
-	r.pass(usedFor)
-	token := r.term(oldUser)
-	expect(t, "the wait", r.wait(move), 0)
-	r.record(move)
-	r.durable = after
-	expect(t, "the next token", r.term(oldUser), token+1)
 }

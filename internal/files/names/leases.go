@@ -37,7 +37,6 @@ func (v *View) ChangeOf(r *filespb.Request) (c namelease.Change) {
 		if in.number != 0 && errno == 0 {
 			v.addChange(&c, dir.number, in)
 			v.addChange(&c, toDir.number, replaced)
-			c.Moves = in.is(syscall.S_IFDIR)
 		}
 	case *filespb.Request_SetAttr:
 		in, _ := v.inode(files.Inode(op.SetAttr.GetInode()))
@@ -61,7 +60,6 @@ func (v *View) addChange(c *namelease.Change, dir files.Inode, changed ...inode)
 		c.Listings = append(c.Listings, dir)
 	}
 	for _, in := range changed {
-		c.OfDirectory = c.OfDirectory || in.is(syscall.S_IFDIR)
 		if in.is(syscall.S_IFDIR) || in.number != 0 && !v.Cache {
 			c.Inodes = append(c.Inodes, in.number)
 		}

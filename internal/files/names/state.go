@@ -188,7 +188,7 @@ func (s *State) execute(r *filespb.Request) *filespb.Reply {
 	}
 	errno := s.transact(func() syscall.Errno { return s.dispatch(r, reply) })
 	s.author = 0
-	if errno == syscall.EDQUOT && !r.ChecksQuotas { // Releases before 0.6.0 do not know that error.
+	if errno == syscall.EDQUOT && !r.ChecksQuotas { // A node of release 0.6.0 then repeats the request with that field.
 		return &filespb.Reply{Errno: uint32(syscall.ENOSPC), OverQuota: true}
 	}
 	if errno != 0 {

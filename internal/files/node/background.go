@@ -98,7 +98,7 @@ func (fs *FS) FollowChanges(ctx context.Context, interval time.Duration, seen fu
 	fs.tasks.Go(func() {
 		for fs.cfg.RT.Sleep(fs.tasks.Context(), interval) == nil && ctx.Err() == nil {
 			changes, until, err := fs.conn.Changes(fs.tasks.Context(), after)
-			if err == nil { // Otherwise the name server is too old, or the heartbeats get the same error.
+			if err == nil { // Otherwise the heartbeats get the same error.
 				after = until
 			}
 			seen(changes)

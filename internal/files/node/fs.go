@@ -145,7 +145,7 @@ func (fs *FS) start(ctx context.Context, info *filespb.FileSystem) error {
 	if fs.cfg.Name.Snapshot != "" {
 		return fs.loadIndex(ctx, info)
 	}
-	if err := fs.openFirstSession(ctx, info); err != nil {
+	if err := fs.openFirstSession(ctx); err != nil {
 		return err
 	}
 	fs.tasks.Go(fs.heartbeats)
@@ -159,11 +159,11 @@ func (fs *FS) start(ctx context.Context, info *filespb.FileSystem) error {
 	return fs.loadIndex(ctx, info)
 }
 
-func (fs *FS) openFirstSession(ctx context.Context, info *filespb.FileSystem) error {
+func (fs *FS) openFirstSession(ctx context.Context) error {
 	if before := fs.cfg.Predecessor; before != nil {
 		return fs.continueSession(ctx, before)
 	}
-	return fs.conn.Begin(ctx, info)
+	return fs.conn.Begin(ctx)
 }
 
 // ID returns the ID of the index volume.

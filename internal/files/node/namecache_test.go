@@ -250,31 +250,6 @@ func TestALargeDirectoryIsHeldInPartAndShuffledLookupsFetchNothing(t *testing.T)
 	})
 }
 
-func TestANodeCachesNothingWithANameServerThatKnowsOnlyTokens(t *testing.T) {
-	withFiles(t, func(t *testing.T, cell *filestest.Cell, writer, reader *FS, dir files.Inode) {
-		var lookups atomic.Int64
-		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver delivery) (*filespb.Reply, error) {
-			if r.Cache != nil {
-				return nil, errs.New(errs.Version, "", "the request has a field that this server does not know")
-			}
-			if r.GetLookup() != nil {
-				lookups.Add(1)
-			}
-			return deliver()
-		}})
-		time.Sleep(settleTime)
-		for range 3 {
-			hasMode(t, reader, 0o755)
-		}
-		expect(t, "the lookups", lookups.Load(), 3)
-		_, err := writer.SetAttr(t.Context(), &filespb.SetAttr{Inode: uint64(dir), Mode: new(uint32(0o700))})
-		must(t, err)
-		hasMode(t, reader, 0o700)
-		save(t, writer, dir, "new", "new")
-		expect(t, "a new file", load(t, reader, dir, "new"), "new")
-	})
-}
-
 func TestANewNameServerKnowsNothingThatNodesStillUse(t *testing.T) {
 	withFiles(t, func(t *testing.T, cell *filestest.Cell, writer, reader *FS, dir files.Inode) {
 		cell.StartServer()

@@ -5,7 +5,6 @@ import (
 	"syscall"
 	"time"
 
-	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/locktable"
@@ -65,9 +64,6 @@ const (
 // ErrMidAppend is an error of Suspend.
 var ErrMidAppend = openfile.ErrMidAppend
 
-// AllowsSharedLocks reports whether the servers let a new node of a file system share its locks.
-func AllowsSharedLocks(info *filespb.FileSystem) bool { return connection.AllowsSharedLocks(info) }
-
 // SharesLocks reports whether the node can take advisory locks, which then hold on all nodes that can.
 func (fs *FS) SharesLocks() bool { return fs.conn.SharesLocks() }
 
@@ -98,15 +94,14 @@ func (fs *FS) Stage(ctx context.Context, data []byte) (*Staged, error) {
 	return fs.blocks.Stage(ctx, data)
 }
 
-// Balances returns the usage and the limits of the given accounts. It fails with EOPNOTSUPP on a snapshot,
-// and if the name server does not support quotas.
+// Balances returns the usage and the limits of the given accounts. It fails with EOPNOTSUPP on a snapshot.
 func (fs *FS) Balances(ctx context.Context, accounts []quota.Account) ([]*filespb.Balance, error) {
 	r := &filespb.GetBalances{}
 	for _, a := range accounts {
 		r.Accounts = append(r.Accounts, a.Message())
 	}
 	reply, err := fs.conn.Call(ctx, &filespb.Request{Op: &filespb.Request_GetBalances{GetBalances: r}}, nil)
-	if err == syscall.EROFS || errs.KindOf(err) == errs.Version {
+	if err == syscall.EROFS {
 		return nil, syscall.EOPNOTSUPP
 	}
 	return reply.GetBalances(), err

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 
-	"strake/internal/errs"
 	"strake/internal/files"
 )
 
@@ -20,25 +19,19 @@ type Predecessor struct {
 	Session files.Session
 	// Logs has the redo logs that the predecessor passed to Config.SaveLog before its crash.
 	Logs map[files.Inode][]byte
-	// Locks has the locks that the predecessor passed to Config.SaveLocks. If the map is nil, all locks of
-	// its handles are lost.
+	// Locks has the locks that the predecessor passed to Config.SaveLocks.
 	Locks map[files.Inode]SavedLocks
 }
 
 // Suspend commits all files, and ends the FS without ending its session. It takes all handles that should stay open. No other call
-// may be in progress, and none may follow unless Suspend fails. After a failure, the FS works as before. It
-// fails if changes cannot be committed, unless takesLogs says that the next process can continue from their
-// redo logs.
-func (fs *FS) Suspend(ctx context.Context, handles []*Handle, takesLogs bool) (*Suspended, error) {
+// may be in progress, and none may follow unless Suspend fails. After a failure, the FS works as before. The
+// next process continues from the redo logs of the changes that cannot be committed.
+func (fs *FS) Suspend(ctx context.Context, handles []*Handle) (*Suspended, error) {
 	if err := fs.open.CommitForSuspend(ctx); err != nil {
 		return nil, err
 	}
 	if err := fs.volumes.FlushOwn(ctx); err != nil { // Removed files have had no commit.
 		return nil, err
-	}
-	if cause := fs.open.Interruption(); cause != nil && !takesLogs {
-		return nil, errs.New(errs.Busy, "", "the program is too old to take over uncommitted writes, and their commit has failed: %v", cause).
-			WithHint("the mount goes on as before; free some space or check `strake status`, and run the command again")
 	}
 	if err := fs.conn.EndChanges(ctx); err != nil {
 		return nil, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"syscall"
 
-	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 )
@@ -12,7 +11,7 @@ import (
 // Xattrs returns all extended attributes of an inode, by name. A removed inode has none.
 func (fs *FS) Xattrs(ctx context.Context, inode files.Inode) ([]*filespb.Xattr, error) {
 	reply, err := fs.conn.Call(ctx, &filespb.Request{Op: &filespb.Request_GetXattrs{GetXattrs: &filespb.GetXattrs{Inode: uint64(inode)}}}, nil)
-	if err == syscall.ESTALE || errs.KindOf(err) == errs.Version { // An older name server stores none.
+	if err == syscall.ESTALE {
 		return nil, nil
 	}
 	return reply.GetXattrs(), err
@@ -28,7 +27,7 @@ func (fs *FS) SetXattr(ctx context.Context, r *filespb.SetXattr) (attr Attr, err
 // explainFormat converts the refusal of an operation that needs files.LinksFormat into the error number
 // that programs expect of a file system without that feature. It logs the remedy once.
 func (fs *FS) explainFormat(err error, refusal syscall.Errno) error {
-	if err != syscall.EOPNOTSUPP && errs.KindOf(err) != errs.Version {
+	if err != syscall.EOPNOTSUPP {
 		return err
 	}
 	wasExplained := fs.explainedFormat.Swap(true)

@@ -11,6 +11,6 @@
 //
 // A removed file counts for as long as some node reports that it has the file open.
 //
-// A node of a release before 0.6.0 checks nothing. The name server refuses it the write locks of an
-// owner who has no room.
+// The name server refuses the write locks of an owner who has no room, unless the request says that
+// its node checks the quotas. A node of release 0.6.0 says so only after such a refusal.
 package quota

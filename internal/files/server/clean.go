@@ -107,10 +107,6 @@ func (s *Server) discardGarbage(ctx context.Context, number files.VolumeNumber) 
 func (s *Server) setDataVolume(ctx context.Context, number files.VolumeNumber, exists bool) error {
 	r := &filespb.SetDataVolumeRequest{Id: s.cfg.ID, Number: uint64(number), Exists: exists, Epoch: s.epoch}
 	_, err := s.cfg.Cell.Meta().SetDataVolume(ctx, r)
-	if errs.KindOf(err) == errs.Version { // The leader is older than release 0.5.0.
-		r.Epoch = 0
-		_, err = s.cfg.Cell.Meta().SetDataVolume(ctx, r)
-	}
 	if errs.KindOf(err) == errs.LeaseLost { // The node must ask the next name server.
 		return errs.New(errs.Unavailable, "", "%v", err)
 	}

@@ -75,14 +75,7 @@ func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileS
 	began := s.cfg.RT.LeaseNow()
 	request := &filespb.ReportFileSystemRequest{Id: s.cfg.ID, Epoch: s.epoch, Server: s.status(), Floor: floor}
 	request.Held, request.QuotaStamp = s.held.Load(), s.quotaStamp()
-	if !s.lastReply().GetTakesHeld() {
-		omitNewFields(request)
-	}
 	reply, err := s.cfg.Cell.Meta().ReportFileSystem(ctx, request)
-	if errs.KindOf(err) == errs.Version { // a leader of an earlier release has taken over
-		omitNewFields(request)
-		reply, err = s.cfg.Cell.Meta().ReportFileSystem(ctx, request)
-	}
 	if kind := errs.KindOf(err); kind == errs.LeaseLost || kind == errs.NotFound {
 		s.stop(err)
 	}
@@ -104,13 +97,6 @@ func (s *Server) report(ctx context.Context, floor uint64) (*filespb.ReportFileS
 		s.stop(errs.New(errs.Canceled, "", "the file system must return to a snapshot"))
 	}
 	return reply, nil
-}
-
-// omitNewFields clears the fields of a report that a leader of release 0.3.0 would refuse.
-func omitNewFields(r *filespb.ReportFileSystemRequest) {
-	r.Held = nil
-	r.Server.Format = 0
-	r.Server.UnsharedNodes = 0
 }
 
 // applyReport applies the settings in the leader's last reply to the state. The caller holds mu.

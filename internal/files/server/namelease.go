@@ -14,13 +14,8 @@ import (
 )
 
 // This file applies the decisions of package namelease, whose doc.go describes the protocol. A term is one
-// generation of a node's name cache, which is leased and recalled as a whole. Nodes before release 0.6.0
-// get a token in its place. A node guards an object by invalidating its own cached copy when it changes the
-// object.
-
-func nodeOf(r *filespb.Request) namelease.Node {
-	return namelease.Node{Session: files.Session(r.Session), UsesTokens: r.Cache == nil}
-}
+// generation of a node's name cache, which is leased and recalled as a whole. A node guards an object by
+// invalidating its own cached copy when it changes the object. A request that describes no cache gets no lease.
 
 // listedDirectory returns the directory whose listing a request asks for, or 0.
 func listedDirectory(r *filespb.Request) files.Inode {
@@ -53,12 +48,12 @@ func (s *Server) read(r *filespb.Request) *filespb.Reply {
 // that the request lists. After a change of names, they are the parent directories, whose times have
 // changed.
 func (s *Server) proposeDirectories(r *filespb.Request, reply *filespb.Reply) (list []*filespb.Attr) {
-	isKept := r.GetLookup() != nil || r.GetGetAttr().GetInode() == files.RootInode || r.GetGetAttr() != nil && r.Cache != nil
-	if isKept && reply.Attr.GetMode()&syscall.S_IFMT == syscall.S_IFDIR {
-		return []*filespb.Attr{reply.Attr}
-	}
 	if r.Cache == nil {
 		return nil
+	}
+	isKept := r.GetLookup() != nil || r.GetGetAttr() != nil
+	if isKept && reply.Attr.GetMode()&syscall.S_IFMT == syscall.S_IFDIR {
+		return []*filespb.Attr{reply.Attr}
 	}
 	parents := []uint64{r.GetCreate().GetDir(), r.GetLink().GetDir(), r.GetRemove().GetDir(), r.GetRename().GetDir(), r.GetRename().GetToDir()}
 	for _, dir := range parents {
@@ -80,11 +75,11 @@ func (s *Server) lease(r *filespb.Request, reply *filespb.Reply, directories []*
 	s.noteDropped(r, now)
 	node := s.sessions[files.Session(r.Session)]
 	renews := names.Reads(r) || r.GetCreate() != nil || r.GetCommit() != nil || len(directories) > 0
-	if node == nil || !renews {
+	if node == nil || r.Cache == nil || !renews {
 		return
 	}
 	described := namelease.Reply{
-		To: nodeOf(r), Clock: files.Clock(reply.Clock), Durable: s.durable.Load().Clock(), ServesUntil: s.validUntil, ReadOnly: node.readOnly,
+		To: files.Session(r.Session), Clock: files.Clock(reply.Clock), ServesUntil: s.validUntil, ReadOnly: node.readOnly,
 	}
 	lease, ok := s.leases.Renew(described, now)
 	if !ok {
@@ -95,12 +90,6 @@ func (s *Server) lease(r *filespb.Request, reply *filespb.Reply, directories []*
 		if lease.AddDirectory(files.Inode(a.Inode)) {
 			out.Directories = append(out.Directories, a)
 		}
-	}
-	if r.Cache == nil {
-		if len(out.Directories) == len(directories) { // A token covers the whole reply.
-			reply.DirectoryLease = lease.Term
-		}
-		return
 	}
 	if dir := listedDirectory(r); proposed != nil && lease.AddListing(dir) {
 		out.Listing, out.Directories = true, append(out.Directories, proposed.Directories...)
@@ -163,16 +152,14 @@ func (s *Server) recalled(r *filespb.Request) *filespb.Term {
 	return &filespb.Term{Epoch: s.epoch, Number: term}
 }
 
-// changeOf describes what a request would change now. A node with tokens that shares locks guards the inode of its SetAttr.
-// Nodes of release 0.3.0 share no locks, and guard nothing. The caller holds mu.
+// changeOf describes what a request would change now. The caller holds mu.
 func (s *Server) changeOf(r *filespb.Request) namelease.Change {
 	c := s.state.ChangeOf(r)
-	c.By = nodeOf(r)
+	if r.Cache != nil { // Otherwise the request has bypassed its node's cache, and guards nothing.
+		c.By = files.Session(r.Session)
+	}
 	for _, inode := range r.Cache.GetGuarded() {
 		c.Guarded = append(c.Guarded, files.Inode(inode))
-	}
-	if c.By.UsesTokens && r.GetSetAttr() != nil && s.state.SharesLocks(c.By.Session) {
-		c.Guarded = c.Inodes
 	}
 	return c
 }

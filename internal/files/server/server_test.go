@@ -171,7 +171,9 @@ func TestRemovingADirectoryWaitsForTheLeasesOnIt(t *testing.T) {
 		a, b := openSession(t, cell), openSession(t, cell)
 		a.expect(0, a.create("d", syscall.S_IFDIR))
 		leasedAt := time.Now()
-		if b.expect(0, lookup("d")).DirectoryLease == 0 {
+		cached := lookup("d")
+		cached.Cache = &filespb.NameCache{}
+		if len(b.expect(0, cached).GetLease().GetDirectories()) == 0 {
 			t.Fatal("the lookup got no lease")
 		}
 		a.expect(0, &filespb.Request{Op: &filespb.Request_Remove{Remove: &filespb.Remove{Dir: files.RootInode, Name: []byte("d"), Directory: true}}})

@@ -23,7 +23,6 @@ const (
 	// A record begins with the lengths of its key and its value. An empty value removes the key.
 	lengthBytes = 4
 	// extension begins the key of a record that appends to a value. The rest of the key names that value.
-	// Release 0.4.0 sees such a record as just another key that it does not use.
 	extension = "+"
 	// A log is rewritten when it is longer than slack plus twice its live records.
 	slack = 1 << 20

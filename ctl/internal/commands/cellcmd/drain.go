@@ -186,4 +186,3 @@ func drainHint(ctx context.Context, cell *client.Cell, d *client.DeviceInfo) str
 	}
 	return fmt.Sprintf("; `strake device drain %d` moves its shards first, with no loss of redundancy", d.ID)
 }
-

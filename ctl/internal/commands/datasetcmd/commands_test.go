@@ -3,6 +3,7 @@ package datasetcmd
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -42,6 +43,11 @@ func TestMain(m *testing.M) {
 		os.Exit(mounthelper.Main(os.Args[1:], os.Stdout, os.Stderr))
 	}
 	if os.Getenv(asProgram) != "" {
+		self, _ := os.Executable()
+		if version, err := os.ReadFile(filepath.Join(filepath.Dir(self), "version")); err == nil && os.Args[1] == "version" {
+			fmt.Printf(`{"version":%q}`, version) // A copy of the program acts as another release.
+			return
+		}
 		os.Exit(program.Main(os.Args[1:], os.Stdout, os.Stderr))
 	}
 	os.Exit(m.Run())

@@ -20,7 +20,7 @@ var (
 		"crashes_without_end", "unmounting_ends_the_standby", "crashes_with_a_broken_configuration", "crashes_during_an_outage",
 		"killed_programs_exit_during_an_outage", "timeouts_during_an_outage", "read_only_mounts_during_an_outage",
 		"outage_during_a_restart", "a_restart_reports_an_outage", "signal_after_a_rename",
-		"program_on_the_mount", "home_on_the_mount", "configuration_on_the_mount", "program_of_another_user",
+		"program_on_the_mount", "home_on_the_mount", "configuration_on_the_mount", "program_of_another_user", "releases_before_0_6_0",
 	}
 )
 

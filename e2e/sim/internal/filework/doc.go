@@ -2,7 +2,7 @@
 //
 // The nodes create, rewrite, rename and remove a few numbered files, each with one writer at a time (node.go). Except in a
 // cache, they also share some permanent files, without locks (turns.go) and under locks (locks.go and
-// guarded.go). Some nodes do not share their locks, like those of an older release.
+// guarded.go). Some nodes do not share their locks, like mounts that began before their servers had them.
 //
 //	F-content   A read returns a whole version of its file, no older than the last close or sync that had returned
 //	            when the lookup began. In a cache, that is the version that was closed, unless its node renamed it earlier.

@@ -22,9 +22,9 @@ const (
 	RedoKeys       = "redo/"
 	RestartKeys    = "restart/"
 	NameKeys       = "names/"
-	LockKeys       = fusemount.Maintained + "locks/"
-	// AllLocksKey is present while LockKeys has all advisory locks.
-	AllLocksKey = fusemount.Maintained + "all-locks"
+	LockKeys       = "maintained/locks/"
+	// AllLocksKey is always present. Without it, release 0.6.0 ignores LockKeys.
+	AllLocksKey = "maintained/all-locks"
 )
 
 // KeyOf returns the key of a numbered record.
@@ -60,11 +60,8 @@ func RedoLogs(l *ledger.Ledger) map[files.Inode][]byte {
 	return logs
 }
 
-// Locks returns the advisory locks in a ledger, or nil if the ledger's list may be incomplete.
+// Locks returns the advisory locks in a ledger.
 func Locks(l *ledger.Ledger) (map[files.Inode]suspended.Locks, error) {
-	if l.Get(AllLocksKey) == nil {
-		return nil, nil
-	}
 	all := map[files.Inode]suspended.Locks{}
 	for _, key := range l.Keys(LockKeys) {
 		var saved suspended.Locks

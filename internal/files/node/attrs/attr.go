@@ -19,8 +19,7 @@ type Attr struct {
 	Version             files.Clock // changes with each commit
 	ExtraLinks          uint32      // the number of its names, minus one
 	HasXattrs           bool
-	// Target is the target of a symbolic link. Only Lookup sets it, and only if the name server is newer
-	// than release 0.3.0.
+	// Target is the target of a symbolic link. Only Lookup sets it.
 	Target string
 }
 

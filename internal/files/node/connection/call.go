@@ -54,7 +54,7 @@ func (c *Conn) callServer(ctx context.Context, r *filespb.Request, install func(
 		}
 		r.Session = uint64(session)
 		began := c.cfg.RT.LeaseNow()
-		reply, repeated, err := c.send(ctx, r)
+		reply, repeated, err := c.server.Send(ctx, r)
 		if err != nil {
 			return nil, err
 		}
@@ -180,14 +180,4 @@ func inDirectory(r *filespb.Request) bool {
 		return true
 	}
 	return false
-}
-
-// send delivers a request to the current name server, and reports whether that took several attempts.
-//
-// A node that shares its locks waits while the name server runs on a chunk server of an older release,
-// which happens if no other was up. Requests about a former session's locks or about quotas are optional,
-// so they do not wait.
-func (c *Conn) send(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, repeated bool, err error) {
-	optional := r.GetCloseSession().GetSuccessor() != 0 || r.GetReclaim() != nil || r.GetReportGrowth() != nil || r.GetGetBalances() != nil
-	return c.server.Send(ctx, r, c.shared && !optional)
 }

@@ -17,7 +17,7 @@ func (c *Conn) Heartbeat(ctx context.Context, list func(*filespb.NodeHeartbeat),
 	session, beat := c.buildHeartbeat(list)
 	began := c.cfg.RT.LeaseNow()
 	r := &filespb.Request{Session: uint64(session), Op: &filespb.Request_Heartbeat{Heartbeat: beat}}
-	reply, _, err := c.send(ctx, r)
+	reply, _, err := c.server.Send(ctx, r)
 	if err != nil || session == 0 { // Another call has found the session expired since connect.
 		return err
 	}
@@ -74,11 +74,11 @@ func (c *Conn) Watch(ctx context.Context) (*filespb.Reply, error) {
 	c.mu.Lock()
 	r := &filespb.Request{Session: uint64(c.session), Cache: c.cache.Dropped(), Op: &filespb.Request_Watch{Watch: &filespb.Watch{}}}
 	c.mu.Unlock()
-	reply, _, err := c.send(ctx, r)
+	reply, _, err := c.server.Send(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if reply.Errno != 0 { // A name server before release 0.6.0 refuses a node with read-only access.
+	if reply.Errno != 0 {
 		return nil, syscall.Errno(reply.Errno)
 	}
 	c.mu.Lock()
@@ -90,13 +90,12 @@ func (c *Conn) Watch(ctx context.Context) (*filespb.Reply, error) {
 }
 
 // Changes returns what other nodes have changed after a clock, and the clock up to which that is complete.
-// It fails with Version if the name server runs a release before 0.6.0.
 func (c *Conn) Changes(ctx context.Context, after files.Clock) (*filespb.Changes, files.Clock, error) {
 	session, err := c.Connect(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
 	r := &filespb.Request{Session: uint64(session), Op: &filespb.Request_GetChanges{GetChanges: &filespb.GetChanges{After: uint64(after)}}}
-	reply, _, err := c.server.Send(ctx, r, false)
+	reply, _, err := c.server.Send(ctx, r)
 	return reply.GetChanges(), files.Clock(reply.GetClock()), err
 }

@@ -58,26 +58,16 @@ func (c *Conn) Connect(ctx context.Context) (files.Session, error) {
 	return s.id, nil
 }
 
-// Begin opens the first session, and decides whether the node shares its locks. It does so only if every chunk server that may run the
-// name server supports shared locks, because the kernel cannot go back to its own locks while the file
-// system is mounted.
-func (c *Conn) Begin(ctx context.Context, info *filespb.FileSystem) error {
-	share := AllowsSharedLocks(info)
-	s, err := c.openSession(ctx, share)
-	if share && errs.KindOf(err) == errs.Version { // The leader has mistaken an old server for a new one.
-		s, err = c.openSession(ctx, false)
-	}
+// Begin opens the first session. The node shares its locks unless the name server declines, as it does for
+// a read-only caller.
+func (c *Conn) Begin(ctx context.Context) error {
+	s, err := c.openSession(ctx, true)
 	if err != nil {
 		return err
 	}
 	c.shared = s.shared
 	c.use(s)
 	return nil
-}
-
-// AllowsSharedLocks reports whether the servers let a new node of a file system share its locks.
-func AllowsSharedLocks(info *filespb.FileSystem) bool {
-	return info.Format >= files.LinksFormat || info.Format == files.FirstFormat && len(info.OldServers) == 0
 }
 
 // newSession is a session that is open, but that the node's calls do not use yet.
@@ -92,7 +82,7 @@ type newSession struct {
 func (c *Conn) openSession(ctx context.Context, share bool) (newSession, error) {
 	r := &filespb.Request{Op: &filespb.Request_OpenSession{OpenSession: &filespb.OpenNodeSession{Owner: c.cfg.Owner, SharesLocks: share}}}
 	began := c.cfg.RT.LeaseNow()
-	reply, _, err := c.send(ctx, r)
+	reply, _, err := c.server.Send(ctx, r)
 	if err != nil {
 		return newSession{}, err
 	}
@@ -113,9 +103,9 @@ func (c *Conn) openAfter(ctx context.Context, former files.Session) (newSession,
 		if err != nil || len(r.Files) == 0 {
 			return s, err
 		}
-		reply, _, err := c.send(ctx, &filespb.Request{Session: uint64(s.id), Op: &filespb.Request_Reclaim{Reclaim: r}})
+		reply, _, err := c.server.Send(ctx, &filespb.Request{Session: uint64(s.id), Op: &filespb.Request_Reclaim{Reclaim: r}})
 		switch {
-		case errs.KindOf(err) == errs.Version || reply.GetErrno() != 0: // The locks are lost.
+		case reply.GetErrno() != 0: // The locks are lost.
 			return s, nil
 		case !reply.GetExpired():
 			s.reclaimed = reply
@@ -164,7 +154,7 @@ func (c *Conn) Close(ctx context.Context) {
 	}
 	ctx, cancel := c.cfg.RT.WithTimeout(ctx, 2*nameclient.AttemptTimeout)
 	defer cancel()
-	_, _, _ = c.send(ctx, closeSessionRequest(c.session))
+	_, _, _ = c.server.Send(ctx, closeSessionRequest(c.session))
 }
 
 func closeSessionRequest(session files.Session) *filespb.Request {

@@ -43,7 +43,7 @@ func (c *Conn) Continue(shared bool, s *suspended.Node) {
 // until it expires. This also keeps a commit that was in flight at the crash from changing a file after
 // the node has reopened the file.
 func (c *Conn) EndSession(ctx context.Context, session files.Session) error {
-	_, _, err := c.send(ctx, closeSessionRequest(session))
+	_, _, err := c.server.Send(ctx, closeSessionRequest(session))
 	return err
 }
 
@@ -72,8 +72,8 @@ func (c *Conn) Succeed(ctx context.Context, former files.Session) (successor fil
 func (c *Conn) passWriteLocks(ctx context.Context, former, successor files.Session) (passed bool, err error) {
 	r := closeSessionRequest(former)
 	r.GetCloseSession().Successor = uint64(successor)
-	reply, _, err := c.send(ctx, r)
-	if err != nil || reply.Errno != 0 { // A name server before release 0.5.0 refuses it.
+	reply, _, err := c.server.Send(ctx, r)
+	if err != nil || reply.Errno != 0 {
 		return false, c.EndSession(ctx, former)
 	}
 	return !reply.Expired, nil

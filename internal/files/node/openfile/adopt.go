@@ -25,8 +25,7 @@ import (
 type Exposure struct {
 	// Uncommitted says that the writers would lose changes without the redo log, or have lost some.
 	Uncommitted bool
-	// Logged says that the saved redo log, if there is one, describes all uncommitted changes. Release
-	// 0.4.0 saves none.
+	// Logged says that the saved redo log, if there is one, describes all uncommitted changes.
 	Logged bool `json:",omitempty"`
 	// Version is the file version on which their cached pages are based, or 0 if they need a merge.
 	Version files.Clock
@@ -74,8 +73,7 @@ type Orphan struct {
 // adoption is the state that a node keeps while it takes over from a crashed process, until FinishAdoption.
 type adoption struct {
 	logs map[files.Inode][]byte
-	// locks is nil if the crashed process has not recorded its locks. Each file in the map has an
-	// outstanding call of advisory.Locks.Use.
+	// Each file in locks has an outstanding call of advisory.Locks.Use.
 	locks map[files.Inode]suspended.Locks
 	// If the session former was still open, it has passed its write locks to successor.
 	former, successor files.Session
@@ -149,16 +147,7 @@ func (t *Table) Adopt(ctx context.Context, o Orphan) (*Handle, error) {
 
 // adoptLocks gives the handle the locks of some owners. The caller holds mu.
 func (h *Handle) adoptLocks(owners []locks.Lock) {
-	if len(owners) == 0 {
-		return
-	}
-	f, recorded := h.f, h.f.table.adoption.locks
-	ranges := recorded[f.inode].ByHandle[h.label.Number]
-	if recorded == nil { // Their ranges are not known, so they were not reclaimed.
-		ranges = owners
-		f.locks.Lost = append(f.locks.Lost, owners...)
-	}
-	h.assignLocks(owners, ranges)
+	h.assignLocks(owners, h.f.table.adoption.locks[h.f.inode].ByHandle[h.label.Number])
 }
 
 // continues reports whether an orphan can go on writing, and restores its changes. The caller holds mu.

@@ -1,7 +1,6 @@
 package openfile_test
 
 import (
-	"context"
 	"maps"
 	"math/rand/v2"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"time"
 
 	"strake/internal/caller"
-	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
@@ -22,8 +20,8 @@ import (
 	"strake/internal/files/redo"
 )
 
-// machine runs the processes of one mount, and keeps what they record. Like release 0.5.0, it records no
-// locks, unless a test labels its handles and makes ledger.Locks.
+// machine runs the processes of one mount, and keeps what they record. It records the locks of
+// a handle under its label.
 type machine struct {
 	t   *testing.T
 	cfg node.Config
@@ -35,7 +33,7 @@ type machine struct {
 }
 
 func newMachine(t *testing.T, cell *filestest.Cell) *machine {
-	m := &machine{t: t, cfg: configFor(cell), ledger: node.Predecessor{SharedLocks: true, Logs: map[files.Inode][]byte{}}}
+	m := &machine{t: t, cfg: configFor(cell), ledger: node.Predecessor{SharedLocks: true, Logs: map[files.Inode][]byte{}, Locks: map[files.Inode]node.SavedLocks{}}}
 	m.cfg.RecordSession = func(session files.Session) { m.record(func() { m.ledger.Session = session }) }
 	m.cfg.SaveLog = func(inode files.Inode, log []byte, saved int) {
 		m.record(func() {
@@ -164,23 +162,6 @@ func TestASharedLogHasEachLineOnceAfterACrashDuringAHandover(t *testing.T) {
 	}
 }
 
-func TestATakeoverKeepsChangesWithANameServerThatPassesNoLocksOn(t *testing.T) {
-	inCell(t, func(t *testing.T, cell *filestest.Cell) {
-		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver func() (*filespb.Reply, error)) (*filespb.Reply, error) {
-			if r.GetCloseSession().GetSuccessor() != 0 {
-				return nil, errs.New(errs.Version, "", "the request has an unknown field")
-			}
-			return deliver()
-		}})
-		m := newMachine(t, cell)
-		h := m.takeOver(m.crash(create(t, m.fs, "log", "a line")))[0]
-		brief, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		must(t, h.Close(brief))
-		sees(t, openNode(t, cell), "log", []byte("a line"))
-	})
-}
-
 func TestACrashKeepsTheAttributesThatWaitForTheCommit(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		m := newMachine(t, cell)
@@ -219,7 +200,7 @@ func TestACrashFailsExactlyTheWritersWhoseChangesCannotBeKept(t *testing.T) {
 			written, want string
 		}{
 			{"locked", 2, "line", ""},
-			{"of release 0.4.0", 2, "line", ""},
+			{"not logged", 2, "line", ""},
 			{"guarded", 1, "line", ""},
 			{"overtaken", 2, "line", "other"},
 			{"too large", 2, most + "x", ""},

@@ -56,7 +56,7 @@ func TestASlowCloseLeavesTheLockThatItsOwnerHasTakenThroughAnotherHandle(t *test
 func restarted(t *testing.T, cell *filestest.Cell, edit func(*node.Suspended), handles ...*node.Handle) []*node.Handle {
 	t.Helper()
 	old := nodeOf(handles[0])
-	state, err := old.Suspend(t.Context(), handles, false)
+	state, err := old.Suspend(t.Context(), handles)
 	must(t, err)
 	edit(state)
 	fs, err := node.Open(t.Context(), node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: cell, Name: configFor(cell).Name,

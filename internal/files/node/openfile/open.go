@@ -207,7 +207,7 @@ func (t *Table) createFile(ctx context.Context, dir files.Inode, name string, mo
 	defer t.countCreation(-1)
 	reply, err := t.Conn.Call(ctx, r, func(reply *filespb.Reply) {
 		h = t.adopt(reply)
-		h.f.isNew = t.UsesLeases() // Older name servers do not support deferred attributes.
+		h.f.isNew = t.UsesLeases() // Deferred attributes need a write lease.
 	})
 	return h, reply.GetHolder(), err
 }

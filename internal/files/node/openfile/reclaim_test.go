@@ -171,15 +171,14 @@ func TestTheProcessAfterACrashInheritsTheLocksAheadOfAWaiter(t *testing.T) {
 			_, _ = deliver()
 			return nil, errUnreachable()
 		}, true},
-		"except from release 0.5.0": {func(func() (*filespb.Reply, error)) (*filespb.Reply, error) {
-			return nil, errs.New(errs.Version, "", "the request has an unknown field")
+		"unless they are refused": {func(func() (*filespb.Reply, error)) (*filespb.Reply, error) {
+			return &filespb.Reply{Errno: uint32(syscall.EINVAL)}, nil
 		}, false},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			inCell(t, func(t *testing.T, cell *filestest.Cell) {
 				ctx, m, other := t.Context(), newMachine(t, cell), openNode(t, cell)
-				m.ledger.Locks = map[files.Inode]node.SavedLocks{}
 				h := create(t, m.fs, "f", "mine")
 				h.SetLabel(node.Label{Number: 1})
 				tryLock(t, h, byteLock(1, true), nil)
@@ -212,7 +211,6 @@ func TestTheProcessAfterACrashInheritsTheLocksAheadOfAWaiter(t *testing.T) {
 func TestTheUnlockOfAnInheritedLockReportsTheChangesThatTheCrashHasLost(t *testing.T) {
 	inCell(t, func(t *testing.T, cell *filestest.Cell) {
 		m := newMachine(t, cell)
-		m.ledger.Locks = map[files.Inode]node.SavedLocks{}
 		h := create(t, m.fs, "f", strings.Repeat("x", redo.MaxBytes+1))
 		h.SetLabel(node.Label{Number: 1})
 		tryLock(t, h, exclusiveBy(1), nil)

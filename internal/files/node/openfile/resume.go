@@ -1,8 +1,6 @@
 package openfile
 
 import (
-	"slices"
-
 	"strake/internal/errs"
 	"strake/internal/files/locks"
 	"strake/internal/files/locktable"
@@ -93,9 +91,6 @@ func (f *file) resumeHandle(s suspended.Handle) *Handle {
 	if s.Tracks {
 		h.tracks = true
 		f.pages.Track(f.table.PageSize)
-	}
-	if len(s.Owners) > 0 && len(s.Ranges) == 0 {
-		s.Ranges = slices.Concat(f.locks.Held, f.locks.Lost)
 	}
 	h.assignLocks(s.Owners, s.Ranges)
 	return h

@@ -218,11 +218,7 @@ func (f *file) keepsRemovedBlocks() bool {
 
 // ReportGrowth reports to the name server any space that open files use and its index does not show.
 func (t *Table) ReportGrowth(ctx context.Context) error {
-	err := t.report(ctx, nil, func([]*filespb.Balance) {})
-	if errs.KindOf(err) == errs.Version { // A name server before release 0.6.0 counts only commits.
-		return nil
-	}
-	return err
+	return t.report(ctx, nil, func([]*filespb.Balance) {})
 }
 
 // report sends a growth report. It also renews the allowance of the wanted accounts, and then calls renewed
@@ -250,7 +246,7 @@ func (t *Table) reportOnce(ctx context.Context, wanted []quota.Account, renewed 
 		t.allowance.Renew(reply.Balances, t.RT.Now())
 		renewed(reply.Balances)
 	})
-	if errs.KindOf(err) == errs.Version || err == syscall.EROFS {
+	if err == syscall.EROFS {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.hasReported = false

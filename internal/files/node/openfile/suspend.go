@@ -37,18 +37,6 @@ func (t *Table) isMidAppend() bool {
 	return false
 }
 
-// Interruption returns why some file has changes that only its redo log can pass on, or nil.
-func (t *Table) Interruption() error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, f := range sortedValues(t.files) {
-		if f.canPassLogOn() {
-			return f.interrupted
-		}
-	}
-	return nil
-}
-
 // Describe adds the given handles and their files to a suspended state, after all tasks have ended. The
 // caller holds mu.
 func (t *Table) Describe(s *suspended.Node, handles []*Handle) {

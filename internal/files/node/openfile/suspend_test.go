@@ -13,10 +13,7 @@ import (
 // restart moves a machine's node to its next process, and returns what becomes of a handle.
 func (m *machine) restart(h *node.Handle) *node.Handle {
 	m.t.Helper()
-	if _, err := m.fs.Suspend(m.t.Context(), []*node.Handle{h}, false); err == nil {
-		m.t.Fatal("the node has moved to a process that would lose its changes")
-	}
-	s, err := m.fs.Suspend(m.t.Context(), []*node.Handle{h}, true)
+	s, err := m.fs.Suspend(m.t.Context(), []*node.Handle{h})
 	must(m.t, err)
 	if !s.Handles[0].Failed || h.Exposure() != (node.Exposure{Uncommitted: true}) {
 		m.t.Error("a process that does not get the redo log would report no loss")

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"strake/internal/errs"
 	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node"
@@ -136,29 +135,6 @@ func TestEachWriteAdvancesTheChangeTime(t *testing.T) {
 				t.Fatalf("a write has moved the change time by %d ns", after-before)
 			}
 			must(t, h.Sync(t.Context()))
-		}
-	})
-}
-
-func TestAnOlderNameServerGetsCommitsWithoutAChangeTime(t *testing.T) {
-	inCell(t, func(t *testing.T, cell *filestest.Cell) {
-		fs, refusals := openNode(t, cell), 0
-		cell.SetFaults(filestest.Faults{Call: func(r *filespb.Request, deliver func() (*filespb.Reply, error)) (*filespb.Reply, error) {
-			hasCtime := r.GetCommit() != nil && r.GetCommit().Ctime != nil
-			if hasCtime {
-				refusals++
-			}
-			if hasCtime || r.Cache != nil {
-				return nil, errs.New(errs.Version, "", "the request has a field that this server does not know")
-			}
-			return deliver()
-		}})
-		for _, name := range []string{"first", "second"} {
-			must(t, create(t, fs, name, name).Close(t.Context()))
-			sees(t, openNode(t, cell), name, []byte(name))
-		}
-		if refusals != 1 {
-			t.Errorf("the name server has refused %d commits, want 1", refusals)
 		}
 	})
 }

@@ -33,13 +33,13 @@ type File struct {
 	Removed, Changed bool
 	Wrote            []files.VolumeNumber
 	// Interrupted is nil unless the last commit was refused. The other fields then describe the file
-	// without its changes, which is how release 0.4.0 continues it.
+	// without its changes.
 	Interrupted *Changes
 
 	LastCopy  uint64
 	Layers    []pagemerge.Layer
 	Patches   []pagemerge.Patch
-	Forgotten pagemerge.Extents // Release 0.4.0 leaves it out.
+	Forgotten pagemerge.Extents
 
 	HasLockTable bool
 	Held, Lost   locks.Set
@@ -59,8 +59,7 @@ type Handle struct {
 	Continues bool
 	// Owners has the last lock of each owner that has taken locks through the handle.
 	Owners []locks.Lock
-	// Ranges has the locks that belong to the handle. Release 0.4.0 leaves it out, and gives all locks
-	// of an owner to one handle.
+	// Ranges has the locks that belong to the handle.
 	Ranges locks.Set
 }
 

@@ -251,12 +251,32 @@ def failed_upgrade():
     standby_of(standby)
 
 
+def releases_before_0_6_0():
+    """The test's program prints the version in the file "version" beside it."""
+    os.mkdir("other")
+    other = os.path.abspath(shutil.copy(shutil.which("strake"), "other/strake"))
+    write("other/version", b"0.5.0")
+    old = json.loads(strake("mount", "runs", "a", program=other).stdout)["pid"]
+    mount("runs", "b")
+    with open("a/file", "wb", buffering=0) as file:
+        file.write(b"before ")
+        refused = strake("remount", "a", check=False)
+        assert refused.returncode == 1 and b"remount it with release 0.6.0 first" in refused.stderr, refused
+        assert os.path.samefile(f"/proc/{old}/exe", other)
+        file.write(b"after")
+    refused = strake("remount", "b", program=other, check=False)
+    assert refused.returncode == 1 and b"only as far as 0.6.0" in refused.stderr, refused
+    assert read("b/file") == b"before after"
+    write("other/version", b"0.6.0")
+    assert remount("a") == old
+
+
 def program_on_the_mount():
     pid = mount("runs", "a")
     shutil.copy(shutil.which("strake"), "a/strake")
     refused = strake("remount", "a", program="a/strake", check=False)
     assert refused.returncode == 1 and b"lies on the mount" in refused.stderr, refused
-    with socket.socket(socket.AF_UNIX) as request:  # A command of release 0.4.0 leaves the check to the mount.
+    with socket.socket(socket.AF_UNIX) as request:  # The mount does not rely on the check in the command.
         device = os.stat("a").st_dev
         request.connect(f"\0strake/mount/{os.major(device)}:{os.minor(device)}")
         request.sendall(json.dumps({"program": os.path.abspath("a/strake")}).encode())

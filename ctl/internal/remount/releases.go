@@ -1,0 +1,76 @@
+package remount
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+
+	"github.com/prometheus/procfs"
+
+	"strake/internal/errs"
+	"strake/internal/fusemount"
+	"strake/internal/release"
+)
+
+// This file refuses a restart from or to a release before release.OldestPeer, while the mount still works.
+// Such a release does not identify itself in a restart, so its program is asked for its version.
+
+// checkMountRelease runs in a trial, whose parent is the mount's process.
+func checkMountRelease(ctx context.Context) error {
+	parent, ok := parentProgram()
+	if !ok {
+		return nil // fusemount.Inherit refuses the mount instead, and its standby takes over.
+	}
+	if version := versionOf(ctx, parent); release.IsTooOld(version) {
+		// The mount passes on only the message, so that has the remedy too.
+		return errs.New(errs.Version, "", "the mount runs strake %s; remount it with release %s first, or unmount it and mount it again", version, release.OldestPeer)
+	}
+	return nil
+}
+
+// checkProgramRelease runs in the mount's process.
+func checkProgramRelease(ctx context.Context, path, name string) error {
+	if version := versionOf(ctx, path); release.IsTooOld(version) {
+		return errs.New(errs.Version, "", "%s is strake %s, and a mount can return only as far as %s", name, version, release.OldestPeer).
+			WithHint("the mount goes on as before; unmount it, and mount it again with that program")
+	}
+	return nil
+}
+
+// parentProgram returns the path of the parent's program. It reports false for a parent of another user,
+// which has adopted this process because the mount has ended.
+func parentProgram() (path string, ok bool) {
+	self, err := procfs.Self()
+	if err != nil {
+		return "", false
+	}
+	stat, err := self.Stat()
+	if err != nil {
+		return "", false
+	}
+	parent, err := procfs.NewProc(stat.PPID)
+	if err != nil {
+		return "", false
+	}
+	const savedUID = 2
+	status, err := parent.NewStatus()
+	return fmt.Sprintf("/proc/%d/exe", stat.PPID), err == nil && status.UIDs[savedUID] == uint64(os.Geteuid())
+}
+
+// versionOf returns the version that a program prints, or "" if it prints none.
+func versionOf(ctx context.Context, path string) string {
+	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
+	defer cancel()
+	var stdout bytes.Buffer
+	cmd := exec.CommandContext(ctx, path, "version", "-o", "json")
+	cmd.Args[0], cmd.Dir, cmd.Stdout = "strake", "/", &stdout
+	cmd.Cancel = func() error { return fusemount.AsOriginalUser(cmd.Process.Kill) }
+	var printed struct{ Version string }
+	if fusemount.AsOriginalUser(cmd.Start) == nil && cmd.Wait() == nil {
+		_ = json.Unmarshal(stdout.Bytes(), &printed)
+	}
+	return printed.Version
+}
