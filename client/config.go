@@ -8,12 +8,12 @@ import (
 	"os"
 	"strings"
 
-	"strake/client/internal/agentcall"
 	"strake/internal/configfile"
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/identity/agentlogin"
 	"strake/internal/network/rdma"
+	"strake/proto/agent/agentclient"
 )
 
 // LoadConfig finds the cell and the credentials that the strake command would use, and returns a
@@ -113,7 +113,7 @@ func (c Config) withAgentLogin(ctx context.Context) Config {
 	if !named {
 		c.Addresses = cmp.Or(c.Addresses, configfile.DefaultCell)
 	}
-	own, cell, err := agentlogin.LogIn(ctx, agentcall.Agent{Socket: socket, Cell: c.Addresses}.Call)
+	own, cell, err := agentlogin.LogIn(ctx, agentclient.Options{Socket: socket, Cell: c.Addresses, Job: "strake-login"}.CallOnce)
 	if err != nil {
 		c.loginErr = err
 		return c

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"strake/client/agent"
 	"strake/client/dataset"
 	"strake/ctl/bench/cluster"
 	"strake/internal/skiptest"
+	"strake/proto/agent/agentclient"
 )
 
 const sanitize = "-g -fsanitize=address,undefined -fno-sanitize-recover=all"
@@ -57,7 +57,7 @@ func TestTheCLibrary(t *testing.T) {
 	server, err := c.Spawn("agent", cluster.Program{Args: []string{"agent", "serve", "--socket", socket}})
 	check(t, err)
 	eventually(t, "the agent serves", time.Minute, func() bool {
-		conn, err := agent.Dial(t.Context(), agent.Options{Socket: socket})
+		conn, err := agentclient.Dial(t.Context(), agentclient.Options{Socket: socket})
 		return err == nil && conn.Close() == nil
 	})
 	program := func(ctx context.Context, path, argument string, env ...string) *exec.Cmd {
@@ -103,7 +103,7 @@ func TestTheCLibrary(t *testing.T) {
 		check(t, cmd.Wait())
 	})
 	t.Run("the manual's example, with a private agent", func(t *testing.T) {
-		if _, err := os.Stat(agent.NodeSocket); err == nil {
+		if _, err := os.Stat(agentclient.NodeSocket); err == nil {
 			skiptest.Missing(t, "this machine runs a node agent")
 		}
 		importPets(t, c, "cats@v1", map[string]string{"first": "meow"})

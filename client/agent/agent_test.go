@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +21,7 @@ import (
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
 	wire "strake/proto/agent"
+	"strake/proto/agent/agentclient"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -112,17 +116,45 @@ func (n *node) importFiles(name string, files map[string][]byte) {
 // application is a connection with one buffer of 8 MiB.
 type application struct {
 	*node
-	conn   *Conn
-	buffer *Buffer
+	conn   *agentclient.Conn
+	socket *net.UnixConn // under conn
+	buffer *agentclient.Buffer
 }
 
 func (n *node) connect(job string) *application {
-	conn, err := Dial(n.Context(), Options{Socket: n.cfg.Socket, Cell: n.cell.Address, Job: job})
+	socket, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: n.cfg.Socket})
 	n.must(err)
+	conn := agentclient.NewConn(socket)
+	n.must(conn.Call(n.Context(), "hello", wire.Hello{Version: wire.Version, Cell: n.cell.Address, Job: job}, &conn.Agent))
 	buffer, err := conn.NewBuffer(n.Context(), 8<<20)
 	n.must(err)
 	n.Cleanup(func() { conn.Close(); buffer.Free() })
-	return &application{n, conn, buffer}
+	return &application{n, conn, socket, buffer}
+}
+
+// receive reads the reply to a request that was written to the socket.
+func (a *application) receive() (reply wire.Reply, body []byte, err error) {
+	header := make([]byte, wire.ReplySize)
+	if _, err := io.ReadFull(a.socket, header); err != nil {
+		return reply, nil, err
+	}
+	if reply, err = wire.DecodeReply(header); err != nil {
+		return reply, nil, err
+	}
+	body = make([]byte, reply.Length)
+	_, err = io.ReadFull(a.socket, body)
+	return reply, body, err
+}
+
+// register offers descriptors as a buffer.
+func (a *application) register(descriptors ...int) error {
+	_, _, err := a.socket.WriteMsgUnix(wire.Request{Op: wire.OpRegister}.Append(nil), syscall.UnixRights(descriptors...), nil)
+	a.must(err)
+	reply, body, err := a.receive()
+	if err != nil || reply.Status == errs.OK {
+		return err
+	}
+	return wire.DecodeError(reply.Status, body)
 }
 
 type params = map[string]any
@@ -311,7 +343,7 @@ func TestSharedReadsAcrossARestartOfTheAgent(t *testing.T) {
 	t.Parallel()
 	n, files := startNode(t, 16<<20), sampleFiles()
 	n.importFiles("d@v1", files)
-	shared, err := OpenShared(t.Context(), "d@v1", Options{Socket: n.cfg.Socket})
+	shared, err := OpenShared(t.Context(), "d@v1", agentclient.Options{Socket: n.cfg.Socket})
 	n.must(err)
 	defer shared.Close()
 	if !shared.Cached() {

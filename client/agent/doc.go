@@ -1,11 +1,11 @@
-// Package agent is the node agent and its Go client. The agent does I/O for applications
+// Package agent is the node agent. The agent does I/O for applications
 // that cannot link the Go client, such as data loaders that fork. They send it requests
 // over a Unix socket and share memory with it. docs/guides/agent.md describes how to run it, and
 // proto/agent/README.md the protocol.
 //
 // A Server owns its connections to one cell, the node cache and the socket. A session owns
 // everything that one application connection holds, and releases it when the connection
-// ends. Conn and Shared are the client side.
+// ends. Shared reads a dataset through an agent, with package agentclient.
 //
 // Invariants:
 //

@@ -13,12 +13,12 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/identity"
+	"strake/proto/agent/agentclient"
 )
 
 const (
-	maxSocketPath = 107 // the size of sun_path, less its terminator
-	lockTries     = 400
-	lockInterval  = 5 * time.Millisecond
+	lockTries    = 400
+	lockInterval = 5 * time.Millisecond
 )
 
 // listener is the agent's socket. Its close removes the path unless another agent has
@@ -30,8 +30,8 @@ type listener struct {
 
 // CheckSocketPath refuses a path that cannot be Config.Socket. Error: ErrInvalidArgument.
 func CheckSocketPath(path string) error {
-	if path == "" || path[0] == '@' || len(path) > maxSocketPath {
-		return errs.New(errs.InvalidArgument, "listen on "+path, "a socket needs a file path of 1 to %d bytes", maxSocketPath).WithHint("choose another --socket")
+	if path == "" || path[0] == '@' || len(path) > agentclient.MaxSocketPath {
+		return errs.New(errs.InvalidArgument, "listen on "+path, "a socket needs a file path of 1 to %d bytes", agentclient.MaxSocketPath).WithHint("choose another --socket")
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/rpcnotice"
 	wire "strake/proto/agent"
+	"strake/proto/agent/agentclient"
 )
 
 // maxClasses bounds the class numbers of one connection.
@@ -110,7 +111,7 @@ func (c *session) hello(ctx context.Context, r *request) error {
 	if r.Op != wire.OpCall || json.Unmarshal(r.body, &call) != nil || call.Method != "hello" {
 		return errs.New(errs.InvalidArgument, "", "the first request must be a call of hello")
 	}
-	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
+	ctx, cancel := context.WithTimeout(ctx, agentclient.HelloTimeout)
 	defer cancel()
 	p, cfg := call.Params, &c.server.cfg
 	if p.Version != wire.Version {

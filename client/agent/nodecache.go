@@ -4,7 +4,6 @@ import (
 	"context"
 	"hash/fnv"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"strake/internal/layout"
 	"strake/internal/vfs"
 	wire "strake/proto/agent"
+	"strake/proto/agent/agentclient"
 )
 
 const (
@@ -64,7 +64,7 @@ func openNodeCache(cfg Config, cell *client.Cell, log *slog.Logger) (*nodeCache,
 // they hold the data of all users.
 func openStore(dir string, size int64, log *slog.Logger) (*cache.Cache, error) {
 	dir = filepath.Join(dir, "strake-cache")
-	if err := privateDirectory(dir); err != nil {
+	if err := agentclient.PrivateDirectory(dir); err != nil {
 		return nil, err
 	}
 	disk, err := vfs.NewOS(dir)
@@ -75,14 +75,6 @@ func openStore(dir string, size int64, log *slog.Logger) (*cache.Cache, error) {
 		log.Warn("the cache is larger than its file system", "bytes", size, "dir", dir)
 	}
 	return cache.Open(disk, size, log)
-}
-
-// privateDirectory creates a directory, or checks an existing one, that only this user can enter.
-func privateDirectory(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	return checkPrivate(dir)
 }
 
 func (n *nodeCache) enabled() bool { return n.store != nil }

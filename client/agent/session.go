@@ -17,10 +17,10 @@ import (
 	"strake/internal/iotimeout"
 	"strake/internal/pb/opspb"
 	wire "strake/proto/agent"
+	"strake/proto/agent/agentclient"
 )
 
 const (
-	helloTimeout = 10 * time.Second
 	// refusalTimeout is how long a refused connection may take to send its hello.
 	refusalTimeout = 5 * time.Second
 	// replyTimeout is the timeout for writing a reply, which blocks if the application does not read its
@@ -116,7 +116,7 @@ func (c *session) refuse(err error) {
 func (c *session) run(ctx context.Context) {
 	defer c.release(ctx)
 	r := &request{}
-	_ = c.socket.SetReadDeadline(time.Now().Add(helloTimeout))
+	_ = c.socket.SetReadDeadline(time.Now().Add(agentclient.HelloTimeout))
 	if !c.receive(r) {
 		return
 	}

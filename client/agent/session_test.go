@@ -21,6 +21,7 @@ import (
 	"strake/client/agent/internal/socket"
 	"strake/internal/errs"
 	wire "strake/proto/agent"
+	"strake/proto/agent/agentclient"
 )
 
 func TestBadRequestsAreRefusedAndChangeNothing(t *testing.T) {
@@ -66,9 +67,9 @@ func TestBadRequestsAreRefusedAndChangeNothing(t *testing.T) {
 	a.expect(h, 0, data)
 	a.refused("another connection's handle", a.connect("").do(wire.OpFlush, h), errs.Closed)
 
-	_, err := a.conn.socket.Write(wire.Request{Length: math.MaxUint32}.Append(nil))
+	_, err := a.socket.Write(wire.Request{Length: math.MaxUint32}.Append(nil))
 	a.must(err)
-	if reply, _, _ := a.conn.receive(); reply.Status != errs.TooLarge {
+	if reply, _, _ := a.receive(); reply.Status != errs.TooLarge {
 		t.Errorf("a body of 4 GiB: %+v", reply)
 	}
 	a.refused("a request after a bad header", a.do(wire.OpFlush, h), errs.Unavailable)
@@ -84,8 +85,7 @@ func TestOnlySealedWritableMemoryIsMapped(t *testing.T) {
 		a.must(unix.Ftruncate(fd, size))
 		_, err = unix.FcntlInt(uintptr(fd), unix.F_ADD_SEALS, seals)
 		a.must(err)
-		_, _, err = a.conn.exchange(t.Context(), wire.Request{Op: wire.OpRegister}, nil, unix.UnixRights(fd, fd))
-		return err
+		return a.register(fd, fd)
 	}
 	a.refused("unsealed", register(4096, 0), errs.InvalidArgument)
 	a.refused("empty", register(0, unix.F_SEAL_SHRINK), errs.InvalidArgument)
@@ -94,8 +94,7 @@ func TestOnlySealedWritableMemoryIsMapped(t *testing.T) {
 	file, err := os.Create(t.TempDir() + "/file")
 	a.must(err)
 	defer file.Close()
-	_, _, err = a.conn.exchange(t.Context(), wire.Request{Op: wire.OpRegister}, nil, unix.UnixRights(int(file.Fd())))
-	a.refused("a regular file", err, errs.InvalidArgument)
+	a.refused("a regular file", a.register(int(file.Fd())), errs.InvalidArgument)
 
 	for range buffers.limit().connection - 1 {
 		a.must(register(4096, unix.F_SEAL_SHRINK))
@@ -131,7 +130,7 @@ func TestABlockedRequestEndsAtItsDeadlineOrWithItsApplication(t *testing.T) {
 	}
 	body := encodeRanges(span(0, 4096, 0))
 	read := wire.Request{Length: uint32(len(body)), ID: 1, Op: wire.OpRead, Flags: wire.Concurrent, Handle: h.Handle, Buffer: a.buffer.Number}
-	_, err := a.conn.socket.Write(append(read.Append(nil), body...))
+	_, err := a.socket.Write(append(read.Append(nil), body...))
 	a.must(err)
 	a.must(a.call("stat", params{"handle": h.Handle}, nil)) // overtakes the read
 	a.must(a.do(wire.OpUnregister, h))                      // the read keeps the mapping
@@ -143,7 +142,7 @@ func TestABlockedRequestEndsAtItsDeadlineOrWithItsApplication(t *testing.T) {
 	_, _, err = a.conn.Do(t.Context(), read, body)
 	a.refused("a read with a deadline", err, errs.Deadline)
 	read.TimeoutMS = 0
-	_, err = a.conn.socket.Write(append(read.Append(nil), body...))
+	_, err = a.socket.Write(append(read.Append(nil), body...))
 	a.must(err)
 	a.conn.Close()
 	a.awaitReleased()
@@ -156,7 +155,7 @@ func TestAnApplicationThatNeverReadsHoldsUpNobody(t *testing.T) {
 	deaf := n.connect("")
 	flood := slices.Repeat(wire.Request{Op: 99, Flags: wire.Concurrent}.Append(nil), 1024)
 	for full := false; !full; { // until the agent has stopped reading
-		n.must(socket.WithDescriptor(deaf.conn.socket, func(fd int) error {
+		n.must(socket.WithDescriptor(deaf.socket, func(fd int) error {
 			_, err := unix.Write(fd, flood)
 			full = err != nil
 			return nil
@@ -248,7 +247,7 @@ func TestHelloChecksVersionAndCell(t *testing.T) {
 	hello := func(method string, p params) error {
 		socket, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: n.cfg.Socket})
 		n.must(err)
-		conn := newConn(socket)
+		conn := agentclient.NewConn(socket)
 		defer conn.Close()
 		return conn.Call(t.Context(), method, p, nil)
 	}
@@ -277,7 +276,7 @@ func TestPeerCredentialsDecideAccess(t *testing.T) {
 		}
 	}
 	a := startNode(t, 0).connect("")
-	p, err := peerOf(a.conn.socket)
+	p, err := peerOf(a.socket)
 	groups, _ := os.Getgroups()
 	if err != nil || int(p.pid) != os.Getpid() || int(p.user) != os.Geteuid() || len(p.groups) != len(groups)+1 {
 		t.Errorf("this process appears as %+v, %v", p, err)
@@ -326,15 +325,15 @@ func TestAPrivateAgentIsFoundAndEndsWhenIdle(t *testing.T) {
 	t.Setenv("TMPDIR", strings.TrimSuffix(n.cfg.Socket, "/sock"))
 	t.Setenv("STRAKE_AGENT", "")
 	node := n.cfg.Socket // it serves the cell under another address only
-	o := Options{Cell: "127.0.0.1:1"}
-	if _, err := find(t.Context(), node, o); !errors.Is(err, ErrNoAgent) || !strings.Contains(err.Error(), "serves the cell at") {
+	o := agentclient.Options{Cell: "127.0.0.1:1"}
+	if _, err := agentclient.Find(t.Context(), node, o); !errors.Is(err, agentclient.ErrNoAgent) || !strings.Contains(err.Error(), "serves the cell at") {
 		t.Errorf("without an agent for the cell: %v", err)
 	}
-	path, err := PrivateSocket(n.cell.Address)
+	path, err := agentclient.PrivateSocket(n.cell.Address)
 	n.must(err)
 	n.cfg.Socket = path
 	n.restart()
-	conn, err := find(t.Context(), node, Options{Cell: n.cell.Address})
+	conn, err := agentclient.Find(t.Context(), node, agentclient.Options{Cell: n.cell.Address})
 	n.must(err)
 	if _, idle := n.server.activity(); idle != 0 {
 		t.Errorf("idle for %v with a connection", idle)
@@ -419,10 +418,10 @@ func FuzzSession(f *testing.F) {
 	f.Fuzz(func(t *testing.T, stream []byte) {
 		a := (&node{TB: t, cell: n.cell, cfg: n.cfg}).connect("")
 		a.open(wire.Open{Name: "d@v1", Dataset: true})
-		_, _ = a.conn.socket.Write(stream[:min(len(stream), 4096)]) // the agent may hang up
-		_ = a.conn.socket.CloseWrite()
+		_, _ = a.socket.Write(stream[:min(len(stream), 4096)]) // the agent may hang up
+		_ = a.socket.CloseWrite()
 		for {
-			reply, body, err := a.conn.receive()
+			reply, body, err := a.receive()
 			if err != nil {
 				return
 			}

@@ -12,6 +12,7 @@ import (
 	"strake/internal/iotimeout"
 	"strake/internal/task"
 	wire "strake/proto/agent"
+	"strake/proto/agent/agentclient"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 // Shared reads a dataset through an agent, and so through the node cache. It is a
 // dataset.Source, is safe for concurrent use, and reconnects if the agent restarts.
 type Shared struct {
-	options Options
+	options agentclient.Options
 	open    wire.Open
 	size    int64
 	agent   wire.Welcome
@@ -38,23 +39,23 @@ type Shared struct {
 	timedOut atomic.Bool
 	// reporter holds the connection for stall reports, which may be nil. It is empty while a report is in
 	// progress. Close closes it.
-	reporter chan *Conn
+	reporter chan *agentclient.Conn
 }
 
 // lane is a connection with the dataset open and a buffer registered.
 type lane struct {
-	conn   *Conn
+	conn   *agentclient.Conn
 	handle wire.Handle
-	buffer *Buffer
+	buffer *agentclient.Buffer
 	count  *atomic.Int32 // Shared.lanes
 }
 
-// OpenShared opens a dataset through a running agent. Errors: those of Dial and of the open method.
-func OpenShared(ctx context.Context, name string, o Options) (*Shared, error) {
+// OpenShared opens a dataset through a running agent. Errors: those of agentclient.Dial and of the open method.
+func OpenShared(ctx context.Context, name string, o agentclient.Options) (*Shared, error) {
 	s := &Shared{options: o, open: wire.Open{Name: name, Dataset: true},
-		reads: make(chan struct{}, sharedConnections), idle: make(chan *lane, sharedConnections), reporter: make(chan *Conn, 1)}
+		reads: make(chan struct{}, sharedConnections), idle: make(chan *lane, sharedConnections), reporter: make(chan *agentclient.Conn, 1)}
 	s.reporter <- nil
-	defer logWhileWaiting(ctx, o, name)()
+	defer agentclient.LogWhileWaiting(ctx, o, name)()
 	l, err := s.connect(ctx)
 	if err != nil {
 		return nil, err
@@ -84,10 +85,10 @@ func (s *Shared) connect(ctx context.Context) (l *lane, err error) {
 	return l, nil
 }
 
-func (s *Shared) dial(ctx context.Context) (*Conn, error) {
+func (s *Shared) dial(ctx context.Context) (*agentclient.Conn, error) {
 	quiet := s.options
 	quiet.Logger = nil // the callers log the wait themselves, because it may span several requests
-	return Dial(ctx, quiet)
+	return agentclient.Dial(ctx, quiet)
 }
 
 // Size returns the snapshot's size in bytes.
@@ -110,17 +111,17 @@ func (s *Shared) ReadBatch(ctx context.Context, ranges []client.Range) (err erro
 		s.timedOut.Store(errors.Is(err, errs.Deadline) || err != nil && task.Expired(ctx, task.Real))
 		<-s.reads
 	}()
-	defer logWhileWaiting(ctx, s.options, s.open.Name)()
+	defer agentclient.LogWhileWaiting(ctx, s.options, s.open.Name)()
 	for began := time.Now(); ; {
 		l, err := s.take(ctx)
 		if err == nil {
-			if err = s.read(ctx, l, ranges); !errors.Is(err, errDisconnected) {
+			if err = s.read(ctx, l, ranges); !errors.Is(err, agentclient.ErrDisconnected) {
 				s.idle <- l
 				return err
 			}
 			l.close()
 		}
-		unresponsive := errors.Is(err, errDisconnected) && errors.Is(err, errs.Deadline) // it did not answer hello
+		unresponsive := errors.Is(err, agentclient.ErrDisconnected) && errors.Is(err, errs.Deadline) // it did not answer hello
 		pastTimeout := !s.options.WaitForAgent && time.Since(began) > reconnectTimeout
 		if !unresponsive && !errors.Is(err, errs.Unavailable) || pastTimeout || task.Real.Sleep(ctx, reconnectInterval) != nil {
 			return err
@@ -141,7 +142,7 @@ func (s *Shared) ReportStall(d time.Duration) {
 
 // sendStall uses a connection of its own, because all lanes are likely to be busy when reads stall.
 func (s *Shared) sendStall(ctx context.Context, d time.Duration) (err error) {
-	var conn *Conn
+	var conn *agentclient.Conn
 	var open bool
 	select {
 	case conn, open = <-s.reporter:
@@ -154,7 +155,7 @@ func (s *Shared) sendStall(ctx context.Context, d time.Duration) (err error) {
 	defer func() { s.reporter <- conn }()
 	report := map[string]float64{"seconds": d.Seconds()}
 	if conn != nil {
-		if err = conn.Call(ctx, "stall", report, nil); !errors.Is(err, errDisconnected) {
+		if err = conn.Call(ctx, "stall", report, nil); !errors.Is(err, agentclient.ErrDisconnected) {
 			return err
 		}
 	}

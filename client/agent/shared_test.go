@@ -15,13 +15,14 @@ import (
 	"strake/internal/pb/opspb"
 	"strake/internal/task"
 	wire "strake/proto/agent"
+	"strake/proto/agent/agentclient"
 )
 
 func TestStallReportsShareOneConnection(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, 0)
 	n.importFiles("d@v1", map[string][]byte{"f": {1}})
-	shared, err := OpenShared(t.Context(), "d@v1", Options{Socket: n.cfg.Socket})
+	shared, err := OpenShared(t.Context(), "d@v1", agentclient.Options{Socket: n.cfg.Socket})
 	n.must(err)
 	n.must(shared.sendStall(t.Context(), time.Second))
 	shared.options.Socket += ".gone" // no further connection can be made
@@ -56,7 +57,7 @@ func TestAnIOTimeoutEndsAReadFromAStuckAgent(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, 0)
 	n.importFiles("d@v1", map[string][]byte{"f": {1}})
-	shared, err := OpenShared(t.Context(), "d@v1", Options{Socket: n.cfg.Socket, WaitForAgent: true})
+	shared, err := OpenShared(t.Context(), "d@v1", agentclient.Options{Socket: n.cfg.Socket, WaitForAgent: true})
 	n.must(err)
 	defer shared.Close()
 	shared.options.Socket += ".stuck"
@@ -67,7 +68,7 @@ func TestAnIOTimeoutEndsAReadFromAStuckAgent(t *testing.T) {
 	n.must(err)
 	l := <-shared.idle
 	n.must(l.conn.Close())
-	l.conn = newConn(socket.(*net.UnixConn))
+	l.conn = agentclient.NewConn(socket.(*net.UnixConn))
 	shared.idle <- l
 
 	ctx, cancel := iotimeout.With(t.Context(), 100*time.Millisecond)
@@ -80,7 +81,7 @@ func TestAMountBehindTheAgentIsListedWithItsRelease(t *testing.T) {
 	n := startNode(t, 0)
 	n.importFiles("d@v1", map[string][]byte{"f": {1}})
 	for job, release := range map[string]string{"trainer": "", "models": "9.9"} {
-		o := Options{Socket: n.cfg.Socket, Job: job, MountRelease: release}
+		o := agentclient.Options{Socket: n.cfg.Socket, Job: job, MountRelease: release}
 		shared, err := OpenShared(t.Context(), "d@v1", o)
 		n.must(err)
 		defer shared.Close()
@@ -115,7 +116,7 @@ func TestAMountLearnsOfACrowdThroughTheAgent(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, 0)
 	n.importFiles("d@v1", map[string][]byte{"f": randomBytes(1 << 20)})
-	shared, err := OpenShared(t.Context(), "d@v1", Options{Socket: n.cfg.Socket})
+	shared, err := OpenShared(t.Context(), "d@v1", agentclient.Options{Socket: n.cfg.Socket})
 	n.must(err)
 	defer shared.Close()
 	read := func() context.Context {

@@ -11,6 +11,7 @@ import (
 	"strake/client"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/agent/agentclient"
 )
 
 // scanInterval is how often the agent looks for changes in Config.TenantSockets.
@@ -44,7 +45,7 @@ func (s *Server) prepareTenantSockets() error {
 		return nil
 	}
 	s.socketTenants.cells = tenantCells{}
-	err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o755), os.MkdirAll(dir, 0o700), checkPrivate(dir))
+	err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o755), os.MkdirAll(dir, 0o700), agentclient.CheckPrivate(dir))
 	return errs.As(err, errs.InvalidArgument, "use %s for the tenants' sockets", dir)
 }
 
@@ -52,7 +53,7 @@ func (s *Server) prepareTenantSockets() error {
 func (s *Server) serveTenantSockets(ctx context.Context) {
 	open, reported := map[string]*listener{}, map[string]bool{}
 	path := func(tenant string) string {
-		return filepath.Join(s.cfg.TenantSockets, tenant, filepath.Base(NodeSocket))
+		return filepath.Join(s.cfg.TenantSockets, tenant, filepath.Base(agentclient.NodeSocket))
 	}
 	for s.cfg.TenantSockets != "" && ctx.Err() == nil {
 		for tenant, l := range open {

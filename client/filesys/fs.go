@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/client/agent"
 	"strake/client/filesys/internal/nodecache"
 	"strake/internal/calltime"
 	"strake/internal/errs"
@@ -30,6 +29,7 @@ import (
 	"strake/internal/iofs"
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/proto/agent/agentclient"
 )
 
 // Options configure Open.
@@ -101,7 +101,7 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 	cfg := node.Config{RT: task.Real, Log: f.log, Cell: cell.Internal().Files(), Name: n, Salvage: o.Salvage,
 		Owner: fmt.Sprintf("%s on %s, pid %d", filepath.Base(os.Args[0]), host, os.Getpid())}
 	if o.NodeCache != nil && !o.Salvage {
-		f.cache = nodecache.New(cell, agent.Options{Socket: o.NodeCache.Socket, Cell: o.NodeCache.Addresses, AnyCell: true, SkipPrivate: true,
+		f.cache = nodecache.New(cell, agentclient.Options{Socket: o.NodeCache.Socket, Cell: o.NodeCache.Addresses, AnyCell: true, SkipPrivate: true,
 			Job: cmp.Or(cell.Job(), "mount"), Class: o.Class}, f.log)
 		cfg.Cache = f.cache
 	}

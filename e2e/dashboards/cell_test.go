@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/client/agent"
 	"strake/ctl/bench/cluster"
 	"strake/internal/porttest"
 	"strake/internal/task"
 	wire "strake/proto/agent"
+	"strake/proto/agent/agentclient"
 )
 
 const (
@@ -90,9 +90,9 @@ func (s *site) run(line string) {
 func (s *site) train() {
 	t, ctx := s.t, s.t.Context()
 	s.run("reserve create " + job + " --class training --bandwidth 1MiB --ttl 1h")
-	var conn *agent.Conn
+	var conn *agentclient.Conn
 	await(t, "the agent", func() (err error) {
-		conn, err = agent.Dial(ctx, agent.Options{Socket: s.socket, Job: job, Class: "training"})
+		conn, err = agentclient.Dial(ctx, agentclient.Options{Socket: s.socket, Job: job, Class: "training"})
 		return err
 	})
 	var data, scratch wire.Handle

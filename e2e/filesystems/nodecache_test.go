@@ -14,6 +14,7 @@ import (
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
 	wire "strake/proto/agent"
+	"strake/proto/agent/agentclient"
 )
 
 // cachingNode is a cell with a file system, and an agent with a cache.
@@ -78,7 +79,7 @@ func (n *cachingNode) reads(fs *filesys.FS, name string, want []byte) {
 }
 
 func (n *cachingNode) call(method string, params, result any) error {
-	conn, err := agent.Dial(n.t.Context(), agent.Options{Socket: n.config.Socket})
+	conn, err := agentclient.Dial(n.t.Context(), agentclient.Options{Socket: n.config.Socket})
 	must(n.t, err)
 	defer conn.Close()
 	return conn.Call(n.t.Context(), method, params, result)

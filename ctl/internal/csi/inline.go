@@ -12,6 +12,7 @@ import (
 	"strake/client/agent"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/agent/agentclient"
 )
 
 const (
@@ -42,7 +43,7 @@ func (n *node) publishInline(ctx context.Context, target string, attributes map[
 	}
 	// The mount gets the rights, classes and cache of the dataset's tenant, not those of the node.
 	p.tenant = dataset.Tenant
-	if _, err := os.Stat(tenantSockets); err == nil && agent.Listening(agent.NodeSocket) {
+	if _, err := os.Stat(tenantSockets); err == nil && agent.Listening(agentclient.NodeSocket) {
 		if p.socket, err = agentSocket(ctx, p.tenant); err != nil {
 			return err
 		}
@@ -71,7 +72,7 @@ func agentSocket(ctx context.Context, tenant string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 	dir := filepath.Join(tenantSockets, tenant)
-	socket := filepath.Join(dir, filepath.Base(agent.NodeSocket))
+	socket := filepath.Join(dir, filepath.Base(agentclient.NodeSocket))
 	err := os.Mkdir(dir, 0o755)
 	if err == nil || errors.Is(err, fs.ErrExist) {
 		err = os.Chmod(dir, 0o755) // whatever the umask

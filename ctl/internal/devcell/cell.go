@@ -24,6 +24,7 @@ import (
 	"strake/internal/telemetry"
 	"strake/internal/vfs"
 	"strake/meta"
+	"strake/proto/agent/agentclient"
 )
 
 const (
@@ -115,7 +116,7 @@ func (d *Cell) startAgent(ctx context.Context, o Options, log *slog.Logger) {
 	cfg := *o.Agent
 	cfg.Client, cfg.Replace, cfg.Release = client.Config{Addresses: d.Address, Logger: log, Credentials: &client.Credentials{}, Trace: cfg.Client.Trace}, true, o.Version
 	var err error
-	if cfg.Socket, err = agent.PrivateSocket(d.Address); err == nil {
+	if cfg.Socket, err = agentclient.PrivateSocket(d.Address); err == nil {
 		d.agent, err = agent.Start(ctx, cfg)
 	}
 	if err != nil {

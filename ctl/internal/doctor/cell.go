@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"strake/client/agent"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
+	"strake/proto/agent/agentclient"
 )
 
 const (
@@ -102,7 +102,7 @@ func (e *Exam) checkAgent(ctx context.Context, f *findings) {
 			f.add(Warning, "no agent is at %s, so programs start private ones without a node cache", s.Socket).fix("systemctl enable --now strake-agent")
 			continue
 		}
-		conn, err := agent.Dial(ctx, agent.Options{Socket: s.Socket, Cell: e.Cell.Address, AnyCell: !e.Cell.Chosen, Job: "strake-cli"})
+		conn, err := agentclient.Dial(ctx, agentclient.Options{Socket: s.Socket, Cell: e.Cell.Address, AnyCell: !e.Cell.Chosen, Job: "strake-cli"})
 		if err != nil {
 			f.add(Problem, "%v", err).fix("%s", cmp.Or(errs.HintOf(err), "see the agent's log: journalctl -u strake-agent"))
 			continue

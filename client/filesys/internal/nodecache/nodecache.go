@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/client/agent"
 	"strake/internal/agentwire"
 	"strake/internal/errs"
 	"strake/internal/files/filespb"
 	"strake/internal/files/node"
 	wire "strake/proto/agent"
+	"strake/proto/agent/agentclient"
 )
 
 const (
@@ -33,7 +33,7 @@ const (
 // Cache implements node.Cache. It is safe for concurrent use.
 type Cache struct {
 	cell  *client.Cell
-	agent agent.Options
+	agent agentclient.Options
 	log   *slog.Logger
 	reads chan struct{} // has one element for each read in progress
 
@@ -46,13 +46,13 @@ type Cache struct {
 
 // lane is a connection to the agent, with the file system's data open and a buffer registered.
 type lane struct {
-	conn   *agent.Conn
+	conn   *agentclient.Conn
 	handle wire.Handle
-	buffer *agent.Buffer
+	buffer *agentclient.Buffer
 }
 
 // New returns a Cache that is not started. The caller must close it.
-func New(cell *client.Cell, o agent.Options, log *slog.Logger) *Cache {
+func New(cell *client.Cell, o agentclient.Options, log *slog.Logger) *Cache {
 	return &Cache{cell: cell, agent: o, log: log, reads: make(chan struct{}, maxLanes)}
 }
 
@@ -161,7 +161,7 @@ func (c *Cache) fail(err error) {
 
 // connect opens a lane to an agent that has a cache of the same cell.
 func (c *Cache) connect(ctx context.Context, id uint64) (*lane, error) {
-	conn, err := agent.Dial(ctx, c.agent)
+	conn, err := agentclient.Dial(ctx, c.agent)
 	if err != nil {
 		return nil, err
 	}

@@ -8,17 +8,17 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"strake/client/agent"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/layout"
 	wire "strake/proto/agent"
+	"strake/proto/agent/agentclient"
 )
 
 // withAgent gives a command the flag --socket, and runs it with a connection to the agent.
-func (a *app) withAgent(c *cobra.Command, run func(ctx context.Context, conn *agent.Conn, args []string) error) *cobra.Command {
+func (a *app) withAgent(c *cobra.Command, run func(ctx context.Context, conn *agentclient.Conn, args []string) error) *cobra.Command {
 	socket := c.Flags().String("socket", "", "the agent's socket (default: STRAKE_AGENT, else the node's agent, else your own)")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		conn, err := agent.Dial(cmd.Context(), agent.Options{Socket: *socket, Cell: a.Config.Cell, AnyCell: !a.CellChosen(),
+		conn, err := agentclient.Dial(cmd.Context(), agentclient.Options{Socket: *socket, Cell: a.Config.Cell, AnyCell: !a.CellChosen(),
 			Job: cmp.Or(a.Config.Job, "strake-cli"), Logger: a.Logger()})
 		if err != nil {
 			return err
@@ -34,7 +34,7 @@ func size(n int64) string { return layout.SizeText(uint64(n)) }
 func (a *app) showCommand() *cobra.Command {
 	return a.withAgent(&cobra.Command{
 		Use: "show", Short: "show the cache's size, hit rate and pins", Args: cli.ExactArgs(0), Example: "  strake cache show",
-	}, func(ctx context.Context, conn *agent.Conn, _ []string) error {
+	}, func(ctx context.Context, conn *agentclient.Conn, _ []string) error {
 		var s wire.CacheStatus
 		if err := conn.Call(ctx, "cache.show", nil, &s); err != nil {
 			return err
@@ -70,7 +70,7 @@ func printCache(w io.Writer, s wire.CacheStatus) {
 func (a *app) unpinCommand() *cobra.Command {
 	return a.withAgent(&cobra.Command{
 		Use: "unpin NAME@TAG|NAME/PATH", Short: "let the cache evict a pinned snapshot, tag or directory", Args: cli.ExactArgs(1), Example: "  strake cache unpin imagenet@v1",
-	}, func(ctx context.Context, conn *agent.Conn, args []string) error {
+	}, func(ctx context.Context, conn *agentclient.Conn, args []string) error {
 		t := parseTarget(args[0])
 		forAgent := target{name: a.NameForAgent(t.name), path: t.path}
 		request := map[string]any{"name": forAgent.name, "path": []byte(t.path)}

@@ -23,6 +23,7 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/devcell"
 	"strake/internal/skiptest"
+	"strake/proto/agent/agentclient"
 )
 
 // asProgram makes the test binary act as strake, for the commands that need a process.
@@ -186,7 +187,7 @@ func TestSlurmStepsShareOnlyAnAgentThatOutlivesThem(t *testing.T) {
 			t.Setenv("SLURM_STEP_ID", step)
 			socket, err := process("agent", "start").Output()
 			must(t, err)
-			conn, err := agent.Dial(t.Context(), agent.Options{Socket: strings.TrimSpace(string(socket))})
+			conn, err := agentclient.Dial(t.Context(), agentclient.Options{Socket: strings.TrimSpace(string(socket))})
 			must(t, err)
 			defer conn.Close()
 			if pids[conn.Agent.PID] = true; conn.Agent.Private {
@@ -210,7 +211,7 @@ func TestSimultaneousStartsShareOnePrivateAgent(t *testing.T) {
 	}
 	group.Wait()
 	must(t, errors.Join(failures[:]...))
-	conn, err := agent.Dial(t.Context(), agent.Options{Socket: strings.TrimSpace(string(sockets[0]))})
+	conn, err := agentclient.Dial(t.Context(), agentclient.Options{Socket: strings.TrimSpace(string(sockets[0]))})
 	must(t, err)
 	defer conn.Close()
 	if !bytes.Equal(sockets[0], sockets[1]) || !bytes.Equal(sockets[0], sockets[2]) {

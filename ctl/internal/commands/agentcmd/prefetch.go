@@ -11,12 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"strake/client/agent"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/agentwire"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	wire "strake/proto/agent"
+	"strake/proto/agent/agentclient"
 )
 
 const (
@@ -73,7 +73,7 @@ A pin keeps the files as they are now. Repeat it after they have changed.`,
 	pin := c.Flags().Bool("pin", false, "never evict it, also across restarts of the agent")
 	cli.JobFlag(c)
 	c.Flags().String("class", "", "QoS class of the reads (default: the volume's)")
-	return a.withAgent(c, func(ctx context.Context, conn *agent.Conn, args []string) error {
+	return a.withAgent(c, func(ctx context.Context, conn *agentclient.Conn, args []string) error {
 		result, err := a.prefetch(ctx, conn, parseTarget(args[0]), *pin)
 		if err != nil {
 			return err
@@ -85,7 +85,7 @@ A pin keeps the files as they are now. Repeat it after they have changed.`,
 	})
 }
 
-func (a *app) prefetch(ctx context.Context, conn *agent.Conn, t target, pin bool) (result prefetchResult, err error) {
+func (a *app) prefetch(ctx context.Context, conn *agentclient.Conn, t target, pin bool) (result prefetchResult, err error) {
 	if t.ofFiles {
 		return a.prefetchFiles(ctx, conn, t, pin, nil)
 	}
@@ -118,7 +118,7 @@ func (a *app) prefetch(ctx context.Context, conn *agent.Conn, t target, pin bool
 }
 
 // prefetchFiles prefetches a path of a file system. If there is no such file system, it returns notSnapshot unless that is nil.
-func (a *app) prefetchFiles(ctx context.Context, conn *agent.Conn, t target, pin bool, notSnapshot error) (result prefetchResult, err error) {
+func (a *app) prefetchFiles(ctx context.Context, conn *agentclient.Conn, t target, pin bool, notSnapshot error) (result prefetchResult, err error) {
 	op := "prefetch " + t.String()
 	if _, invalid := layout.ParseVolumeName(t.name); invalid != nil {
 		if t.name == "" {

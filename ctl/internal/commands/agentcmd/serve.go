@@ -26,6 +26,7 @@ import (
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/telemetry"
+	"strake/proto/agent/agentclient"
 )
 
 // CacheFlags are the flags that configure an agent's cache.
@@ -75,7 +76,7 @@ func (a *app) serveCommand() *cobra.Command {
 node's cache. Root and the agent's own user may connect; the --allow flags add others,
 with the agent's own rights. The --map flags instead add users that are confined to a tenant.
 
-Run as root or by the systemd unit, it listens on ` + agent.NodeSocket + `.
+Run as root or by the systemd unit, it listens on ` + agentclient.NodeSocket + `.
 Run by another user, it becomes that user's own agent for the cell. Programs find either.`,
 		Example: "  strake agent serve --cache-dir /mnt/nvme/strake --cache-size 2TiB --allow-group ml\n" +
 			"  strake agent serve --socket /tmp/agent.sock --metrics 127.0.0.1:9420",
@@ -148,7 +149,7 @@ func (a *app) serve(ctx context.Context, o serveOptions, trace *client.Trace) (e
 
 // check is for `config check`, which may run as another user than the agent.
 func (o serveOptions) check() error {
-	o.socket = cmp.Or(o.socket, agent.NodeSocket)
+	o.socket = cmp.Or(o.socket, agentclient.NodeSocket)
 	return cmp.Or(o.apply(&agent.Config{}), agent.CheckSocketPath(o.socket))
 }
 
@@ -174,13 +175,13 @@ func (o serveOptions) apply(cfg *agent.Config) (err error) {
 	switch {
 	case o.socket != "":
 		cfg.Socket = o.socket
-	case os.Geteuid() == 0 || unix.Access(filepath.Dir(agent.NodeSocket), unix.W_OK) == nil:
-		cfg.Socket = agent.NodeSocket
+	case os.Geteuid() == 0 || unix.Access(filepath.Dir(agentclient.NodeSocket), unix.W_OK) == nil:
+		cfg.Socket = agentclient.NodeSocket
 	case o.everyone || len(o.users)+len(o.groups)+len(cfg.Tenants) > 0:
 		return cli.Usagef("other users cannot reach your own agent's socket: give --socket, or run the agent as root")
 	default:
 		cfg.Replace = true // new programs should get this agent, not one that a library started
-		cfg.Socket, err = agent.PrivateSocket(cfg.Client.Addresses)
+		cfg.Socket, err = agentclient.PrivateSocket(cfg.Client.Addresses)
 	}
 	return err
 }

@@ -16,6 +16,7 @@ import (
 	"strake/client/agent"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
+	"strake/proto/agent/agentclient"
 )
 
 // privateIdleTimeout is how long a private agent outlives its last connection.
@@ -36,7 +37,7 @@ set that variable, so that no program depends on an agent that another one has s
 }
 
 func (a *app) start(ctx context.Context) error {
-	shared, err := agent.PrivateSocket(a.Config.Cell)
+	shared, err := agentclient.PrivateSocket(a.Config.Cell)
 	socket := scopedSocket(shared)
 	switch {
 	case err != nil:
@@ -68,7 +69,7 @@ func scopedSocket(shared string) string {
 // hasPersistentAgent reports whether the agent at socket answers and is not private. A user has then started it
 // explicitly, for example with `strake dev`.
 func hasPersistentAgent(ctx context.Context, socket string) bool {
-	conn, err := agent.Dial(ctx, agent.Options{Socket: socket, Job: "strake-cli"})
+	conn, err := agentclient.Dial(ctx, agentclient.Options{Socket: socket, Job: "strake-cli"})
 	if err != nil {
 		return false
 	}

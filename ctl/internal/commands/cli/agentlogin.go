@@ -4,10 +4,10 @@ import (
 	"context"
 	"sync"
 
-	"strake/client/agent"
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/identity/agentlogin"
+	"strake/proto/agent/agentclient"
 )
 
 // agentLogin is the result of asking the node's agent for credentials.
@@ -26,24 +26,12 @@ func (a *App) FromAgent() *identity.Credentials {
 		if socket == "" || a.own != nil {
 			return
 		}
-		o := agent.Options{Socket: socket, Cell: a.Config.Cell, AnyCell: named && !a.CellChosen(), Job: "strake-cli"}
-		own, cell, err := agentlogin.LogIn(context.Background(), agentCaller(o))
+		o := agentclient.Options{Socket: socket, Cell: a.Config.Cell, AnyCell: named && !a.CellChosen(), Job: "strake-cli"}
+		own, cell, err := agentlogin.LogIn(context.Background(), o.CallOnce)
 		a.login.own, a.login.err = own, errs.Wrap(err, "get one from the agent")
 		if err == nil && o.AnyCell {
 			a.Config.Cell = cell
 		}
 	})
 	return a.login.own
-}
-
-// agentCaller calls the agent through the same client as the other commands that use it.
-func agentCaller(o agent.Options) agentlogin.Caller {
-	return func(ctx context.Context, method string, params, result any) (cell string, _ error) {
-		conn, err := agent.Dial(ctx, o)
-		if err != nil {
-			return "", err
-		}
-		defer conn.Close()
-		return conn.Agent.Cell, conn.Call(ctx, method, params, result)
-	}
 }

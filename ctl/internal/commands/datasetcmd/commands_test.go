@@ -30,6 +30,7 @@ import (
 	"strake/ctl/internal/devcell"
 	"strake/ctl/internal/mounthelper"
 	"strake/internal/skiptest"
+	"strake/proto/agent/agentclient"
 )
 
 // asProgram makes the test binary act as strake.
@@ -227,7 +228,7 @@ func TestAMountOfADirectoryDoesNotAdoptAPrivateAgent(t *testing.T) {
 	needFUSE(t)
 	setUp(t, nil)
 	shell(t, makeSource)
-	socket, err := agent.PrivateSocket(os.Getenv("STRAKE_CELL"))
+	socket, err := agentclient.PrivateSocket(os.Getenv("STRAKE_CELL"))
 	must(t, err)
 	private, err := agent.Start(t.Context(), agent.Config{Client: client.Config{Addresses: os.Getenv("STRAKE_CELL")}, Socket: socket, IdleTimeout: time.Hour})
 	must(t, err)

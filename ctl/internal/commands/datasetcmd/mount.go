@@ -22,6 +22,7 @@ import (
 	filesmount "strake/internal/files/mount"
 	"strake/internal/fusemount"
 	"strake/internal/iotimeout"
+	"strake/proto/agent/agentclient"
 )
 
 const mountHelp = `Mount a file system (NAME) for reading and writing, or read-only its snapshot or a dataset,
@@ -190,7 +191,7 @@ func (a *app) openForMount(ctx, mountCtx context.Context, o mountOptions, f serv
 		if err := a.FindCell(ctx, volume); err != nil {
 			return err
 		}
-		options := agent.Options{Cell: a.Config.Cell, AnyCell: !a.CellChosen(), Job: cmp.Or(a.Config.Job, "mount"), Class: o.class,
+		options := agentclient.Options{Cell: a.Config.Cell, AnyCell: !a.CellChosen(), Job: cmp.Or(a.Config.Job, "mount"), Class: o.class,
 			SkipPrivate: true, WaitForAgent: true, Logger: a.Logger().With("dataset", o.name), MountRelease: a.Program.Version}
 		switch shared, err := agent.OpenShared(ctx, a.NameForAgent(o.name), options); {
 		case err == nil: // the process ends with the mount, which closes the connections
@@ -204,7 +205,7 @@ func (a *app) openForMount(ctx, mountCtx context.Context, o mountOptions, f serv
 			}
 			a.WarnOfAgentsRDMA()
 			return f(d, shared.ContentID(), shared, false)
-		case !errors.Is(err, agent.ErrNoAgent):
+		case !errors.Is(err, agentclient.ErrNoAgent):
 			return err
 		}
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"strake/client/agent"
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/doctor"
 	"strake/internal/network"
+	"strake/proto/agent/agentclient"
 )
 
 // controlOffset is the default distance from a chunk server's data port to its control port.
@@ -197,7 +197,7 @@ func describe(role doctor.Role, s settings, dir string) doctor.Service {
 	case doctor.Chunk:
 		out.Listen = []string{s.value("listen"), cmp.Or(s.value("control"), defaultControl(s.value("listen")))}
 	case doctor.Node:
-		out.Socket = cmp.Or(append(absolute(dir, s.values("socket")), os.Getenv("STRAKE_AGENT"), agent.NodeSocket)...)
+		out.Socket = cmp.Or(append(absolute(dir, s.values("socket")), os.Getenv("STRAKE_AGENT"), agentclient.NodeSocket)...)
 	}
 	return out
 }

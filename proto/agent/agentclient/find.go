@@ -1,4 +1,4 @@
-package agent
+package agentclient
 
 import (
 	"context"
@@ -18,6 +18,9 @@ import (
 // NodeSocket is where the agent that serves a whole node listens.
 const NodeSocket = agentlogin.NodeSocket
 
+// MaxSocketPath is the size of sun_path, less its terminator.
+const MaxSocketPath = 107
+
 // ErrNoAgent is in the chain of Dial's error if no running agent serves the cell.
 var ErrNoAgent = errors.New("no agent is running")
 
@@ -31,17 +34,25 @@ func PrivateSocket(cell string) (string, error) {
 	cell = strings.ReplaceAll(strings.TrimSpace(cell), "localhost:", "127.0.0.1:")
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d %q %q %q", wire.Version, cell, namespace, os.Getenv("SLURM_JOB_ID")))
 	name := fmt.Sprintf("agent-%x.sock", sum[:6])
-	if len(dir)+1+len(name) > maxSocketPath {
+	if len(dir)+1+len(name) > MaxSocketPath {
 		dir = filepath.Join("/tmp", filepath.Base(dir))
 	}
-	if err := privateDirectory(dir); err != nil {
+	if err := PrivateDirectory(dir); err != nil {
 		return "", errs.New(errs.Unavailable, "find a place for the agent's socket", "%v", err).WithHint("set TMPDIR to a directory of your own")
 	}
 	return filepath.Join(dir, name), nil
 }
 
-// checkPrivate refuses a directory that another user made or can enter.
-func checkPrivate(dir string) error {
+// PrivateDirectory creates a directory, or checks an existing one, that only this user can enter.
+func PrivateDirectory(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return CheckPrivate(dir)
+}
+
+// CheckPrivate refuses a directory that another user made or can enter.
+func CheckPrivate(dir string) error {
 	info, err := os.Lstat(dir)
 	if err != nil {
 		return err
@@ -52,8 +63,8 @@ func checkPrivate(dir string) error {
 	return nil
 }
 
-// find connects to the node's agent, or else to this user's own.
-func find(ctx context.Context, nodeSocket string, o Options) (*Conn, error) {
+// Find connects to the node's agent, or else to this user's own.
+func Find(ctx context.Context, nodeSocket string, o Options) (*Conn, error) {
 	conn, err := connect(ctx, nodeSocket, o)
 	if err == nil {
 		return conn, nil

@@ -1,4 +1,4 @@
-package agent
+package agentclient
 
 import (
 	"bufio"
@@ -24,7 +24,7 @@ func TestACanceledCallDoesNotBlameTheAgent(t *testing.T) {
 	cancel()
 	conn := &Conn{socket: socket, in: bufio.NewReader(socket), dialed: Options{Socket: silent.Addr().String()}}
 	var got *errs.Error
-	if !errors.As(conn.Call(ctx, "cache.show", nil, nil), &got) || got.Kind != errs.Canceled || got.Hint != "" || !errors.Is(got, errDisconnected) {
+	if !errors.As(conn.Call(ctx, "cache.show", nil, nil), &got) || got.Kind != errs.Canceled || got.Hint != "" || !errors.Is(got, ErrDisconnected) {
 		t.Errorf("got %#v", got)
 	}
 }

@@ -1,4 +1,4 @@
-package agent
+package agentclient
 
 import (
 	"bufio"
@@ -20,8 +20,11 @@ import (
 	wire "strake/proto/agent"
 )
 
-// errDisconnected is in the chain of an error that ended a connection.
-var errDisconnected = errors.New("lost the connection to the agent")
+// HelloTimeout bounds the first request of a connection, at both ends.
+const HelloTimeout = 10 * time.Second
+
+// ErrDisconnected is in the chain of an error that ended a connection.
+var ErrDisconnected = errors.New("lost the connection to the agent")
 
 // Options say which agent to connect to, and on whose behalf.
 type Options struct {
@@ -39,8 +42,8 @@ type Options struct {
 	// SkipPrivate ignores an agent that `strake agent start` has started, unless Socket or
 	// STRAKE_AGENT names it. Such an agent may be killed with the program that started it.
 	SkipPrivate bool
-	// WaitForAgent makes a Shared wait until the read's context ends if the agent has gone away.
-	// By default the read fails after a minute.
+	// WaitForAgent makes a reader that reconnects wait until the read's context ends if the agent has
+	// gone away. By default the read fails after a minute.
 	WaitForAgent bool
 	// Logger, if not nil, reports what a request is waiting for after 10 s, and then every minute.
 	Logger *slog.Logger
@@ -66,17 +69,17 @@ func Dial(ctx context.Context, o Options) (*Conn, error) {
 	if path := cmp.Or(o.Socket, os.Getenv("STRAKE_AGENT")); path != "" {
 		return connect(ctx, path, o)
 	}
-	return find(ctx, NodeSocket, o)
+	return Find(ctx, NodeSocket, o)
 }
 
 func connect(ctx context.Context, path string, o Options) (*Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
+	ctx, cancel := context.WithTimeout(ctx, HelloTimeout)
 	defer cancel()
 	socket, err := new(net.Dialer).DialContext(ctx, "unix", path)
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "connect to the agent", "%v", err).WithHint("start it with `strake agent serve --socket %s`", path)
 	}
-	c := newConn(socket.(*net.UnixConn))
+	c := NewConn(socket.(*net.UnixConn))
 	if o.AnyCell {
 		o.Cell = ""
 	}
@@ -90,7 +93,18 @@ func connect(ctx context.Context, path string, o Options) (*Conn, error) {
 	return c, nil
 }
 
-func newConn(socket *net.UnixConn) *Conn { return &Conn{socket: socket, in: bufio.NewReader(socket)} }
+// NewConn returns a Conn whose first call must be hello. Dial makes that call.
+func NewConn(socket *net.UnixConn) *Conn { return &Conn{socket: socket, in: bufio.NewReader(socket)} }
+
+// CallOnce runs a method on a new connection, and returns the cell that the agent serves.
+func (o Options) CallOnce(ctx context.Context, method string, params, result any) (cell string, _ error) {
+	conn, err := Dial(ctx, o)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	return conn.Agent.Cell, conn.Call(ctx, method, params, result)
+}
 
 // Close ends the connection. The agent then closes its handles.
 func (c *Conn) Close() error { return c.socket.Close() }
@@ -116,7 +130,7 @@ func (c *Conn) exchange(ctx context.Context, r wire.Request, body, rights []byte
 	if ctx.Done() != nil {
 		defer c.closeWhenDone(ctx)()
 	}
-	defer logWhileWaiting(ctx, c.dialed, "")()
+	defer LogWhileWaiting(ctx, c.dialed, "")()
 	if deadline, ok := ctx.Deadline(); ok && r.TimeoutMS == 0 {
 		r.TimeoutMS = uint32(min(max(time.Until(deadline).Milliseconds()+1, 1), math.MaxUint32))
 	}
@@ -137,9 +151,9 @@ func (c *Conn) exchange(ctx context.Context, r wire.Request, body, rights []byte
 		_ = c.socket.Close()
 		kind := cmp.Or(errs.KindOf(ctx.Err()), errs.Unavailable)
 		if kind == errs.Canceled {
-			return 0, nil, &errs.Error{Kind: kind, Cause: fmt.Errorf("the call was interrupted, and so %w", errDisconnected)}
+			return 0, nil, &errs.Error{Kind: kind, Cause: fmt.Errorf("the call was interrupted, and so %w", ErrDisconnected)}
 		}
-		return 0, nil, &errs.Error{Kind: kind, Cause: fmt.Errorf("%w: %v", errDisconnected, cmp.Or(ctx.Err(), err)), Hint: "check that the agent is running"}
+		return 0, nil, &errs.Error{Kind: kind, Cause: fmt.Errorf("%w: %v", ErrDisconnected, cmp.Or(ctx.Err(), err)), Hint: "check that the agent is running"}
 	case reply.Status != errs.OK:
 		return reply.Value, nil, wire.DecodeError(reply.Status, body)
 	}
@@ -155,7 +169,7 @@ func (c *Conn) closeWhenDone(ctx context.Context) (stop func()) {
 			select {
 			case <-replied:
 				return
-			case <-time.After(replyGrace):
+			case <-time.After(ReplyGrace):
 			}
 		}
 		_ = c.socket.Close()
