@@ -44,13 +44,13 @@ export GORACE ?= clear_shadow_mmap_threshold=16777216 atexit_sleep_ms=0
 # The packages whose tests start strake processes, and wait on real time.
 PROCESS_TESTS = strake/e2e strake/e2e/quickstart strake/ctl/bench%
 # The packages with slow tests and no concurrency, in which the race detector can find nothing.
-SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/compat/api e2e/model e2e/mountmodel e2e/spacemodel e2e/sim% internal/tidy% meta/placement meta/reconcile meta/state% \
+SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/model e2e/mountmodel e2e/spacemodel e2e/sim% internal/tidy% meta/placement meta/reconcile meta/state% \
   $(addprefix client/internal/,extent reader/read takeover/recovery writer/write))
 ALL_PACKAGES  = $(shell $(GO) list ./...)
 TEST_PACKAGES = $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))
 # The packages that `make test` leaves to `make test ALL=1`, which CI always runs. Most start a cell
 # for each test, and take seconds even to link. `make test-times` helps to choose them.
-SLOW_PACKAGES = $(filter-out strake/e2e/compat/api strake/ctl/internal/commands/cli,$(filter $(SLOW_PATTERNS),$(TEST_PACKAGES)))
+SLOW_PACKAGES = $(filter-out strake/ctl/internal/commands/cli,$(filter $(SLOW_PATTERNS),$(TEST_PACKAGES)))
 SLOW_PATTERNS = $(addprefix strake/,e2e/% ctl $(addprefix ctl/internal/,commands/% console csi% devcell doctor replay slurm) \
   $(addprefix client/,agent archive% checkpoint dataset/mount dataset/s3input export/% metrics stats))
 # Of the packages that remain, client, client/dataset and client/filesys test whole cells.
@@ -227,9 +227,6 @@ generate-check: ## fails when one of those files is stale
 	$(GO) run ./proto/generate -check
 	$(GO) run ./client/internal/generate -check
 	$(GENERATE) -check
-
-api: ## add new exported Go names to the lists in api/; refuses removals and changes
-	$(GO) run ./e2e/compat/api
 
 coverage: ## the statements of client, chunkd and meta that seeds and fake-time cells cover
 	mkdir -p bin

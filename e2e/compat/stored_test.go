@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"testing"
 
 	"strake/client"
 	"strake/client/checkpoint"
@@ -279,4 +280,17 @@ func storeCertificates(c *cell) func() {
 			c.prints(string(c.want["base"]), "volume export base - %s", credentials)
 		}
 	}
+}
+
+// compile builds a program as a package of a source tree, without changing the tree.
+func compile(t *testing.T, source, tree string, flags ...string) error {
+	tree, err := filepath.Abs(tree)
+	must(t, err)
+	file, overlay := filepath.Join(t.TempDir(), "user.go"), filepath.Join(t.TempDir(), "overlay.json")
+	replace, err := json.Marshal(map[string]map[string]string{"Replace": {filepath.Join(tree, "user", "user.go"): file}})
+	must(t, err)
+	must(t, os.WriteFile(file, []byte(source), 0o644))
+	must(t, os.WriteFile(overlay, replace, 0o644))
+	_, err = runIn(tree, "go", slices.Concat([]string{"build", "-gcflags=-e", "-overlay", overlay}, flags, []string{"./user"})...)
+	return err
 }

@@ -1,12 +1,7 @@
-package client_test
+package compat
 
 import (
-	"go/importer"
-	"go/token"
 	"go/types"
-	"io"
-	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,40 +11,9 @@ import (
 	"strake/internal/skiptest"
 )
 
-// publicPackages loads the packages under client that are meant for users, client first.
-func publicPackages(t *testing.T) (public []*types.Package) {
-	t.Helper()
-	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", "./...")
-	list.Stderr = t.Output()
-	out, err := list.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	files, paths := map[string]string{}, []string{}
-	for line := range strings.Lines(string(out)) {
-		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
-		files[path] = file
-		if strings.HasPrefix(path, "strake/client") && !isInternal(path) && path != "strake/client/simclient" && file != "" {
-			paths = append(paths, path)
-		}
-	}
-	slices.Sort(paths)
-	from := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
-	for _, path := range paths {
-		p, err := from.Import(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		public = append(public, p)
-	}
-	return public
-}
-
-func isInternal(path string) bool { return strings.Contains(path+"/", "/internal/") }
-
-func exported(p *types.Package) (objects []types.Object) {
+func promisedObjects(p *types.Package) (objects []types.Object) {
 	for _, name := range p.Scope().Names() {
-		if token.IsExported(name) {
+		if promised(p.Name(), name) {
 			objects = append(objects, p.Scope().Lookup(name))
 		}
 	}
@@ -88,7 +52,7 @@ func (w apiWalk) visit(where string, typ types.Type) {
 }
 
 func (w apiWalk) visitMember(where string, member types.Object) {
-	if member.Exported() {
+	if promised("", member.Name()) {
 		w.visit(where+"."+member.Name(), member.Type())
 	}
 }
@@ -102,7 +66,7 @@ func (w apiWalk) visitNamed(where string, typ *types.Named) {
 		return
 	}
 	w.seen[typ] = true
-	if (isInternal(name.Pkg().Path()) || !name.Exported()) && !w.aliased[typ] {
+	if (internalPath.MatchString(name.Pkg().Path()) || !name.Exported()) && !w.aliased[typ] {
 		w.t.Errorf("%s uses %s, which users cannot name: export it or add an alias", where, typ)
 		return
 	}
@@ -114,11 +78,11 @@ func (w apiWalk) visitNamed(where string, typ *types.Named) {
 
 func TestUsersCanNameEveryTypeAndKind(t *testing.T) {
 	skiptest.Long(t, "compiles every dependency of the client")
-	public := publicPackages(t)
+	public := loadPackages(t, workingTree().source, forUsers)
 	w := apiWalk{t, map[types.Type]bool{}, map[*types.Named]bool{}}
 	var all []types.Object
 	for _, p := range public {
-		all = append(all, exported(p)...)
+		all = append(all, promisedObjects(p)...)
 	}
 	values := map[string]bool{}
 	kind := types.Unalias(public[0].Scope().Lookup("Kind").Type()).(*types.Named)
@@ -131,9 +95,7 @@ func TestUsersCanNameEveryTypeAndKind(t *testing.T) {
 		}
 	}
 	for _, o := range all {
-		if name := o.Pkg().Name() + "." + o.Name(); name != "admin.New" { // only package client calls it
-			w.visit(name, o.Type())
-		}
+		w.visit(o.Pkg().Name()+"."+o.Name(), o.Type())
 	}
 	for k := client.KindOK; !strings.HasPrefix(k.String(), "kind-"); k++ {
 		if !values[strconv.Itoa(int(k))] {

@@ -1,9 +1,7 @@
-package main
+package compat
 
 import (
 	"go/ast"
-	"go/parser"
-	"go/token"
 	"go/types"
 	"os"
 	"os/exec"
@@ -20,24 +18,25 @@ var (
 
 func TestEachPackageForUsersHasAnExampleAndHidesItsInternals(t *testing.T) {
 	for _, path := range forUsers {
-		dir := filepath.Join(root, strings.TrimPrefix(path, "strake/"))
-		examples, err := os.ReadFile(filepath.Join(dir, "example_test.go"))
+		examples, err := os.ReadFile(filepath.Join(packageDir(workingTree().source, path), "example_test.go"))
 		if err != nil || !strings.Contains(mainExample.FindString(string(examples)), "// Output:") {
 			t.Errorf("%s needs a function Example with an output in example_test.go (%v)", path, err)
 		}
-		if internalPath.MatchString(packageComment(t, dir)) {
-			t.Errorf("the comment of %s names an internal package, which its users cannot import", path)
+		for _, file := range parseProduct(t, workingTree().source, path) {
+			if internalPath.MatchString(file.Doc.Text()) {
+				t.Errorf("the comment of %s names an internal package, which its users cannot import", path)
+			}
 		}
 	}
 }
 
 func TestGoDocFindsWhatAnApplicationNeeds(t *testing.T) {
-	dependOnSources(t)
+	parseProduct(t, workingTree().source, "strake/client") // The test cache notices only the files that this process reads.
 	for name, want := range map[string]string{
 		"Cell.CreateVolume": "o VolumeOptions", "Cell.Status": "CellStatus", "Cell.ReserveSpace": "reserve bool", "Cell.Reserve": "r Reservation",
 		"VolumeOptions": "Size int64", "CellStatus": "Health ", "Reservation": "Job ", "Error": "WithHint(", "Network": "Dial(", "Waiting": "Reason string",
 	} {
-		out, err := exec.Command("go", "-C", root, "doc", "./client", name).CombinedOutput()
+		out, err := exec.Command("go", "-C", workingTree().source, "doc", "./client", name).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), want) {
 			t.Errorf("go doc %s: want %q, got %v and:\n%s", name, want, err, out)
 		}
@@ -46,23 +45,15 @@ func TestGoDocFindsWhatAnApplicationNeeds(t *testing.T) {
 
 func TestNoDeclarationForUsersNamesAnInternalPackage(t *testing.T) {
 	for _, path := range forUsers {
-		sources, _ := filepath.Glob(filepath.Join(root, strings.TrimPrefix(path, "strake/"), "*.go"))
-		for _, source := range sources {
-			if strings.HasSuffix(source, "_test.go") {
-				continue
-			}
-			file, err := parser.ParseFile(token.NewFileSet(), source, nil, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
+		for _, file := range parseProduct(t, workingTree().source, path) {
 			if names := internalNames(file); len(names) > 0 {
-				t.Errorf("%s: go doc shows %v, which users cannot import", source, names)
+				t.Errorf("%s: go doc shows %v, which users cannot import", path, names)
 			}
 		}
 	}
 }
 
-// internalNames returns the names from internal packages in a file's exported declarations.
+// internalNames returns the names from internal packages in a file's promised declarations.
 func internalNames(file *ast.File) (names []string) {
 	internal := map[string]bool{}
 	for _, spec := range file.Imports {
@@ -75,10 +66,9 @@ func internalNames(file *ast.File) (names []string) {
 		case *ast.BlockStmt:
 			return false
 		case *ast.FuncDecl:
-			if n.Recv != nil {
-				return token.IsExported(strings.TrimPrefix(types.ExprString(n.Recv.List[0].Type), "*"))
-			}
-			return file.Name.Name+"."+n.Name.Name != "admin.New" // Only package client can call it.
+			return promised(file.Name.Name, receiverPrefix(n)+n.Name.Name)
+		case *ast.TypeSpec:
+			return promised(file.Name.Name, n.Name.Name)
 		case *ast.SelectorExpr:
 			if internal[types.ExprString(n.X)] {
 				names = append(names, types.ExprString(n))
