@@ -1,3 +1,3 @@
 // Package janitor starts and stops a chunk server's background maintenance: rebuilds
-// (chunkd/internal/rebuild), and scrubs and sweeps for orphans (chunkd/internal/scrub).
+// (chunkd/rebuild), and scrubs and sweeps for orphans (chunkd/scrub).
 package janitor

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"strake/chunkd/internal/rebuild"
-	"strake/chunkd/internal/scrub"
+	"strake/chunkd/rebuild"
+	"strake/chunkd/scrub"
 	"strake/internal/cpuyield"
 	"strake/internal/layout"
 	"strake/internal/network/rdma"

@@ -1,8 +1,8 @@
 package janitor
 
 import (
-	"strake/chunkd/internal/rebuild"
-	"strake/chunkd/internal/scrub"
+	"strake/chunkd/rebuild"
+	"strake/chunkd/scrub"
 	"strake/chunkd/store"
 	"strake/internal/layout"
 	"strake/proto/frame"

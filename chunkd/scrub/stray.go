@@ -3,7 +3,7 @@ package scrub
 import (
 	"context"
 
-	"strake/chunkd/internal/rebuild"
+	"strake/chunkd/rebuild"
 	"strake/chunkd/store"
 	"strake/proto/pb"
 )

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/chunkd/internal/rebuild"
+	"strake/chunkd/rebuild"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"strake/chunkd/format"
-	"strake/chunkd/internal/rebuild"
 	"strake/chunkd/internal/shardtest"
+	"strake/chunkd/rebuild"
 	"strake/internal/blocksum/selfsum"
 	"strake/internal/layout"
 	"strake/proto/frame"

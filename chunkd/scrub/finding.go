@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"strake/chunkd/internal/rebuild"
+	"strake/chunkd/rebuild"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"

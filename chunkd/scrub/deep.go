@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"strake/chunkd/internal/rebuild"
+	"strake/chunkd/rebuild"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"

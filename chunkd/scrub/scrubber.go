@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/chunkd/internal/rebuild"
+	"strake/chunkd/rebuild"
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/proto/frame"

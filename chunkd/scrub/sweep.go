@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/chunkd/internal/bounded"
-	"strake/chunkd/internal/rebuild"
+	"strake/chunkd/rebuild"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/proto/frame"

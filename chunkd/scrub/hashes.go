@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"strake/chunkd/internal/rebuild"
+	"strake/chunkd/rebuild"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"

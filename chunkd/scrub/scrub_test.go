@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/chunkd/format"
-	"strake/chunkd/internal/rebuild"
 	"strake/chunkd/internal/shardtest"
+	"strake/chunkd/rebuild"
 	"strake/chunkd/sched"
 	"strake/chunkd/store"
 	"strake/internal/errs"

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"strake/chunkd/internal/rebuild"
+	"strake/chunkd/rebuild"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"

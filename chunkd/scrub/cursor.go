@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"strake/chunkd/format"
-	"strake/chunkd/internal/rebuild"
+	"strake/chunkd/rebuild"
 	"strake/internal/layout"
 	"strake/proto/frame"
 )
