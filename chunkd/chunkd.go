@@ -15,6 +15,7 @@ import (
 	"strake/chunkd/internal/bounded"
 	"strake/chunkd/internal/steady"
 	"strake/chunkd/janitor"
+	"strake/chunkd/rebuild"
 	"strake/chunkd/server"
 	"strake/chunkd/store"
 	"strake/internal/cpuyield"
@@ -226,7 +227,7 @@ func (s *Server) serve() {
 	s.classes.reporter = reporter
 	for i, d := range cfg.Devices {
 		s.classes.disks[d.ID] = s.devices[i].disk
-		janitorCfg.Devices = append(janitorCfg.Devices, janitor.Device{ID: d.ID, Store: s.device(d.ID), Sched: s.plane.Sched(d.ID), Dir: s.devices[i].fs, Logger: s.log})
+		janitorCfg.Devices = append(janitorCfg.Devices, rebuild.Device{ID: d.ID, Store: s.device(d.ID), Sched: s.plane.Sched(d.ID), Dir: s.devices[i].fs, Logger: s.log})
 	}
 	janitorCfg.Made, janitorCfg.Gone = s.plane.Made, s.plane.Gone
 	s.janitor = janitor.New(janitorCfg)

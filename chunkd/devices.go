@@ -207,7 +207,7 @@ func (d *device) open(id identity, cfg *Config) error {
 	if cfg.FIFO {
 		d.sched = sched.NewFIFO(d.depth, 0)
 	} else {
-		q := sched.NewOwnWith(mclock.Options{MaxWidth: d.depth})
+		q := sched.NewOwn(mclock.Options{MaxWidth: d.depth})
 		d.sched, opts.Queue = q.QoS, q
 		if d.disk.WriteCache {
 			opts.FlushEarly = q.WritesSlowed

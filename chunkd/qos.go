@@ -382,7 +382,7 @@ func (c *classes) setParams(k workOn, p qos.Params) error {
 	return c.plane.SetFlow(k.device, mclock.Key{Tenant: k.tenant, Class: k.class}, p)
 }
 
-func rateIn(r *pb.Rate) mclock.Rate { return mclock.Rate{Bytes: r.GetBytes(), Ops: r.GetOps()} }
+func rateIn(r *pb.Rate) qos.Rate { return qos.Rate{Bytes: r.GetBytes(), Ops: r.GetOps()} }
 
 func classIn(p *pb.QosClass) qos.Class {
 	return qos.Class{Number: layout.Class(p.Number), Name: p.Name, DSCP: int64(p.Dscp), SLO: qos.SLO{P99: time.Duration(p.SloNs), Bytes: p.SloBytes, Enforce: p.Enforce},

@@ -43,13 +43,4 @@
 //	property     random operations on a volume, compared with an array of bytes
 //	release      the source of each release
 //	testdata     a script for this package's tests
-//
-// These only forward released names:
-//
-//	bench        to ctl/bench
-//	cluster      to ctl/bench/cluster
-//	workload     to ctl/bench/workload
-//
-// Apart from those three, this package and its subpackages are a test harness, and their
-// exported names may change.
 package e2e

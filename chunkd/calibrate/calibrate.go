@@ -10,8 +10,8 @@ import (
 
 	"strake/chunkd/internal/disk"
 	"strake/chunkd/sched"
-	"strake/chunkd/sched/mclock"
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/internal/vfs"
 )
 
@@ -32,8 +32,8 @@ type Result struct {
 }
 
 // Rate returns the capacity that admission control may assume, which is the lower of the read and write rates.
-func (r Result) Rate() mclock.Rate {
-	return mclock.Rate{Bytes: min(r.ReadBytes, r.WriteBytes), Ops: min(r.ReadOps, r.WriteOps)}
+func (r Result) Rate() qos.Rate {
+	return qos.Rate{Bytes: min(r.ReadBytes, r.WriteBytes), Ops: min(r.ReadOps, r.WriteOps)}
 }
 
 // File is a scratch file on the device. *store.Trial implements it.
@@ -111,7 +111,7 @@ func (m *meter) measure(before error, r workload) (bytes, ops int64, err error) 
 }
 
 // scheduled returns the total that the device has read or written through its scheduler.
-func (m *meter) scheduled(write bool) (sum mclock.Rate) {
+func (m *meter) scheduled(write bool) (sum qos.Rate) {
 	for _, f := range m.dev.Sched.Stats().Flows {
 		if write {
 			sum.Bytes, sum.Ops = sum.Bytes+int64(f.WroteBytes), sum.Ops+int64(f.Writes)
@@ -122,12 +122,12 @@ func (m *meter) scheduled(write bool) (sum mclock.Rate) {
 	return sum
 }
 
-func (m *meter) onDisk(write bool) mclock.Rate {
+func (m *meter) onDisk(write bool) qos.Rate {
 	w := m.dev.Disk.Totals()
 	if write {
-		return mclock.Rate{Bytes: int64(w[disk.WriteBytes]), Ops: int64(w[disk.WriteOps])}
+		return qos.Rate{Bytes: int64(w[disk.WriteBytes]), Ops: int64(w[disk.WriteOps])}
 	}
-	return mclock.Rate{Bytes: int64(w[disk.ReadBytes]), Ops: int64(w[disk.ReadOps])}
+	return qos.Rate{Bytes: int64(w[disk.ReadBytes]), Ops: int64(w[disk.ReadOps])}
 }
 
 // runWorkers issues the phase's I/Os from concurrent workers until the phase ends, and returns how many completed.

@@ -23,9 +23,6 @@ import (
 const (
 	// MarkLen is the length of a mark in bytes.
 	MarkLen = 52
-	// TombstoneLen and DoubtLen are the lengths of those records in bytes.
-	TombstoneLen = 8
-	DoubtLen     = 8
 
 	markVersion = 1
 )

@@ -20,8 +20,8 @@ import (
 type Config struct {
 	Cell    layout.CellID
 	Server  layout.ServerID
-	Devices []Device
-	Meta    Meta
+	Devices []rebuild.Device
+	Meta    scrub.Meta
 	Dial    func(ctx context.Context, addr string) (net.Conn, error) // connects to other servers' data addresses
 	RDMA    *rdma.Host                                               // used for those connections; may be nil
 	// Made and Gone are called for each shard that is added to a device or removed from it.

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"strake/chunkd/internal/shardtest"
+	"strake/chunkd/rebuild"
 	"strake/internal/errs"
 	"strake/proto/pb"
 )
@@ -12,7 +13,7 @@ import (
 func TestAClosedJanitorRefusesRebuilds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		segment := shardtest.New(t)
-		j := New(Config{ScrubCycle: -1, Devices: []Device{{ID: 1, Store: segment.Stores[0], Sched: &shardtest.Scheduler{Bytes: 1 << 20}}}})
+		j := New(Config{ScrubCycle: -1, Devices: []rebuild.Device{{ID: 1, Store: segment.Stores[0], Sched: &shardtest.Scheduler{Bytes: 1 << 20}}}})
 		if status, err := j.Scrub(t.Context(), &pb.ScrubRequest{}); err != nil || len(status.Devices) != 1 {
 			t.Errorf("scrub status: %v, %v", status, err)
 		}

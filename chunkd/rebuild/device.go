@@ -33,7 +33,7 @@ type Store interface {
 	Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error
 	Delete(ref frame.ShardRef) error
 	Discard(ref frame.ShardRef) error
-	ReadDirect(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error)
+	Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error)
 	List(ref frame.ShardRef, from layout.Seq, most int) (headers []byte, count int, next layout.Seq, err error)
 	Stat(ref frame.ShardRef) (store.Stat, error)
 	Each(visit func(store.Stat) bool)
@@ -80,7 +80,7 @@ func (d *Device) Read(ctx context.Context, ref frame.ShardRef, at layout.ShardOf
 // quantum as part of another operation.
 func (d *Device) readQuanta(ctx context.Context, ref frame.ShardRef, at layout.ShardOffset, buf []byte, part bool) (err error) {
 	var one [1]frame.ReadRange
-	work := func() { _, err = d.Store.ReadDirect(ref, one[:], buf[:one[0].Length]) }
+	work := func() { _, err = d.Store.Read(ref, one[:], buf[:one[0].Length]) }
 	for ; len(buf) > 0 && err == nil; part = true {
 		tag := d.background(false, min(len(buf), d.Sched.Quantum(false)))
 		tag.Part, one[0] = part, frame.ReadRange{Offset: at, Length: uint32(tag.Bytes)}

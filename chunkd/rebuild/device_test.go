@@ -18,7 +18,7 @@ import (
 // content is a store whose bytes tell their offset.
 type content struct{ Store }
 
-func (content) ReadDirect(_ frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
+func (content) Read(_ frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
 	for i := range dst {
 		dst[i] = byte((int(ranges[0].Offset) + i) / layout.BlockSize)
 	}
@@ -48,7 +48,7 @@ func TestOwnReadsTakeATurnForEachQuantum(t *testing.T) {
 		t.Errorf("turns of %v bytes, %d of which stand for the read", sizes, whole)
 	}
 	want := make([]byte, len(buf))
-	content{}.ReadDirect(frame.ShardRef{}, []frame.ReadRange{{Offset: 1 << 20}}, want)
+	content{}.Read(frame.ShardRef{}, []frame.ReadRange{{Offset: 1 << 20}}, want)
 	if !bytes.Equal(buf, want) {
 		t.Error("the pieces do not fit together")
 	}
@@ -81,7 +81,7 @@ type goroutines struct {
 	seen []string // guarded by mu
 }
 
-func (g *goroutines) ReadDirect(_ frame.ShardRef, _ []frame.ReadRange, dst []byte) (int, error) {
+func (g *goroutines) Read(_ frame.ShardRef, _ []frame.ReadRange, dst []byte) (int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.seen = append(g.seen, goroutine())

@@ -26,13 +26,10 @@ type Own struct{ *QoS }
 var UrgentKey = mclock.Key{Class: layout.ClassBackground, Tenant: layout.UrgentTenantID}
 
 // NewOwn returns the scheduler for a device and its store.
-func NewOwn() Own { return NewOwnWith(mclock.Options{}) }
-
-// NewOwnWith is NewOwn with other bounds, such as the device's queue depth.
-func NewOwnWith(opts mclock.Options) Own {
+func NewOwn(opts mclock.Options) Own {
 	q := Own{NewQoS(opts)}
 	for key, weight := range map[mclock.Key]int{OwnKey: qos.DefaultWeight, UrgentKey: qos.DefaultWeight, TrialKey: qos.Defaults(layout.ClassBackground).Weight} {
-		if err := q.SetFlow(key, mclock.Params{Weight: weight}); err != nil {
+		if err := q.SetFlow(key, qos.Params{Weight: weight}); err != nil {
 			panic(err) // a new scheduler cannot reject these
 		}
 	}

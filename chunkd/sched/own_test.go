@@ -13,7 +13,7 @@ import (
 // TestALimitOfBackgroundIsNoneOfMeasurements, nor of the store's own work.
 func TestALimitOfBackgroundIsNoneOfMeasurements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := NewOwn()
+		q := NewOwn(mclock.Options{})
 		if err := q.SetClass(layout.ClassBackground, qos.Params{Weight: 10, Limit: qos.Rate{Bytes: 1 << 20}}); err != nil {
 			t.Fatal(err)
 		}
@@ -39,7 +39,7 @@ func TestALimitOfBackgroundIsNoneOfMeasurements(t *testing.T) {
 // device, unless that never ends because it waits for the store.
 func TestAStoreWaitsForItsTurnAndNotForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := NewOwn()
+		q := NewOwn(mclock.Options{})
 		hold := func() (end chan struct{}) {
 			end = make(chan struct{})
 			for range q.Stats().Width {

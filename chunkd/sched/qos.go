@@ -8,6 +8,7 @@ import (
 	"strake/chunkd/sched/mclock"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 // QoS is the Scheduler that serves tenants and classes by reservation, weight and limit. It is the shell of an
@@ -325,7 +326,7 @@ func (q *QoS) State(tag Tag) State {
 func (q *QoS) Hit(tag Tag) State {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	now, served := q.now(), mclock.Rate{Bytes: int64(tag.Bytes), Ops: 1}
+	now, served := q.now(), qos.Rate{Bytes: int64(tag.Bytes), Ops: 1}
 	if tag.Part {
 		served.Ops = 0
 	}
@@ -364,12 +365,12 @@ func (q *QoS) Stats() mclock.Stats {
 }
 
 // SetClass changes a class's parameters, for both queued and future requests.
-func (q *QoS) SetClass(class layout.Class, p mclock.Params) error {
+func (q *QoS) SetClass(class layout.Class, p qos.Params) error {
 	return q.change(func(now time.Duration) error { return q.core.SetClass(now, class, p) })
 }
 
 // SetFlow overrides the parameters of one tenant's work in a class.
-func (q *QoS) SetFlow(k mclock.Key, p mclock.Params) error {
+func (q *QoS) SetFlow(k mclock.Key, p qos.Params) error {
 	return q.change(func(now time.Duration) error { return q.core.SetFlow(now, k, p) })
 }
 

@@ -12,6 +12,7 @@ import (
 	"strake/chunkd/sched/mclock"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 // narrow is a scheduler that runs one piece of work at a time.
@@ -74,7 +75,7 @@ func TestInferenceOvertakesWhatWaits(t *testing.T) {
 func TestLimitsAreKeptByTheTimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := NewQoS(mclock.Options{})
-		if err := q.SetClass(16, mclock.Params{Limit: mclock.Rate{Ops: 100}}); err != nil {
+		if err := q.SetClass(16, qos.Params{Limit: qos.Rate{Ops: 100}}); err != nil {
 			t.Fatal(err)
 		}
 		var n atomic.Int32
@@ -192,11 +193,11 @@ func TestTurnsSurviveCancelsAtTheHandOff(t *testing.T) {
 func TestClassesChangeWhileWorkWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := NewQoS(mclock.Options{})
-		slow := mclock.Params{Limit: mclock.Rate{Ops: 1}}
+		slow := qos.Params{Limit: qos.Rate{Ops: 1}}
 		if err := q.SetFlow(mclock.Key{Class: 16}, slow); err != nil {
 			t.Fatal(err)
 		}
-		if err := q.SetClass(16, mclock.Params{Weight: -1}); !errors.Is(err, errs.InvalidArgument) {
+		if err := q.SetClass(16, qos.Params{Weight: -1}); !errors.Is(err, errs.InvalidArgument) {
 			t.Errorf("got %v", err)
 		}
 		q.Do(t.Context(), Tag{Class: 16}, func() {})
@@ -241,7 +242,7 @@ func BenchmarkContended(b *testing.B) {
 
 func TestUpkeepRestsBesideATargetUnlessItIsUrgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := NewOwn()
+		q := NewOwn(mclock.Options{})
 		waits := func(ctx context.Context, tag Tag) (bool, error) {
 			began := time.Now()
 			err := errors.Join(q.Do(ctx, tag, func() {}), q.Do(ctx, tag, func() {}))

@@ -81,7 +81,7 @@ func (s *Sweep) page(ctx context.Context, refs []frame.ShardRef, after, through 
 	if err == nil {
 		err = s.remove(claimed, reply.Abandoned, s.Store.Discard)
 	}
-	s.Missing(Missing(s.Store, reply.Missing))
+	s.Missing(missingFrom(s.Store, reply.Missing))
 	return reply, err
 }
 
@@ -100,10 +100,10 @@ func (s *Sweep) remove(claimed map[layout.ShardKey]frame.ShardRef, list []*pb.Sh
 	return nil
 }
 
-// Missing returns a report for each listed shard that a store does not have, or has only in another generation. It
+// missingFrom returns a report for each listed shard that a store does not have, or has only in another generation. It
 // checks the store after the metadata named the shards, so it finds any that a rebuild has created since the sweep
 // began.
-func Missing(s rebuild.Store, list []*pb.ShardRef) (reports []*pb.ShardReport) {
+func missingFrom(s rebuild.Store, list []*pb.ShardRef) (reports []*pb.ShardReport) {
 	for _, p := range list {
 		_, err := s.Stat(refFromPB(p))
 		if kind := errs.KindOf(err); kind == errs.NotHere || kind == errs.StaleGeneration {

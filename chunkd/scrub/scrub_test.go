@@ -142,9 +142,9 @@ type overtaken struct {
 	by func()
 }
 
-func (o overtaken) ReadDirect(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
+func (o overtaken) Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
 	o.by()
-	return o.Store.ReadDirect(ref, ranges, dst)
+	return o.Store.Read(ref, ranges, dst)
 }
 
 func TestScrubBlamesNoShardForWhatItsSealCutOff(t *testing.T) {

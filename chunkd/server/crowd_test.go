@@ -11,6 +11,7 @@ import (
 	"strake/chunkd/sched/mclock"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/proto/frame"
 )
 
@@ -79,7 +80,7 @@ func TestACrowdThatWaitsForItsLimitHoldsUpNobodyElse(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					s, connect := serveInMemory(t, Limits{Memory: 32 << 20}, Device{ID: testDevice, Store: storeForCrowd(t)})
 					defer s.closeConns()
-					limitCrowd(t, s, mclock.Rate{Ops: 1})
+					limitCrowd(t, s, qos.Rate{Ops: 1})
 					connect().flood(frame.Read, 4096, 1) // This uses up the limit for a second.
 					synctest.Wait()
 					for range 8 {
@@ -92,8 +93,8 @@ func TestACrowdThatWaitsForItsLimitHoldsUpNobodyElse(t *testing.T) {
 	}
 }
 
-func limitCrowd(t *testing.T, s *Server, limit mclock.Rate) {
-	if err := s.SetFlow(testDevice, crowdFlow, mclock.Params{Limit: limit}); err != nil {
+func limitCrowd(t *testing.T, s *Server, limit qos.Rate) {
+	if err := s.SetFlow(testDevice, crowdFlow, qos.Params{Limit: limit}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -135,7 +136,7 @@ func TestACrowdThatWaitsForTheIndexHoldsUpNobodyElse(t *testing.T) {
 func TestMoreReadsThanTheSchedulerHoldsAllSucceed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, connect := serveInMemory(t, Limits{}, Device{ID: testDevice, Store: storeForCrowd(t)})
-		limitCrowd(t, s, mclock.Rate{Ops: 1000})
+		limitCrowd(t, s, qos.Rate{Ops: 1000})
 		const readers, reads = 50, 64
 		results := make(chan frame.Reply, readers*reads)
 		for range readers {
@@ -166,7 +167,7 @@ func TestAReadThatWaitsForMemoryKeepsItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, connect := serveInMemory(t, Limits{Memory: 32 << 20}, Device{ID: testDevice, Store: storeForCrowd(t)})
 		defer s.closeConns()
-		limitCrowd(t, s, mclock.Rate{Ops: 1})
+		limitCrowd(t, s, qos.Rate{Ops: 1})
 		for range 4 {
 			connect().flood(frame.Read, 1<<20, 16)
 		}

@@ -15,8 +15,6 @@ import (
 
 // fakeStore is a store in memory that answers at once, unless a test holds it.
 type fakeStore struct {
-	direct atomic.Int64 // bytes read past the page cache
-
 	incarnation layout.Incarnation
 	failed      chan struct{}
 	syncs       atomic.Int64
@@ -144,11 +142,6 @@ func (f *fakeStore) Sync(_ layout.Epoch, incarnation layout.Incarnation, shards 
 		}
 	}
 	return nil
-}
-
-func (f *fakeStore) ReadDirect(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
-	f.direct.Add(int64(len(dst)))
-	return f.Read(ref, ranges, dst)
 }
 
 func (f *fakeStore) Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {

@@ -168,12 +168,9 @@ func (p *part) completed(n int, err error) (reply func()) {
 
 // readBlocking reads a part through the Store, when the source has no file for the engine to read.
 func (p *part) readBlocking() {
-	r, read := p.r, Store.Read
-	if r.isMaintenance() {
-		read = Store.ReadDirect
-	}
+	r := p.r
 	p.one[0] = frame.ReadRange{Offset: layout.ShardOffset(p.io.Off), Length: uint32(len(p.io.Buf))}
-	n, err := read(r.dev.Store, r.read.Shard, p.one[:], p.io.Buf)
+	n, err := r.dev.Store.Read(r.read.Shard, p.one[:], p.io.Buf)
 	if err == nil && n != len(p.io.Buf) {
 		err = errs.New(errs.Internal, "read "+r.read.Shard.String(), "%d bytes, want %d", n, len(p.io.Buf))
 	}

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"strake/chunkd/sched/mclock"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
@@ -26,7 +26,7 @@ func TestTwoQuantaOfAReadAreAtTheDeviceAtOnce(t *testing.T) {
 	writer, p := c.connect(t), c.connect(t)
 	meta, payload := unit(ref(9, 0), 1, 0, 1<<20)
 	writer.refused(errs.OK, frame.Request{Kind: frame.Append, Epoch: 1, Class: 16}, meta, payload)
-	if err := c.SetClass(layout.ClassInference, mclock.Params{Target: 100 * time.Microsecond}); err != nil {
+	if err := c.SetClass(layout.ClassInference, qos.Params{Target: 100 * time.Microsecond}); err != nil {
 		t.Fatal(err)
 	}
 	p.refused(errs.OK, frame.Request{Kind: frame.Read, Class: layout.ClassInference}, readMeta(ref(9, 0), frame.ReadRange{Length: 4096}), nil)

@@ -13,15 +13,15 @@ import (
 
 // classed is a scheduler that has parameters by tenant and class.
 type classed interface {
-	SetClass(class layout.Class, p mclock.Params) error
-	SetFlow(k mclock.Key, p mclock.Params) error
+	SetClass(class layout.Class, p qos.Params) error
+	SetFlow(k mclock.Key, p qos.Params) error
 	ResetFlow(k mclock.Key)
 }
 
 var _ classed = (*sched.QoS)(nil)
 
 // SetClass sets a class's parameters on every device. FIFO devices ignore it. Errors: InvalidArgument.
-func (s *Server) SetClass(class layout.Class, p mclock.Params) error {
+func (s *Server) SetClass(class layout.Class, p qos.Params) error {
 	return s.eachClasses(func(c classed) error { return c.SetClass(class, p) })
 }
 
@@ -60,7 +60,7 @@ func (s *Server) reservedJob(r *request, job qos.JobID) qos.JobID {
 }
 
 // SetDeviceClass sets a class's parameters on one device. Errors: InvalidArgument, NotHere.
-func (s *Server) SetDeviceClass(id layout.DeviceID, class layout.Class, p mclock.Params) error {
+func (s *Server) SetDeviceClass(id layout.DeviceID, class layout.Class, p qos.Params) error {
 	d := s.devices.byID(id)
 	if d == nil {
 		return errs.New(errs.NotHere, "set class", "device %d is not on this server", id)
@@ -73,7 +73,7 @@ func (s *Server) SetDeviceClass(id layout.DeviceID, class layout.Class, p mclock
 
 // SetFlow overrides the class's parameters for one flow on a device, for example to give a tenant its share of
 // a reservation. Errors: InvalidArgument, Overloaded, NotHere.
-func (s *Server) SetFlow(id layout.DeviceID, k mclock.Key, p mclock.Params) error {
+func (s *Server) SetFlow(id layout.DeviceID, k mclock.Key, p qos.Params) error {
 	d := s.devices.byID(id)
 	if d == nil {
 		return errs.New(errs.NotHere, "set class", "device %d is not on this server", id)

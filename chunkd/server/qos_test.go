@@ -11,6 +11,7 @@ import (
 	"strake/chunkd/sched/mclock"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 )
@@ -53,7 +54,7 @@ func TestPayloadWaitsInTheSocketWhenTooMuchIsQueued(t *testing.T) {
 func TestALimitedClassHoldsUpNobodyOnItsConnection(t *testing.T) {
 	c := start(t, Limits{})
 	shard(t, c.store, ref(9, 0), 4<<20)
-	if err := c.SetClass(16, mclock.Params{Limit: mclock.Rate{Ops: 5}}); err != nil {
+	if err := c.SetClass(16, qos.Params{Limit: qos.Rate{Ops: 5}}); err != nil {
 		t.Fatal(err)
 	}
 	p := c.connect(t)
@@ -69,7 +70,7 @@ func TestALimitedClassHoldsUpNobodyOnItsConnection(t *testing.T) {
 	if slices.Index(order, 200) > 1 {
 		t.Errorf("replies came in the order %v, want the other class's among the first two", order)
 	}
-	if err := c.SetClass(16, mclock.Params{Weight: -3}); !errors.Is(err, errs.InvalidArgument) {
+	if err := c.SetClass(16, qos.Params{Weight: -3}); !errors.Is(err, errs.InvalidArgument) {
 		t.Errorf("a negative weight: %v", err)
 	}
 }
@@ -145,14 +146,14 @@ func TestQoSCanBeSwitchedOff(t *testing.T) {
 	if _, ok := s.devices.all[0].Sched.(*sched.FIFO); !ok {
 		t.Errorf("the scheduler is a %T", s.devices.all[0].Sched)
 	}
-	if err := s.SetClass(16, mclock.Params{}); err != nil || s.Stats()[0].Width == 0 {
+	if err := s.SetClass(16, qos.Params{}); err != nil || s.Stats()[0].Width == 0 {
 		t.Errorf("%v, %+v", err, s.Stats())
 	}
 	s.ResetFlow(testDevice, mclock.Key{})
-	if err := s.SetFlow(99, mclock.Key{}, mclock.Params{}); !errors.Is(err, errs.NotHere) {
+	if err := s.SetFlow(99, mclock.Key{}, qos.Params{}); !errors.Is(err, errs.NotHere) {
 		t.Errorf("on another server's device: %v", err)
 	}
-	if err := s.SetFlow(testDevice, mclock.Key{}, mclock.Params{}); err != nil {
+	if err := s.SetFlow(testDevice, mclock.Key{}, qos.Params{}); err != nil {
 		t.Error(err)
 	}
 }

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"strake/chunkd/sched/mclock"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/internal/skiptest"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
@@ -62,7 +62,7 @@ func TestHitsSkipTheSchedulerUnlessTheClassHasALimit(t *testing.T) {
 	s := openStoreWith(t, memfs.New(memfs.Options{}), cached())
 	sealedShard(t, s, ref(9, 0), 1)
 	c := start(t, Limits{}, s)
-	if err := c.SetClass(17, mclock.Params{Limit: mclock.Rate{Bytes: 1 << 30}}); err != nil {
+	if err := c.SetClass(17, qos.Params{Limit: qos.Rate{Bytes: 1 << 30}}); err != nil {
 		t.Fatal(err)
 	}
 	p := c.connect(t)
@@ -207,7 +207,7 @@ func TestQueuedReadsEndWithTheirConnection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := start(t, Limits{})
 			shard(t, c.store, ref(9, 0), 4<<20)
-			if err := c.SetClass(16, mclock.Params{Limit: mclock.Rate{Bytes: 4096}}); err != nil {
+			if err := c.SetClass(16, qos.Params{Limit: qos.Rate{Bytes: 4096}}); err != nil {
 				t.Fatal(err)
 			}
 			p := c.connect(t)

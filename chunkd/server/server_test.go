@@ -110,9 +110,6 @@ func TestLargeTransfersAreWholeBesideInference(t *testing.T) {
 			}
 			p.call(frame.Request{Kind: frame.Read, Class: layout.ClassInference}, readMeta(ref(9, 0), frame.ReadRange{Length: 4096}), nil)
 		}
-		if f, ok := s.(*fakeStore); ok && f.direct.Load() != 2<<20 {
-			t.Errorf("%d bytes were read past the page cache, want those of upkeep alone", f.direct.Load())
-		}
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"strake/chunkd/format"
 	"strake/chunkd/sched"
+	"strake/chunkd/sched/mclock"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -68,7 +69,7 @@ func newRig(t testing.TB, fifo bool) *rig {
 	id := format.Superblock{Cell: testCell, Server: layout.UUID{1}, UUID: layout.UUID{2}}
 	scheduler, opts := sched.Scheduler(sched.NewFIFO(0, 0)), store.Options{}
 	if !fifo {
-		own := sched.NewOwn()
+		own := sched.NewOwn(mclock.Options{})
 		scheduler, opts.Queue = own.QoS, own
 	}
 	err := store.Format(g.device, id)

@@ -23,7 +23,6 @@ type Store interface {
 	Delete(ref frame.ShardRef) error
 
 	Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error)
-	ReadDirect(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error)
 	CRCs(ref frame.ShardRef, ranges []frame.ReadRange, dst []uint32) ([]uint32, error)
 	Headers(ref frame.ShardRef, ranges []frame.ReadRange) ([][]byte, error)
 	List(ref frame.ShardRef, from layout.Seq, most int) (headers []byte, count int, next layout.Seq, err error)

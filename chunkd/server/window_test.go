@@ -64,7 +64,7 @@ func TestTheWindowFollowsTheCeilingTheReservationsAndTheObjective(t *testing.T) 
 	}
 	want("in another class", mclock.Key{Class: layout.ClassInference}, 0)
 	want("for an urgent rebuild", mclock.Key{Class: job.Class, Tenant: layout.UrgentTenantID}, 0)
-	if err := c.SetFlow(testDevice, job, mclock.Params{Reservation: mclock.Rate{Bytes: 30e6}}); err != nil {
+	if err := c.SetFlow(testDevice, job, qos.Params{Reservation: qos.Rate{Bytes: 30e6}}); err != nil {
 		t.Fatal(err)
 	}
 	want("with a reservation of 30 MB/s", job, 100e3)

@@ -24,15 +24,9 @@ import (
 // log, the reserve, the index and some shards.
 const LeastBytes = 80 << 20
 
-const (
-	// BufferBytes is the memory that a store with default options takes besides its caches: small
-	// units in the log or waiting for it, and the index's memtables.
-	BufferBytes = defaultLogBytes*3/2 + index.MemTablesBytes
-	// DataPerChecksumByte was the data that one byte of HeaderCacheBytes covered while it held only CRCs.
-	//
-	// Deprecated: The cache also holds hashes and tags, so one byte covers 315.
-	DataPerChecksumByte int64 = 819
-)
+// BufferBytes is the memory that a store with default options takes besides its caches: small
+// units in the log or waiting for it, and the index's memtables.
+const BufferBytes = defaultLogBytes*3/2 + index.MemTablesBytes
 
 const (
 	defaultLogBytes    = 32 << 20

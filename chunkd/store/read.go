@@ -20,11 +20,6 @@ func (s *Store) Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (
 	return n, nil
 }
 
-// ReadDirect is the same as Read.
-func (s *Store) ReadDirect(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
-	return s.Read(ref, ranges, dst)
-}
-
 // Headers returns the encoded header of each stripe that overlaps the ranges, once, in offset order.
 func (s *Store) Headers(ref frame.ShardRef, ranges []frame.ReadRange) ([][]byte, error) {
 	headers, err := s.reader.Headers(ref, ranges)

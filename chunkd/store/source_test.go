@@ -134,9 +134,9 @@ func TestTheCacheKeepsNoCorruptBlockAndHidesNoneFromAScrub(t *testing.T) {
 	}
 	overwrite(corrupt)
 	got := make([]byte, len(corrupt))
-	_, err := s.ReadDirect(a.Ref, []frame.ReadRange{{Length: uint32(len(got))}}, got)
+	_, err := s.Read(a.Ref, []frame.ReadRange{{Length: uint32(len(got))}}, got)
 	if ok(t, err); !bytes.Equal(got, corrupt) {
-		t.Error("a direct read did not see what the device has")
+		t.Error("a read did not see what the device has")
 	}
 }
 

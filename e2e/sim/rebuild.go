@@ -7,8 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"strake/chunkd/janitor"
+	"strake/chunkd/rebuild"
 	"strake/chunkd/sched"
+	"strake/chunkd/scrub"
 	"strake/chunkd/store"
 	"strake/client/simclient"
 	"strake/internal/blocksum"
@@ -20,7 +21,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// A chunk server's background work: rebuilds, which are janitor.Work on a fiber,
+// A chunk server's background work: rebuilds, which are rebuild.Work on a fiber,
 // and scrubs.
 
 // rebuildShard asks a server to rebuild a shard.
@@ -61,7 +62,7 @@ func (c *chunkServer) rebuild(q *rebuildShard, done func(*pb.RebuiltShard, error
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		q.cancel = cancel
-		w := janitor.Work{Device: &janitor.Device{ID: c.device, Store: powerCutStore{c.store, c, rt}, Sched: immediateScheduler{}, Logger: c.s.mismatchLog()}, Coders: &c.s.bench.coders,
+		w := rebuild.Work{Device: &rebuild.Device{ID: c.device, Store: powerCutStore{c.store, c, rt}, Sched: immediateScheduler{}, Logger: c.s.mismatchLog()}, Coders: &c.s.bench.coders,
 			Remote: remote{c, rt, key}, Pace: func(ctx context.Context, _ int64) error { return ctx.Err() }, Together: oneByOne}
 		out := w.Rebuild(ctx, r)
 		if rt.Alive() {
@@ -117,7 +118,7 @@ func (r remote) call(addr string, request any) (reply *simclient.ChunkReply, err
 	return reply, err
 }
 
-// Read implements janitor.Remote.
+// Read implements rebuild.Remote.
 func (r remote) Read(_ context.Context, addr string, ref frame.ShardRef, ranges []frame.ReadRange, buf []byte) error {
 	reply, err := r.call(addr, &simclient.Read{Ref: ref, Ranges: ranges, Bare: true, Sums: true})
 	if err == nil && copy(buf, reply.Bytes) != len(buf) {
@@ -133,7 +134,7 @@ func (r remote) Read(_ context.Context, addr string, ref frame.ShardRef, ranges 
 	return err
 }
 
-// List implements janitor.Remote.
+// List implements rebuild.Remote.
 func (r remote) List(_ context.Context, addr string, ref frame.ShardRef, from layout.Seq) ([]byte, layout.Seq, error) {
 	reply, err := r.call(addr, &simclient.List{Ref: ref, From: from, Most: 1 << 20})
 	if err != nil {
@@ -213,7 +214,7 @@ func (c *chunkServer) scrub(at int) {
 // scrubbed lists the shards that a scrub reads, in order.
 func (c *chunkServer) scrubbed() (list []frame.ShardRef) {
 	c.store.Each(func(st store.Stat) bool {
-		if janitor.Scrubbed(st) && !c.busy[st.Ref.ShardKey] {
+		if scrub.Scrubbed(st) && !c.busy[st.Ref.ShardKey] {
 			list = append(list, st.Ref)
 		}
 		return true
@@ -226,7 +227,7 @@ func (c *chunkServer) scrubbed() (list []frame.ShardRef) {
 
 // scrubOne verifies a shard, and returns 1 if it is corrupt and 0 otherwise.
 func (c *chunkServer) scrubOne(ref frame.ShardRef) int {
-	_, _, err := janitor.Verify(c.store, ref, func(at layout.ShardOffset, buf []byte) error {
+	_, _, err := rebuild.Verify(&rebuild.Device{Store: c.store}, ref, func(at layout.ShardOffset, buf []byte) error {
 		_, err := c.store.Read(ref, []frame.ReadRange{{Offset: at, Length: uint32(len(buf))}}, buf)
 		return err
 	})

@@ -3,7 +3,7 @@ package sim
 import (
 	"fmt"
 
-	"strake/chunkd/janitor"
+	"strake/chunkd/rebuild"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -43,7 +43,7 @@ func (s *Sim) replaced(v *state.View, e state.ShardReplaced) {
 // checkRebuilt verifies every byte of a shard when a server reports it as rebuilt. The shard must be correct
 // whatever the medium did to the writes, because the old copy may now be deleted.
 func (s *Sim) checkRebuilt(c *chunkServer, ref frame.ShardRef) {
-	_, at, err := janitor.Verify(c.store, ref, func(at layout.ShardOffset, buf []byte) error {
+	_, at, err := rebuild.Verify(&rebuild.Device{Store: c.store}, ref, func(at layout.ShardOffset, buf []byte) error {
 		_, err := c.store.Read(ref, []frame.ReadRange{{Offset: at, Length: uint32(len(buf))}}, buf)
 		return err
 	})

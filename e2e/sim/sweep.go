@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"strake/chunkd/janitor"
+	"strake/chunkd/scrub"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -18,12 +18,12 @@ const (
 	sweepTimeout = 2 * time.Second
 )
 
-// sweep runs a janitor.Sweep on a fiber at intervals.
+// sweep runs a scrub.Sweep on a fiber at intervals.
 func (c *chunkServer) sweep() {
 	c.After(sweepEvery, func() {
 		if c.canMaintain() {
 			s := sweeper{c.store, c, c.rt}
-			sweep := janitor.Sweep{Server: c.id, Device: c.device, Store: s, Claim: s.claim, Check: s.check, Removed: s.removed, Missing: s.missing}
+			sweep := scrub.Sweep{Server: c.id, Device: c.device, Store: s, Claim: s.claim, Check: s.check, Removed: s.removed, Missing: s.missing}
 			c.rt.Go(func() { _ = sweep.Run(context.Background()) }) // the next sweep is the retry
 		}
 		c.sweep()

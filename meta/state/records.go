@@ -3,7 +3,6 @@ package state
 import (
 	"strake/internal/qos"
 	"strake/meta/state/internal/catalog"
-	"strake/proto/stripe"
 )
 
 // The records of the state, and the results of a View. Package catalog documents them.
@@ -92,9 +91,6 @@ const (
 	MaxJob           = catalog.MaxJob
 	FirstCounted     = catalog.FirstCounted
 )
-
-// SealOf converts a seal to its stored form.
-func SealOf(s stripe.Seal) Seal { return catalog.SealOf(s) }
 
 // RecordOf converts a class to its stored form.
 func RecordOf(c qos.Class) ClassRecord { return catalog.RecordOf(c) }

@@ -40,10 +40,6 @@ const (
 	MaxSyncShards = 1024
 	// MaxTokenBytes bounds a token, with its signer's certificates.
 	MaxTokenBytes = 16 << 10
-	// MaxToken was that bound while tokens had no certificates.
-	//
-	// Deprecated: Use MaxTokenBytes.
-	MaxToken = 4096
 	// MaxHandles is how many of a connection's newest token handles are valid.
 	MaxHandles = 1024
 

@@ -77,7 +77,7 @@ func (c *Core) pace(now time.Duration, f *flow, r *Request) {
 		ceiling, lag = c.writeCeilingOf(f.key), writeSlack
 	}
 	if ceiling > 0 && r.transfers() {
-		f.paced = max(f.paced, now-lag) + perSecond(qos.Work(Rate{Bytes: int64(r.Bytes), Ops: r.ops()}), ceiling)
+		f.paced = max(f.paced, now-lag) + perSecond(qos.Work(qos.Rate{Bytes: int64(r.Bytes), Ops: r.ops()}), ceiling)
 	}
 }
 

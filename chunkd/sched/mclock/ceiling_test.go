@@ -11,7 +11,7 @@ import (
 func TestACeilingSparesReservationsAndUrgentRebuilds(t *testing.T) {
 	job, rest, other, urgent := reading(jobOf(1), 16), reading(jobOf(0), 16), reading(flowOf(one, 2), 16), reading(flowOf(one, layout.UrgentTenantID), 16)
 	d := withJobs(t, []int64{300}, job, rest, other, urgent)
-	d.core.SetCeiling(0, one, qos.Work(Rate{Ops: 100}))
+	d.core.SetCeiling(0, one, qos.Work(qos.Rate{Ops: 100}))
 	d.warmed(time.Second, 4*time.Second)
 	for l, want := range map[*load]float64{job: 350, rest: 50, other: 100, urgent: 500} {
 		within(t, "operations of "+l.String(), float64(l.ops)/4, want, 0.05)
@@ -34,7 +34,7 @@ func TestSlowedWritesAreCutToFitTheirCeiling(t *testing.T) {
 		}
 	}
 	c.SetWriteCeiling(one, 4<<20)
-	if err := c.SetFlow(0, key, Params{Reservation: Rate{Bytes: 1 << 30}}); err != nil {
+	if err := c.SetFlow(0, key, qos.Params{Reservation: qos.Rate{Bytes: 1 << 30}}); err != nil {
 		t.Fatal(err)
 	}
 	if got := c.WriteQuantumOf(key); got != MaxWrite {

@@ -95,22 +95,22 @@ type byDemand struct {
 	job
 	t             *testing.T
 	cores         []*Core
-	reported      []uint64 // the bytes that each core had served at its last heartbeat
-	wanted, parts []Rate   // the leader's view of each device's demand and share
+	reported      []uint64   // the bytes that each core had served at its last heartbeat
+	wanted, parts []qos.Rate // the leader's view of each device's demand and share
 }
 
 // The classes of a job and of its rival.
 const measured, rival = one, two
 
 func newByDemand(t *testing.T, j job) *byDemand {
-	b := &byDemand{job: j, t: t, reported: make([]uint64, j.devices), wanted: make([]Rate, j.devices)}
+	b := &byDemand{job: j, t: t, reported: make([]uint64, j.devices), wanted: make([]qos.Rate, j.devices)}
 	b.divide()
 	for i := range j.devices {
 		c := New(Options{MaxWidth: 1})
 		b.cores = append(b.cores, c)
 		b.beat(0, i)
 		if j.reserved {
-			b.must(c.SetClass(0, rival, Params{Weight: qos.MaxWeight}))
+			b.must(c.SetClass(0, rival, qos.Params{Weight: qos.MaxWeight}))
 			b.must(c.Enqueue(0, &Request{Class: rival, Bytes: MaxQuantum}))
 		}
 	}
@@ -144,7 +144,7 @@ func (b *byDemand) serve(now time.Duration) (served []*read) {
 }
 
 func (b *byDemand) divide() {
-	if parts := (Rate{Bytes: b.rate}).Divide(b.wanted); !slices.EqualFunc(b.parts, parts, Rate.Near) {
+	if parts := (qos.Rate{Bytes: b.rate}).Divide(b.wanted); !slices.EqualFunc(b.parts, parts, qos.Rate.Near) {
 		b.parts = parts
 	}
 }
@@ -153,12 +153,12 @@ func (b *byDemand) beat(now time.Duration, device int) {
 	c := b.cores[device]
 	if f := c.flows[Key{Class: measured}]; f != nil {
 		asked := int64(f.stat.readBytes-b.reported[device]) + f.queuedBytes
-		b.wanted[device] = b.wanted[device].Toward(Rate{Bytes: asked * int64(time.Second/heartbeat)})
+		b.wanted[device] = b.wanted[device].Toward(qos.Rate{Bytes: asked * int64(time.Second/heartbeat)})
 		b.reported[device] = f.stat.readBytes
 	}
-	p := Params{Limit: b.parts[device]}
+	p := qos.Params{Limit: b.parts[device]}
 	if b.reserved {
-		p = Params{Reservation: b.parts[device], Weight: 1}
+		p = qos.Params{Reservation: b.parts[device], Weight: 1}
 	}
 	b.must(c.SetClass(now, measured, p))
 	b.must(c.Check())

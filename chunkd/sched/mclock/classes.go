@@ -5,11 +5,12 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 // SetClass sets the parameters of every flow of a class, except for flows that SetFlow has overridden. The new
 // parameters apply at once, also to queued requests.
-func (c *Core) SetClass(now time.Duration, cl layout.Class, p Params) error {
+func (c *Core) SetClass(now time.Duration, cl layout.Class, p qos.Params) error {
 	if err := p.Check(); err != nil {
 		return errs.Wrap(err, "set class")
 	}
@@ -25,7 +26,7 @@ func (c *Core) SetClass(now time.Duration, cl layout.Class, p Params) error {
 
 // SetFlow overrides the parameters of one tenant's work in a class, for example with a reservation. p.Target is
 // ignored, because targets belong to classes. For a job, only the reservation is used.
-func (c *Core) SetFlow(now time.Duration, k Key, p Params) error {
+func (c *Core) SetFlow(now time.Duration, k Key, p qos.Params) error {
 	if err := p.Check(); err != nil {
 		return errs.Wrap(err, "set class")
 	}
@@ -49,12 +50,12 @@ func (c *Core) ResetFlow(now time.Duration, k Key) {
 }
 
 // ParamsOf returns the parameters that a flow has, or would have if it existed.
-func (c *Core) ParamsOf(k Key) Params {
+func (c *Core) ParamsOf(k Key) qos.Params {
 	if p, ok := c.overrides[k]; ok {
 		return p
 	}
 	if k.Job != 0 {
-		return orDefaults(Params{})
+		return orDefaults(qos.Params{})
 	}
 	return c.classes[k.Class].params
 }
@@ -62,7 +63,7 @@ func (c *Core) ParamsOf(k Key) Params {
 // applyParams changes a flow's parameters, and rescales its tags (see doc.go) so that it stays as far ahead
 // of or behind its rates as it was. A device's share of a cell-wide rate changes every second, and
 // resetting the tags would let an extra piece through each time.
-func (c *Core) applyParams(now time.Duration, f *flow, p Params) {
+func (c *Core) applyParams(now time.Duration, f *flow, p qos.Params) {
 	if f.params == p {
 		c.place(now, f) // the class's target may have changed
 		return

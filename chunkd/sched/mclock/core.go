@@ -5,6 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 // MaxQuantum and MinQuantum bound Quantum. The exception is writes while no class with a latency target is in use.
@@ -32,7 +33,7 @@ const (
 type Core struct {
 	opts      Options
 	classes   [256]class
-	overrides map[Key]Params // the parameters of flows that override their class's
+	overrides map[Key]qos.Params // the parameters of flows that override their class's
 
 	flows        map[Key]*flow
 	order        []*flow // all flows, in order of creation
@@ -62,7 +63,7 @@ type Core struct {
 }
 
 type class struct {
-	params       Params
+	params       qos.Params
 	ceiling      int64         // see SetCeiling
 	writeCeiling int64         // see SetWriteCeiling
 	used         bool          // whether the class was ever used
@@ -71,9 +72,9 @@ type class struct {
 
 // New returns a core. Options that are zero take their defaults.
 func New(opts Options) *Core {
-	c := &Core{opts: opts.orDefaults(), overrides: map[Key]Params{}, flows: map[Key]*flow{}, target: bulkTarget, quanta: [2]int{MaxQuantum, MaxWrite}}
+	c := &Core{opts: opts.orDefaults(), overrides: map[Key]qos.Params{}, flows: map[Key]*flow{}, target: bulkTarget, quanta: [2]int{MaxQuantum, MaxWrite}}
 	for i := range c.classes {
-		c.classes[i].params = Defaults(layout.Class(i))
+		c.classes[i].params = qos.Defaults(layout.Class(i))
 	}
 	for i := range c.heaps {
 		c.heaps[i].which = i

@@ -43,7 +43,7 @@ func TestQueuesAreBoundedAndRefusalsTyped(t *testing.T) {
 // unless they are still in debt to a limit.
 func TestIdleFlowsMakeRoom(t *testing.T) {
 	c := New(Options{Flows: 2})
-	c.SetClass(0, two, Params{Limit: Rate{Ops: 1}})
+	c.SetClass(0, two, qos.Params{Limit: qos.Rate{Ops: 1}})
 	serve := func(now time.Duration, k Key) error {
 		r := &Request{Tenant: k.Tenant, Class: k.Class}
 		if err := c.Enqueue(now, r); err != nil {
@@ -71,7 +71,7 @@ func TestIdleFlowsMakeRoom(t *testing.T) {
 // slow, or if the limit would delay it past its deadline. Other late requests are refused at dispatch.
 func TestDeadlinesThatCantBeMetAreRefusedEarly(t *testing.T) {
 	c := New(Options{MaxWidth: 1})
-	c.SetClass(0, two, Params{Limit: Rate{Ops: 10}})
+	c.SetClass(0, two, qos.Params{Limit: qos.Rate{Ops: 10}})
 	now := time.Second
 	run := func(r *Request) {
 		t.Helper()
@@ -277,9 +277,9 @@ func FuzzCore(f *testing.F) {
 					running = running[1:]
 				}
 			case 5:
-				p := Params{Weight: int(b), Limit: Rate{Ops: int64(a) * 10}, Target: time.Duration(b) * time.Millisecond}
+				p := qos.Params{Weight: int(b), Limit: qos.Rate{Ops: int64(a) * 10}, Target: time.Duration(b) * time.Millisecond}
 				if b&1 > 0 {
-					p.Reservation = Rate{Bytes: int64(b) << 12, Ops: int64(a)}
+					p.Reservation = qos.Rate{Bytes: int64(b) << 12, Ops: int64(a)}
 				}
 				if b&2 > 0 {
 					c.SetFlow(now, k, p)
@@ -313,7 +313,7 @@ func BenchmarkRequest(b *testing.B) {
 	for name, flows := range map[string]int{"uncontended": 0, "contended/8": 8, "contended/1000": 1000} {
 		b.Run(name, func(b *testing.B) {
 			c := New(Options{})
-			c.SetClass(0, two, Params{Reservation: Rate{Ops: 1000}, Limit: Rate{Ops: 1e6}})
+			c.SetClass(0, two, qos.Params{Reservation: qos.Rate{Ops: 1000}, Limit: qos.Rate{Ops: 1e6}})
 			now := time.Duration(0)
 			for i := range flows {
 				for range 4 {
@@ -370,7 +370,7 @@ func TestRestraintBlamesALimitOnlyForItsOwnDelays(t *testing.T) {
 		return r
 	}
 	is(0, Unlimited, "without a limit")
-	if err := c.SetClass(0, one, Params{Limit: Rate{Ops: 1}}); err != nil {
+	if err := c.SetClass(0, one, qos.Params{Limit: qos.Rate{Ops: 1}}); err != nil {
 		t.Fatal(err)
 	}
 	is(0, Within, "before the first request")

@@ -4,6 +4,8 @@ import (
 	"math/bits"
 	"slices"
 	"time"
+
+	"strake/internal/qos"
 )
 
 // Cost is a linear model of the device time that a request uses, in nanoseconds per operation and
@@ -87,9 +89,9 @@ type work struct{ ops, bytes float64 }
 
 // capacity returns the device's bytes per second for the largest requests, and its operations per
 // second for the smallest. Each is the lower of the rates for reads and for writes.
-func (c *costs) capacity() Rate {
+func (c *costs) capacity() qos.Rate {
 	slower := func(n int) time.Duration { return max(c.of(false, n), c.of(true, n)) }
-	return Rate{Bytes: int64(MaxQuantum * time.Second / slower(MaxQuantum)), Ops: int64(time.Second / slower(4096))}
+	return qos.Rate{Bytes: int64(MaxQuantum * time.Second / slower(MaxQuantum)), Ops: int64(time.Second / slower(4096))}
 }
 
 func newCosts(first Cost) costs {

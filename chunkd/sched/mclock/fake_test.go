@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 const (
@@ -66,7 +67,7 @@ func (d *disk) perOp(n int) *disk {
 	return d
 }
 
-func (d *disk) set(class layout.Class, p Params) {
+func (d *disk) set(class layout.Class, p qos.Params) {
 	d.t.Helper()
 	if err := d.core.SetClass(d.now, class, p); err != nil {
 		d.t.Fatal(err)

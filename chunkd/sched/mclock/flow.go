@@ -43,7 +43,7 @@ type flow struct {
 	queue list
 	gate  list // writes that wait for admission; see gate.go
 
-	params      Params
+	params      qos.Params
 	queuedBytes int64         // the total size of queue
 	queuedCost  time.Duration // the total cost of queue, as estimated when each request arrived
 	held        int64         // bytes of admitted writes that are not released yet
@@ -78,7 +78,7 @@ func (t *tag) raise(floor time.Duration) {
 }
 
 // advance moves a tag forward by the time that n bytes and ops operations take at rate r.
-func (t *tag) advance(r Rate, n, ops int64) {
+func (t *tag) advance(r qos.Rate, n, ops int64) {
 	if r.Bytes > 0 {
 		t.bytes += perSecond(n, r.Bytes)
 	}
@@ -89,7 +89,7 @@ func (t *tag) advance(r Rate, n, ops int64) {
 
 // rescaled converts a tag to a new rate. It preserves the tag's distance from the time `from`, measured in
 // bytes and operations.
-func (t tag) rescaled(from time.Duration, old, now Rate) tag {
+func (t tag) rescaled(from time.Duration, old, now qos.Rate) tag {
 	unit := func(at time.Duration, old, now int64) time.Duration {
 		switch {
 		case old == now:

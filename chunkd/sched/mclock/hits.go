@@ -1,10 +1,14 @@
 package mclock
 
-import "time"
+import (
+	"time"
+
+	"strake/internal/qos"
+)
 
 // Hit counts work that the read cache has served without a dispatch slot. It changes no tag and
 // no cost, because the device did nothing. It may count nothing if the number of flows is at its limit.
-func (c *Core) Hit(now time.Duration, k Key, served Rate) {
+func (c *Core) Hit(now time.Duration, k Key, served qos.Rate) {
 	const jobAndParent = 2
 	if c.flows[k] == nil && len(c.order)+jobAndParent > c.opts.Flows {
 		return

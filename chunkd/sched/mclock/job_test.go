@@ -16,7 +16,7 @@ func reading(k Key, depth int) *load { return &load{Key: k, bytes: 4096, depth: 
 func withJobs(t *testing.T, ops []int64, loads ...*load) *disk {
 	d := newDisk(t, Options{}, loads...).perOp(1000)
 	for i, n := range ops {
-		if err := d.core.SetFlow(0, jobOf(qos.JobID(i+1)), Params{Reservation: Rate{Ops: n}}); err != nil {
+		if err := d.core.SetFlow(0, jobOf(qos.JobID(i+1)), qos.Params{Reservation: qos.Rate{Ops: n}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -40,7 +40,7 @@ func TestJobsGiveTheirTenantNoWeight(t *testing.T) {
 func TestJobsShareTheirTenantsLimit(t *testing.T) {
 	a, b, rest := reading(jobOf(1), 16), reading(jobOf(2), 16), reading(jobOf(0), 16)
 	d := withJobs(t, []int64{200, 100}, a, b, rest)
-	d.set(one, Params{Limit: Rate{Ops: 450}})
+	d.set(one, qos.Params{Limit: qos.Rate{Ops: 450}})
 	d.warmed(time.Second, 4*time.Second)
 	within(t, "the tenant's operations", float64(a.ops+b.ops+rest.ops)/4, 450, 0.03)
 	within(t, "the first job's", float64(a.ops)/4, 250, 0.05)
@@ -53,7 +53,7 @@ func TestAReservationAboveTheLimitLeavesLittleDebt(t *testing.T) {
 	job, rest := reading(jobOf(1), 16), reading(jobOf(0), 16)
 	job.until = 10 * time.Second
 	d := withJobs(t, []int64{500}, job, rest)
-	d.set(one, Params{Limit: Rate{Ops: 100}})
+	d.set(one, qos.Params{Limit: qos.Rate{Ops: 100}})
 	d.warmed(job.until+2*jobDebt, 2*time.Second)
 	within(t, "operations after the job has ended", float64(rest.ops)/2, 100, 0.05)
 }
@@ -80,7 +80,7 @@ func TestAJobHasItsOwnQueueAndGate(t *testing.T) {
 	if f := s.Flows[0]; len(s.Flows) != 1 || f.Waiting != 2 || f.AtGate != 2 || f.HeldBytes != 8*mib || f.Refused != 2 {
 		t.Errorf("%d flows, the first with %+v; want one that includes the job", len(s.Flows), f)
 	}
-	if want := (JobStats{Key: jobOf(1), Waiting: Rate{Bytes: 8 * mib, Ops: 2}}); len(s.Jobs) != 1 || s.Jobs[0] != want {
+	if want := (JobStats{Key: jobOf(1), Waiting: qos.Rate{Bytes: 8 * mib, Ops: 2}}); len(s.Jobs) != 1 || s.Jobs[0] != want {
 		t.Errorf("jobs %+v, want %+v", s.Jobs, want)
 	}
 }
@@ -96,13 +96,13 @@ func TestIdleJobsAreEvicted(t *testing.T) {
 }
 
 func TestHitsCountForAJobAndItsTenantButNotAsDeviceIO(t *testing.T) {
-	c, hit := New(Options{Flows: 4}), Rate{Bytes: 4096, Ops: 1}
+	c, hit := New(Options{Flows: 4}), qos.Rate{Bytes: 4096, Ops: 1}
 	c.Hit(0, jobOf(1), hit)
 	c.Hit(2*jobIdle, jobOf(1), hit)
 	c.Hit(2*jobIdle, jobOf(2), hit)       // a new job does not take the first for idle
 	c.Hit(2*jobIdle, Key{2, one, 3}, hit) // no room for it and its tenant
 	s := c.Stats()
-	if f := s.Flows[0]; len(s.Flows) != 1 || f.Hits != (Rate{Bytes: 3 * 4096, Ops: 3}) || f.Reads != 0 || f.DeviceTime != 0 || s.Refused != 0 {
+	if f := s.Flows[0]; len(s.Flows) != 1 || f.Hits != (qos.Rate{Bytes: 3 * 4096, Ops: 3}) || f.Reads != 0 || f.DeviceTime != 0 || s.Refused != 0 {
 		t.Errorf("%d flows, %d refusals; the first flow has hits %v and %d reads", len(s.Flows), s.Refused, f.Hits, f.Reads)
 	}
 	if want := (JobStats{Key: jobOf(1), Hits: hit.Plus(hit)}); len(s.Jobs) != 2 || s.Jobs[0] != want {

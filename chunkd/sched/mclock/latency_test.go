@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/internal/skiptest"
 )
 
@@ -125,7 +126,7 @@ func TestATightTargetBuysLatencyWithSmallPieces(t *testing.T) {
 	bulk := &load{Key: flowOf(layout.ClassTraining, 1), bytes: 256 << 10, pieces: true, depth: 64}
 	small := &load{Key: flowOf(layout.ClassInference, 1), bytes: 4096, every: 7919 * time.Microsecond}
 	d := newDisk(t, Options{}, bulk, small)
-	d.set(layout.ClassInference, Params{Weight: 400, Target: 100 * time.Microsecond})
+	d.set(layout.ClassInference, qos.Params{Weight: 400, Target: 100 * time.Microsecond})
 	d.warmed(3*time.Second, 10*time.Second)
 	if n, p99 := d.core.Quantum(false), small.quantile(.99); n != 32<<10 || p99 > ms {
 		t.Errorf("pieces of %d and a p99 of %v, want 32 KiB and at most 1 ms", n, p99)
@@ -155,7 +156,7 @@ func TestAStuckWriteDoesNotBlockSmallReads(t *testing.T) {
 	}
 	first, small := small, enqueue(layout.ClassInference)
 	r, wait := c.Next(now)
-	if r != nil || wait != Defaults(layout.ClassInference).Target {
+	if r != nil || wait != qos.Defaults(layout.ClassInference).Target {
 		t.Fatalf("third came %+v, wait %v", r, wait)
 	}
 	now += wait
@@ -249,7 +250,7 @@ func TestACompletedExtraRequestDoesNotDelayOthers(t *testing.T) {
 	c.Done(now, bulk, ms)
 	offer(layout.ClassTraining)
 	c.Done(now, beside, ms)
-	if _, wait := offer(layout.ClassInference, layout.ClassInference); wait != Defaults(layout.ClassInference).Target {
+	if _, wait := offer(layout.ClassInference, layout.ClassInference); wait != qos.Defaults(layout.ClassInference).Target {
 		t.Errorf("two reads wait for %v, want their target", wait)
 	}
 }

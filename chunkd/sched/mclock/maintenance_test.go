@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 // single serves one request at a time, each with a latency that the caller chooses.
@@ -69,7 +70,7 @@ func TestMaintenanceSlowsOnlyWhileATargetIsMissed(t *testing.T) {
 	if rate, _ := s.maintain(2*time.Second, 10*ms); rate < 0.95*minMaintenanceRate {
 		t.Errorf("%.0f bytes a second are below the floor", rate)
 	}
-	if err := s.SetClass(s.now, layout.ClassBackground, Params{Reservation: Rate{Bytes: 8 * minMaintenanceRate}}); err != nil {
+	if err := s.SetClass(s.now, layout.ClassBackground, qos.Params{Reservation: qos.Rate{Bytes: 8 * minMaintenanceRate}}); err != nil {
 		t.Fatal(err)
 	}
 	if rate, _ := s.maintain(time.Second, 1500*time.Microsecond); rate < 0.95*8*minMaintenanceRate {

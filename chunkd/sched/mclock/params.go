@@ -3,14 +3,7 @@ package mclock
 import (
 	"time"
 
-	"strake/internal/layout"
 	"strake/internal/qos"
-)
-
-// Rate and Params describe a class, or one device's share of it.
-type (
-	Rate   = qos.Rate
-	Params = qos.Params
 )
 
 // bulkTarget is the latency target while no class in use has a smaller one.
@@ -18,10 +11,7 @@ type (
 // latency (see maxLatencyFactor).
 const bulkTarget = time.Millisecond
 
-// Defaults returns the default parameters of a class.
-func Defaults(class layout.Class) Params { return qos.Defaults(class) }
-
-func orDefaults(p Params) Params {
+func orDefaults(p qos.Params) qos.Params {
 	if p.Weight == 0 {
 		p.Weight = qos.DefaultWeight
 	}

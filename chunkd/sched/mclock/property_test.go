@@ -26,10 +26,10 @@ func TestReservationsAreMetAt90Percent(t *testing.T) {
 	c := &load{Key: flowOf(three, 1), bytes: 4096, depth: 1}
 	greedy := &load{Key: flowOf(four, 1), bytes: 4096, depth: 256}
 	d := newDisk(t, Options{}, a, b, c, greedy).perOp(4000)
-	d.set(one, Params{Reservation: Rate{Ops: 2000}, Weight: 1})
-	d.set(two, Params{Reservation: Rate{Bytes: 1200 * 4096}, Weight: 1})
-	d.set(three, Params{Reservation: Rate{Ops: 400}, Weight: 1})
-	d.set(four, Params{Weight: 1000})
+	d.set(one, qos.Params{Reservation: qos.Rate{Ops: 2000}, Weight: 1})
+	d.set(two, qos.Params{Reservation: qos.Rate{Bytes: 1200 * 4096}, Weight: 1})
+	d.set(three, qos.Params{Reservation: qos.Rate{Ops: 400}, Weight: 1})
+	d.set(four, qos.Params{Weight: 1000})
 	d.warmed(time.Second, 10*time.Second)
 	for l, want := range map[*load]float64{a: 20000, b: 12000, c: 4000} {
 		within(t, l.String(), float64(l.ops), want, 0.05)
@@ -43,9 +43,9 @@ func TestReservationOfBytesOnASlowDisk(t *testing.T) {
 	b := &load{Key: flowOf(two, 1), bytes: 16 << 10, depth: 16}
 	greedy := &load{Key: flowOf(four, 1), bytes: 256 << 10, depth: 64, write: true}
 	d := newDisk(t, Options{}, a, b, greedy)
-	d.set(one, Params{Reservation: Rate{Bytes: 36 * mib}, Weight: 1})
-	d.set(two, Params{Reservation: Rate{Bytes: 18 * mib}, Weight: 1})
-	d.set(four, Params{Weight: 1000})
+	d.set(one, qos.Params{Reservation: qos.Rate{Bytes: 36 * mib}, Weight: 1})
+	d.set(two, qos.Params{Reservation: qos.Rate{Bytes: 18 * mib}, Weight: 1})
+	d.set(four, qos.Params{Weight: 1000})
 	d.warmed(2*time.Second, 20*time.Second)
 	within(t, "36 MiB/s", float64(a.got), 36*20*mib, 0.05)
 	within(t, "18 MiB/s", float64(b.got), 18*20*mib, 0.05)
@@ -57,9 +57,9 @@ func TestLimitsAreEnforced(t *testing.T) {
 		ops := &load{Key: flowOf(two, 1), bytes: 4096, depth: depth}
 		both := &load{Key: flowOf(three, 1), bytes: 16 << 10, depth: depth} // the byte limit is the tighter one
 		d := newDisk(t, Options{}, bytes, ops, both)
-		d.set(one, Params{Limit: Rate{Bytes: 10 * mib}})
-		d.set(two, Params{Limit: Rate{Ops: 500}, Reservation: Rate{Ops: 100}})
-		d.set(three, Params{Limit: Rate{Bytes: 4 * mib, Ops: 400}})
+		d.set(one, qos.Params{Limit: qos.Rate{Bytes: 10 * mib}})
+		d.set(two, qos.Params{Limit: qos.Rate{Ops: 500}, Reservation: qos.Rate{Ops: 100}})
+		d.set(three, qos.Params{Limit: qos.Rate{Bytes: 4 * mib, Ops: 400}})
 		d.warmed(time.Second, 5*time.Second)
 		within(t, "10 MiB/s", float64(bytes.got), 5*10*mib, 0.03)
 		within(t, "500 ops/s", float64(ops.ops), 5*500, 0.03)
@@ -72,7 +72,7 @@ func TestSavedBurstKeepsALimitWithinTolerance(t *testing.T) {
 	modest := &load{Key: flowOf(one, 1), bytes: 4096, every: 20 * ms, until: window}
 	greedy := &load{Key: flowOf(one, 1), bytes: 4096, depth: 64, from: window}
 	d := newDisk(t, Options{}, modest, greedy)
-	d.set(one, Params{Limit: Rate{Ops: 500}})
+	d.set(one, qos.Params{Limit: qos.Rate{Ops: 500}})
 	d.warmed(window, window)
 	within(t, "500 ops/s", float64(greedy.ops), 5000, 0.03)
 }
@@ -94,7 +94,7 @@ func TestTenantsDoNotShareALimit(t *testing.T) {
 	b := &load{Key: flowOf(one, 2), bytes: 4096, depth: 4}
 	twin := &load{Key: flowOf(one, 2), bytes: 4096, depth: 64} // another connection of b
 	d := newDisk(t, Options{}, a, b, twin)
-	d.set(one, Params{Limit: Rate{Ops: 300}})
+	d.set(one, qos.Params{Limit: qos.Rate{Ops: 300}})
 	d.warmed(time.Second, 5*time.Second)
 	within(t, "tenant 1", float64(a.ops), 1500, 0.03)
 	within(t, "tenant 2 on two connections", float64(b.ops+twin.ops), 1500, 0.03)
@@ -109,9 +109,9 @@ func TestSharesFollowWeights(t *testing.T) {
 		c := &load{Key: flowOf(three, 1), bytes: 64 << 10, depth: 32, write: true}
 		d := newDisk(t, Options{}, a, b, c)
 		d.channel = make([]time.Duration, channels)
-		d.set(one, Params{Weight: 100})
-		d.set(two, Params{Weight: 200})
-		d.set(three, Params{Weight: 300})
+		d.set(one, qos.Params{Weight: 100})
+		d.set(two, qos.Params{Weight: 200})
+		d.set(three, qos.Params{Weight: 300})
 		d.warmed(15*time.Second, 10*time.Second)
 		all := (a.busy + b.busy + c.busy).Seconds()
 		within(t, "all", all, 10*float64(channels), 0.02)
@@ -127,14 +127,14 @@ func TestNoFlowStarves(t *testing.T) {
 	small := &load{Key: flowOf(one, 1), bytes: 4096, depth: 4}
 	large := &load{Key: flowOf(two, 1), bytes: 4096, depth: 512}
 	d := newDisk(t, Options{}, small, large).perOp(4000)
-	d.set(one, Params{Weight: 1})
-	d.set(two, Params{Weight: qos.MaxWeight})
+	d.set(one, qos.Params{Weight: 1})
+	d.set(two, qos.Params{Weight: qos.MaxWeight})
 	d.run(10 * time.Second)
 	if small.ops < 3 {
 		t.Errorf("weight 1 of %d got %d requests of 40000", qos.MaxWeight, small.ops)
 	}
-	d.set(one, Params{Weight: 100})
-	d.set(two, Params{Reservation: Rate{Ops: 10000}})
+	d.set(one, qos.Params{Weight: 100})
+	d.set(two, qos.Params{Reservation: qos.Rate{Ops: 10000}})
 	d.warmed(time.Second, 10*time.Second)
 	within(t, "beside an impossible reservation", float64(small.ops), 2000, 0.1)
 }
@@ -144,8 +144,8 @@ func TestReservationsShrinkInProportion(t *testing.T) {
 	a := &load{Key: flowOf(one, 1), bytes: 4096, depth: 64}
 	b := &load{Key: flowOf(two, 1), bytes: 4096, depth: 64}
 	d := newDisk(t, Options{}, a, b).perOp(1000)
-	d.set(one, Params{Reservation: Rate{Ops: 2000}})
-	d.set(two, Params{Reservation: Rate{Ops: 1000}})
+	d.set(one, qos.Params{Reservation: qos.Rate{Ops: 2000}})
+	d.set(two, qos.Params{Reservation: qos.Rate{Ops: 1000}})
 	d.warmed(time.Second, 10*time.Second)
 	within(t, "all", float64(a.ops+b.ops), 10000, 0.02)
 	within(t, "the smaller one", float64(b.ops), 10000./3, 0.2)
@@ -159,8 +159,8 @@ func TestIdleFlowsEarnNoCredit(t *testing.T) {
 	reserved := &load{Key: flowOf(three, 1), bytes: 4096, depth: 64, from: 10 * time.Second}
 	weighed := &load{Key: flowOf(four, 1), bytes: 4096, depth: 64, from: 10 * time.Second}
 	d := newDisk(t, Options{}, steady, limited, reserved, weighed).perOp(4000)
-	d.set(two, Params{Limit: Rate{Ops: 400}, Weight: 1000})
-	d.set(three, Params{Reservation: Rate{Ops: 400}, Weight: 1})
+	d.set(two, qos.Params{Limit: qos.Rate{Ops: 400}, Weight: 1000})
+	d.set(three, qos.Params{Reservation: qos.Rate{Ops: 400}, Weight: 1})
 	d.warmed(10*time.Second, time.Second)
 	within(t, "limit", float64(limited.ops), 400, 0.03)
 	within(t, "reservation", float64(reserved.ops), 400, 0.05)
@@ -185,13 +185,13 @@ func TestParametersChangeWhileWorkIsQueued(t *testing.T) {
 	d := newDisk(t, Options{}, a, b).perOp(4000)
 	d.warmed(time.Second, time.Second)
 	within(t, "equal", float64(a.ops), 2000, 0.03)
-	d.set(one, Params{Limit: Rate{Ops: 100}})
+	d.set(one, qos.Params{Limit: qos.Rate{Ops: 100}})
 	d.warmed(100*ms, time.Second)
 	within(t, "limited", float64(a.ops+b.ops), 200, 0.05)
-	if err := d.core.SetFlow(d.now, b.Key, Params{Weight: 300}); err != nil {
+	if err := d.core.SetFlow(d.now, b.Key, qos.Params{Weight: 300}); err != nil {
 		t.Fatal(err)
 	}
-	d.set(one, Params{})
+	d.set(one, qos.Params{})
 	d.warmed(0, time.Second)
 	within(t, "weight 300 beside 100", float64(b.ops), 3000, 0.03)
 	d.core.ResetFlow(d.now, b.Key)
@@ -206,12 +206,12 @@ func TestAChangingLimitIsEnforced(t *testing.T) {
 	want := int64(0)
 	for i := range 200 {
 		limit := int64(1+i%2) * mib
-		d.set(one, Params{Limit: Rate{Bytes: limit}, Reservation: Rate{Bytes: limit / 2}})
+		d.set(one, qos.Params{Limit: qos.Rate{Bytes: limit}, Reservation: qos.Rate{Bytes: limit / 2}})
 		d.run(100 * ms)
 		want += limit / 10
 	}
 	within(t, "1 and 2 MiB/s by turns", float64(a.got), float64(want), 0.03)
-	d.set(one, Params{})
+	d.set(one, qos.Params{})
 	a.got = 0
 	d.run(time.Second)
 	if a.got < 50*mib {
@@ -236,9 +236,9 @@ func randomMix(t *testing.T, rnd *rand.Rand) {
 	}
 	d := newDisk(t, Options{}, loads...)
 	left := 0.8
-	params := make([]Params, n)
+	params := make([]qos.Params, n)
 	for i, l := range loads {
-		p := Params{Weight: 1 + rnd.IntN(1000)}
+		p := qos.Params{Weight: 1 + rnd.IntN(1000)}
 		if share := left * rnd.Float64(); rnd.IntN(2) == 0 && share > 0.05 {
 			left -= share
 			p.Reservation.Ops = int64(share * float64(time.Second) / float64(d.cost(l.bytes)))
@@ -298,7 +298,7 @@ func TestShallowLoadsGetTheirWeights(t *testing.T) {
 func TestACeilingWaitDoesNotCountAsALimitWait(t *testing.T) {
 	for ceiling, want := range map[int64]bool{0: true, 4 * mib: false} {
 		d := newDisk(t, Options{}, &load{Key: flowOf(one, 1), bytes: 256 << 10, depth: 4, write: true})
-		d.set(one, Params{Limit: Rate{Bytes: 16 * mib}})
+		d.set(one, qos.Params{Limit: qos.Rate{Bytes: 16 * mib}})
 		d.core.SetCeiling(d.now, one, ceiling)
 		d.warmed(time.Second, time.Second)
 		if f := d.core.Stats().Flows[0]; f.Throttled == 0 || (f.LimitWaits > 1) != want || d.core.WritesSlowed(d.now) == want {

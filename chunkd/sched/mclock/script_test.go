@@ -45,7 +45,7 @@ func (s *script) step(t *testing.T, d *datadriven.TestData) string {
 	var out strings.Builder
 	switch d.Cmd {
 	case "class":
-		p := Params{Reservation: Rate{Bytes: int64(arg("reserve-bytes", 0)), Ops: int64(arg("reserve", 0))}, Limit: Rate{Ops: int64(arg("limit", 0))}, Weight: arg("weight", 0)}
+		p := qos.Params{Reservation: qos.Rate{Bytes: int64(arg("reserve-bytes", 0)), Ops: int64(arg("reserve", 0))}, Limit: qos.Rate{Ops: int64(arg("limit", 0))}, Weight: arg("weight", 0)}
 		if err := s.core.SetClass(now, layout.Class(arg("id", 0)), p); err != nil {
 			return err.Error() + "\n"
 		}

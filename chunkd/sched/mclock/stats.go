@@ -4,6 +4,7 @@ import (
 	"time"
 
 	buckets "strake/internal/latency"
+	"strake/internal/qos"
 )
 
 // Buckets is the number of buckets in a Histogram. There are two for each doubling, starting at 1 µs.
@@ -55,10 +56,10 @@ func (h *Histogram) Quantile(q float64) time.Duration {
 // FlowStats holds a flow's statistics since its creation.
 type FlowStats struct {
 	Key
-	Params                Params
+	Params                qos.Params
 	Reads, Writes         uint64
 	ReadBytes, WroteBytes uint64
-	Hits                  Rate          // totals served by the read cache; no other field includes them
+	Hits                  qos.Rate      // totals served by the read cache; no other field includes them
 	Reserved              uint64        // dispatched by reservation
 	Late                  uint64        // refused because of their deadline
 	Refused               uint64        // refused because a queue was full
@@ -80,7 +81,7 @@ type Stats struct {
 	Quantum                 [2]int // of reads and writes
 	Target                  time.Duration
 	Cost                    Cost
-	Capacity                Rate          // per second, according to the estimated costs
+	Capacity                qos.Rate      // per second, according to the estimated costs
 	Lessons                 uint64        // the number of samples of saturated time behind Cost
 	Taught                  time.Duration // when the last sample ended, in the core's time
 	LessonAge               time.Duration // the time since Taught; set by the caller
@@ -101,7 +102,7 @@ type flowStat struct {
 	limitWaits                           uint64
 	throttled, deviceTime, gateTime      time.Duration
 	queue, service                       Histogram
-	hits                                 Rate
+	hits                                 qos.Rate
 	hitAt                                time.Duration
 }
 

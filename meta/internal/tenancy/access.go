@@ -39,12 +39,6 @@ func (r Rights) Covers(s *state.Segment) bool {
 	return r.Write || r.Upto != nil && s.ID <= max(r.Upto.Last, r.Upto.LastCopy) && (s.Map || s.Unsealed() || s.Seal.First <= r.Upto.Seq)
 }
 
-// MayRead reports whether a tenant may read a segment.
-func MayRead(view *state.View, name string, s *state.Segment) bool {
-	r, ok := Access(view, name, s.Volume)
-	return ok && r.Covers(s)
-}
-
 func newestReadable(view *state.View, name string, volume layout.VolumeID) *state.Frozen {
 	for f := range view.NewestFirst(volume) {
 		if sharedWith(view, name, f) || view.OpenedBy(name, f.ID) {

@@ -307,15 +307,6 @@ type Seal struct {
 	Shards  []ShardSeal      `cbor:"5,keyasint"` // k+m
 }
 
-// SealOf converts from the form that the data path uses.
-func SealOf(s stripe.Seal) Seal {
-	out := Seal{Segment: s.Segment, First: s.First, Last: s.Last, Count: s.Count, Shards: make([]ShardSeal, len(s.Shards))}
-	for i, sh := range s.Shards {
-		out.Shards[i] = ShardSeal(sh)
-	}
-	return out
-}
-
 // Stripe converts to the form that the data path uses.
 func (s Seal) Stripe() stripe.Seal {
 	out := stripe.Seal{Segment: s.Segment, First: s.First, Last: s.Last, Count: s.Count, Shards: make([]stripe.ShardSeal, len(s.Shards))}
