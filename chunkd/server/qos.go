@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"context"
 
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
@@ -118,24 +117,4 @@ func (s *Server) Stats() []DeviceStats {
 		list = append(list, DeviceStats{d.ID, d.Path, d.Sched.Stats()})
 	}
 	return list
-}
-
-// Background runs a piece of the server's own work (rebuild, scrub, cleaning) in a dispatch slot of the
-// background class, which gets the capacity that other classes leave. n is the number of bytes that work
-// transfers, at most BackgroundQuantum. Errors: the scheduler's, NotHere.
-func (s *Server) Background(ctx context.Context, id layout.DeviceID, write bool, n int, work func()) error {
-	d := s.devices.byID(id)
-	if d == nil {
-		return errs.New(errs.NotHere, "background work", "device %d is not on this server", id)
-	}
-	tag := sched.Tag{Class: layout.ClassBackground, Tenant: layout.DefaultTenantID, Write: write, Bytes: n}
-	return errs.Wrap(d.Sched.Do(ctx, tag, work), "background work")
-}
-
-// BackgroundQuantum returns how many bytes a piece of background work on a device should transfer now.
-func (s *Server) BackgroundQuantum(id layout.DeviceID, write bool) int {
-	if d := s.devices.byID(id); d != nil {
-		return d.Sched.Quantum(write)
-	}
-	return sched.Quantum
 }

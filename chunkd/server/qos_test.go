@@ -127,20 +127,6 @@ func TestLargeTransfersTakeATurnForEachQuantum(t *testing.T) {
 	}
 }
 
-func TestBackgroundWorkTakesTurns(t *testing.T) {
-	c := start(t, Limits{})
-	ran := false
-	if err := c.Background(t.Context(), testDevice, false, c.BackgroundQuantum(testDevice, false), func() { ran = true }); err != nil || !ran {
-		t.Errorf("%v, ran %v", err, ran)
-	}
-	if f := c.Stats()[0].Flows[0]; f.Class != layout.ClassBackground || f.Reads != 1 {
-		t.Errorf("counted as %v", f.Key)
-	}
-	if err := c.Background(t.Context(), 99, false, 1, nil); !errors.Is(err, errs.NotHere) {
-		t.Errorf("on another server's device: %v", err)
-	}
-}
-
 func TestQoSCanBeSwitchedOff(t *testing.T) {
 	s := New(Config{FIFO: true, Devices: []Device{{ID: testDevice, Store: newFakeStore()}}})
 	if _, ok := s.devices.all[0].Sched.(*sched.FIFO); !ok {
