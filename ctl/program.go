@@ -27,6 +27,7 @@ import (
 	"strake/ctl/internal/commands/tenantcmd"
 	"strake/ctl/internal/commands/volumecmd"
 	"strake/ctl/internal/mounthelper"
+	"strake/internal/release"
 )
 
 // Main runs a command line and returns its exit code. In a program that was started as mount.strake,
@@ -43,7 +44,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 func Tree() *cobra.Command { return program().Tree() }
 
 func program() cli.Program {
-	return cli.Program{Version: Version, Commit: Commit, Commands: []func(*cli.App) []*cobra.Command{
+	return cli.Program{Version: release.Version, Commit: Commit, Commands: []func(*cli.App) []*cobra.Command{
 		agentcmd.Commands,
 		archivecmd.Commands,
 		benchcmd.Commands,

@@ -9,12 +9,6 @@ import (
 	"strake/proto/pb"
 )
 
-func TestBothNamesOfTheReleaseAgree(t *testing.T) {
-	if Version != release.Version {
-		t.Errorf("ctl has %s, and package release has %s", Version, release.Version)
-	}
-}
-
 func TestServersAndClientsAreListedWithTheirReleases(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newUpkeepCell(t, 3)
@@ -27,7 +21,7 @@ func TestServersAndClientsAreListedWithTheirReleases(t *testing.T) {
 			}
 			return err
 		}))
-		c.says("cell releases", 0, "metadata server", "chunk server", "3 at 127.0.0.1", host, Version, "strake cell releases on "+host,
+		c.says("cell releases", 0, "metadata server", "chunk server", "3 at 127.0.0.1", host, release.Version, "strake cell releases on "+host,
 			"0.5.0: 1 program", `"an old mount\x1b[2J"`)
 		c.says("cell releases --different -o json", 0, `"release": "0.5.0"`)
 	})

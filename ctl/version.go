@@ -21,6 +21,7 @@ import (
 	"strake/internal/files"
 	"strake/internal/layout"
 	adapter "strake/internal/network/rdma/verbs"
+	"strake/internal/release"
 	"strake/meta/backup"
 	"strake/meta/replica/logstore"
 	"strake/meta/state"
@@ -30,16 +31,12 @@ import (
 	"strake/proto/stripe"
 )
 
-// Version is the release. The Makefile and the wheel's build read it from this file, and can
-// override it (-ldflags "-X strake/ctl.Version=...").
-var Version = "0.7.0"
-
 func versionCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{{
 		Use: "version", Short: "print the version", Args: cli.ExactArgs(0), Example: "  strake version",
 		RunE: func(*cobra.Command, []string) error {
 			info, _ := debug.ReadBuildInfo()
-			v := build{Version: Version, Go: runtime.Version(), Commit: cmp.Or(Commit, recordedCommit(info)), Formats: formats(), RDMA: adapter.Built}
+			v := build{Version: release.Version, Go: runtime.Version(), Commit: cmp.Or(Commit, recordedCommit(info)), Formats: formats(), RDMA: adapter.Built}
 			line := strings.TrimSpace("strake "+v.Version+" "+v.Commit) + " " + v.Go
 			if v.RDMA {
 				line += " with RDMA"

@@ -30,7 +30,7 @@ func TestPackagesAreReproducibleAndInstall(t *testing.T) {
 			git clone -q ` + exampleURL + ` "second copy"
 			make -C "second copy" dist
 		)
-		grep -rqF strake/ctl.Version cache # It did compile there.
+		grep -rqF strake/ctl.Commit cache # It did compile there.
 		diff first/dist/SHA256SUMS "second copy/dist/SHA256SUMS"
 		mv first/dist .
 		rm -rf first "second copy" cache

@@ -1,5 +1,6 @@
-// Package release names the release that a program was built from, for the code below package ctl.
+// Package release names the release that a program was built from.
 package release
 
-// Version equals ctl.Version. A build that overrides one overrides both.
+// Version is the release. The Makefile and the wheel's build read it from this file, and can
+// override it (-ldflags "-X strake/internal/release.Version=...").
 var Version = "0.7.0"
