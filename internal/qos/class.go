@@ -38,7 +38,7 @@ func (s SLO) Check() error {
 	case s.P99 < MinSLO || s.P99 > MaxSLO:
 		return refuse("latency objective %v, want %v to %v", s.P99, MinSLO, MaxSLO)
 	case s.Bytes < 0 || s.Bytes > MaxSLOBytes:
-		return refuse("objective for requests of %s, want 0 (all) to %s", sizeText(s.Bytes), sizeText(MaxSLOBytes))
+		return refuse("objective for requests of %s, want 0 (all) to %s", layout.RoundSizeText(s.Bytes), layout.RoundSizeText(MaxSLOBytes))
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package qos
 
 import (
 	"fmt"
-	"strings"
 
 	"strake/internal/layout"
 )
@@ -22,16 +21,7 @@ func (r Rate) String() string {
 func (r Rate) Either() string { return BytesText(r.Bytes) + " or " + OpsText(r.Ops) }
 
 // BytesText formats bytes per second: `264 MiB/s`, `1.5 GiB/s`.
-func BytesText(n int64) string { return sizeText(n) + "/s" }
+func BytesText(n int64) string { return layout.RoundSizeText(n) + "/s" }
 
 // OpsText formats operations per second.
 func OpsText(n int64) string { return fmt.Sprintf("%d ops/s", n) }
-
-// sizeText formats a size that a user supplied, which may be negative and is often a round number.
-func sizeText(n int64) string {
-	sign, size := "", uint64(n)
-	if n < 0 {
-		sign, size = "-", -size
-	}
-	return sign + strings.Replace(layout.SizeText(size), ".0 ", " ", 1)
-}

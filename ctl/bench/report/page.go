@@ -10,6 +10,7 @@ import (
 	"strake/ctl/bench/cases"
 	"strake/ctl/internal/plot"
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 //go:embed page.html
@@ -59,7 +60,7 @@ func (r *Result) facts() [][2]string {
 		{"geometry", fmt.Sprintf("%d+%d on %d chunk servers", r.Cell.K, r.Cell.M, r.Cell.ChunkServers)},
 		{"durability", r.Cell.Sync + "; cache " + r.Cell.PageCache},
 		{"devices", devicesText(r.Cell.Emulated)},
-		{"working set", fmt.Sprintf("%s, %s for writes, seed %d", BytesText(float64(r.Run.WorkingSet)), BytesText(float64(r.Run.WriteSet)), r.Run.Seed)},
+		{"working set", fmt.Sprintf("%s, %s for writes, seed %d", layout.CoarseSizeText(float64(r.Run.WorkingSet)), layout.CoarseSizeText(float64(r.Run.WriteSet)), r.Run.Seed)},
 		{"runs", fmt.Sprintf("%g s each, %d per case", r.Run.Seconds, r.Run.Repeat)},
 		{"machine", fmt.Sprintf("%d cores %s, %d MiB, Linux %s, %s", r.Machine.Cores, r.Machine.Processor, r.Machine.MemoryMiB, r.Machine.Kernel, r.Machine.Go)},
 		{"other load", fmt.Sprintf("%.2f cores used by other processes while the cases ran", r.Machine.OtherCoresBusy)},

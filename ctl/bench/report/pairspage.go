@@ -6,6 +6,7 @@ import (
 
 	"strake/ctl/bench/cases"
 	"strake/ctl/internal/plot"
+	"strake/internal/layout"
 )
 
 // WriteInterference writes DIR/report.html and DIR/bench.json of a matrix
@@ -28,7 +29,7 @@ func WriteInterference(dir string, r *Interference) (string, error) {
 func (r *Interference) sections() (list []section) {
 	all, _ := cases.NewMatrix("*:*,*:training-crowd") // These patterns always match.
 	for _, v := range append(all.Victims[cases.Alone], cases.Control()) {
-		s := section{Title: v.Name, Words: fmt.Sprintf("%s every %.3g ms, counted from when each was due.", BytesText(float64(v.Block)), 1e3/v.Rate)}
+		s := section{Title: v.Name, Words: fmt.Sprintf("%s every %.3g ms, counted from when each was due.", layout.CoarseSizeText(float64(v.Block)), 1e3/v.Rate)}
 		for _, from := range []struct {
 			title string
 			pairs []*Pair

@@ -3,6 +3,8 @@ package report
 import (
 	"fmt"
 	"io"
+
+	"strake/internal/layout"
 )
 
 // Rebuilt is the result of rebuilding the shards of a lost server.
@@ -49,7 +51,7 @@ func (r *Rebuilt) Text(w io.Writer) {
 			}
 			return text
 		}
-		cells := []string{name, BytesText(f.Bytes), fmt.Sprintf("%.1f", f.Seconds), fmt.Sprintf("%.1f", f.MiBPerS),
+		cells := []string{name, layout.CoarseSizeText(f.Bytes), fmt.Sprintf("%.1f", f.Seconds), fmt.Sprintf("%.1f", f.MiBPerS),
 			measured(f.OfBound, fmt.Sprintf("%.2f", f.OfBound)), fmt.Sprintf("%.2f", f.CPUPerGiB)}
 		for _, p99 := range []float64{f.Healthy, f.Degraded, f.During} {
 			cells = append(cells, measured(p99, micros(p99)))

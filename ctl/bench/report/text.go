@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"strake/ctl/bench/cases"
+	"strake/internal/layout"
 )
 
 // Text writes the result in human-readable form: first the performance, then the resource costs.
@@ -14,7 +15,7 @@ func (r *Result) Text(w io.Writer) {
 	fmt.Fprintf(w, "%s\n\n", r.headline())
 	var rates, costs [][]string
 	for _, c := range r.Cases {
-		rates = append(rates, []string{c.Name, strconv.Itoa(c.Clients), BytesText(c.Bytes), fmt.Sprintf("%.1f", c.MiBPerS), fmt.Sprintf("%.0f", c.IOPS),
+		rates = append(rates, []string{c.Name, strconv.Itoa(c.Clients), layout.CoarseSizeText(c.Bytes), fmt.Sprintf("%.1f", c.MiBPerS), fmt.Sprintf("%.0f", c.IOPS),
 			micros(c.P50), micros(c.P99), micros(c.P999), micros(c.Worst), fmt.Sprintf("%.2f", c.RatioToCeiling), ratioText(c.RatioToDisk),
 			fmt.Sprintf("%.2f", c.CPUPerGiB), fmt.Sprintf("%.0f", c.CPUPerOp), fmt.Sprintf("%.2f", c.OtherCoresBusy)})
 		if !strings.HasPrefix(c.Name, cases.CeilingPrefix) {
@@ -34,7 +35,7 @@ func (r *Result) Text(w io.Writer) {
 	r.gapsText(w)
 	for _, c := range r.Cases {
 		if c.RateToBase > 0 {
-			fmt.Fprintf(w, "\n%s: %.2f of the rate and %.2f times the CPU time per operation of a fresh %s volume\n", c.Name, c.RateToBase, c.CPUToBase, BytesText(float64(r.Run.WorkingSet)))
+			fmt.Fprintf(w, "\n%s: %.2f of the rate and %.2f times the CPU time per operation of a fresh %s volume\n", c.Name, c.RateToBase, c.CPUToBase, layout.CoarseSizeText(float64(r.Run.WorkingSet)))
 		}
 		if c.HarmedShare > 0 {
 			fmt.Fprintf(w, "\n%s: the server that is stopped or slow holds %.2f of the data; %.2f of the reads were degraded\n", c.Name, c.HarmedShare, c.degraded())
@@ -121,7 +122,7 @@ func (r *Result) headline() string {
 	}
 	return fmt.Sprintf("%d+%d on %d chunk servers, %s, cache %s, %s; %d cores%s; working set %s, %s for writes, seed %d; %g s per run, %d runs",
 		r.Cell.K, r.Cell.M, r.Cell.ChunkServers, r.Cell.Sync, r.Cell.PageCache, devices,
-		r.Machine.Cores, busy, BytesText(float64(r.Run.WorkingSet)), BytesText(float64(r.Run.WriteSet)), r.Run.Seed, r.Run.Seconds, r.Run.Repeat)
+		r.Machine.Cores, busy, layout.CoarseSizeText(float64(r.Run.WorkingSet)), layout.CoarseSizeText(float64(r.Run.WriteSet)), r.Run.Seed, r.Run.Seconds, r.Run.Repeat)
 }
 
 // busyCoresThreshold is the number of cores used by other processes above which a result is flagged as
@@ -155,14 +156,4 @@ func (r *Result) remarks() []string {
 		}
 	}
 	return notes
-}
-
-func BytesText(n float64) string {
-	switch {
-	case n >= cases.GiB:
-		return fmt.Sprintf("%.1f GiB", n/cases.GiB)
-	case n >= cases.MiB:
-		return fmt.Sprintf("%.0f MiB", n/cases.MiB)
-	}
-	return fmt.Sprintf("%.0f KiB", n/cases.KiB)
 }

@@ -6,8 +6,8 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/report"
 	"strake/ctl/bench/worker"
+	"strake/internal/layout"
 )
 
 // Blocks carry a generation, so that verification can distinguish a measured write from the earlier content.
@@ -94,7 +94,7 @@ func (r *runner) create(ctx context.Context, name string, size int64) error {
 }
 
 func (r *runner) fill(ctx context.Context, w *worker.Process, name string, size int64) error {
-	r.progress("  writing a working set of %s", report.BytesText(float64(size)))
+	r.progress("  writing a working set of %s", layout.CoarseSizeText(float64(size)))
 	job := worker.Job{LoadConfig: true, Volume: name, Size: size, Gen: filledGen, Uncached: true}
 	_, err := w.Do(ctx, worker.Request{Do: worker.DoFill, Job: &job})
 	return err

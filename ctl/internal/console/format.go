@@ -13,6 +13,7 @@ import (
 	"strake/ctl/internal/activity"
 	"strake/ctl/internal/console/chart"
 	"strake/ctl/internal/statustext"
+	"strake/internal/layout"
 )
 
 // none stands for a value that does not exist.
@@ -20,7 +21,7 @@ const none = "–"
 
 // functions are those that templates can call. The ones for numbers take any numeric type.
 var functions = template.FuncMap{
-	"size":      func(n any) string { return sizeText(number(n)) },
+	"size":      func(n any) string { return layout.ShortSizeText(number(n)) },
 	"rate":      func(n any) string { return unlessZero(number(n), chart.Throughput.Text) },
 	"latency":   func(n any) string { return unlessZero(number(n), chart.Latency.Text) },
 	"ops":       func(n any) string { return unlessZero(number(n), countText) },
@@ -56,10 +57,6 @@ func unlessZero(v float64, text func(float64) string) string {
 		return none
 	}
 	return text(v)
-}
-
-func sizeText(bytes float64) string {
-	return chart.Scaled(bytes, 1024, "B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB")
 }
 
 // countText formats a non-negative number with commas: 12,000.

@@ -46,13 +46,15 @@ func (p *Profile) table() [][]string {
 	add("requests", func(d Direction) string {
 		return fmt.Sprintf("%d (%s)", d.Requests, percent(ratio(d.Requests, p.transfers())))
 	})
-	add("bytes", func(d Direction) string { return sizeText(d.Bytes) + " (" + percent(ratio(d.Bytes, p.bytes())) + ")" })
+	add("bytes", func(d Direction) string {
+		return layout.RoundSizeText(d.Bytes) + " (" + percent(ratio(d.Bytes, p.bytes())) + ")"
+	})
 	if p.Timeline != nil {
 		add("mean rate", func(d Direction) string { return fmt.Sprintf("%s, %s IOPS", rateText(d.MiBPerS), numberText(d.IOPS)) })
 		add("peak rate", func(d Direction) string { return rateText(d.PeakMiBPerS) })
 	}
 	add("size p50, p99, max", func(d Direction) string {
-		return sizeText(d.Sizes.P50) + ", " + sizeText(d.Sizes.P99) + ", " + sizeText(d.Sizes.Max)
+		return layout.RoundSizeText(d.Sizes.P50) + ", " + layout.RoundSizeText(d.Sizes.P99) + ", " + layout.RoundSizeText(d.Sizes.Max)
 	})
 	add("sequential", func(d Direction) string { return percent(d.Sequential) })
 	add("strided", func(d Direction) string { return percent(d.Strided) })
@@ -88,7 +90,7 @@ func (p *Profile) facts() (list [][2]string) {
 		add("flushes", "%d", f.Requests)
 	}
 	if p.Discard.Requests > 0 {
-		add("discards", "%d, %s", p.Discard.Requests, sizeText(p.Discard.Bytes))
+		add("discards", "%d, %s", p.Discard.Requests, layout.RoundSizeText(p.Discard.Bytes))
 	}
 	if d := p.Depth; d != nil {
 		add("queue depth", "mean %s, or %s while busy; p50 %d, p99 %d, max %d", numberText(d.Mean), numberText(d.MeanBusy), d.P50, d.P99, d.Max)
@@ -99,7 +101,7 @@ func (p *Profile) facts() (list [][2]string) {
 	if w.Estimated {
 		about = "about "
 	}
-	add("working set", "%s%s: %s read, %s written; %s of the reads repeat", about, sizeText(w.Bytes), sizeText(w.ReadBytes), sizeText(w.WrittenBytes), percent(w.RereadShare))
+	add("working set", "%s%s: %s read, %s written; %s of the reads repeat", about, layout.RoundSizeText(w.Bytes), layout.RoundSizeText(w.ReadBytes), layout.RoundSizeText(w.WrittenBytes), percent(w.RereadShare))
 	if p.Timeline == nil {
 		add("rates, bursts", "unknown: the trace has no times")
 		return list
@@ -114,7 +116,7 @@ func (b *Bursts) text() string {
 	if b == nil {
 		return "none"
 	}
-	s := fmt.Sprintf("%d of %s in %s", b.Count, sizeText(b.MeanBytes), secondsText(b.MeanSeconds))
+	s := fmt.Sprintf("%d of %s in %s", b.Count, layout.RoundSizeText(b.MeanBytes), secondsText(b.MeanSeconds))
 	if b.Count > 1 {
 		s += ", every " + secondsText(b.PeriodSeconds)
 	}
@@ -128,7 +130,7 @@ func (p *Profile) fileTable() [][]string {
 	}
 	rows := [][]string{{heading, "REQUESTS", "READ", "WRITTEN"}}
 	for _, f := range p.Files {
-		rows = append(rows, []string{Printable(f.Name), fmt.Sprint(f.Requests), sizeText(f.ReadBytes), sizeText(f.WriteBytes)})
+		rows = append(rows, []string{Printable(f.Name), fmt.Sprint(f.Requests), layout.RoundSizeText(f.ReadBytes), layout.RoundSizeText(f.WriteBytes)})
 	}
 	return rows
 }
@@ -156,9 +158,9 @@ func percent(share float64) string {
 	return strings.TrimSuffix(fmt.Sprintf("%.1f", 100*share), ".0") + "%"
 }
 
-func sizeText(n int64) string { return strings.Replace(layout.SizeText(uint64(n)), ".0 ", " ", 1) }
-
-func rateText(mibPerS float64) string { return sizeText(int64(min(mibPerS*mib, 1<<62))) + "/s" }
+func rateText(mibPerS float64) string {
+	return layout.RoundSizeText(int64(min(mibPerS*mib, 1<<62))) + "/s"
+}
 
 // numberText writes at least three significant digits, without an exponent above 1.
 func numberText(v float64) string {

@@ -138,7 +138,7 @@ func (j *fioJob) pattern() {
 func (j *fioJob) extent(largest int64) {
 	size := j.WorkingSet.Bytes
 	if size > maxFioFile {
-		j.printf("; The working set is %s. Raise size to that if the file system has room.", sizeText(size))
+		j.printf("; The working set is %s. Raise size to that if the file system has room.", layout.RoundSizeText(size))
 	}
 	j.printf("size=%dm", (min(max(size, 8*largest), maxFioFile)+mib-1)/mib)
 	if j.Depth == nil {

@@ -7,6 +7,7 @@ import (
 
 	"strake/ctl/internal/plot"
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 //go:embed page.html
@@ -51,7 +52,7 @@ func sizePlot(title string, d Direction) string {
 	}
 	var bars []plot.Bar
 	for _, b := range d.Sizes.Histogram {
-		bars = append(bars, plot.Bar{Name: "up to " + sizeText(b.UpTo), Value: 100 * ratio(b.Requests, d.Requests)})
+		bars = append(bars, plot.Bar{Name: "up to " + layout.RoundSizeText(b.UpTo), Value: 100 * ratio(b.Requests, d.Requests)})
 	}
 	return plot.Bars(title, "% of the requests", bars)
 }

@@ -115,10 +115,10 @@ func (p *Profile) adviseCache() CacheAdvice {
 		return CacheAdvice{Reason: "The trace has no reads."}
 	case w.RereadShare < minHitRatio:
 		return CacheAdvice{Reason: fmt.Sprintf("%s of the reads repeat earlier ones, too few for a cache. If the job reads its %s again after the trace ends, as in a second epoch, "+
-			"a cache of that size serves it.", percent(w.RereadShare), sizeText(w.ReadBytes))}
+			"a cache of that size serves it.", percent(w.RereadShare), layout.RoundSizeText(w.ReadBytes))}
 	case overwritten > 0.5:
 		return CacheAdvice{Reason: fmt.Sprintf("The trace also writes %s of the data that it reads, and the node cache holds only snapshots and tags. "+
-			"The chunk servers' read caches serve the repeated reads if together they hold %s.", percent(overwritten), sizeText(w.ReadBytes))}
+			"The chunk servers' read caches serve the repeated reads if together they hold %s.", percent(overwritten), layout.RoundSizeText(w.ReadBytes))}
 	}
 	var knee, reached CachePoint
 	var size int64
@@ -131,7 +131,7 @@ func (p *Profile) adviseCache() CacheAdvice {
 		}
 	}
 	return CacheAdvice{size, reached.HitRatio, fmt.Sprintf("%s of the reads repeat earlier ones, and %s of cache serves 95%% of those. The size adds a tenth. "+
-		"Read the data from a snapshot or tag, because volumes are not cached.", percent(w.RereadShare), sizeText(knee.Bytes))}
+		"Read the data from a snapshot or tag, because volumes are not cached.", percent(w.RereadShare), layout.RoundSizeText(knee.Bytes))}
 }
 
 // adviseReservation counts work at the devices, as reservations do.
@@ -181,12 +181,4 @@ func roundUpSize(bytes float64) int64 {
 }
 
 // flagSize writes a whole number of MiB as a flag takes it.
-func flagSize(bytes int64) string {
-	switch {
-	case bytes%(1<<40) == 0:
-		return fmt.Sprintf("%dTiB", bytes>>40)
-	case bytes%gib == 0:
-		return fmt.Sprintf("%dGiB", bytes/gib)
-	}
-	return fmt.Sprintf("%dMiB", bytes/mib)
-}
+func flagSize(bytes int64) string { return layout.ExactSizeText(bytes, 1<<40) }

@@ -5,6 +5,8 @@ import (
 	"io"
 	"strings"
 	"text/tabwriter"
+
+	"strake/internal/layout"
 )
 
 // reasonWidth is where reasons wrap.
@@ -42,7 +44,7 @@ func (p *Profile) Text(w io.Writer) {
 func (p *Profile) sizeTable() [][]string {
 	rows := [][]string{{"SIZE UP TO", "READS", "WRITES"}}
 	for size := int64(1); size <= 4*gib; size *= 2 {
-		row := []string{sizeText(size), none, none}
+		row := []string{layout.RoundSizeText(size), none, none}
 		for i, d := range []Direction{p.Read, p.Write} {
 			for _, b := range d.Sizes.Histogram {
 				if b.UpTo == size {

@@ -6,9 +6,9 @@ import (
 	"io"
 	"slices"
 
-	"strake/ctl/bench/report"
 	"strake/ctl/internal/clusterbench"
 	"strake/ctl/internal/commands/cli"
+	"strake/internal/layout"
 )
 
 // lateShare is how far apart the nodes may start without a warning, as a fraction of the run's length.
@@ -26,7 +26,7 @@ func clusterText(w io.Writer, r *clusterbench.Report) {
 		{"cell", fmt.Sprintf("%s, %s", r.Cell.Address, r.Cell.Health)},
 		{"servers", fmt.Sprintf("%s (%d down), %s", counted(r.Cell.ChunkServers, "chunk server"), r.Cell.ServersDown, counted(r.Cell.MetaServers, "metadata server"))},
 		{"devices", devices},
-		{"data", fmt.Sprintf("%s for each node, at %d+%d", report.BytesText(float64(r.Run.Size)), r.Cell.K, r.Cell.M)},
+		{"data", fmt.Sprintf("%s for each node, at %d+%d", layout.CoarseSizeText(float64(r.Run.Size)), r.Cell.K, r.Cell.M)},
 		{"runs", fmt.Sprintf("%d of %g s for each case", r.Run.Repeat, r.Run.Seconds)},
 	})
 	var rows [][]string

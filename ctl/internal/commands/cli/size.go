@@ -23,14 +23,7 @@ func (s *Size) Set(text string) error {
 }
 
 // String implements pflag.Value.
-func (s *Size) String() string {
-	for i, unit := range []string{"EiB", "PiB", "TiB", "GiB", "MiB", "KiB"} {
-		if n := Size(1) << (60 - 10*i); *s != 0 && *s%n == 0 {
-			return fmt.Sprintf("%d%s", int64(*s/n), unit)
-		}
-	}
-	return strconv.FormatInt(int64(*s), 10)
-}
+func (s *Size) String() string { return layout.ExactSizeText(int64(*s), 1<<60) }
 
 // Type implements pflag.Value.
 func (s *Size) Type() string { return "size" }

@@ -4,6 +4,8 @@ import (
 	"math"
 	"strconv"
 	"time"
+
+	"strake/internal/layout"
 )
 
 // Unit is what a chart measures.
@@ -19,21 +21,9 @@ const (
 // Text formats a value with about three digits.
 func (u Unit) Text(v float64) string {
 	if u == Throughput {
-		return Scaled(v, 1024, "B/s", "KiB/s", "MiB/s", "GiB/s", "TiB/s")
+		return layout.ScaledText(v, 1024, "B/s", "KiB/s", "MiB/s", "GiB/s", "TiB/s")
 	}
-	return Scaled(v, 1000, "ns", "µs", "ms", "s")
-}
-
-// Scaled formats a number with about three digits in the largest unit that fits. Each unit
-// is step times the one before.
-func Scaled(v, step float64, units ...string) string {
-	for ; v >= step-0.5 && len(units) > 1; units = units[1:] {
-		v /= step
-	}
-	if v >= 100 {
-		v = math.Round(v)
-	}
-	return strconv.FormatFloat(math.Round(v*10)/10, 'f', -1, 64) + " " + units[0]
+	return layout.ScaledText(v, 1000, "ns", "µs", "ms", "s")
 }
 
 // merge combines the samples of one column.
