@@ -16,6 +16,7 @@ import (
 
 	"strake/client"
 	"strake/client/export"
+	"strake/internal/task"
 )
 
 const (
@@ -220,19 +221,17 @@ func (Driver) Remove(path string) error {
 // retryWhileBusy repeats step while it returns EBUSY. The kernel releases the device of a
 // dead process in the background.
 func retryWhileBusy(ctx context.Context, step func() error) error {
-	timeout := time.After(releaseTimeout)
-	for {
-		if err := step(); err != unix.EBUSY {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-timeout:
-			return client.NewError(client.ErrBusy, "", "another process is serving the device").WithHint("stop that process first")
-		case <-time.After(releasePoll):
-		}
+	err := task.Backoff{First: releasePoll, Max: releasePoll, Timeout: releaseTimeout}.Retry(ctx, task.Real, func() (bool, error) {
+		err := step()
+		return err == unix.EBUSY, err
+	})
+	if err != unix.EBUSY {
+		return err
 	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return client.NewError(client.ErrBusy, "", "another process is serving the device").WithHint("stop that process first")
 }
 
 func lookUp(path string) (info deviceInfo, err error) {

@@ -21,6 +21,8 @@ const (
 	reservationTTL = time.Hour
 	// A waiting job tries again after a pause that doubles from minPause to maxPause.
 	minPause, maxPause = 250 * time.Millisecond, 4 * time.Second
+	// askTries is how often a call to slurmctld is tried. The pauses add up to about 8 s.
+	askTries = 6
 	// attemptTimeout turns a call that hangs, as in a cell without quorum, into a reason to wait.
 	attemptTimeout = 30 * time.Second
 	// watchTimeout is how long an attempt waits for a dataset's copy.
@@ -41,14 +43,15 @@ func (c Controller) StageIn(ctx context.Context, id JobID) (Plan, error) {
 		return p, err
 	}
 	asked := time.Now()
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
-		err := c.admit(ctx, p, pause > minPause) // the first attempt does not watch, so the reason is reported early
+	pauses := task.Backoff{First: minPause, Max: maxPause}
+	for attempt := 1; ; attempt++ {
+		err := c.admit(ctx, p, attempt > 1) // the first attempt does not watch, so the reason is reported early
 		if err == nil || !temporary(err) || ctx.Err() != nil {
 			c.comment(ctx, &job, "")
 			return p, err
 		}
 		c.comment(ctx, &job, commentPrefix+"waiting: "+err.Error())
-		if err := task.Real.Sleep(ctx, pause); err != nil {
+		if err := task.Real.Sleep(ctx, pauses.Delay(attempt)); err != nil {
 			return p, err
 		}
 		if time.Since(asked) < askInterval {
@@ -90,11 +93,10 @@ func (c Controller) lookUp(ctx context.Context, id JobID) (p Plan, job Job, err 
 
 // retry retries ask while slurmctld is restarting or briefly busy.
 func retry(ctx context.Context, ask func() error) error {
-	for pause := minPause; ; pause *= 2 {
-		if err := ask(); err == nil || pause > maxPause || task.Real.Sleep(ctx, pause) != nil {
-			return err
-		}
-	}
+	return task.Backoff{First: minPause, Tries: askTries}.Retry(ctx, task.Real, func() (bool, error) {
+		err := ask()
+		return err != nil, err
+	})
 }
 
 func temporary(err error) bool {

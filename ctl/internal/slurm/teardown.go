@@ -125,8 +125,9 @@ func (c Controller) Teardown(ctx context.Context, id JobID, hurry bool) (Changes
 		return done, err
 	}
 	job, err := c.job(ctx, id)
-	for start, pause := time.Now(), minPause; job.State == completing && !hurry && time.Since(start) < completingTimeout; pause = min(2*pause, maxPause) {
-		if err := task.Real.Sleep(ctx, pause); err != nil {
+	pauses := task.Backoff{First: minPause, Max: maxPause}
+	for start, attempt := time.Now(), 1; job.State == completing && !hurry && time.Since(start) < completingTimeout; attempt++ {
+		if err := task.Real.Sleep(ctx, pauses.Delay(attempt)); err != nil {
 			return done, err
 		}
 		job, err = c.job(ctx, id)
