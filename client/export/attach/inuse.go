@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"strake/client"
@@ -77,10 +78,10 @@ func deviceNumbers(device string) map[string]bool {
 }
 
 func mountedAt(numbers map[string]bool) string {
-	table, _ := os.ReadFile("/proc/self/mountinfo") // without it, the exclusive open still finds mounts
-	for line := range strings.Lines(string(table)) {
-		if f := strings.Fields(line); len(f) > 4 && numbers[f[2]] {
-			return strings.ReplaceAll(f[4], `\040`, " ")
+	table, _ := procfs.GetMounts() // without it, the exclusive open still finds mounts
+	for _, m := range table {
+		if numbers[m.MajorMinorVer] {
+			return strings.ReplaceAll(m.MountPoint, `\040`, " ")
 		}
 	}
 	return ""
