@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/textfile"
 )
 
 const (
@@ -148,14 +149,17 @@ func readSmallFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, maxProfileBytes))
+	text, err := io.ReadAll(io.LimitReader(f, maxProfileBytes))
+	return textfile.Decode(text), err
 }
 
 // parseProfile adds a profile's settings to s, and reports whether the text has its section.
 // Settings before the first section belong to the default profile.
+//
+// Package gopkg.in/ini.v1 would not do: it refuses a whole file for one odd line, and merges [DEFAULT] with those settings.
 func parseProfile(text []byte, profile string, s settings) (found bool) {
 	section := "default"
-	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
+	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(line)
 		if name, ok := sectionName(line); ok {
 			section = name

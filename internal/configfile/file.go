@@ -1,19 +1,17 @@
 package configfile
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strconv"
 	"strings"
-	"unicode/utf16"
 
 	"github.com/BurntSushi/toml"
 
 	"strake/internal/errs"
+	"strake/internal/textfile"
 )
 
 // DefaultPath is the file that is read unless another is named. It need not exist.
@@ -76,19 +74,9 @@ func Read(path string) (string, error) {
 }
 
 // PlainText returns a file as UTF-8 with LF line ends and no byte order mark, however an
-// editor saved it. Windows tools write UTF-16 with a byte order mark.
+// editor saved it.
 func PlainText(raw []byte) string {
-	text := string(raw)
-	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
-		if bytes.HasPrefix(raw, []byte(mark)) && len(raw)%2 == 0 {
-			units := make([]uint16, len(raw)/2)
-			for i := range units {
-				units[i] = order.Uint16(raw[2*i:])
-			}
-			text = string(utf16.Decode(units))
-		}
-	}
-	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(textfile.Decode(raw)))
 }
 
 // Texts returns a TOML value, or each item of a list, in the text form that flags accept.

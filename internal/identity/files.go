@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"strake/internal/errs"
+	"strake/internal/textfile"
 )
 
 // The files of a credentials directory. The first three have the names that Kubernetes and
@@ -45,10 +46,10 @@ func (f Files) equal(g Files) bool {
 
 // ReadFiles reads a credentials directory. Errors: NotFound, PermissionDenied, InvalidArgument.
 func ReadFiles(dir string) (f Files, err error) {
-	if f.Cert, err = readFile(filepath.Join(dir, CertFile), false); err != nil {
+	if f.Cert, err = readText(filepath.Join(dir, CertFile), false); err != nil {
 		return f, err
 	}
-	if f.CA, err = readFile(filepath.Join(dir, CAFile), false); err != nil {
+	if f.CA, err = readText(filepath.Join(dir, CAFile), false); err != nil {
 		return f, err
 	}
 	if f.Key, err = ReadSecret(filepath.Join(dir, KeyFile)); err != nil {
@@ -99,7 +100,15 @@ func (f Files) Write(dir string) error {
 // ReadSecret reads a file that holds a private key, and refuses it if other users can read
 // it. A file that root owns may be readable by its group: that is how Kubernetes and systemd
 // hand a secret to a service.
-func ReadSecret(path string) ([]byte, error) { return readFile(path, true) }
+func ReadSecret(path string) ([]byte, error) { return readText(path, true) }
+
+func readText(path string, secret bool) ([]byte, error) {
+	data, err := readFile(path, secret)
+	if err != nil {
+		return nil, err
+	}
+	return textfile.Decode(data), nil
+}
 
 func readFile(path string, secret bool) ([]byte, error) {
 	f, err := os.Open(path)
@@ -119,7 +128,7 @@ func readFile(path string, secret bool) ([]byte, error) {
 	if len(data) > maxFile {
 		return nil, errs.New(errs.InvalidArgument, "read "+path, "the file is larger than %d bytes", maxFile)
 	}
-	return bytes.TrimPrefix(data, []byte("\ufeff")), fileError(err)
+	return data, fileError(err)
 }
 
 func exposed(info fs.FileInfo) bool {

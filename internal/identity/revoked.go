@@ -16,6 +16,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/textfile"
 )
 
 const (
@@ -132,9 +133,9 @@ func revocationText(data []byte) []byte {
 	case parseCRL(data) != nil:
 		return pem.EncodeToMemory(&pem.Block{Type: crlBlock, Bytes: data})
 	case bytes.HasPrefix(data, []byte("\xff\xfe")), bytes.HasPrefix(data, []byte("\xfe\xff")):
-		return bytes.ReplaceAll(data[2:], []byte{0}, nil)
+		return bytes.ReplaceAll(data[2:], []byte{0}, nil) // Unlike a decoder, this keeps the lines that a shell has appended in ASCII.
 	}
-	return data
+	return textfile.Decode(data)
 }
 
 // Ignored returns an error if the files have revocations that cannot be parsed. The others apply.

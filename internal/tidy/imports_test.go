@@ -18,7 +18,7 @@ var mayImport = map[string][]string{
 	"internal/errs":          {},
 	"internal/erasure":       {"internal/errs", "internal/layout"},
 	"internal/vfs":           {"internal/errs", "internal/layout", "internal/uring", "internal/vfs/"},
-	"internal/identity":      {"internal/errs", "internal/layout", "internal/identity/"},
+	"internal/identity":      {"internal/errs", "internal/layout", "internal/identity/", "internal/textfile"},
 	"internal/network":       {"internal/errs", "internal/identity", "internal/layout", "internal/network/"},
 	"internal/discovery":     {"internal/errs", "internal/network", "internal/layout", "internal/task"},
 	"internal/tidy":          {},
@@ -60,7 +60,7 @@ var mayImport = map[string][]string{
 	"client/internal/reader/read":       {"internal/blocksum", "internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
 	"client/internal/gc/clean":          {"internal/blocksum", "internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
 	"client/internal/takeover/recovery": {"internal/errs", "internal/layout", "proto/stripe"},
-	"client/export":                     {"client", "client/export/", "internal/calltime", "internal/iotimeout", "internal/membudget", "internal/leasewait", "internal/stall", "internal/task", "internal/uring"}, // of the client, only its public API
+	"client/export":                     {"client", "client/export/", "internal/calltime", "internal/iotimeout", "internal/membudget", "internal/leasewait", "internal/stall", "internal/task", "internal/textfile", "internal/uring"}, // of the client, only its public API
 	"client":                            {"internal/", "client/", "proto/"},
 	// The top.
 	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/"},

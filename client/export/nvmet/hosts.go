@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"strake/client"
+	"strake/internal/textfile"
 )
 
 // maxNQN is the longest NVMe qualified name, in bytes.
@@ -32,7 +33,7 @@ type Host struct {
 // and the controller's secret. A # starts a comment. Errors never quote the file.
 func ParseHosts(file []byte) ([]Host, error) {
 	var hosts []Host
-	for i, line := range strings.Split(strings.TrimPrefix(string(file), "\ufeff"), "\n") {
+	for i, line := range strings.Split(string(textfile.Decode(file)), "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		fields := strings.Fields(line)
 		if len(fields) == 0 {

@@ -12,6 +12,7 @@ import (
 	"strake/ctl/internal/console"
 	"strake/internal/errs"
 	"strake/internal/identity"
+	"strake/internal/textfile"
 )
 
 // Logins are not rate-limited, so a password must be too long to guess.
@@ -79,6 +80,6 @@ func (f secretFiles) readPair() (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, errs.As(err, errs.InvalidArgument, "")
 	}
-	pair, err := tls.X509KeyPair(bytes.TrimPrefix(cert, []byte("\ufeff")), key)
+	pair, err := tls.X509KeyPair(textfile.Decode(cert), key)
 	return pair, errs.As(err, errs.InvalidArgument, "%s and %s", f.cert, f.key)
 }

@@ -20,6 +20,7 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/network"
+	"strake/internal/textfile"
 )
 
 // maxHostsFile bounds --hosts-file, in bytes.
@@ -146,7 +147,7 @@ func readHostsFile(path string, log *slog.Logger) ([]nvmet.Host, error) {
 		return hosts, nil
 	}
 	var invalid []error
-	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
+	for i, line := range strings.Split(string(textfile.Decode(text)), "\n") {
 		if entry, _, _ := strings.Cut(line, "#"); strings.TrimSpace(entry) == "" {
 			continue
 		}
