@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"strake/client"
+	"strake/client/agent"
 	"strake/client/dataset"
 	"strake/ctl/bench/cluster"
 	"strake/internal/skiptest"
@@ -68,6 +70,17 @@ func TestTheCLibrary(t *testing.T) {
 	for _, scenario := range []string{"volume", "dataset", "fork", "no-agent"} {
 		t.Run(scenario, func(t *testing.T) { check(t, program(t.Context(), tests, scenario).Run()) })
 	}
+	t.Run("an agent before 0.6.0", func(t *testing.T) {
+		cfg := agent.Config{Client: client.Config{Addresses: c.Cell}, Socket: socket + "-old", Release: "0.5.0"}
+		old, err := agent.Start(t.Context(), cfg)
+		check(t, err)
+		defer old.Close()
+		cmd := program(t.Context(), tests, "volume", "STRAKE_AGENT="+cfg.Socket)
+		cmd.Stderr = nil
+		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "needs 0.6.0 or later") {
+			t.Errorf("got %v: %s", err, out)
+		}
+	})
 	t.Run("restart", func(t *testing.T) {
 		cmd := program(t.Context(), tests, "restart")
 		proceed, err := cmd.StdinPipe()

@@ -241,6 +241,22 @@ func TestRealCorruptionIsStillReported(t *testing.T) {
 	})
 }
 
+func TestAClientRefusesAnAgentBeforeTheOldestPeer(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, 0)
+	for version, want := range map[string]errs.Kind{"0.5.0": errs.Version, "v0.3.0-2-gabc": errs.Version, "0.6.0": errs.OK, "0.10.0": errs.OK, "dev": errs.OK} {
+		n.cfg.Release = version
+		n.restart()
+		conn, err := agentclient.Dial(t.Context(), agentclient.Options{Socket: n.cfg.Socket})
+		if errs.KindOf(err) != want {
+			t.Errorf("an agent of version %s: got %v, want %v", version, err, want)
+		}
+		if err == nil {
+			n.must(conn.Close())
+		}
+	}
+}
+
 func TestHelloChecksVersionAndCell(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, 0)

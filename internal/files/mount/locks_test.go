@@ -76,14 +76,15 @@ func TestACrashStopsAProgramOnlyIfItHadNotClosedItsLockedFile(t *testing.T) {
 	for _, closed := range []bool{false, true} {
 		cell, quiet := filestest.New(t, 1<<20), slog.New(slog.DiscardHandler)
 		cfg := node.Config{RT: task.Real, Log: quiet, Cell: cell, Name: layout.VolumeName{Tenant: filestest.Tenant, Volume: filestest.Name}}
-		cfg.Predecessor = &node.Predecessor{SharedLocks: true}
+		lock, self := locks.Whole(locks.Flock, 1, true), uint32(os.Getpid())
+		lock.PID = self
+		lost := node.SavedLocks{Lost: locks.Set{lock}, ByHandle: map[uint64]locks.Set{1: {lock}}}
+		cfg.Predecessor = &node.Predecessor{SharedLocks: true, Locks: map[files.Inode]node.SavedLocks{files.RootInode + 1: lost}}
 		fs, err := node.Open(t.Context(), cfg)
 		must(t, err)
 		o := Options{Options: fusemount.Options{Logger: quiet}}
 		f := newFileSystem(fs, o, realHost(o))
 		f.records = &records{Ledger: emptyLedger(t)}
-		lock, self := locks.Whole(locks.Flock, 1, true), uint32(os.Getpid())
-		lock.PID = self
 		f.records.put(record.KeyOf(record.HandleKeys, 1), record.Handle{Number: 1, Inode: files.RootInode + 1, Opener: self, Owners: []locks.Lock{lock}})
 
 		must(t, f.adoptOrphans(func(uint64) bool { return closed }))

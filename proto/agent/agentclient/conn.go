@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/internal/errs"
+	"strake/internal/release"
 	wire "strake/proto/agent"
 )
 
@@ -63,7 +64,8 @@ type Conn struct {
 	dialed Options // the options passed to Dial, with Socket set to the socket that was found
 }
 
-// Dial connects to a running agent. Errors: ErrNoAgent, and those of the hello method.
+// Dial connects to a running agent. Errors: ErrNoAgent, Version if it is older than
+// release.OldestPeer, and those of the hello method.
 func Dial(ctx context.Context, o Options) (*Conn, error) {
 	o.Job, o.Class = cmp.Or(o.Job, os.Getenv("STRAKE_JOB")), cmp.Or(o.Class, os.Getenv("STRAKE_CLASS"))
 	if path := cmp.Or(o.Socket, os.Getenv("STRAKE_AGENT")); path != "" {
@@ -88,6 +90,11 @@ func connect(ctx context.Context, path string, o Options) (*Conn, error) {
 	if err := c.Call(ctx, "hello", hello, &c.Agent); err != nil {
 		_ = c.Close()
 		return nil, errs.Wrap(err, "connect to the agent at %s", path)
+	}
+	if release.IsTooOld(c.Agent.Release) {
+		_ = c.Close()
+		return nil, errs.New(errs.Version, "", "the agent at %s runs strake %s, and this program needs %s or later", path, c.Agent.Release, release.OldestPeer).
+			WithHint("upgrade strake on this node, and restart the agent")
 	}
 	c.dialed = o
 	return c, nil

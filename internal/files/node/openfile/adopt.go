@@ -147,7 +147,9 @@ func (t *Table) Adopt(ctx context.Context, o Orphan) (*Handle, error) {
 
 // adoptLocks gives the handle the locks of some owners. The caller holds mu.
 func (h *Handle) adoptLocks(owners []locks.Lock) {
-	h.assignLocks(owners, h.f.table.adoption.locks[h.f.inode].ByHandle[h.label.Number])
+	if len(owners) > 0 {
+		h.assignLocks(owners, h.f.table.adoption.locks[h.f.inode].ByHandle[h.label.Number])
+	}
 }
 
 // continues reports whether an orphan can go on writing, and restores its changes. The caller holds mu.

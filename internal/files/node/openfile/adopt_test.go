@@ -213,6 +213,8 @@ func TestACrashFailsExactlyTheWritersWhoseChangesCannotBeKept(t *testing.T) {
 		}
 		must(t, open[0].Lock(ctx, exclusiveBy(1), thread(1), node.NoWait))
 		orphans := m.crash(open...)
+		lost := locks.Set{exclusiveBy(1)}
+		m.ledger.Locks[open[0].Inode()] = node.SavedLocks{Lost: lost, ByHandle: map[uint64]locks.Set{0: lost}}
 		orphans[1].Exposure = node.Exposure{Uncommitted: true}
 		elsewhere := openName(t, other, "overtaken", true)
 		writeText(t, elsewhere, "other", 0)

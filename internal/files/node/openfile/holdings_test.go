@@ -52,13 +52,12 @@ func TestASlowCloseLeavesTheLockThatItsOwnerHasTakenThroughAnotherHandle(t *test
 	}
 }
 
-// restarted moves some handles of one node to a new one. edit may change the state in between.
-func restarted(t *testing.T, cell *filestest.Cell, edit func(*node.Suspended), handles ...*node.Handle) []*node.Handle {
+// restarted moves some handles of one node to a new one.
+func restarted(t *testing.T, cell *filestest.Cell, handles ...*node.Handle) []*node.Handle {
 	t.Helper()
 	old := nodeOf(handles[0])
 	state, err := old.Suspend(t.Context(), handles)
 	must(t, err)
-	edit(state)
 	fs, err := node.Open(t.Context(), node.Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: cell, Name: configFor(cell).Name,
 		Predecessor: &node.Predecessor{SharedLocks: true, Suspended: state}})
 	must(t, err)
@@ -75,7 +74,7 @@ func TestACloseReleasesExactlyTheBytesThatWereLastLockedThroughItsHandle(t *test
 				tryLock(t, old, bytesBy(reusedOwner, 0, 9), nil)
 				tryLock(t, reopened, bytesBy(reusedOwner, 4, 5), nil)
 				if restarts {
-					old = restarted(t, cell, func(*node.Suspended) {}, old, reopened)[0]
+					old = restarted(t, cell, old, reopened)[0]
 				}
 				must(t, old.Close(t.Context()))
 				tryLock(t, otherNode, bytesBy(1, 0, 3), nil)
@@ -85,18 +84,6 @@ func TestACloseReleasesExactlyTheBytesThatWereLastLockedThroughItsHandle(t *test
 			})
 		})
 	}
-}
-
-func TestTheLocksInAStateOfRelease040EndWithTheirHandle(t *testing.T) {
-	inCell(t, func(t *testing.T, cell *filestest.Cell) {
-		h, otherNode := twoWriters(t, cell)
-		tryLock(t, h, bytesBy(1, 0, 1), nil)
-		tryLock(t, h, bytesBy(1, 8, 9), nil)
-		h = restarted(t, cell, func(s *node.Suspended) { s.Handles[0].Ranges = nil }, h)[0]
-		tryLock(t, otherNode, bytesBy(1, 0, 0), syscall.EAGAIN)
-		must(t, h.Close(t.Context()))
-		tryLock(t, otherNode, bytesBy(1, 0, 9), nil)
-	})
 }
 
 // delayLockReplies holds up each reply to a change of a node's locks.
