@@ -171,7 +171,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	host, _ := os.Hostname() // Without a host name, the leader shows the client's address.
 	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.Internal.Cell,
 		session.Config{Owner: cfg.Owner, Host: host, Tenant: cfg.Tenant, Janitor: cfg.Internal.Janitor, Log: cfg.Logger, MismatchLog: cfg.Internal.MismatchLog,
-			Waiting: cfg.Waiting, WaitForServers: cfg.WaitForServers})
+			Waiting: cfg.Waiting, WaitForServers: cfg.WaitForServers, AcceptOldLeader: cfg.Internal.AcceptOldLeader})
 	if err != nil {
 		return nil, cfg.adviseVariables(cfg.explainLogin(err))
 	}

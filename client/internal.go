@@ -21,6 +21,8 @@ type InternalConfig struct {
 	Cell layout.CellID
 	// Janitor lets other clients take this client's leases without force.
 	Janitor bool
+	// AcceptOldLeader lets a test watch a cell of a release that this one does not work with.
+	AcceptOldLeader bool
 	// MismatchLog lets a command that sets no Logger log wrong blocks.
 	MismatchLog *slog.Logger
 	// Processors is the number of processors of a modelled machine; default GOMAXPROCS.

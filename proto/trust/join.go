@@ -18,16 +18,12 @@ type Joined struct {
 	Authority *ca.Authority // for a metadata server, else nil
 }
 
-// Join uses up a token. The certificates get name unless the token has one. Errors:
-// PermissionDenied if the cell refuses the token, Unauthenticated if the token names another
-// CA, Unavailable, InvalidArgument.
-func Join(ctx context.Context, n network.Network, token ca.Token, name string) (j Joined, err error) {
-	return JoinReplacing(ctx, n, token, name, nil)
-}
-
-// JoinReplacing is Join for a caller that will replace its existing certificates, which have the given
-// URIs. If the token is for another holder, it stays unused. Errors: also AlreadyExists, Version.
-func JoinReplacing(ctx context.Context, n network.Network, token ca.Token, name string, uris []string) (j Joined, err error) {
+// Join uses up a token. The certificates get name unless the token has one. uris has the URIs of the
+// certificates that the caller will replace, and a token for another holder then stays unused.
+//
+// Errors: PermissionDenied if the cell refuses the token, Unauthenticated if the token names another
+// CA, AlreadyExists, Unavailable, InvalidArgument.
+func Join(ctx context.Context, n network.Network, token ca.Token, name string, uris []string) (j Joined, err error) {
 	request, roles := &pb.JoinRequest{Secret: token.Secret[:], Name: name, Replaces: uris}, token.Roles.Each()
 	var keys [][]byte
 	for range roles {

@@ -47,6 +47,9 @@ func Dial(ctx context.Context, addresses string, policy network.Policy, cell lay
 		return nil, err
 	}
 	conn.Bind(uint64(s.cell))
+	if cfg.AcceptOldLeader {
+		return s, nil
+	}
 	if err := s.checkLeader(ctx); err != nil {
 		s.Close()
 		return nil, err

@@ -56,8 +56,9 @@ type Config struct {
 	Writers    func() []Writer      // lists the volumes that are open for writing
 	QoSChanged func(changes uint64) // receives the cell's count of changes to volumes' classes and limits
 
-	WaitForServers bool         // see RideOut
-	MismatchLog    *slog.Logger // if set, block mismatches are logged here instead of to Log
+	WaitForServers  bool         // see RideOut
+	AcceptOldLeader bool         // Dial does not check the leader's release
+	MismatchLog     *slog.Logger // if set, block mismatches are logged here instead of to Log
 }
 
 // Session is a client's session with the metadata service. It is safe for concurrent use.

@@ -215,7 +215,8 @@ func (c *Cluster) Run(ctx context.Context, args ...string) (Result, error) {
 
 // Dial connects to the cell.
 func (c *Cluster) Dial(ctx context.Context) (*client.Cell, error) {
-	return client.Dial(ctx, client.Config{Addresses: c.Cell, CredentialsDir: c.opts.Credentials, Logger: c.opts.Logger})
+	return client.Dial(ctx, client.Config{Addresses: c.Cell, CredentialsDir: c.opts.Credentials, Logger: c.opts.Logger,
+		Internal: client.InternalConfig{AcceptOldLeader: true}}) // Options.Binary may be any release.
 }
 
 // WaitHealthy waits until all servers are serving and the cell reports that it is healthy.

@@ -149,7 +149,7 @@ func (a *app) join(ctx context.Context, token ca.Token, name string, replace boo
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	joined, err := trust.JoinReplacing(ctx, a.Program.Network, token, strings.ToLower(name), replaced)
+	joined, err := trust.Join(ctx, a.Program.Network, token, strings.ToLower(name), replaced)
 	if err != nil {
 		return err
 	}
