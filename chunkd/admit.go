@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/internal/layout"
 	"strake/proto/pb"
 )
@@ -73,16 +74,25 @@ func (s *Server) admit(ctx context.Context) error {
 	}
 	var reply *pb.CheckDevicesReply
 	err := s.retryMeta(ctx, "join the cell", func(ctx context.Context, m pb.MetaClient) (err error) {
-		reply, err = m.CheckDevices(ctx, req)
-		if errs.KindOf(pb.FromStatus(err)) == errs.Version {
-			reply, err = checkWithOldLeader(ctx, m, req)
+		if err := checkRelease(ctx, m); err != nil {
+			return err
 		}
+		reply, err = m.CheckDevices(ctx, req)
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	return s.applyVerdicts(reply)
+}
+
+// checkRelease refuses a metadata server of a release before 0.6.0.
+func checkRelease(ctx context.Context, m pb.MetaClient) error {
+	p, err := m.Peek(ctx, &pb.PeekRequest{})
+	if err == nil && formatlevel.Level(p.GetReads()) < formatlevel.OldestPeer {
+		return formatlevel.ErrOldPeer(errs.Version, "the metadata server at "+p.GetId())
+	}
+	return err
 }
 
 // applyVerdicts adopts the server identity that the leader chose and leaves out the devices that it refused.

@@ -90,7 +90,7 @@ func TestADeviceOfAnotherServerOrCellIsLeftOut(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		runsWithout("b", errs.Version, "a", "b") // this leader cannot move devices
+		runsWithout("b", errs.Busy, "a", "b")
 		m.set(func() { m.cell = 0xbad })
 		if err := started(t, d.config(m, "c")).Close(); err != nil {
 			t.Fatal(err)
@@ -98,6 +98,16 @@ func TestADeviceOfAnotherServerOrCellIsLeftOut(t *testing.T) {
 		runsWithout("a", errs.WrongCell, "a", "c")
 		if _, err := Start(t.Context(), d.config(m, "a")); !errors.Is(err, errs.WrongCell) {
 			t.Errorf("the metadata service of another cell: got %v", err)
+		}
+	})
+}
+
+func TestAServerDoesNotJoinACellOfAnOldRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := startMeta(t)
+		m.set(func() { m.newest-- })
+		if _, err := Start(t.Context(), disks{}.config(m, "a")); !errors.Is(err, errs.Version) || !strings.Contains(err.Error(), "through 0.6.0") {
+			t.Errorf("got %v, want a version error that names the upgrade", err)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"bytes"
 	"context"
 	"sync"
 	"testing"
@@ -35,6 +36,7 @@ type fakeMeta struct {
 	refuses  bool              // guarded by mu: registrations are refused
 	probes   bool              // guarded by mu: all devices are to be probed
 	level    formatlevel.Level // guarded by mu
+	newest   formatlevel.Level // guarded by mu: the highest level that its release supports
 	restored uint64            // guarded by mu
 
 	classes    []*pb.QosClass // guarded by mu
@@ -51,7 +53,7 @@ func startMetaOn(t *testing.T, policy network.Policy) *fakeMeta {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &fakeMeta{policy: policy, addr: l.Addr().String(), cell: testCell, devices: map[string]uint64{},
+	m := &fakeMeta{policy: policy, addr: l.Addr().String(), cell: testCell, newest: formatlevel.OldestPeer, devices: map[string]uint64{},
 		beats: make(chan *pb.HeartbeatRequest), registered: make(chan *pb.RegisterServerRequest, 100)}
 	g := grpc.NewServer(server.Typed(0)...)
 	pb.RegisterMetaServer(g, m)
@@ -64,7 +66,23 @@ func startMetaOn(t *testing.T, policy network.Policy) *fakeMeta {
 func (m *fakeMeta) Peek(context.Context, *pb.PeekRequest) (*pb.PeekReply, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return &pb.PeekReply{Id: m.addr, Cell: m.cell, Formed: m.formed || m.cell != 0}, nil
+	return &pb.PeekReply{Id: m.addr, Cell: m.cell, Formed: m.formed || m.cell != 0, Reads: uint32(m.newest)}, nil
+}
+
+// CheckDevices chooses the first server identity that a directory has, and refuses the devices of other servers.
+func (m *fakeMeta) CheckDevices(_ context.Context, r *pb.CheckDevicesRequest) (*pb.CheckDevicesReply, error) {
+	reply := &pb.CheckDevicesReply{}
+	for _, d := range r.Devices {
+		if reply.ServerUuid == nil {
+			reply.ServerUuid = d.ServerUuid
+		}
+		verdict := &pb.DeviceVerdict{}
+		if d.Uuid != nil && !bytes.Equal(d.ServerUuid, reply.ServerUuid) {
+			verdict.Refusal = &pb.ErrorDetail{Kind: uint32(errs.Busy), Message: "another server uses it"}
+		}
+		reply.Devices = append(reply.Devices, verdict)
+	}
+	return reply, nil
 }
 
 func (m *fakeMeta) RegisterServer(ctx context.Context, r *pb.RegisterServerRequest) (*pb.RegisterServerReply, error) {

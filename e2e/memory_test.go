@@ -226,7 +226,7 @@ func numberOf(b *testing.B, c *cluster.Cluster, address string) int {
 
 func cellID(b *testing.B, c *cluster.Cluster) (id layout.CellID) {
 	askMeta(b, c, func(ctx context.Context, m pb.MetaClient) error {
-		r, err := m.OpenSession(ctx, &pb.OpenSessionRequest{Command: rand.Uint64(), Owner: "benchmark"})
+		r, err := m.OpenSession(ctx, &pb.OpenSessionRequest{Command: rand.Uint64(), Owner: "benchmark", FollowsCompaction: true})
 		id = layout.CellID(r.GetCell())
 		return err
 	})

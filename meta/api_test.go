@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"strake/internal/errs"
+	"strake/internal/release"
 	"strake/proto/pb"
 )
 
@@ -39,7 +40,7 @@ func write(c *apiClient, name string, k, m uint32) *writer {
 	w.volume = must(c, pb.MetaClient.CreateVolume, &pb.CreateVolumeRequest{
 		Command: w.command(), Name: name, SizeBytes: 1 << 30, Geometry: &pb.Geometry{K: k, M: m},
 	}).Volume.Id
-	w.session = must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: w.command(), Owner: "test"}).Session
+	w.session = must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: w.command(), Owner: "test", FollowsCompaction: true}).Session
 	w.epoch = must(c, pb.MetaClient.AcquireLease, &pb.AcquireLeaseRequest{Command: w.command(), Session: w.session, Name: name}).Epoch
 	return w
 }
@@ -60,7 +61,7 @@ func (w *writer) keep() {
 	go func() {
 		defer close(done)
 		for ctx.Err() == nil {
-			call(w.c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, WaitMs: 100})
+			call(w.c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, WaitMs: 100, Release: release.Version})
 		}
 	}()
 	w.c.t.Cleanup(func() {
@@ -276,7 +277,7 @@ func (w *writer) mustLeave(server *fakeChunk) {
 	w.c.t.Helper()
 	var seen uint64
 	eventually(w.c.t, "the writer is told", func() bool {
-		r := must(w.c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, WaitMs: 1000, SeenEvent: seen})
+		r := must(w.c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, WaitMs: 1000, SeenEvent: seen, Release: release.Version})
 		for _, e := range r.Events {
 			seen = e.Id
 			if e.Kind == pb.SessionEvent_SERVER_DOWN && e.Server == server.id {
@@ -315,7 +316,7 @@ func TestASilentServerIsMarkedDownAndWritersAreTold(t *testing.T) {
 		}
 		servers[1].beat()
 		eventually(t, "it is up again", func() bool {
-			must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session})
+			must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, Release: release.Version})
 			return must(c, pb.MetaClient.Status, &pb.StatusRequest{}).ServersUp == 3
 		})
 	})
@@ -350,7 +351,7 @@ func TestASessionThatIsNotKeptExpiresAndItsVolumeIsRecovered(t *testing.T) {
 			v := must(c, pb.MetaClient.GetVolume, &pb.GetVolumeRequest{Name: "a"}).Volume
 			return v.HolderSession == 0
 		})
-		if _, err := call(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session}); errs.KindOf(err) != errs.LeaseLost {
+		if _, err := call(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, Release: release.Version}); errs.KindOf(err) != errs.LeaseLost {
 			t.Fatalf("keep: %v", err)
 		}
 		eventually(t, "a janitor is asked", func() bool {
@@ -363,7 +364,7 @@ func TestATakeoverTellsTheOldWriter(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, c, _ := chunks(t, 3)
 		w := write(c, "a", 2, 1)
-		other := must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: w.command(), Owner: "other"}).Session
+		other := must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: w.command(), Owner: "other", FollowsCompaction: true}).Session
 		req := &pb.AcquireLeaseRequest{Command: w.command(), Session: other, Name: "a"}
 		if _, err := call(c, pb.MetaClient.AcquireLease, req); errs.KindOf(err) != errs.LeaseHeld {
 			t.Fatalf("without force: %v", err)
@@ -373,7 +374,7 @@ func TestATakeoverTellsTheOldWriter(t *testing.T) {
 		if got.Epoch != w.epoch+1 {
 			t.Fatalf("epoch %d", got.Epoch)
 		}
-		r := must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, WaitMs: 1000})
+		r := must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, WaitMs: 1000, Release: release.Version})
 		if len(r.Events) != 1 || r.Events[0].Kind != pb.SessionEvent_LEASE_LOST || r.Events[0].Volume != w.volume {
 			t.Fatalf("events %v", r.Events)
 		}

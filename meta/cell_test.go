@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"strake/internal/errs"
+	"strake/internal/release"
 	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 	"strake/proto/rpc"
@@ -24,14 +25,14 @@ func TestOneServerFormsACellAndKeepsItOverRestarts(t *testing.T) {
 		if first.Cell == 0 || first.ShardLength != 16<<20 {
 			t.Fatalf("status %v", first)
 		}
-		session := must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a"})
+		session := must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a", FollowsCompaction: true})
 		n.Close()
 		n.start()
 		again := must(c, pb.MetaClient.Status, &pb.StatusRequest{})
 		if again.Cell != first.Cell {
 			t.Fatalf("after the restart: %v", again)
 		}
-		must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: session.Session})
+		must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: session.Session, Release: release.Version})
 	})
 }
 
@@ -43,7 +44,7 @@ func TestThreeServersFormOneCellAndOutliveTheirLeader(t *testing.T) {
 		if len(st.Members) != 3 {
 			t.Fatalf("members %v", st.Members)
 		}
-		req := &pb.OpenSessionRequest{Command: 7, Owner: "a"}
+		req := &pb.OpenSessionRequest{Command: 7, Owner: "a", FollowsCompaction: true}
 		made := must(c, pb.MetaClient.OpenSession, req)
 		var dead *node
 		for _, n := range nodes {
@@ -167,7 +168,7 @@ func TestAnEmptiedServerStaysOutUntilItIsAddedAsNew(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				nodes := cell(t, 3)
 				c := api(t, nodes...)
-				must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a"})
+				must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a", FollowsCompaction: true})
 				var lost *node
 				for _, n := range nodes {
 					if n.replica.Leading() != nil {

@@ -19,7 +19,7 @@ func TestAnOldCopyOfADirectoryIsRefused(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := cell(t, 3)
 		c := api(t, nodes...)
-		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "before"})
+		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "before", FollowsCompaction: true})
 		var victim *node
 		for _, n := range nodes {
 			if n.replica.Leading() != nil {
@@ -30,7 +30,7 @@ func TestAnOldCopyOfADirectoryIsRefused(t *testing.T) {
 		eventually(t, "it knows the session", func() bool { return len(victim.machine.View().Sessions()) == 1 })
 		victim.Close()
 		old := victim.cfg.FS.(*memfs.FS).CrashClone(nil, 0)
-		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 2, Owner: "after"})
+		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 2, Owner: "after", FollowsCompaction: true})
 		victim.start()
 		_, life := victim.replica.Life()
 		onRecord := func() bool {
@@ -103,14 +103,14 @@ func TestAMinorityOfMetadataServersMayBeLost(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := cell(t, 3)
 		c := api(t, nodes...)
-		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a"})
+		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a", FollowsCompaction: true})
 		nodes[0].Close()
-		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 2, Owner: "b"})
+		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 2, Owner: "b", FollowsCompaction: true})
 		nodes[1].Close()
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		err := c.meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
-			_, err := m.OpenSession(ctx, &pb.OpenSessionRequest{Command: 3, Owner: "c"})
+			_, err := m.OpenSession(ctx, &pb.OpenSessionRequest{Command: 3, Owner: "c", FollowsCompaction: true})
 			return err
 		})
 		if errs.KindOf(err) != errs.Unavailable || !strings.Contains(err.Error(), nodes[0].cfg.Advertise) {
@@ -118,7 +118,7 @@ func TestAMinorityOfMetadataServersMayBeLost(t *testing.T) {
 		}
 		nodes[0].start()
 		nodes[1].start()
-		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 3, Owner: "c"})
+		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 3, Owner: "c", FollowsCompaction: true})
 		for _, n := range nodes {
 			eventually(t, "all three know all sessions", func() bool { return len(n.machine.View().Sessions()) == 3 })
 		}

@@ -20,9 +20,11 @@
 //
 // The first leader proposes FormCell with a random cell id.
 //
+// A server does not connect to a member of a release before 0.6.0, and stops if such a member leads it.
+//
 // # Goroutines
 //
-// The server runs the gRPC server, join (until the replica has started), and the goroutines of mux and replica. A
-// fatal failure (see replica, I1 and I5) is delivered on the channel that Fatal returns. Run returns it so that main
+// The server runs the gRPC server, join (until the replica has started), refuseOldLeaders, and the goroutines of mux and
+// replica. A fatal failure (see replica, I1 and I5) is delivered on the channel that Fatal returns. Run returns it so that main
 // can exit. Close stops things in this order: join, controllers, leadership, raft, gRPC, port.
 package meta

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/proto/pb"
 )
 
@@ -44,7 +45,7 @@ func TestOldDirectoriesAreFencedAfterARecovery(t *testing.T) {
 		for _, n := range nodes {
 			n.start()
 		}
-		must(api(t, nodes...), pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "before"})
+		must(api(t, nodes...), pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "before", FollowsCompaction: true})
 		for _, n := range nodes {
 			eventually(t, "it knows the session", func() bool { return len(n.machine.View().Sessions()) == 1 })
 		}
@@ -63,7 +64,7 @@ func TestOldDirectoriesAreFencedAfterARecovery(t *testing.T) {
 		nodes[2].start()
 		nodes[1].stopsFenced()
 		nodes[2].stopsFenced()
-		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 2, Owner: "after"})
+		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 2, Owner: "after", FollowsCompaction: true})
 		if recovered.machine.View().Restoration() == 0 {
 			t.Error("the old majority has overwritten the recovered state")
 		}
@@ -75,7 +76,7 @@ func TestAnOldLeaderLearnsOfARestoreFromTheChunkServers(t *testing.T) {
 		old, c, servers := chunks(t, 1)
 		f := servers[0]
 		f.silence()
-		beat := &pb.HeartbeatRequest{Server: f.id, Restored: 1 << 50}
+		beat := &pb.HeartbeatRequest{Server: f.id, NewestLevel: uint32(formatlevel.Newest), Restored: 1 << 50}
 		if _, err := call(c, pb.MetaClient.Heartbeat, beat); errs.KindOf(err) != errs.WrongCell {
 			t.Errorf("a heartbeat from a later restore: got %v", err)
 		}

@@ -67,7 +67,7 @@ func TestNoMemberIsRemovedThatTheMajorityNeeds(t *testing.T) {
 			}
 		}
 		must(c, pb.MetaClient.RemoveMember, &pb.RemoveMemberRequest{Address: dead.cfg.Advertise})
-		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a"})
+		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a", FollowsCompaction: true})
 	})
 }
 
@@ -104,7 +104,7 @@ func meetsAnotherCell(t *testing.T, formed bool, logged string) {
 		n.cfg.Logger = slog.New(slog.NewTextHandler(refusal, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		nodes = append(nodes, n.start())
 	}
-	must(api(t, nodes...), pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a"})
+	must(api(t, nodes...), pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a", FollowsCompaction: true})
 	for _, n := range nodes {
 		eventually(t, "it knows the cell", func() bool { return n.machine.View().Cell().ID != 0 })
 	}

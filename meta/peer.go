@@ -1,18 +1,22 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
 	"slices"
+	"time"
 
 	"strake/internal/errs"
 	"strake/internal/identity"
+	"strake/internal/task"
+	"strake/meta/internal/consensus"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
 
-// dialPeer connects raft to a member, unless a server of another cell now has that address. Raft messages name no
+// dialPeer connects raft to a member, unless it is too old, or a server of another cell has its address. Raft messages name no
 // cell, and raft treats entries with the same index and term as equal, so it would merge two states and count the
 // foreign server's vote. The check comes after the dial. In the opposite order, a foreign server could
 // start between the two steps and accept the connection.
@@ -43,12 +47,36 @@ func (s *Server) checkPeer(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	return s.checkRestoration(addr, p)
+	return cmp.Or(consensus.CheckRelease(addr, p), s.checkRestoration(addr, p))
 }
 
-// restorationSince is the first state version whose servers report the number of the cell's latest restore
-// (View.Restoration).
-const restorationSince = 8
+// leaderCheckInterval is how often a server looks whether it has a new leader.
+const leaderCheckInterval = time.Second
+
+// refuseOldLeaders stops the server if it follows a leader of a release before 0.6.0. Raft's messages name no release,
+// so dialPeer alone cannot keep such a leader out. The rest of the cell keeps running, and the former binary can
+// take this server's place. It returns when ctx ends.
+func (s *Server) refuseOldLeaders(ctx context.Context) {
+	checked := ""
+	for task.Real.Sleep(ctx, leaderCheckInterval) == nil {
+		leader := s.replica.Leader()
+		if leader == checked || leader == "" || leader == s.cfg.Advertise {
+			checked = leader
+			continue
+		}
+		call, cancel := context.WithTimeout(ctx, peekTimeout)
+		p, err := peekAt(call, s.pool, leader)
+		cancel()
+		if err != nil {
+			continue // The next round asks again.
+		}
+		if err := consensus.CheckRelease(leader, p); err != nil {
+			s.fail(err)
+			return
+		}
+		checked = leader
+	}
+}
 
 // checkRestoration keeps the servers from before a restore apart from those after it:
 // they have the same cell id, and raft would let the higher term overwrite the other log.
@@ -60,7 +88,7 @@ func (s *Server) checkRestoration(addr string, p *pb.PeekReply) error {
 			s.superseded("the metadata server at " + addr)
 		}
 		return errs.New(errs.WrongCell, "", "the server at %s belongs to a later restore of the cell", addr)
-	case p.GetRestored() < own && p.GetCell() != 0 && p.GetReads() >= restorationSince:
+	case p.GetRestored() < own && p.GetCell() != 0:
 		return errs.New(errs.WrongCell, "", "the server at %s runs on a directory from before the cell was restored", addr)
 	}
 	return nil

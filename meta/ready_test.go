@@ -61,7 +61,7 @@ func TestAFollowerIsNotReadyWhileItIsBehindTheLeader(t *testing.T) {
 		follower.cfg.FS.(*stallingFS).stall.Store(&stall)
 		resume := sync.OnceFunc(func() { close(stall) })
 		defer resume()
-		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a"})
+		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a", FollowsCompaction: true})
 		if err := ask(follower); err == nil || !strings.Contains(err.Error(), "not ready: ") {
 			t.Errorf("a follower that lacks an acknowledged command: %v", err)
 		}

@@ -145,6 +145,7 @@ func (s *Server) run() error {
 	}
 	// Calls are answered only now, so that a server which fails to start never counts as reachable.
 	s.wg.Go(func() { s.grpc.Serve(s.mux.GRPC()) })
+	s.wg.Go(func() { s.refuseOldLeaders(ctx) })
 	if s.replica.HasState() {
 		s.wg.Go(func() { s.rejoin(ctx) })
 	} else {

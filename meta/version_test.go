@@ -1,15 +1,12 @@
 package meta
 
 import (
-	"strings"
-	"sync/atomic"
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"strake/internal/errs"
 	"strake/internal/formatlevel"
-	"strake/meta/state"
 	"strake/proto/pb"
 )
 
@@ -28,55 +25,9 @@ func TestARequestThatIsNotUnderstoodChangesNothing(t *testing.T) {
 		if _, err := call(c, pb.MetaClient.GetVolume, &pb.GetVolumeRequest{Name: "v"}); errs.KindOf(err) != errs.NotFound {
 			t.Errorf("it is there: %v", err)
 		}
-		open := &pb.OpenSessionRequest{Command: 2, Owner: "me"}
+		open := &pb.OpenSessionRequest{Command: 2, Owner: "me", FollowsCompaction: true}
 		open.ProtoReflect().SetUnknown(newer)
 		must(c, pb.MetaClient.OpenSession, open)
-	})
-}
-
-// TestALeaderProposesNothingThatAMemberCantRead lets opening a session be a command of
-// a later version: it is refused while a member is older, or says nothing, harms
-// nobody, and goes through once all members are newer.
-func TestALeaderProposesNothingThatAMemberCantRead(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		addrs := addresses(t, 3)
-		const automatic = uint32(formatlevel.LastAutomatic)
-		var reads [3]atomic.Uint32
-		var nodes []*node
-		for i, a := range addrs {
-			n := newNode(t, a, addrs...)
-			reads[i].Store(automatic - 1)
-			n.cfg.reads = reads[i].Load
-			n.cfg.since = func(c state.Command) uint32 {
-				if c.Type() == state.TypeOpenSession {
-					return automatic
-				}
-				return state.Since(c)
-			}
-			nodes = append(nodes, n.start())
-		}
-		c := api(t, nodes...)
-		must(c, pb.MetaClient.Status, &pb.StatusRequest{})
-		open := func() error {
-			_, err := call(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 7, Owner: "me"})
-			return err
-		}
-		for i := range nodes {
-			if err := open(); errs.KindOf(err) != errs.Version || errs.HintOf(err) == "" || !strings.Contains(err.Error(), addrs[2]) {
-				t.Fatalf("with %d of three updated: %v", i, err)
-			}
-			reads[i].Store(automatic)
-		}
-		for _, n := range nodes {
-			select {
-			case err := <-n.Fatal():
-				t.Fatalf("%s ended: %v", n.cfg.Advertise, err)
-			default:
-			}
-		}
-		if err := open(); err != nil {
-			t.Fatal(err)
-		}
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"strake/client/export"
 	"strake/client/filesys"
 	"strake/internal/pb/objectivepb"
+	"strake/internal/release"
 	"strake/proto/pb"
 )
 
@@ -107,14 +108,8 @@ func TestClientLatencyIgnoresRepeatsAndKeepsTenantsApart(t *testing.T) {
 		c, admin := startMonitored(t)
 		speech, vision := dialTenant(t, c, "speech"), dialTenant(t, c, "vision")
 		meta := pb.NewMetaClient(dialRaw(t, c, "speech").Leader())
-		opened := got[*pb.OpenSessionReply](t)(meta.OpenSession(t.Context(), &pb.OpenSessionRequest{Command: 1}))
-		renewal := &pb.KeepSessionRequest{Session: opened.Session}
-		succeeds(t, errOf(meta.KeepSession(t.Context(), renewal)))
-		for cell, want := range map[*client.Cell]uint32{admin: 1, speech: 1, vision: 0} {
-			if old := clientLatency(t, cell).OldClients; old != want {
-				t.Errorf("tenant %q sees %d old clients, want %d", cell.Tenant(), old, want)
-			}
-		}
+		opened := got[*pb.OpenSessionReply](t)(meta.OpenSession(t.Context(), &pb.OpenSessionRequest{Command: 1, FollowsCompaction: true}))
+		renewal := &pb.KeepSessionRequest{Session: opened.Session, Release: release.Version}
 		renewal.Calls = []*objectivepb.CallCount{{Number: 1, Objective: opened.Objectives[0], Late: 7}, {Number: 2, Late: 100}}
 		for range 2 {
 			succeeds(t, errOf(meta.KeepSession(t.Context(), renewal)))

@@ -87,7 +87,7 @@ func convict(t *testing.T, c *Cell, cell *client.Cell, server int) {
 	var sessions []uint64
 	for i := range uint64(2) {
 		ask(t, c, func(ctx context.Context, m pb.MetaClient) error {
-			r, err := m.OpenSession(ctx, &pb.OpenSessionRequest{Command: 77 + 2*device + i, Owner: "witness"})
+			r, err := m.OpenSession(ctx, &pb.OpenSessionRequest{Command: 77 + 2*device + i, Owner: "witness", FollowsCompaction: true})
 			sessions = append(sessions, r.GetSession())
 			return err
 		})

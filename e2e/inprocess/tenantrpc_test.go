@@ -17,6 +17,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/release"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
@@ -111,13 +112,13 @@ func (r *rawClient) value(f protoreflect.FieldDescriptor, o objects) protoreflec
 	r.commands++
 	values := map[protoreflect.Kind]map[protoreflect.Name]any{
 		protoreflect.StringKind: {"tenant": o.tenant, "to_tenant": o.tenant, "with": o.tenant, "name": o.name, "volume": o.name, "snapshot": o.name,
-			"job": o.tenant + "/" + o.name, "to_name": fmt.Sprint("clone", r.commands), "by": "me", "class": "training"},
+			"job": o.tenant + "/" + o.name, "to_name": fmt.Sprint("clone", r.commands), "by": "me", "class": "training", "release": release.Version},
 		protoreflect.Uint64Kind: {"id": o.id, "volume": o.id, "volumes": o.id, "snapshot": o.id, "origin": o.id, "tag": o.id, "session": o.session,
 			"ids": o.segment, "segment": o.segment, "segments": o.segment, "retired": o.segment, "retired_map": o.segment, "released": o.segment, "unused": o.segment,
 			"settled": o.segment, "command": r.commands, "epoch": uint64(2), "size_bytes": uint64(16 * mib), "ttl_ms": uint64(60_000)},
 		protoreflect.Uint32Kind: {"count": uint32(1), "generation": uint32(1), "kind": uint32(errs.Corrupt)},
 		protoreflect.Int64Kind:  {"bytes": int64(1)},
-		protoreflect.BoolKind:   {"force": true},
+		protoreflect.BoolKind:   {"force": true, "follows_compaction": true},
 	}
 	return protoreflect.ValueOf(values[f.Kind()][f.Name()])
 }
@@ -195,9 +196,9 @@ func TestNoRPCTellsAnotherTenantsObjectFromAMissingOne(t *testing.T) {
 // restore replaces the session if a call has closed it.
 func (o *objects) restore(t *testing.T, raw *rawClient) {
 	meta := pb.NewMetaClient(raw.Leader())
-	if _, err := meta.KeepSession(t.Context(), &pb.KeepSessionRequest{Session: o.session}); err != nil {
+	if _, err := meta.KeepSession(t.Context(), &pb.KeepSessionRequest{Session: o.session, Release: release.Version}); err != nil {
 		raw.commands++
-		o.session = got[*pb.OpenSessionReply](t)(meta.OpenSession(t.Context(), &pb.OpenSessionRequest{Command: raw.commands})).Session
+		o.session = got[*pb.OpenSessionReply](t)(meta.OpenSession(t.Context(), &pb.OpenSessionRequest{Command: raw.commands, FollowsCompaction: true})).Session
 	}
 }
 
@@ -231,7 +232,7 @@ func TestTenantsDoNotShareCommandIDs(t *testing.T) {
 		c, sessions := start(t, Options{Chunkds: 2}), map[uint64]string{}
 		for _, tenant := range []string{"a", "b", "", "a"} {
 			meta := pb.NewMetaClient(dialRaw(t, c, tenant).Leader())
-			sessions[got[*pb.OpenSessionReply](t)(meta.OpenSession(t.Context(), &pb.OpenSessionRequest{Command: 7, Owner: "of " + tenant})).Session] = tenant
+			sessions[got[*pb.OpenSessionReply](t)(meta.OpenSession(t.Context(), &pb.OpenSessionRequest{Command: 7, Owner: "of " + tenant, FollowsCompaction: true})).Session] = tenant
 		}
 		if list := slices.Sorted(maps.Values(sessions)); !slices.Equal(list, []string{"", "a", "b"}) {
 			t.Errorf("sessions: %v", sessions)

@@ -18,6 +18,8 @@ const (
 	// SafeDefaults says that every server runs release 0.7.0 or later. It turns on the checks of that
 	// release that need new records or request fields.
 	SafeDefaults Level = 14
+	// OldestPeer is the level of release 0.6.0. A server that does not support it is refused.
+	OldestPeer Level = 13
 	// Newest is the highest level that this program supports.
 	Newest = SafeDefaults
 )

@@ -187,7 +187,7 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 		return nil, pb.ToStatus(err)
 	}
 	if s.needsLeader(info.FullMethod) {
-		if err := s.admit(ctx); err != nil {
+		if err := cmp.Or(s.admit(ctx), checkRelease(req)); err != nil {
 			s.leader.Rejections.Record(ctx, req, err)
 			return nil, pb.ToStatus(err)
 		}

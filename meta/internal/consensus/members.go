@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/internal/task"
 	"strake/meta/replica"
 	"strake/meta/state"
@@ -129,6 +130,14 @@ func (s *Store) MembersBelow(ctx context.Context, version uint32) (older, unreac
 	return older, unreachable
 }
 
+// CheckRelease refuses a metadata server of a release before 0.6.0.
+func CheckRelease(addr string, p *pb.PeekReply) error {
+	if formatlevel.Level(p.GetReads()) < formatlevel.OldestPeer {
+		return formatlevel.ErrOldPeer(errs.Version, "the metadata server at "+addr)
+	}
+	return nil
+}
+
 // CheckJoin refuses a new member unless it runs under this name, is empty, and can read the state.
 // Raft would count a server with two names twice, and would mistake another log's entries for its own where
 // index and term are equal.
@@ -145,7 +154,9 @@ func (s *Store) CheckJoin(ctx context.Context, addr string) error {
 	case !p.GetEmpty() && !p.GetWiped():
 		return errs.New(errs.Conflict, op, "its directory is not empty: it belongs to another cell or to a former member").
 			WithHint("keep that directory, and start the server on a new one with this cell's --peers, or --cell; without either it forms a cell of its own")
-	case need > state.FirstCounted && p.GetReads() < need:
+	case formatlevel.Level(p.GetReads()) < formatlevel.OldestPeer:
+		return errs.Wrap(CheckRelease(addr, p), "%s", op)
+	case p.GetReads() < need:
 		return errs.New(errs.Version, op, "it supports state version %d, and the cell's state has version %d", p.GetReads(), need).
 			WithHint("upgrade strake there")
 	}
