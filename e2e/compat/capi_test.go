@@ -23,7 +23,7 @@ var (
 // TestCProgramsOfTheReleaseStillCompileAndLink builds a program that uses everything in the
 // release's header with each header, and runs it with the current library.
 func TestCProgramsOfTheReleaseStillCompileAndLink(t *testing.T) {
-	eachRelease(t, release.Second, func(t *testing.T, old baseline, current build) {
+	eachRelease(t, release.OldestPeer, func(t *testing.T, old baseline, current build) {
 		out, capi := t.TempDir(), filepath.Join("client", "capi")
 		header, err := os.ReadFile(filepath.Join(old.source, capi, "strake.h"))
 		must(t, err)

@@ -80,11 +80,33 @@ func (c *cell) crashInto(binary string) {
 	for _, p := range c.Servers() {
 		must(c.t, p.Kill())
 	}
+	c.startAll(binary)
+}
+
+// stopInto stops all servers, and starts them again with a binary, as the manual says for an older cell.
+func (c *cell) stopInto(binary string) {
+	c.t.Helper()
+	for _, p := range slices.Concat(c.Chunkds, c.Metas) {
+		must(c.t, p.Stop())
+	}
+	c.startAll(binary)
+}
+
+func (c *cell) startAll(binary string) {
+	c.t.Helper()
 	c.install(binary)
 	for _, p := range c.Servers() {
 		must(c.t, p.Restart())
 	}
 	must(c.t, c.WaitComplete(c.t.Context()))
+}
+
+// clients returns the binaries that can use the cell once its servers are upgraded.
+func (c *cell) clients() []string {
+	if c.baseline.release < release.OldestPeer {
+		return []string{c.current}
+	}
+	return []string{c.current, c.old}
 }
 
 // status waits until strake status exits with 0, and returns its output.

@@ -27,7 +27,7 @@ var changedDefaults = []string{"strake meta rm --revoke", "strake standby promot
 // command and flag must exist with the same shorthand and default, and every
 // example must still parse.
 func TestCommandsAndFlagsOfTheReleaseStillWork(t *testing.T) {
-	eachRelease(t, release.First, compareCommands)
+	eachRelease(t, release.OldestPeer, compareCommands)
 }
 
 func compareCommands(t *testing.T, old baseline, _ build) {

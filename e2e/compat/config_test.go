@@ -23,7 +23,7 @@ func checkConfig(t *testing.T, binary, text string) error {
 // TestTheLargestCachesThatAReleaseAcceptsStillFit searches for the release's limit of each cache. Such a
 // setting leaves no room for a default or a fixed buffer that has grown since.
 func TestTheLargestCachesThatAReleaseAcceptsStillFit(t *testing.T) {
-	eachRelease(t, release.Second, func(t *testing.T, old baseline, current build) {
+	eachRelease(t, release.OldestPeer, func(t *testing.T, old baseline, current build) {
 		for memoryMiB, devices := range map[int]string{
 			256:      fmt.Sprintf("device = [%q]\ncapacity = '128MiB'", t.TempDir()), // Every default is at its minimum.
 			32 << 10: fmt.Sprintf("device = [%q, %q]", t.TempDir(), t.TempDir()),
@@ -48,14 +48,13 @@ func TestTheLargestCachesThatAReleaseAcceptsStillFit(t *testing.T) {
 func TestEachSettingThatAReleaseAcceptsIsStillAccepted(t *testing.T) {
 	// A row of `config show` has the section, the name and the value, and ends with the value's origin.
 	row := regexp.MustCompile(`(?m)^(?:(\w+)\.)?([\w-]+) +(\S+) +default$`)
-	eachRelease(t, release.First, func(t *testing.T, old baseline, current build) {
+	eachRelease(t, release.OldestPeer, func(t *testing.T, old baseline, current build) {
 		accepted := 0
 		for _, m := range row.FindAllStringSubmatch(run(t, "", old.binary, "config", "show"), -1) {
 			section, name, value := m[1], m[2], m[3]
 			values := []string{value}
 			numeric := value[0] >= '0' && value[0] <= '9' && !strings.Contains(value, ":")
-			// The first release's command checks only the syntax, so it passes values that its servers refuse.
-			if numeric && old.release > release.First {
+			if numeric {
 				values = append(values, "0", "1", "256MiB", "1TiB", "1m")
 			}
 			for _, value := range values {

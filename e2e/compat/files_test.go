@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -178,17 +177,37 @@ func storeFileSystems(c *cell) func() {
 		m.expect(describeTree(c.t, local))
 		m.addFiles(local, "third")
 		m.unmount()
-		m = c.mount(c.old, "files")
-		m.expect(describeTree(c.t, local))
-		m.unmount()
+		if c.baseline.release == release.Third {
+			c.checkUpgradeOfTheFormat(local)
+		}
+		for _, binary := range c.clients() {
+			m = c.mount(binary, "files")
+			m.expect(describeTree(c.t, local))
+			m.unmount()
+		}
 		c.run(c.current, "fs check files --data")
 	}
+}
+
+// checkUpgradeOfTheFormat checks that a file system of release 0.3.0 takes hard links once it is upgraded.
+func (c *cell) checkUpgradeOfTheFormat(local string) {
+	const file, link = "first/large", "hard-link"
+	m := c.mount(c.current, "files")
+	if err := os.Link(m.path(file), m.path(link)); !errors.Is(err, unix.EPERM) {
+		c.t.Errorf("a hard link before the upgrade: %v", err)
+	}
+	c.fails("invalid-argument", c.current, "fs upgrade files")
+	c.run(c.current, "fs upgrade files --yes")
+	c.run(c.current, "snapshot create files@upgraded")
+	must(c.t, os.Link(m.path(file), m.path(link)))
+	must(c.t, os.Link(filepath.Join(local, file), filepath.Join(local, link)))
+	m.unmount()
 }
 
 // TestAMountOfTheReleaseWorksThroughAnUpgrade keeps the release's mount while every server is
 // replaced. It then shares the file system with a mount of the working tree.
 func TestAMountOfTheReleaseWorksThroughAnUpgrade(t *testing.T) {
-	eachRelease(t, release.Third, func(t *testing.T, old baseline, current build) {
+	eachRelease(t, release.OldestPeer, func(t *testing.T, old baseline, current build) {
 		c, local := startOldCell(t, old, current), t.TempDir()
 		c.run(c.old, "fs create files --size 1GiB")
 		oldMount := c.mount(c.old, "files")
@@ -200,9 +219,6 @@ func TestAMountOfTheReleaseWorksThroughAnUpgrade(t *testing.T) {
 		early.expect(describeTree(t, local))
 		checkCachedNames(t, oldMount, early)
 		early.unmount()
-		if old.release == release.Third {
-			c.fails("version", c.current, "fs upgrade files --yes")
-		}
 
 		for _, p := range slices.Concat(c.Metas, c.Chunkds) {
 			c.replace(c.current, p)
@@ -215,14 +231,8 @@ func TestAMountOfTheReleaseWorksThroughAnUpgrade(t *testing.T) {
 		newMount.expect(describeTree(t, local))
 		takeTurnsAppending(t, "log", oldMount, newMount)
 		checkCachedNames(t, oldMount, newMount)
-		if old.release == release.Third {
-			c.checkMixedLocks(oldMount, newMount)
-		}
 		for _, binary := range []string{c.current, c.old} {
 			c.run(binary, "fs check files --data")
-		}
-		if old.release == release.Third {
-			c.checkUpgradeOfTheFormat(oldMount, newMount)
 		}
 		c.finalize("")
 		takeTurnsAppending(t, "finalized", oldMount, newMount)
@@ -231,55 +241,39 @@ func TestAMountOfTheReleaseWorksThroughAnUpgrade(t *testing.T) {
 	})
 }
 
-// checkMixedLocks checks that the release's mount, whose locks are its own, cannot open a lock file that a new mount has locked.
-func (c *cell) checkMixedLocks(old, current mount) {
-	lock, err := os.Create(current.path("lock"))
-	must(c.t, err)
-	defer lock.Close()
-	must(c.t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
-	if _, err := os.OpenFile(old.path("lock"), os.O_RDWR, 0); !errors.Is(err, unix.EBUSY) {
-		c.t.Errorf("the release's mount opens a locked file: %v", err)
-	}
-	if list := c.run(c.current, "fs locks files"); !regexp.MustCompile(`(?s)/lock +holds +flock.*not listed`).MatchString(list) {
-		c.t.Errorf("the locks are listed as:\n%s", list)
-	}
-	if shown := c.run(c.current, "fs show files"); !strings.Contains(shown, "not shared") {
-		c.t.Errorf("fs show prints:\n%s", shown)
-	}
-	c.eventually(func() bool {
-		return strings.Contains(c.try(c.current, "status").Stdout, "locks hold only within the node")
-	})
-
-	must(c.t, unix.Flock(int(lock.Fd()), unix.LOCK_UN))
-	held, err := os.OpenFile(old.path("lock"), os.O_RDWR, 0)
-	must(c.t, err)
-	defer held.Close()
-	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != unix.EAGAIN {
-		c.t.Errorf("locking a file that the release's mount has open for writing: %v", err)
-	}
-}
-
-// checkUpgradeOfTheFormat checks that the release loses only what the command says, and only from the first hard link on.
-func (c *cell) checkUpgradeOfTheFormat(old, current mount) {
-	if err := os.Link(current.path("log"), current.path("link")); !errors.Is(err, unix.EPERM) {
-		c.t.Errorf("a hard link before the upgrade: %v", err)
-	}
-	c.fails("invalid-argument", c.current, "fs upgrade files")
-	c.endsRollback("0.4.0", "fs upgrade files --yes")
-	c.run(c.current, "snapshot create files@upgraded")
-	must(c.t, os.Link(current.path("log"), current.path("link")))
-	c.run(c.current, "snapshot create files@linked")
-
-	must(c.t, os.WriteFile(old.path("log"), []byte("rewritten"), 0o644))
-	must(c.t, os.Remove(old.path("log")))
-	for _, m := range []mount{old, current} {
-		if got, err := os.ReadFile(m.path("link")); string(got) != "rewritten" {
-			c.t.Errorf("%s reads %q, %v through the other name", m.process.Name, got, err)
+// TestAMountOfTheReleaseIsTakenOverAndHandedBack keeps a file open and locked meanwhile.
+func TestAMountOfTheReleaseIsTakenOverAndHandedBack(t *testing.T) {
+	eachRelease(t, release.OldestPeer, func(t *testing.T, old baseline, current build) {
+		c, local := startOldCellOf(t, old, current, 1, 3), t.TempDir()
+		c.run(c.old, "fs create files --size 1GiB --k 2 --m 1")
+		m := c.mount(c.old, "files")
+		m.addFiles(local, "before")
+		c.replace(c.current, c.Servers()...)
+		log, err := os.Create(m.path("log"))
+		must(t, err)
+		defer log.Close()
+		must(t, unix.Flock(int(log.Fd()), unix.LOCK_EX))
+		want := ""
+		for _, binary := range []string{c.current, c.old} {
+			name := filepath.Base(binary)
+			_, err := log.WriteString(name)
+			must(t, err)
+			want += name
+			run(t, "", binary, "remount", m.dir)
+			m.addFiles(local, name)
+			if locks := c.run(c.current, "fs locks files"); !strings.Contains(locks, "/log") {
+				t.Errorf("after a takeover by %s, the locks are:\n%s", name, locks)
+			}
 		}
-	}
-	c.mount(c.old, "files@upgraded").unmount()
-	c.fails("version", c.old, "fs check files@linked")
-	c.run(c.current, "fs check files --data")
+		must(t, log.Close())
+		if got, err := os.ReadFile(m.path("log")); err != nil || string(got) != want {
+			t.Errorf("the file that stayed open has %q, %v; want %q", got, err, want)
+		}
+		must(t, os.Remove(m.path("log")))
+		m.expect(describeTree(t, local))
+		m.unmount()
+		c.run(c.current, "fs check files --data")
+	})
 }
 
 // checkCachedNames checks that each mount sees the other's change of a directory that it has just read.
@@ -323,12 +317,4 @@ func takeTurnsAppending(t *testing.T, name string, first, second mount) {
 		}
 		first, second = second, first
 	}
-}
-
-// refuseFileSystems checks that servers of a release without file systems are reported as old, and get no plain volume instead.
-func (c *cell) refuseFileSystems() {
-	for _, line := range []string{"fs create early --size 1MiB", "fs ls", "fs show base"} {
-		c.fails("version", c.current, "%s", line)
-	}
-	c.fails("not-found", c.current, "volume show early")
 }

@@ -16,22 +16,22 @@ import (
 	"strake/internal/layout"
 )
 
-// TestHashesProtectAReleasesShardsAndClients uses blocks that all have one CRC, so the release cannot
+// TestHashesProtectAReleasesShards uses blocks that all have one CRC, so the release cannot
 // tell by itself that it has read the wrong one.
-func TestHashesProtectAReleasesShardsAndClients(t *testing.T) {
+func TestHashesProtectAReleasesShards(t *testing.T) {
 	eachReleaseBetween(t, release.Fourth, release.Fourth, func(t *testing.T, old baseline, current build) {
 		c := startOldCellOf(t, old, current, 1, 3)
 		c.importSelfSummed("damaged")
 		c.importSelfSummed("whole")
 		c.awaitComparedParity(c.old, volumeSize)
 		c.misdirect("damaged")
-		for try := 1; c.readsRight("damaged"); try++ { // A single read may hedge, and decode the right block.
+		for try := 1; c.readsRight(c.old, "damaged"); try++ { // A single read may hedge, and decode the right block.
 			if try == 10 {
 				t.Fatal("the release has noticed the misdirected write, so this test proves nothing")
 			}
 		}
 
-		c.replace(c.current, c.Servers()...)
+		c.stopInto(c.current)
 		c.finalize("")
 		lacksHashes := func() bool { return strings.Contains(c.try(c.current, "status").Stdout, "no block hashes yet") }
 		c.eventually(lacksHashes)
@@ -40,10 +40,10 @@ func TestHashesProtectAReleasesShardsAndClients(t *testing.T) {
 			c.comparedParity(c.current)
 			return !lacksHashes()
 		})
-		c.eventually(func() bool { return c.readsRight("damaged") })
+		c.eventually(func() bool { return c.readsRight(c.current, "damaged") })
 
 		holder := c.misdirect("whole")
-		c.verify([]string{c.old, c.current})
+		c.verify(c.clients())
 
 		must(t, holder.Stop())
 		c.install(c.old)
@@ -65,9 +65,9 @@ func (c *cell) importSelfSummed(name string) {
 	c.run(c.old, "volume import %s %s", name, file)
 }
 
-// readsRight reports whether the release's client gets a volume's content.
-func (c *cell) readsRight(name string) bool {
-	return c.try(c.old, "volume export "+name+" -").Stdout == string(c.want[name])
+// readsRight reports whether a client gets a volume's content.
+func (c *cell) readsRight(binary, name string) bool {
+	return c.try(binary, "volume export "+name+" -").Stdout == string(c.want[name])
 }
 
 // misdirect copies a volume's first block over the next one in its shard. It returns the server,

@@ -18,10 +18,10 @@ import (
 // TestMetricsAndEventsOfTheReleaseKeepTheirNames runs the same work on a cell of each build.
 // What the current cell does not show must at least be in its source.
 func TestMetricsAndEventsOfTheReleaseKeepTheirNames(t *testing.T) {
-	eachRelease(t, release.First, func(t *testing.T, old baseline, current build) {
+	eachRelease(t, release.OldestPeer, func(t *testing.T, old baseline, current build) {
 		oldSource, source := readDeclared(t, old.source), readDeclared(t, current.source)
-		oldMetrics, _ := observe(t, old.binary, old.release >= release.Second, old)
-		metrics, events := observe(t, current.binary, true, old)
+		oldMetrics, _ := observe(t, old.binary, old)
+		metrics, events := observe(t, current.binary, old)
 
 		names := oldSource.documentedMetrics(t, old.source)
 		for name, facts := range oldMetrics {
@@ -56,12 +56,9 @@ func TestMetricsAndEventsOfTheReleaseKeepTheirNames(t *testing.T) {
 
 // observe uses a cell of `strake dev` with a release's clients. It returns the type and labels
 // of each metric, and the names of the events.
-func observe(t *testing.T, binary string, hasConsole bool, clients baseline) (metrics map[string]map[string]bool, events []string) {
+func observe(t *testing.T, binary string, clients baseline) (metrics map[string]map[string]bool, events []string) {
 	dir := t.TempDir()
-	dev := exec.Command(binary, "dev", "--dir", dir, "--listen", "127.0.0.1:0", "--metrics", "127.0.0.1:0", "-o", "json")
-	if hasConsole {
-		dev.Args = append(dev.Args, "--console", "off")
-	}
+	dev := exec.Command(binary, "dev", "--dir", dir, "--listen", "127.0.0.1:0", "--metrics", "127.0.0.1:0", "--console", "off", "-o", "json")
 	dev.Stderr, dev.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	stdout, err := dev.StdoutPipe()
 	must(t, err)
@@ -75,10 +72,8 @@ func observe(t *testing.T, binary string, hasConsole bool, clients baseline) (me
 	for _, line := range []string{"volume create v --size 1MiB", "volume import v " + file, "snapshot create v@s", "volume export v@s -"} {
 		run(t, "", clients.binary, append(strings.Fields(line), "--cell", cell.Cell)...)
 	}
-	if clients.release >= release.Second {
-		run(t, filepath.Join(clients.source, "client", "python"), "python3", "-c",
-			"import strake, sys; assert strake.open('v@s', cell=strake.connect(agent=sys.argv[1])).read(6) == b'strake'", cell.Agent)
-	}
+	run(t, filepath.Join(clients.source, "client", "python"), "python3", "-c",
+		"import strake, sys; assert strake.open('v@s', cell=strake.connect(agent=sys.argv[1])).read(6) == b'strake'", cell.Agent)
 	for _, m := range eventField.FindAllStringSubmatch(run(t, "", clients.binary, "events", "-o", "json", "--cell", cell.Cell), -1) {
 		events = append(events, m[1])
 	}

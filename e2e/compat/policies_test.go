@@ -44,15 +44,9 @@ type sites struct {
 
 // TestPoliciesAndAStandbyWorkAtEachStageOfAnUpgradeAndBack replaces the servers of both cells in step.
 func TestPoliciesAndAStandbyWorkAtEachStageOfAnUpgradeAndBack(t *testing.T) {
-	eachRelease(t, release.Third, func(t *testing.T, old baseline, current build) {
+	eachRelease(t, release.OldestPeer, func(t *testing.T, old baseline, current build) {
 		c := startOldCellOf(t, old, current, 3, 2)
-		s, moving := &sites{source: c, store: c.startStore()}, []*cell{c}
-		if old.release == release.Third { // It has no standbys, so the working tree follows it.
-			s.standby = startOldCellOf(t, baseline{current, old.release}, current, 1, 2)
-		} else {
-			s.standby = startOldCellOf(t, old, current, 3, 2)
-			moving = append(moving, s.standby)
-		}
+		s := &sites{source: c, standby: startOldCellOf(t, old, current, 3, 2), store: c.startStore()}
 		c.create(c.old, "data", "")
 		c.run(c.old, "policy set data --tags --to %s", s.store)
 		for _, tenant := range []string{"vision", "speech"} {
@@ -62,7 +56,7 @@ func TestPoliciesAndAStandbyWorkAtEachStageOfAnUpgradeAndBack(t *testing.T) {
 		s.advance()
 
 		move := func(stage int, binary string) {
-			for _, site := range moving {
+			for _, site := range []*cell{c, s.standby} {
 				site.replace(binary, site.stages()[stage]...)
 			}
 			s.advance()
@@ -97,11 +91,9 @@ func (s *sites) advance() {
 	c.awaitArchive(s.store, fmt.Sprintf("vision/run@step-%d", s.step))
 }
 
-// TestKeptArchivesOutlastOlderServers lets a shorter retention take over, which must leave the earlier
-// archives. Release 0.3.0 does not know that rule, so its chunk servers must archive without deleting,
-// and its metadata server must refuse to start.
+// TestKeptArchivesOutlastOlderServers lets a shorter retention take over, which must leave the earlier archives.
 func TestKeptArchivesOutlastOlderServers(t *testing.T) {
-	eachRelease(t, release.Third, func(t *testing.T, old baseline, current build) {
+	eachRelease(t, release.OldestPeer, func(t *testing.T, old baseline, current build) {
 		c := startOldCellOf(t, old, current, 1, 2)
 		store := c.startStore()
 		c.create(c.old, "data", "")
@@ -115,18 +107,10 @@ func TestKeptArchivesOutlastOlderServers(t *testing.T) {
 
 		c.replace(c.current, c.Metas...)
 		kept := c.archives(store, "data@")
-		if old.release <= release.Fourth {
-			c.endsRollback("0.4.0", "policy rm data")
-		} else { // A later release forms its cells at a level that already rules out 0.3.0.
-			c.run(c.current, "policy rm data")
-		}
+		c.run(c.current, "policy rm data")
 		c.saveCheckpoint("vision/run", 1)
 		c.awaitArchive(store, "vision/run@step-1")
-		if old.release == release.Third {
-			c.refusesRollback()
-		} else {
-			c.replace(c.old, c.Metas...)
-		}
+		c.replace(c.old, c.Metas...)
 
 		for range 2 { // The job that makes the first new archive has pruned when the second appears.
 			newest := slices.Max(c.archives(store, "data@"))
@@ -141,42 +125,38 @@ func TestKeptArchivesOutlastOlderServers(t *testing.T) {
 	})
 }
 
-// TestAReusedNameSurvivesAnUpgradeAndARollback lets release 0.4.0 archive and copy a tag that was created twice.
-func TestAReusedNameSurvivesAnUpgradeAndARollback(t *testing.T) {
+// TestAReusedNameSurvivesAnUpgrade lets release 0.4.0 archive and copy a tag that was created twice.
+func TestAReusedNameSurvivesAnUpgrade(t *testing.T) {
 	eachReleaseBetween(t, release.Fourth, release.Fourth, func(t *testing.T, old baseline, current build) {
 		c, standby := startOldCellOf(t, old, current, 1, 2), startOldCellOf(t, old, current, 1, 2)
 		store := c.startStore()
-		awaitTag := func(name string) {
-			c.eventually(func() bool { return standby.try(c.current, "snapshot show "+name).Code == 0 })
+		awaitTag := func(binary, name string) {
+			c.eventually(func() bool { return standby.try(binary, "snapshot show "+name).Code == 0 })
 		}
 		c.create(c.old, "data", "")
 		c.run(c.old, "policy set data --tags --to %s", store)
 		standby.run(c.old, "standby create data --every 1s --from %s", store)
 		c.write(c.old, "data", 0, 4096)
 		c.snapshot(c.old, "tag", "data@v1")
-		awaitTag("data@v1")
+		awaitTag(c.old, "data@v1")
 		standby.want["data@v1.1"] = c.want["data@v1"]
 		c.run(c.old, "tag rm data@v1 --yes")
 		c.write(c.old, "data", 4096, 4096)
 		c.snapshot(c.old, "tag", "data@v1")
-		awaitTag("data@v1.2")
+		awaitTag(c.old, "data@v1.2")
 		standby.want["data@v1"] = c.want["data@v1"]
 
-		// The new leaders' last jobs succeed on old chunk servers, and must run again after those are upgraded.
-		c.replace(c.current, c.Metas...)
-		standby.replace(c.current, standby.Metas...)
-		c.snapshot(c.old, "tag", "data@v2")
-		awaitTag("data@v2")
-		c.replace(c.current, c.Chunkds...)
-		standby.replace(c.current, standby.Chunkds...)
-		c.eventually(func() bool { return strings.Contains(standby.run(c.old, "standby ls -o json"), "cell finalize") })
-		standby.run(c.current, "cell finalize")
+		c.stopInto(c.current)
+		standby.stopInto(c.current)
+		c.snapshot(c.current, "tag", "data@v2")
+		awaitTag(c.current, "data@v2")
+		c.eventually(func() bool { return strings.Contains(standby.run(c.current, "standby ls -o json"), "cell finalize") })
+		standby.finalize("")
 		standby.run(c.current, "standby promote data --catch-up")
-		standby.verify([]string{c.old, c.current})
+		standby.verify(standby.clients())
 
 		c.run(c.current, "archive create data@v1 %s --evict", store)
-		c.replace(c.old, slices.Concat(c.Chunkds, c.Metas)...)
-		c.run(c.old, "stage data@v1 --wait")
-		c.verify([]string{c.old}, "data@v1")
+		c.run(c.current, "stage data@v1 --wait")
+		c.verify(c.clients(), "data@v1")
 	})
 }

@@ -19,7 +19,7 @@ func comparePython(t *testing.T, old, current string) (names int, breaks string)
 }
 
 func TestPythonNamesAndParametersOfTheReleaseStillExist(t *testing.T) {
-	eachRelease(t, release.Second, func(t *testing.T, old baseline, current build) {
+	eachRelease(t, release.OldestPeer, func(t *testing.T, old baseline, current build) {
 		pkg := filepath.Join("client", "python", "strake")
 		names, breaks := comparePython(t, filepath.Join(old.source, pkg), filepath.Join(current.source, pkg))
 		if names < 250 || breaks != "" {

@@ -14,7 +14,7 @@ import (
 )
 
 func TestRPCsKeepTheirWireFormat(t *testing.T) {
-	eachRelease(t, release.First, compareRPCs)
+	eachRelease(t, release.OldestPeer, compareRPCs)
 }
 
 func compareRPCs(t *testing.T, old baseline, current build) {

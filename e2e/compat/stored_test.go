@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -13,18 +14,22 @@ import (
 	"strake/client/checkpoint"
 	"strake/e2e/archive/s3test"
 	"strake/e2e/release"
+	"strake/internal/layout"
+	"strake/meta/backup"
+	"strake/meta/state"
 )
 
 // storedCases are the kinds of data that must survive an upgrade, beside the volumes of fill.
 //
 // A case stores its data in the release's cell with c.old, and returns a check. The check
 // runs after every server was killed and started again from the working tree. Whatever a
-// case leaves in c.want is then read with both clients.
+// case leaves in c.want is then read with each client that the cell accepts.
 var storedCases = []struct {
 	since release.Release
 	store func(c *cell) (check func())
 }{
 	{release.First, storeGarbage},
+	{release.First, storeMetadataBackup},
 	{release.Second, storeDataset},
 	{release.Second, storeCheckpoints},
 	{release.Second, storeArchives},
@@ -76,6 +81,22 @@ func storeGarbage(c *cell) func() {
 			must(c.t, json.Unmarshal([]byte(c.run(c.current, "volume show aged -o json")), &info))
 			return info.StoredBytes <= volumeSize*3/2+8*mib
 		})
+	}
+}
+
+// storeMetadataBackup covers the release's snapshots of the metadata, which a cell this young has not written yet.
+func storeMetadataBackup(c *cell) func() {
+	file := filepath.Join(c.t.TempDir(), "cell.meta")
+	c.run(c.old, "meta backup %s", file)
+	return func() {
+		stored, err := os.ReadFile(file)
+		must(c.t, err)
+		_, snapshot, err := backup.Open(bytes.NewReader(stored), int64(len(stored)))
+		must(c.t, err)
+		restored, err := state.Restore(snapshot)
+		must(c.t, err)
+		_, err = restored.View().FindSnapshot(state.VolumeRef{Tenant: layout.DefaultTenant, Name: "base"}, "v1")
+		must(c.t, err)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"strake/e2e/release"
+	"strake/internal/formatlevel"
 )
 
 // fill uses the release to store one of everything, and returns the digest of base@v1.
@@ -37,12 +38,12 @@ func (c *cell) fill() (digest string) {
 	return digest
 }
 
-// checkUpgraded checks what fill stored with both clients, then changes it with both.
+// checkUpgraded checks what fill stored with each client, then changes it with each.
 func (c *cell) checkUpgraded(digest string) {
-	both := []string{c.current, c.old}
+	clients := c.clients()
 	c.run(c.current, "volume undelete removed")
-	c.verify(both)
-	for i, binary := range both {
+	c.verify(clients)
+	for i, binary := range clients {
 		if got := c.digest(binary, "base@v1"); got != digest {
 			c.t.Errorf("%s shows digest %s for base@v1, want %s", filepath.Base(binary), got, digest)
 		}
@@ -54,17 +55,17 @@ func (c *cell) checkUpgraded(digest string) {
 		c.write(binary, "clone", i*mib+5, mib)
 		c.snapshot(binary, "tag", tag)
 		c.want["clone@"+c.digest(binary, tag)] = c.want[tag]
-		for _, verifier := range both {
+		for _, verifier := range clients {
 			c.run(verifier, "tag verify %s", tag)
 		}
 	}
 	c.run(c.current, "snapshot rollback base@first --yes")
 	c.want["base"] = c.want["base@first"]
-	c.verify(both)
+	c.verify(clients)
 }
 
-// TestACrashedCellOfTheReleaseOpens kills a writer and every server, so the
-// current build must replay the release's logs and recover its volume.
+// TestACrashedCellOfTheReleaseOpens kills a writer and every server, so the current build must replay the
+// release's logs and recover its volume. The state still lists the release's servers and sessions.
 func TestACrashedCellOfTheReleaseOpens(t *testing.T) {
 	eachRelease(t, release.First, crashAndUpgrade)
 }
@@ -80,6 +81,7 @@ func crashAndUpgrade(t *testing.T, old baseline, current build) {
 		check()
 	}
 	c.checkUpgraded(digest)
+	c.finalize("")
 
 	// The current build decodes the release's parity.
 	must(t, c.Chunkds[0].Kill())
@@ -87,10 +89,23 @@ func crashAndUpgrade(t *testing.T, old baseline, current build) {
 	c.verify([]string{c.current}, "base@v1", "nested", "killed")
 }
 
+func TestAStoppedCellOfTheReleaseOpens(t *testing.T) {
+	eachRelease(t, release.First, func(t *testing.T, old baseline, current build) {
+		c := startOldCell(t, old, current)
+		digest := c.fill()
+		c.stopInto(c.current)
+		if s := c.status(); s.FormatLevel < uint32(formatlevel.Base) || s.RollbackTo != "0.6.0" {
+			t.Errorf("before finalizing, the status is %+v", s)
+		}
+		c.finalize("")
+		c.checkUpgraded(digest)
+	})
+}
+
 // TestARollingUpgradeServesOldAndNewClients replaces one server at a time,
 // metadata servers first. Both clients read and write at every step, and after the cell is finalized.
 func TestARollingUpgradeServesOldAndNewClients(t *testing.T) {
-	eachRelease(t, release.First, rollUpgrade)
+	eachRelease(t, release.OldestPeer, rollUpgrade)
 }
 
 func rollUpgrade(t *testing.T, old baseline, current build) {
@@ -98,10 +113,6 @@ func rollUpgrade(t *testing.T, old baseline, current build) {
 	digest := c.fill()
 	both := []string{c.current, c.old}
 	c.verify([]string{c.current}, "base", "base@"+digest, "nested")
-	if old.release < release.Third {
-		c.readWantingRDMA("nested")
-		c.refuseFileSystems()
-	}
 	c.run(c.current, "tag verify base@v1")
 	before := c.outputs(c.old)
 	c.compareOutputs("the current client and release servers", before, c.outputs(c.current))
@@ -127,7 +138,7 @@ func rollUpgrade(t *testing.T, old baseline, current build) {
 }
 
 func TestAReleasesLeaderDoesNotPassAServerThatHasJustStopped(t *testing.T) {
-	eachRelease(t, release.Fourth, func(t *testing.T, old baseline, current build) {
+	eachRelease(t, release.OldestPeer, func(t *testing.T, old baseline, current build) {
 		c := startOldCellOf(t, old, current, 1, 2)
 		server := c.Chunkds[0]
 		c.replace(c.current, server)

@@ -25,7 +25,7 @@ func (c *cell) importOnAnEarlierBase(volume string) int64 {
 }
 
 func TestReleasesUseAVersionThatSharesAnEarlierBase(t *testing.T) {
-	eachRelease(t, release.Fifth, func(t *testing.T, old baseline, current build) {
+	eachRelease(t, release.OldestPeer, func(t *testing.T, old baseline, current build) {
 		c := startOldCellOf(t, old, current, 1, 3)
 		c.replace(c.current, c.Metas...)
 		c.importOnAnEarlierBase("copied")

@@ -31,7 +31,7 @@ const (
 // The test is not parallel, because other cells would wait for its writes.
 func TestEachReleaseRecoversAndReadsTheVolumeOfAKilledWideWriter(t *testing.T) {
 	skipUnlessEnabled(t)
-	all, err := buildSince(release.First)
+	all, err := buildSince(release.OldestPeer)
 	if errors.Is(err, release.ErrNoHistory) {
 		skiptest.Missing(t, "%v", err)
 	}

@@ -27,7 +27,7 @@ func TestACellThatTheLastReleaseFilledLosesEachRackOnceItSaysThatItCan(t *testin
 	opts.Images.Strake = previous.Strake
 	c := stage.engine.Start(t, seed(), opts)
 	var loads []*load
-	for range 4 { // Their dozen segments are all but certain to include one with three shards in a rack.
+	for range 4 {
 		loads = append(loads, startLoadOf(t, c, previous.Loader))
 	}
 	for _, l := range loads[1:] {

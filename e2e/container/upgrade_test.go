@@ -1,7 +1,6 @@
 package container_test
 
 import (
-	"encoding/json"
 	"errors"
 	"slices"
 	"testing"
@@ -27,17 +26,12 @@ func TestRollingUpgradeAndBack(t *testing.T) {
 	opts.Images.Strake = previous.Strake
 	c := stage.engine.Start(t, seed(), opts)
 	c.Note("the previous build is of commit %s", commit)
-	before := formats(t, c)
 	old, fight := startLoadOf(t, c, previous.Loader), startFightOf(t, c, previous.Loader)
 	replaceAll(t, c, old, now.Strake, c.Metas, c.Chunkds)
 	old.end() // and this build's client reads what it wrote
 	startLoad(t, c).end()
 	fight.progress(t, 4)
 	fight.check(t)
-	if format := differing(before, formats(t, c)); format != "" {
-		t.Logf("*** the way back is not tested: this build writes another version of %s than the previous one reads ***", format)
-		return
-	}
 	old = startLoadOf(t, c, previous.Loader)
 	old.checker = previous.Loader
 	replaceAll(t, c, old, previous.Strake, c.Chunkds, c.Metas)
@@ -59,27 +53,4 @@ func replaceAll(t *testing.T, c *container.Cell, l *load, image string, kinds ..
 			l.progress(20)
 		}
 	}
-}
-
-// formats gives the versions of what a cell's first server writes; none for a
-// build that does not tell.
-func formats(t *testing.T, c *container.Cell) map[string]int {
-	t.Helper()
-	out, err := c.Run(t.Context(), "version", "-o", "json")
-	must(t, err)
-	var v struct {
-		Formats map[string]int `json:"formats"`
-	}
-	must(t, json.Unmarshal([]byte(out), &v))
-	return v.Formats
-}
-
-// differing gives a format that both builds tell and write differently.
-func differing(before, after map[string]int) string {
-	for format, version := range before {
-		if after[format] != version {
-			return format
-		}
-	}
-	return ""
 }
