@@ -65,17 +65,11 @@ func (s *Server) announceStop() {
 	// If no leader can be reached, the attempts continue until the leader's own heartbeat timeout has expired.
 	ctx, cancel := context.WithTimeout(context.Background(), leaderTimeout)
 	defer cancel()
-	var reply *pb.HeartbeatReply
-	err := s.meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) (err error) {
-		reply, err = m.Heartbeat(ctx, req)
+	err := s.meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
+		_, err := m.Heartbeat(ctx, req)
 		return err
 	})
-	switch {
-	case err != nil:
+	if err != nil {
 		s.log.Info("cannot report the stop to the metadata leader", "err", err)
-	case !reply.Stopped && len(reply.Refused) == 0:
-		// A leader before release 0.6.0 treats the request as an ordinary heartbeat.
-		s.log.Info("waiting until the metadata leader, which runs an older release, notices the stop", "dur", leaderTimeout)
-		time.Sleep(leaderTimeout)
 	}
 }

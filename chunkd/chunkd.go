@@ -82,7 +82,7 @@ type Server struct {
 //
 // Unlike with Start and Close, writers get up to 5 s to seal their segments on the server, and the metadata
 // leader counts the server as down by the time that Run returns. That takes 3 s if the leader is
-// unreachable, or older than release 0.6.0.
+// unreachable.
 func Run(ctx context.Context, cfg Config) error {
 	cfg.daemon = true
 	if cfg.Ready != nil {

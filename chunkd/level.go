@@ -28,7 +28,7 @@ func (s *Server) noteUnhashed(id layout.DeviceID, shards int) {
 // learnLevel raises the server's format level to a level that the cell has reached, capped at the newest
 // that this program supports. Calls do not race: after startup only the heartbeat loop calls it.
 func (s *Server) learnLevel(level formatlevel.Level) {
-	if level > formatlevel.LastAutomatic {
+	if level > formatlevel.Base {
 		s.level.Store(max(s.level.Load(), uint32(min(level, formatlevel.Newest))))
 	}
 }

@@ -10,7 +10,7 @@ import (
 func TestAServerKnowsTheCellsLevelBeforeItServes(t *testing.T) {
 	for _, c := range []struct{ cell, want formatlevel.Level }{
 		{0, 0},
-		{formatlevel.LastAutomatic, 0},
+		{formatlevel.Base, 0},
 		{formatlevel.BlockHashes, formatlevel.BlockHashes},
 		{formatlevel.Newest + 1, formatlevel.Newest},
 	} {
@@ -39,12 +39,12 @@ func TestTheLevelRisesWithAHeartbeatAndOutlastsARestore(t *testing.T) {
 		}
 		s := started(t, d.config(m, "a"))
 		<-m.registered
-		announce(formatlevel.LastAutomatic)
+		announce(formatlevel.Base)
 		if s.storesBlockHashes() || readStateFile(d["a"], levelFile) != nil {
 			t.Fatal("the server uses a new format before the cell is finalized")
 		}
 		announce(formatlevel.BlockHashes)
-		announce(formatlevel.LastAutomatic)
+		announce(formatlevel.Base)
 		if !s.storesBlockHashes() {
 			t.Fatal("the server stores no block hashes, although the cell was finalized")
 		}

@@ -98,8 +98,7 @@ func (s *Server) enroll(ctx context.Context) error {
 }
 
 // register records the addresses, devices and incarnations at the metadata leader, and returns the devices'
-// IDs. It ignores the server's former devices, which an older leader appends to the reply. refused means that
-// the registration certainly was not recorded. The error is errRenumbered if an ID in use has changed.
+// IDs. refused means that the registration certainly was not recorded. The error is errRenumbered if an ID in use has changed.
 func (s *Server) register(ctx context.Context) (ids []layout.DeviceID, refused bool, err error) {
 	req := &pb.RegisterServerRequest{Cell: uint64(s.identity.cell), Uuid: s.identity.server[:], DataAddress: s.dataAddress,
 		ControlAddress: s.controlAddress, Domain: s.cfg.Domain, Version: s.cfg.Version, Devices: s.report(), Restored: s.restored.Load()}
@@ -114,19 +113,19 @@ func (s *Server) register(ctx context.Context) (ids []layout.DeviceID, refused b
 	if err != nil {
 		return nil, !uncertain, err
 	}
-	if layout.CellID(reply.Cell) != s.identity.cell || len(reply.Devices) < len(s.devices) {
+	if layout.CellID(reply.Cell) != s.identity.cell || len(reply.Devices) != len(s.devices) {
 		return nil, false, errs.New(errs.WrongCell, "register", "cell %x answered with %d devices, this server has %d of cell %x",
 			reply.Cell, len(reply.Devices), len(s.devices), uint64(s.identity.cell))
 	}
 	sameID := func(a, b *pb.Device) bool { return a.Id == b.Id }
-	if s.id != 0 && (s.id != layout.ServerID(reply.Server) || !slices.EqualFunc(req.Devices, reply.Devices[:len(req.Devices)], sameID)) {
+	if s.id != 0 && (s.id != layout.ServerID(reply.Server) || !slices.EqualFunc(req.Devices, reply.Devices, sameID)) {
 		return nil, false, errRenumbered
 	}
 	if s.id == 0 { // Other goroutines read it while a running server registers again.
 		s.id = layout.ServerID(reply.Server)
 	}
 	s.learnLevel(formatlevel.Level(reply.FormatLevel))
-	for _, d := range reply.Devices[:len(req.Devices)] {
+	for _, d := range reply.Devices {
 		ids = append(ids, layout.DeviceID(d.Id))
 	}
 	return ids, false, nil

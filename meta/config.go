@@ -65,10 +65,8 @@ type Config struct {
 	FS     vfs.FS
 	Timing server.Timing
 	Raft   replica.Timing
-	// reads returns the state version that this server claims to read, and since returns the version that a command
-	// needs. Only tests set them. If they are nil, the values of package state apply.
+	// reads returns the state version that this server claims to read. Only tests set it.
 	reads func() uint32
-	since func(state.Command) uint32
 }
 
 // Check returns the error with which Start would refuse the configuration. It opens no directory

@@ -181,7 +181,7 @@ func (s *survivorSearch) lastContact(ctx context.Context, chunkServer string) co
 		return contact{}
 	}
 	status, err := pb.NewChunkClient(conn).ChunkStatus(ctx, &pb.ChunkStatusRequest{})
-	// An older chunk server does not report its contact.
+	// A chunk server that has never reached a metadata server names none.
 	if err != nil || status.GetMeta() == "" {
 		return contact{}
 	}

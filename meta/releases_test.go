@@ -43,15 +43,17 @@ func TestAnOldChunkServerIsRefused(t *testing.T) {
 
 func TestAnOldClientIsRefusedWithAnErrorThatItReports(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := api(t, cell(t, 1)...)
-		_, err := call(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1})
+		_, c, _ := chunks(t, 3)
+		_, err := call(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 901})
 		wantRefusal(t, "a session of 0.3.0", err, errs.Version)
-		id := must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 2, FollowsCompaction: true}).Session
+		id := must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 902, FollowsCompaction: true}).Session
 		_, err = call(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: id})
 		wantRefusal(t, "a renewal of 0.3.0", err, errs.LeaseLost)
 		_, err = call(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: id, FollowsCompaction: true, TimesCalls: true})
 		wantRefusal(t, "a renewal of 0.5.0", err, errs.PermissionDenied)
 		must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: id, FollowsCompaction: true, TimesCalls: true, Release: "0.6.0"})
+		_, err = call(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: write(c, "a", 2, 1).session, FollowsCompaction: true, TimesCalls: true})
+		wantRefusal(t, "a renewal of a writer of 0.5.0", err, errs.LeaseLost)
 	})
 }
 

@@ -118,7 +118,7 @@ func (s *Server) build(fs vfs.FS) (err error) {
 	}
 	s.api = server.New(server.Options{
 		Policy: s.cfg.Policy, RenewExpired: s.cfg.RenewExpired, Resign: func() { task.Notify(resign) },
-		Replica: s.replica, Machine: s.machine, Pool: s.pool, Peek: s.peek, Waiting: s.waiting, Superseded: s.superseded, Since: s.cfg.since,
+		Replica: s.replica, Machine: s.machine, Pool: s.pool, Peek: s.peek, Waiting: s.waiting, Superseded: s.superseded,
 		ShardLength: s.cfg.ShardLength, NoObjective: s.cfg.NoObjective, Logger: s.cfg.Logger, Timing: s.cfg.Timing,
 	})
 	s.grpc = grpc.NewServer(append(rpc.ServerOptions(s.cfg.Policy, s.api.Refused), s.api.Options()...)...)

@@ -135,7 +135,7 @@ func TestBothEndsLimitTheirSocketsForASlowedClassOnly(t *testing.T) {
 	}
 }
 
-// A client of release 0.5.0 applies any window that it gets, which freezes its connection on Linux 5.15.
+// A window can freeze a connection on Linux 5.15.
 func TestAClientThatCannotLimitItsWindowGetsPacedRepliesInstead(t *testing.T) {
 	c := start(t, Limits{})
 	shard(t, c.store, ref(9, 0), 4<<20)

@@ -20,7 +20,7 @@ type PolicyEffect struct {
 	Archives  int // -1 if the store could not be listed and may hold affected archives
 	// StoreError is why the cell could not list the store.
 	StoreError error
-	// Loss names the archives. It is nil if there are none, or if the cell runs a release before 0.4.0.
+	// Loss names the archives. It is nil if there are none.
 	Loss *client.PolicyLoss
 }
 
@@ -98,10 +98,8 @@ func effectOf(old, p client.Policy, snapshots []client.SnapshotInfo, store clien
 	}
 	switch {
 	case rule.KeepsArchivesOf(was):
-	case store.Err == nil && (store.Loss != nil || rule.Calendar != retention.Calendar{}):
+	case store.Err == nil:
 		e.add(PolicyEffect{Archives: store.Expired, Loss: store.Loss})
-	case store.Err == nil: // a chunk server of an earlier release reports only counts
-		e.Archives = min(max(store.Archives+takenAfter(snapshots, store.ArchivedAt)+due-max(p.Keep, p.KeepArchives), 0), store.Archives)
 	case len(snapshots) > 0 || !old.ArchivedAt.IsZero() || p.Adopt: // a policy has run before
 		e.Archives = -1
 	}

@@ -276,9 +276,6 @@ func TestARefusalNamesItsMargin(t *testing.T) {
 		if strings.Contains(hint, "end a reservation") {
 			t.Errorf("the hint is %q, but the cell has no reservation", hint)
 		}
-		if !strings.Contains(hint, "--reserve-space") {
-			t.Errorf("after the hint %q, the commands of 0.3.0 would advise --overcommit", hint)
-		}
 	})
 }
 

@@ -5,9 +5,9 @@
 // Invariants:
 //
 //	I1  No server stores a format above the highest level that its cell has reached.
-//	I2  A cell passes [LastAutomatic] only when it is formed or finalized.
+//	I2  A cell passes [Base] only when it is formed or finalized.
 //	I3  A chunk server's level never falls, even if the metadata is restored from an older backup.
 //
 // A level permits formats, and does not prove that every server uses them. An older chunk server
-// may join or return at any time, and then keeps its own devices in the formats that it knows.
+// may join or return at any time if it supports [OldestPeer], and then keeps its own devices in the formats that it knows.
 package formatlevel

@@ -4,9 +4,8 @@ package formatlevel
 type Level uint32
 
 const (
-	// LastAutomatic is the level of release 0.4.0. A cell reaches the levels up to this one when a
-	// feature first needs them, because released programs rely on that.
-	LastAutomatic Level = 11
+	// Base is the level to which a leader raises a cell of an early release. It is the level of release 0.4.0.
+	Base Level = 11
 	// BlockHashes lets chunk servers store a second hash of each block.
 	BlockHashes Level = 12
 	// ReplicaRenames lets a standby rename the snapshots and tags of its replicas.
@@ -24,7 +23,7 @@ const (
 	Newest = SafeDefaults
 )
 
-// features lists the features that require each level above LastAutomatic. Scripts read the names.
+// features lists the features that require each level above Base. Scripts read the names.
 var features = []struct {
 	level Level
 	name  string
@@ -46,16 +45,9 @@ func (l Level) Off() (names []string) {
 	return names
 }
 
-// OldestRelease returns the oldest numbered release that supports level l.
+// OldestRelease returns the oldest release that supports level l, and that can run beside this one.
 func (l Level) OldestRelease() string {
-	switch {
-	case l < LastAutomatic:
-		return "0.3.0"
-	case l == LastAutomatic:
-		return "0.4.0"
-	case l == BlockHashes:
-		return "0.5.0"
-	case l < SafeDefaults:
+	if l <= OldestPeer {
 		return "0.6.0"
 	}
 	return "0.7.0"

@@ -72,7 +72,6 @@ type compactState struct {
 	movable int               // number of snapshots that can be compacted
 	newest  layout.SnapshotID // the newest of those
 	cloned  layout.SegmentID  // changes when a snapshot with clones, or the branch's origin, gets a new map
-	release string            // the release of the server that cleans it; older releases do not compact
 }
 
 func (c cleanState) unchanged(now cleanState) bool {
@@ -238,16 +237,12 @@ func (pl *plan) compactState(v *state.Volume) (s compactState) {
 	}
 	for f := range pl.view.NewestFirst(v.ID) {
 		dependents, movable := pl.view.Dependents(f)
-		if movable && (pl.p.KeepsMap == nil || !pl.p.KeepsMap(pl.view, f)) {
+		if movable {
 			s.movable, s.newest = s.movable+1, max(s.newest, f.ID)
 		}
 		if dependents > 0 {
 			s.cloned = max(s.cloned, f.LastCopy)
 		}
-	}
-	if s != (compactState{}) && len(pl.upServers()) > 0 {
-		server, _ := pl.view.Server(pl.up[uint64(v.ID)%uint64(len(pl.up))])
-		s.release = server.Version
 	}
 	return s
 }

@@ -21,9 +21,6 @@ type Planner struct {
 	// InMaintenance, if set, reports whether a server's absence should start no rebuild now.
 	InMaintenance func(*state.View, layout.ServerID) bool
 
-	// KeepsMap, if set, reports whether a snapshot may not be compacted although no session has it open.
-	KeepsMap func(*state.View, *state.Frozen) bool
-
 	// FaultyLink, if set, reports whether a server is up but hard to reach. It gets no jobs, and a rebuilt
 	// shard only if no other server can take it. Its shards still count as intact.
 	FaultyLink func(layout.ServerID) bool

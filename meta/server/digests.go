@@ -11,19 +11,10 @@ import (
 	"strake/proto/pb"
 )
 
-// MarkTagReady implements pb.MetaServer. Until every metadata server is known to read
-// version 2 digests, a tag gets its version 1 digest alone, so that tags become ready
-// during a rolling upgrade.
+// MarkTagReady implements pb.MetaServer.
 func (s *Server) MarkTagReady(ctx context.Context, r *pb.MarkTagReadyRequest) (*pb.MarkTagReadyReply, error) {
 	cmd := state.MarkTagReady{Snapshot: layout.SnapshotID(r.GetSnapshot()), Digest: r.GetDigest(), Blocks: r.GetBlocks(),
 		DigestV2: r.GetDigestV2(), BlocksV2: r.GetBlocksV2()}
-	if _, err := s.store.Read(ctx); err != nil {
-		return nil, err
-	}
-	if err := s.store.CheckVersion(ctx, cmd); err != nil && ctx.Err() == nil {
-		s.opts.Logger.Warn("tag gets a version 1 digest only", "tag", r.GetSnapshot(), "err", err)
-		cmd.DigestV2, cmd.BlocksV2 = nil, 0
-	}
 	return &pb.MarkTagReadyReply{}, s.store.Do(ctx, cmd)
 }
 

@@ -16,8 +16,7 @@ import (
 )
 
 // guarded confines a handler to the caller's tenant, protects replicas, and records its calls in the audit log.
-// It also warns the caller if the call has created a tenant implicitly, or made it impossible to roll an
-// upgrade back.
+// It also warns the caller if the call has created a tenant implicitly.
 func (s *Server) guarded(method string, handle grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, req any) (any, error) {
 		before := s.store.View()
@@ -27,11 +26,9 @@ func (s *Server) guarded(method string, handle grpc.UnaryHandler) grpc.UnaryHand
 		reply, err := tenancy.Guard(ctx, s.store, method, req, tenancy.RefuseUnknown(s.store, s.archiveJobs.Standbys.Guard(handle)))
 		err = s.audit.Record(ctx, before, tenancy.LogOf(ctx, before), method, req, err)
 		policy, _ := rpcpolicy.Of(method)
-		changed := err == nil && policy.Audited()
-		if changed {
+		if err == nil && policy.Audited() {
 			tenancy.AnnounceImplicit(ctx, before, s.store.View(), req)
 		}
-		s.upgrade.AfterCall(ctx, before, changed)
 		return reply, err
 	}
 }

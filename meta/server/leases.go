@@ -44,9 +44,6 @@ func (s *Server) AcquireLease(ctx context.Context, r *pb.AcquireLeaseRequest) (*
 		Volume: wire.RefIn(r.GetTenant(), r.GetName(), r.GetVolume()), Force: r.GetForce(),
 		Token: r.GetToken(), Resume: r.GetResume(), ResumeSeq: layout.Seq(r.GetResumeSeq()), Files: r.GetFiles(),
 	}
-	if !cmd.Resume && s.store.CheckVersion(ctx, cmd) != nil { // an older member can't record the token
-		cmd.Token, cmd.ResumeSeq = 0, 0
-	}
 	if v, _ := s.store.View().Volume(cmd.Volume.ID); v.Purged {
 		cmd.Hidden = r.GetHidden()
 	}
@@ -97,10 +94,6 @@ func (s *Server) CloseEpoch(ctx context.Context, r *pb.CloseEpochRequest) (*pb.C
 		cmd.From, cmd.AtUnix = wire.CallerHost(ctx), s.nowUnix()
 	}
 	_, err = s.store.Propose(ctx, cmd)
-	if cmd.From != "" && errs.KindOf(err) == errs.Version { // an older member cannot read it
-		cmd.From = ""
-		_, err = s.store.Propose(ctx, cmd)
-	}
 	return &pb.CloseEpochReply{}, err
 }
 
@@ -115,9 +108,6 @@ func (s *Server) RecordRoot(ctx context.Context, r *pb.RecordRootRequest) (*pb.R
 		Root: wire.RootIn(r.GetRoot()), MapLists: lists,
 		Flat: r.GetFlat(), Retired: wire.SegmentIDsIn(r.GetRetired()), RetiredMap: wire.SegmentIDsIn(r.GetRetiredMap()),
 	}, r.GetCompaction())
-	if err == nil {
-		err = checkOldReaders(s.store.View(), cmd)
-	}
 	if err != nil {
 		return nil, err
 	}

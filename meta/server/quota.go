@@ -65,10 +65,10 @@ func (p spaceService) GetImportAdmission(ctx context.Context, r *pb.GetImportAdm
 }
 
 // proposeVolume creates a volume. The scratch volume of a restore into an existing volume is
-// exempt from the size and volume quotas, once all metadata servers can record that.
+// exempt from the size and volume quotas.
 func (s *Server) proposeVolume(ctx context.Context, cmd state.CreateVolume) (layout.VolumeID, error) {
 	name := cmp.Or(cmd.Tenant, layout.DefaultTenant)
-	if !restoresIntoVolume(s.store.View(), name, cmd) || s.store.CheckVersion(ctx, version10) != nil {
+	if !restoresIntoVolume(s.store.View(), name, cmd) {
 		result, err := s.store.Propose(ctx, cmd)
 		return result.Volume, err
 	}

@@ -1,15 +1,19 @@
 package server
 
 import (
+	"context"
+
 	"strake/internal/errs"
 	"strake/internal/formatlevel"
+	"strake/internal/layout"
 	"strake/meta/internal/fleet"
+	"strake/meta/internal/tenancy"
 	"strake/proto/pb"
 )
 
 // checkRelease refuses a request that shows its sender to be older than release 0.6.0. Each error has the
 // kind that makes those releases report it to their user.
-func checkRelease(request any) error {
+func (s *Server) checkRelease(ctx context.Context, request any) error {
 	const client = "this client"
 	switch r := request.(type) {
 	case fleet.LevelReport:
@@ -23,14 +27,24 @@ func checkRelease(request any) error {
 			return formatlevel.ErrOldPeer(errs.Version, client)
 		}
 	case *pb.KeepSessionRequest:
-		// Clients retry a renewal in silence after an error of kind Version. After LeaseLost they stop their
-		// writers, and open another session at once. That suits only those whose OpenSession is refused.
-		if !r.GetFollowsCompaction() && r.GetRelease() == "" {
-			return formatlevel.ErrOldPeer(errs.LeaseLost, client)
-		}
 		if r.GetRelease() == "" {
-			return formatlevel.ErrOldPeer(errs.PermissionDenied, client)
+			return formatlevel.ErrOldPeer(s.renewalRefusal(ctx, r), client)
 		}
 	}
 	return nil
+}
+
+// renewalRefusal returns the kind of error that refuses an old client's renewal. After Version, the client would
+// retry in silence. After LeaseLost, it logs the error, fails its writers with it, and opens another session
+// without a pause, so that kind must not be repeated. After PermissionDenied, release 0.3.0 and later ones retry
+// slowly, and log the error once the session has expired.
+func (s *Server) renewalRefusal(ctx context.Context, r *pb.KeepSessionRequest) errs.Kind {
+	view := s.store.View()
+	session, _ := view.Session(layout.SessionID(r.GetSession()))
+	writes := session.Tenant == tenancy.Of(ctx) && len(view.Held(session.ID)) > 0
+	cannotReopen := !r.GetFollowsCompaction()
+	if writes || cannotReopen {
+		return errs.LeaseLost
+	}
+	return errs.PermissionDenied
 }

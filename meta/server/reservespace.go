@@ -15,10 +15,6 @@ import (
 	"strake/proto/pb"
 )
 
-// version10 is a placeholder command for version checks. It needs the same version as any update of the
-// space tables.
-var version10 = state.UpdateTables{Needs: 10}
-
 func (p spaceService) ReserveSpace(ctx context.Context, r *pb.ReserveSpaceRequest) (*pb.VolumeSpaceReply, error) {
 	if err := p.s.reserving.Acquire(ctx); err != nil {
 		return nil, err
@@ -92,9 +88,6 @@ func (s *Server) changeSettings(ctx context.Context, ref state.VolumeRef, change
 // createReserved creates a volume with reserved space. If the reservation is refused, it removes the new
 // volume.
 func (s *Server) createReserved(ctx context.Context, cmd state.CreateVolume) (layout.VolumeID, error) {
-	if err := s.store.CheckVersion(ctx, version10); err != nil {
-		return 0, err
-	}
 	if err := s.reserving.Acquire(ctx); err != nil {
 		return 0, err
 	}

@@ -66,8 +66,6 @@ type Options struct {
 	Superseded func(witness string)
 	// Resign, if set, is called when this leader's network link is faulty. It must not block.
 	Resign func()
-	// Since returns the version of a command; nil means state.Since.
-	Since func(state.Command) uint32
 	// ShardLength is the shard length of a new cell, in bytes.
 	ShardLength int64
 	Logger      *slog.Logger
@@ -103,14 +101,11 @@ type Server struct {
 
 // New returns a Server. Its Happened must be the machine's listener.
 func New(opts Options) *Server {
-	if opts.Since == nil {
-		opts.Since = state.Since
-	}
 	if opts.Dial == nil {
 		opts.Dial = func(addr string) (grpc.ClientConnInterface, error) { return opts.Pool.Get(addr) }
 	}
 	opts.Runtime = cmp.Or(opts.Runtime, task.Real)
-	store := &consensus.Store{Replica: opts.Replica, Runtime: opts.Runtime, Log: opts.Logger, View: opts.Machine.View, Since: opts.Since, Peek: opts.Peek, Dial: opts.Dial,
+	store := &consensus.Store{Replica: opts.Replica, Runtime: opts.Runtime, Log: opts.Logger, View: opts.Machine.View, Peek: opts.Peek, Dial: opts.Dial,
 		Updating: task.NewSemaphore(opts.Runtime, 1)}
 	l := leader.New(store, leader.Config{Timing: leader.Timing(opts.Timing), MinGarbage: opts.MinGarbage, Superseded: opts.Superseded,
 		ProbesLinks: opts.Pool != nil, Policy: opts.Policy, Resign: opts.Resign})
@@ -120,10 +115,7 @@ func New(opts Options) *Server {
 	s.names = nameservers.New(l, s.status)
 	s.status.Policies, s.status.Standbys, s.status.NameServers = s.archiveJobs, s.archiveJobs.Standbys, s.names
 	s.issuer = &issuer.Service{Store: store, Policy: opts.Policy, Leading: s.leading, Record: s.recordIssue, RenewExpired: opts.RenewExpired}
-	s.upgrade = &upgrade.Service{Store: store, Alive: l.Alive, EventLog: &l.EventLog, Prepare: s.issuer.RecordTenants, ToDo: archivejobs.Incomplete,
-		NeedsLastAutomatic: func(view *state.View) bool {
-			return archivejobs.KeepsEarlierArchives(view) || s.names.AllowsLinks(view)
-		}}
+	s.upgrade = &upgrade.Service{Store: store, Alive: l.Alive, EventLog: &l.EventLog, Prepare: s.issuer.RecordTenants, ToDo: archivejobs.Incomplete}
 	s.status.Upgrade = s.upgrade
 	l.Space.CachesCanGiveWay = s.names.GiveWay
 	return s
@@ -139,7 +131,9 @@ func (s *Server) Lead(ctx context.Context, term uint64) {
 			s.opts.Logger.Error("forming the cell failed", "err", err)
 			return
 		}
-		s.audit.Enable() // a new cell has no older release to roll back to
+	}
+	if s.upgrade.RaiseToBase(ctx) != nil {
+		return // ctx ended
 	}
 	defer s.leader.Objectives.ProtectInference(ctx)()
 	if s.opts.Pool != nil {
@@ -150,7 +144,6 @@ func (s *Server) Lead(ctx context.Context, term uint64) {
 		defer controllers.Wait()
 		controllers.Go(func() { s.archiveJobs.Run(ctx) })
 		controllers.Go(func() { s.names.Run(ctx) })
-		controllers.Go(func() { s.upgrade.Run(ctx) })
 	} else if len(s.store.View().FileSystems()) > 0 { // its polling would change the simulated runs of seeds without file systems
 		s.opts.Runtime.Go(func() { s.names.Run(ctx) })
 	}
@@ -187,7 +180,7 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 		return nil, pb.ToStatus(err)
 	}
 	if s.needsLeader(info.FullMethod) {
-		if err := cmp.Or(s.admit(ctx), checkRelease(req)); err != nil {
+		if err := cmp.Or(s.admit(ctx), s.checkRelease(ctx, req)); err != nil {
 			s.leader.Rejections.Record(ctx, req, err)
 			return nil, pb.ToStatus(err)
 		}

@@ -24,7 +24,6 @@ func (s *Server) OpenSession(ctx context.Context, r *pb.OpenSessionRequest) (*pb
 		return nil, err
 	}
 	s.issuer.NoteSession(ctx, result.Session)
-	s.leader.OldReaders.Saw(result.Session, r.GetFollowsCompaction())
 	return &pb.OpenSessionReply{
 		Session: uint64(result.Session), TtlMs: uint32(s.leader.Timing.SessionTTL.Milliseconds()),
 		Cell: uint64(s.store.View().Cell().ID), Tenant: tenancy.Of(ctx), Objectives: clients.Objectives(s.store.View()),
@@ -36,11 +35,9 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 	wait := time.Duration(r.GetWaitMs()) * time.Millisecond
 	id := layout.SessionID(r.GetSession())
 	s.leader.Shares.Stalled(r.GetStalls())
-	s.leader.Objectives.Clients.Report(s.store.Runtime.Now(), s.store.View(), id, !r.GetTimesCalls(), r.GetCalls())
+	s.leader.Objectives.Clients.Report(s.store.Runtime.Now(), s.store.View(), id, r.GetCalls())
 	s.issuer.NoteSession(ctx, id)
-	s.leader.OldReaders.Saw(id, r.GetFollowsCompaction())
 	s.upgrade.Clients.Renewed(ctx, r, s.store.Runtime.Now())
-	s.recordOldReader(ctx, id)
 	events, err := s.leader.Sessions.Keep(ctx, id, r.GetSeenEvent(), wait)
 	if err != nil {
 		return nil, err
@@ -65,24 +62,7 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 // CloseSession implements pb.MetaServer.
 func (s *Server) CloseSession(ctx context.Context, r *pb.CloseSessionRequest) (*pb.CloseSessionReply, error) {
 	s.leader.Shares.Stalled(r.GetStalls())
-	s.leader.Objectives.Clients.Report(s.store.Runtime.Now(), s.store.View(), layout.SessionID(r.GetSession()), false, r.GetCalls())
-	was, _ := s.store.View().Session(layout.SessionID(r.GetSession()))
+	s.leader.Objectives.Clients.Report(s.store.Runtime.Now(), s.store.View(), layout.SessionID(r.GetSession()), r.GetCalls())
 	_, err := s.store.Propose(ctx, state.CloseSession{Session: layout.SessionID(r.GetSession())})
-	if err == nil {
-		err = s.leader.OldReaders.Release(ctx, &was, was.Pins...)
-	}
 	return &pb.CloseSessionReply{}, err
-}
-
-// recordOldReader records the open snapshots of a session of an earlier release. A failure does not fail the client's
-// call, because the session's pins protect the snapshots while it lasts, and each renewal tries again.
-func (s *Server) recordOldReader(ctx context.Context, id layout.SessionID) {
-	if !s.leader.OldReaders.IsOld(id) {
-		return
-	}
-	ctx, cancel := s.opts.Runtime.WithTimeout(ctx, versionTimeout)
-	defer cancel()
-	if err := s.leader.OldReaders.Record(ctx, id); err != nil {
-		s.store.Log.Debug("cannot record the snapshots of a reader of an earlier release", "session", id, "err", err)
-	}
 }

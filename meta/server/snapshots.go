@@ -72,7 +72,7 @@ func (s *Server) ListSnapshots(ctx context.Context, r *pb.ListSnapshotsRequest) 
 	if r.GetSpace() {
 		s.addFreed(view, reply.Snapshots)
 		s.status.MarkLost(view, v.ID, reply.Snapshots...)
-		s.markBases(ctx, view, reply.Snapshots)
+		markBases(view, reply.Snapshots)
 	}
 	return reply, nil
 }
@@ -81,12 +81,8 @@ func (s *Server) ListSnapshots(ctx context.Context, r *pb.ListSnapshotsRequest) 
 // as long as it exists.
 const maxRestoreDepth = 16
 
-// markBases says which snapshots a restore may build on. It marks none until every metadata server supports
-// adopting a clone.
-func (s *Server) markBases(ctx context.Context, view *state.View, list []*pb.Snapshot) {
-	if len(list) == 0 || !s.store.Knows(ctx, state.AdoptSnapshot{Digest: "00"}) {
-		return
-	}
+// markBases says which snapshots a restore may build on.
+func markBases(view *state.View, list []*pb.Snapshot) {
 	for _, out := range list {
 		branch, _ := view.Volume(layout.VolumeID(out.Volume))
 		depth := 1
@@ -160,7 +156,6 @@ func (s *Server) OpenSnapshot(ctx context.Context, r *pb.OpenSnapshotRequest) (*
 		return nil, err
 	}
 	s.leader.Planner.SnapshotOpened(view, f.ID)
-	s.recordOldReader(ctx, layout.SessionID(r.GetSession()))
 	s.archiveJobs.NoteOpened(view, layout.SessionID(r.GetSession()), &f)
 	return &pb.OpenSnapshotReply{Open: s.openOut(view, &open), Snapshot: wire.SnapshotOut(view, &f)}, nil
 }
@@ -168,11 +163,7 @@ func (s *Server) OpenSnapshot(ctx context.Context, r *pb.OpenSnapshotRequest) (*
 // CloseSnapshot implements pb.MetaServer.
 func (s *Server) CloseSnapshot(ctx context.Context, r *pb.CloseSnapshotRequest) (*pb.CloseSnapshotReply, error) {
 	cmd := state.UnpinSnapshot{Session: layout.SessionID(r.GetSession()), Snapshot: layout.SnapshotID(r.GetSnapshot())}
-	reader, _ := s.store.View().Session(cmd.Session)
-	if err := s.store.Do(ctx, cmd); err != nil {
-		return nil, err
-	}
-	return &pb.CloseSnapshotReply{}, s.leader.OldReaders.Release(ctx, &reader, cmd.Snapshot)
+	return &pb.CloseSnapshotReply{}, s.store.Do(ctx, cmd)
 }
 
 // FlattenVolume implements pb.MetaServer.

@@ -6,15 +6,11 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/internal/oldreaders"
 	"strake/meta/internal/space"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
-
-// versionTimeout bounds the check of whether all metadata servers can record a compaction.
-const versionTimeout = 500 * time.Millisecond
 
 // recoveryPoll is how often a purge checks whether its volume has been recovered.
 const recoveryPoll = 100 * time.Millisecond
@@ -43,11 +39,6 @@ func (p spaceService) ListHeldSegments(ctx context.Context, r *pb.ListHeldSegmen
 	v, err := view.Resolve(state.VolumeRef{ID: layout.VolumeID(r.GetVolume())})
 	if err != nil {
 		return nil, err
-	}
-	ctx, cancel := p.s.opts.Runtime.WithTimeout(ctx, versionTimeout)
-	defer cancel()
-	if err := p.s.store.CheckVersion(ctx, state.CompactSnapshots{}); err != nil {
-		return nil, errs.As(err, errs.Version, "compact snapshots") // not Unavailable: the collector has other work
 	}
 	return space.ListHeld(view, &v, layout.SegmentID(r.GetAfter())), nil
 }
@@ -86,22 +77,6 @@ func withCompaction(root state.RecordRoot, c *pb.Compaction) (state.Command, err
 	}
 	cmd.Pages, err = wire.SealsIn(c.GetPages())
 	return cmd, err
-}
-
-// checkOldReaders refuses to compact a snapshot that a reader of an earlier release may still be using,
-// although that reader's session has expired since the collector listed the snapshots. The command itself
-// knows only the pins of sessions.
-func checkOldReaders(view *state.View, cmd state.Command) error {
-	c, compacts := cmd.(state.CompactSnapshots)
-	if v, _ := view.Volume(c.Root.Volume); !compacts || c.Root.Root.Number <= v.Root.Number { // a retried command is not checked again
-		return nil
-	}
-	for _, m := range c.Snapshots {
-		if f, ok := view.SnapshotByID(m.Snapshot); ok && oldreaders.Keep(view, &f) {
-			return errs.New(errs.Busy, "compact snapshots", "a reader of an earlier release depends on the map of snapshot %s", f.Name)
-		}
-	}
-	return nil
 }
 
 // endCleaning revokes the lease of the chunk server that is collecting a removed volume's garbage, and

@@ -19,10 +19,10 @@ import (
 // A command is encoded with the lowest version that supports all its contents. The state has the highest
 // version of the commands that changed it, and its snapshots record that version. A program therefore reads
 // everything that older programs wrote, and returns a Version error only for what it does not understand. The
-// leader proposes a command above the state's version only if all members can read it.
+// leader proposes no command above the state's version, except to raise that version.
 //
-// The state's version is also the cell's format level. From version 12 on, only forming or
-// finalizing the cell raises it; see package formatlevel.
+// The state's version is also the cell's format level. A leader raises it to at least 11. Beyond that, only
+// forming or finalizing the cell raises it; see package formatlevel.
 //
 // Versioning began at 2. Commands of versions 1 and 2 are both encoded as version 1.
 const Version = 14

@@ -1074,9 +1074,9 @@ type RunArchiveJobRequest struct {
 	Stage   string                 `protobuf:"bytes,2,opt,name=stage,proto3" json:"stage,omitempty"`     // if set, stage this tag instead
 	Inspect *Policy                `protobuf:"bytes,3,opt,name=inspect,proto3" json:"inspect,omitempty"` // if set, only count the archives that this policy would manage
 	Verify  bool                   `protobuf:"varint,4,opt,name=verify,proto3" json:"verify,omitempty"`  // verify its archives instead
-	// The policy has settings from field 15 on. An older server refuses this field, and so does not ignore them.
+	// Nothing reads this field, but a leader of release 0.6.0 sets it.
 	Extended bool `protobuf:"varint,5,opt,name=extended,proto3" json:"extended,omitempty"`
-	// The same for a policy that keeps years, may store plaintext, or must leave snapshots that are named like its own.
+	// The same holds for this field.
 	Selective     bool    `protobuf:"varint,6,opt,name=selective,proto3" json:"selective,omitempty"`
 	ListVolumes   *Policy `protobuf:"bytes,7,opt,name=list_volumes,json=listVolumes,proto3" json:"list_volumes,omitempty"` // if set, only bring the volume lists in this policy's store up to date
 	Review        bool    `protobuf:"varint,8,opt,name=review,proto3" json:"review,omitempty"`                             // remove the archives whose date has come instead, and see whether the store is encrypted

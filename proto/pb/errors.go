@@ -48,7 +48,7 @@ func FromStatus(err error) error {
 	for _, d := range st.Details() {
 		if detail, ok := d.(*ErrorDetail); ok {
 			e := &errs.Error{Kind: errs.Kind(detail.Kind), Message: detail.Message, Hint: detail.Hint, Leader: detail.Leader}
-			return reasonOf(detail).Mark(e)
+			return errs.Reason(detail.GetReason()).Mark(e)
 		}
 	}
 	switch st.Code() {
@@ -65,23 +65,6 @@ func FromStatus(err error) error {
 		return errs.New(errs.Unavailable, "", "something else answers there: %s", st.Message())
 	}
 	return errs.New(errs.Unavailable, "", "%s", plain(st.Message()))
-}
-
-// reasonOf returns the reason of a server's error. Servers before 0.4.0 send none, so their errors are
-// recognized by their wording, which can no longer change.
-func reasonOf(detail *ErrorDetail) errs.Reason {
-	kind := errs.Kind(detail.Kind)
-	switch {
-	case detail.Reason != nil:
-		return errs.Reason(detail.GetReason())
-	case kind == errs.NoSpace && strings.Contains(detail.Hint, "--quota-"):
-		return errs.OverQuota
-	case kind == errs.NoSpace && strings.Contains(detail.Hint, "--reserve-space"):
-		return errs.CannotReserve
-	case kind == errs.Unauthenticated && strings.Contains(detail.Message, "this call needs TLS"):
-		return errs.NeedsTLS
-	}
-	return ""
 }
 
 // lacksNewService reports whether gRPC has refused a service that an older server of the right kind may lack.

@@ -61,22 +61,12 @@ func TestEveryKindSurvivesAStatus(t *testing.T) {
 
 func TestAReasonCrossesTheWire(t *testing.T) {
 	refusal := func(hint string) *errs.Error { return errs.New(errs.NoSpace, "create", "full").WithHint("%s", hint) }
-	fromOldServer := func(hint string) error {
-		st, err := status.New(codes.ResourceExhausted, "full").WithDetails(&ErrorDetail{Kind: uint32(errs.NoSpace), Hint: hint})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return st.Err()
-	}
 	for name, test := range map[string]struct {
 		sent error
 		want errs.Reason
 	}{
-		"wrapped":                     {ToStatus(errs.Wrap(errs.OverQuota.Mark(refusal("any words")), "import")), errs.OverQuota},
-		"a hint is not a reason":      {ToStatus(refusal("this is not about --quota-bytes")), ""},
-		"an old server's quota":       {fromOldServer("have the quota raised: strake tenant set lab --quota-bytes SIZE"), errs.OverQuota},
-		"an old server's reservation": {fromOldServer("end a reservation: strake volume set NAME --reserve-space=false"), errs.CannotReserve},
-		"an old server's capacity":    {fromOldServer("choose a smaller size"), ""},
+		"wrapped":                {ToStatus(errs.Wrap(errs.OverQuota.Mark(refusal("any words")), "import")), errs.OverQuota},
+		"a hint is not a reason": {ToStatus(refusal("this is not about --quota-bytes")), ""},
 	} {
 		got := errs.Wrap(FromStatus(test.sent), "create volume")
 		if errs.ReasonOf(got) != test.want || errors.Is(got, errs.OverQuota) != (test.want == errs.OverQuota) || !errors.Is(got, errs.NoSpace) {

@@ -40,7 +40,7 @@ type Window struct {
 	Pacer   network.Pacer
 	Limits  Limits
 	Counter *Counter
-	// ClientLimits says that the client can limit its window safely. Release 0.5.0 would try on any kernel.
+	// ClientLimits says that the client can limit its window safely. That depends on its kernel.
 	ClientLimits bool
 
 	// reads and writes were computed for class and tenant, and hold until expires.

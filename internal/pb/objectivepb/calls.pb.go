@@ -200,7 +200,7 @@ type GetClientLatencyReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Calls         []*TenantCalls         `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`                              // ordered by class and tenant
 	CountedNs     int64                  `protobuf:"varint,2,opt,name=counted_ns,json=countedNs,proto3" json:"counted_ns,omitempty"`    // the time that the counts of all objectives cover, up to an hour
-	OldClients    uint32                 `protobuf:"varint,3,opt,name=old_clients,json=oldClients,proto3" json:"old_clients,omitempty"` // open sessions of releases that do not time their calls
+	OldClients    uint32                 `protobuf:"varint,3,opt,name=old_clients,json=oldClients,proto3" json:"old_clients,omitempty"` // open sessions that do not time their calls; only a leader of 0.6.0 has any
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -72,7 +72,6 @@ func (ch *Checker) CheckDevices(ctx context.Context, r *pb.CheckDevicesRequest) 
 			d.refusal = a.checkBlank(d, identity)
 		}
 	}
-	ch.checkMoves(ctx, a, identity)
 	return a.reply(identity)
 }
 
@@ -219,23 +218,6 @@ func (a *check) evidence(uuid layout.UUID, brought int) evidence {
 		return evidenceDevices
 	}
 	return evidenceNone
-}
-
-// checkMoves refuses the devices that would leave a running server while some metadata
-// server cannot apply such a registration.
-func (ch *Checker) checkMoves(ctx context.Context, a *check, identity layout.UUID) {
-	moving := slices.DeleteFunc(a.accepted(), func(d *directory) bool {
-		srv, _ := a.view.Server(d.device.Server)
-		return !srv.Up || srv.UUID == identity
-	})
-	if len(moving) == 0 {
-		return
-	}
-	if err := ch.store.CheckVersion(ctx, state.RegisterServer{Moves: true}); err != nil {
-		for _, d := range moving {
-			d.refusal = errs.As(err, errs.Version, "move device %d in %s from server %d", d.device.ID, d.GetPath(), d.device.Server)
-		}
-	}
 }
 
 // reply refuses the whole start if no formatted device is accepted and any directory is

@@ -32,7 +32,7 @@ func (ch *Checker) RegisterServer(ctx context.Context, r *pb.RegisterServerReque
 		return nil, err
 	}
 	arrivals := arriving(view, &cmd)
-	cmd.Moves = len(arrivals) > 0 && ch.store.CheckVersion(ctx, state.RegisterServer{Moves: true}) == nil
+	cmd.Moves = len(arrivals) > 0
 	result, err := ch.store.Propose(ctx, cmd)
 	if err != nil {
 		return nil, err

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"hash/fnv"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -51,8 +50,6 @@ type Controller struct {
 	routes map[route]routeState       // guarded by mu
 	// encrypted has the stores in which jobs have found encrypted archives, by storeID. It is guarded by mu.
 	encrypted map[string]bool
-	// aliases has the policies that older chunk servers are applying without retention. It is guarded by mu.
-	aliases map[string]state.VolumeRef
 }
 
 // jobKey identifies recurring work.
@@ -103,7 +100,7 @@ func New(l *leader.Leader) *Controller {
 	standbys := standby.New(l)
 	standbys.PolicyStores, standbys.DisownSnapshots, standbys.Overlap = policyStores, disownSnapshots, overlap
 	return &Controller{Standbys: standbys, leader: l, store: l.Store, rt: l.Store.Runtime, jobs: map[jobKey]*job{}, opened: map[layout.SnapshotID]bool{},
-		copying: task.NewSemaphore(l.Store.Runtime, 1), encrypted: map[string]bool{}, aliases: map[string]state.VolumeRef{}, routes: map[route]routeState{}}
+		copying: task.NewSemaphore(l.Store.Runtime, 1), encrypted: map[string]bool{}, routes: map[route]routeState{}}
 }
 
 func (c *Controller) nowUnix() uint64 { return uint64(c.rt.Now().Unix()) }
@@ -129,10 +126,8 @@ func (c *Controller) Run(ctx context.Context) {
 			case p.isOrphan(view):
 				c.retireOrphan(ctx, running, view, p)
 			case p.Checkpoints:
-				// A chunk server of an earlier release would also remove the checkpoints that other policies have archived.
 				h := storedHistory(view, p.historyKey())
-				selective := h.KeptUpTo != 0 || slices.ContainsFunc(patterns, p.sharesRunsWith)
-				c.startJobs(ctx, running, p, work{input: fmt.Sprint(c.lastScan().published[p.key()], h.KeptUpTo), selective: selective})
+				c.startJobs(ctx, running, p, work{input: fmt.Sprint(c.lastScan().published[p.key()], h.KeptUpTo)})
 			case !p.isPattern() && p.isCurrent(view, patterns):
 				c.startPolicy(ctx, running, view, p)
 			}
@@ -157,7 +152,6 @@ func (c *Controller) Run(ctx context.Context) {
 type work struct {
 	input      string // changes when there is something new
 	newestUnix uint64 // when the policy's newest snapshot was taken, or 0
-	selective  bool   // a chunk server of an earlier release would remove too much
 }
 
 // startPolicy takes a snapshot if one is due, and applies the policy if there is something new to do.
@@ -166,12 +160,10 @@ func (c *Controller) startPolicy(ctx context.Context, running *task.Group, view 
 	if err != nil {
 		return // problemOf reports it
 	}
-	h, scheduled := historyOf(view, &v, p), 0
+	h := historyOf(view, &v, p)
 	tags := fnv.New64a() // fingerprint of the tag information that is sent to the store
 	for f := range snapshotsOf(view, p) {
-		if f.Kind == state.PlainSnapshot && layout.IsScheduledSnapshot(f.Name) {
-			scheduled++
-		} else if p.writes() && f.Kind == state.TagSnapshot && f.Digest != nil {
+		if p.writes() && f.Kind == state.TagSnapshot && f.Digest != nil {
 			fmt.Fprintln(tags, uint64(f.ID), f.Evicted.URL)
 		}
 	}
@@ -180,8 +172,7 @@ func (c *Controller) startPolicy(ctx context.Context, running *task.Group, view 
 		c.start(ctx, running, jobKey{snapshotJob, p.key()}, access{}, input, func(ctx context.Context, _ layout.ServerID) error { return c.takeSnapshot(ctx, p) })
 	}
 	newest := h.newest(view)
-	c.startJobs(ctx, running, p, work{input: fmt.Sprint(newest.ID, h.KeptUpTo, h.NewlyPlain, tags.Sum64(), c.idleTags(view, p)), newestUnix: newest.AtUnix,
-		selective: h.KeptUpTo != 0 || scheduled > len(h.Snapshots)})
+	c.startJobs(ctx, running, p, work{input: fmt.Sprint(newest.ID, h.KeptUpTo, h.NewlyPlain, tags.Sum64(), c.idleTags(view, p)), newestUnix: newest.AtUnix})
 }
 
 // takeSnapshot takes the snapshot of the current period unless the period already has one, and adds it to
@@ -224,7 +215,7 @@ func (c *Controller) startJobs(ctx context.Context, running *task.Group, p polic
 		w.input += fmt.Sprint(" ", c.rt.Now().Truncate(reviewInterval).Unix())
 	}
 	c.start(ctx, running, jobKey{policyJob, p.key()}, p.access(), fmt.Sprint(p.settings(), p.Damage, w.input), func(ctx context.Context, server layout.ServerID) error {
-		reply, err := c.applyPolicy(ctx, server, p, w.selective)
+		reply, err := c.call(ctx, server, &pb.RunArchiveJobRequest{Policy: p.name()})
 		if reply.GetEncrypted() {
 			c.noteEncrypted(p, true)
 		}
@@ -286,7 +277,7 @@ func (c *Controller) start(ctx context.Context, running *task.Group, key jobKey,
 	defer c.mu.Unlock()
 	j := cmp.Or(c.jobs[key], &job{})
 	c.jobs[key], j.wanted = j, true
-	// A newer release may do more with the same input, such as writing a catalog of versions.
+	// A newer release may do more with the same input.
 	serverWasUpgraded := (key.kind == policyJob || key.kind == stepJob) && c.levelOf(j.server) > j.level
 	if j.running || input == j.input && !serverWasUpgraded && (j.err == nil || c.rt.Now().Before(j.retryAt)) {
 		j.dueSince = time.Time{}
@@ -304,7 +295,7 @@ func (c *Controller) start(ctx context.Context, running *task.Group, key jobKey,
 	}
 }
 
-// levelOf returns the newest format level that a chunk server supports, or 0 before release 0.5.0.
+// levelOf returns the newest format level that a chunk server supports.
 func (c *Controller) levelOf(server layout.ServerID) formatlevel.Level {
 	levels, _ := c.leader.Alive.Levels(server)
 	return levels.Newest

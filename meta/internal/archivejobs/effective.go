@@ -60,27 +60,6 @@ func effectivePolicy(view *state.View, patterns []policy, v *state.Volume) (poli
 	return wanted, historyOf(view, v, stored).afterUnpreviewedChange(stored, wanted)
 }
 
-// KeepsEarlierArchives reports whether a policy leaves snapshots or archives that the retention of
-// release 0.3.0 would delete. It includes the copies of patterns that the next scan will change.
-func KeepsEarlierArchives(view *state.View) bool {
-	for key := range histories.All(view, "") {
-		if storedHistory(view, key).KeptUpTo != 0 {
-			return true
-		}
-	}
-	patterns := patternsOf(view)
-	for _, p := range policies.All(view, "") {
-		v, err := p.volume(view)
-		if err != nil || p.isCurrent(view, patterns) {
-			continue
-		}
-		if _, h := effectivePolicy(view, patterns, &v); h.KeptUpTo != 0 {
-			return true
-		}
-	}
-	return false
-}
-
 // assign gives a volume a policy, or none, with its history. Every change of a volume's policy is made here.
 func assign(tx *consensus.Tx, v *state.Volume, p policy, h history) {
 	key, family := policyKey(v.Tenant, v.Name), familyKey(v.FamilyID())

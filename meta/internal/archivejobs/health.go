@@ -70,8 +70,9 @@ func (c *Controller) announce(key jobKey, j *job, err error) {
 	case key.kind == stagingJob:
 	case key.kind == listingJob || key.kind == stepJob:
 		c.announceStandbyJob(key, err)
+	case key.kind == storeJob && err != nil:
+		c.leader.EventLog.Add("store-maintenance-failed", fmt.Sprintf("the %s: %s", key.key, oneLine(err)))
 	case key.kind == storeJob:
-		c.announceStoreJob(key, err)
 	case err != nil:
 		c.leader.EventLog.Add("policy-failed", fmt.Sprintf("the policy of %s: %s", key.key, oneLine(err)))
 	default:

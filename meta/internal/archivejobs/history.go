@@ -21,8 +21,7 @@ const (
 )
 
 // histories are keyed by familyKey for volumes, and by patternKey for patterns. A volume's history outlasts
-// its policies. The table needs no new version of the state, so that an upgrade can still be rolled back
-// after a snapshot is taken. Only KeptUpTo prevents a rollback; see KeepsEarlierArchives.
+// its policies.
 const histories table.Table[history] = "policy-histories"
 
 // history records the snapshots that policies have taken of a volume, and what retention must keep. A

@@ -2,7 +2,6 @@ package archivejobs
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"strake/internal/errs"
@@ -39,11 +38,6 @@ func (c *Controller) GetPolicyStore(ctx context.Context, r *pb.SetPolicyRequest)
 	reply, inspected := &pb.RunArchiveJobReply{}, c.withHistory(view, set.policy, h)
 	if set.URL != "" {
 		reply, err = c.inspect(ctx, view, inspected)
-	}
-	if errors.Is(err, errs.Version) { // the chunk server runs an earlier release, which can only count archives
-		older := c.policyOut(set.policy)
-		older.Warning, older.Unencrypted = "", false
-		reply, err = c.inspect(ctx, view, older)
 	}
 	if err != nil {
 		reply = &pb.RunArchiveJobReply{Failure: &pb.ErrorDetail{Kind: uint32(errs.KindOf(err)), Message: err.Error(), Hint: errs.HintOf(err)}}

@@ -129,11 +129,6 @@ func (p policy) writes() bool { return p.URL != "" && (p.backsUp() || p.EvictAft
 // isPlain reports whether the policy writes archives without a key.
 func (p policy) isPlain() bool { return p.writes() && p.KeyFile == "" }
 
-// isExtended reports whether a chunk server of an older release would miss a setting.
-func (p policy) isExtended() bool {
-	return p.KeyFile != "" || p.hasCalendar() || p.Tags || p.isPattern()
-}
-
 // backsUp reports whether the policy makes backups, as opposed to only evicting or staging.
 func (p policy) backsUp() bool { return p.Every > 0 || p.Tags || p.Checkpoints }
 

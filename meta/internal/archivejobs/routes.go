@@ -112,8 +112,7 @@ func (c *Controller) anotherReaches(ctx context.Context, r route) bool {
 }
 
 // probe has a server look up one object, by inspecting a policy without a tenant. Its error is Unavailable if there
-// is no answer in time. A server before release 0.5.0 refuses the volume's name, so it is never blamed and
-// cannot serve as a witness.
+// is no answer in time.
 func (c *Controller) probe(ctx context.Context, r route, timeout time.Duration) error {
 	began := c.rt.Now()
 	ctx, cancel := c.rt.WithTimeout(ctx, timeout)

@@ -144,8 +144,7 @@ func (c *Controller) ListPolicies(ctx context.Context, r *pb.ListPoliciesRequest
 		}
 		return reply, nil
 	}
-	name, isAlias := c.resolveAlias(r)
-	p, err := findPolicy(view, name.Tenant, name.Name)
+	p, err := findPolicy(view, r.GetTenant(), r.GetVolume())
 	if err != nil {
 		return nil, err
 	}
@@ -159,9 +158,6 @@ func (c *Controller) ListPolicies(ctx context.Context, r *pb.ListPoliciesRequest
 		return nil, errNoPolicy()
 	}
 	out := c.withHistory(view, p, h)
-	if isAlias {
-		out.Keep, out.KeepArchives = keepEverything, keepEverything
-	}
 	for _, tag := range c.idleTags(view, p) {
 		out.IdleTags = append(out.IdleTags, p.name()+"@"+tag)
 	}

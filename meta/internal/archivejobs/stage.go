@@ -77,9 +77,6 @@ func (c *Controller) AdoptSnapshot(ctx context.Context, r *pb.AdoptSnapshotReque
 	}
 	adopt := state.AdoptSnapshot{Snapshot: layout.SnapshotID(r.GetSnapshot()), Volume: r.GetVolume(), Name: r.GetName(), Stage: r.GetStage(),
 		Digest: hex.EncodeToString(r.GetDigest())}
-	if adopt.Digest != "" && !c.store.Knows(ctx, adopt) { // A restore omits the digest rather than wait for a member that is down.
-		return nil, errs.New(errs.Version, "adopt snapshot", "a metadata server is older or unreachable, so the cell cannot record a digest")
-	}
 	err := c.store.Do(ctx, adopt)
 	if f, missing := c.store.View().FindSnapshot(state.VolumeRef{Tenant: r.GetTenant(), Name: r.GetVolume()}, r.GetName()); err == nil && missing == nil {
 		c.noteRead(f.ID) // a tag that was just staged is not idle

@@ -2,11 +2,9 @@ package archivejobs
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
-	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/meta/internal/consensus"
@@ -97,12 +95,4 @@ func (c *Controller) warningOf(p policy) string {
 		return ""
 	}
 	return "its archives are not encrypted, although others in " + p.URL + " are; set it again with --encryption-key, or with --unencrypted"
-}
-
-// announceStoreJob is announce for a storeJob. Chunk servers of earlier releases do not support store jobs,
-// which does not count as a failure.
-func (c *Controller) announceStoreJob(key jobKey, err error) {
-	if err != nil && !errors.Is(err, errs.Version) {
-		c.leader.EventLog.Add("store-maintenance-failed", fmt.Sprintf("the %s: %s", key.key, oneLine(err)))
-	}
 }

@@ -42,7 +42,7 @@ func (l *Log) RecordIssue(ctx context.Context, tenant string, leader bool, issue
 	// Each kind of call has its own ring buffer (see doc.go), so that renewals evict neither joins nor
 	// other calls.
 	e := l.newEntry(ctx, tenant, issue.Call, issue.Call, &args, failure)
-	if l.logLocally(&e) && leader && l.on() {
+	if l.logLocally(&e) && leader {
 		notices := noticesOfRefusal(ctx, e)
 		// The caller of a login has no certificate yet, and so no tenant. Copy the entry to the log of the
 		// tenant that it joins.

@@ -7,7 +7,6 @@ import (
 	"path"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"strake/internal/errs"
@@ -34,8 +33,6 @@ const (
 
 	// writeTimeout is below the time that a client allows for one attempt.
 	writeTimeout = time.Second
-	// firstVersion is the first version of the state that can hold the log.
-	firstVersion = 9
 )
 
 const (
@@ -66,8 +63,7 @@ type entry struct {
 type Log struct {
 	store     *consensus.Store
 	writing   *task.Semaphore // held while a batch is written
-	enabled   atomic.Bool
-	unwritten chan *batch // from writeLater to Run
+	unwritten chan *batch     // from writeLater to Run
 
 	mu       sync.Mutex
 	open     *batch               // guarded by mu: takes new entries
@@ -95,12 +91,6 @@ func New(store *consensus.Store) *Log {
 	return &Log{store: store, writing: task.NewSemaphore(store.Runtime, 1), unwritten: make(chan *batch, maxBatch), failures: map[string]*throttle{}}
 }
 
-// Enable records calls even if that raises the version of the state. Otherwise the log waits
-// for a caller with a certificate or for another feature, so that an upgrade can be rolled back.
-func (l *Log) Enable() { l.enabled.Store(true) }
-
-func (l *Log) on() bool { return l.enabled.Load() || l.store.View().Version() >= firstVersion }
-
 // Record logs a finished call if it is administrative or was refused. tenant is the one that
 // the caller is confined to, and before is the state before the call. Record returns the error
 // that the caller should get.
@@ -114,7 +104,7 @@ func (l *Log) Record(ctx context.Context, before *state.View, tenant, method str
 		return failure
 	}
 	view := l.store.View()
-	if c, ok := request.(interface{ GetCommand() uint64 }); ok && view.Version() >= firstVersion && view.Remembers(state.CommandID(c.GetCommand())) {
+	if c, ok := request.(interface{ GetCommand() uint64 }); ok && view.Remembers(state.CommandID(c.GetCommand())) {
 		return errs.New(errs.Unavailable, "record the call in the audit log", "%v", err) // the retry has no other effect
 	}
 	return nil
@@ -151,7 +141,7 @@ func (l *Log) Run(ctx context.Context) {
 // add returns the batch that has the call's entry, or nil if the call gets none.
 func (l *Log) add(ctx context.Context, before *state.View, tenant, method string, request any, failure error) *batch {
 	c := call{caller: identity.FromContext(ctx), tenant: tenant, before: before, method: method, request: request, result: errs.KindOf(failure), denied: isDenial(failure)}
-	if c.result == errs.NotLeader || c.caller.Name == "" && !l.on() || !c.isRecorded() {
+	if c.result == errs.NotLeader || !c.isRecorded() {
 		return nil
 	}
 	args, ring := c.describe()
@@ -310,5 +300,5 @@ func (l *Log) List(ctx context.Context, r *pb.ListAuditRequest, since time.Time)
 	if r.GetAfter() == 0 {
 		list = list[max(0, len(list)-most):]
 	}
-	return &pb.ListAuditReply{Entries: list[:min(most, len(list))], Off: !l.on()}, nil
+	return &pb.ListAuditReply{Entries: list[:min(most, len(list))]}, nil
 }

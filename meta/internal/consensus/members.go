@@ -23,7 +23,7 @@ const (
 // opened, so that an old copy is recognized if it is put back. It runs until ctx ends. A cell with one
 // metadata server needs no record.
 func (s *Store) RecordMembers(ctx context.Context) {
-	logged := map[string]bool{} // members on old copies
+	logged := map[string]bool{} // members whose problem was logged
 	for {
 		if members := s.Replica.Members(); len(members) > 1 {
 			s.forgetMembers(ctx, members)
@@ -50,6 +50,10 @@ func (s *Store) recordMember(ctx context.Context, addr string, logged map[string
 	p, err := s.ping(ctx, addr)
 	if err != nil || p.GetId() != addr || p.GetDirectory() == 0 {
 		return // the member is not available; the next round retries
+	}
+	if err := CheckRelease(addr, p); err != nil && !logged[addr] {
+		logged[addr] = true
+		s.Log.Error("a metadata server is refused", "peer", addr, "err", err)
 	}
 	now := state.Member{Address: addr, Directory: p.GetDirectory(), Life: p.GetLife()}
 	if record := s.View().Cell(); record.Member(addr) == now {

@@ -30,8 +30,6 @@ type Store struct {
 	Log     *slog.Logger
 	// View returns the local state, which may lag behind the log.
 	View func() *state.View
-	// Since returns the state version that a command needs.
-	Since func(state.Command) uint32
 	// Peek describes this metadata server, and Dial connects to another.
 	Peek func(*pb.PeekRequest) *pb.PeekReply
 	Dial func(addr string) (grpc.ClientConnInterface, error)
@@ -46,7 +44,7 @@ const alwaysDecodes = 1 << 16
 
 // Propose commits a command and returns its result. A refusal by the state machine is an error.
 func (s *Store) Propose(ctx context.Context, cmd state.Command) (state.Result, error) {
-	if err := s.CheckVersion(ctx, cmd); err != nil {
+	if err := s.checkVersion(cmd); err != nil {
 		return state.Result{}, err
 	}
 	return s.commit(ctx, cmd)

@@ -10,29 +10,18 @@ import (
 	"strake/meta/state"
 )
 
-func TestANewCommandIsProposedOnlyIfEveryMemberKnowsIt(t *testing.T) {
-	const automatic = uint32(formatlevel.LastAutomatic)
-	for _, c := range []struct {
-		members []replica.Member
-		needs   uint32
-		want    errs.Kind
-	}{
-		{[]replica.Member{{Address: "self"}}, automatic, errs.OK},
-		{[]replica.Member{{Address: "self"}}, state.Version + 1, errs.Version},
-		{[]replica.Member{{Address: "self"}, {Address: "other"}}, automatic, errs.Unavailable},
-		{[]replica.Member{{Address: "self"}, {Address: "other"}}, state.FirstCounted, errs.OK},
-	} {
-		s := consensustest.New(t, 0)
-		s.Replica.(*consensustest.Replica).Peers = c.members
-		s.Since = func(state.Command) uint32 { return c.needs }
-		err := s.Do(t.Context(), state.OpenSession{ID: 1})
-		if applied := len(s.View().Sessions()) == 1; errs.KindOf(err) != c.want || applied != (err == nil) {
-			t.Errorf("version %d among %v: got %v, applied %v, want %v", c.needs, c.members, err, applied, c.want)
-		}
+func TestTheBaseLevelNeedsNoAnswerFromTheMembers(t *testing.T) {
+	s := consensustest.New(t, 0)
+	s.Replica.(*consensustest.Replica).Peers = []replica.Member{{Address: "self"}, {Address: "other"}}
+	if err := s.Do(t.Context(), state.UpdateTables{Needs: uint32(formatlevel.Base)}); err != nil {
+		t.Errorf("a command of the base level: %v", err)
+	}
+	if err := s.Do(t.Context(), state.UpdateTables{Needs: uint32(formatlevel.Base + 1)}); errs.KindOf(err) != errs.Version {
+		t.Errorf("a command of the next level: got %v, want a version error", err)
 	}
 }
 
-func TestOnlyFinalizingPassesTheLastAutomaticLevel(t *testing.T) {
+func TestOnlyFinalizingPassesTheBaseLevel(t *testing.T) {
 	s := consensustest.New(t, 0)
 	members := s.Replica.(*consensustest.Replica)
 	newest := state.UpdateTables{Needs: uint32(formatlevel.Newest)}
@@ -47,7 +36,7 @@ func TestOnlyFinalizingPassesTheLastAutomaticLevel(t *testing.T) {
 	if err := s.Raise(t.Context(), formatlevel.Newest); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.CheckVersion(t.Context(), newest); err != nil {
+	if err := s.Do(t.Context(), state.UpdateTables{Seen: s.View().RowsChanged(), Needs: newest.Needs}); err != nil {
 		t.Errorf("the newest command after finalizing: %v", err)
 	}
 }

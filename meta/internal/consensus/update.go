@@ -43,7 +43,7 @@ func (s *Store) Update(ctx context.Context, id state.CommandID, change func(*Tx)
 		return err
 	}
 	if tx.Also != nil {
-		cmd.Also, cmd.Needs = state.Encode(tx.Also), max(cmd.Needs, s.Since(tx.Also))
+		cmd.Also, cmd.Needs = state.Encode(tx.Also), max(cmd.Needs, state.Since(tx.Also))
 	} else if len(cmd.Rows) == 0 {
 		return nil
 	}

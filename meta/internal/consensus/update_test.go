@@ -45,7 +45,7 @@ func (l *localLog) view() *state.View {
 func localStore() *Store {
 	l := &localLog{st: state.New()}
 	l.st.Apply(1, state.FormCell{Cell: 1})
-	return &Store{Replica: l, Runtime: task.Real, View: l.view, Since: state.Since, Updating: task.NewSemaphore(task.Real, 1)}
+	return &Store{Replica: l, Runtime: task.Real, View: l.view, Updating: task.NewSemaphore(task.Real, 1)}
 }
 
 type counter struct {

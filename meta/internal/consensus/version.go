@@ -14,50 +14,38 @@ import (
 // founderWait is how long the first leader of a cell waits to learn the version of a member.
 const founderWait = 5 * time.Second
 
-// CheckVersion refuses a command that some metadata server does not support: that server could neither
-// apply nor skip it, and would stop permanently once it is committed. All members support the state's
-// current version; for a newer command each member is asked. Errors: Version if a member is too old or the
-// cell must be finalized first, Unavailable if one does not answer.
-func (s *Store) CheckVersion(ctx context.Context, cmd state.Command) error {
-	need := s.Since(cmd)
-	if need <= state.FirstCounted || need <= s.View().Version() {
+// checkVersion refuses a command above the cell's format level, with an error of kind Version. A metadata
+// server that does not support it could neither apply nor skip it, and would stop permanently.
+func (s *Store) checkVersion(cmd state.Command) error {
+	need := state.Since(cmd)
+	if need <= max(uint32(formatlevel.Base), s.View().Version()) {
 		return nil
 	}
-	op := "apply a command of version " + fmt.Sprint(need)
-	if formatlevel.Level(need) > formatlevel.LastAutomatic {
-		return errs.New(errs.Version, op, "the cell's upgrade is not finalized").
-			WithHint("upgrade all servers, and then end the chance to roll them back: strake cell finalize")
-	}
-	return s.checkMembers(ctx, op, need)
+	return errs.New(errs.Version, fmt.Sprint("apply a command of version ", need), "the cell's upgrade is not finalized").
+		WithHint("upgrade all servers, and then end the chance to roll them back: strake cell finalize")
 }
 
 // checkMembers returns an error unless every member answers that it supports a version.
-func (s *Store) checkMembers(ctx context.Context, op string, need uint32) error {
+func (s *Store) checkMembers(ctx context.Context, need uint32) error {
 	older, unreachable := s.MembersBelow(ctx, need)
 	switch {
 	case len(older) > 0:
-		return errs.New(errs.Version, op, "these metadata servers are older: %s", strings.Join(older, ", ")).
+		return errs.New(errs.Version, "", "these metadata servers are older: %s", strings.Join(older, ", ")).
 			WithHint("upgrade all metadata servers first, then retry")
 	case len(unreachable) > 0:
-		return errs.New(errs.Unavailable, op, "the version of these metadata servers is unknown, because they are unreachable: %s", strings.Join(unreachable, ", ")).
+		return errs.New(errs.Unavailable, "", "the version of these metadata servers is unknown, because they are unreachable: %s", strings.Join(unreachable, ", ")).
 			WithHint("bring them back, or remove them from the cell: strake meta rm")
 	}
 	return nil
 }
 
-// Knows reports whether every member is known to accept a command. It is for callers that can do without that command, and so does
-// not wait long for a member that is down.
-func (s *Store) Knows(ctx context.Context, cmd state.Command) bool {
-	ctx, cancel := s.Runtime.WithTimeout(ctx, time.Second)
-	defer cancel()
-	return s.CheckVersion(ctx, cmd) == nil
-}
-
-// Raise raises the state to a format level, and changes nothing else. It fails like CheckVersion
-// unless every member supports that level.
+// Raise raises the state to a format level, and changes nothing else. Above formatlevel.Base, every member
+// must confirm that it supports the level. Errors: Version if a member is older, Unavailable if one does not answer.
 func (s *Store) Raise(ctx context.Context, level formatlevel.Level) error {
-	if err := s.checkMembers(ctx, "", uint32(level)); err != nil {
-		return err
+	if level > formatlevel.Base {
+		if err := s.checkMembers(ctx, uint32(level)); err != nil {
+			return err
+		}
 	}
 	if err := s.Updating.Acquire(ctx); err != nil {
 		return err
@@ -77,7 +65,7 @@ func (s *Store) firstVersion(ctx context.Context) uint32 {
 	ctx, cancel := s.Runtime.WithTimeout(ctx, founderWait)
 	defer cancel()
 	for {
-		err := s.checkMembers(ctx, "", state.Version)
+		err := s.checkMembers(ctx, state.Version)
 		if err == nil {
 			return state.Version
 		}

@@ -5,7 +5,7 @@ import (
 	"strake/internal/layout"
 )
 
-// Levels holds the format levels that a chunk server reports. Both are 0 before release 0.5.0.
+// Levels holds the format levels that a chunk server reports.
 type Levels struct {
 	// Newest is the highest level that the server supports.
 	Newest formatlevel.Level

@@ -49,26 +49,7 @@ func (s *Service) NoteSession(ctx context.Context, id layout.SessionID) {
 	if c.bySession == nil {
 		c.bySession = map[layout.SessionID]connected{}
 	}
-	if now.issuer == "" && now.leaf != nil { // an older release
-		if c.bySession[id].leaf == now.leaf {
-			return
-		}
-		now.issuer = string(now.leaf.AuthorityKeyId)
-	}
 	c.bySession[id] = now
-}
-
-// renewed records that the caller's host has a certificate from a CA.
-func (c *clients) renewed(ctx context.Context, ca *x509.Certificate) {
-	name, host := network.Caller(ctx).Peer.String(), wire.CallerHost(ctx)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for id, one := range c.bySession {
-		if one.name == name && one.host == host {
-			one.issuer = string(ca.SubjectKeyId)
-			c.bySession[id] = one
-		}
-	}
 }
 
 func (c *clients) prune(view *state.View) {

@@ -13,7 +13,6 @@ import (
 	"strake/internal/network"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/tenancy"
-	"strake/meta/state"
 	"strake/meta/state/table"
 	"strake/proto/pb"
 )
@@ -33,8 +32,6 @@ const (
 	// maxUnsaved bounds the holders that one update adds, and those that it deletes. Each holder takes two
 	// rows of the update.
 	maxUnsaved = 250
-	// tablesVersion is the first version of the state that has tables.
-	tablesVersion = 9
 	// useInterval is how far the stored time of a holder's last use may lag, in seconds.
 	useInterval = 3600
 )
@@ -76,14 +73,6 @@ func (h holder) merge(other holder) holder {
 		other.creator = h.creator
 	}
 	return other
-}
-
-// storable omits the fields that would raise the version of the state, so that an upgrade can be rolled back.
-func (h holder) storable(view *state.View) holder {
-	if view.Version() < sponsorVersion {
-		return holder{Name: h.Name, KeyID: h.KeyID, Tenants: h.Tenants, Expires: h.Expires, creator: h.creator}
-	}
-	return h
 }
 
 func (h holder) key() string { return h.Name + "/" + h.KeyID }
@@ -148,9 +137,7 @@ func (s *Service) noteHolder(h holder) {
 func (s *Service) note(at row, h holder) {
 	was, _ := at.table.Get(s.Store.View(), at.key)
 	h = was.merge(h)
-	// The whole row is queued, because a new cell raises its version before the row is stored.
-	now := h.storable(s.Store.View())
-	if was.Expires >= now.Expires && was.Issuer == now.Issuer && was.Issued == now.Issued && now.LastUsed-was.LastUsed < useInterval {
+	if was.Expires >= h.Expires && was.Issuer == h.Issuer && was.Issued == h.Issued && h.LastUsed-was.LastUsed < useInterval {
 		return
 	}
 	s.holdersMu.Lock()
@@ -163,19 +150,19 @@ func (s *Service) note(at row, h holder) {
 	}
 }
 
-// saveHolders stores the queued rows, unless that would raise the version of the state.
+// saveHolders stores the queued rows.
 func (s *Service) saveHolders(ctx context.Context) error {
 	s.holdersMu.Lock()
 	queued := maps.Clone(s.unsaved)
 	s.holdersMu.Unlock()
-	if len(queued) == 0 || s.Store.View().Version() < tablesVersion {
+	if len(queued) == 0 {
 		return nil
 	}
 	err := s.Store.Update(ctx, 0, func(tx *consensus.Tx) error {
 		room := makeRoom(tx)
 		for at, h := range queued {
 			if _, known := at.table.Get(tx, at.key); room || known || at.table == serverKeys {
-				at.table.Put(tx, at.key, h.storable(tx.View))
+				at.table.Put(tx, at.key, h)
 				if h.creator != nil {
 					creators.Put(tx, h.KeyID, h.creator)
 				}

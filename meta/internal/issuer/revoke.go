@@ -101,15 +101,12 @@ func (s *Service) revokedFor(caller identity.Identity) (list []string) {
 	return list
 }
 
-// maySee reports whether a name is known in one of the caller's tenants. A node also sees names
-// that the cell does not know, such as those of its NBD clients: older gateways ignore digests.
+// maySee reports whether a name is known in one of the caller's tenants.
 func (s *Service) maySee(caller identity.Identity, name string) bool {
-	known := false
 	for _, h := range holders.All(s.Store.View(), name+"/") {
-		known = true
 		if slices.ContainsFunc(h.Tenants, caller.ActsFor) || slices.Contains(h.Tenants, identity.AllTenants) {
 			return true
 		}
 	}
-	return !known && caller.Role == identity.Node
+	return false
 }

@@ -58,7 +58,7 @@ func (s *Service) noteMembers(ctx context.Context, visited map[string]time.Time)
 // other server uses.
 func (s *Service) RemoveServer(ctx context.Context, id layout.ServerID, revoke bool) (*pb.RemoveServerReply, error) {
 	cmd, r := state.RemoveServer{Server: id}, &pb.RemoveServerReply{}
-	if s.Policy.Credentials == nil || s.Store.View().Version() < tablesVersion {
+	if s.Policy.Credentials == nil {
 		return r, s.Store.Do(ctx, cmd)
 	}
 	if err := s.saveHolders(ctx); err != nil {

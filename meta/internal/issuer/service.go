@@ -181,8 +181,5 @@ func (s *Service) RenewCertificate(ctx context.Context, r *pb.RenewCertificateRe
 	if err == nil {
 		s.noteIssued(holder.Identity, cert, nil)
 	}
-	if err == nil && authority.Rotating() && network.ClaimedIssuer(ctx) == "" {
-		s.clients.renewed(ctx, authority.Certificate())
-	}
 	return &pb.RenewCertificateReply{Certificate: cert}, err
 }

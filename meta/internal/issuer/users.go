@@ -12,23 +12,15 @@ import (
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/meta/internal/tenancy"
-	"strake/meta/state"
 	"strake/proto/pb"
 )
 
-const (
-	// userLifetime bounds how long a user keeps access after the agent has stopped mapping it.
-	userLifetime = time.Hour
-	// sponsorVersion is the first version whose servers refuse to renew a user's certificate.
-	sponsorVersion = 10
-)
+// userLifetime bounds how long a user keeps access after the agent has stopped mapping it.
+const userLifetime = time.Hour
 
 // GetUserCertificate implements pb.TrustServer.
 func (s *Service) GetUserCertificate(ctx context.Context, r *pb.GetUserCertificateRequest) (*pb.GetUserCertificateReply, error) {
 	if err := requireCertificate(ctx); err != nil {
-		return nil, err
-	}
-	if err := s.Store.CheckVersion(ctx, state.UpdateTables{Needs: sponsorVersion}); err != nil {
 		return nil, err
 	}
 	authority, err := s.authority()

@@ -20,7 +20,6 @@ import (
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/links"
 	"strake/meta/internal/objective"
-	"strake/meta/internal/oldreaders"
 	"strake/meta/internal/plan"
 	"strake/meta/internal/rackmoves"
 	"strake/meta/internal/repair"
@@ -62,7 +61,6 @@ type Leader struct {
 	Moves      session.MoveLimiter
 	Blocked    session.BlockedWriters
 	Space      *space.Governor
-	OldReaders *oldreaders.Registry
 	Allocator  *alloc.Allocator
 	Reports    repair.Reports
 	Vacating   session.Vacating
@@ -110,7 +108,6 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l.Barriers = session.NewBarriers(store, l.Sessions)
 	l.Space = space.New(store, l.Alive, l.Sessions, l.Planner.WillClean)
 	l.Space.FaultyLink = l.Links.Faulty
-	l.OldReaders = oldreaders.New(store)
 	l.Allocator = alloc.New(store, l.Alive, l.Chunks, l.Prober, l.Space)
 	l.Allocator.Avoid = func() []layout.ServerID { return append(l.Links.FaultyServers(), l.Leaving()...) }
 	l.Allocator.Misplaced = l.Planner.TierChanged
@@ -137,7 +134,6 @@ func (l *Leader) Lead(ctx context.Context, term uint64) {
 	l.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
 		p.ShortOfSpace, p.InMaintenance = l.Space.Short, l.holdsOffRebuild
 		p.Repackable = l.Space.Repackable
-		p.KeepsMap = oldreaders.Keep
 		p.FaultyLink = l.Links.Faulty
 		p.MovesPaused, p.Vacate = rackmoves.Paused, l.Vacating.Add
 	})

@@ -51,9 +51,6 @@ func (l *Leader) run(ctx context.Context) {
 			if err := l.Space.Sweep(ctx); err != nil && ctx.Err() == nil {
 				l.log.Warn("cannot delete the settings of purged volumes", "err", err)
 			}
-			if err := l.OldReaders.Sweep(ctx); err != nil && ctx.Err() == nil {
-				l.log.Warn("cannot update the records of readers of earlier releases", "err", err)
-			}
 			if err := leaves.Sweep(ctx); err != nil && ctx.Err() == nil {
 				l.log.Warn("cannot delete the leaf hashes of volumes without snapshots", "err", err)
 			}

@@ -4,6 +4,5 @@
 // and segment IDs are never used again, so an entry can become useless but never wrong. Losing one
 // only makes the next digest read that leaf. Only chunk servers may store hashes.
 //
-// A volume keeps the last few versions of each leaf, for as long as it has snapshots. Releases
-// without this package keep the rows and ignore them.
+// A volume keeps the last few versions of each leaf, for as long as it has snapshots.
 package leafhashes

@@ -72,11 +72,10 @@ func (m *Monitor) decide(round verdict.Round, now time.Duration) []verdict.Chang
 	return changes
 }
 
-// participants returns the chunk servers that are up and support probes. Probes were introduced in release
-// 0.5.0, together with format levels.
+// participants returns the chunk servers that are up, and that this leader has heard from.
 func (m *Monitor) participants(view *state.View) (servers []verdict.Node) {
 	for _, srv := range view.Servers() {
-		if levels, _ := m.cfg.Alive.Levels(srv.ID); levels.Newest > 0 && m.cfg.Alive.Up(srv.ID) {
+		if _, heard := m.cfg.Alive.Levels(srv.ID); heard && m.cfg.Alive.Up(srv.ID) {
 			servers = append(servers, verdict.Node{Server: srv.ID})
 		}
 	}

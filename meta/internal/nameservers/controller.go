@@ -109,7 +109,7 @@ func (c *Controller) Run(ctx context.Context) {
 			if holder, _ := view.Session(v.Holder); v.Removed || v.Holder != 0 && !holder.Janitor {
 				continue
 			}
-			if server := c.nextServer(v.ID, c.candidates(view, v)); server != 0 {
+			if server := c.nextServer(v.ID, c.candidates(view)); server != 0 {
 				calls.Go(func() { c.start(ctx, server, v) })
 			}
 		}
@@ -123,8 +123,7 @@ func (c *Controller) Run(ctx context.Context) {
 }
 
 // nextServer returns the chunk server to ask, or 0 if no start is due. It chooses a server with the fewest
-// name servers. After a failure it goes round-robin instead, because the last server may run an older
-// release.
+// name servers. After a failure it goes round-robin instead, because the last server may fail again.
 func (c *Controller) nextServer(id layout.VolumeID, candidates []layout.ServerID) (best layout.ServerID) {
 	c.with(id, func(fs *fileSystem) {
 		waited := c.rt.Now().Sub(fs.startedAt)

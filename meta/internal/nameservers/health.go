@@ -45,7 +45,7 @@ func (c *Controller) Health(view *state.View) (list []status.FileSystemHealth) {
 			h.Unchecked = fmt.Sprintf("file system %s may have lost files, and has passed no check since it was set back by a restore or an accepted loss\n"+
 				"list them: strake fs check %[1]s", v.FullName())
 		}
-		h.UnsharedLocks = unsharedLocks(view, v, report)
+		h.UnsharedLocks = unsharedLocks(v, report)
 		used, away := report.GetUsedBytes(), c.indexWaitsFor(view, v)
 		switch {
 		case c.indexDamage(view, v) != "":

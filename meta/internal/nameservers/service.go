@@ -57,7 +57,7 @@ func (c *Controller) describe(view *state.View, v *state.Volume) *filespb.FileSy
 	fs.IndexDamage, fs.BackedUpSeq = c.indexDamage(view, v), backedUpSeq(view, v)
 	fs.IndexWaitsFor = cmp.Or(c.indexWaitsFor(view, v), c.status.IndexUnreached(view, v))
 	fs.Unchecked = unchecked(view, v)
-	fs.Format, fs.OldServers = c.format(view, v), oldServers(view)
+	fs.Format = c.format(view, v)
 	return fs
 }
 

@@ -164,8 +164,7 @@ func volumeName(view *state.View, id layout.SegmentID) string {
 	return v.FullName()
 }
 
-// recordBadParity records in the replicated state the parity mismatches that deep scrubs report. Until all
-// metadata servers support that command, the leader only counts the report.
+// recordBadParity records in the replicated state the parity mismatches that deep scrubs report.
 func (s *Shards) recordBadParity(ctx context.Context, r *pb.ReportShardsRequest) error {
 	for _, report := range r.GetReports() {
 		view, at := s.store.View(), wire.ShardAt(report.GetShard())
@@ -173,17 +172,12 @@ func (s *Shards) recordBadParity(ctx context.Context, r *pb.ReportShardsRequest)
 		if !ok || r.GetSession() != 0 || errs.Kind(report.GetKind()) != errs.Internal || !seg.Geometry.IsParity(at.Shard) {
 			continue
 		}
-		var err error
 		if v, _ := view.Volume(seg.Volume); !slices.Contains(v.BadParity, seg.ID) {
-			err = s.store.Do(ctx, state.MarkBadParity{Segment: seg.ID})
+			if err := s.store.Do(ctx, state.MarkBadParity{Segment: seg.ID}); err != nil {
+				return err
+			}
 		}
-		switch errs.KindOf(err) {
-		case errs.OK:
-			s.reports.Forget(layout.ShardKey{Segment: seg.ID, Shard: at.Shard})
-		case errs.Version:
-		default:
-			return err
-		}
+		s.reports.Forget(layout.ShardKey{Segment: seg.ID, Shard: at.Shard})
 	}
 	return nil
 }

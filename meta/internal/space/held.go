@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"strake/internal/layout"
-	"strake/meta/internal/oldreaders"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -23,7 +22,6 @@ func holders(view *state.View, id layout.VolumeID) (list []*state.Frozen, descri
 	hash := fnv.New64a()
 	for _, f := range list {
 		n, movable := view.Dependents(f)
-		movable = movable && !oldreaders.Keep(view, f)
 		described = append(described, &pb.HoldingSnapshot{Id: uint64(f.ID), Seq: uint64(f.Seq), InUse: !movable, Dependents: uint32(n)})
 		_ = binary.Write(hash, binary.LittleEndian, []uint64{uint64(f.ID), uint64(n)}) // writing to a hash never fails
 		_ = binary.Write(hash, binary.LittleEndian, movable)

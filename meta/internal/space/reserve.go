@@ -70,8 +70,6 @@ func (g *Governor) checkReservation(view *state.View, want *state.Volume, used u
 	if need.Bytes == 0 || tier.Fits(need) {
 		return nil
 	}
-	// Both hints mention --reserve-space, from which the commands of release 0.3.0 infer that --overcommit
-	// would not help.
 	hint := "choose a smaller size, delete data, add devices, or keep the volume thin with --reserve-space=false"
 	if hasReservations(view, want.Tier) {
 		hint = "choose a smaller size, delete data, add devices, or end a reservation: strake volume set NAME --reserve-space=false"

@@ -186,7 +186,7 @@ func (o *outcome) end(job Job, err error) {
 	if err != nil {
 		return
 	}
-	// A job of release 0.4.0 sends no report.
+	// Nothing of the job's offer is left to copy, even if its last report was lost.
 	o.report, o.examined = &standbypb.BacklogReport{Notices: o.report.GetNotices()}, job.offer
 	if job.listedAt.After(o.upToDate) {
 		o.upToDate = job.listedAt

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"strake/internal/layout"
-	"strake/meta/internal/oldreaders"
 	"strake/meta/internal/space"
 	"strake/meta/state"
 )
@@ -26,21 +25,13 @@ func (rp *Reporter) waitsFor(view *state.View, v *state.Volume, offTier uint64) 
 			return why
 		}
 	}
-	if why := rp.Space.Shortage(view, v); why != "" {
-		return why
-	}
-	for _, part := range space.Parts(view, v) {
-		if writer, ok := view.Session(part.Holder); ok && part.FormerSegments > 0 && rp.OldReaders.IsOld(writer.ID) {
-			return fmt.Sprintf("its writer, %s, is of an earlier release, and those before 0.3.0 keep the former geometry\nupgrade that writer, or close the volume there", writer.Owner)
-		}
-	}
-	return ""
+	return rp.Space.Shortage(view, v)
 }
 
 // blockingSnapshot says which snapshot holds segments of a former geometry and cannot be rewritten.
 func blockingSnapshot(view *state.View, branch *state.Volume) string {
 	for f := range view.NewestFirst(branch.ID) {
-		if _, movable := view.Dependents(f); movable && !oldreaders.Keep(view, f) {
+		if _, movable := view.Dependents(f); movable {
 			continue
 		}
 		for s := range view.AllOfVolume(branch.ID) {
@@ -59,16 +50,12 @@ func userOf(view *state.View, f *state.Frozen) string {
 	if readers := readersOf(view, f, branch.Tenant); len(readers) > 0 {
 		return fmt.Sprintf("%s is open by %s\nclose it there; it can be opened again once it is rewritten", name, listed("reader", readers))
 	}
-	for r := range oldreaders.Of(view, f.ID) {
-		return fmt.Sprintf("%s was left open by %s, a reader of an earlier release that may only be paused\nit is rewritten once that reader has been away for %s",
-			name, ownerFor(branch.Tenant, r.Tenant, r.Owner), layout.DurationText(oldreaders.RewriteAfter))
-	}
 	for clone := range view.Clones(f.ID) {
 		if clone.Tenant != branch.Tenant {
 			return fmt.Sprintf("%s has a clone in another tenant\nthat tenant must flatten or remove it", name)
 		}
 		for own := range view.NewestFirst(clone.ID) {
-			if _, movable := view.Dependents(own); !movable || oldreaders.Keep(view, own) {
+			if _, movable := view.Dependents(own); !movable {
 				return userOf(view, own)
 			}
 		}

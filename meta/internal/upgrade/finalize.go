@@ -9,6 +9,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/formatlevel"
 	"strake/internal/pb/opspb"
+	"strake/internal/rpcnotice"
 	"strake/meta/state"
 )
 
@@ -46,9 +47,10 @@ func (s *Service) Finalize(ctx context.Context, r *opspb.FinalizeCellRequest) (*
 	if err := s.Prepare(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.Store.Raise(ctx, formatlevel.Newest); err != nil {
+	if err := s.raise(ctx, formatlevel.Newest); err != nil {
 		return nil, err
 	}
+	rpcnotice.Send(ctx, rollbackText(formatlevel.Newest))
 	return reply, s.awaitChunkServers(ctx)
 }
 

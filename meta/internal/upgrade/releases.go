@@ -47,11 +47,7 @@ type clientReport struct {
 
 // Renewed records the release that a client reports when it renews its session.
 func (c *Clients) Renewed(ctx context.Context, r *pb.KeepSessionRequest, now time.Time) {
-	older := "before 0.5.0"
-	if r.GetTimesCalls() {
-		older = "0.5.0"
-	}
-	c.put(clientKey{session: layout.SessionID(r.GetSession())}, clientReport{hostOf(ctx, r.GetHost()), cmp.Or(wire.Clip(r.GetRelease(), maxText), older), now})
+	c.put(clientKey{session: layout.SessionID(r.GetSession())}, clientReport{hostOf(ctx, r.GetHost()), wire.Clip(r.GetRelease(), maxText), now})
 }
 
 // ReportMounts records the releases of the mounts that an agent reports.

@@ -24,7 +24,7 @@ type Report struct {
 
 // Report describes the cell from its state and the latest heartbeats. It makes no calls.
 func (s *Service) Report(view *state.View) Report {
-	r, stored := Report{Level: levelOf(view)}, s.needed(view)
+	r, stored := Report{Level: levelOf(view)}, levelOf(view)
 	for _, server := range view.Servers() {
 		levels, heard := s.Alive.Levels(server.ID)
 		stored = max(stored, levels.Stored)

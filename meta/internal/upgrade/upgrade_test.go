@@ -26,8 +26,7 @@ const silence = 3 * time.Second
 func newService(t *testing.T) *Service {
 	store := consensustest.New(t, 2)
 	return &Service{Store: store, Alive: fleet.NewLiveness(store.Runtime, silence), EventLog: &eventlog.Log{},
-		Prepare: func(context.Context) error { return nil }, ToDo: func(*state.View) []string { return nil },
-		NeedsLastAutomatic: func(*state.View) bool { return false }}
+		Prepare: func(context.Context) error { return nil }, ToDo: func(*state.View) []string { return nil }}
 }
 
 func (s *Service) hear(id layout.ServerID, newest, stored formatlevel.Level) {
@@ -62,7 +61,7 @@ func TestFinalizeNamesTheServersThatPreventIt(t *testing.T) {
 			}
 			s.hear(1, formatlevel.Newest, 0)
 			if c.older {
-				s.hear(1, 0, 0)
+				s.hear(1, formatlevel.OldestPeer, 0)
 			}
 			if c.absentMember {
 				s.setMembers(replica.Member{Address: "lost:1"})
@@ -108,21 +107,15 @@ func TestRestoredMetadataDoesNotBringTheRollbackBack(t *testing.T) {
 	}
 }
 
-func TestRecordsAreProtectedOnceEveryMemberAnswers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newService(t)
-		s.NeedsLastAutomatic = func(*state.View) bool { return true }
-		s.setMembers(replica.Member{Address: "lost:1"})
-		s.protect(t.Context())
-		if r := s.Report(s.Store.View()); r.Level != state.FirstCounted || r.RollbackTo != "0.4.0" {
-			t.Errorf("while a member is down: level %d and a rollback to %q", r.Level, r.RollbackTo)
-		}
-		s.setMembers()
-		s.Run(t.Context())
-		if got := levelOf(s.Store.View()); got != formatlevel.LastAutomatic {
-			t.Errorf("afterwards: level %d, want %d", got, formatlevel.LastAutomatic)
-		}
-	})
+func TestAnEarlyCellIsRaisedEvenIfAMemberIsDown(t *testing.T) {
+	s := newService(t)
+	s.setMembers(replica.Member{Address: "lost:1"})
+	if err := s.RaiseToBase(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if r := s.Report(s.Store.View()); r.Level != formatlevel.Base || r.RollbackTo != "0.6.0" {
+		t.Errorf("got level %d and a rollback to %q, want %d and 0.6.0", r.Level, r.RollbackTo, formatlevel.Base)
+	}
 }
 
 // A deep scrub that starts right after the call would otherwise add no hashes to its first shards.

@@ -12,6 +12,8 @@
 // also gets the tag `since:"N"` (see state.Version), so that it is not written before every
 // metadata server can read it. The owner of a table limits its number of rows.
 //
+// The name "old-readers" is reserved, because a stored state may have such rows, which nothing reads.
+//
 // # Secrets
 //
 // Keep keys in fields of type [Secret], which do not print. Where a secret only has to be

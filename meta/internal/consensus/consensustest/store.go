@@ -34,7 +34,7 @@ type Replica struct {
 func New(t *testing.T, servers int) *consensus.Store {
 	t.Helper()
 	r := &Replica{state: state.New()}
-	s := &consensus.Store{Replica: r, Runtime: task.Real, Log: slog.New(slog.DiscardHandler), View: r.view, Since: state.Since,
+	s := &consensus.Store{Replica: r, Runtime: task.Real, Log: slog.New(slog.DiscardHandler), View: r.view,
 		Updating: task.NewSemaphore(task.Real, 1),
 		Peek:     func(*pb.PeekRequest) *pb.PeekReply { return &pb.PeekReply{Id: "self", Reads: state.Version} },
 		Dial: func(addr string) (grpc.ClientConnInterface, error) {

@@ -24,20 +24,14 @@ type Ledger struct {
 	periods  map[layout.Class]period // one for each class that has an objective
 	swept    uint64                  // the minute of the last sweep
 	windows  map[flow]*window
-	sessions map[layout.SessionID]reporter
-	totals   [256]Calls // by class; kept across terms, because they are exported as counters
+	sessions map[layout.SessionID]uint64 // the number of each session's newest count
+	totals   [256]Calls                  // by class; kept across terms, because they are exported as counters
 }
 
 // flow is a tenant's calls in one class.
 type flow struct {
 	tenant string
 	class  layout.Class
-}
-
-// reporter is what the Ledger knows of a session.
-type reporter struct {
-	last uint64 // the number of its newest count
-	old  bool   // the client's release does not measure call latency
 }
 
 // Objectives returns the objectives against which clients measure their calls.
@@ -56,13 +50,12 @@ func (l *Ledger) Begin(now time.Time, view *state.View) {
 	defer l.mu.Unlock()
 	l.periods = nil
 	l.windows = map[flow]*window{}
-	l.sessions = map[layout.SessionID]reporter{}
+	l.sessions = map[layout.SessionID]uint64{}
 	l.follow(now, view)
 }
 
-// Report adds the counts that a session has not reported before. old says that the client's release does
-// not measure call latency.
-func (l *Ledger) Report(now time.Time, view *state.View, id layout.SessionID, old bool, counts []*objectivepb.CallCount) {
+// Report adds the counts that a session has not reported before.
+func (l *Ledger) Report(now time.Time, view *state.View, id layout.SessionID, counts []*objectivepb.CallCount) {
 	session, open := view.Session(id)
 	if !open {
 		return
@@ -72,7 +65,7 @@ func (l *Ledger) Report(now time.Time, view *state.View, id layout.SessionID, ol
 	l.follow(now, view)
 	minute := minuteOf(now)
 	l.sweep(minute, view)
-	last := l.sessions[id].last
+	last := l.sessions[id]
 	for _, c := range counts {
 		if c.GetNumber() <= last {
 			continue
@@ -84,7 +77,7 @@ func (l *Ledger) Report(now time.Time, view *state.View, id layout.SessionID, ol
 			l.add(minute, f, Calls{c.Timely, c.Late})
 		}
 	}
-	l.sessions[id] = reporter{last, old}
+	l.sessions[id] = last
 }
 
 func minuteOf(t time.Time) uint64 { return uint64(t.Unix() / 60) }
@@ -112,7 +105,7 @@ func (l *Ledger) sweep(minute uint64, view *state.View) {
 			delete(l.windows, f)
 		}
 	}
-	maps.DeleteFunc(l.sessions, func(id layout.SessionID, _ reporter) bool {
+	maps.DeleteFunc(l.sessions, func(id layout.SessionID, _ uint64) bool {
 		_, open := view.Session(id)
 		return !open
 	})
@@ -138,14 +131,6 @@ func (l *Ledger) Summary(now time.Time, view *state.View, tenant string) *object
 	slices.SortFunc(reply.Calls, func(a, b *objectivepb.TenantCalls) int {
 		return cmp.Or(cmp.Compare(a.Class, b.Class), cmp.Compare(a.Tenant, b.Tenant))
 	})
-	for id, r := range l.sessions {
-		if !r.old {
-			continue
-		}
-		if session, open := view.Session(id); open && visible(session.Tenant) {
-			reply.OldClients++
-		}
-	}
 	return reply
 }
 
