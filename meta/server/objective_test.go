@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/internal/qos"
 	"strake/meta/replica"
 	"strake/meta/state"
@@ -35,11 +36,11 @@ func (l *instantLog) Read(context.Context) error { return nil }
 func (l *instantLog) Members() []replica.Member  { return l.members }
 
 // lead has a new server lead for a minute.
-func (l *instantLog) lead(t *testing.T, noObjective bool, members ...replica.Member) {
+func (l *instantLog) lead(t *testing.T, members ...replica.Member) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	l.members = members
-	New(Options{Replica: l, Machine: l.machine, Logger: slog.New(slog.DiscardHandler), NoObjective: noObjective,
+	New(Options{Replica: l, Machine: l.machine, Logger: slog.New(slog.DiscardHandler),
 		Peek: func(*pb.PeekRequest) *pb.PeekReply { return &pb.PeekReply{Id: "self", Reads: state.Version} },
 		Dial: func(string) (grpc.ClientConnInterface, error) { return nil, errs.Unavailable },
 	}).Lead(ctx, 1)
@@ -63,16 +64,22 @@ func TestOnlyANewCellGetsTheDefaultObjectiveFromALaterLeader(t *testing.T) {
 				record, _ := log.machine.View().ClassByName("inference")
 				return record.Class()
 			}
-			log.lead(t, c.existing, self, down)
-			if class := inference(); class.SLO.Enforce {
-				t.Fatalf("%s: the objective was stored while a member was down", name)
-			} else if c.set != nil {
+			formed := state.FormCell{Cell: 2} // Its leader failed right after this command.
+			if c.existing {
+				formed.Cell = 1
+			}
+			_, _ = log.Propose(t.Context(), state.Encode(formed))
+			if c.set != nil {
+				class := inference()
 				class.SLO = *c.set
 				_, _ = log.Propose(t.Context(), state.Encode(state.SetClass{ID: 7, Class: state.RecordOf(class)}))
 			}
-			log.lead(t, false, self)
+			log.lead(t, self, down)
 			if got := inference().SLO; got != c.want {
 				t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+			}
+			if got := formatlevel.Level(log.machine.View().Version()); got != formatlevel.Base {
+				t.Errorf("%s: the leader left the cell at level %d, want %d", name, got, formatlevel.Base)
 			}
 		})
 	}

@@ -18,8 +18,8 @@ const defaultRetry = time.Second
 // ProtectInference gives a new cell its default objective. Every leader calls it, because an earlier one may not
 // have finished. It does nothing once the class has been changed, so it never replaces an administrator's setting.
 //
-// Setting the objective needs an answer from every metadata server. If one is down, ProtectInference retries in
-// the background until ctx ends. The returned function waits for those retries.
+// If the log cannot take the command, ProtectInference retries in the background until ctx ends.
+// The returned function waits for those retries.
 func (s *Service) ProtectInference(ctx context.Context) (wait func()) {
 	const number = layout.ClassInference
 	view := s.store.View()
