@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
@@ -62,12 +63,12 @@ func Dial(ctx context.Context, addresses string, policy network.Policy, cell lay
 func (s *Session) checkLeader(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, peekLeaderTimeout)
 	defer cancel()
-	leader, _ := Do(ctx, s.Meta, pb.MetaClient.Peek, &pb.PeekRequest{})
-	if !release.IsTooOld(leader.GetVersion()) {
+	leader, err := Do(ctx, s.Meta, pb.MetaClient.Peek, &pb.PeekRequest{})
+	if err != nil || formatlevel.Level(leader.Reads) >= formatlevel.OldestPeer {
 		return nil
 	}
 	return errs.New(errs.Version, "connect to the cell", "the metadata leader runs strake %s, and this program needs %s or later", leader.Version, release.OldestPeer).
-		WithHint("upgrade the cell's servers to %s first, with the commands of that release", release.OldestPeer)
+		WithHint("upgrade the servers through %s, or with all their processes stopped", release.OldestPeer)
 }
 
 func (s *Session) openAfterElection(ctx context.Context) error {

@@ -9,42 +9,43 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
+	"strake/internal/formatlevel"
 	"strake/internal/network"
 	"strake/proto/pb"
 )
 
-// leaderOfVersion opens and closes sessions, and reports a version.
-type leaderOfVersion struct {
+// leaderAtLevel opens and closes sessions, and reports the format level that it reads.
+type leaderAtLevel struct {
 	pb.UnimplementedMetaServer
-	version string
+	level formatlevel.Level
 }
 
-func (leaderOfVersion) OpenSession(context.Context, *pb.OpenSessionRequest) (*pb.OpenSessionReply, error) {
+func (leaderAtLevel) OpenSession(context.Context, *pb.OpenSessionRequest) (*pb.OpenSessionReply, error) {
 	return &pb.OpenSessionReply{Session: 1, TtlMs: 10_000, Cell: 1}, nil
 }
 
-func (leaderOfVersion) CloseSession(context.Context, *pb.CloseSessionRequest) (*pb.CloseSessionReply, error) {
+func (leaderAtLevel) CloseSession(context.Context, *pb.CloseSessionRequest) (*pb.CloseSessionReply, error) {
 	return &pb.CloseSessionReply{}, nil
 }
 
-func (l leaderOfVersion) Peek(context.Context, *pb.PeekRequest) (*pb.PeekReply, error) {
-	return &pb.PeekReply{Version: l.version}, nil
+func (l leaderAtLevel) Peek(context.Context, *pb.PeekRequest) (*pb.PeekReply, error) {
+	return &pb.PeekReply{Reads: uint32(l.level)}, nil
 }
 
 func TestDialRefusesALeaderBeforeTheOldestPeer(t *testing.T) {
-	for version, want := range map[string]errs.Kind{"0.5.0": errs.Version, "0.6.0": errs.OK} {
+	for level, want := range map[formatlevel.Level]errs.Kind{0: errs.Version, formatlevel.OldestPeer - 1: errs.Version, formatlevel.OldestPeer: errs.OK} {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
 		server := grpc.NewServer()
-		pb.RegisterMetaServer(server, leaderOfVersion{version: version})
+		pb.RegisterMetaServer(server, leaderAtLevel{level: level})
 		go server.Serve(listener)
 		defer server.Stop()
 
 		s, err := Dial(t.Context(), listener.Addr().String(), network.Policy{}, 0, Config{})
 		if errs.KindOf(err) != want || err != nil && !strings.Contains(errs.HintOf(err), "upgrade") {
-			t.Errorf("a leader of release %s: got %v, want %v", version, err, want)
+			t.Errorf("a leader at level %d: got %v, want %v", level, err, want)
 		}
 		if err == nil {
 			s.Close()
