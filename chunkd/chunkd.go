@@ -22,7 +22,6 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
-	"strake/internal/pb/linkpb"
 	"strake/internal/telemetry"
 	"strake/proto/pb"
 	"strake/proto/rpc"
@@ -243,7 +242,7 @@ func (s *Server) serve() {
 	} else {
 		s.log.Info("this chunk server runs no name servers of file systems, because Config.ServeNames is not set")
 	}
-	linkpb.RegisterLinksServer(s.grpc, s.witness())
+	pb.RegisterLinksServer(s.grpc, s.witness())
 	rpc.RegisterHealth(s.grpc, s.ready)
 
 	ctx, cancel := context.WithCancel(context.Background())

@@ -9,9 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/internal/linkprobe"
 	"strake/internal/network/link"
-	"strake/internal/pb/linkpb"
+	"strake/proto/linkprobe"
 	"strake/proto/pb"
 )
 
@@ -24,7 +23,7 @@ type dataLink struct {
 	setSpeed  int64 // Tuning.LinkSpeed
 	found     link.Link
 	checkedAt time.Time
-	port      atomic.Pointer[linkpb.Port] // as of the last heartbeat, for replies to probes
+	port      atomic.Pointer[pb.Port] // as of the last heartbeat, for replies to probes
 }
 
 // localAddress returns the address at which clients reach the data plane, or the zero address if the host
@@ -52,7 +51,7 @@ func (l *dataLink) report(r *pb.HeartbeatRequest, rdma *rdmaState, now time.Time
 	if rdma.fallback == nil {
 		used = rdma.link
 	}
-	l.port.Store(&linkpb.Port{Speed: used.Speed, Configured: l.setSpeed})
+	l.port.Store(&pb.Port{Speed: used.Speed, Configured: l.setSpeed})
 	for _, c := range r.Capacities {
 		c.Link, c.LinkSpeed = used.ID, cmp.Or(l.setSpeed, used.Speed)
 	}

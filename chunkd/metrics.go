@@ -8,9 +8,9 @@ import (
 
 	"strake/chunkd/sched/mclock"
 	"strake/chunkd/server"
-	"strake/internal/blockmismatch"
 	"strake/internal/layout"
 	"strake/internal/telemetry"
+	"strake/proto/blocksum/mismatch"
 )
 
 // collector exports the data plane's statistics as metrics. It uses the metadata leader's class names.
@@ -35,7 +35,7 @@ type collector struct {
 // Figures returns the server's metrics, for a process that has its own endpoint.
 func (s *Server) Figures() prometheus.Collector {
 	f := newCollector(s.plane, s.classes.name)
-	mismatches := telemetry.Mismatches("strake_block_mismatches_total", "Reads and appends in which this process found wrong blocks.", &blockmismatch.Found)
+	mismatches := telemetry.Mismatches("strake_block_mismatches_total", "Reads and appends in which this process found wrong blocks.", &mismatch.Found)
 	f.ofServer = []prometheus.Collector{mismatches, newReadMetrics(s), newMaintenanceMetrics(s), s.nameCalls, s.refusalMetric()}
 	return f
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // nameCalls counts the calls that the chunk server's name servers have answered.

@@ -9,8 +9,8 @@ import (
 	"strake/client/internal/salvage"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/layout"
+	"strake/proto/filespb"
 	"strake/proto/pb"
 )
 

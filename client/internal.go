@@ -9,7 +9,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/layout"
-	"strake/internal/pb/leafpb"
+	"strake/proto/pb"
 	"strake/proto/transport"
 )
 
@@ -74,6 +74,6 @@ func (i InternalCell) Collect(ctx context.Context, id VolumeID) (moved, garbage 
 // DigestTag is like Cell.DigestTag, but does not read the parts of the tag that it shares with earlier ones.
 func (i InternalCell) DigestTag(ctx context.Context, id SnapshotID) error {
 	tags := i.cell.tags()
-	tags.Leaves = leafpb.NewLeafHashesClient(i.Leader())
+	tags.Leaves = pb.NewLeafHashesClient(i.Leader())
 	return tags.Record(ctx, uint64(id))
 }

@@ -21,7 +21,7 @@ func TestTheClientImportsNoServer(t *testing.T) {
 	}
 	server := regexp.MustCompile(`^strake/((meta|chunkd|client/agent)(/|$)|internal/files/)`)
 	for _, path := range imports {
-		if server.MatchString(path) && path != "strake/internal/files/filespb" {
+		if server.MatchString(path) && path != "strake/proto/filespb" {
 			t.Errorf("package client imports %s", path)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"strake/client/internal/volume"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/proto/pb"
 )
 
@@ -101,7 +100,7 @@ func (c *Cell) open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 // openNewestStep opens the newest step of a standby's replica. If n has no such step, it returns refusal, the error
 // from opening the volume itself.
 func (c *Cell) openNewestStep(ctx context.Context, n layout.VolumeName, flow volume.Flow, refusal error) (*volume.Handle, error) {
-	replica, _ := standbypb.NewStandbysClient(c.Internal().Leader()).GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: n.Tenant, Volume: n.Volume})
+	replica, _ := pb.NewStandbysClient(c.Internal().Leader()).GetReplica(ctx, &pb.GetReplicaRequest{Tenant: n.Tenant, Volume: n.Volume})
 	if replica.GetNewest() == nil {
 		return nil, refusal
 	}

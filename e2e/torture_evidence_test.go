@@ -15,8 +15,8 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/workload"
-	"strake/internal/blockmismatch"
 	"strake/internal/layout"
+	"strake/proto/blocksum/mismatch"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -38,11 +38,11 @@ func unexplainedMismatches(logs string, damaged map[string]bool) (lines []string
 		incomplete[m[1]+"/"+m[2]] = true
 	}
 	for line := range strings.Lines(logs) {
-		if !strings.Contains(line, blockmismatch.Message) {
+		if !strings.Contains(line, mismatch.Message) {
 			continue
 		}
 		m := mismatchLine.FindStringSubmatch(line)
-		stored := m != nil && (m[1] == string(blockmismatch.Stored) || m[1] == string(blockmismatch.Unknown))
+		stored := m != nil && (m[1] == string(mismatch.Stored) || m[1] == string(mismatch.Unknown))
 		if stored && !strings.Contains(line, "decode") && (damaged[m[2]+"/"+m[3]] || incomplete[m[2]+"/"+m[3]]) {
 			explained++
 		} else {
@@ -61,7 +61,7 @@ func TestOnlyStoredDamageOfADamagedShardExplainsAMismatch(t *testing.T) {
 		`cause=unknown segment=7 shard=1 offset=0 detail="decode shard: …"`: 1,
 		"in another format":                                                 1,
 	} {
-		if got, _ := unexplainedMismatches(blockmismatch.Message+" "+fields+"\n", map[string]bool{"7/1": true}); len(got) != want {
+		if got, _ := unexplainedMismatches(mismatch.Message+" "+fields+"\n", map[string]bool{"7/1": true}); len(got) != want {
 			t.Errorf("%s: %d unexplained, want %d", fields, len(got), want)
 		}
 	}

@@ -5,10 +5,10 @@ import (
 	"context"
 	"slices"
 
-	"strake/internal/blockmismatch"
-	"strake/internal/blocksum"
 	"strake/internal/erasure"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
+	"strake/proto/blocksum/mismatch"
 	"strake/proto/stripe"
 )
 
@@ -139,7 +139,7 @@ func (t *operation) keepOwnBlocks(w *stripeFetch) {
 		copy(blockOf(decoded, row), block)
 		t.disputed = true
 		first := blocksum.Place{ShardKey: t.spec.Key, Offset: w.header.Offset}
-		t.Device.record(blockmismatch.Unknown, first.Plus(row), "rebuild: a block that matches its checksums differs from its decode")
+		t.Device.record(mismatch.Unknown, first.Plus(row), "rebuild: a block that matches its checksums differs from its decode")
 	}
 }
 
@@ -162,7 +162,7 @@ func (t *operation) correctRows(ctx context.Context, batch []*stripeFetch) error
 			if f.right != nil && f.culprit == target {
 				copy(blockOf(w.units[target], f.row), f.right)
 				w.done = false
-				t.Device.record(blockmismatch.Stored, blocksum.Place{ShardKey: t.spec.Key, Offset: w.header.Offset}.Plus(f.row), "repair: the other shards contradict the block")
+				t.Device.record(mismatch.Stored, blocksum.Place{ShardKey: t.spec.Key, Offset: w.header.Offset}.Plus(f.row), "repair: the other shards contradict the block")
 			}
 		}
 	}

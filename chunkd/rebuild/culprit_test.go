@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"strake/chunkd/store"
-	"strake/internal/blocksum/selfsum"
 	"strake/internal/erasure"
 	"strake/internal/layout"
+	"strake/proto/blocksum/selfsum"
 	"strake/proto/stripe"
 	"strake/proto/stripe/build"
 )

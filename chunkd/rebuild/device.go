@@ -10,10 +10,10 @@ import (
 	"strake/chunkd/format"
 	"strake/chunkd/sched"
 	"strake/chunkd/store"
-	"strake/internal/blockmismatch"
-	"strake/internal/blocksum"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/proto/blocksum"
+	"strake/proto/blocksum/mismatch"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -58,8 +58,8 @@ type Device struct {
 }
 
 // record counts and logs a wrong block that work on this device has found.
-func (d *Device) record(cause blockmismatch.Cause, at blocksum.Place, detail string) {
-	blockmismatch.Found.Record(d.Logger, blockmismatch.Event{Cause: cause, At: at, Detail: detail})
+func (d *Device) record(cause mismatch.Cause, at blocksum.Place, detail string) {
+	mismatch.Found.Record(d.Logger, mismatch.Event{Cause: cause, At: at, Detail: detail})
 }
 
 // Read fills buf from a shard one quantum at a time, so that other requests are dispatched in

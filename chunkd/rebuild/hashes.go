@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"strake/chunkd/store"
-	"strake/internal/blocksum"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 )

@@ -3,10 +3,10 @@ package rebuild
 import (
 	"context"
 
-	"strake/internal/blockmismatch"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
+	"strake/proto/blocksum/mismatch"
 	"strake/proto/pb"
 )
 
@@ -106,7 +106,7 @@ func (t *operation) compare(w *stripeFetch, byShard []ShardCheck) error {
 		at := blocksum.Place{ShardKey: layout.ShardKey{Segment: h.Segment, Shard: f.culprit}, Offset: h.Offset}.Plus(f.row)
 		if f.right != nil {
 			byShard[f.culprit].Wrong.add(h.Seq, at.Offset)
-			t.Device.record(blockmismatch.Stored, at, "deep scrub: the other shards contradict the block")
+			t.Device.record(mismatch.Stored, at, "deep scrub: the other shards contradict the block")
 			continue
 		}
 		for s := range layout.ShardIndex(len(byShard)) {
@@ -115,7 +115,7 @@ func (t *operation) compare(w *stripeFetch, byShard []ShardCheck) error {
 			}
 		}
 		at.Shard, _ = differing.Nth(0)
-		t.Device.record(blockmismatch.Unknown, at, "deep scrub: data and parity disagree, and either may be wrong")
+		t.Device.record(mismatch.Unknown, at, "deep scrub: data and parity disagree, and either may be wrong")
 	}
 	return err
 }

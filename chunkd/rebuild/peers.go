@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"strake/internal/blockmismatch"
-	"strake/internal/blockmismatch/recheck"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum/mismatch"
+	"strake/proto/blocksum/mismatch/recheck"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 	"strake/proto/transport"
@@ -109,7 +109,7 @@ func (r remote) Read(ctx context.Context, addr string, ref frame.ShardRef, range
 		Request: frame.Request{Tenant: r.tenant},
 		Do:      func(call *transport.Call) error { return r.do(ctx, addr, call) },
 	}
-	return source.ReadUnits(ranges, buf, func(e blockmismatch.Event) { blockmismatch.Found.Record(r.log, e) })
+	return source.ReadUnits(ranges, buf, func(e mismatch.Event) { mismatch.Found.Record(r.log, e) })
 }
 
 // List implements Remote.

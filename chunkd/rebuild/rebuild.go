@@ -7,10 +7,10 @@ import (
 	"sync"
 
 	"strake/chunkd/store"
-	"strake/internal/blockmismatch"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
+	"strake/proto/blocksum/mismatch"
 )
 
 // operation is the state of one running job.
@@ -238,7 +238,7 @@ func (t *operation) unit(ctx context.Context, w *stripeFetch) ([]byte, error) {
 		return nil, err
 	}
 	if !unitMatches(w.header, target, w.units[target]) { // bad parity; other shards may decode correctly
-		t.Device.record(blockmismatch.Unknown, blocksum.Place{ShardKey: t.spec.Key, Offset: w.header.Offset}, "rebuild: a decoded unit differs from its checksums")
+		t.Device.record(mismatch.Unknown, blocksum.Place{ShardKey: t.spec.Key, Offset: w.header.Offset}, "rebuild: a decoded unit differs from its checksums")
 		w.units[target] = nil
 		return t.salvage(ctx, w)
 	}

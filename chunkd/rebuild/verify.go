@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"strake/chunkd/store"
-	"strake/internal/blockmismatch"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
+	"strake/proto/blocksum/mismatch"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -130,11 +130,11 @@ func (v *verifier) checkBlock(at layout.ShardOffset, block []byte, want uint32) 
 	if stripe.BlockCRC(block) == want {
 		return nil
 	}
-	cause, err := blockmismatch.Transient, v.read(at, block)
+	cause, err := mismatch.Transient, v.read(at, block)
 	if err != nil {
-		cause = blockmismatch.Unknown
+		cause = mismatch.Unknown
 	} else if stripe.BlockCRC(block) != want {
-		cause, err = blockmismatch.Stored, errs.New(errs.Corrupt, "", "checksum mismatch in the block at %d", at)
+		cause, err = mismatch.Stored, errs.New(errs.Corrupt, "", "checksum mismatch in the block at %d", at)
 	}
 	if now, _ := v.dev.Store.Stat(v.ref); now.State != v.state && err != nil {
 		return err // a finalization may have dropped the stripe

@@ -11,8 +11,8 @@ import (
 	"strake/chunkd/format"
 	"strake/chunkd/internal/shardtest"
 	"strake/chunkd/rebuild"
-	"strake/internal/blocksum/selfsum"
 	"strake/internal/layout"
+	"strake/proto/blocksum/selfsum"
 	"strake/proto/frame"
 	"strake/proto/pb"
 )

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"strake/chunkd/store"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 )

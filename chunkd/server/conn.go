@@ -14,11 +14,11 @@ import (
 	"strake/chunkd/sched"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/linkprobe"
 	"strake/internal/network"
 	"strake/internal/qos"
 	"strake/internal/vfs"
 	"strake/proto/frame"
+	"strake/proto/linkprobe"
 	"strake/proto/tlsconn"
 )
 

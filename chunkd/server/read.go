@@ -7,10 +7,10 @@ import (
 	"strake/chunkd/internal/admission"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
-	"strake/internal/blockmismatch"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
+	"strake/proto/blocksum/mismatch"
 	"strake/proto/frame"
 )
 
@@ -257,7 +257,7 @@ func (r *request) spoilWrongBlocks() {
 		for i := 0; i < len(p.bytes)/layout.BlockSize && len(sums) > 0; i++ {
 			at := blocksum.Place{ShardKey: r.read.Shard.ShardKey, Offset: p.offset}.Plus(i)
 			if sums[0].Spoil(p.bytes[i*layout.BlockSize:][:layout.BlockSize], at) {
-				blockmismatch.Found.Record(r.conn.srv.log, blockmismatch.Event{Cause: blockmismatch.Unknown, At: at, Detail: "wrong hash in a read for a client that checks only CRCs"})
+				mismatch.Found.Record(r.conn.srv.log, mismatch.Event{Cause: mismatch.Unknown, At: at, Detail: "wrong hash in a read for a client that checks only CRCs"})
 			}
 			sums = sums[1:]
 		}

@@ -10,8 +10,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/linkprobe"
 	"strake/proto/frame"
+	"strake/proto/linkprobe"
 )
 
 func TestHelloChecksTheCell(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/shardtable"
-	"strake/internal/blockmismatch"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/plantedbug"
+	"strake/proto/blocksum"
+	"strake/proto/blocksum/mismatch"
 	"strake/proto/stripe"
 )
 
@@ -96,7 +96,7 @@ func (s *Store) checkHeader(a *Append) (*stripe.Header, error) {
 func (s *Store) checkPayload(a *Append, h *stripe.Header) error {
 	refuse := func(block int, err error) error {
 		at := blocksum.Place{ShardKey: a.Ref.ShardKey, Offset: h.Offset}.Plus(block)
-		blockmismatch.Found.Record(s.logger, blockmismatch.Event{Cause: blockmismatch.Transient, At: at, Detail: "refused an append: " + err.Error()})
+		mismatch.Found.Record(s.logger, mismatch.Event{Cause: mismatch.Transient, At: at, Detail: "refused an append: " + err.Error()})
 		return err
 	}
 	for i, want := range h.UnitCRCs(h.Shard) {

@@ -2,7 +2,7 @@
 // and seals. Everything is in one directory, which it accesses only through package vfs.
 //
 // The store knows nothing of volume owners, tokens, classes or the network. It gives readers the
-// sums with which they verify its blocks (see internal/blocksum), and does not start repairs.
+// sums with which they verify its blocks (see proto/blocksum), and does not start repairs.
 //
 // This package holds the operations. Its parts are under internal: device (access to the disk),
 // index, applog (the log of small appends), datafile, crccache, shardtable, shardread and reclaim.

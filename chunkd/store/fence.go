@@ -8,12 +8,12 @@ import (
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
 	"strake/chunkd/store/internal/shardtable"
-	"strake/internal/blockmismatch"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/plantedbug"
 	"strake/internal/vfs"
+	"strake/proto/blocksum"
+	"strake/proto/blocksum/mismatch"
 	"strake/proto/frame"
 )
 
@@ -167,11 +167,11 @@ func (s *Store) readFenced(file *datafile.File, v *index.Record, b []byte) ([]by
 		return b, first
 	}
 	b, err := readVerified(file, v, b)
-	event := blockmismatch.Event{Cause: blockmismatch.Stored, At: blocksum.Place{ShardKey: v.Key(), Offset: v.Offset}, Detail: "fence: " + first.Error()}
+	event := mismatch.Event{Cause: mismatch.Stored, At: blocksum.Place{ShardKey: v.Key(), Offset: v.Offset}, Detail: "fence: " + first.Error()}
 	if err == nil {
-		event.Cause = blockmismatch.Transient
+		event.Cause = mismatch.Transient
 	}
-	blockmismatch.Found.Record(s.logger, event)
+	mismatch.Found.Record(s.logger, event)
 	return b, err
 }
 

@@ -8,8 +8,8 @@ import (
 	"strake/chunkd/format"
 	"strake/chunkd/store/internal/index"
 	"strake/chunkd/store/internal/shardtable"
-	"strake/internal/blocksum"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 )
 
 // recordOf returns the value of a stripe record. It leaves the hashes out until the cell permits

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"strake/chunkd/format"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 	"strake/proto/frame"
 )
 

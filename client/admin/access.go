@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/pb/opspb"
+	"strake/proto/pb"
 )
 
 // Access is a certificate, or an unused token for one.
@@ -36,7 +36,7 @@ func (a Access) Works() bool {
 // ErrUnauthenticated in a cell without TLS.
 func (c *Client) Access(ctx context.Context) (list []Access, _ error) {
 	for after, more := "", true; more; more = after != "" {
-		r, err := opspb.NewAccessClient(c.session.Conn.Leader()).ListAccess(ctx, &opspb.ListAccessRequest{After: after})
+		r, err := pb.NewAccessClient(c.session.Conn.Leader()).ListAccess(ctx, &pb.ListAccessRequest{After: after})
 		if err != nil {
 			return nil, errs.Wrap(err, "list who has access")
 		}
@@ -55,6 +55,6 @@ func (c *Client) Access(ctx context.Context) (list []Access, _ error) {
 
 // CancelToken cancels an unused token by its ID. Errors: ErrNotFound, ErrConflict if it has been used.
 func (c *Client) CancelToken(ctx context.Context, id string) error {
-	_, err := opspb.NewAccessClient(c.session.Conn.Leader()).CancelJoinToken(ctx, &opspb.CancelJoinTokenRequest{Command: c.session.NewCommand(), Grant: id})
+	_, err := pb.NewAccessClient(c.session.Conn.Leader()).CancelJoinToken(ctx, &pb.CancelJoinTokenRequest{Command: c.session.NewCommand(), Grant: id})
 	return errs.Wrap(err, "cancel token %s", id)
 }

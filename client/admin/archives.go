@@ -10,7 +10,6 @@ import (
 	"strake/internal/errs"
 	"strake/internal/formatlevel"
 	"strake/internal/layout"
-	"strake/internal/pb/witnesspb"
 	"strake/proto/pb"
 )
 
@@ -294,6 +293,6 @@ func (c *Client) ReportArchiveRemoval(ctx context.Context, name, reason string) 
 	if err != nil {
 		return err
 	}
-	_, err = c.witness().RemoveArchive(ctx, &witnesspb.RemovalReport{Tenant: n.Tenant, Volume: n.Volume, Archive: n.Snapshot, Reason: reason})
+	_, err = c.witness().RemoveArchive(ctx, &pb.RemovalReport{Tenant: n.Tenant, Volume: n.Volume, Archive: n.Snapshot, Reason: reason})
 	return errs.Wrap(err, "%s", op)
 }

@@ -6,7 +6,6 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/witnesspb"
 	"strake/proto/pb"
 )
 
@@ -70,7 +69,7 @@ type OpenReport struct {
 // ReportOpen records an open. It is for strake's own mounts and gateways.
 func (c *Client) ReportOpen(ctx context.Context, o OpenReport) error {
 	const op = "record an open in the audit log"
-	r := &witnesspb.OpenReport{Id: o.ID, Via: o.Via, User: o.User, Host: o.Host, Certificate: o.Certificate}
+	r := &pb.OpenReport{Id: o.ID, Via: o.Via, User: o.User, Host: o.Host, Certificate: o.Certificate}
 	if o.ID == 0 {
 		n, err := layout.ParseVolumeNameIn(c.session.Tenant, o.Volume)
 		if err != nil {
@@ -86,6 +85,6 @@ func (c *Client) ReportOpen(ctx context.Context, o OpenReport) error {
 	return errs.Wrap(err, op)
 }
 
-func (c *Client) witness() witnesspb.WitnessClient {
-	return witnesspb.NewWitnessClient(c.session.Conn.Leader())
+func (c *Client) witness() pb.WitnessClient {
+	return pb.NewWitnessClient(c.session.Conn.Leader())
 }

@@ -6,12 +6,11 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/opspb"
 	"strake/proto/pb"
 )
 
-func (c *Client) operations() opspb.OperationsClient {
-	return opspb.NewOperationsClient(c.session.Conn.Leader())
+func (c *Client) operations() pb.OperationsClient {
+	return pb.NewOperationsClient(c.session.Conn.Leader())
 }
 
 // RenameVolume gives a volume or a file system another name within its tenant. Its snapshots, tags, shares
@@ -38,7 +37,7 @@ func (c *Client) RenameVolume(ctx context.Context, name, newName string) (Volume
 	defer c.session.BeginWait(op, "waiting for the metadata leader, or for the name server to stop")()
 	renaming, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
-	r, err := c.operations().RenameVolume(renaming, &opspb.RenameVolumeRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Name: n.Volume, NewName: to.Volume})
+	r, err := c.operations().RenameVolume(renaming, &pb.RenameVolumeRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Name: n.Volume, NewName: to.Volume})
 	if err != nil {
 		return VolumeInfo{}, errs.Wrap(err, "%s", op)
 	}
@@ -72,7 +71,7 @@ func (c *Client) SetGeometry(ctx context.Context, name string, o GeometryOptions
 	if o.K < 1 || o.K > layout.MaxData || o.M < 1 || o.M > layout.MaxParity {
 		return VolumeInfo{}, errs.New(errs.InvalidArgument, op, "invalid geometry %d+%d", o.K, o.M).WithHint("k is 1 to %d, m is 1 to %d", layout.MaxData, layout.MaxParity)
 	}
-	r, err := c.operations().SetGeometry(ctx, &opspb.SetGeometryRequest{Tenant: n.Tenant, Name: n.Volume, K: uint32(o.K), M: uint32(o.M), Overcommit: o.Overcommit, WeakenClones: o.WeakenClones})
+	r, err := c.operations().SetGeometry(ctx, &pb.SetGeometryRequest{Tenant: n.Tenant, Name: n.Volume, K: uint32(o.K), M: uint32(o.M), Overcommit: o.Overcommit, WeakenClones: o.WeakenClones})
 	if err != nil {
 		return VolumeInfo{}, errs.Wrap(err, "%s", op)
 	}
@@ -110,6 +109,6 @@ func (c *Client) SetMaintenance(ctx context.Context, server uint64, d time.Durat
 // SetMaintenanceWithWarnings is like SetMaintenance, but also returns warnings about which writes may wait
 // while the server is down.
 func (c *Client) SetMaintenanceWithWarnings(ctx context.Context, server uint64, d time.Duration, atRisk bool) (until time.Time, warnings []string, _ error) {
-	r, err := c.operations().SetMaintenance(ctx, &opspb.SetMaintenanceRequest{Server: server, Seconds: uint64((max(d, 0) + time.Second - 1) / time.Second), AtRisk: atRisk})
+	r, err := c.operations().SetMaintenance(ctx, &pb.SetMaintenanceRequest{Server: server, Seconds: uint64((max(d, 0) + time.Second - 1) / time.Second), AtRisk: atRisk})
 	return unixTime(r.GetUntilUnix()), r.GetWarnings(), errs.Wrap(err, "set the maintenance of server %d", server)
 }

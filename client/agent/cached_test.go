@@ -9,10 +9,9 @@ import (
 	"time"
 
 	"strake/client/agent/internal/cached"
-	"strake/internal/agentwire"
 	"strake/internal/errs"
-	"strake/internal/pb/objectivepb"
 	wire "strake/proto/agent"
+	"strake/proto/pb"
 )
 
 // cacheStatus waits for the fills in progress, and returns what `strake cache show` prints.
@@ -115,7 +114,7 @@ func TestShuffledPrefetchesBeginAtDifferentPlacesAndMissNothing(t *testing.T) {
 		var lengths []int64
 		for step := (wire.Prefetched{}); step.Next < h.Size; {
 			request := wire.Prefetch{Handle: h.Handle, Offset: step.Next, Length: 1}
-			a.must(a.call("cache.prefetch", agentwire.Prefetch{Prefetch: request, Shuffled: true}, &step))
+			a.must(a.call("cache.prefetch", wire.ShuffledPrefetch{Prefetch: request, Shuffled: true}, &step))
 			lengths = append(lengths, step.CachedBytes+step.FetchedBytes)
 		}
 		if len(lengths) != 2 || lengths[0]+lengths[1] != int64(len(data)) {
@@ -181,7 +180,7 @@ func TestHitsAndMissesCountOnceTowardsAnObjective(t *testing.T) {
 	a.expect(h, 0, data[:12288]) // the objective covers its miss, but not the whole call
 	hits := a.cacheStatus().HitBytes
 	n.restart() // the session reports as it closes
-	reply, err := objectivepb.NewClientLatencyClient(n.admin.Internal().Leader()).GetClientLatency(t.Context(), &objectivepb.GetClientLatencyRequest{})
+	reply, err := pb.NewClientLatencyClient(n.admin.Internal().Leader()).GetClientLatency(t.Context(), &pb.GetClientLatencyRequest{})
 	n.must(err)
 	if hits == 0 || len(reply.Calls) != 1 || reply.Calls[0].Hour.Timely+reply.Calls[0].Hour.Late != 3 {
 		t.Errorf("got %v with %d bytes of hits, want 3 calls and some hits", reply, hits)

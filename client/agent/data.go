@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"strake/client"
-	"strake/internal/agentwire"
 	"strake/internal/calltime"
 	"strake/internal/errs"
 	wire "strake/proto/agent"
@@ -63,7 +62,7 @@ func (c *session) read(ctx context.Context, r *request) error {
 		return err
 	}
 	r.value = total
-	if r.Flags&agentwire.ReportPressure != 0 {
+	if r.Flags&wire.ReportPressure != 0 {
 		r.result = encodePressure(ctx)
 	}
 	return nil

@@ -5,12 +5,12 @@ import (
 
 	"strake/client/agent/internal/cache"
 	"strake/client/agent/internal/filesystems"
-	"strake/internal/agentwire"
 	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/files"
 	filenode "strake/internal/files/node"
 	"strake/internal/layout"
+	"strake/proto/agent"
 )
 
 // This file has the methods by which the node cache serves file systems.
@@ -46,7 +46,7 @@ func openData(ctx context.Context, c *session, p filesystems.OpenData) (result h
 	return result, err
 }
 
-func readData(ctx context.Context, c *session, p agentwire.ReadData) (none, error) {
+func readData(ctx context.Context, c *session, p agent.ReadData) (none, error) {
 	data, err := held[*filesystems.Data](c, p.Handle)
 	if err != nil {
 		return none{}, err
@@ -87,10 +87,10 @@ func beginFilePrefetch(ctx context.Context, c *session, p filePrefetchParams) (r
 	return result, err
 }
 
-func continueFilePrefetch(ctx context.Context, c *session, p handleParams) (agentwire.Prefetching, error) {
+func continueFilePrefetch(ctx context.Context, c *session, p handleParams) (agent.Prefetching, error) {
 	job, err := held[*filesystems.Prefetch](c, p.Handle)
 	if err != nil {
-		return agentwire.Prefetching{}, err
+		return agent.Prefetching{}, err
 	}
 	return job.Step(ctx)
 }

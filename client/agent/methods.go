@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"strake/internal/errs"
-	"strake/internal/rpcnotice"
 	wire "strake/proto/agent"
 	"strake/proto/agent/agentclient"
+	"strake/proto/rpc"
 )
 
 // maxClasses bounds the class numbers of one connection.
@@ -72,7 +72,7 @@ func (c *session) call(ctx context.Context, r *request) error {
 	if run == nil {
 		return errs.New(errs.InvalidArgument, "", "unknown method %.64q", call.Method).WithHint("check that the library is not newer than the agent")
 	}
-	ctx, notices := rpcnotice.Collect(ctx)
+	ctx, notices := rpc.CollectNotices(ctx)
 	result, err := run(ctx, c, call.Params)
 	if err != nil {
 		return err

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"strake/internal/pb/opspb"
 	"strake/internal/task"
 	wire "strake/proto/agent"
+	"strake/proto/pb"
 )
 
 const reportMountsEvery = 10 * time.Second
@@ -19,7 +19,7 @@ const reportMountsEvery = 10 * time.Second
 func (c *session) noteMount(hello wire.Hello) {
 	if hello.MountRelease != "" {
 		const longest = 64
-		c.mount.Store(&opspb.Mount{Pid: c.peer.pid, Release: strings.ToValidUTF8(hello.MountRelease[:min(len(hello.MountRelease), longest)], "")})
+		c.mount.Store(&pb.Mount{Pid: c.peer.pid, Release: strings.ToValidUTF8(hello.MountRelease[:min(len(hello.MountRelease), longest)], "")})
 	}
 }
 
@@ -31,17 +31,17 @@ func (s *Server) reportMounts(ctx context.Context) {
 		if mounts := s.mounts(); len(mounts) > 0 {
 			call, cancel := context.WithTimeout(ctx, reportMountsEvery)
 			// A leader may be absent. The next report tries again.
-			_, _ = opspb.NewOperationsClient(s.cell.Internal().Leader()).ReportMounts(call, &opspb.ReportMountsRequest{Host: host, Mounts: mounts})
+			_, _ = pb.NewOperationsClient(s.cell.Internal().Leader()).ReportMounts(call, &pb.ReportMountsRequest{Host: host, Mounts: mounts})
 			cancel()
 		}
 	}
 }
 
 // mounts lists each mount once, however many connections it has.
-func (s *Server) mounts() []*opspb.Mount {
+func (s *Server) mounts() []*pb.Mount {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	byProcess := map[int32]*opspb.Mount{}
+	byProcess := map[int32]*pb.Mount{}
 	for c := range s.sessions {
 		if m := c.mount.Load(); m != nil {
 			byProcess[m.Pid] = m

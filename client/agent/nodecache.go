@@ -12,7 +12,6 @@ import (
 	"strake/client/agent/internal/cache"
 	"strake/client/agent/internal/cached"
 	"strake/client/agent/internal/filesystems"
-	"strake/internal/agentwire"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
@@ -152,7 +151,7 @@ func showCache(_ context.Context, c *session, _ none) (wire.CacheStatus, error) 
 	return status, nil
 }
 
-func prefetch(ctx context.Context, c *session, p agentwire.Prefetch) (wire.Prefetched, error) {
+func prefetch(ctx context.Context, c *session, p wire.ShuffledPrefetch) (wire.Prefetched, error) {
 	v, err := held[*volume](c, p.Handle)
 	if err != nil {
 		return wire.Prefetched{}, err

@@ -3,21 +3,21 @@ package agent
 import (
 	"context"
 
-	"strake/internal/agentwire"
 	"strake/internal/calltime"
+	"strake/proto/agent"
 )
 
 // A mount reads ahead less while the chunk servers throttle its class or report many waiting connections.
 // Behind an agent, the mount does not see their replies, so the agent forwards these signals.
 
-// encodePressure returns the body of the reply to a read with agentwire.ReportPressure.
+// encodePressure returns the body of the reply to a read with agent.ReportPressure.
 func encodePressure(ctx context.Context) []byte {
 	var bits byte
 	if calltime.WasThrottled(ctx) {
-		bits |= agentwire.Throttled
+		bits |= agent.Throttled
 	}
 	if calltime.WasCrowded(ctx) {
-		bits |= agentwire.Crowded
+		bits |= agent.Crowded
 	}
 	if bits == 0 {
 		return nil
@@ -30,10 +30,10 @@ func notePressure(ctx context.Context, body []byte) {
 	if len(body) == 0 {
 		return
 	}
-	if body[0]&agentwire.Throttled != 0 {
+	if body[0]&agent.Throttled != 0 {
 		calltime.NoteThrottled(ctx)
 	}
-	if body[0]&agentwire.Crowded != 0 {
+	if body[0]&agent.Crowded != 0 {
 		calltime.NoteCrowded(ctx)
 	}
 }

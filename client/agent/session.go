@@ -15,9 +15,9 @@ import (
 	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
-	"strake/internal/pb/opspb"
 	wire "strake/proto/agent"
 	"strake/proto/agent/agentclient"
+	"strake/proto/pb"
 )
 
 const (
@@ -51,7 +51,7 @@ type session struct {
 	cell  *client.Cell
 	job   *job
 	class string
-	mount atomic.Pointer[opspb.Mount] // nil unless the program is a mount
+	mount atomic.Pointer[pb.Mount] // nil unless the program is a mount
 
 	slots   chan struct{} // one element for each concurrent request
 	running sync.WaitGroup

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/agentwire"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
 	"strake/internal/task"
@@ -212,7 +211,7 @@ func (s *Shared) read(ctx context.Context, l *lane, ranges []client.Range) error
 	var body []byte
 	var targets [][]byte
 	used := 0
-	request := wire.Request{Op: wire.OpRead, Handle: l.handle.Handle, Buffer: l.buffer.Number, Flags: agentwire.ReportPressure}
+	request := wire.Request{Op: wire.OpRead, Handle: l.handle.Handle, Buffer: l.buffer.Number, Flags: wire.ReportPressure}
 	send := func() (err error) {
 		var pressure []byte
 		if iotimeout.Has(ctx) {

@@ -12,10 +12,10 @@ import (
 	"strake/internal/calltime"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
-	"strake/internal/pb/opspb"
 	"strake/internal/task"
 	wire "strake/proto/agent"
 	"strake/proto/agent/agentclient"
+	"strake/proto/pb"
 )
 
 func TestStallReportsShareOneConnection(t *testing.T) {
@@ -86,12 +86,12 @@ func TestAMountBehindTheAgentIsListedWithItsRelease(t *testing.T) {
 		n.must(err)
 		defer shared.Close()
 	}
-	leader := opspb.NewOperationsClient(n.admin.Internal().Leader())
-	_, err := leader.ReportMounts(t.Context(), &opspb.ReportMountsRequest{Host: "gpu7", Mounts: n.server.mounts()})
+	leader := pb.NewOperationsClient(n.admin.Internal().Leader())
+	_, err := leader.ReportMounts(t.Context(), &pb.ReportMountsRequest{Host: "gpu7", Mounts: n.server.mounts()})
 	n.must(err)
-	reply, err := leader.ListReleases(t.Context(), &opspb.ListReleasesRequest{})
+	reply, err := leader.ListReleases(t.Context(), &pb.ListReleasesRequest{})
 	n.must(err)
-	mounts := slices.DeleteFunc(reply.Programs, func(p *opspb.Program) bool { return p.Host != "gpu7" })
+	mounts := slices.DeleteFunc(reply.Programs, func(p *pb.Program) bool { return p.Host != "gpu7" })
 	if len(mounts) != 1 || mounts[0].Release != "9.9" {
 		t.Errorf("the mounts are %v, want one of release 9.9", mounts)
 	}

@@ -9,9 +9,9 @@ import (
 	"strake/client/archive"
 	"strake/e2e/inprocess"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/paths"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // limitNames sets a user's quota in the file system "runs", or with nil removes it.

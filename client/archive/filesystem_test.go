@@ -19,11 +19,11 @@ import (
 	"strake/client/archive"
 	"strake/e2e/inprocess"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // onNode runs f on a new node of a file system.

@@ -13,7 +13,7 @@ import (
 	"strake/client/checkpoint"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 const (
@@ -67,7 +67,7 @@ func startVersions(h *history, random *rand.Rand) *versionHistory {
 func (v *versionHistory) connect(source, standby *world, dir string) {
 	url := "s3://bucket/" + dir
 	v.sites = &sites{world: source, second: standby,
-		settings: &standbypb.Standby{Pattern: "lab/*", Url: url, CredentialsFile: "/keys", KeyFile: v.key, EveryNs: int64(checkEvery), Keep: keptSteps}}
+		settings: &pb.Standby{Pattern: "lab/*", Url: url, CredentialsFile: "/keys", KeyFile: v.key, EveryNs: int64(checkEvery), Keep: keptSteps}}
 	v.store, v.copied = archive.NewStore(&process{bucket: v.bucket}, dir), map[string]bool{}
 	if v.key != "" {
 		v.must(second(v.store.UseKeyFile(v.key)))
@@ -255,7 +255,7 @@ func (v *versionHistory) checkNewStandby() {
 
 // takeOver promotes the standby, and makes the model describe that cell.
 func (v *versionHistory) takeOver() *world {
-	v.must(second(v.standbys().PromoteStandby(v.Context(), &standbypb.StandbyPattern{Pattern: "lab/*"})))
+	v.must(second(v.standbys().PromoteStandby(v.Context(), &pb.StandbyPattern{Pattern: "lab/*"})))
 	v.settle()
 	v.must(v.differences(v.second, keptSteps))
 	if got, want := v.second.read(v.volume), v.read(v.volume); got != want {

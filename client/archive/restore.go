@@ -15,8 +15,8 @@ import (
 	"strake/client/checkpoint"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/opspb"
 	"strake/internal/task"
+	"strake/proto/pb"
 )
 
 const (
@@ -110,7 +110,7 @@ func (j *restorer) result() Result {
 // withTenant lets the restore add the archive's own tenant to the cell.
 func (j *restorer) withTenant(ctx context.Context) context.Context {
 	if j.inOwnTenant {
-		return opspb.MayAddTenant(ctx)
+		return pb.MayAddTenant(ctx)
 	}
 	return ctx
 }

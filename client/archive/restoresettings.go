@@ -15,7 +15,7 @@ import (
 	"strake/client/s3"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/opspb"
+	"strake/proto/pb"
 )
 
 // RestoredSettings is the result of RestoreSettings.
@@ -74,7 +74,7 @@ func (s *Store) RestoreSettings(ctx context.Context, cell *client.Cell, pattern,
 		if cell.Tenant() != "" && policiesTo == "" {
 			break // a tenant may not set policies, and has not asked for them
 		}
-		if done, err := s.restorePolicy(opspb.MayAddTenant(ctx), cell, policies[name], to.Dir().String(), policiesTo != ""); err != nil {
+		if done, err := s.restorePolicy(pb.MayAddTenant(ctx), cell, policies[name], to.Dir().String(), policiesTo != ""); err != nil {
 			r.Warnings, r.FailedPolicies = append(r.Warnings, "the policy of "+name+" is not restored: "+err.Error()), append(r.FailedPolicies, name)
 		} else if done {
 			r.Policies = append(r.Policies, name)

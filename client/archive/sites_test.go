@@ -10,7 +10,7 @@ import (
 
 	"strake/client/archive"
 	"strake/e2e/inprocess"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 type sites struct {
 	*world
 	second   *world
-	settings *standbypb.Standby
+	settings *pb.Standby
 }
 
 func onTwoSites(t *testing.T, o inprocess.Options, test func(s *sites)) {
@@ -32,7 +32,7 @@ func onTwoSites(t *testing.T, o inprocess.Options, test func(s *sites)) {
 		s.store, s.second.store = s.newStore(), s.newStore()
 		s.newCell(inprocess.Options{})
 		s.second.newCell(o)
-		s.settings = &standbypb.Standby{Pattern: "*/*", Url: "s3://bucket/p/", CredentialsFile: "/keys", EveryNs: int64(checkEvery), Keep: 2}
+		s.settings = &pb.Standby{Pattern: "*/*", Url: "s3://bucket/p/", CredentialsFile: "/keys", EveryNs: int64(checkEvery), Keep: 2}
 		s.onRequest(func(string) error { return nil })
 		test(s)
 	})
@@ -62,8 +62,8 @@ func (s *sites) allowDownloads(n int) (refused *atomic.Bool) {
 	return refused
 }
 
-func (s *sites) standbys() standbypb.StandbysClient {
-	return standbypb.NewStandbysClient(s.second.cell.Internal().Leader())
+func (s *sites) standbys() pb.StandbysClient {
+	return pb.NewStandbysClient(s.second.cell.Internal().Leader())
 }
 
 // follow sets the standby, which also retries its jobs at once.
@@ -72,8 +72,8 @@ func (s *sites) follow() {
 	s.must(second(s.standbys().SetStandby(s.Context(), s.settings)))
 }
 
-func (s *sites) replica(name string) *standbypb.Replica {
-	list, _ := s.standbys().ListStandbys(s.Context(), &standbypb.StandbyPattern{})
+func (s *sites) replica(name string) *pb.Replica {
+	list, _ := s.standbys().ListStandbys(s.Context(), &pb.StandbyPattern{})
 	for _, r := range list.GetReplicas() {
 		if r.Name == name {
 			return r
@@ -82,7 +82,7 @@ func (s *sites) replica(name string) *standbypb.Replica {
 	return nil
 }
 
-func (s *sites) await(name, what string, ok func(*standbypb.Replica) bool) *standbypb.Replica {
+func (s *sites) await(name, what string, ok func(*pb.Replica) bool) *pb.Replica {
 	s.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); !ok(s.replica(name)); time.Sleep(200 * time.Millisecond) {
 		if time.Now().After(deadline) {
@@ -96,20 +96,20 @@ func (s *sites) await(name, what string, ok func(*standbypb.Replica) bool) *stan
 func (s *sites) awaitStep(name string) {
 	s.Helper()
 	volume, snapshot, _ := strings.Cut(name, "@")
-	s.await(volume, "gets "+snapshot, func(r *standbypb.Replica) bool { return r.GetNewest().GetSnapshot() == snapshot })
+	s.await(volume, "gets "+snapshot, func(r *pb.Replica) bool { return r.GetNewest().GetSnapshot() == snapshot })
 	time.Sleep(time.Second)
 }
 
 func (s *sites) awaitProblem(name, text string) {
 	s.Helper()
-	s.await(name, "fails with "+text, func(r *standbypb.Replica) bool { return strings.Contains(r.GetProblem(), text) })
+	s.await(name, "fails with "+text, func(r *pb.Replica) bool { return strings.Contains(r.GetProblem(), text) })
 }
 
 // promote returns the step to which a replica has returned.
 func (s *sites) promote(name string) string {
 	s.Helper()
-	s.must(second(s.standbys().PromoteStandby(s.Context(), &standbypb.StandbyPattern{Pattern: name})))
-	return s.await(name, "is promoted", func(r *standbypb.Replica) bool { return r.GetState() == standbypb.ReplicaPromoted }).Newest.Snapshot
+	s.must(second(s.standbys().PromoteStandby(s.Context(), &pb.StandbyPattern{Pattern: name})))
+	return s.await(name, "is promoted", func(r *pb.Replica) bool { return r.GetState() == pb.ReplicaPromoted }).Newest.Snapshot
 }
 
 func (w *world) wantSnapshots(volume string, want ...string) {

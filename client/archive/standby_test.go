@@ -16,8 +16,8 @@ import (
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/internal/skiptest"
+	"strake/proto/pb"
 )
 
 func TestAStandbyFollowsAVolumeThroughAllThatItsSourceDoes(t *testing.T) {
@@ -60,7 +60,7 @@ func TestAStandbyFollowsAVolumeThroughAllThatItsSourceDoes(t *testing.T) {
 		s.second.wantError(s.second.cell.RemoveVolume(ctx, "w", false), client.ErrReadOnly, "standby promote w")
 		s.must(s.cell.RemoveVolume(ctx, "w", true))
 		s.must(s.store.RecordVolumes(ctx, s.cell, ""))
-		s.await("w", "notes the removal", func(r *standbypb.Replica) bool { return r.Gone != "" && r.IntervalNs == 0 })
+		s.await("w", "notes the removal", func(r *pb.Replica) bool { return r.Gone != "" && r.IntervalNs == 0 })
 		s.must(s.second.cell.RemoveVolume(ctx, "w", true))
 		time.Sleep(3 * checkEvery)
 		if got := s.second.volumes(); len(got) > 0 || s.replica("w") != nil {
@@ -101,7 +101,7 @@ func TestUsersReadAndCloneAReplicaButCannotChangeIt(t *testing.T) {
 		there.wantError(user.RemoveVolume(ctx, "d", true), client.ErrReadOnly, "standby promote vision/d")
 		there.wantError(user.RemoveSnapshot(ctx, "d@later"), client.ErrBusy, "needs this step")
 		for tenant, want := range map[string]int{"vision": 2, "speech": 0} {
-			list, err := standbypb.NewStandbysClient(there.dialAs(tenant).Internal().Leader()).ListStandbys(ctx, &standbypb.StandbyPattern{})
+			list, err := pb.NewStandbysClient(there.dialAs(tenant).Internal().Leader()).ListStandbys(ctx, &pb.StandbyPattern{})
 			if s.must(err); len(list.Replicas) != want || len(list.Standbys) > 0 || strings.Contains(list.String(), "chunk server") {
 				t.Errorf("%s should see %d replicas and nothing of the store, and sees %v", tenant, want, list)
 			}
@@ -111,8 +111,8 @@ func TestUsersReadAndCloneAReplicaButCannotChangeIt(t *testing.T) {
 		time.Sleep(4 * checkEvery)
 		there.wantSnapshots("vision/d", "later", "v1")
 
-		s.must(second(s.standbys().PromoteStandby(ctx, &standbypb.StandbyPattern{Pattern: "*/*"})))
-		s.await("d", "is promoted", func(r *standbypb.Replica) bool { return r.State == standbypb.ReplicaPromoted })
+		s.must(second(s.standbys().PromoteStandby(ctx, &pb.StandbyPattern{Pattern: "*/*"})))
+		s.await("d", "is promoted", func(r *pb.Replica) bool { return r.State == pb.ReplicaPromoted })
 		there.wantContent("vision/d", s.content("vision/d@later"))
 		there.change("vision/d", mib, writes{0: random(4, block)})
 		there.servers.Eventually("the pattern covers it", func() error { return second(there.cell.Policy(ctx, "vision/d")) })
@@ -175,7 +175,7 @@ func TestAJobThatOutlivesItsLeaderChangesNothing(t *testing.T) {
 		})
 		s.change("v", mib, writes{0: random(2, block)})
 		s.archived("v@2")
-		s.await("v", "begins a step", func(*standbypb.Replica) bool { return hangs.Load() })
+		s.await("v", "begins a step", func(*pb.Replica) bool { return hangs.Load() })
 		s.change("v", mib, writes{0: random(3, block)})
 		s.archived("v@3")
 		for _, m := range s.second.servers.Metas { // One of them is the leader.
@@ -304,7 +304,7 @@ func TestARunWithoutCheckpointsIsNoReplica(t *testing.T) {
 		s.must(second(s.store.CreateCheckpoint(ctx, s.cell, "run", 1, archive.CreateOptions{})))
 		s.follow()
 		s.awaitStep("run@step-1")
-		s.must(second(s.standbys().RemoveStandby(ctx, &standbypb.StandbyPattern{Pattern: s.settings.Pattern})))
+		s.must(second(s.standbys().RemoveStandby(ctx, &pb.StandbyPattern{Pattern: s.settings.Pattern})))
 		s.must(second(checkpoint.RemoveWith(ctx, s.second.cell, "run", 1, checkpoint.RemoveOptions{Now: true})))
 		if r := s.replica("run"); r != nil {
 			t.Errorf("the cell still lists %v", r)
@@ -392,7 +392,7 @@ func TestTheLagIsTheAgeOfTheNewestStepOfASchedule(t *testing.T) {
 		s.must(s.cell.SetPolicy(s.Context(), client.Policy{Volume: "scheduled", Every: time.Minute, Keep: 1, URL: s.settings.Url, CredentialsFile: "/keys"}))
 		s.settings.EveryNs = int64(time.Minute)
 		s.follow()
-		r := s.await("scheduled", "has a step", func(r *standbypb.Replica) bool { return r.GetNewest() != nil })
+		r := s.await("scheduled", "has a step", func(r *pb.Replica) bool { return r.GetNewest() != nil })
 		// Remove the policy between two of its jobs. An archive that is being written at that moment would
 		// record no schedule, and the lag would then rightly count from the last check.
 		time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(90 * time.Second)))

@@ -6,7 +6,7 @@ import (
 
 	"strake/client/checkpoint"
 	"strake/e2e/inprocess"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 func TestAListAndAPromotionNameTheNewerArchive(t *testing.T) {
@@ -22,7 +22,7 @@ func TestAListAndAPromotionNameTheNewerArchive(t *testing.T) {
 				t.Errorf("on %s the replica is %v", day, r)
 			}
 		}
-		reply, err := s.standbys().PromoteStandby(s.Context(), &standbypb.StandbyPattern{Pattern: "v"})
+		reply, err := s.standbys().PromoteStandby(s.Context(), &pb.StandbyPattern{Pattern: "v"})
 		if err != nil || reply.Replicas[0].Backlog.GetNewer() != "v@wednesday" {
 			t.Errorf("got %v, %v", reply, err)
 		}
@@ -35,7 +35,7 @@ func TestAStandbySaysThatItLeavesOutTheNewestVersion(t *testing.T) {
 		s.must(s.evict("d@v1"))
 		s.follow()
 		s.settle()
-		list, err := s.standbys().ListStandbys(s.Context(), &standbypb.StandbyPattern{})
+		list, err := s.standbys().ListStandbys(s.Context(), &pb.StandbyPattern{})
 		if err != nil || len(list.Replicas) > 0 || len(list.Notices) != 1 || !strings.Contains(list.Notices[0].Text, "d@v1") {
 			t.Errorf("got %v, %v", list, err)
 		}
@@ -72,7 +72,7 @@ func TestAPromotionNamesTheCopiesThatTheSourceHasRemoved(t *testing.T) {
 		s.must(second(checkpoint.RemoveWith(s.Context(), s.cell, "run", 1, checkpoint.RemoveOptions{Now: true})))
 		s.archiveSteps("run", 2)
 		s.settle()
-		reply, err := s.standbys().PromoteStandby(s.Context(), &standbypb.StandbyPattern{Pattern: "*/*"})
+		reply, err := s.standbys().PromoteStandby(s.Context(), &pb.StandbyPattern{Pattern: "*/*"})
 		s.must(err)
 		var got string
 		for _, n := range reply.Notices {

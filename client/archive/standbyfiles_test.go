@@ -20,12 +20,12 @@ import (
 	"strake/client/archive/internal/filetree"
 	"strake/e2e/inprocess"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/internal/task"
+	"strake/proto/filespb"
+	"strake/proto/pb"
 )
 
 var standbySeeds = flag.Int("standby.seeds", 2, "number of random histories that a standby follows")
@@ -142,7 +142,7 @@ func followRandomHistory(s *sites, r *rand.Rand) {
 		archives = append(archives, name)
 		refused := s.allowDownloads([]int{r.IntN(16), 1 << 30}[r.IntN(2)])
 		s.follow()
-		s.await("runs", "ends its job", func(r *standbypb.Replica) bool { return refused.Load() || "runs@"+r.GetNewest().GetSnapshot() == name })
+		s.await("runs", "ends its job", func(r *pb.Replica) bool { return refused.Load() || "runs@"+r.GetNewest().GetSnapshot() == name })
 		time.Sleep(time.Second / 2)
 		if newest := s.replica("runs").GetNewest(); newest != nil {
 			s.second.sameTree("runs", s.world, "runs@"+newest.Snapshot)
@@ -269,7 +269,7 @@ func TestAPromotionDropsHalfAStepOfAFileSystemAndFencesItsJob(t *testing.T) {
 			return nil
 		})
 		s.follow()
-		s.await("runs", "is in the middle of a step", func(*standbypb.Replica) bool { return requests.Load() >= 3 })
+		s.await("runs", "is in the middle of a step", func(*pb.Replica) bool { return requests.Load() >= 3 })
 		time.Sleep(10 * time.Second)
 		s.second.sameTree("runs", s.world, "runs@1")
 

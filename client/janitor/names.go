@@ -7,9 +7,9 @@ import (
 
 	"strake/client"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/server"
 	"strake/internal/layout"
+	"strake/proto/filespb"
 )
 
 // nameServerHeaders is the number of stripes after which an index volume's map checkpoint is due. A name

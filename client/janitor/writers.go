@@ -10,10 +10,10 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
-	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/identity"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // maxWriters bounds the sessions that a chunk server remembers having reported, and maxReports bounds the

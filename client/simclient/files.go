@@ -5,8 +5,8 @@ import (
 
 	"strake/client/internal/volume"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/layout"
+	"strake/proto/filespb"
 	"strake/proto/pb"
 	"strake/proto/stripe"
 

@@ -10,7 +10,7 @@ import (
 
 	"strake/client"
 	"strake/e2e/internal/hardware"
-	"strake/internal/pb/opspb"
+	"strake/proto/pb"
 )
 
 func TestAFirewallBetweenTheChunkServersIsNamedAndIsNoDamage(t *testing.T) {
@@ -52,10 +52,10 @@ func TestAServerBehindAFaultyLinkDoesNotCountAsRedundancy(t *testing.T) {
 		must(w.t, err)
 		_, err = v.WriteDurable(w.t.Context(), w.content, 0)
 		must(w.t, errors.Join(err, v.Close()))
-		leader := opspb.NewOperationsClient(w.admin.Internal().Leader())
+		leader := pb.NewOperationsClient(w.admin.Internal().Leader())
 		refusals := func(except uint64) (n int) {
 			for id := uint64(1); id <= chunkServers; id++ {
-				if _, err := leader.MayStop(w.t.Context(), &opspb.MayStopRequest{Servers: []uint64{id}}); err != nil && id != except {
+				if _, err := leader.MayStop(w.t.Context(), &pb.MayStopRequest{Servers: []uint64{id}}); err != nil && id != except {
 					n++
 				}
 			}

@@ -12,8 +12,8 @@ import (
 	"strake/client"
 	"strake/ctl/bench/cluster"
 	"strake/e2e/release"
-	"strake/internal/blocksum/selfsum"
 	"strake/internal/layout"
+	"strake/proto/blocksum/selfsum"
 )
 
 // TestHashesProtectAReleasesShards uses blocks that all have one CRC, so the release cannot

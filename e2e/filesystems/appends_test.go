@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/e2e/internal/filestress"
-	"strake/internal/files/filespb"
 	"strake/internal/skiptest"
+	"strake/proto/filespb"
 )
 
 // appendElsewhere has the other node append to a file, and close it.

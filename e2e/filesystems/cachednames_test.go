@@ -16,9 +16,9 @@ import (
 	"strake/client"
 	"strake/client/filesys"
 	"strake/e2e/inprocess"
-	"strake/internal/files/filespb"
 	"strake/internal/files/mount"
 	"strake/internal/skiptest"
+	"strake/proto/filespb"
 )
 
 // shell runs a script in a directory. The script changes to it, because a fork may not touch this process's mount.

@@ -18,9 +18,9 @@ import (
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node"
 	"strake/internal/skiptest"
+	"strake/proto/filespb"
 )
 
 func TestAJobSeesNoErrorWhenTheNameServerOrItsHostFails(t *testing.T) {

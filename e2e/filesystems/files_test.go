@@ -14,9 +14,9 @@ import (
 	"strake/client/filesys"
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
-	"strake/internal/files/filespb"
 	"strake/internal/files/paths"
 	"strake/internal/identity"
+	"strake/proto/filespb"
 )
 
 func fails(t testing.TB, err, want error) {

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/skiptest"
+	"strake/proto/filespb"
 )
 
 // A thread whose stat finds that a file has grown zeroes the rest of the last page. Here it first has to wait for a read of that

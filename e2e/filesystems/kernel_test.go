@@ -22,13 +22,13 @@ import (
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/mount"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/fusemount"
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // rig is a mount whose calls to the name server a test can watch, delay or fail, and a second node without a mount.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // prelude begins the programs that use the file f on the nodes A and B. Its locks belong to their descriptors, so that one

@@ -15,11 +15,11 @@ import (
 	"strake/client"
 	"strake/e2e/inprocess"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 const ada, bob, team = 1001, 1002, 2000

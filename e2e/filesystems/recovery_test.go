@@ -16,12 +16,12 @@ import (
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/fsck"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/proto/filespb"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 func TestAnOpenFindsTheSizeWhileATruncationWaitsForTheLease(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"strake/internal/files/filespb"
 	"strake/internal/skiptest"
+	"strake/proto/filespb"
 )
 
 func TestOnlyADatabasesLockFileKeepsToOneMount(t *testing.T) {

@@ -16,12 +16,12 @@ import (
 	"strake/client"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/journal"
 	"strake/internal/files/kv"
 	"strake/internal/files/names"
 	"strake/internal/files/node"
 	"strake/internal/layout"
+	"strake/proto/filespb"
 )
 
 var usageFiles = flag.Int("usage-files", 1_000_000, "the files in BenchmarkUsage")

@@ -20,13 +20,13 @@ import (
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node"
 	"strake/internal/files/paths"
 	"strake/internal/files/server"
 	"strake/internal/layout"
 	"strake/internal/network/memnet"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 const (

@@ -8,7 +8,6 @@ import (
 	"strake/client"
 	"strake/client/export"
 	"strake/client/filesys"
-	"strake/internal/pb/objectivepb"
 	"strake/internal/release"
 	"strake/proto/pb"
 )
@@ -24,9 +23,9 @@ func startMonitored(t *testing.T) (*Cell, *client.Cell) {
 	return c, admin
 }
 
-func clientLatency(t *testing.T, cell *client.Cell) *objectivepb.GetClientLatencyReply {
-	leader := objectivepb.NewClientLatencyClient(cell.Internal().Leader())
-	return got[*objectivepb.GetClientLatencyReply](t)(leader.GetClientLatency(t.Context(), &objectivepb.GetClientLatencyRequest{}))
+func clientLatency(t *testing.T, cell *client.Cell) *pb.GetClientLatencyReply {
+	leader := pb.NewClientLatencyClient(cell.Internal().Leader())
+	return got[*pb.GetClientLatencyReply](t)(leader.GetClientLatency(t.Context(), &pb.GetClientLatencyRequest{}))
 }
 
 // wantCalls checks how many calls a caller sees, and returns how many of them were late.
@@ -110,11 +109,11 @@ func TestClientLatencyIgnoresRepeatsAndKeepsTenantsApart(t *testing.T) {
 		meta := pb.NewMetaClient(dialRaw(t, c, "speech").Leader())
 		opened := got[*pb.OpenSessionReply](t)(meta.OpenSession(t.Context(), &pb.OpenSessionRequest{Command: 1, FollowsCompaction: true}))
 		renewal := &pb.KeepSessionRequest{Session: opened.Session, Release: release.Version}
-		renewal.Calls = []*objectivepb.CallCount{{Number: 1, Objective: opened.Objectives[0], Late: 7}, {Number: 2, Late: 100}}
+		renewal.Calls = []*pb.CallCount{{Number: 1, Objective: opened.Objectives[0], Late: 7}, {Number: 2, Late: 100}}
 		for range 2 {
 			succeeds(t, errOf(meta.KeepSession(t.Context(), renewal)))
 		}
-		renewal.Calls = []*objectivepb.CallCount{{Number: 3, Tenant: "vision", Objective: opened.Objectives[0], Late: 1}}
+		renewal.Calls = []*pb.CallCount{{Number: 3, Tenant: "vision", Objective: opened.Objectives[0], Late: 1}}
 		succeeds(t, errOf(meta.KeepSession(t.Context(), renewal)))
 		wantCalls(t, admin, 8)
 		wantCalls(t, speech, 8)

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/blockmismatch"
-	"strake/internal/blocksum/selfsum"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
+	"strake/proto/blocksum/mismatch"
+	"strake/proto/blocksum/selfsum"
 	"strake/proto/pb"
 )
 
@@ -62,7 +62,7 @@ func (l *clientLog) config() client.Config {
 	return client.Config{Logger: slog.New(slog.NewTextHandler(l, nil))}
 }
 
-func (l *clientLog) expect(t *testing.T, cause blockmismatch.Cause, seg *pb.Segment, shard int) {
+func (l *clientLog) expect(t *testing.T, cause mismatch.Cause, seg *pb.Segment, shard int) {
 	t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -100,7 +100,7 @@ func TestAMisdirectedWriteIsReadAroundLoggedAndRepaired(t *testing.T) {
 		misdirect(t, c, seg, 0)
 		cell := c.Dial()
 		holds(t, open(t, cell, "v", client.OpenOptions{}), want, 0)
-		log.expect(t, blockmismatch.Stored, seg, 0)
+		log.expect(t, mismatch.Stored, seg, 0)
 		awaitRebuilds(t, c, cell)
 		killHolders(c, seg, 3, 4)
 		holds(t, open(t, cell, "v", client.OpenOptions{}), want, 0)
@@ -174,18 +174,18 @@ func TestAReadThatWasWrongOnceReachesTheLeaderAndCondemnsNoShard(t *testing.T) {
 		v, want, seg := selfSummedVolume(t, c)
 		closed(t, v)
 		finalized(t, c, "v")
-		cell, reported := c.Dial(), blockmismatch.Reported.Count(blockmismatch.Transient)
+		cell, reported := c.Dial(), mismatch.Reported.Count(mismatch.Transient)
 		misread(seg, 1)
 		holds(t, open(t, cell, "v", client.OpenOptions{}), want, 0)
-		log.expect(t, blockmismatch.Transient, seg, 1)
+		log.expect(t, mismatch.Transient, seg, 1)
 
-		found := blockmismatch.Found.Count(blockmismatch.Transient)
+		found := mismatch.Found.Count(mismatch.Transient)
 		misread(seg, 2)
-		if bad, _ := scrubbed(t, c, cell, false); len(bad) > 0 || blockmismatch.Found.Count(blockmismatch.Transient) == found {
+		if bad, _ := scrubbed(t, c, cell, false); len(bad) > 0 || mismatch.Found.Count(mismatch.Transient) == found {
 			t.Errorf("a scrub that read a block wrongly did not count that, or condemned %v", bad)
 		}
 		time.Sleep(5 * time.Second)
-		if blockmismatch.Reported.Count(blockmismatch.Transient) == reported {
+		if mismatch.Reported.Count(mismatch.Transient) == reported {
 			t.Error("the leader has not counted the client's mismatch")
 		}
 		if !regexp.MustCompile(`volume=(default/)?v cause=transient`).MatchString(c.log.String()) {
@@ -212,12 +212,12 @@ func drainHolder(t *testing.T, c *Cell, cell *client.Cell, seg *pb.Segment, shar
 }
 
 func TestADrainCopiesNoWrongBlock(t *testing.T) {
-	for _, fault := range []blockmismatch.Cause{blockmismatch.Stored, blockmismatch.Transient} {
+	for _, fault := range []mismatch.Cause{mismatch.Stored, mismatch.Transient} {
 		t.Run(string(fault), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				var c *Cell
 				damage := func(seg *pb.Segment, shard int) { misdirect(t, c, seg, shard) }
-				if fault == blockmismatch.Stored {
+				if fault == mismatch.Stored {
 					c = start(t, Options{Chunkds: 6})
 				} else {
 					c, damage = startMisreading(t, Options{Chunkds: 6})

@@ -8,7 +8,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
-	"strake/internal/pb/opspb"
+	"strake/proto/pb"
 )
 
 const threeRacks = "any 1 rack, or any 2 servers"
@@ -65,7 +65,7 @@ func TestDataFromAnOutageStaysWhereItIsWhileTheMovesArePaused(t *testing.T) {
 		c := start(t, Options{Chunkds: 9, Racks: 3})
 		cell, v := volume(t, c, 8*mib, 4, 2)
 		pause := func(paused bool) {
-			if _, err := opspb.NewOperationsClient(cell.Internal().Leader()).PauseRackMoves(t.Context(), &opspb.PauseRackMovesRequest{Paused: paused}); err != nil {
+			if _, err := pb.NewOperationsClient(cell.Internal().Leader()).PauseRackMoves(t.Context(), &pb.PauseRackMovesRequest{Paused: paused}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -104,11 +104,11 @@ func TestNoServerMayStopRightAfterAnotherWasKilled(t *testing.T) {
 		cell, v := volume(t, c, mib, 4, 2)
 		write(t, v, pattern(1, 4096), 0)
 		mayStop := func(atRisk bool, servers ...*Chunkd) error {
-			request := &opspb.MayStopRequest{AtRisk: atRisk}
+			request := &pb.MayStopRequest{AtRisk: atRisk}
 			for _, s := range servers {
 				request.Servers = append(request.Servers, uint64(s.ID()))
 			}
-			_, err := opspb.NewOperationsClient(cell.Internal().Leader()).MayStop(t.Context(), request)
+			_, err := pb.NewOperationsClient(cell.Internal().Leader()).MayStop(t.Context(), request)
 			return err
 		}
 		if err := errors.Join(mayStop(false, c.Chunkds[0]), mayStop(true, c.Chunkds[:2]...)); err != nil {

@@ -9,10 +9,10 @@ import (
 	"strake/e2e/mountmodel/linux"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node"
 	"strake/internal/files/server"
+	"strake/proto/filespb"
 )
 
 // watchedDir is a directory that changes once, in one of several ways, while programs poll it. Each is new

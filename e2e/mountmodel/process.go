@@ -9,9 +9,9 @@ import (
 
 	"strake/e2e/mountmodel/linux"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // process is one process of a mount. It is the runtime of its tasks, and stops each of them where it

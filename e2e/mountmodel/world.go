@@ -11,11 +11,11 @@ import (
 	"strake/e2e/mountmodel/linux"
 	"strake/internal/errs"
 	"strake/internal/files/coherence"
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node"
 	"strake/internal/task"
 	"strake/internal/task/fiber"
+	"strake/proto/filespb"
 )
 
 // stuckAfter is the time without any call returning after which a history counts as deadlocked.

@@ -11,10 +11,10 @@ import (
 	"strake/e2e/sim/des"
 	"strake/e2e/sim/disk"
 	"strake/internal/errs"
-	"strake/internal/files/filespb"
 	"strake/internal/layout"
 	"strake/internal/task/fiber"
 	"strake/internal/vfs"
+	"strake/proto/filespb"
 	"strake/proto/pb"
 )
 

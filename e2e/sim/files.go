@@ -15,10 +15,10 @@ import (
 	"strake/e2e/sim/workload"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/server"
 	"strake/internal/layout"
 	"strake/meta/state"
+	"strake/proto/filespb"
 	"strake/proto/stripe"
 )
 

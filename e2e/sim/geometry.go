@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/pb/opspb"
+	"strake/proto/pb"
 )
 
 // changeGeometries gives volumes other geometries until the cell is healed, often before their last change has
@@ -21,7 +21,7 @@ func (s *Sim) changeGeometries() {
 			s.Note("change geometry", uint64(v.ID), uint64(k), uint64(m))
 			t := s.meta.term
 			t.rt.Go(func() {
-				_, err := t.serve(context.Background(), &opspb.SetGeometryRequest{Name: v.Name, K: uint32(k), M: uint32(m)})
+				_, err := t.serve(context.Background(), &pb.SetGeometryRequest{Name: v.Name, K: uint32(k), M: uint32(m)})
 				if err == nil && v.StoredBytes > 0 && v.Geometry != (layout.Geometry{K: uint8(k), M: uint8(m)}) {
 					s.Rare("a volume with data changed its geometry")
 				}

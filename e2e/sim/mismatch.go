@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"strake/internal/blockmismatch"
+	"strake/proto/blocksum/mismatch"
 )
 
 // Data describes the content of a seed's blocks, and which checksums protect them. It is derived from the
@@ -32,7 +32,7 @@ type mismatchChecker struct{ s *Sim }
 func (s *Sim) mismatchLog() *slog.Logger { return slog.New(mismatchChecker{s}) }
 
 func (c mismatchChecker) Handle(_ context.Context, r slog.Record) error {
-	if r.Message != blockmismatch.Message {
+	if r.Message != mismatch.Message {
 		return nil
 	}
 	fields := map[string]string{}
@@ -40,9 +40,9 @@ func (c mismatchChecker) Handle(_ context.Context, r slog.Record) error {
 		fields[a.Key] = a.Value.String()
 		return true
 	})
-	cause := blockmismatch.Cause(fields["cause"])
+	cause := mismatch.Cause(fields["cause"])
 	damaged := len(c.s.Corrupted) > 0 || len(c.s.incomplete) > 0
-	if cause == blockmismatch.Transient || cause == blockmismatch.Map || !damaged {
+	if cause == mismatch.Transient || cause == mismatch.Map || !damaged {
 		c.s.Fail("%s: %v", UnexplainedMismatch, fields)
 	}
 	return nil

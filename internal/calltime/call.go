@@ -129,7 +129,7 @@ func WasThrottled(ctx context.Context) bool {
 	return c != nil && c.throttled.Load()
 }
 
-// NoteCrowded records that a server has reported overcrowding (backlog.State.Crowded) in its reply to a
+// NoteCrowded records that a server has reported overcrowding (transport.Backlog.Crowded) in its reply to a
 // read for the request of ctx.
 func NoteCrowded(ctx context.Context) {
 	if c := callOf(ctx); c != nil {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"strake/internal/errs"
-	"strake/internal/files/filespb"
 	"strake/internal/layout"
+	"strake/proto/filespb"
 )
 
 // Cell is a session with a cell. Package client has the real one (see Link), and package simclient the simulator's.

@@ -3,8 +3,8 @@ package files
 import (
 	"context"
 
-	"strake/internal/files/filespb"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // discardsAtOnce is the number of concurrent discards. Concurrency lets many of them share a stripe.

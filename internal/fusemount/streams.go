@@ -87,7 +87,7 @@ func (s *streams) request(offset int64, n int) readahead.Request {
 }
 
 // notePressure records whether a server has throttled a prefetch, and whether a server has reported
-// overcrowding (backlog.State.Crowded).
+// overcrowding (transport.Backlog.Crowded).
 func (s *streams) notePressure(throttled, crowded bool) {
 	now := time.Since(s.began)
 	if throttled {

@@ -11,37 +11,37 @@ import (
 // Arrows point down only (CONTRIBUTING.md).
 var mayImport = map[string][]string{
 	// The ground: what more than one role needs.
-	"internal/layout":        {"internal/errs"},
-	"internal/plantedbug":    {},
-	"internal/bufpool":       {},
-	"internal/cpuyield":      {},
-	"internal/errs":          {},
-	"internal/erasure":       {"internal/errs", "internal/layout"},
-	"internal/vfs":           {"internal/errs", "internal/layout", "internal/uring", "internal/vfs/"},
-	"internal/identity":      {"internal/errs", "internal/layout", "internal/identity/", "internal/textfile"},
-	"internal/network":       {"internal/errs", "internal/identity", "internal/layout", "internal/network/"},
-	"internal/discovery":     {"internal/errs", "internal/network", "internal/layout", "internal/task"},
-	"internal/tidy":          {},
-	"internal/qos":           {"internal/errs", "internal/layout"},
-	"internal/blocksum":      {"internal/errs", "internal/layout", "proto/stripe"},
-	"internal/blockmismatch": {"internal/blocksum", "internal/errs", "internal/layout", "internal/blockmismatch", "proto/frame", "proto/transport"},
-	"internal/poison":        {},
-	"internal/telemetry":     {"internal/errs", "internal/blockmismatch", "internal/identity", "internal/network/"},
-	"internal":               {"internal/"},
+	"internal/layout":         {"internal/errs"},
+	"internal/plantedbug":     {},
+	"internal/bufpool":        {},
+	"internal/cpuyield":       {},
+	"internal/errs":           {},
+	"internal/erasure":        {"internal/errs", "internal/layout"},
+	"internal/vfs":            {"internal/errs", "internal/layout", "internal/uring", "internal/vfs/"},
+	"internal/identity":       {"internal/errs", "internal/layout", "internal/identity/", "internal/textfile"},
+	"internal/network":        {"internal/errs", "internal/identity", "internal/layout", "internal/network/"},
+	"internal/discovery":      {"internal/errs", "internal/network", "internal/layout", "internal/task"},
+	"internal/tidy":           {},
+	"internal/qos":            {"internal/errs", "internal/layout"},
+	"proto/blocksum":          {"internal/errs", "internal/layout", "proto/stripe"},
+	"proto/blocksum/mismatch": {"proto/blocksum", "internal/errs", "internal/layout", "proto/blocksum/mismatch", "proto/frame", "proto/transport"},
+	"internal/poison":         {},
+	"internal/telemetry":      {"internal/errs", "proto/blocksum/mismatch", "internal/identity", "internal/network/"},
+	"internal":                {"internal/"},
 	// The probes of the network, which both kinds of server run.
-	"internal/linkprobe": {"internal/", "proto/frame", "proto/pb", "proto/rpc"},
+	"proto/linkprobe": {"internal/", "proto/frame", "proto/pb", "proto/rpc"},
 	// The additions to the agent's protocol, which extend its released types.
-	"internal/agentwire": {"internal/", "proto/agent"},
+	"proto/agent": {"internal/", "proto/agent"},
 	// The contract.
 	"proto/stripe":       {"internal/errs", "internal/layout"},
-	"proto/stripe/build": {"internal/blocksum", "internal/errs", "internal/layout", "internal/erasure", "internal/bufpool", "internal/cpuyield", "proto/stripe"},
-	"proto/transport":    {"internal/backlog", "internal/errs", "internal/identity", "internal/layout", "internal/network/", "internal/cpuyield", "proto/frame", "proto/tlsconn", "proto/transport/"},
+	"proto/stripe/build": {"proto/blocksum", "internal/errs", "internal/layout", "internal/erasure", "internal/bufpool", "internal/cpuyield", "proto/stripe"},
+	"proto/transport":    {"proto/transport", "internal/errs", "internal/identity", "internal/layout", "internal/network/", "internal/cpuyield", "proto/frame", "proto/tlsconn", "proto/transport/"},
 	"proto/tlsconn":      {"internal/network"},
 	"proto/token":        {"internal/errs", "internal/identity", "internal/layout", "proto/frame", "proto/pb"},
 	"proto/frame":        {"internal/errs", "internal/layout", "internal/qos", "proto/stripe"},
-	"proto/pb":           {"internal/errs", "internal/pb/objectivepb"},
+	"proto/pb":           {"internal/errs", "proto/pb"},
 	"proto/agent":        {"internal/errs"},
-	"proto/rpc":          {"internal/discovery", "internal/errs", "internal/identity", "internal/network", "internal/rpcnotice", "internal/rpcpolicy", "internal/task", "proto/pb"},
+	"proto/rpc":          {"internal/discovery", "internal/errs", "internal/identity", "internal/network", "proto/rpc", "proto/rpcpolicy", "internal/task", "proto/pb"},
 	"proto/trust":        {"internal/errs", "internal/identity/", "internal/network", "proto/pb", "proto/rpc"},
 	"proto/generate":     {},
 	"proto":              {},
@@ -57,8 +57,8 @@ var mayImport = map[string][]string{
 	"chunkd":                            {"internal/", "chunkd/", "proto/"},
 	"client/internal/extent":            {"internal/errs", "internal/layout", "proto/stripe"},
 	"client/internal/writer/write":      {"internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/fifo"},
-	"client/internal/reader/read":       {"internal/blocksum", "internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
-	"client/internal/gc/clean":          {"internal/blocksum", "internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
+	"client/internal/reader/read":       {"proto/blocksum", "internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
+	"client/internal/gc/clean":          {"proto/blocksum", "internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
 	"client/internal/takeover/recovery": {"internal/errs", "internal/layout", "proto/stripe"},
 	"client/export":                     {"client", "client/export/", "internal/calltime", "internal/iotimeout", "internal/membudget", "internal/leasewait", "internal/stall", "internal/task", "internal/textfile", "internal/uring"}, // of the client, only its public API
 	"client":                            {"internal/", "client/", "proto/"},
@@ -99,7 +99,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			allowed = append(allowed, "proto/") // the transport's conformance suite runs over it
 		}
 		if f.test && f.dir == "proto/rpc" {
-			allowed = append(allowed, "internal/files/filespb", "internal/pb/leafpb", "internal/pb/linkpb", "internal/pb/opspb", "internal/pb/standbypb", "internal/pb/witnesspb") // it checks the policy of every service
+			allowed = append(allowed, "proto/filespb", "proto/pb", "proto/pb", "proto/pb", "proto/pb", "proto/pb") // it checks the policy of every service
 		}
 		f.imports(func(p string, s *ast.ImportSpec) {
 			to, mine := strings.CutPrefix(p, module)
@@ -125,7 +125,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 // the metadata service and the client's internals. The file system stands on those. It is under internal all the same, because
 // that is the only place that the client, the commands and the simulator can all import without making its names public.
 func isFileSystemPart(dir string) bool {
-	return strings.HasPrefix(dir, "internal/files/") && dir != "internal/files/filespb"
+	return strings.HasPrefix(dir, "internal/files/") && dir != "proto/filespb"
 }
 
 func standsOnFileSystem(dir string) bool {

@@ -11,7 +11,7 @@ import (
 var cores = []string{
 	"internal/layout", "internal/errs", "internal/tokenbucket", "internal/rebuildslots", "internal/topology", "internal/space/fit", "internal/formatlevel", "internal/retention", "client/archive/internal/lineage",
 	"client/archive/internal/versions", "client/archive/internal/follow",
-	"proto/stripe", "proto/frame", "internal/blocksum",
+	"proto/stripe", "proto/frame", "proto/blocksum",
 	"meta/state", "meta/state/internal/catalog", "meta/state/internal/codec", "meta/state/internal/index", "meta/state/table", "meta/state/tenant", "meta/placement", "meta/reconcile", "meta/internal/links/verdict", "meta/internal/objective/feedback", "meta/internal/share/regulate",
 	"chunkd/format", "chunkd/sched/mclock",
 	"client/internal/writer/write", "client/internal/peers/lateness", "client/internal/takeover/recovery", "client/internal/extent", "client/internal/reader/read", "internal/readahead", "client/internal/gc/clean", "client/internal/fifo", "internal/latency",

@@ -3,18 +3,18 @@ package server
 import (
 	"context"
 
-	"strake/internal/pb/objectivepb"
 	"strake/meta/internal/tenancy"
+	"strake/proto/pb"
 )
 
-// clientLatency implements objectivepb.ClientLatencyServer.
+// clientLatency implements pb.ClientLatencyServer.
 type clientLatency struct {
-	objectivepb.UnimplementedClientLatencyServer
+	pb.UnimplementedClientLatencyServer
 	s *Server
 }
 
-// GetClientLatency implements objectivepb.ClientLatencyServer.
-func (c clientLatency) GetClientLatency(ctx context.Context, _ *objectivepb.GetClientLatencyRequest) (*objectivepb.GetClientLatencyReply, error) {
+// GetClientLatency implements pb.ClientLatencyServer.
+func (c clientLatency) GetClientLatency(ctx context.Context, _ *pb.GetClientLatencyRequest) (*pb.GetClientLatencyReply, error) {
 	view, err := c.s.store.Read(ctx)
 	if err != nil {
 		return nil, err

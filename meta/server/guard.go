@@ -10,9 +10,9 @@ import (
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
 	"strake/internal/network"
-	"strake/internal/rpcpolicy"
 	"strake/meta/internal/audit"
 	"strake/meta/internal/tenancy"
+	"strake/proto/rpcpolicy"
 )
 
 // guarded confines a handler to the caller's tenant, protects replicas, and records its calls in the audit log.

@@ -8,17 +8,17 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/opspb"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/maintenance"
 	"strake/meta/internal/rackmoves"
 	"strake/meta/internal/status"
 	"strake/meta/state"
+	"strake/proto/pb"
 )
 
 // SetMaintenance is serialized with changes of devices, because two changes that are each safe may be
 // unsafe together.
-func (o operations) SetMaintenance(ctx context.Context, r *opspb.SetMaintenanceRequest) (*opspb.SetMaintenanceReply, error) {
+func (o operations) SetMaintenance(ctx context.Context, r *pb.SetMaintenanceRequest) (*pb.SetMaintenanceReply, error) {
 	if r.GetSeconds() > uint64(maintenance.Longest/time.Second) {
 		return nil, errs.New(errs.InvalidArgument, "", "maintenance lasts at most %s", layout.DurationText(maintenance.Longest)).WithHint("for longer, drain the server")
 	}
@@ -45,7 +45,7 @@ func (o operations) SetMaintenance(ctx context.Context, r *opspb.SetMaintenanceR
 	if _, was := maintenance.Of(view, server, now); err == nil && (was || w.UntilUnix != 0) {
 		o.s.leader.EventLog.Add("maintenance", fmt.Sprintf("server %d %s", server, cmp.Or(maintenanceText(w), "is no longer in maintenance")))
 	}
-	reply := &opspb.SetMaintenanceReply{UntilUnix: w.UntilUnix}
+	reply := &pb.SetMaintenanceReply{UntilUnix: w.UntilUnix}
 	if err == nil && w.UntilUnix != 0 {
 		reply.Warnings = o.s.status.StopWarnings(view, servers)
 		// The request does not say whether the whole machine will stop, so this is only a warning.
@@ -65,7 +65,7 @@ func maintenanceText(w maintenance.Window) string {
 }
 
 // MayStop reserves nothing, so two callers can both be told that their servers may stop.
-func (o operations) MayStop(ctx context.Context, r *opspb.MayStopRequest) (*opspb.MayStopReply, error) {
+func (o operations) MayStop(ctx context.Context, r *pb.MayStopRequest) (*pb.MayStopReply, error) {
 	view, servers, err := o.freshView(ctx, r.GetServers()...)
 	if err == nil {
 		err = o.s.status.MayStop(view, servers, r.GetAtRisk())
@@ -73,7 +73,7 @@ func (o operations) MayStop(ctx context.Context, r *opspb.MayStopRequest) (*opsp
 	if err != nil {
 		return nil, err
 	}
-	reply := &opspb.MayStopReply{Warnings: o.s.status.StopWarnings(view, servers)}
+	reply := &pb.MayStopReply{Warnings: o.s.status.StopWarnings(view, servers)}
 	if r.GetMachines() {
 		warnings, err := status.MayStopMachines(view, servers, o.s.store.CheckedMembers(ctx))
 		reply.Warnings = append(reply.Warnings, warnings...)
@@ -106,7 +106,7 @@ func (o operations) freshView(ctx context.Context, ids ...uint64) (view *state.V
 	return view, servers, nil
 }
 
-func (o operations) PauseRackMoves(ctx context.Context, r *opspb.PauseRackMovesRequest) (*opspb.PauseRackMovesReply, error) {
+func (o operations) PauseRackMoves(ctx context.Context, r *pb.PauseRackMovesRequest) (*pb.PauseRackMovesReply, error) {
 	var changed bool
 	err := o.s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 		changed = rackmoves.Paused(tx.View) != r.GetPaused()
@@ -122,5 +122,5 @@ func (o operations) PauseRackMoves(ctx context.Context, r *opspb.PauseRackMovesR
 	} else if changed {
 		o.s.leader.EventLog.Add("rack-moves", "the moves between zones and racks are resumed")
 	}
-	return &opspb.PauseRackMovesReply{}, nil
+	return &pb.PauseRackMovesReply{}, nil
 }

@@ -6,7 +6,6 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/opspb"
 	"strake/meta/internal/annotation"
 	"strake/meta/internal/archivejobs"
 	"strake/meta/internal/consensus"
@@ -18,27 +17,27 @@ import (
 	"strake/proto/pb"
 )
 
-// operations implements opspb.OperationsServer.
+// operations implements pb.OperationsServer.
 type operations struct {
-	opspb.UnimplementedOperationsServer
+	pb.UnimplementedOperationsServer
 	s *Server
 }
 
-func (o operations) FinalizeCell(ctx context.Context, r *opspb.FinalizeCellRequest) (*opspb.FinalizeCellReply, error) {
+func (o operations) FinalizeCell(ctx context.Context, r *pb.FinalizeCellRequest) (*pb.FinalizeCellReply, error) {
 	return o.s.upgrade.Finalize(ctx, r)
 }
 
-func (o operations) ListReleases(ctx context.Context, _ *opspb.ListReleasesRequest) (*opspb.ListReleasesReply, error) {
+func (o operations) ListReleases(ctx context.Context, _ *pb.ListReleasesRequest) (*pb.ListReleasesReply, error) {
 	return o.s.upgrade.Releases(ctx)
 }
 
-func (o operations) ReportMounts(ctx context.Context, r *opspb.ReportMountsRequest) (*opspb.ReportMountsReply, error) {
+func (o operations) ReportMounts(ctx context.Context, r *pb.ReportMountsRequest) (*pb.ReportMountsReply, error) {
 	o.s.upgrade.Clients.ReportMounts(ctx, r, o.s.store.Runtime.Now())
-	return &opspb.ReportMountsReply{}, nil
+	return &pb.ReportMountsReply{}, nil
 }
 
-func (o operations) RenameVolume(ctx context.Context, r *opspb.RenameVolumeRequest) (*opspb.RenameVolumeReply, error) {
-	reply, id, ref := &opspb.RenameVolumeReply{}, state.CommandID(r.GetCommand()), wire.RefIn(r.GetTenant(), r.GetName(), 0)
+func (o operations) RenameVolume(ctx context.Context, r *pb.RenameVolumeRequest) (*pb.RenameVolumeReply, error) {
+	reply, id, ref := &pb.RenameVolumeReply{}, state.CommandID(r.GetCommand()), wire.RefIn(r.GetTenant(), r.GetName(), 0)
 	for _, name := range []string{r.GetName(), r.GetNewName()} {
 		if use := layout.ReservedFor(name); use != "" {
 			return nil, errs.New(errs.InvalidArgument, "", "names like %s belong to %s", name, use)
@@ -70,7 +69,7 @@ func (o operations) RenameVolume(ctx context.Context, r *opspb.RenameVolumeReque
 	return reply, rename()
 }
 
-func (o operations) SetGeometry(ctx context.Context, r *opspb.SetGeometryRequest) (*opspb.SetGeometryReply, error) {
+func (o operations) SetGeometry(ctx context.Context, r *pb.SetGeometryRequest) (*pb.SetGeometryReply, error) {
 	g, err := wire.GeometryIn(&pb.Geometry{K: r.GetK(), M: r.GetM()})
 	if err != nil {
 		return nil, err
@@ -87,7 +86,7 @@ func (o operations) SetGeometry(ctx context.Context, r *opspb.SetGeometryRequest
 	if err := o.s.setGeometry(ctx, ref, g, r.GetOvercommit()); err != nil {
 		return nil, err
 	}
-	return &opspb.SetGeometryReply{Warnings: o.s.status.GeometryWarnings(&old, g)}, nil
+	return &pb.SetGeometryReply{Warnings: o.s.status.GeometryWarnings(&old, g)}, nil
 }
 
 func (s *Server) setGeometry(ctx context.Context, ref state.VolumeRef, g layout.Geometry, overcommit bool) error {

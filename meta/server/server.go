@@ -11,11 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
-	"strake/internal/blockmismatch"
 	"strake/internal/errs"
 	"strake/internal/network"
-	"strake/internal/pb/linkpb"
-	"strake/internal/rpcpolicy"
 	"strake/internal/task"
 	"strake/internal/telemetry"
 	"strake/meta/internal/admission"
@@ -30,8 +27,10 @@ import (
 	"strake/meta/internal/upgrade"
 	"strake/meta/replica"
 	"strake/meta/state"
+	"strake/proto/blocksum/mismatch"
 	"strake/proto/pb"
 	"strake/proto/rpc"
+	"strake/proto/rpcpolicy"
 )
 
 const (
@@ -157,7 +156,7 @@ func (s *Server) Happened(at time.Time, events []state.Event) { s.leader.Applied
 func (s *Server) Figures() prometheus.Collector {
 	all := prometheus.NewRegistry()
 	all.MustRegister(s.status.Metrics(), s.status.RebuildMetrics(), s.archiveJobs.Metrics(), s.archiveJobs.Standbys.Metrics(), s.names.Metrics())
-	all.MustRegister(telemetry.Mismatches("strake_meta_reported_block_mismatches_total", "Wrong blocks that clients reported to this server.", &blockmismatch.Reported))
+	all.MustRegister(telemetry.Mismatches("strake_meta_reported_block_mismatches_total", "Wrong blocks that clients reported to this server.", &mismatch.Reported))
 	return all
 }
 
@@ -200,7 +199,7 @@ func (s *Server) needsLeader(method string) bool {
 	if method == pb.Issuer_CreateJoinToken_FullMethodName { // its handler decides, but the leader audits it
 		return s.leading() == nil
 	}
-	return method != pb.Meta_Peek_FullMethodName && method != linkpb.Links_Echo_FullMethodName &&
+	return method != pb.Meta_Peek_FullMethodName && method != pb.Links_Echo_FullMethodName &&
 		!strings.HasPrefix(method, "/grpc.health.") && !strings.HasPrefix(method, "/strake.v1.Issuer/")
 }
 

@@ -3,18 +3,12 @@ package server
 import (
 	"google.golang.org/grpc"
 
-	"strake/internal/files/filespb"
-	"strake/internal/linkprobe"
-	"strake/internal/pb/leafpb"
-	"strake/internal/pb/linkpb"
-	"strake/internal/pb/objectivepb"
-	"strake/internal/pb/opspb"
-	"strake/internal/pb/standbypb"
-	"strake/internal/pb/witnesspb"
 	"strake/meta/internal/annotation"
 	"strake/meta/internal/leafhashes"
 	"strake/meta/internal/tenancy"
 	"strake/meta/internal/tokens"
+	"strake/proto/filespb"
+	"strake/proto/linkprobe"
 	"strake/proto/pb"
 )
 
@@ -29,16 +23,16 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	tenants.FilesHeld = s.names.HeldOfTenant
 	pb.RegisterTenantsServer(to, tenants)
 	pb.RegisterObjectivesServer(to, s.leader.Objectives)
-	objectivepb.RegisterClientLatencyServer(to, clientLatency{s: s})
+	pb.RegisterClientLatencyServer(to, clientLatency{s: s})
 	pb.RegisterTrustServer(to, s.issuer)
 	pb.RegisterIssuerServer(to, s.issuer)
-	opspb.RegisterAccessServer(to, s.issuer)
-	opspb.RegisterOperationsServer(to, operations{s: s})
-	standbypb.RegisterStandbysServer(to, s.archiveJobs.Standbys)
-	linkpb.RegisterLinksServer(to, &linkprobe.Responder{Policy: s.opts.Policy})
-	witnesspb.RegisterWitnessServer(to, witness{s: s})
+	pb.RegisterAccessServer(to, s.issuer)
+	pb.RegisterOperationsServer(to, operations{s: s})
+	pb.RegisterStandbysServer(to, s.archiveJobs.Standbys)
+	pb.RegisterLinksServer(to, &linkprobe.Responder{Policy: s.opts.Policy})
+	pb.RegisterWitnessServer(to, witness{s: s})
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
-	leafpb.RegisterLeafHashesServer(to, &leafhashes.Service{Store: s.store})
+	pb.RegisterLeafHashesServer(to, &leafhashes.Service{Store: s.store})
 	pb.RegisterArchivesServer(to, archives{s.archiveJobs, s})
 	filespb.RegisterFileSystemsServer(to, s.names)
 	issuer := &tokens.Issuer{Store: s.store}

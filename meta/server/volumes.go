@@ -7,7 +7,6 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/layout"
-	"strake/internal/pb/opspb"
 	"strake/meta/internal/standby"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
@@ -40,7 +39,7 @@ func (s *Server) CreateVolume(ctx context.Context, r *pb.CreateVolumeRequest) (*
 	}
 	if geometry == (layout.Geometry{}) { // The state's own default counts only servers, and must stay as it is for old logs.
 		geometry = s.status.DefaultGeometry(s.store.View(), tier)
-	} else if opspb.InheritsGeometry(ctx) {
+	} else if pb.InheritsGeometry(ctx) {
 		if err := s.status.CheckSurvivesHost(s.store.View(), tier, geometry); err != nil {
 			return nil, err
 		}

@@ -24,7 +24,7 @@ import (
 //	        reply to Headers: n (4), n stripe headers ascending, each once; TooLarge
 //	                 when they exceed MaxMeta: ask for fewer ranges.
 //	        With Reply.Sums, the CRCs are left out, and the meta ends with the blocks' sums
-//	                 (see internal/blocksum).
+//	                 (see proto/blocksum).
 //	Sync    request: incarnation (8), device (8), n (4), n x {segment (8), shard (1), zero (3), generation (4)}
 //	        reply:   none
 //	List    request: segment (8), shard (1), zero (3), generation (4), from seq (8), most bytes (4)

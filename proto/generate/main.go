@@ -23,9 +23,7 @@ import (
 )
 
 // packages are the folders of the .proto files. A file may import one from any of them.
-var packages = []string{
-	"proto/pb", "internal/files/filespb", "internal/pb/leafpb", "internal/pb/linkpb", "internal/pb/objectivepb", "internal/pb/opspb", "internal/pb/standbypb", "internal/pb/witnesspb",
-}
+var packages = []string{"proto/pb", "proto/filespb"}
 
 func main() {
 	check := flag.Bool("check", false, "fail when a committed file is stale, change nothing")

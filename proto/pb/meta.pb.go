@@ -14,7 +14,6 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
-	objectivepb "strake/internal/pb/objectivepb"
 	sync "sync"
 	unsafe "unsafe"
 )
@@ -3599,12 +3598,12 @@ func (x *OpenSessionRequest) GetFollowsCompaction() bool {
 }
 
 type OpenSessionReply struct {
-	state         protoimpl.MessageState   `protogen:"open.v1"`
-	Session       uint64                   `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	TtlMs         uint32                   `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
-	Cell          uint64                   `protobuf:"varint,3,opt,name=cell,proto3" json:"cell,omitempty"`
-	Tenant        string                   `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`         // that the caller is confined to; empty: none
-	Objectives    []*objectivepb.Objective `protobuf:"bytes,5,rep,name=objectives,proto3" json:"objectives,omitempty"` // that the client measures its calls against
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	TtlMs         uint32                 `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
+	Cell          uint64                 `protobuf:"varint,3,opt,name=cell,proto3" json:"cell,omitempty"`
+	Tenant        string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`         // that the caller is confined to; empty: none
+	Objectives    []*Objective           `protobuf:"bytes,5,rep,name=objectives,proto3" json:"objectives,omitempty"` // that the client measures its calls against
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3667,7 +3666,7 @@ func (x *OpenSessionReply) GetTenant() string {
 	return ""
 }
 
-func (x *OpenSessionReply) GetObjectives() []*objectivepb.Objective {
+func (x *OpenSessionReply) GetObjectives() []*Objective {
 	if x != nil {
 		return x.Objectives
 	}
@@ -3675,16 +3674,16 @@ func (x *OpenSessionReply) GetObjectives() []*objectivepb.Objective {
 }
 
 type KeepSessionRequest struct {
-	state             protoimpl.MessageState   `protogen:"open.v1"`
-	Session           uint64                   `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	WaitMs            uint32                   `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	SeenEvent         uint64                   `protobuf:"varint,3,opt,name=seen_event,json=seenEvent,proto3" json:"seen_event,omitempty"` // the last event that the client has dealt with
-	Stalls            []*JobStall              `protobuf:"bytes,30,rep,name=stalls,proto3" json:"stalls,omitempty"`
-	Calls             []*objectivepb.CallCount `protobuf:"bytes,31,rep,name=calls,proto3" json:"calls,omitempty"`
-	TimesCalls        bool                     `protobuf:"varint,32,opt,name=times_calls,json=timesCalls,proto3" json:"times_calls,omitempty"`                      // false from releases before 0.5.0
-	FollowsCompaction bool                     `protobuf:"varint,90,opt,name=follows_compaction,json=followsCompaction,proto3" json:"follows_compaction,omitempty"` // as in OpenSessionRequest, for a new leader
-	Release           string                   `protobuf:"bytes,91,opt,name=release,proto3" json:"release,omitempty"`                                               // of the client; empty before release 0.6.0
-	Host              string                   `protobuf:"bytes,92,opt,name=host,proto3" json:"host,omitempty"`                                                     // likewise
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Session           uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	WaitMs            uint32                 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	SeenEvent         uint64                 `protobuf:"varint,3,opt,name=seen_event,json=seenEvent,proto3" json:"seen_event,omitempty"` // the last event that the client has dealt with
+	Stalls            []*JobStall            `protobuf:"bytes,30,rep,name=stalls,proto3" json:"stalls,omitempty"`
+	Calls             []*CallCount           `protobuf:"bytes,31,rep,name=calls,proto3" json:"calls,omitempty"`
+	TimesCalls        bool                   `protobuf:"varint,32,opt,name=times_calls,json=timesCalls,proto3" json:"times_calls,omitempty"`                      // false from releases before 0.5.0
+	FollowsCompaction bool                   `protobuf:"varint,90,opt,name=follows_compaction,json=followsCompaction,proto3" json:"follows_compaction,omitempty"` // as in OpenSessionRequest, for a new leader
+	Release           string                 `protobuf:"bytes,91,opt,name=release,proto3" json:"release,omitempty"`                                               // of the client; empty before release 0.6.0
+	Host              string                 `protobuf:"bytes,92,opt,name=host,proto3" json:"host,omitempty"`                                                     // likewise
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -3747,7 +3746,7 @@ func (x *KeepSessionRequest) GetStalls() []*JobStall {
 	return nil
 }
 
-func (x *KeepSessionRequest) GetCalls() []*objectivepb.CallCount {
+func (x *KeepSessionRequest) GetCalls() []*CallCount {
 	if x != nil {
 		return x.Calls
 	}
@@ -3920,13 +3919,13 @@ func (x *SessionEvent) GetRoot() bool {
 }
 
 type KeepSessionReply struct {
-	state         protoimpl.MessageState   `protogen:"open.v1"`
-	Events        []*SessionEvent          `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
-	Vacate        []uint64                 `protobuf:"varint,2,rep,packed,name=vacate,proto3" json:"vacate,omitempty"`                              // its open segments on devices that drain or were replaced, or with a corrupt shard: seal them
-	Members       []string                 `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`                                    // as in HeartbeatReply
-	QosChanges    uint64                   `protobuf:"varint,4,opt,name=qos_changes,json=qosChanges,proto3" json:"qos_changes,omitempty"`           // counts the changes of any volume's class or limit
-	RemovedPins   []uint64                 `protobuf:"varint,5,rep,packed,name=removed_pins,json=removedPins,proto3" json:"removed_pins,omitempty"` // removed snapshots that it has open; it closes those that it has no handle of
-	Objectives    []*objectivepb.Objective `protobuf:"bytes,6,rep,name=objectives,proto3" json:"objectives,omitempty"`                              // as in OpenSessionReply
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Events        []*SessionEvent        `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
+	Vacate        []uint64               `protobuf:"varint,2,rep,packed,name=vacate,proto3" json:"vacate,omitempty"`                              // its open segments on devices that drain or were replaced, or with a corrupt shard: seal them
+	Members       []string               `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`                                    // as in HeartbeatReply
+	QosChanges    uint64                 `protobuf:"varint,4,opt,name=qos_changes,json=qosChanges,proto3" json:"qos_changes,omitempty"`           // counts the changes of any volume's class or limit
+	RemovedPins   []uint64               `protobuf:"varint,5,rep,packed,name=removed_pins,json=removedPins,proto3" json:"removed_pins,omitempty"` // removed snapshots that it has open; it closes those that it has no handle of
+	Objectives    []*Objective           `protobuf:"bytes,6,rep,name=objectives,proto3" json:"objectives,omitempty"`                              // as in OpenSessionReply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3996,7 +3995,7 @@ func (x *KeepSessionReply) GetRemovedPins() []uint64 {
 	return nil
 }
 
-func (x *KeepSessionReply) GetObjectives() []*objectivepb.Objective {
+func (x *KeepSessionReply) GetObjectives() []*Objective {
 	if x != nil {
 		return x.Objectives
 	}
@@ -4004,10 +4003,10 @@ func (x *KeepSessionReply) GetObjectives() []*objectivepb.Objective {
 }
 
 type CloseSessionRequest struct {
-	state         protoimpl.MessageState   `protogen:"open.v1"`
-	Session       uint64                   `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Stalls        []*JobStall              `protobuf:"bytes,30,rep,name=stalls,proto3" json:"stalls,omitempty"`
-	Calls         []*objectivepb.CallCount `protobuf:"bytes,31,rep,name=calls,proto3" json:"calls,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Stalls        []*JobStall            `protobuf:"bytes,30,rep,name=stalls,proto3" json:"stalls,omitempty"`
+	Calls         []*CallCount           `protobuf:"bytes,31,rep,name=calls,proto3" json:"calls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4056,7 +4055,7 @@ func (x *CloseSessionRequest) GetStalls() []*JobStall {
 	return nil
 }
 
-func (x *CloseSessionRequest) GetCalls() []*objectivepb.CallCount {
+func (x *CloseSessionRequest) GetCalls() []*CallCount {
 	if x != nil {
 		return x.Calls
 	}
@@ -13306,8 +13305,8 @@ var file_meta_proto_goTypes = []any{
 	nil,                                 // 161: strake.v1.StatusReply.CanLoseEntry
 	(*CreateSnapshotsRequest_Item)(nil), // 162: strake.v1.CreateSnapshotsRequest.Item
 	(*ErrorDetail)(nil),                 // 163: strake.v1.ErrorDetail
-	(*objectivepb.Objective)(nil),       // 164: strake.objective.v1.Objective
-	(*objectivepb.CallCount)(nil),       // 165: strake.objective.v1.CallCount
+	(*Objective)(nil),                   // 164: strake.objective.v1.Objective
+	(*CallCount)(nil),                   // 165: strake.objective.v1.CallCount
 	(*Geometry)(nil),                    // 166: strake.v1.Geometry
 	(*Seal)(nil),                        // 167: strake.v1.Seal
 	(*ShardRef)(nil),                    // 168: strake.v1.ShardRef
@@ -13580,6 +13579,7 @@ func file_meta_proto_init() {
 	if File_meta_proto != nil {
 		return
 	}
+	file_calls_proto_init()
 	file_common_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

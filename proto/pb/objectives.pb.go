@@ -12,7 +12,6 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
-	objectivepb "strake/internal/pb/objectivepb"
 	sync "sync"
 	unsafe "unsafe"
 )
@@ -95,7 +94,7 @@ func (x *ReportLatencyRequest) GetCeilings() []*Ceiling {
 type ReportLatencyReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ceilings      []*Ceiling             `protobuf:"bytes,1,rep,name=ceilings,proto3" json:"ceilings,omitempty"`
-	Guards        []*objectivepb.Guard   `protobuf:"bytes,2,rep,name=guards,proto3" json:"guards,omitempty"` // one for each protected class in the report
+	Guards        []*Guard               `protobuf:"bytes,2,rep,name=guards,proto3" json:"guards,omitempty"` // one for each protected class in the report
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -137,7 +136,7 @@ func (x *ReportLatencyReply) GetCeilings() []*Ceiling {
 	return nil
 }
 
-func (x *ReportLatencyReply) GetGuards() []*objectivepb.Guard {
+func (x *ReportLatencyReply) GetGuards() []*Guard {
 	if x != nil {
 		return x.Guards
 	}
@@ -680,7 +679,7 @@ var file_objectives_proto_goTypes = []any{
 	(*ListEnforcementsReply)(nil),   // 6: strake.v1.ListEnforcementsReply
 	(*Enforcement)(nil),             // 7: strake.v1.Enforcement
 	(*Slowdown)(nil),                // 8: strake.v1.Slowdown
-	(*objectivepb.Guard)(nil),       // 9: strake.objective.v1.Guard
+	(*Guard)(nil),                   // 9: strake.objective.v1.Guard
 }
 var file_objectives_proto_depIdxs = []int32{
 	2, // 0: strake.v1.ReportLatencyRequest.counts:type_name -> strake.v1.LatencyCount
@@ -706,6 +705,7 @@ func file_objectives_proto_init() {
 	if File_objectives_proto != nil {
 		return
 	}
+	file_guard_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

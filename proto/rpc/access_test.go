@@ -13,18 +13,13 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"strake/internal/errs"
-	"strake/internal/files/filespb"
 	"strake/internal/identity"
 	"strake/internal/identity/identitytest"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
-	"strake/internal/pb/leafpb"
-	"strake/internal/pb/linkpb"
-	"strake/internal/pb/opspb"
-	"strake/internal/pb/standbypb"
-	"strake/internal/pb/witnesspb"
-	"strake/internal/rpcpolicy"
+	"strake/proto/filespb"
 	"strake/proto/pb"
+	"strake/proto/rpcpolicy"
 )
 
 // methods returns every method of strake's services.
@@ -40,11 +35,11 @@ func methods() (list []string) {
 	}
 	protoregistry.GlobalFiles.RangeFilesByPackage(pb.File_meta_proto.Package(), add)
 	protoregistry.GlobalFiles.RangeFilesByPackage(filespb.File_names_proto.Package(), add)
-	protoregistry.GlobalFiles.RangeFilesByPackage(opspb.File_operations_proto.Package(), add)
-	protoregistry.GlobalFiles.RangeFilesByPackage(standbypb.File_standbys_proto.Package(), add)
-	protoregistry.GlobalFiles.RangeFilesByPackage(witnesspb.File_witness_proto.Package(), add)
-	protoregistry.GlobalFiles.RangeFilesByPackage(leafpb.File_leaves_proto.Package(), add)
-	protoregistry.GlobalFiles.RangeFilesByPackage(linkpb.File_links_proto.Package(), add)
+	protoregistry.GlobalFiles.RangeFilesByPackage(pb.File_operations_proto.Package(), add)
+	protoregistry.GlobalFiles.RangeFilesByPackage(pb.File_standbys_proto.Package(), add)
+	protoregistry.GlobalFiles.RangeFilesByPackage(pb.File_witness_proto.Package(), add)
+	protoregistry.GlobalFiles.RangeFilesByPackage(pb.File_leaves_proto.Package(), add)
+	protoregistry.GlobalFiles.RangeFilesByPackage(pb.File_links_proto.Package(), add)
 	return list
 }
 
@@ -54,7 +49,7 @@ func TestEveryMethodHasOneRule(t *testing.T) {
 	}
 	for _, method := range methods() {
 		if _, known := rpcpolicy.Of(method); !known {
-			t.Errorf("%s has no row in internal/rpcpolicy", method)
+			t.Errorf("%s has no row in proto/rpcpolicy", method)
 		}
 	}
 }
@@ -112,8 +107,8 @@ func TestCallsAreAuthorizedByRole(t *testing.T) {
 			{client, identity.Chunk, pb.Chunk_DeleteShards_FullMethodName, errs.PermissionDenied},
 			{chunk, identity.Chunk, pb.Chunk_DeleteShards_FullMethodName, errs.PermissionDenied},
 			{meta, identity.Chunk, pb.Chunk_DeleteShards_FullMethodName, errs.OK},
-			{chunk, identity.Chunk, linkpb.Links_Echo_FullMethodName, errs.OK},
-			{client, identity.Chunk, linkpb.Links_Probe_FullMethodName, errs.PermissionDenied},
+			{chunk, identity.Chunk, pb.Links_Echo_FullMethodName, errs.OK},
+			{client, identity.Chunk, pb.Links_Probe_FullMethodName, errs.PermissionDenied},
 			{chunk, identity.Meta, pb.Issuer_CreateJoinToken_FullMethodName, errs.PermissionDenied},
 			{cell.Policy(identity.Monitor, "p"), identity.Meta, pb.Meta_OpenVolume_FullMethodName, errs.PermissionDenied},
 			{client, identity.Chunk, pb.Meta_OpenVolume_FullMethodName, errs.Unauthenticated}, // a chunk server poses as a metadata server

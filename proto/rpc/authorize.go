@@ -13,8 +13,8 @@ import (
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
-	"strake/internal/rpcpolicy"
 	"strake/proto/pb"
+	"strake/proto/rpcpolicy"
 )
 
 // ServerOptions authorize each call by the caller's role, and put the caller into the handler's context for

@@ -11,7 +11,6 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/network"
-	"strake/internal/rpcnotice"
 	"strake/proto/pb"
 )
 
@@ -64,7 +63,7 @@ func (p *Pool) get(to target) (*grpc.ClientConn, error) {
 		return c, nil
 	}
 	options := append(append(p.policy.DialOptions(), pb.CallOptions(p.cell.Load)...),
-		grpc.WithChainUnaryInterceptor(rpcnotice.Receive),
+		grpc.WithChainUnaryInterceptor(ReceiveNotices),
 		grpc.WithConnectParams(connectParams),
 		grpc.WithContextDialer(p.dialer(to)), // resolves the name again, and times out on an unresponsive peer
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)))

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/internal/backlog"
 	"strake/internal/cpuyield"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -63,7 +62,7 @@ type conn struct {
 	timer    *time.Timer // idle timer
 
 	inBytes, calls atomic.Int64 // payload expected, and flights; change under mu
-	// received, transferring and crowded are those of backlog.State. The goroutine that reads changes them.
+	// received, transferring and crowded are those of Backlog. The goroutine that reads changes them.
 	received, transferring atomic.Int64
 	crowded                atomic.Bool
 	sent                   atomic.Int64 // bytes
@@ -202,9 +201,9 @@ func (c *conn) detach(f *flight) {
 // Window returns how many payload bytes may be in flight in each direction.
 func (c *conn) Window() int { return c.window }
 
-// Backlog implements backlog.Meter.
-func (c *conn) Backlog() backlog.State {
-	return backlog.State{Expected: c.inBytes.Load(), Received: c.received.Load(),
+// Backlog implements BacklogMeter.
+func (c *conn) Backlog() Backlog {
+	return Backlog{Expected: c.inBytes.Load(), Received: c.received.Load(),
 		Transferring: time.Duration(c.transferring.Load()), RDMA: c.route.why == nil, Crowded: c.crowded.Load()}
 }
 

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"strake/internal/layout"
-	"strake/internal/pb/objectivepb"
 	"strake/internal/qos"
 	"strake/proto/pb"
 )
@@ -19,7 +18,7 @@ const halveAt = 3
 type guard struct {
 	// settings and ceilings are from the leader's last reply. settings is nil if that
 	// leader runs a release without guards.
-	settings *objectivepb.Guard
+	settings *pb.Guard
 	ceilings []*pb.Ceiling
 
 	allowances map[layout.Class]*allowance

@@ -14,7 +14,6 @@ import (
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
 	"strake/internal/layout"
-	"strake/internal/pb/objectivepb"
 	"strake/internal/qos"
 	"strake/proto/pb"
 )
@@ -46,7 +45,7 @@ type server struct {
 }
 
 func guarded(excused ...uint32) *pb.ReportLatencyReply {
-	return &pb.ReportLatencyReply{Guards: []*objectivepb.Guard{{Protected: uint32(inference), Lower: []uint32{uint32(checkpoint), uint32(training)}, ExcusedTenants: excused}}}
+	return &pb.ReportLatencyReply{Guards: []*pb.Guard{{Protected: uint32(inference), Lower: []uint32{uint32(checkpoint), uint32(training)}, ExcusedTenants: excused}}}
 }
 
 func withServer(t *testing.T, test func(s *server)) {

@@ -8,7 +8,7 @@ import (
 	"strake/client/internal/content"
 	"strake/client/internal/extent"
 	"strake/internal/layout"
-	"strake/internal/pb/leafpb"
+	"strake/proto/pb"
 )
 
 // minCachedBlocks is the least data (4 MiB) for which a leaf is worth a record in the metadata.
@@ -17,13 +17,13 @@ const minCachedBlocks = 1024
 // leafCache is one tag's view of the leader's cache of leaf hashes. A digest does not depend on it,
 // so after an error the cache simply stops finding and storing leaves.
 type leafCache struct {
-	leader leafpb.LeafHashesClient // nil if there is no cache
+	leader pb.LeafHashesClient // nil if there is no cache
 	tag    uint64
 }
 
 // find returns the known leaves by their numbers. It ignores nil keys.
-func (c *leafCache) find(ctx context.Context, keys []*leafpb.LeafKey) map[uint64]*leafpb.Leaf {
-	request := &leafpb.FindLeafHashesRequest{Snapshot: c.tag}
+func (c *leafCache) find(ctx context.Context, keys []*pb.LeafKey) map[uint64]*pb.Leaf {
+	request := &pb.FindLeafHashesRequest{Snapshot: c.tag}
 	for _, key := range keys {
 		if key != nil {
 			request.Keys = append(request.Keys, key)
@@ -37,7 +37,7 @@ func (c *leafCache) find(ctx context.Context, keys []*leafpb.LeafKey) map[uint64
 		c.leader = nil
 		return nil
 	}
-	known := map[uint64]*leafpb.Leaf{}
+	known := map[uint64]*pb.Leaf{}
 	for _, leaf := range reply.Leaves {
 		if leaf.Valid() {
 			known[leaf.Key.Number] = leaf
@@ -46,11 +46,11 @@ func (c *leafCache) find(ctx context.Context, keys []*leafpb.LeafKey) map[uint64
 	return known
 }
 
-func (c *leafCache) store(ctx context.Context, leaves []*leafpb.Leaf) {
+func (c *leafCache) store(ctx context.Context, leaves []*pb.Leaf) {
 	if c.leader == nil || len(leaves) == 0 {
 		return
 	}
-	_, err := c.leader.StoreLeafHashes(ctx, &leafpb.StoreLeafHashesRequest{Snapshot: c.tag, Leaves: leaves})
+	_, err := c.leader.StoreLeafHashes(ctx, &pb.StoreLeafHashesRequest{Snapshot: c.tag, Leaves: leaves})
 	if err != nil {
 		c.leader = nil
 	}
@@ -60,7 +60,7 @@ func leafNumber(blocks layout.Range) uint64 { return uint64(blocks.Start / conte
 
 // keyOf identifies a leaf by where its blocks are stored. It returns nil for a leaf with too little data to
 // be worth caching.
-func keyOf(leaf layout.Range, extents []extent.Extent) *leafpb.LeafKey {
+func keyOf(leaf layout.Range, extents []extent.Extent) *pb.LeafKey {
 	var encoded []byte
 	var stored layout.BlockCount
 	for _, e := range joined(extents) {
@@ -73,7 +73,7 @@ func keyOf(leaf layout.Range, extents []extent.Extent) *leafpb.LeafKey {
 		return nil
 	}
 	locations := sha256.Sum256(encoded)
-	return &leafpb.LeafKey{Number: leafNumber(leaf), Locations: locations[:]}
+	return &pb.LeafKey{Number: leafNumber(leaf), Locations: locations[:]}
 }
 
 // joined drops holes, and joins contiguous extents that were split only at the boundaries of map pages.

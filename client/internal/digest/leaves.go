@@ -11,7 +11,7 @@ import (
 	"strake/client/internal/content"
 	"strake/internal/layout"
 	"strake/internal/membudget"
-	"strake/internal/pb/leafpb"
+	"strake/proto/pb"
 )
 
 // scanBytes is the memory of one scan.
@@ -25,7 +25,7 @@ func hashLeaves(ctx context.Context, v Volume, cache *leafCache) (*digests, erro
 		return nil, err
 	}
 	all := &digests{}
-	for batch := range slices.Chunk(ranges, leafpb.MaxLeaves) {
+	for batch := range slices.Chunk(ranges, pb.MaxLeaves) {
 		leaves, err := hashBatch(ctx, v, batch, cache)
 		if err != nil {
 			return nil, err
@@ -40,8 +40,8 @@ func hashLeaves(ctx context.Context, v Volume, cache *leafCache) (*digests, erro
 
 // hashBatch returns the hashes of some leaves. It reads and hashes the uncached leaves in parallel, on as
 // many cores as the process's memory budget allows.
-func hashBatch(ctx context.Context, v Volume, batch []layout.Range, cache *leafCache) ([]*leafpb.Leaf, error) {
-	keys := make([]*leafpb.LeafKey, len(batch))
+func hashBatch(ctx context.Context, v Volume, batch []layout.Range, cache *leafCache) ([]*pb.Leaf, error) {
+	keys := make([]*pb.LeafKey, len(batch))
 	for i, blocks := range batch {
 		extents, err := v.Lookup(ctx, blocks)
 		if err != nil {
@@ -55,11 +55,11 @@ func hashBatch(ctx context.Context, v Volume, batch []layout.Range, cache *leafC
 	defer release()
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(scans)
-	var leaves, fresh []*leafpb.Leaf
+	var leaves, fresh []*pb.Leaf
 	for i, blocks := range batch {
 		leaf := known[leafNumber(blocks)]
 		if leaf == nil {
-			leaf = &leafpb.Leaf{Key: keys[i]}
+			leaf = &pb.Leaf{Key: keys[i]}
 			group.Go(func() error { return hashLeaf(groupCtx, v, blocks, leaf) })
 			if keys[i] != nil {
 				fresh = append(fresh, leaf)
@@ -74,7 +74,7 @@ func hashBatch(ctx context.Context, v Volume, batch []layout.Range, cache *leafC
 	return leaves, nil
 }
 
-func hashLeaf(ctx context.Context, v Volume, blocks layout.Range, into *leafpb.Leaf) error {
+func hashLeaf(ctx context.Context, v Volume, blocks layout.Range, into *pb.Leaf) error {
 	var d digests
 	err := scan(ctx, v, blocks, func(p []byte, off int64) error {
 		d.add(p, off)

@@ -11,7 +11,6 @@ import (
 	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/leafpb"
 	"strake/proto/pb"
 )
 
@@ -32,7 +31,7 @@ type Tags struct {
 	Session *session.Session
 	Headers Headers
 	// Leaves, if not nil, lets Record skip the leaves that were hashed before. Verify never uses it.
-	Leaves leafpb.LeafHashesClient
+	Leaves pb.LeafHashesClient
 	// Open opens a snapshot or tag. Class 0 is the volume's default.
 	Open func(ctx context.Context, id uint64, class layout.Class) (Volume, error)
 }

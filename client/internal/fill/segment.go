@@ -8,10 +8,10 @@ import (
 
 	"strake/client/internal/peers"
 	"strake/client/internal/session"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/proto/blocksum"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 	"strake/proto/stripe/build"

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"strake/client/internal/peers/lateness"
-	"strake/internal/backlog"
 	"strake/internal/layout"
 	"strake/proto/transport"
 )
@@ -56,7 +55,7 @@ func (s *Peers) DeliverRead(ctx context.Context, t Target, lane transport.Lane, 
 // leastBusy chooses among a lane's first connection, which may be nil, and its extra connections. If all
 // are busy and another would help, it also returns the pool in which to open it.
 func (s *Peers) leastBusy(first transport.Conn, server layout.ServerID, lane transport.Lane, bytes int) (best transport.Conn, toOpen Pool) {
-	meter, measured := first.(backlog.Meter)
+	meter, measured := first.(transport.BacklogMeter)
 	if bytes < lateness.Large || !measured {
 		return first, nil
 	}
@@ -72,7 +71,7 @@ func (s *Peers) leastBusy(first transport.Conn, server layout.ServerID, lane tra
 		case conn == nil:
 			return best, nil
 		default:
-			if expected := conn.(backlog.Meter).Backlog().Expected; expected < least {
+			if expected := conn.(transport.BacklogMeter).Backlog().Expected; expected < least {
 				best, least = conn, expected
 			}
 		}
@@ -83,7 +82,7 @@ func (s *Peers) leastBusy(first transport.Conn, server layout.ServerID, lane tra
 // mayBeLimitedByACore reports whether a connection's average receive rate reaches coreRate. A new
 // connection gets the result of the last one that was evaluated. RDMA is excluded, because each of its
 // connections takes a part of a fixed amount of locked memory.
-func (s *Peers) mayBeLimitedByACore(state backlog.State) bool {
+func (s *Peers) mayBeLimitedByACore(state transport.Backlog) bool {
 	if state.Received >= busyBytes {
 		s.fastLinks.Store(float64(state.Received) >= coreRate*state.Transferring.Seconds())
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"strake/client/internal/peers/lateness"
-	"strake/internal/backlog"
 	"strake/internal/layout"
 	"strake/proto/transport"
 )
@@ -40,7 +39,7 @@ func (s *Peers) uploadTo(server layout.ServerID) *upload {
 // forWrite returns the open connection that should carry a request to a device, or nil if there is none.
 func (s *Peers) forWrite(t Target, lane transport.Lane) transport.Conn {
 	first := s.Peek(t.Server, lane)
-	if meter, measured := first.(backlog.Meter); measured && meter.Backlog().Crowded {
+	if meter, measured := first.(transport.BacklogMeter); measured && meter.Backlog().Crowded {
 		return first
 	}
 	if i := s.uploadTo(t.Server).indexOf(t.Device) % (1 + len(s.bulk)); i > 0 {
@@ -70,7 +69,7 @@ func (s *Peers) sendWrite(conn transport.Conn, t Target, call *transport.Call) e
 	if err := s.Send(conn, t.Segment, call); err != nil {
 		return err
 	}
-	meter, measured := conn.(backlog.Meter)
+	meter, measured := conn.(transport.BacklogMeter)
 	if bytes < lateness.Large || !measured || meter.Backlog().RDMA || meter.Backlog().Crowded {
 		return nil
 	}

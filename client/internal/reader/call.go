@@ -11,12 +11,12 @@ import (
 	"strake/client/internal/peers/lateness"
 	"strake/client/internal/reader/read"
 	"strake/client/internal/session"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/plantedbug"
 	"strake/internal/poison"
 	"strake/internal/task"
+	"strake/proto/blocksum"
 	"strake/proto/frame"
 	"strake/proto/transport"
 )

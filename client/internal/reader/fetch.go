@@ -9,11 +9,11 @@ import (
 	"strake/client/internal/buffer"
 	"strake/client/internal/reader/read"
 	"strake/client/internal/session"
-	"strake/internal/blockmismatch"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/poison"
 	"strake/internal/task"
+	"strake/proto/blocksum/mismatch"
 	"strake/proto/transport"
 )
 
@@ -225,9 +225,9 @@ func (f *fetcher) act(ctx context.Context, actions []read.Action) {
 		case read.Report:
 			f.report(&a)
 		case read.WrongMap:
-			f.recordMismatch(blockmismatch.Map, &a)
+			f.recordMismatch(mismatch.Map, &a)
 		case read.Unexplained:
-			f.recordMismatch(blockmismatch.Unknown, &a)
+			f.recordMismatch(mismatch.Unknown, &a)
 		case read.Decode, read.Refresh:
 			later = append(later, a)
 		case read.Done:

@@ -9,11 +9,11 @@ import (
 	"strake/client/internal/peers"
 	"strake/client/internal/reader/read"
 	"strake/client/internal/session"
-	"strake/internal/blockmismatch"
-	"strake/internal/blockmismatch/recheck"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
+	"strake/proto/blocksum/mismatch"
+	"strake/proto/blocksum/mismatch/recheck"
 	"strake/proto/frame"
 	"strake/proto/transport"
 )
@@ -56,8 +56,8 @@ func (f *fetcher) classifySuspects(ctx context.Context) {
 		}
 		cause, stillWrong, err := shard.Classify(s.Suspect)
 		exposed := a.InPlace && f.SharedBuffers // another process may have changed the block
-		if exposed && cause == blockmismatch.Transient && !stillWrong {
-			cause = blockmismatch.Unknown
+		if exposed && cause == mismatch.Transient && !stillWrong {
+			cause = mismatch.Unknown
 		}
 		f.recordMismatch(cause, a)
 		if stillWrong || err != nil && !exposed {
@@ -68,7 +68,7 @@ func (f *fetcher) classifySuspects(ctx context.Context) {
 }
 
 // recordMismatch records the block's location but not its volume, which may be a file system's hidden volume.
-func (f *fetcher) recordMismatch(cause blockmismatch.Cause, a *read.Action) {
+func (f *fetcher) recordMismatch(cause mismatch.Cause, a *read.Action) {
 	at := blocksum.Place{ShardKey: layout.ShardKey{Segment: a.Segment, Shard: a.Shard}, Offset: a.Offset}
-	f.session.RecordMismatch(blockmismatch.Event{Cause: cause, At: at, Detail: fmt.Sprintf("read: %v", a.Err)})
+	f.session.RecordMismatch(mismatch.Event{Cause: cause, At: at, Detail: fmt.Sprintf("read: %v", a.Err)})
 }

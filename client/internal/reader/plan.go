@@ -5,8 +5,8 @@ import (
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
-	"strake/internal/blocksum"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 )
 
 // Map is a volume's extent map, as the reader sees it.

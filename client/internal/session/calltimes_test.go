@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"strake/internal/pb/objectivepb"
 	"strake/internal/task"
 	"strake/proto/pb"
 )
@@ -30,7 +29,7 @@ func (m *closingLeader) CloseSession(_ context.Context, r *pb.CloseSessionReques
 func TestUnacknowledgedCallsAreRepeatedAndSentWithTheClose(t *testing.T) {
 	leader := &closingLeader{}
 	s := New(task.Real, leader, Config{})
-	s.learnObjectives([]*objectivepb.Objective{{Class: 1, P99Ns: 1}})
+	s.learnObjectives([]*pb.Objective{{Class: 1, P99Ns: 1}})
 	for range 3 {
 		s.Calls.Of("t").In(1).Start(t.Context()).Stop(1, nil)
 		if report := s.callReport.next(&s.Calls); len(report) != 1 || report[0].Number != 1 {

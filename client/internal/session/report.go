@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"strake/internal/blockmismatch"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum/mismatch"
 	"strake/proto/pb"
 )
 
@@ -39,7 +39,7 @@ type reporter struct {
 type reportKey struct {
 	shard layout.ShardKey
 	kind  errs.Kind
-	cause blockmismatch.Cause
+	cause mismatch.Cause
 }
 
 // ReportShard reports a shard that failed a read, so that it gets repaired.
@@ -50,11 +50,11 @@ func (s *Session) ReportShard(segment *Segment, shard layout.ShardIndex, kind er
 
 // RecordMismatch counts and logs a wrong block. It also passes it to the metadata leader, because
 // many clients have neither a log nor metrics. That starts no repair.
-func (s *Session) RecordMismatch(e blockmismatch.Event) {
-	if e.Cause == blockmismatch.None {
+func (s *Session) RecordMismatch(e mismatch.Event) {
+	if e.Cause == mismatch.None {
 		return
 	}
-	blockmismatch.Found.Record(cmp.Or(s.MismatchLog, s.Log), e)
+	mismatch.Found.Record(cmp.Or(s.MismatchLog, s.Log), e)
 	shard := &pb.ShardRef{Segment: uint64(e.At.Segment), Shard: uint32(e.At.Shard)}
 	s.queueReport(reportKey{shard: e.At.ShardKey, cause: e.Cause}, &pb.ShardReport{Shard: shard, Offset: uint64(e.At.Offset), Detail: e.Detail, Mismatch: string(e.Cause)})
 }

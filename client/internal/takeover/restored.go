@@ -7,8 +7,8 @@ import (
 	"strake/client/internal/takeover/recovery"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/layout"
+	"strake/proto/filespb"
 )
 
 // allowForRestore adapts the answers for a volume of a file system that had a writer when a restored metadata backup was

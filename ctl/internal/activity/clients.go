@@ -8,7 +8,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
-	"strake/internal/pb/objectivepb"
+	"strake/proto/pb"
 )
 
 // maxNamedTenants is the maximum number of tenants listed in a note.
@@ -26,13 +26,13 @@ type ClientAttainment struct {
 }
 
 // clientLatency returns what clients have reported.
-func clientLatency(ctx context.Context, cell *client.Cell) (*objectivepb.GetClientLatencyReply, error) {
-	reply, err := objectivepb.NewClientLatencyClient(cell.Internal().Leader()).GetClientLatency(ctx, &objectivepb.GetClientLatencyRequest{})
+func clientLatency(ctx context.Context, cell *client.Cell) (*pb.GetClientLatencyReply, error) {
+	reply, err := pb.NewClientLatencyClient(cell.Internal().Leader()).GetClientLatency(ctx, &pb.GetClientLatencyRequest{})
 	return reply, errs.Wrap(err, "get the clients' latency")
 }
 
 // clientAttainment sums the tenants' calls in a class.
-func clientAttainment(class uint32, reported *objectivepb.GetClientLatencyReply) ClientAttainment {
+func clientAttainment(class uint32, reported *pb.GetClientLatencyReply) ClientAttainment {
 	a := ClientAttainment{Counted: time.Duration(reported.GetCountedNs()), OldClients: int(reported.GetOldClients())}
 	var all []client.SLOFigures
 	for _, t := range reported.GetCalls() {

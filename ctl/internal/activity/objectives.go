@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/pb/objectivepb"
+	"strake/proto/pb"
 )
 
 // sloMissed is the fraction of requests that may exceed an objective's latency.
@@ -97,7 +97,7 @@ func (l *Sample) Objectives() []Attainment {
 }
 
 // Attainments sums up the servers' counts, and those that clients have reported.
-func Attainments(classes []client.Class, servers []client.ServerFigures, reported *objectivepb.GetClientLatencyReply) (list []Attainment) {
+func Attainments(classes []client.Class, servers []client.ServerFigures, reported *pb.GetClientLatencyReply) (list []Attainment) {
 	var silent []uint64
 	byClass := map[uint32][]client.SLOFigures{}
 	for _, s := range servers {

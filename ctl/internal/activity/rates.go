@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/files/filespb"
 	"strake/internal/layout"
-	"strake/internal/pb/objectivepb"
+	"strake/proto/filespb"
+	"strake/proto/pb"
 )
 
 // ClassRate is the activity of a class between two samples, on all devices or on one.
@@ -94,7 +94,7 @@ type Sample struct {
 	countedAs map[uint64]uint64 // maps a former ID to the volume's ID, and a data volume's ID to its file system's
 
 	Enforcements []client.Enforcement
-	reported     *objectivepb.GetClientLatencyReply
+	reported     *pb.GetClientLatencyReply
 }
 
 // addDataVolumes makes the requests to a file system's data volumes count toward the file system.

@@ -11,8 +11,8 @@ import (
 	"strake/ctl/internal/console/watch"
 	"strake/ctl/internal/standbys"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/internal/retention"
+	"strake/proto/pb"
 )
 
 // quota is the usage of a resource, and its limit if it has one.
@@ -117,7 +117,7 @@ func backupsView(p *page) any {
 		covered[fs.Name] = covered[fs.Name] || fs.Cache // A cache can have no policy.
 	}
 	for _, r := range p.Standbys.Value.Replicas {
-		covered[r.Name] = covered[r.Name] || r.Kind != "" && r.State != standbypb.ReplicaPromoted // Neither can a replica.
+		covered[r.Name] = covered[r.Name] || r.Kind != "" && r.State != pb.ReplicaPromoted // Neither can a replica.
 	}
 	slices.SortStableFunc(rows, func(a, b backup) int {
 		return cmp.Or(trueFirst(a.Tone == "bad", b.Tone == "bad"), trueFirst(a.Tone == "warn", b.Tone == "warn"))

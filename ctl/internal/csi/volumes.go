@@ -10,7 +10,7 @@ import (
 	"strake/client"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/opspb"
+	"strake/proto/pb"
 )
 
 // createRequest is a CreateVolume request that has been checked.
@@ -38,7 +38,7 @@ func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeReque
 	info, err := c.cell.Volume(ctx, o.id.volume())
 	created := missing(err)
 	if created {
-		info, err = c.create(opspb.MayAddTenant(ctx), o)
+		info, err = c.create(pb.MayAddTenant(ctx), o)
 	}
 	if err != nil {
 		return nil, err

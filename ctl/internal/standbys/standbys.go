@@ -10,7 +10,7 @@ import (
 	"strake/client"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 // Standby is a pattern that a cell follows in a store.
@@ -34,7 +34,7 @@ type Standby struct {
 type Replica struct {
 	Name  string `json:"name"`
 	Kind  string `json:"kind,omitempty"`
-	State string `json:"state"` // as in standbypb.Replica, or failing
+	State string `json:"state"` // as in pb.Replica, or failing
 	// Step is the newest snapshot, tag or checkpoint that has arrived, and Moment is when its source took it.
 	Step   string    `json:"step,omitempty"`
 	Moment time.Time `json:"moment,omitzero"`
@@ -45,7 +45,7 @@ type Replica struct {
 	// Newer is an archive that is newer than Step, and Missing counts the older tags or checkpoints that have not arrived.
 	Newer   string `json:"newer_archive,omitempty"`
 	Missing int    `json:"missing_versions,omitempty"`
-	Checked bool   `json:"-"` // as in standbypb.Replica
+	Checked bool   `json:"-"` // as in pb.Replica
 }
 
 // Backlog describes what the store has and the replica lacks, or returns "".
@@ -96,18 +96,18 @@ func (l List) Matching(p layout.Pattern) List {
 }
 
 // Client returns the client of a cell's service.
-func Client(cell *client.Cell) standbypb.StandbysClient {
-	return standbypb.NewStandbysClient(cell.Internal().Leader())
+func Client(cell *client.Cell) pb.StandbysClient {
+	return pb.NewStandbysClient(cell.Internal().Leader())
 }
 
 // Read fetches a cell's List.
 func Read(ctx context.Context, cell *client.Cell) (List, error) {
-	reply, err := Client(cell).ListStandbys(ctx, &standbypb.StandbyPattern{})
+	reply, err := Client(cell).ListStandbys(ctx, &pb.StandbyPattern{})
 	return ListOf(reply), errs.Wrap(err, "list the standbys")
 }
 
 // ListOf converts a reply, which may be nil.
-func ListOf(reply *standbypb.StandbyReply) List {
+func ListOf(reply *pb.StandbyReply) List {
 	list := List{Standbys: []Standby{}, Replicas: []Replica{}}
 	for _, s := range reply.GetStandbys() {
 		pattern, _ := layout.ParsePattern(s.Pattern) // The cell supplied it, so it is valid.
@@ -127,7 +127,7 @@ func ListOf(reply *standbypb.StandbyReply) List {
 	return list
 }
 
-func replicaOf(r *standbypb.Replica) Replica {
+func replicaOf(r *pb.Replica) Replica {
 	out := Replica{Name: layout.VolumeName{Tenant: r.Tenant, Volume: r.Name}.String(), Kind: r.Kind, State: r.State, Note: r.Gone, Problem: r.Problem}
 	out.Newer, out.Missing, out.Checked = r.Backlog.GetNewer(), int(r.Backlog.GetOlder()), r.Checked
 	if r.Newest != nil {
@@ -136,7 +136,7 @@ func replicaOf(r *standbypb.Replica) Replica {
 	if r.IntervalNs > 0 {
 		out.Lag = new(time.Duration(r.LagNs).Truncate(time.Second))
 	}
-	if r.Problem != "" && (r.State == standbypb.ReplicaCopying || r.State == standbypb.ReplicaFollowing) {
+	if r.Problem != "" && (r.State == pb.ReplicaCopying || r.State == pb.ReplicaFollowing) {
 		out.State = Failing
 	}
 	return out
@@ -155,7 +155,7 @@ type Summary struct {
 func (l List) Summary() *Summary {
 	s := &Summary{}
 	for _, r := range l.Replicas {
-		if r.State == standbypb.ReplicaPromoted {
+		if r.State == pb.ReplicaPromoted {
 			continue
 		}
 		s.Replicas++

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"strake/client/simclient"
-	"strake/internal/blocksum/selfsum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum/selfsum"
 )
 
 // P3: a read returns the right bytes or an error.

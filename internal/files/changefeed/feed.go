@@ -5,7 +5,7 @@ import (
 	"sort"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // kept is the minimum number of changes that a Feed retains. It retains at most twice as many.

@@ -16,9 +16,9 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/coherence"
-	"strake/internal/files/filespb"
 	"strake/internal/files/server"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // The file system's ID, its name, and the name of its index volume.

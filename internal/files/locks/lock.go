@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // Kind says by which rules a lock conflicts with others.

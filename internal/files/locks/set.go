@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // Set holds locks on one file. Its methods do not change it, so copies may share its array.

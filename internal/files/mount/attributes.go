@@ -9,10 +9,10 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/mount/decode"
 	"strake/internal/files/node"
 	"strake/internal/files/node/attrs"
+	"strake/proto/filespb"
 )
 
 const (

@@ -11,10 +11,10 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/fusemount"
 	"strake/internal/skiptest"
+	"strake/proto/filespb"
 )
 
 func TestADirectoryShowsAnotherNodesChangeAtOnce(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/coherence"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // A mount that caches names asks the name server what other nodes have changed, and makes the kernel drop

@@ -6,9 +6,9 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"strake/internal/files/filespb"
 	"strake/internal/files/quota"
 	"strake/internal/fusemount"
+	"strake/proto/filespb"
 )
 
 // showQuotas serves a read of the attribute files.QuotaXattr. It lists the caller, and those of the

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // The kernel and tools such as ls ask for capabilities, ACLs and security labels all the time. A

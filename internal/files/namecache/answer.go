@@ -7,7 +7,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/coherence"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // Answer returns what the name server would reply to a request now, or nil if the cache cannot tell. The reply has

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 const (

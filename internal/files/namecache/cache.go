@@ -7,7 +7,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/coherence"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 const dir, file = 2, 3

@@ -5,7 +5,7 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/coherence"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // ownChange is a change that this node has requested. The name server does not invalidate the node's cache

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // Learn updates the cache from the reply to a request. began is when the call started.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // listing caches a prefix of a directory's sorted names.

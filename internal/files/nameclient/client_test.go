@@ -11,8 +11,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // recoveringCell has a name server that cannot load its index for the first few calls.

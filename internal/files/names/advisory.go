@@ -5,9 +5,9 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
 	"strake/internal/plantedbug"
+	"strake/proto/filespb"
 )
 
 // The flags of a stored lock.

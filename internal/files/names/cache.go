@@ -5,7 +5,7 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // maxEvictions bounds the files that one transaction evicts. In this file, a cache is a file system in

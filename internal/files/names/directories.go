@@ -4,7 +4,7 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // maxWalk bounds a walk towards the root. Renames can make a tree deeper than files.MaxDepth.

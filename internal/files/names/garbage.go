@@ -5,8 +5,8 @@ import (
 	"sort"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/plantedbug"
+	"strake/proto/filespb"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // stage says whether other nodes can open a file. Only the files of a cache are ever hidden.

@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/kv"
 	"strake/internal/files/locks"
+	"strake/proto/filespb"
 )
 
 func openSharer(s *State) uint64 {

@@ -4,8 +4,8 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/namelease"
+	"strake/proto/filespb"
 )
 
 // This file derives from the rows the information that package namelease needs. A cache leases only

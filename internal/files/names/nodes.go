@@ -4,7 +4,7 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // maxPathBytes bounds the paths in a list of nodes, so that it fits into a reply.

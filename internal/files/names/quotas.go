@@ -5,9 +5,9 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/kv"
 	"strake/internal/files/quota"
+	"strake/proto/filespb"
 )
 
 // share is what an inode adds to the accounts of its owners.

@@ -4,9 +4,9 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/lapse"
 	"strake/internal/files/locks"
+	"strake/proto/filespb"
 )
 
 // noteLapse records a session's advisory locks, so that its node can reclaim them. It must be called before

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/kv"
+	"strake/proto/filespb"
 )
 
 // twoLevels returns a state with the files /d/0 to /d/2 of two extents each, and the batches that made it.

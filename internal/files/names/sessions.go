@@ -5,7 +5,7 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // maxOwner bounds the text that names a node, in bytes.

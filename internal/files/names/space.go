@@ -2,7 +2,7 @@ package names
 
 import (
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // This file has the rows that account for the addresses of the data volumes. Each granted address is in exactly one of

@@ -8,11 +8,11 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/changefeed"
-	"strake/internal/files/filespb"
 	"strake/internal/files/kv"
 	"strake/internal/files/lapse"
 	"strake/internal/files/quota"
 	"strake/internal/plantedbug"
+	"strake/proto/filespb"
 )
 
 // State is the newest state. It is not safe for concurrent use.

@@ -13,9 +13,9 @@ import (
 	"testing"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/kv"
 	"strake/internal/files/locks"
+	"strake/proto/filespb"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the sample of the stored format; only before its release")

@@ -6,8 +6,8 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/kv"
+	"strake/proto/filespb"
 )
 
 // rootMode lets every user create files at the top, and remove only their own.

@@ -4,7 +4,7 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // lock gives a session a file's write lock. The caller stores the inode.

@@ -5,7 +5,7 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 func xattrPrefix(number files.Inode) string           { return pack(xattrs, uint64(number)) }

@@ -12,9 +12,9 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node/attrs"
+	"strake/proto/filespb"
 )
 
 type delivery = func() (*filespb.Reply, error)

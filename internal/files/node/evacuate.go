@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockmap"
 	"strake/internal/files/node/requests"
 	"strake/internal/files/node/writebuf"
+	"strake/proto/filespb"
 )
 
 // evacuationTime is longer than the evacuation of any file takes.

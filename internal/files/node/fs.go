@@ -12,7 +12,6 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/coherence"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockio"
 	"strake/internal/files/node/connection"
 	"strake/internal/files/node/localindex"
@@ -23,6 +22,7 @@ import (
 	"strake/internal/layout"
 	"strake/internal/membudget"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // Config configures Open. RT, Log, Cell, Name and Owner are required. The other fields are optional.

@@ -13,8 +13,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
+	"strake/proto/filespb"
 )
 
 // settleTime is long enough for the name server to lease what was just changed, and to end any first backoff.

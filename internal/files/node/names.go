@@ -5,9 +5,9 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/requests"
+	"strake/proto/filespb"
 )
 
 // Lookup returns the inode of a name.

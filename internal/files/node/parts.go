@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locktable"
 	"strake/internal/files/node/advisory"
 	"strake/internal/files/node/attrs"
@@ -15,6 +14,7 @@ import (
 	"strake/internal/files/node/openfile"
 	"strake/internal/files/node/suspended"
 	"strake/internal/files/quota"
+	"strake/proto/filespb"
 )
 
 // This file re-exports the types and methods of the subpackages that a node's users need. They are

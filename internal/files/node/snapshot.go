@@ -5,10 +5,10 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/fsck"
 	"strake/internal/files/names"
 	"strake/internal/files/node/localindex"
+	"strake/proto/filespb"
 )
 
 // This file has the calls of a node that holds the index in its own memory.

@@ -5,7 +5,7 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // Xattrs returns all extended attributes of an inode, by name. A removed inode has none.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // Account is a filespb.Account. The zero value is the default for users.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // AllowanceAge is how long a node uses a balance. It bounds how far nodes overshoot a quota together.

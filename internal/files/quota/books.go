@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // Books holds the usage and the limits of all accounts at the name server.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
+	"strake/proto/filespb"
 )
 
 // skipQueueAfter is how long a request that conflicts with no held lock queues behind an earlier waiter before

@@ -6,12 +6,12 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/namelease"
 	"strake/internal/files/names"
 	"strake/internal/identity"
 	"strake/internal/plantedbug"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // maxPending is how many bytes may wait for the log before changes are refused.

@@ -8,8 +8,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/names"
+	"strake/proto/filespb"
 )
 
 const (

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/namelease"
 	"strake/internal/files/names"
+	"strake/proto/filespb"
 )
 
 // emptyFor is the minimum time for which a cache keeps an empty directory.

@@ -7,9 +7,9 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/journal"
 	"strake/internal/files/names"
+	"strake/proto/filespb"
 )
 
 // heldTicks is the interval, in ticks, at which the server looks for removed snapshots while some snapshots

@@ -9,9 +9,9 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/identity"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // Dial opens a session for one name server. end closes it.

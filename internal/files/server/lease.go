@@ -6,10 +6,10 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/plantedbug"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 const (

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/namelease"
 	"strake/internal/files/names"
 	"strake/internal/plantedbug"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // This file applies the decisions of package namelease, whose doc.go describes the protocol. A term is one

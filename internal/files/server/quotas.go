@@ -5,8 +5,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/quota"
+	"strake/proto/filespb"
 )
 
 // maxBalances bounds a list of balances, so that it fits into a reply.

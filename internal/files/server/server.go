@@ -10,12 +10,12 @@ import (
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/coherence"
-	"strake/internal/files/filespb"
 	"strake/internal/files/journal"
 	"strake/internal/files/kv"
 	"strake/internal/files/namelease"
 	"strake/internal/files/names"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 const (

@@ -9,10 +9,10 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/server"
 	"strake/internal/identity"
+	"strake/proto/filespb"
 )
 
 // session makes the calls of one node by hand.

@@ -8,9 +8,9 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/layout"
+	"strake/proto/filespb"
 )
 
 // The time without a heartbeat is counted in ticks, so that a pause of the server ends no session.

@@ -3,9 +3,9 @@ package server
 import (
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/journal"
 	"strake/internal/files/names"
+	"strake/proto/filespb"
 )
 
 // setBack rolls the file system back to its newest snapshot, before the server serves. The leader asks for

@@ -9,9 +9,9 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // awaitWriteLease gives a node a file's write lease, in the order of the requests. If that takes longer than pollTime, it answers EBUSY.

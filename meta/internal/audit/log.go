@@ -12,7 +12,6 @@ import (
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/logfilter"
-	"strake/internal/pb/witnesspb"
 	"strake/internal/task"
 	"strake/internal/tokenbucket"
 	"strake/meta/internal/consensus"
@@ -154,7 +153,7 @@ func (l *Log) add(ctx context.Context, before *state.View, tenant, method string
 	e := l.newEntry(ctx, tenant, path.Base(method), ring, args, failure)
 	// A chunk server may report on behalf of the user of its name server, because it could write to every
 	// volume itself.
-	if r, ok := request.(*witnesspb.OpenReport); ok && c.caller.Role == identity.Chunk && r.GetUser() != "" {
+	if r, ok := request.(*pb.OpenReport); ok && c.caller.Role == identity.Chunk && r.GetUser() != "" {
 		e.Caller, e.From, e.Arguments = clean(r.GetUser()), clean(r.GetHost()), clean(e.Arguments+" reported_by="+e.Caller)
 	}
 	switch {

@@ -11,11 +11,9 @@ import (
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/logfilter"
-	"strake/internal/pb/opspb"
-	"strake/internal/pb/witnesspb"
-	"strake/internal/rpcpolicy"
 	"strake/meta/state"
 	"strake/proto/pb"
+	"strake/proto/rpcpolicy"
 )
 
 // Entries are kept in ring buffers (rings), whose names are stored in the replicated state. Joins, renewals
@@ -63,13 +61,13 @@ func (c call) isRecorded() bool {
 		session, _ := c.before.Session(layout.SessionID(r.GetSession()))
 		ofTheCell := c.caller.Role == identity.Chunk && session.Janitor
 		return r.GetForce() || c.result == errs.OK && c.caller.Name != "" && !ofTheCell
-	case *witnesspb.OpenReport:
-		return c.method == witnesspb.Witness_OpenForWriting_FullMethodName && c.caller.Name != ""
+	case *pb.OpenReport:
+		return c.method == pb.Witness_OpenForWriting_FullMethodName && c.caller.Name != ""
 	case *pb.CloseEpochRequest:
 		return r.GetAcceptLoss()
 	case *pb.ReserveRequest:
 		return !r.GetDryRun() // a job that waits for bandwidth repeats it
-	case *opspb.FinalizeCellRequest:
+	case *pb.FinalizeCellRequest:
 		return !r.GetDryRun()
 	case *pb.RebalanceRequest:
 		return r.GetChange() != pb.RebalanceRequest_NONE
@@ -145,7 +143,7 @@ func (c call) ring(volumes []string) string {
 	}
 	policy, _ := rpcpolicy.Of(c.method)
 	lease, opens := c.request.(*pb.AcquireLeaseRequest)
-	_, reported := c.request.(*witnesspb.OpenReport)
+	_, reported := c.request.(*pb.OpenReport)
 	switch {
 	case c.denied:
 		return ringDenied

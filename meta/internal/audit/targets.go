@@ -12,7 +12,6 @@ import (
 
 	"strake/internal/identity"
 	"strake/internal/layout"
-	"strake/internal/pb/witnesspb"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -78,7 +77,7 @@ func volumeByID(view *state.View, request any) (state.Volume, bool) {
 		id = r.GetId()
 	case *pb.UndeleteVolumeRequest:
 		id = r.GetId()
-	case *witnesspb.OpenReport:
+	case *pb.OpenReport:
 		id = r.GetId()
 	case interface{ GetVolume() uint64 }:
 		id = r.GetVolume()

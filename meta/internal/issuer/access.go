@@ -13,14 +13,14 @@ import (
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
-	"strake/internal/pb/opspb"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/tenancy"
 	"strake/meta/state"
+	"strake/proto/pb"
 )
 
-// ListAccess implements opspb.AccessServer.
-func (s *Service) ListAccess(ctx context.Context, r *opspb.ListAccessRequest) (*opspb.ListAccessReply, error) {
+// ListAccess implements pb.AccessServer.
+func (s *Service) ListAccess(ctx context.Context, r *pb.ListAccessRequest) (*pb.ListAccessReply, error) {
 	if err := requireCertificate(ctx); err != nil {
 		return nil, err
 	}
@@ -29,7 +29,7 @@ func (s *Service) ListAccess(ctx context.Context, r *opspb.ListAccessRequest) (*
 		return nil, err
 	}
 	var signer *x509.Certificate
-	reply := &opspb.ListAccessReply{}
+	reply := &pb.ListAccessReply{}
 	if authority, err := s.authority(); err == nil {
 		signer, reply.Rotating = authority.Certificate(), authority.Rotating()
 	}
@@ -41,14 +41,14 @@ func (s *Service) ListAccess(ctx context.Context, r *opspb.ListAccessRequest) (*
 		if h.creator == nil {
 			h.creator, _ = creators.Get(view, h.KeyID)
 		}
-		reply.Grants = append(reply.Grants, &opspb.Grant{Id: h.KeyID, Name: h.Name, Tenants: h.Tenants, ReadOnly: h.ReadOnly, UntilUnix: h.Until,
+		reply.Grants = append(reply.Grants, &pb.Grant{Id: h.KeyID, Name: h.Name, Tenants: h.Tenants, ReadOnly: h.ReadOnly, UntilUnix: h.Until,
 			ExpiresUnix: h.Expires, LastUsedUnix: h.LastUsed, State: s.stateOf(view, h, signer, reply.Rotating), Creator: append(slices.Clone(h.creator), "")[0]})
 	}
 	if len(page) == state.MaxPage {
 		reply.Next = page[len(page)-1].key()
 	}
 	if name := tenancy.Of(ctx); name != "" {
-		reply.Grants = slices.DeleteFunc(reply.Grants, func(g *opspb.Grant) bool {
+		reply.Grants = slices.DeleteFunc(reply.Grants, func(g *pb.Grant) bool {
 			return !slices.Contains(g.Tenants, name) && !slices.Contains(g.Tenants, identity.AllTenants)
 		})
 	}
@@ -99,7 +99,7 @@ func (s *Service) stateOf(view *state.View, h holder, signer *x509.Certificate, 
 	return "valid"
 }
 
-func (s *Service) unusedTokens(view *state.View) (list []*opspb.Grant) {
+func (s *Service) unusedTokens(view *state.View) (list []*pb.Grant) {
 	s.mu.Lock()
 	all := maps.Collect(maps.All(s.local))
 	s.mu.Unlock()
@@ -113,19 +113,19 @@ func (s *Service) unusedTokens(view *state.View) (list []*opspb.Grant) {
 		if s.isRevoked(holder{Name: name, Tenants: g.Tenants}) {
 			status = "revoked"
 		}
-		list = append(list, &opspb.Grant{Token: true, Id: key[:ca.TokenIDLen], Name: name, Tenants: g.Tenants, ReadOnly: g.ReadOnly, UntilUnix: g.Until,
+		list = append(list, &pb.Grant{Token: true, Id: key[:ca.TokenIDLen], Name: name, Tenants: g.Tenants, ReadOnly: g.ReadOnly, UntilUnix: g.Until,
 			ExpiresUnix: g.Expires, State: status, Creator: append(g.Creator, "")[0]})
 	}
-	slices.SortFunc(list, func(a, b *opspb.Grant) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Id, b.Id)) })
+	slices.SortFunc(list, func(a, b *pb.Grant) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Id, b.Id)) })
 	return list
 }
 
-// CancelJoinToken implements opspb.AccessServer.
-func (s *Service) CancelJoinToken(ctx context.Context, r *opspb.CancelJoinTokenRequest) (*opspb.CancelJoinTokenReply, error) {
+// CancelJoinToken implements pb.AccessServer.
+func (s *Service) CancelJoinToken(ctx context.Context, r *pb.CancelJoinTokenRequest) (*pb.CancelJoinTokenReply, error) {
 	if err := requireCertificate(ctx); err != nil {
 		return nil, err
 	}
-	return &opspb.CancelJoinTokenReply{}, s.Store.Update(ctx, state.CommandID(r.GetCommand()), func(tx *consensus.Tx) error {
+	return &pb.CancelJoinTokenReply{}, s.Store.Update(ctx, state.CommandID(r.GetCommand()), func(tx *consensus.Tx) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		all := maps.Collect(grants.All(tx, r.GetGrant()))

@@ -16,7 +16,6 @@ import (
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
 	"strake/internal/network"
-	"strake/internal/pb/opspb"
 	"strake/meta/internal/audit"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/tenancy"
@@ -27,11 +26,11 @@ import (
 // maintenanceInterval is how often a server applies revocations and checks its own files.
 const maintenanceInterval = time.Second
 
-// Service implements pb.TrustServer, pb.IssuerServer and opspb.AccessServer.
+// Service implements pb.TrustServer, pb.IssuerServer and pb.AccessServer.
 type Service struct {
 	pb.UnimplementedTrustServer
 	pb.UnimplementedIssuerServer
-	opspb.UnimplementedAccessServer
+	pb.UnimplementedAccessServer
 	Store   *consensus.Store
 	Policy  network.Policy
 	Leading func() error // nil if this server is the leader

@@ -8,10 +8,10 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/leafpb"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
 	"strake/meta/state/table"
+	"strake/proto/pb"
 )
 
 const (
@@ -40,27 +40,27 @@ type version struct {
 
 func prefixOf(family layout.VolumeID) string { return fmt.Sprintf("%016x/", uint64(family)) }
 
-func keyOf(family layout.VolumeID, leaf *leafpb.LeafKey) string {
+func keyOf(family layout.VolumeID, leaf *pb.LeafKey) string {
 	return fmt.Sprintf("%s%x", prefixOf(family), leaf.GetNumber())
 }
 
-func (r row) find(leaf *leafpb.LeafKey) *leafpb.Leaf {
+func (r row) find(leaf *pb.LeafKey) *pb.Leaf {
 	for _, v := range r.Versions {
 		if bytes.Equal(v.Locations, leaf.GetLocations()) {
-			return &leafpb.Leaf{Key: leaf, HashV1: v.HashV1, BlocksV1: v.BlocksV1, HashV2: v.HashV2, BlocksV2: v.BlocksV2}
+			return &pb.Leaf{Key: leaf, HashV1: v.HashV1, BlocksV1: v.BlocksV1, HashV2: v.HashV2, BlocksV2: v.BlocksV2}
 		}
 	}
 	return nil
 }
 
-// Service implements leafpb.LeafHashesServer.
+// Service implements pb.LeafHashesServer.
 type Service struct {
-	leafpb.UnimplementedLeafHashesServer
+	pb.UnimplementedLeafHashesServer
 	Store *consensus.Store
 }
 
-// FindLeafHashes implements leafpb.LeafHashesServer.
-func (s *Service) FindLeafHashes(ctx context.Context, r *leafpb.FindLeafHashesRequest) (*leafpb.FindLeafHashesReply, error) {
+// FindLeafHashes implements pb.LeafHashesServer.
+func (s *Service) FindLeafHashes(ctx context.Context, r *pb.FindLeafHashesRequest) (*pb.FindLeafHashesReply, error) {
 	if err := checkCount(len(r.Keys)); err != nil {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func (s *Service) FindLeafHashes(ctx context.Context, r *leafpb.FindLeafHashesRe
 		return nil, err
 	}
 	families := lineage(view, layout.SnapshotID(r.Snapshot))
-	reply := &leafpb.FindLeafHashesReply{}
+	reply := &pb.FindLeafHashesReply{}
 	for _, key := range r.Keys {
 		for _, family := range families {
 			stored, _ := rows.Get(view, keyOf(family, key))
@@ -96,12 +96,12 @@ func lineage(view *state.View, id layout.SnapshotID) (families []layout.VolumeID
 	return slices.Compact(families)
 }
 
-// StoreLeafHashes implements leafpb.LeafHashesServer.
-func (s *Service) StoreLeafHashes(ctx context.Context, r *leafpb.StoreLeafHashesRequest) (*leafpb.StoreLeafHashesReply, error) {
+// StoreLeafHashes implements pb.LeafHashesServer.
+func (s *Service) StoreLeafHashes(ctx context.Context, r *pb.StoreLeafHashesRequest) (*pb.StoreLeafHashesReply, error) {
 	if err := checkCount(len(r.Leaves)); err != nil {
 		return nil, err
 	}
-	return &leafpb.StoreLeafHashesReply{}, s.Store.Update(ctx, 0, func(tx *consensus.Tx) error {
+	return &pb.StoreLeafHashesReply{}, s.Store.Update(ctx, 0, func(tx *consensus.Tx) error {
 		tag, exists := tx.View.SnapshotByID(layout.SnapshotID(r.Snapshot))
 		if !exists {
 			return nil
@@ -124,8 +124,8 @@ func (s *Service) StoreLeafHashes(ctx context.Context, r *leafpb.StoreLeafHashes
 }
 
 func checkCount(leaves int) error {
-	if leaves > leafpb.MaxLeaves {
-		return errs.New(errs.TooLarge, "", "the request has %d leaves, and at most %d are allowed", leaves, leafpb.MaxLeaves)
+	if leaves > pb.MaxLeaves {
+		return errs.New(errs.TooLarge, "", "the request has %d leaves, and at most %d are allowed", leaves, pb.MaxLeaves)
 	}
 	return nil
 }

@@ -5,10 +5,10 @@ import (
 	"testing"
 
 	"strake/internal/errs"
-	"strake/internal/pb/leafpb"
 	"strake/internal/task"
 	"strake/meta/internal/consensus/consensustest"
 	"strake/meta/state"
+	"strake/proto/pb"
 )
 
 type fixture struct {
@@ -41,20 +41,20 @@ func (f fixture) tag(volume string) uint64 {
 	return uint64(tag.ID)
 }
 
-func (f fixture) store(tag uint64, leaves ...*leafpb.Leaf) error {
-	_, err := f.StoreLeafHashes(f.Context(), &leafpb.StoreLeafHashesRequest{Snapshot: tag, Leaves: leaves})
+func (f fixture) store(tag uint64, leaves ...*pb.Leaf) error {
+	_, err := f.StoreLeafHashes(f.Context(), &pb.StoreLeafHashesRequest{Snapshot: tag, Leaves: leaves})
 	return err
 }
 
-func (f fixture) has(tag uint64, l *leafpb.Leaf) bool {
-	r, err := f.FindLeafHashes(f.Context(), &leafpb.FindLeafHashesRequest{Snapshot: tag, Keys: []*leafpb.LeafKey{l.Key}})
+func (f fixture) has(tag uint64, l *pb.Leaf) bool {
+	r, err := f.FindLeafHashes(f.Context(), &pb.FindLeafHashesRequest{Snapshot: tag, Keys: []*pb.LeafKey{l.Key}})
 	f.must(err)
 	return len(r.Leaves) == 1 && bytes.Equal(r.Leaves[0].HashV2, l.HashV2)
 }
 
-func leaf(number, version int) *leafpb.Leaf {
+func leaf(number, version int) *pb.Leaf {
 	hash := bytes.Repeat([]byte{byte(version)}, 32)
-	return &leafpb.Leaf{Key: &leafpb.LeafKey{Number: uint64(number), Locations: hash}, HashV1: hash, HashV2: hash}
+	return &pb.Leaf{Key: &pb.LeafKey{Number: uint64(number), Locations: hash}, HashV1: hash, HashV2: hash}
 }
 
 func TestAVolumeKeepsTheLastVersionsOfALeafToItself(t *testing.T) {
@@ -77,10 +77,10 @@ func TestAVolumeKeepsTheLastVersionsOfALeafToItself(t *testing.T) {
 func TestMalformedRequestsAreRefused(t *testing.T) {
 	f := start(t)
 	tag := f.tag("a")
-	if err := f.store(tag, &leafpb.Leaf{}); errs.KindOf(err) != errs.InvalidArgument {
+	if err := f.store(tag, &pb.Leaf{}); errs.KindOf(err) != errs.InvalidArgument {
 		t.Errorf("a leaf without hashes: %v", err)
 	}
-	if err := f.store(tag, make([]*leafpb.Leaf, leafpb.MaxLeaves+1)...); errs.KindOf(err) != errs.TooLarge {
+	if err := f.store(tag, make([]*pb.Leaf, pb.MaxLeaves+1)...); errs.KindOf(err) != errs.TooLarge {
 		t.Errorf("too many leaves: %v", err)
 	}
 }

@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/internal/linkprobe"
-	"strake/internal/pb/linkpb"
 	"strake/internal/task"
 	"strake/meta/internal/links/verdict"
 	"strake/meta/state"
+	"strake/proto/linkprobe"
+	"strake/proto/pb"
 )
 
 const (
@@ -82,7 +82,7 @@ func (m *Monitor) checkSelf(ctx context.Context, view *state.View, unresponsive 
 	var checks sync.WaitGroup
 	for _, address := range unresponsive {
 		checks.Go(func() {
-			if _, err := m.ask(ctx, address, &linkpb.ProbeRequest{}); err == nil {
+			if _, err := m.ask(ctx, address, &pb.ProbeRequest{}); err == nil {
 				answered.Add(1)
 			}
 		})

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/linkprobe"
 	"strake/internal/network"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/eventlog"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/links/verdict"
+	"strake/proto/linkprobe"
 	"strake/proto/pb"
 )
 

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/linkprobe"
-	"strake/internal/pb/linkpb"
 	"strake/internal/task"
 	"strake/meta/internal/links/verdict"
 	"strake/meta/state"
+	"strake/proto/linkprobe"
+	"strake/proto/pb"
 )
 
 const (
@@ -142,7 +142,7 @@ func (m *Monitor) askAll(ctx context.Context, view *state.View, plan []verdict.P
 	var asking sync.WaitGroup
 	for i, witness := range witnesses {
 		paths := byWitness[witness]
-		request := &linkpb.ProbeRequest{}
+		request := &pb.ProbeRequest{}
 		for _, p := range paths {
 			to := target(view, p.To, leader)
 			to.Transfers = uint32(p.Attempts)
@@ -161,22 +161,22 @@ func (m *Monitor) askAll(ctx context.Context, view *state.View, plan []verdict.P
 	return found
 }
 
-func target(view *state.View, n, leader verdict.Node) *linkpb.Target {
+func target(view *state.View, n, leader verdict.Node) *pb.Target {
 	if srv, ok := view.Server(n.Server); ok {
-		return &linkpb.Target{ControlAddress: srv.ControlAddress, DataAddress: srv.DataAddress}
+		return &pb.Target{ControlAddress: srv.ControlAddress, DataAddress: srv.DataAddress}
 	}
 	if n == leader { // A single metadata server need not advertise an address that others can use.
-		return &linkpb.Target{}
+		return &pb.Target{}
 	}
-	return &linkpb.Target{ControlAddress: n.Member}
+	return &pb.Target{ControlAddress: n.Member}
 }
 
-func (m *Monitor) ask(ctx context.Context, address string, request *linkpb.ProbeRequest) (*linkpb.ProbeReply, error) {
+func (m *Monitor) ask(ctx context.Context, address string, request *pb.ProbeRequest) (*pb.ProbeReply, error) {
 	conn, err := m.cfg.Store.Dial(address)
 	if err != nil {
 		return nil, err
 	}
-	reply, err := linkpb.NewLinksClient(conn).Probe(ctx, request)
+	reply, err := pb.NewLinksClient(conn).Probe(ctx, request)
 	return reply, linkprobe.CallError(err)
 }
 
@@ -191,7 +191,7 @@ type findings struct {
 }
 
 // add takes the reply of the witness of some paths.
-func (f *findings) add(paths []verdict.Path, reply *linkpb.ProbeReply, err error) {
+func (f *findings) add(paths []verdict.Path, reply *pb.ProbeReply, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	kind := errs.KindOf(err)
@@ -215,10 +215,10 @@ func (f *findings) add(paths []verdict.Path, reply *linkpb.ProbeReply, err error
 }
 
 // symptoms maps the probe outcomes that are evidence about the network to their symptoms. It is immutable.
-var symptoms = map[linkpb.Outcome]verdict.Symptom{
-	linkpb.Outcome_REACHED:          verdict.None,
-	linkpb.Outcome_NO_CONTROL:       verdict.NoControl,
-	linkpb.Outcome_NO_DATA:          verdict.NoData,
-	linkpb.Outcome_NO_ANSWER:        verdict.NoAnswer,
-	linkpb.Outcome_NO_LARGE_PACKETS: verdict.NoLargePackets,
+var symptoms = map[pb.Outcome]verdict.Symptom{
+	pb.Outcome_REACHED:          verdict.None,
+	pb.Outcome_NO_CONTROL:       verdict.NoControl,
+	pb.Outcome_NO_DATA:          verdict.NoData,
+	pb.Outcome_NO_ANSWER:        verdict.NoAnswer,
+	pb.Outcome_NO_LARGE_PACKETS: verdict.NoLargePackets,
 }

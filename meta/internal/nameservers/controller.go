@@ -8,7 +8,6 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/meta/internal/consensus"
@@ -16,6 +15,7 @@ import (
 	"strake/meta/internal/leader"
 	"strake/meta/internal/status"
 	"strake/meta/state"
+	"strake/proto/filespb"
 	"strake/proto/pb"
 )
 

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/meta/internal/annotation"
 	"strake/meta/state"
+	"strake/proto/filespb"
 )
 
 // A restore moves the cell's counters to rewindBase plus rewindPerSecond for each second since 1970. An

@@ -6,12 +6,12 @@ import (
 	"strconv"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/layout"
 	"strake/meta/internal/annotation"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
+	"strake/proto/filespb"
 )
 
 // format returns the highest format version that a file system's index may use. A metadata restore can

@@ -7,7 +7,6 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/formatlevel"
 	"strake/internal/layout"
 	"strake/meta/internal/annotation"
@@ -16,6 +15,7 @@ import (
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/meta/state/table"
+	"strake/proto/filespb"
 )
 
 const (

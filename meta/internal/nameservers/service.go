@@ -10,12 +10,12 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/layout"
 	"strake/meta/internal/annotation"
 	"strake/meta/internal/standby"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
+	"strake/proto/filespb"
 	"strake/proto/pb"
 )
 

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/pb/objectivepb"
 	"strake/internal/qos"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/eventlog"
@@ -147,8 +146,8 @@ func (s *Service) ReportLatency(_ context.Context, r *pb.ReportLatencyRequest) (
 
 // guard tells a chunk server which classes it may slow on its own to protect the class, and which tenants
 // are exempt because slowing does not help them.
-func (p *protected) guard() *objectivepb.Guard {
-	g := &objectivepb.Guard{Protected: uint32(p.class.Number)}
+func (p *protected) guard() *pb.Guard {
+	g := &pb.Guard{Protected: uint32(p.class.Number)}
 	for _, class := range p.lower {
 		g.Lower = append(g.Lower, uint32(class))
 	}

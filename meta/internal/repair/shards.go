@@ -4,8 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"strake/internal/blockmismatch"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/internal/consensus"
@@ -13,6 +11,8 @@ import (
 	"strake/meta/internal/wire"
 	"strake/meta/reconcile"
 	"strake/meta/state"
+	"strake/proto/blocksum"
+	"strake/proto/blocksum/mismatch"
 	"strake/proto/pb"
 )
 
@@ -132,10 +132,10 @@ func permanent(err error) bool {
 func (s *Shards) Report(ctx context.Context, r *pb.ReportShardsRequest) error {
 	for _, report := range r.GetReports() {
 		at := wire.ShardAt(report.GetShard())
-		if cause := blockmismatch.Cause(report.GetMismatch()); cause != "" {
+		if cause := mismatch.Cause(report.GetMismatch()); cause != "" {
 			place := blocksum.Place{ShardKey: layout.ShardKey{Segment: at.Segment, Shard: at.Shard}, Offset: layout.ShardOffset(report.GetOffset())}
 			log := s.store.Log.With("session", r.GetSession(), "volume", volumeName(s.store.View(), at.Segment))
-			blockmismatch.Reported.Record(log, blockmismatch.Event{Cause: cause, At: place, Detail: report.GetDetail()})
+			mismatch.Reported.Record(log, mismatch.Event{Cause: cause, At: place, Detail: report.GetDetail()})
 		}
 		if s.reports.Take(s.store.View(), report) {
 			s.store.Log.Warn("bad shard reported", "segment", at.Segment, "shard", at.Shard,

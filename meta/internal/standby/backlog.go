@@ -5,8 +5,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/meta/state"
+	"strake/proto/pb"
 )
 
 const (
@@ -17,13 +17,13 @@ const (
 	maxNotices     = 8 // for each name
 )
 
-// ReportBacklog implements standbypb.StandbysServer.
-func (s *Service) ReportBacklog(ctx context.Context, report *standbypb.BacklogReport) (*standbypb.StandbyReply, error) {
-	return &standbypb.StandbyReply{}, s.asJob(ctx, standbypb.StandbyJobOf(ctx), func(_ *state.View, job Job) error {
-		if job.Lists || len(report.Cache) > standbypb.MaxCacheBytes || max(len(report.Volume.GetNewer()), len(report.Run.GetNewer())) > maxText {
+// ReportBacklog implements pb.StandbysServer.
+func (s *Service) ReportBacklog(ctx context.Context, report *pb.BacklogReport) (*pb.StandbyReply, error) {
+	return &pb.StandbyReply{}, s.asJob(ctx, pb.StandbyJobOf(ctx), func(_ *state.View, job Job) error {
+		if job.Lists || len(report.Cache) > pb.MaxCacheBytes || max(len(report.Volume.GetNewer()), len(report.Run.GetNewer())) > maxText {
 			return errs.New(errs.InvalidArgument, "", "the report is malformed")
 		}
-		kept := &standbypb.BacklogReport{Volume: report.Volume, Run: report.Run}
+		kept := &pb.BacklogReport{Volume: report.Volume, Run: report.Run}
 		for _, text := range report.Notices[:min(len(report.Notices), maxNotices)] {
 			kept.Notices = append(kept.Notices, bounded(text))
 		}
@@ -58,7 +58,7 @@ func (s *Service) cacheOf(n layout.VolumeName) []byte {
 // backlogOf returns the archives that a replica is known not to have copied yet. The last listing supplies
 // the archives that no job has examined, and the replica's row supplies an unfinished step (an archive that
 // is being applied) even after a change of leader.
-func backlogOf(view *state.View, r replica, o *outcome, listed offer) *standbypb.Backlog {
+func backlogOf(view *state.View, r replica, o *outcome, listed offer) *pb.Backlog {
 	reported := o.report.GetVolume()
 	if r.isRun() || r.Kind == "" && reported.GetNewer() == "" {
 		reported = o.report.GetRun()
@@ -82,9 +82,9 @@ func backlogOf(view *state.View, r replica, o *outcome, listed offer) *standbypb
 
 // withoutArrived returns a copy of b, which may be nil. The copy omits the newer archive if that archive
 // has since become the newest step.
-func withoutArrived(b *standbypb.Backlog, newest *standbypb.Step) *standbypb.Backlog {
+func withoutArrived(b *pb.Backlog, newest *pb.Step) *pb.Backlog {
 	if b.GetNewer() == newest.GetArchive() && b.GetNewerTakenUnixNs() <= newest.GetTakenUnixNs() {
-		return &standbypb.Backlog{Older: b.GetOlder()}
+		return &pb.Backlog{Older: b.GetOlder()}
 	}
-	return &standbypb.Backlog{Newer: b.GetNewer(), NewerTakenUnixNs: b.GetNewerTakenUnixNs(), Older: b.GetOlder()}
+	return &pb.Backlog{Newer: b.GetNewer(), NewerTakenUnixNs: b.GetNewerTakenUnixNs(), Older: b.GetOlder()}
 }

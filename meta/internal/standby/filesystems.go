@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"strake/internal/errs"
-	"strake/internal/files/filespb"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
+	"strake/proto/filespb"
 )
 
 // This file holds the protocol between the leader and a replica's name server. Unlike a volume, a file

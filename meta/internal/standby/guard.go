@@ -6,12 +6,10 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
-	"strake/internal/files/filespb"
 	"strake/internal/layout"
-	"strake/internal/pb/opspb"
-	"strake/internal/pb/standbypb"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
+	"strake/proto/filespb"
 	"strake/proto/pb"
 )
 
@@ -59,7 +57,7 @@ func usesOf(view *state.View, request any) (uses []use) {
 			return nil
 		}
 		return named(r.Tenant, r.Volume, changes)
-	case *opspb.RenameVolumeRequest:
+	case *pb.RenameVolumeRequest:
 		return named(r.Tenant, r.Name, changes)
 	case *pb.EvictTagRequest:
 		tag, _ := view.SnapshotByID(layout.SnapshotID(r.Tag))
@@ -86,7 +84,7 @@ func (s *Service) Guard(handle grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, request any) (reply any, _ error) {
 		view := s.store.View()
 		uses := usesOf(view, request)
-		if token := standbypb.StandbyJobOf(ctx); token != 0 && len(uses) > 0 {
+		if token := pb.StandbyJobOf(ctx); token != 0 && len(uses) > 0 {
 			err := s.asJob(ctx, token, func(view *state.View, job Job) (err error) {
 				for _, u := range uses {
 					if err := u.checkJob(view, job); err != nil {

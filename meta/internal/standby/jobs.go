@@ -10,8 +10,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/meta/state"
+	"strake/proto/pb"
 )
 
 // revisitInterval is how often a job runs although nothing has changed. Such a run removes the replica's
@@ -33,7 +33,7 @@ type Job struct {
 }
 
 // Standby returns the settings of the job's standby.
-func (j Job) Standby() *standbypb.Standby { return j.standby.message() }
+func (j Job) Standby() *pb.Standby { return j.standby.message() }
 
 // offer is what a listing of the store found for one name.
 type offer struct {
@@ -61,7 +61,7 @@ type outcome struct {
 	err     error
 
 	// report is the last report that a job sent, without its cache. It covers the archives up to examined.
-	report   *standbypb.BacklogReport
+	report   *pb.BacklogReport
 	examined offer
 	cache    []byte
 }
@@ -187,7 +187,7 @@ func (o *outcome) end(job Job, err error) {
 		return
 	}
 	// Nothing of the job's offer is left to copy, even if its last report was lost.
-	o.report, o.examined = &standbypb.BacklogReport{Notices: o.report.GetNotices()}, job.offer
+	o.report, o.examined = &pb.BacklogReport{Notices: o.report.GetNotices()}, job.offer
 	if job.listedAt.After(o.upToDate) {
 		o.upToDate = job.listedAt
 	}

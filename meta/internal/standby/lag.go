@@ -11,8 +11,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/meta/state"
+	"strake/proto/pb"
 )
 
 // A replica is behind when its lag exceeds both behindIntervals times its usual lag and minBehind.
@@ -25,7 +25,7 @@ func compareNames(a, b layout.VolumeName) int {
 	return cmp.Or(strings.Compare(a.Tenant, b.Tenant), strings.Compare(a.Volume, b.Volume))
 }
 
-func nameOf(r *standbypb.Replica) layout.VolumeName {
+func nameOf(r *pb.Replica) layout.VolumeName {
 	return layout.VolumeName{Tenant: r.Tenant, Volume: r.Name}
 }
 
@@ -40,8 +40,8 @@ func problemText(err error) string {
 }
 
 // describe returns the standbys and the replicas, including the names whose first step has not begun.
-func (s *Service) describe(view *state.View) *standbypb.StandbyReply {
-	list, reply := standbysOf(view), &standbypb.StandbyReply{}
+func (s *Service) describe(view *state.View) *pb.StandbyReply {
+	list, reply := standbysOf(view), &pb.StandbyReply{}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, sb := range list {
@@ -64,7 +64,7 @@ func (s *Service) describe(view *state.View) *standbypb.StandbyReply {
 	for _, n := range s.names(view, list) {
 		o := s.outcomeOf(n)
 		for _, text := range o.report.GetNotices() {
-			reply.Notices = append(reply.Notices, &standbypb.Notice{Tenant: n.Tenant, Name: n.Volume, Text: text})
+			reply.Notices = append(reply.Notices, &pb.Notice{Tenant: n.Tenant, Name: n.Volume, Text: text})
 		}
 		if hasRow[n] {
 			continue
@@ -76,15 +76,15 @@ func (s *Service) describe(view *state.View) *standbypb.StandbyReply {
 			reply.Replicas = append(reply.Replicas, out)
 		}
 	}
-	slices.SortStableFunc(reply.Replicas, func(a, b *standbypb.Replica) int { return compareNames(nameOf(a), nameOf(b)) })
+	slices.SortStableFunc(reply.Replicas, func(a, b *pb.Replica) int { return compareNames(nameOf(a), nameOf(b)) })
 	return reply
 }
 
 // addLag completes the message of a replica that is not promoted. The caller holds mu.
-func (s *Service) addLag(view *state.View, r replica, out *standbypb.Replica, list standbyList) {
+func (s *Service) addLag(view *state.View, r replica, out *pb.Replica, list standbyList) {
 	sb, covered := list.governing(r.name())
 	if !covered {
-		out.State, out.Backlog = standbypb.ReplicaStopped, backlogOf(view, r, &outcome{}, offer{})
+		out.State, out.Backlog = pb.ReplicaStopped, backlogOf(view, r, &outcome{}, offer{})
 		return
 	}
 	o := s.outcomeOf(r.name())
@@ -100,7 +100,7 @@ func (s *Service) addLag(view *state.View, r replica, out *standbypb.Replica, li
 // is archived on a schedule, that is the time of its newest step (the newest archive applied). Otherwise an
 // old step may still match the source's newest archive. The lag then counts from when the replica was last
 // known to be up to date, or from the time of a newer archive if that is earlier.
-func behindSince(newest step, backlog *standbypb.Backlog, upToDate time.Time) int64 {
+func behindSince(newest step, backlog *pb.Backlog, upToDate time.Time) int64 {
 	if newest.SourceEvery != 0 {
 		return newest.TakenUnixNano
 	}
@@ -119,7 +119,7 @@ func (s *Service) Warnings(view *state.View) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("the standby of %s cannot list its store: %s", sb.Pattern, sb.Problem))
 		}
 	}
-	var failing, behind []*standbypb.Replica
+	var failing, behind []*pb.Replica
 	for _, r := range described.Replicas {
 		if r.Problem != "" {
 			failing = append(failing, r)
@@ -131,7 +131,7 @@ func (s *Service) Warnings(view *state.View) (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("the standby fails for %s, such as %s: %s", layout.CountText(len(failing), "name", "names"), nameOf(failing[0]), failing[0].Problem))
 	}
 	if len(behind) > 0 {
-		worst := slices.MaxFunc(behind, func(a, b *standbypb.Replica) int { return cmp.Compare(a.LagNs, b.LagNs) })
+		worst := slices.MaxFunc(behind, func(a, b *pb.Replica) int { return cmp.Compare(a.LagNs, b.LagNs) })
 		warnings = append(warnings, fmt.Sprintf("the standby is behind for %s: %s has a lag of %s",
 			layout.CountText(len(behind), "replica", "replicas"), nameOf(worst), layout.DurationText(time.Duration(worst.LagNs))))
 	}
@@ -177,7 +177,7 @@ func (m metrics) Collect(ch chan<- prometheus.Metric) {
 		gauge := func(d *prometheus.Desc, v float64) {
 			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, nameOf(r).String(), r.Kind)
 		}
-		if r.State != standbypb.ReplicaPromoted {
+		if r.State != pb.ReplicaPromoted {
 			gauge(m.failing, isSet(r.Problem))
 		}
 		if r.IntervalNs > 0 {

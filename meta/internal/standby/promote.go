@@ -7,19 +7,19 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
+	"strake/proto/pb"
 )
 
-// PromoteStandby implements standbypb.StandbysServer. Once a replica is marked, Maintain finishes its
+// PromoteStandby implements pb.StandbysServer. Once a replica is marked, Maintain finishes its
 // promotion, even if the caller disconnects.
-func (s *Service) PromoteStandby(ctx context.Context, request *standbypb.StandbyPattern) (*standbypb.StandbyReply, error) {
+func (s *Service) PromoteStandby(ctx context.Context, request *pb.StandbyPattern) (*pb.StandbyReply, error) {
 	p, err := patternIn(request.GetPattern())
 	if err != nil {
 		return nil, err
 	}
-	reply := &standbypb.StandbyReply{}
+	reply := &pb.StandbyReply{}
 	view, err := s.store.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -71,8 +71,8 @@ func markForPromotion(tx *consensus.Tx, r replica) {
 
 // withUncopied adds to list what was in the store before a promotion but was never copied: each replica's
 // backlog, and the names that have no replica at all.
-func withUncopied(list, before []*standbypb.Replica) []*standbypb.Replica {
-	listed := map[layout.VolumeName][]*standbypb.Replica{}
+func withUncopied(list, before []*pb.Replica) []*pb.Replica {
+	listed := map[layout.VolumeName][]*pb.Replica{}
 	for _, r := range list {
 		listed[nameOf(r)] = append(listed[nameOf(r)], r)
 	}
@@ -83,7 +83,7 @@ func withUncopied(list, before []*standbypb.Replica) []*standbypb.Replica {
 			}
 		}
 		if listed[nameOf(was)] == nil {
-			was.State = standbypb.ReplicaStopped
+			was.State = pb.ReplicaStopped
 			list = append(list, was)
 		}
 	}

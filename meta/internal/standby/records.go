@@ -9,9 +9,9 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/meta/state"
 	"strake/meta/state/table"
+	"strake/proto/pb"
 )
 
 // Limits of standbys.
@@ -74,7 +74,7 @@ func patternIn(text string) (layout.Pattern, error) {
 	return p, errs.As(err, errs.InvalidArgument, "")
 }
 
-func standbyIn(in *standbypb.Standby) (standby, error) {
+func standbyIn(in *pb.Standby) (standby, error) {
 	p, err := patternIn(in.GetPattern())
 	if err != nil {
 		return standby{}, err
@@ -106,8 +106,8 @@ func (s standby) check() error {
 	return errs.New(errs.InvalidArgument, "", "%s", why).WithHint("see `strake standby create --help`")
 }
 
-func (s standby) message() *standbypb.Standby {
-	return &standbypb.Standby{Pattern: s.key(), Url: s.Store.URL, Endpoint: s.Store.Endpoint, Region: s.Region, Profile: s.Profile,
+func (s standby) message() *pb.Standby {
+	return &pb.Standby{Pattern: s.key(), Url: s.Store.URL, Endpoint: s.Store.Endpoint, Region: s.Region, Profile: s.Profile,
 		CredentialsFile: s.Credentials, KeyFile: s.KeyFile, EveryNs: int64(s.Every), Keep: s.Keep}
 }
 

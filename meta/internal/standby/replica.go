@@ -6,10 +6,10 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
 	"strake/meta/state/table"
+	"strake/proto/pb"
 )
 
 // maxUnfinished bounds the steps that a replica remembers. Beyond it, the next step compares all of the volume.
@@ -30,12 +30,12 @@ const (
 type replica struct {
 	Tenant string `cbor:"1,keyasint,omitempty" since:"11"`
 	Name   string `cbor:"2,keyasint,omitempty" since:"11"`
-	Kind   string `cbor:"3,keyasint,omitempty" since:"11"` // as in standbypb.Replica
+	Kind   string `cbor:"3,keyasint,omitempty" since:"11"` // as in pb.Replica
 	// Family identifies its volume. It is 0 for a run, and from the volume's creation until the next change of the row.
 	Family layout.VolumeID `cbor:"4,keyasint,omitempty" since:"11"`
 	Phase  phase           `cbor:"5,keyasint,omitempty" since:"11"`
 
-	// These are as in standbypb.Replica, once reconcileSteps has looked for the snapshot of the last
+	// These are as in pb.Replica, once reconcileSteps has looked for the snapshot of the last
 	// unfinished step.
 	Newest     step   `cbor:"6,keyasint,omitempty" since:"11"`
 	Base       step   `cbor:"7,keyasint,omitempty" since:"11"`
@@ -47,7 +47,7 @@ type replica struct {
 	ResetFrom layout.Epoch `cbor:"10,keyasint,omitempty" since:"11"`
 }
 
-// step is standbypb.Step: one archive, which a replica has applied or is applying. The zero value is none.
+// step is pb.Step: one archive, which a replica has applied or is applying. The zero value is none.
 type step struct {
 	Archive        string        `cbor:"1,keyasint,omitempty" since:"11"`
 	Digest         string        `cbor:"2,keyasint,omitempty" since:"11"`
@@ -59,7 +59,7 @@ type step struct {
 	SourceFamily   uint64        `cbor:"8,keyasint,omitempty" since:"11"`
 }
 
-func stepIn(s *standbypb.Step) (step, error) {
+func stepIn(s *pb.Step) (step, error) {
 	if layout.CheckName("", s.GetSnapshot()) != nil || max(len(s.GetArchive()), len(s.GetDigest()), len(s.GetSourceCell())) > maxText {
 		return step{}, errs.New(errs.InvalidArgument, "", "the step is malformed")
 	}
@@ -68,15 +68,15 @@ func stepIn(s *standbypb.Step) (step, error) {
 
 func (s step) exists() bool { return s.Snapshot != "" }
 
-func (s step) message() *standbypb.Step {
+func (s step) message() *pb.Step {
 	if !s.exists() {
 		return nil
 	}
-	return &standbypb.Step{Archive: s.Archive, Digest: s.Digest, Snapshot: s.Snapshot, TakenUnixNs: s.TakenUnixNano, SourceCell: s.SourceCell,
+	return &pb.Step{Archive: s.Archive, Digest: s.Digest, Snapshot: s.Snapshot, TakenUnixNs: s.TakenUnixNano, SourceCell: s.SourceCell,
 		SourceSnapshot: s.SourceSnapshot, SourceEveryNs: int64(s.SourceEvery), SourceFamily: s.SourceFamily}
 }
 
-func (r replica) isRun() bool             { return r.Kind == standbypb.ReplicaOfRun }
+func (r replica) isRun() bool             { return r.Kind == pb.ReplicaOfRun }
 func (r replica) name() layout.VolumeName { return layout.VolumeName{Tenant: r.Tenant, Volume: r.Name} }
 
 func (r replica) key() string {
@@ -230,20 +230,20 @@ func all(view *state.View) (list []replica) {
 	return list
 }
 
-func (r replica) message() *standbypb.Replica {
-	out := &standbypb.Replica{Tenant: r.Tenant, Name: r.Name, Kind: r.Kind, Newest: r.Newest.message(), Base: r.Base.message(), Gone: r.Gone}
+func (r replica) message() *pb.Replica {
+	out := &pb.Replica{Tenant: r.Tenant, Name: r.Name, Kind: r.Kind, Newest: r.Newest.message(), Base: r.Base.message(), Gone: r.Gone}
 	for _, s := range r.Unfinished {
 		out.Unfinished = append(out.Unfinished, s.message())
 	}
 	switch {
 	case r.Phase == promoted:
-		out.State = standbypb.ReplicaPromoted
+		out.State = pb.ReplicaPromoted
 	case r.Phase == promoting:
-		out.State = standbypb.ReplicaPromoting
+		out.State = pb.ReplicaPromoting
 	case r.Newest.exists():
-		out.State = standbypb.ReplicaFollowing
+		out.State = pb.ReplicaFollowing
 	default:
-		out.State = standbypb.ReplicaCopying
+		out.State = pb.ReplicaCopying
 	}
 	return out
 }

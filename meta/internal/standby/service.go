@@ -7,19 +7,19 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/leader"
 	"strake/meta/internal/tenancy"
 	"strake/meta/state"
+	"strake/proto/pb"
 )
 
 // maxBatch bounds the rows that one update changes.
 const maxBatch = 256
 
-// Service implements standbypb.StandbysServer. It is safe for concurrent use.
+// Service implements pb.StandbysServer. It is safe for concurrent use.
 type Service struct {
-	standbypb.UnimplementedStandbysServer
+	pb.UnimplementedStandbysServer
 	// PolicyStores returns the URL and the endpoint of each store to which a policy writes. DisownSnapshots
 	// keeps policies from treating a volume's existing snapshots as snapshots that they took. Overlap
 	// reports whether some text matches two patterns. Set all before the first call.
@@ -52,8 +52,8 @@ func (s *Service) EndTerm() {
 	s.scans, s.outcomes, s.stalls = map[string]scan{}, map[layout.VolumeName]*outcome{}, map[string]error{}
 }
 
-// SetStandby implements standbypb.StandbysServer.
-func (s *Service) SetStandby(ctx context.Context, r *standbypb.Standby) (*standbypb.StandbyReply, error) {
+// SetStandby implements pb.StandbysServer.
+func (s *Service) SetStandby(ctx context.Context, r *pb.Standby) (*pb.StandbyReply, error) {
 	set, err := standbyIn(r)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (s *Service) SetStandby(ctx context.Context, r *standbypb.Standby) (*standb
 			return nil, err
 		}
 	}
-	return &standbypb.StandbyReply{}, s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+	return &pb.StandbyReply{}, s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 		_, exists := standbys.Get(tx, set.key())
 		storeKey := set.Store.URL + " " + set.Store.Endpoint
 		_, isKnown := followedStores.Get(tx, storeKey)
@@ -83,13 +83,13 @@ func (s *Service) SetStandby(ctx context.Context, r *standbypb.Standby) (*standb
 	})
 }
 
-// CheckStandbys implements standbypb.StandbysServer.
-func (s *Service) CheckStandbys(ctx context.Context, r *standbypb.StandbyPattern) (*standbypb.StandbyReply, error) {
+// CheckStandbys implements pb.StandbysServer.
+func (s *Service) CheckStandbys(ctx context.Context, r *pb.StandbyPattern) (*pb.StandbyReply, error) {
 	p, err := patternIn(r.GetPattern())
 	if err != nil {
 		return nil, err
 	}
-	reply := &standbypb.StandbyReply{}
+	reply := &pb.StandbyReply{}
 	return reply, s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 		list := standbysOf(tx.View)
 		if sb, covered := list.governing(layout.VolumeName{Tenant: p.Tenant, Volume: p.Volume}); covered && !layout.IsPattern(r.GetPattern()) {
@@ -106,17 +106,17 @@ func (s *Service) CheckStandbys(ctx context.Context, r *standbypb.StandbyPattern
 	})
 }
 
-// RemoveStandby implements standbypb.StandbysServer.
-func (s *Service) RemoveStandby(ctx context.Context, r *standbypb.StandbyPattern) (*standbypb.StandbyReply, error) {
+// RemoveStandby implements pb.StandbysServer.
+func (s *Service) RemoveStandby(ctx context.Context, r *pb.StandbyPattern) (*pb.StandbyReply, error) {
 	p, err := patternIn(r.GetPattern())
 	if err != nil {
 		return nil, err
 	}
-	reply := &standbypb.StandbyReply{}
+	reply := &pb.StandbyReply{}
 	err = s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 		if old, exists := standbys.Get(tx, keyOf(p.Tenant, p.Volume)); exists {
 			standbys.Delete(tx, old.key())
-			reply.Standbys = []*standbypb.Standby{old.message()}
+			reply.Standbys = []*pb.Standby{old.message()}
 		}
 		return nil
 	})
@@ -159,14 +159,14 @@ func (s *Service) changeAll(ctx context.Context, p layout.Pattern, change func(*
 	return nil
 }
 
-func matching(list []*standbypb.Replica, p layout.Pattern) []*standbypb.Replica {
-	return slices.DeleteFunc(list, func(r *standbypb.Replica) bool {
+func matching(list []*pb.Replica, p layout.Pattern) []*pb.Replica {
+	return slices.DeleteFunc(list, func(r *pb.Replica) bool {
 		return !p.Matches(layout.VolumeName{Tenant: r.Tenant, Volume: r.Name})
 	})
 }
 
-// ListStandbys implements standbypb.StandbysServer.
-func (s *Service) ListStandbys(ctx context.Context, _ *standbypb.StandbyPattern) (*standbypb.StandbyReply, error) {
+// ListStandbys implements pb.StandbysServer.
+func (s *Service) ListStandbys(ctx context.Context, _ *pb.StandbyPattern) (*pb.StandbyReply, error) {
 	view, err := s.store.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -178,19 +178,19 @@ func (s *Service) ListStandbys(ctx context.Context, _ *standbypb.StandbyPattern)
 }
 
 // viewOfTenant keeps a tenant's own replicas, without any details about the store and the servers.
-func viewOfTenant(whole *standbypb.StandbyReply, tenant string) *standbypb.StandbyReply {
-	own := slices.DeleteFunc(whole.Replicas, func(r *standbypb.Replica) bool { return r.Tenant != tenant })
+func viewOfTenant(whole *pb.StandbyReply, tenant string) *pb.StandbyReply {
+	own := slices.DeleteFunc(whole.Replicas, func(r *pb.Replica) bool { return r.Tenant != tenant })
 	for _, r := range own {
 		if r.Problem != "" {
 			r.Problem = "its last step has failed; an administrator can see why"
 		}
 	}
-	notices := slices.DeleteFunc(whole.Notices, func(n *standbypb.Notice) bool { return n.Tenant != tenant })
-	return &standbypb.StandbyReply{Replicas: own, Notices: notices}
+	notices := slices.DeleteFunc(whole.Notices, func(n *pb.Notice) bool { return n.Tenant != tenant })
+	return &pb.StandbyReply{Replicas: own, Notices: notices}
 }
 
-// GetReplica implements standbypb.StandbysServer.
-func (s *Service) GetReplica(ctx context.Context, request *standbypb.GetReplicaRequest) (*standbypb.Replica, error) {
+// GetReplica implements pb.StandbysServer.
+func (s *Service) GetReplica(ctx context.Context, request *pb.GetReplicaRequest) (*pb.Replica, error) {
 	view, err := s.store.Read(ctx)
 	if err != nil {
 		return nil, err

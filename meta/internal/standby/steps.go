@@ -7,18 +7,18 @@ import (
 	"strake/internal/errs"
 	"strake/internal/formatlevel"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
+	"strake/proto/pb"
 )
 
 // This file holds the RPCs that standby jobs call. A job updates a replica in steps, each of which applies
 // one archive; see doc.go.
 
-// GetStandbyJob implements standbypb.StandbysServer.
-func (s *Service) GetStandbyJob(ctx context.Context, _ *standbypb.GetStandbyJobRequest) (*standbypb.StandbyJob, error) {
-	out := &standbypb.StandbyJob{}
-	return out, s.asJob(ctx, standbypb.StandbyJobOf(ctx), func(view *state.View, job Job) error {
+// GetStandbyJob implements pb.StandbysServer.
+func (s *Service) GetStandbyJob(ctx context.Context, _ *pb.GetStandbyJobRequest) (*pb.StandbyJob, error) {
+	out := &pb.StandbyJob{}
+	return out, s.asJob(ctx, pb.StandbyJobOf(ctx), func(view *state.View, job Job) error {
 		out.Standby, out.TracksBacklog = job.standby.message(), true
 		out.RenamesSteps = formatlevel.Level(view.Version()) >= formatlevel.ReplicaRenames
 		if job.Lists {
@@ -35,9 +35,9 @@ func (s *Service) GetStandbyJob(ctx context.Context, _ *standbypb.GetStandbyJobR
 	})
 }
 
-// ReportOffers implements standbypb.StandbysServer.
-func (s *Service) ReportOffers(ctx context.Context, r *standbypb.Offers) (*standbypb.StandbyReply, error) {
-	return &standbypb.StandbyReply{}, s.asJob(ctx, standbypb.StandbyJobOf(ctx), func(_ *state.View, job Job) error {
+// ReportOffers implements pb.StandbysServer.
+func (s *Service) ReportOffers(ctx context.Context, r *pb.Offers) (*pb.StandbyReply, error) {
+	return &pb.StandbyReply{}, s.asJob(ctx, pb.StandbyJobOf(ctx), func(_ *state.View, job Job) error {
 		found := scan{setting: job.standby.Setting, at: s.now(), offers: map[layout.VolumeName]offer{}}
 		for name, fingerprint := range r.GetFingerprints() {
 			n, err := layout.ParseVolumeName(name)
@@ -55,9 +55,9 @@ func (s *Service) ReportOffers(ctx context.Context, r *standbypb.Offers) (*stand
 
 // Create creates a volume for a job, together with its row.
 func (s *Service) Create(ctx context.Context, cmd state.CreateVolume) (layout.VolumeID, error) {
-	r := replica{Tenant: cmd.Tenant, Name: cmd.Name, Kind: standbypb.ReplicaOfVolume}
+	r := replica{Tenant: cmd.Tenant, Name: cmd.Name, Kind: pb.ReplicaOfVolume}
 	if cmd.FileSystem.Bytes > 0 {
-		r.Kind = standbypb.ReplicaOfFileSystem
+		r.Kind = pb.ReplicaOfFileSystem
 	}
 	id := cmd.ID
 	cmd.ID = 0
@@ -74,12 +74,12 @@ func (s *Service) Create(ctx context.Context, cmd state.CreateVolume) (layout.Vo
 
 // Creates reports whether a request to create a volume must be handled by Create.
 func Creates(ctx context.Context, name string) bool {
-	return standbypb.StandbyJobOf(ctx) != 0 && layout.ReservedFor(name) == ""
+	return pb.StandbyJobOf(ctx) != 0 && layout.ReservedFor(name) == ""
 }
 
 func add(tx *consensus.Tx, r replica) error {
-	if replicas.Count(tx, "") >= standbypb.MaxReplicas {
-		return errs.New(errs.TooLarge, "", "a cell has at most %d replicas", standbypb.MaxReplicas).WithHint("follow fewer names")
+	if replicas.Count(tx, "") >= pb.MaxReplicas {
+		return errs.New(errs.TooLarge, "", "a cell has at most %d replicas", pb.MaxReplicas).WithHint("follow fewer names")
 	}
 	replicas.Put(tx, r.key(), r)
 	return nil
@@ -87,7 +87,7 @@ func add(tx *consensus.Tx, r replica) error {
 
 // change runs an update of a job's volume or run. It adds the row of a run that has none.
 func (s *Service) change(ctx context.Context, isRun bool, change func(*consensus.Tx, replica) error) error {
-	return s.asJob(ctx, standbypb.StandbyJobOf(ctx), func(_ *state.View, job Job) error {
+	return s.asJob(ctx, pb.StandbyJobOf(ctx), func(_ *state.View, job Job) error {
 		return s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 			key := job.Key
 			if isRun {
@@ -98,7 +98,7 @@ func (s *Service) change(ctx context.Context, isRun bool, change func(*consensus
 			case !ok && isRun && hasCheckpoints(tx.View, job.name):
 				return errs.New(errs.AlreadyExists, "", "this cell has a run of its own with that name").WithHint("remove its checkpoints, or follow fewer names")
 			case !ok && isRun:
-				r = replica{Tenant: job.name.Tenant, Name: job.name.Volume, Kind: standbypb.ReplicaOfRun}
+				r = replica{Tenant: job.name.Tenant, Name: job.name.Volume, Kind: pb.ReplicaOfRun}
 				return add(tx, r)
 			case !ok || r.Phase != following:
 				return errs.New(errs.Conflict, "", "%s is not a replica that takes steps", job.name)
@@ -127,13 +127,13 @@ func hasCheckpoints(view *state.View, run layout.VolumeName) bool {
 	return false
 }
 
-// BeginStep implements standbypb.StandbysServer.
-func (s *Service) BeginStep(ctx context.Context, request *standbypb.StepRequest) (*standbypb.Replica, error) {
+// BeginStep implements pb.StandbysServer.
+func (s *Service) BeginStep(ctx context.Context, request *pb.StepRequest) (*pb.Replica, error) {
 	next, err := stepIn(request.GetStep())
 	if err != nil {
 		return nil, err
 	}
-	before, mustWait := &standbypb.Replica{}, false
+	before, mustWait := &pb.Replica{}, false
 	err = s.change(ctx, request.GetRun(), func(tx *consensus.Tx, r replica) error {
 		before = r.message()
 		v, isVolume := r.volume(tx.View)
@@ -158,22 +158,22 @@ func (s *Service) BeginStep(ctx context.Context, request *standbypb.StepRequest)
 	return before, err
 }
 
-// EndStep implements standbypb.StandbysServer.
-func (s *Service) EndStep(ctx context.Context, request *standbypb.StepRequest) (*standbypb.StandbyReply, error) {
+// EndStep implements pb.StandbysServer.
+func (s *Service) EndStep(ctx context.Context, request *pb.StepRequest) (*pb.StandbyReply, error) {
 	done, err := stepIn(request.GetStep())
 	if err != nil {
 		return nil, err
 	}
-	return &standbypb.StandbyReply{}, s.change(ctx, true, func(tx *consensus.Tx, r replica) error {
+	return &pb.StandbyReply{}, s.change(ctx, true, func(tx *consensus.Tx, r replica) error {
 		r.Base, r.Newest = done, done // The source may have gone back to an earlier checkpoint.
 		replicas.Put(tx, r.key(), r)
 		return nil
 	})
 }
 
-// RenameStep implements standbypb.StandbysServer.
-func (s *Service) RenameStep(ctx context.Context, request *standbypb.RenameStepRequest) (*standbypb.StandbyReply, error) {
-	return &standbypb.StandbyReply{}, s.change(ctx, false, func(tx *consensus.Tx, r replica) error {
+// RenameStep implements pb.StandbysServer.
+func (s *Service) RenameStep(ctx context.Context, request *pb.RenameStepRequest) (*pb.StandbyReply, error) {
+	return &pb.StandbyReply{}, s.change(ctx, false, func(tx *consensus.Tx, r replica) error {
 		f, exists := tx.SnapshotByID(layout.SnapshotID(request.GetSnapshot()))
 		if !exists || f.Removed || f.Family != r.Family {
 			return errs.New(errs.NotFound, "", "%s has no snapshot %d", r.name(), request.GetSnapshot())
@@ -187,9 +187,9 @@ func (s *Service) RenameStep(ctx context.Context, request *standbypb.RenameStepR
 	})
 }
 
-// RewindReplica implements standbypb.StandbysServer.
-func (s *Service) RewindReplica(ctx context.Context, _ *standbypb.RewindReplicaRequest) (*standbypb.StandbyReply, error) {
-	return &standbypb.StandbyReply{}, s.change(ctx, false, func(tx *consensus.Tx, r replica) error {
+// RewindReplica implements pb.StandbysServer.
+func (s *Service) RewindReplica(ctx context.Context, _ *pb.RewindReplicaRequest) (*pb.StandbyReply, error) {
+	return &pb.StandbyReply{}, s.change(ctx, false, func(tx *consensus.Tx, r replica) error {
 		if !r.isAtNewest() {
 			r.rewind(tx, s.now())
 			replicas.Put(tx, r.key(), r)
@@ -198,9 +198,9 @@ func (s *Service) RewindReplica(ctx context.Context, _ *standbypb.RewindReplicaR
 	})
 }
 
-// ReportSource implements standbypb.StandbysServer.
-func (s *Service) ReportSource(ctx context.Context, report *standbypb.SourceReport) (*standbypb.StandbyReply, error) {
-	return &standbypb.StandbyReply{}, s.change(ctx, false, func(tx *consensus.Tx, r replica) error {
+// ReportSource implements pb.StandbysServer.
+func (s *Service) ReportSource(ctx context.Context, report *pb.SourceReport) (*pb.StandbyReply, error) {
+	return &pb.StandbyReply{}, s.change(ctx, false, func(tx *consensus.Tx, r replica) error {
 		r.Gone = bounded(report.GetGone())
 		replicas.Put(tx, r.key(), r)
 		return nil

@@ -12,11 +12,11 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/network"
-	"strake/internal/rpcpolicy"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
 	"strake/meta/state/tenant"
 	"strake/proto/pb"
+	"strake/proto/rpcpolicy"
 )
 
 // call is one RPC of a confined caller: one that is restricted to a single tenant (see Of).

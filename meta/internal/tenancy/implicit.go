@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"strake/internal/pb/opspb"
-	"strake/internal/rpcnotice"
 	"strake/meta/state"
 	"strake/meta/state/tenant"
+	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 // AnnounceImplicit tells the caller if its request has created a tenant merely by naming it. That name may be misspelled.
@@ -19,10 +19,10 @@ func AnnounceImplicit(ctx context.Context, before, after *state.View, request an
 	case interface{ GetTenant() string }:
 		name = r.GetTenant()
 	}
-	if name == "" || opspb.AddsTenant(ctx) || exists(before, name) || !exists(after, name) {
+	if name == "" || pb.AddsTenant(ctx) || exists(before, name) || !exists(after, name) {
 		return
 	}
 	if _, explicit := tenant.Records.Get(after, name); !explicit {
-		rpcnotice.Send(ctx, fmt.Sprintf("this has created the tenant %s, without quotas; `strake tenant ls` lists the tenants", name))
+		rpc.SendNotice(ctx, fmt.Sprintf("this has created the tenant %s, without quotas; `strake tenant ls` lists the tenants", name))
 	}
 }

@@ -4,9 +4,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"strake/internal/errs"
-	"strake/internal/pb/opspb"
-	"strake/internal/rpcpolicy"
 	"strake/proto/pb"
+	"strake/proto/rpcpolicy"
 )
 
 // check applies checks to a confined caller's request. Each may narrow the request, or answer it.
@@ -32,7 +31,7 @@ func byRequest(c *call, request proto.Message) error {
 	switch r := request.(type) {
 	case *pb.CreateVolumeRequest:
 		return c.createVolume(r)
-	case *opspb.SetGeometryRequest:
+	case *pb.SetGeometryRequest:
 		return c.checkGeometry(r.K, r.M)
 	case *pb.ListVolumesRequest:
 		return c.listVolumes(r)

@@ -11,7 +11,6 @@ import (
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
-	"strake/internal/pb/opspb"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
 	"strake/meta/state/tenant"
@@ -61,7 +60,7 @@ func RefuseUnknown(store *consensus.Store, handle grpc.UnaryHandler) grpc.UnaryH
 			return handle(ctx, request)
 		}
 		// A chunk server creates the volumes of a standby, whose tenants are those of another cell.
-		if identity.FromContext(ctx).Role != identity.Chunk && (Of(ctx) != "" || !opspb.AddsTenant(ctx)) {
+		if identity.FromContext(ctx).Role != identity.Chunk && (Of(ctx) != "" || !pb.AddsTenant(ctx)) {
 			return nil, errUnknown(name)
 		}
 		if err := forgetShares(ctx, store, name); err != nil {

@@ -8,19 +8,19 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/formatlevel"
-	"strake/internal/pb/opspb"
-	"strake/internal/rpcnotice"
 	"strake/meta/state"
+	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 // Finalize raises the cell to the newest level. Its error names all servers that prevent that. The
 // kind is Version if one of them is older, and otherwise Conflict.
-func (s *Service) Finalize(ctx context.Context, r *opspb.FinalizeCellRequest) (*opspb.FinalizeCellReply, error) {
+func (s *Service) Finalize(ctx context.Context, r *pb.FinalizeCellRequest) (*pb.FinalizeCellReply, error) {
 	view, err := s.Store.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	reply := &opspb.FinalizeCellReply{PreviousLevel: view.Version(), FormatLevel: uint32(formatlevel.Newest), Features: levelOf(view).Off()}
+	reply := &pb.FinalizeCellReply{PreviousLevel: view.Version(), FormatLevel: uint32(formatlevel.Newest), Features: levelOf(view).Off()}
 	if levelOf(view) == formatlevel.Newest {
 		return reply, s.awaitChunkServers(ctx)
 	}
@@ -50,7 +50,7 @@ func (s *Service) Finalize(ctx context.Context, r *opspb.FinalizeCellRequest) (*
 	if err := s.raise(ctx, formatlevel.Newest); err != nil {
 		return nil, err
 	}
-	rpcnotice.Send(ctx, rollbackText(formatlevel.Newest))
+	rpc.SendNotice(ctx, rollbackText(formatlevel.Newest))
 	return reply, s.awaitChunkServers(ctx)
 }
 

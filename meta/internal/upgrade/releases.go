@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/pb/opspb"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -51,7 +50,7 @@ func (c *Clients) Renewed(ctx context.Context, r *pb.KeepSessionRequest, now tim
 }
 
 // ReportMounts records the releases of the mounts that an agent reports.
-func (c *Clients) ReportMounts(ctx context.Context, r *opspb.ReportMountsRequest, now time.Time) {
+func (c *Clients) ReportMounts(ctx context.Context, r *pb.ReportMountsRequest, now time.Time) {
 	host := hostOf(ctx, r.GetHost())
 	for _, m := range r.GetMounts() {
 		c.put(clientKey{host: host, pid: m.GetPid()}, clientReport{host, cmp.Or(wire.Clip(m.GetRelease(), maxText), "before 0.6.0"), now})
@@ -82,36 +81,36 @@ func (c *Clients) put(key clientKey, report clientReport) {
 }
 
 // list returns the clients by host. It leaves out the jobs of the chunk servers.
-func (c *Clients) list(view *state.View, now time.Time) (list []*opspb.Program) {
+func (c *Clients) list(view *state.View, now time.Time) (list []*pb.Program) {
 	c.mu.Lock()
 	reports := maps.Clone(c.reports)
 	c.mu.Unlock()
 	for _, s := range view.Sessions() {
 		if r := reports[clientKey{session: s.ID}]; !s.Janitor {
-			list = append(list, &opspb.Program{Kind: "client", Name: s.Owner, Host: r.host, Release: cmp.Or(r.release, unknown)})
+			list = append(list, &pb.Program{Kind: "client", Name: s.Owner, Host: r.host, Release: cmp.Or(r.release, unknown)})
 		}
 	}
 	for key, r := range reports {
 		if key.session == 0 && now.Sub(r.at) < forgetAfter {
 			name := fmt.Sprintf("strake mount through the agent on %s, pid %d", key.host, key.pid)
-			list = append(list, &opspb.Program{Kind: "client", Name: name, Host: r.host, Release: r.release})
+			list = append(list, &pb.Program{Kind: "client", Name: name, Host: r.host, Release: r.release})
 		}
 	}
-	slices.SortFunc(list, func(a, b *opspb.Program) int { return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Name, b.Name)) })
+	slices.SortFunc(list, func(a, b *pb.Program) int { return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Name, b.Name)) })
 	return list
 }
 
 // Releases lists the metadata servers, the chunk servers and the clients. A chunk server that is down has
 // the release with which it last registered.
-func (s *Service) Releases(ctx context.Context) (*opspb.ListReleasesReply, error) {
+func (s *Service) Releases(ctx context.Context) (*pb.ListReleasesReply, error) {
 	view, err := s.Store.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	reply := &opspb.ListReleasesReply{LeaderRelease: s.Store.Peek(nil).GetVersion()}
+	reply := &pb.ListReleasesReply{LeaderRelease: s.Store.Peek(nil).GetVersion()}
 	addServer := func(kind, name, address, release string) {
 		host, _, _ := net.SplitHostPort(address) // A malformed address is still in the name.
-		reply.Programs = append(reply.Programs, &opspb.Program{Kind: kind, Name: name, Host: host, Release: cmp.Or(release, unknown)})
+		reply.Programs = append(reply.Programs, &pb.Program{Kind: kind, Name: name, Host: host, Release: cmp.Or(release, unknown)})
 	}
 	members, peeks := s.Store.PeekMembers(ctx)
 	for i, m := range members {

@@ -11,7 +11,6 @@ import (
 	"strake/internal/errs"
 	"strake/internal/formatlevel"
 	"strake/internal/layout"
-	"strake/internal/pb/opspb"
 	"strake/meta/internal/consensus/consensustest"
 	"strake/meta/internal/eventlog"
 	"strake/meta/internal/fleet"
@@ -66,7 +65,7 @@ func TestFinalizeNamesTheServersThatPreventIt(t *testing.T) {
 			if c.absentMember {
 				s.setMembers(replica.Member{Address: "lost:1"})
 			}
-			reply, err := s.Finalize(t.Context(), &opspb.FinalizeCellRequest{SkipAbsent: c.skip, DryRun: c.dryRun})
+			reply, err := s.Finalize(t.Context(), &pb.FinalizeCellRequest{SkipAbsent: c.skip, DryRun: c.dryRun})
 			if errs.KindOf(err) != c.want {
 				t.Fatalf("%s: got %v, want %v", name, err, c.want)
 			}
@@ -93,7 +92,7 @@ func TestANewLeaderWaitsForHeartbeatsBeforeItFinalizes(t *testing.T) {
 			s.hear(1, formatlevel.Newest, 0)
 			s.hear(2, formatlevel.Newest, 0)
 		})
-		if _, err := s.Finalize(t.Context(), &opspb.FinalizeCellRequest{}); err != nil {
+		if _, err := s.Finalize(t.Context(), &pb.FinalizeCellRequest{}); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -126,7 +125,7 @@ func TestFinalizeReturnsOnceTheChunkServersUseTheNewLevel(t *testing.T) {
 		s.hear(2, formatlevel.Newest, 0)
 		time.AfterFunc(silence/4, func() { s.hear(1, formatlevel.Newest, formatlevel.Newest) })
 		time.AfterFunc(silence/2, func() { s.hear(2, formatlevel.Newest, formatlevel.Newest) })
-		if _, err := s.Finalize(t.Context(), &opspb.FinalizeCellRequest{}); err != nil {
+		if _, err := s.Finalize(t.Context(), &pb.FinalizeCellRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		if levels, _ := s.Alive.Levels(2); levels.Stored != formatlevel.Newest {

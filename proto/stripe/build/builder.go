@@ -3,12 +3,12 @@ package build
 import (
 	"sync"
 
-	"strake/internal/blocksum"
 	"strake/internal/bufpool"
 	"strake/internal/cpuyield"
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 	"strake/proto/stripe"
 )
 

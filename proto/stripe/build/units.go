@@ -3,11 +3,11 @@ package build
 import (
 	"bytes"
 
-	"strake/internal/blocksum"
 	"strake/internal/bufpool"
 	"strake/internal/erasure"
 	"strake/internal/layout"
 	"strake/internal/plantedbug"
+	"strake/proto/blocksum"
 	"strake/proto/stripe"
 )
 

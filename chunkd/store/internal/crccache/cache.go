@@ -6,8 +6,8 @@ import (
 
 	"strake/chunkd/internal/offheap"
 	"strake/chunkd/readcache"
-	"strake/internal/blocksum"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 	"strake/proto/frame"
 )
 

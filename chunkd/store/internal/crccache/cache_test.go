@@ -3,8 +3,8 @@ package crccache
 import (
 	"testing"
 
-	"strake/internal/blocksum"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 	"strake/proto/frame"
 )
 

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/chunkd/readcache"
-	"strake/internal/blocksum"
+	"strake/proto/blocksum"
 )
 
 func TestAShardTakesAPageOfMemoryAndNotAHugePage(t *testing.T) {

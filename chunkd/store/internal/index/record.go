@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"strake/chunkd/format"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 	"strake/proto/stripe"
 )
 

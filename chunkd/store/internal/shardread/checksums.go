@@ -7,9 +7,9 @@ import (
 	"strake/chunkd/store/internal/crccache"
 	"strake/chunkd/store/internal/index"
 	"strake/chunkd/store/internal/shardtable"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 	"strake/proto/frame"
 )
 

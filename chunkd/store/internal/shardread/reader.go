@@ -11,10 +11,10 @@ import (
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
 	"strake/chunkd/store/internal/shardtable"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/poison"
+	"strake/proto/blocksum"
 	"strake/proto/frame"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/shardtable"
-	"strake/internal/blocksum"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/proto/blocksum"
 	"strake/proto/frame"
 )
 

@@ -3,9 +3,9 @@ package shardtable
 import (
 	"strake/chunkd/format"
 	"strake/chunkd/readcache"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 	"strake/proto/frame"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"strake/internal/blocksum/selfsum"
 	"strake/internal/errs"
+	"strake/proto/blocksum/selfsum"
 )
 
 // sample is a record of version 1, which every later release must read.

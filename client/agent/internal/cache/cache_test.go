@@ -12,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"strake/internal/blocksum/selfsum"
 	"strake/internal/errs"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
+	"strake/proto/blocksum/selfsum"
 )
 
 func open(t *testing.T, disk vfs.FS, slots int) *Cache {

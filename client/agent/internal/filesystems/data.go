@@ -11,10 +11,10 @@ import (
 	"strake/client/agent/internal/cached"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node"
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // Wrap puts one of a tenant's data volumes behind the node cache.

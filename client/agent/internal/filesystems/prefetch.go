@@ -16,7 +16,6 @@ import (
 
 	"strake/client/agent/internal/cache"
 	"strake/client/agent/internal/cached"
-	"strake/internal/agentwire"
 	"strake/internal/errs"
 	"strake/internal/files"
 	"strake/internal/files/node"
@@ -45,7 +44,7 @@ type Prefetch struct {
 	release func()
 
 	mu       sync.Mutex // guards all below
-	progress agentwire.Prefetching
+	progress wire.Prefetching
 	pending  []pendingPath // the paths that have yet to be scanned
 	pieces   []node.Stored // found so far by the scan
 	runs     []dataRun     // after the scan, those that have yet to be fetched
@@ -81,7 +80,7 @@ func (p *Pool) BeginPrefetch(ctx context.Context, c Caller, r Path, reserve Rese
 			return err
 		}
 		job = &Prefetch{walker: w, data: s.data, reserve: reserve, release: func() { p.release(s) }}
-		job.progress = agentwire.Prefetching{Name: PinName(w.FS.Name().In(c.Cell.Tenant()), string(r.Path)), Scanning: true}
+		job.progress = wire.Prefetching{Name: PinName(w.FS.Name().In(c.Cell.Tenant()), string(r.Path)), Scanning: true}
 		job.pending = []pendingPath{{path: string(r.Path), directory: a.Mode&syscall.S_IFMT == syscall.S_IFDIR}}
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -101,7 +100,7 @@ func (j *Prefetch) Close() error {
 }
 
 // Step does the next part of the work, and returns the progress so far.
-func (j *Prefetch) Step(ctx context.Context) (_ agentwire.Prefetching, err error) {
+func (j *Prefetch) Step(ctx context.Context) (_ wire.Prefetching, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch {

@@ -7,8 +7,8 @@ import (
 
 	"strake/client/internal/pipeline"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node"
+	"strake/proto/filespb"
 )
 
 // This file implements how an Updater edits the data of a paired file: a local file that it has matched

@@ -8,8 +8,8 @@ import (
 	"strake/client/internal/pipeline"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/names"
+	"strake/proto/filespb"
 )
 
 // finish compares the updated file system with the index. It corrects attributes, and fails for any other difference.

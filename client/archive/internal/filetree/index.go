@@ -6,8 +6,8 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/names"
+	"strake/proto/filespb"
 )
 
 // This file has the queries of an index.

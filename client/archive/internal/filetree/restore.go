@@ -11,9 +11,9 @@ import (
 	"strake/client/internal/pipeline"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/files/node"
+	"strake/proto/filespb"
 )
 
 const (

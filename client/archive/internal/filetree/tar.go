@@ -13,7 +13,7 @@ import (
 	"strake/client/internal/pipeline"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // xattrRecord begins the PAX record of an extended attribute, as GNU tar and bsdtar read it.

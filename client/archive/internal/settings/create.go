@@ -7,7 +7,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
-	"strake/internal/pb/opspb"
+	"strake/proto/pb"
 )
 
 // Create calls create with the archived geometry, tier and class, unless the given options override them.
@@ -20,7 +20,7 @@ func (was Volume) Create(ctx context.Context, given client.VolumeOptions, create
 		ctx, o := ctx, given
 		var dropped []string
 		if o.K == 0 && without&geometry == 0 {
-			ctx, o.K, o.M = opspb.WithInheritedGeometry(ctx), was.K, was.M
+			ctx, o.K, o.M = pb.WithInheritedGeometry(ctx), was.K, was.M
 		} else if o.K == 0 {
 			dropped = append(dropped, fmt.Sprintf("geometry %d+%d", was.K, was.M))
 		}

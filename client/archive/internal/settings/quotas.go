@@ -10,10 +10,10 @@ import (
 
 	"strake/client"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/quota"
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // Quota is the quota of a file system's user or group, or the default for its users.

@@ -7,7 +7,7 @@ import (
 	"io"
 
 	"strake/client/archive/internal/versions"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 // maxExpandedBytes bounds a cache after it is decompressed.
@@ -24,7 +24,7 @@ func encodeCache(list []versions.Archive) []byte {
 		w := gzip.NewWriter(&out)
 		_ = json.NewEncoder(w).Encode(list) // All its types can be encoded, and a buffer never fails.
 		_ = w.Close()
-		if out.Len() <= standbypb.MaxCacheBytes {
+		if out.Len() <= pb.MaxCacheBytes {
 			return out.Bytes()
 		}
 	}

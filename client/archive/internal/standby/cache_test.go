@@ -11,7 +11,7 @@ import (
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/versions"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 func FuzzDecodeCache(f *testing.F) {
@@ -34,7 +34,7 @@ func TestTheCacheHoldsAMonthOfStepsInATenthOfItsLimit(t *testing.T) {
 			Kind: format.KindSnapshot, Origin: format.Origin{Cell: "c", Volume: 1, Snapshot: uint64(i)}, TakenAt: at, CreatedAt: at})
 	}
 	p := encodeCache(list)
-	if got := decodeCache(p); len(p) > standbypb.MaxCacheBytes/10 || len(got) != len(list) || got[list[0].Root] != list[0] {
+	if got := decodeCache(p); len(p) > pb.MaxCacheBytes/10 || len(got) != len(list) || got[list[0].Root] != list[0] {
 		t.Errorf("%d of %d summaries take %d bytes", len(got), len(list), len(p))
 	}
 }

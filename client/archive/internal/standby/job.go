@@ -13,7 +13,7 @@ import (
 	"strake/client/archive/internal/versions"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 const backgroundClass = "background"
@@ -21,9 +21,9 @@ const backgroundClass = "background"
 // Run fetches the job for a token from the leader, and carries it out. open returns a store, and the
 // function that closes it.
 func Run(ctx context.Context, cell *client.Cell, token uint64, open func(client.Policy) (prefix.Prefix, func(), error)) error {
-	ctx = standbypb.AsStandbyJob(ctx, token)
-	leader := standbypb.NewStandbysClient(cell.Internal().Leader())
-	spec, err := leader.GetStandbyJob(ctx, &standbypb.GetStandbyJobRequest{})
+	ctx = pb.AsStandbyJob(ctx, token)
+	leader := pb.NewStandbysClient(cell.Internal().Leader())
+	spec, err := leader.GetStandbyJob(ctx, &pb.GetStandbyJobRequest{})
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func Run(ctx context.Context, cell *client.Cell, token uint64, open func(client.
 	defer closeStore()
 	store.Objects = repo.ReadOnly{Objects: store.Objects}
 	j := &job{target: target{cell: cell.ForJob("", backgroundClass), token: token}, spec: spec, leader: leader, store: store,
-		keep: int(from.Keep), report: &standbypb.BacklogReport{}}
+		keep: int(from.Keep), report: &pb.BacklogReport{}}
 	j.pattern, _ = layout.ParsePattern(from.Pattern) // The leader has validated the pattern and the name.
 	if spec.Name == "" {
 		return j.list(ctx)
@@ -53,14 +53,14 @@ func Run(ctx context.Context, cell *client.Cell, token uint64, open func(client.
 // job is one call of Run.
 type job struct {
 	target
-	spec    *standbypb.StandbyJob // from the leader; has the replicas as they were when the job began
-	leader  standbypb.StandbysClient
+	spec    *pb.StandbyJob // from the leader; has the replicas as they were when the job began
+	leader  pb.StandbysClient
 	store   prefix.Prefix
 	pattern layout.Pattern
 	keep    int
 
 	archives []versions.Archive // all that the job has found
-	report   *standbypb.BacklogReport
+	report   *pb.BacklogReport
 }
 
 func (j *job) list(ctx context.Context) error {
@@ -68,11 +68,11 @@ func (j *job) list(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	offers := &standbypb.Offers{Fingerprints: map[string]uint64{}, Newest: map[string]string{}}
+	offers := &pb.Offers{Fingerprints: map[string]uint64{}, Newest: map[string]string{}}
 	for _, o := range found {
 		key := o.Name.Tenant + "/" + o.Name.Volume
 		offers.Fingerprints[key] = o.Fingerprint
-		if j.spec.TracksBacklog && len(offers.Newest) < standbypb.MaxReplicas { // That keeps the request within its limit.
+		if j.spec.TracksBacklog && len(offers.Newest) < pb.MaxReplicas { // That keeps the request within its limit.
 			offers.Newest[key] = o.Newest
 		}
 	}
@@ -118,27 +118,27 @@ func (j *job) sibling(volume string) layout.VolumeName {
 func (j *job) nameOf(a versions.Archive) string { return j.sibling(a.Dir).String() + "@" + a.Stored }
 
 // backlogOf describes the versions that a replica lacks, which are newest first.
-func (j *job) backlogOf(newest follow.Step, missing []versions.Version) *standbypb.Backlog {
+func (j *job) backlogOf(newest follow.Step, missing []versions.Version) *pb.Backlog {
 	if len(missing) == 0 || !newest.Precedes(missing[0]) {
-		return &standbypb.Backlog{Older: uint32(len(missing))}
+		return &pb.Backlog{Older: uint32(len(missing))}
 	}
 	return j.backlogFrom(missing[0], len(missing)-1)
 }
 
 // backlogFrom describes a replica that lacks a newer archive, and some older ones.
-func (j *job) backlogFrom(newer versions.Version, older int) *standbypb.Backlog {
-	return &standbypb.Backlog{Newer: j.nameOf(newer.Archive), NewerTakenUnixNs: newer.TakenAt.UnixNano(), Older: uint32(older)}
+func (j *job) backlogFrom(newer versions.Version, older int) *pb.Backlog {
+	return &pb.Backlog{Newer: j.nameOf(newer.Archive), NewerTakenUnixNs: newer.TakenAt.UnixNano(), Older: uint32(older)}
 }
 
 // newStepProto returns the leader's record of a step: the copying of one archive to a replica, under the given
 // snapshot name.
-func (j *job) newStepProto(a versions.Archive, snapshot string) *standbypb.Step {
-	return &standbypb.Step{Archive: j.nameOf(a), Snapshot: snapshot, TakenUnixNs: a.TakenAt.UnixNano(), SourceCell: a.Origin.Cell,
+func (j *job) newStepProto(a versions.Archive, snapshot string) *pb.Step {
+	return &pb.Step{Archive: j.nameOf(a), Snapshot: snapshot, TakenUnixNs: a.TakenAt.UnixNano(), SourceCell: a.Origin.Cell,
 		SourceSnapshot: uint64(max(a.Rank(), 0)), SourceFamily: a.Origin.Family, SourceEveryNs: int64(a.Every)}
 }
 
 // stepFromProto converts the leader's record of a step, which may be nil.
-func stepFromProto(s *standbypb.Step) follow.Step {
+func stepFromProto(s *pb.Step) follow.Step {
 	if s == nil {
 		return follow.Step{}
 	}

@@ -15,7 +15,7 @@ import (
 	"strake/client/archive/internal/versions"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 // storeScan is what a job has read from its store.
@@ -143,7 +143,7 @@ func (j *job) load(ctx context.Context, a versions.Archive) (archived, error) {
 
 // loadSteps returns the archives that some earlier steps have copied to the replica, or none if one of them
 // is nil, is gone or has lost its key.
-func (j *job) loadSteps(ctx context.Context, steps ...*standbypb.Step) (list []archived, _ error) {
+func (j *job) loadSteps(ctx context.Context, steps ...*pb.Step) (list []archived, _ error) {
 	for _, step := range steps {
 		was := stepFromProto(step)
 		i := slices.IndexFunc(j.archives, func(a versions.Archive) bool { return a.Dir == was.Dir && a.Stored == was.Stored })

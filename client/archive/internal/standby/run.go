@@ -16,7 +16,7 @@ import (
 	"strake/client/archive/internal/versions"
 	"strake/client/checkpoint"
 	"strake/internal/errs"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 const (
@@ -93,7 +93,7 @@ func (j *job) copyLatest(ctx context.Context, r *run, candidates []versions.Vers
 		// A rank is a checkpoint's position in the source's order (see versions.Archive.Rank). The rank
 		// that is recorded for the replica never decreases, so if the source has reverted to an earlier
 		// checkpoint, that checkpoint still sorts last.
-		request := &standbypb.StepRequest{Run: true, Step: j.newStepProto(v.Archive, format.StepName(v.Step))}
+		request := &pb.StepRequest{Run: true, Step: j.newStepProto(v.Archive, format.StepName(v.Step))}
 		rank := max(v.Rank(), r.Newest.Rank)
 		request.Step.SourceSnapshot = uint64(rank)
 		_, err := j.begin(ctx, request)
@@ -115,7 +115,7 @@ func (j *job) copyLatest(ctx context.Context, r *run, candidates []versions.Vers
 }
 
 func (j *job) copyOlder(ctx context.Context, r *run, list []versions.Version) error {
-	j.report.Run = &standbypb.Backlog{Older: uint32(len(list))}
+	j.report.Run = &pb.Backlog{Older: uint32(len(list))}
 	var failures []error
 	for _, v := range list {
 		err := j.save(ctx, r, v, v.Call(r.Newest.Cell, r.Newest.Rank-1))

@@ -11,7 +11,7 @@ import (
 	"strake/client/archive/internal/transfer"
 	"strake/client/archive/internal/versions"
 	"strake/internal/errs"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 // freeSpace removes the old snapshots of the job's replica, and evicts the tags that need not stay on flash.
@@ -77,7 +77,7 @@ func (j *job) rewind(ctx context.Context, next archived) {
 		return
 	}
 	if follow.ShouldRewind(earlier[0].layers(ctx), earlier[1].layers(ctx), next.layers(ctx)) {
-		_, _ = j.leader.RewindReplica(ctx, &standbypb.RewindReplicaRequest{})
+		_, _ = j.leader.RewindReplica(ctx, &pb.RewindReplicaRequest{})
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/settings"
 	"strake/internal/errs"
-	"strake/internal/pb/standbypb"
 	"strake/internal/task"
+	"strake/proto/pb"
 )
 
 const (
@@ -37,11 +37,11 @@ func (j *job) takeStep(ctx context.Context, c follow.Copy, isAhead bool) error {
 	}
 	step := j.newStepProto(c.Archive, c.As)
 	step.Digest = a.Images[0].Digest.String()
-	before, err := j.begin(ctx, &standbypb.StepRequest{Step: step})
+	before, err := j.begin(ctx, &pb.StepRequest{Step: step})
 	if err != nil {
 		return err
 	}
-	earlier, err := j.loadSteps(ctx, append([]*standbypb.Step{before.Base}, before.Unfinished...)...)
+	earlier, err := j.loadSteps(ctx, append([]*pb.Step{before.Base}, before.Unfinished...)...)
 	if err != nil {
 		return err
 	}
@@ -58,8 +58,8 @@ func (j *job) takeStep(ctx context.Context, c follow.Copy, isAhead bool) error {
 
 func (j *job) createReplica(ctx context.Context, a archived) error {
 	name := j.name.String()
-	r, err := j.leader.GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: j.name.Tenant, Volume: j.name.Volume})
-	if err == nil && (r.Kind == standbypb.ReplicaOfFileSystem) != (a.FileSystem != nil) {
+	r, err := j.leader.GetReplica(ctx, &pb.GetReplicaRequest{Tenant: j.name.Tenant, Volume: j.name.Volume})
+	if err == nil && (r.Kind == pb.ReplicaOfFileSystem) != (a.FileSystem != nil) {
 		return errs.New(errs.Conflict, "", "the replica is a %s, and the source's name now has another kind", r.Kind).
 			WithHint("run `strake standby promote %s`, and then rename or remove it", name)
 	}
@@ -82,7 +82,7 @@ func (j *job) createReplica(ctx context.Context, a archived) error {
 }
 
 // begin tells the leader that a step begins, and returns the replica's previous state.
-func (j *job) begin(ctx context.Context, request *standbypb.StepRequest) (*standbypb.Replica, error) {
+func (j *job) begin(ctx context.Context, request *pb.StepRequest) (*pb.Replica, error) {
 	waiting, cancel := context.WithTimeout(ctx, resetTimeout)
 	defer cancel()
 	for {

@@ -15,12 +15,12 @@ import (
 	"strake/client/archive/internal/transfer"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/files/node"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/internal/task"
+	"strake/proto/filespb"
+	"strake/proto/pb"
 )
 
 // archived is a manifest with the directory that has its objects.
@@ -117,5 +117,5 @@ type jobLeader struct {
 }
 
 func (l jobLeader) GetFileSystem(ctx context.Context, r *filespb.GetFileSystemRequest, options ...grpc.CallOption) (*filespb.FileSystem, error) {
-	return l.FileSystemsClient.GetFileSystem(standbypb.AsStandbyJob(ctx, l.token), r, options...)
+	return l.FileSystemsClient.GetFileSystem(pb.AsStandbyJob(ctx, l.token), r, options...)
 }

@@ -14,7 +14,7 @@ import (
 	"strake/client/archive/internal/versions"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 const (
@@ -56,13 +56,13 @@ func (j *job) followVolume(ctx context.Context, store follow.Store) error {
 }
 
 // replicaFromProto converts a replica, which may be nil, without its snapshots.
-func replicaFromProto(name string, r *standbypb.Replica) follow.Replica {
+func replicaFromProto(name string, r *pb.Replica) follow.Replica {
 	return follow.Replica{Name: name, Exists: r != nil, Ended: r.GetGone() != "", Newest: stepFromProto(r.GetNewest())}
 }
 
 // replica returns the job's volume as it is now. It removes the snapshots that a rewind has left behind.
 func (j *job) replica(ctx context.Context) (follow.Replica, error) {
-	now, err := j.leader.GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: j.name.Tenant, Volume: j.name.Volume})
+	now, err := j.leader.GetReplica(ctx, &pb.GetReplicaRequest{Tenant: j.name.Tenant, Volume: j.name.Volume})
 	if errors.Is(err, errs.NotFound) {
 		return replicaFromProto(j.name.Volume, nil), nil
 	} else if err != nil {
@@ -91,7 +91,7 @@ func (j *job) setNote(ctx context.Context, note string) error {
 	if j.spec.Volume == nil || note == j.spec.Volume.Gone {
 		return nil
 	}
-	_, err := j.leader.ReportSource(ctx, &standbypb.SourceReport{Gone: note})
+	_, err := j.leader.ReportSource(ctx, &pb.SourceReport{Gone: note})
 	return err
 }
 
@@ -122,7 +122,7 @@ func (j *job) rename(ctx context.Context, to layout.VolumeName) error {
 // awaitsRename reports whether the job for a former name is about to rename its replica to this job's name.
 func (j *job) awaitsRename(ctx context.Context, store follow.Store) bool {
 	return slices.ContainsFunc(store.FormerNames(), func(former string) bool {
-		r, err := j.leader.GetReplica(ctx, &standbypb.GetReplicaRequest{Tenant: j.name.Tenant, Volume: former})
+		r, err := j.leader.GetReplica(ctx, &pb.GetReplicaRequest{Tenant: j.name.Tenant, Volume: former})
 		isFollowed := err == nil && j.pattern.Covers(j.sibling(former)) && (r.Gone == "" || r.Gone == dormantNote)
 		return isFollowed && store.RenamedTo(replicaFromProto(former, r)) == j.name.Volume
 	})
@@ -140,7 +140,7 @@ func (j *job) catchUp(ctx context.Context, list []versions.Version) error {
 		return err
 	}
 	for _, rename := range plan.Renames {
-		if _, err := j.leader.RenameStep(ctx, &standbypb.RenameStepRequest{Snapshot: rename.Snapshot, Name: rename.To}); err != nil {
+		if _, err := j.leader.RenameStep(ctx, &pb.RenameStepRequest{Snapshot: rename.Snapshot, Name: rename.To}); err != nil {
 			return errs.Wrap(err, "rename a step to %s", rename.To)
 		}
 	}

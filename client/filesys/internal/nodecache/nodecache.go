@@ -11,12 +11,11 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/agentwire"
 	"strake/internal/errs"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node"
 	wire "strake/proto/agent"
 	"strake/proto/agent/agentclient"
+	"strake/proto/filespb"
 )
 
 const (
@@ -86,7 +85,7 @@ func (c *Cache) Read(ctx context.Context, at node.Stored, p []byte) bool {
 }
 
 func (l *lane) read(ctx context.Context, at node.Stored, p []byte) error {
-	err := l.conn.Call(ctx, "fs.read_data", agentwire.ReadData{Handle: l.handle.Handle, Buffer: l.buffer.Number, Volume: uint64(at.Volume),
+	err := l.conn.Call(ctx, "fs.read_data", wire.ReadData{Handle: l.handle.Handle, Buffer: l.buffer.Number, Volume: uint64(at.Volume),
 		Epoch: at.Flushed.Epoch, Seq: at.Flushed.Seq, Offset: at.Offset, Length: uint64(len(p))}, nil)
 	if err == nil {
 		copy(p, l.buffer.Bytes)

@@ -2,9 +2,9 @@ package clean
 
 import (
 	"strake/client/internal/extent"
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 	"strake/proto/stripe"
 )
 

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 )
 
 // ActionKind says what the shell is to do.

@@ -6,11 +6,11 @@ import (
 	"math/rand"
 	"testing"
 
-	"strake/internal/blocksum"
-	"strake/internal/blocksum/selfsum"
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
+	"strake/proto/blocksum/selfsum"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 	"strake/proto/stripe/build"

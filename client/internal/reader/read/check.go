@@ -1,9 +1,9 @@
 package read
 
 import (
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 	"strake/proto/stripe"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 )

@@ -3,9 +3,9 @@ package read
 import (
 	"encoding/binary"
 
-	"strake/internal/blocksum"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 	"strake/proto/stripe"
 )
 

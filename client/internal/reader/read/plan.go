@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"strake/internal/blocksum"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 	"strake/proto/frame"
 )
 

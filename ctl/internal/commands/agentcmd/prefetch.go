@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/ctl/internal/commands/cli"
-	"strake/internal/agentwire"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	wire "strake/proto/agent"
@@ -98,7 +97,7 @@ func (a *app) prefetch(ctx context.Context, conn *agentclient.Conn, t target, pi
 		return result, err
 	}
 	var step wire.Prefetched
-	request := agentwire.Prefetch{Prefetch: wire.Prefetch{Handle: h.Handle, Pin: pin}, Shuffled: true}
+	request := wire.ShuffledPrefetch{Prefetch: wire.Prefetch{Handle: h.Handle, Pin: pin}, Shuffled: true}
 	if err := conn.Call(ctx, "cache.prefetch", request, &step); err != nil {
 		return result, err
 	}
@@ -139,7 +138,7 @@ func (a *app) prefetchFiles(ctx context.Context, conn *agentclient.Conn, t targe
 	if err := conn.Call(ctx, "fs.begin_prefetch", request, &job); err != nil {
 		return result, err
 	}
-	step := agentwire.Prefetching{Scanning: true}
+	step := wire.Prefetching{Scanning: true}
 	for shownAt := time.Now(); step.Scanning; {
 		if err := conn.Call(ctx, "fs.prefetch", job, &step); err != nil {
 			return result, err

@@ -9,8 +9,8 @@ import (
 	"strake/ctl/internal/standbys"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/internal/task"
+	"strake/proto/pb"
 )
 
 const (
@@ -62,8 +62,8 @@ func hasCaughtUp(asked []standbys.Standby, list standbys.List) (done bool, _ err
 	}
 	for _, r := range list.Replicas {
 		switch {
-		case isPromoting(r) || r.State == standbypb.ReplicaPromoted:
-		case r.State == standbypb.ReplicaStopped:
+		case isPromoting(r) || r.State == pb.ReplicaPromoted:
+		case r.State == pb.ReplicaStopped:
 			return false, errs.New(errs.Conflict, "", "no standby follows %s", r.Name).WithHint("run `strake standby create` again; %s", withoutCatchUp)
 		case !r.Checked:
 			done = false

@@ -15,7 +15,7 @@ import (
 	"strake/ctl/internal/standbys"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 // promotionTimeout is how long the command waits. After the timeout, the cell continues the promotion in
@@ -62,7 +62,7 @@ func (a *app) standbyPromote() *cobra.Command {
 	return c
 }
 
-func isPromoting(r standbys.Replica) bool { return r.State == standbypb.ReplicaPromoting }
+func isPromoting(r standbys.Replica) bool { return r.State == pb.ReplicaPromoting }
 
 func (a *app) promote(ctx context.Context, cell *client.Cell, p layout.Pattern) error {
 	op := "promote " + p.String()
@@ -104,7 +104,7 @@ func (a *app) reportPromotion(op string, before, promoted standbys.List) error {
 		return err
 	}
 	replicas := slices.DeleteFunc(slices.Clone(promoted.Replicas), promoted.HasNothingToCopy)
-	left := slices.DeleteFunc(slices.Clone(replicas), func(r standbys.Replica) bool { return r.State == standbypb.ReplicaPromoted })
+	left := slices.DeleteFunc(slices.Clone(replicas), func(r standbys.Replica) bool { return r.State == pb.ReplicaPromoted })
 	if len(left) > 0 {
 		return errs.New(errs.Conflict, op, "%d of %s could not be promoted, such as %s", len(left), layout.CountText(len(replicas), "replica", "replicas"), left[0].Name).
 			WithHint("the cell finishes those that are promoting by itself; if a replica has no step, restore it from the store with `strake archive restore --as`")
@@ -115,7 +115,7 @@ func (a *app) reportPromotion(op string, before, promoted standbys.List) error {
 func printPromotion(w io.Writer, list standbys.List) {
 	for _, r := range list.Replicas {
 		switch {
-		case r.State == standbypb.ReplicaPromoted:
+		case r.State == pb.ReplicaPromoted:
 			age := max(time.Since(r.Moment), 0).Truncate(time.Second)
 			fmt.Fprintf(w, "promoted the %s %s: it is as of %s UTC, %s ago (%s)\n", kindText(r.Kind), r.Name, timeText(r.Moment), age, r.Step)
 		case isPromoting(r):
@@ -139,7 +139,7 @@ func printPromotion(w io.Writer, list standbys.List) {
 }
 
 func kindText(kind string) string {
-	if kind == standbypb.ReplicaOfFileSystem {
+	if kind == pb.ReplicaOfFileSystem {
 		return "file system"
 	}
 	return kind

@@ -7,7 +7,7 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/standbys"
 	"strake/internal/errs"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 func reported(format string, before, promoted standbys.List) (string, error) {
@@ -23,7 +23,7 @@ func TestAPromotionReportsAllThatTheListShowed(t *testing.T) {
 			Replicas: []standbys.Replica{{Name: "lab/d", Kind: "volume", State: standbys.Failing, Problem: "lost manifest; try: irrelevant"}},
 		}
 		out, err := reported(format, before, standbys.List{
-			Replicas: []standbys.Replica{{Name: "lab/d", Kind: "volume", State: standbypb.ReplicaPromoted, Step: "v1", Note: "renamed to e"}},
+			Replicas: []standbys.Replica{{Name: "lab/d", Kind: "volume", State: pb.ReplicaPromoted, Step: "v1", Note: "renamed to e"}},
 			Notices:  []standbys.Notice{{Name: "lab/d", Text: "removed @v0"}},
 		})
 		for _, want := range []string{"no route", "lost manifest", "renamed to e", "removed @v0"} {
@@ -36,7 +36,7 @@ func TestAPromotionReportsAllThatTheListShowed(t *testing.T) {
 
 func TestANameWithNothingToCopyDoesNotFailAPromotion(t *testing.T) {
 	list := standbys.List{
-		Replicas: []standbys.Replica{{Name: "cold", State: standbypb.ReplicaStopped}},
+		Replicas: []standbys.Replica{{Name: "cold", State: pb.ReplicaStopped}},
 		Notices:  []standbys.Notice{{Name: "cold", Text: "its newest archive is evicted"}},
 	}
 	if out, err := reported("text", list, list); err != nil {

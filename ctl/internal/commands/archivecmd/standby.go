@@ -17,8 +17,8 @@ import (
 	"strake/ctl/internal/standbys"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/standbypb"
 	"strake/internal/task"
+	"strake/proto/pb"
 )
 
 const (
@@ -50,12 +50,12 @@ func (a *app) standbyPattern(arg string) (layout.Pattern, error) {
 	return p, nil
 }
 
-func patternRequest(p layout.Pattern) *standbypb.StandbyPattern {
-	return &standbypb.StandbyPattern{Pattern: p.Tenant + "/" + p.Volume}
+func patternRequest(p layout.Pattern) *pb.StandbyPattern {
+	return &pb.StandbyPattern{Pattern: p.Tenant + "/" + p.Volume}
 }
 
 func (a *app) standbyCreate() *cobra.Command {
-	s := &standbypb.Standby{}
+	s := &pb.Standby{}
 	var every time.Duration
 	c := &cobra.Command{
 		Use: "create PATTERN --from STORE", Short: "create a standby, or replace its settings", Long: standbyHelp, Args: cli.ExactArgs(1),
@@ -82,7 +82,7 @@ func (a *app) standbyCreate() *cobra.Command {
 	return c
 }
 
-func normalizeStore(s *standbypb.Standby) error {
+func normalizeStore(s *pb.Standby) error {
 	if s.Url == "" {
 		return cli.Usagef("--from s3://BUCKET/PREFIX is required")
 	}
@@ -102,7 +102,7 @@ func normalizeStore(s *standbypb.Standby) error {
 	return nil
 }
 
-func (a *app) createStandby(ctx context.Context, cell *client.Cell, p layout.Pattern, s *standbypb.Standby) error {
+func (a *app) createStandby(ctx context.Context, cell *client.Cell, p layout.Pattern, s *pb.Standby) error {
 	if _, err := standbys.Client(cell).SetStandby(ctx, s); err != nil {
 		return cli.InvalidAsUsage(a.adminHint(errs.Wrap(err, "create the standby of %s", p)))
 	}
@@ -254,10 +254,10 @@ func (a *app) removeStandby(ctx context.Context, cell *client.Cell, p layout.Pat
 	for _, r := range removed.Replicas {
 		inState[r.State]++
 	}
-	if len(removed.Standbys) == 0 && inState[standbypb.ReplicaPromoted] == 0 {
+	if len(removed.Standbys) == 0 && inState[pb.ReplicaPromoted] == 0 {
 		return errs.New(errs.NotFound, op, "no standby has exactly that pattern").WithHint("list them with `strake standby ls`")
 	}
-	if n := inState[standbypb.ReplicaStopped]; n > 0 {
+	if n := inState[pb.ReplicaStopped]; n > 0 {
 		a.NewNotes().Add("the cell keeps " + layout.CountText(n, "replica", "replicas") + " read-only; use `strake standby promote`, `strake volume rm` or `strake fs rm`")
 	}
 	return a.Print(map[string]string{"removed": p.String()}, func(w io.Writer) { fmt.Fprintf(w, "removed the standby of %s\n", qualified(p.String())) })

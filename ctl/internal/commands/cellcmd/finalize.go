@@ -12,11 +12,11 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/formatlevel"
-	"strake/internal/pb/opspb"
+	"strake/proto/pb"
 )
 
 func (a *app) cellFinalize() *cobra.Command {
-	request := &opspb.FinalizeCellRequest{}
+	request := &pb.FinalizeCellRequest{}
 	c := &cobra.Command{
 		Use: "finalize", Short: "finish an upgrade: turn on the new formats, which rules out a rollback", Args: cli.ExactArgs(0),
 		Long: `Let the cell store the newest formats. This is the last step of an upgrade, and cannot be
@@ -50,8 +50,8 @@ type finalization struct {
 	ToDo          []string `json:"to_do"`
 }
 
-func finalize(ctx context.Context, cell *client.Cell, r *opspb.FinalizeCellRequest) (finalization, error) {
-	reply, err := opspb.NewOperationsClient(cell.Internal().Leader()).FinalizeCell(ctx, r)
+func finalize(ctx context.Context, cell *client.Cell, r *pb.FinalizeCellRequest) (finalization, error) {
+	reply, err := pb.NewOperationsClient(cell.Internal().Leader()).FinalizeCell(ctx, r)
 	if err != nil {
 		return finalization{}, err
 	}

@@ -14,8 +14,8 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/opspb"
 	"strake/internal/task"
+	"strake/proto/pb"
 )
 
 // stopCheckEvery is the pause between the checks of --wait.
@@ -75,7 +75,7 @@ func isTransient(err error) bool {
 }
 
 func (a *app) checkStop(ctx context.Context, cell *client.Cell, names []string, atRisk bool) error {
-	request := &opspb.MayStopRequest{AtRisk: atRisk}
+	request := &pb.MayStopRequest{AtRisk: atRisk}
 	for _, name := range names {
 		ids, isID, err := cli.ServersIn(ctx, cell, name)
 		if err != nil {
@@ -86,7 +86,7 @@ func (a *app) checkStop(ctx context.Context, cell *client.Cell, names []string, 
 	slices.Sort(request.Servers)
 	request.Servers = slices.Compact(request.Servers)
 	subject := layout.CountText(len(request.Servers), "chunk server", "chunk servers") + " (" + strings.Trim(fmt.Sprint(request.Servers), "[]") + ")"
-	reply, err := opspb.NewOperationsClient(cell.Internal().Leader()).MayStop(ctx, request)
+	reply, err := pb.NewOperationsClient(cell.Internal().Leader()).MayStop(ctx, request)
 	if err != nil {
 		return errs.Wrap(err, "stop %s", subject)
 	}

@@ -13,7 +13,7 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/opspb"
+	"strake/proto/pb"
 )
 
 func (a *app) rebalanceCommand() *cobra.Command {
@@ -34,7 +34,7 @@ and rebuilds, drains, tier moves and a rebalance that you have started go on. "s
 segments that are left, and says whether their moves are paused.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
-				_, err := opspb.NewOperationsClient(cell.Internal().Leader()).PauseRackMoves(ctx, &opspb.PauseRackMovesRequest{Paused: paused})
+				_, err := pb.NewOperationsClient(cell.Internal().Leader()).PauseRackMoves(ctx, &pb.PauseRackMovesRequest{Paused: paused})
 				if err != nil {
 					return errs.Wrap(err, "%s the moves between zones and racks", verb)
 				}

@@ -15,8 +15,8 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/pb/opspb"
 	"strake/internal/release"
+	"strake/proto/pb"
 )
 
 // releases is the result of strake cell releases.
@@ -45,7 +45,7 @@ reached this leader yet.`,
 		Example: "  strake cell releases\n  strake cell releases --different -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
-				reply, err := opspb.NewOperationsClient(cell.Internal().Leader()).ListReleases(ctx, &opspb.ListReleasesRequest{})
+				reply, err := pb.NewOperationsClient(cell.Internal().Leader()).ListReleases(ctx, &pb.ListReleasesRequest{})
 				if err != nil {
 					return errs.Wrap(err, "list the releases")
 				}

@@ -17,7 +17,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
-	"strake/internal/rpcnotice"
+	"strake/proto/rpc"
 )
 
 // Exit codes of the command.
@@ -54,7 +54,7 @@ type App struct {
 
 	checks map[*cobra.Command]func(*slog.Logger) error // validate the daemons' settings
 
-	notices atomic.Pointer[rpcnotice.List] // notices from the most recently dialled cell
+	notices atomic.Pointer[rpc.Notices] // notices from the most recently dialled cell
 
 	stopTimeout atomic.Int64 // how long work may continue after a signal, in ns; 0 means no limit
 }

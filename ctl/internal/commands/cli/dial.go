@@ -10,7 +10,7 @@ import (
 	"strake/internal/discovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/rpcnotice"
+	"strake/proto/rpc"
 )
 
 // ChooseCell selects the fleet's only cell if --cell names etcd but no cell. It fails unless there is exactly one.
@@ -93,7 +93,7 @@ func (a *App) withTracedCell(ctx context.Context, trace *client.Trace, f func(co
 	if err != nil {
 		return err
 	}
-	ctx, notices := rpcnotice.Collect(ctx)
+	ctx, notices := rpc.CollectNotices(ctx)
 	a.notices.Store(notices)
 	err = f(ctx, cell)
 	for _, text := range notices.Texts() {

@@ -14,8 +14,8 @@ import (
 	"strake/client/filesys"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
-	"strake/internal/files/filespb"
 	"strake/internal/layout"
+	"strake/proto/filespb"
 )
 
 // closeTimeout is how long a mount that gets a signal tries to commit its open files.

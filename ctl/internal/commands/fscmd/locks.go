@@ -12,8 +12,8 @@ import (
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
+	"strake/proto/filespb"
 )
 
 // lockList is the result of strake fs locks.

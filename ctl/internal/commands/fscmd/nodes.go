@@ -9,7 +9,7 @@ import (
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // nameServerTimeout bounds the wait for a list from the name server.

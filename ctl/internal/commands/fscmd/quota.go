@@ -12,9 +12,9 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/quota"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 const quotaSetHelp = `Limit the bytes and the names of the files that a user or a group owns. It takes effect within

@@ -9,9 +9,9 @@ import (
 
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
-	"strake/internal/files/filespb"
 	"strake/internal/files/quota"
 	"strake/internal/layout"
+	"strake/proto/filespb"
 )
 
 // accountFlags select the user or group whose quota a command changes.

@@ -17,8 +17,8 @@ import (
 	"strake/internal/errnos"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/quota"
+	"strake/proto/filespb"
 )
 
 const quotaListHelp = `List the quotas of a file system, and what each user and group under one takes.

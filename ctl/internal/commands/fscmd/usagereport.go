@@ -11,9 +11,9 @@ import (
 
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/layout"
+	"strake/proto/filespb"
 )
 
 // usageReport is the result of strake fs usage.

@@ -8,7 +8,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/activity"
-	"strake/internal/pb/objectivepb"
+	"strake/proto/pb"
 )
 
 func TestSLOAndExplainSayWhoIsSlowedForWhom(t *testing.T) {
@@ -28,11 +28,11 @@ func TestSLOAndExplainSayWhoIsSlowedForWhom(t *testing.T) {
 }
 
 func TestSLOShowsTheClientsBesideTheServers(t *testing.T) {
-	type reply = objectivepb.GetClientLatencyReply
+	type reply = pb.GetClientLatencyReply
 	reported := func(late5m, late1h uint64) *reply {
-		return &reply{CountedNs: int64(time.Hour), Calls: []*objectivepb.TenantCalls{
-			{Class: 1, Tenant: "speech", FiveMinutes: &objectivepb.Calls{Timely: 100 - late5m, Late: late5m}, Hour: &objectivepb.Calls{Timely: 1000 - late1h, Late: late1h}},
-			{Class: 2, Tenant: "vision", Hour: &objectivepb.Calls{Late: 1000}},
+		return &reply{CountedNs: int64(time.Hour), Calls: []*pb.TenantCalls{
+			{Class: 1, Tenant: "speech", FiveMinutes: &pb.Calls{Timely: 100 - late5m, Late: late5m}, Hour: &pb.Calls{Timely: 1000 - late1h, Late: late1h}},
+			{Class: 2, Tenant: "vision", Hour: &pb.Calls{Late: 1000}},
 		}}
 	}
 	timely := client.SLOFigures{Class: 1, Judged5m: 100, Judged1h: 1000}

@@ -3,7 +3,7 @@ package volumecmd
 import (
 	"strake/client"
 	"strake/ctl/internal/standbys"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 // listedVolume is a row of volume ls.
@@ -18,8 +18,8 @@ func markReplicas(list []client.VolumeInfo, replicas []standbys.Replica) []liste
 	isReplica := map[string]bool{}
 	for _, r := range replicas {
 		// An entry without a Kind has no replica yet, so a volume of that name is an ordinary local volume.
-		hasVolume := r.Kind == standbypb.ReplicaOfVolume || r.Kind == standbypb.ReplicaOfFileSystem
-		if hasVolume && r.State != standbypb.ReplicaPromoted {
+		hasVolume := r.Kind == pb.ReplicaOfVolume || r.Kind == pb.ReplicaOfFileSystem
+		if hasVolume && r.State != pb.ReplicaPromoted {
 			isReplica[r.Name] = true
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/standbys"
-	"strake/internal/pb/standbypb"
+	"strake/proto/pb"
 )
 
 // TestWhatWasNeverCountedIsNotToldAsNothing: before a volume's first map root nobody
@@ -61,12 +61,12 @@ func TestTheListMarksOnlyReplicasThatAreNotPromoted(t *testing.T) {
 		kind, replicaState, volumeState string
 		want                            string
 	}{
-		{standbypb.ReplicaOfVolume, standbypb.ReplicaFollowing, "idle", "standby"},
-		{standbypb.ReplicaOfVolume, standbypb.ReplicaStopped, "idle", "standby"},
-		{standbypb.ReplicaOfFileSystem, standbypb.ReplicaCopying, "open", "standby"},
-		{standbypb.ReplicaOfVolume, standbypb.ReplicaFollowing, "lost", "lost"},
-		{standbypb.ReplicaOfVolume, standbypb.ReplicaPromoted, "idle", "idle"},
-		{standbypb.ReplicaOfRun, standbypb.ReplicaFollowing, "idle", "idle"},
+		{pb.ReplicaOfVolume, pb.ReplicaFollowing, "idle", "standby"},
+		{pb.ReplicaOfVolume, pb.ReplicaStopped, "idle", "standby"},
+		{pb.ReplicaOfFileSystem, pb.ReplicaCopying, "open", "standby"},
+		{pb.ReplicaOfVolume, pb.ReplicaFollowing, "lost", "lost"},
+		{pb.ReplicaOfVolume, pb.ReplicaPromoted, "idle", "idle"},
+		{pb.ReplicaOfRun, pb.ReplicaFollowing, "idle", "idle"},
 		{"", standbys.Failing, "idle", "idle"},
 	} {
 		list := []client.VolumeInfo{{Name: "v", State: one.volumeState}}

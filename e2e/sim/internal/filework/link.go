@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // link is a node's connection to the cell. It records the node's sessions, which the node does not expose to

@@ -7,8 +7,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
+	"strake/proto/filespb"
 )
 
 // Changes returns the attributes that a request sets, other than the size.

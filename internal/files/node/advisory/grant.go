@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
 	"strake/internal/files/locktable"
+	"strake/proto/filespb"
 )
 
 // Wait says how long Lock waits for other holders.

@@ -5,12 +5,12 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
 	"strake/internal/files/locktable"
 	"strake/internal/files/node/connection"
 	"strake/internal/files/node/tasks"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // DelegationAge is how long a node keeps a delegation that it does not use. If a node dies while it holds a

@@ -6,8 +6,8 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
+	"strake/proto/filespb"
 )
 
 // unknownSet returns the placeholder that Locks.stored holds under a delegation, and while the outcome of a

@@ -4,7 +4,7 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // PermissionBits is the part of a mode that is not the kind.

@@ -3,7 +3,7 @@ package attrs
 import (
 	"syscall"
 
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // Deferred holds the attributes that a file's next commit sets. The time of the last write is not among them,

@@ -6,9 +6,9 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/volumes"
 	"strake/internal/files/node/writebuf"
+	"strake/proto/filespb"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"sort"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // PastEnd is past the last block of any file.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // This file passes the node's requests and replies through its cache of names: see package namecache.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/names"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // completeTries is how many times a node tries to get a file in a cache, while the file is closed but its

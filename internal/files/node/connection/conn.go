@@ -8,12 +8,12 @@ import (
 
 	"strake/internal/files"
 	"strake/internal/files/coherence"
-	"strake/internal/files/filespb"
 	"strake/internal/files/namecache"
 	"strake/internal/files/nameclient"
 	"strake/internal/files/names"
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // Config configures New. All fields but RecordSession and Without are required.

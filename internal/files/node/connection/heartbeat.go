@@ -5,7 +5,7 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // Heartbeat renews the session. list adds everything that the node still needs, and arrived gets the reply.

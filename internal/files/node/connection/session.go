@@ -8,8 +8,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/nameclient"
+	"strake/proto/filespb"
 )
 
 // mayExpireAfter is half the time without a heartbeat after which a session ends.

@@ -5,8 +5,8 @@ import (
 	"math"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/requests"
+	"strake/proto/filespb"
 )
 
 // Usage describes the space of a file system.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // LockWait is how long an open waits for a node that is alive and keeps a file's write lock. That covers the time

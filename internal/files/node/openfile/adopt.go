@@ -10,11 +10,11 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/suspended"
 	"strake/internal/files/redo"
+	"strake/proto/filespb"
 )
 
 // This file has what a node must record for a crash, and how the next process continues from that. That

@@ -11,13 +11,13 @@ import (
 
 	"strake/internal/caller"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/locks"
 	"strake/internal/files/node"
 	"strake/internal/files/node/leasetime"
 	"strake/internal/files/node/openfile"
 	"strake/internal/files/redo"
+	"strake/proto/filespb"
 )
 
 // machine runs the processes of one mount, and keeps what they record. It records the locks of

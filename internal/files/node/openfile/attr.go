@@ -5,9 +5,9 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/requests"
+	"strake/proto/filespb"
 )
 
 // Current merges what the name server has reported with the node's own changes, and returns the result. If

@@ -5,11 +5,11 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/blockio"
 	"strake/internal/files/node/leasetime"
 	"strake/internal/files/redo"
+	"strake/proto/filespb"
 )
 
 // change runs a change of the content, with the semaphore file.busy and the file's write lock held.

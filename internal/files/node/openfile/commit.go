@@ -6,10 +6,10 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/connection"
 	"strake/internal/plantedbug"
+	"strake/proto/filespb"
 )
 
 // commitTries bounds the attempts of one commit. Each retry uses a new session or a new data volume.

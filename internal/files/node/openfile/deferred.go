@@ -3,8 +3,8 @@ package openfile
 import (
 	"context"
 
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/attrs"
+	"strake/proto/filespb"
 )
 
 // Programs that copy files set the times, the owner and the mode of each before they close it. Those changes wait for the

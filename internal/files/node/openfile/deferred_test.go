@@ -5,10 +5,10 @@ import (
 	"testing"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node"
 	"strake/internal/files/node/attrs"
+	"strake/proto/filespb"
 )
 
 // setOn changes the attributes of an open file through a node.

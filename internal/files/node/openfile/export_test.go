@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // The tests use whole nodes, so they are in a package of their own.

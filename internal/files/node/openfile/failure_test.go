@@ -10,10 +10,10 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node"
 	"strake/internal/files/node/volumes"
+	"strake/proto/filespb"
 )
 
 func TestAWriteThatOutlastsItsSessionIsNeverCommitted(t *testing.T) {

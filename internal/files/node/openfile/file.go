@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/advisory"
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/blockmap"
@@ -15,6 +14,7 @@ import (
 	"strake/internal/files/node/volumes"
 	"strake/internal/files/node/writebuf"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // keepAll is changes.truncatedAt for a file that was not truncated. It is past the last block of any file.

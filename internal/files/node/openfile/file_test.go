@@ -14,7 +14,6 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node"
 	"strake/internal/files/node/openfile"
@@ -23,6 +22,7 @@ import (
 	"strake/internal/files/redo"
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // fileSystemBytes is the size of the tests' file system.

@@ -8,11 +8,11 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/blockio"
 	"strake/internal/files/node/tasks"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // Handle is an open file. It is safe for concurrent use, and must be closed once.

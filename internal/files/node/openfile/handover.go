@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/leasetime"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // handover is the state that decides when a file's write lock is handed over. It is guarded by Table.mu.

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node"
 	"strake/internal/files/node/leasetime"
 	"strake/internal/files/node/openfile"
+	"strake/proto/filespb"
 )
 
 // twoWriters returns handles of an empty file on two nodes.

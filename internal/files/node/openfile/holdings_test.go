@@ -8,12 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/locks"
 	"strake/internal/files/node"
 	"strake/internal/files/node/openfile"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // reusedOwner stands for an owner that Linux gives to a new open file before it has reported the

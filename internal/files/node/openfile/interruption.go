@@ -9,7 +9,6 @@ import (
 	"strake/internal/caller"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locktable"
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/blockmap"
@@ -17,6 +16,7 @@ import (
 	"strake/internal/files/node/writebuf"
 	"strake/internal/files/redo"
 	"strake/internal/plantedbug"
+	"strake/proto/filespb"
 )
 
 // A file is interrupted when its uncommitted blocks or its write lock are gone, for whatever reason,

@@ -14,12 +14,12 @@ import (
 	"strake/internal/caller"
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node"
 	"strake/internal/files/node/openfile"
 	"strake/internal/files/node/volumes"
 	"strake/internal/files/redo"
+	"strake/proto/filespb"
 )
 
 // pastExpiry is longer than a session lasts without heartbeats.

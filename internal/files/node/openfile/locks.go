@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
 	"strake/internal/files/locktable"
 	"strake/internal/files/node/advisory"
 	"strake/internal/files/node/suspended"
 	"strake/internal/plantedbug"
+	"strake/proto/filespb"
 )
 
 // This file ties advisory locks to the file's content: an unlock commits it, and a lock ends with the

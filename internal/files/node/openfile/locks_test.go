@@ -12,11 +12,11 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/locks"
 	"strake/internal/files/node"
 	"strake/internal/files/node/advisory"
+	"strake/proto/filespb"
 )
 
 func exclusiveBy(owner uint64) locks.Lock { return locks.Whole(locks.Flock, owner, true) }

@@ -6,11 +6,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/locks"
 	"strake/internal/files/node"
 	"strake/internal/files/node/advisory"
+	"strake/proto/filespb"
 )
 
 func TestALockThatIsStoredLongAfterItsCallerGaveUpIsReleased(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
 	"strake/internal/plantedbug"
+	"strake/proto/filespb"
 )
 
 // A program is not told that the node could not reclaim its lock, and another node may have the lock by then. So the

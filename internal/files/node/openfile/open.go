@@ -6,10 +6,10 @@ import (
 	"syscall"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/leasetime"
 	"strake/internal/files/node/requests"
+	"strake/proto/filespb"
 )
 
 // opening describes an open of a file that exists.

@@ -7,10 +7,10 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockmap"
 	"strake/internal/files/pagemerge"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // This file connects a file to the pagemerge.Tracker of its pages in the kernel's page cache. The kernel

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/tasks"
+	"strake/proto/filespb"
 )
 
 // PublishFile commits a file that is about to get another name, and fails if its changes are lost.

@@ -7,9 +7,9 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockmap"
 	"strake/internal/files/node/requests"
+	"strake/proto/filespb"
 )
 
 // readTries bounds the attempts of a read whose file changes meanwhile.

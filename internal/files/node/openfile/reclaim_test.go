@@ -12,12 +12,12 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/locks"
 	"strake/internal/files/node"
 	"strake/internal/files/node/advisory"
 	"strake/internal/files/redo"
+	"strake/proto/filespb"
 )
 
 func byteLock(at uint64, exclusive bool) locks.Lock {

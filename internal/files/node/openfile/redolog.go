@@ -7,8 +7,8 @@ import (
 
 	"strake/internal/caller"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/redo"
+	"strake/proto/filespb"
 )
 
 // This file keeps a file's redo log up to date. interruption.go and adopt.go use the log.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/attrs"
+	"strake/proto/filespb"
 )
 
 // recentAge is how long an open may reuse the reply to a lookup. A path is looked up just before it is

@@ -8,9 +8,9 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/quota"
 	"strake/internal/files/redo"
+	"strake/proto/filespb"
 )
 
 // One rule applies at every kind of full: a write that would not fit fails, and a write that has succeeded is

@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/suspended"
 	"strake/internal/files/node/tasks"
+	"strake/proto/filespb"
 )
 
 // ErrMidAppend says that the rest of an append may be in flight, and that another node's append must not

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locktable"
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/blockio"
@@ -23,6 +22,7 @@ import (
 	"strake/internal/files/quota"
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // Config configures New. All fields but IsCache, SaveLog and SaveLocks are required.

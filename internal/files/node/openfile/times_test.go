@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"strake/internal/files/filespb"
 	"strake/internal/files/filestest"
 	"strake/internal/files/node"
 	"strake/internal/files/node/openfile"
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // skewed is a clock that differs from the name server's.

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/blockio"
 	"strake/internal/files/node/blockmap"
 	"strake/internal/files/node/connection"
 	"strake/internal/files/node/writebuf"
+	"strake/proto/filespb"
 )
 
 // maxSpills is the number of spills (writes of the buffer to a data volume) after which a file is

@@ -6,9 +6,9 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/requests"
 	"strake/internal/plantedbug"
+	"strake/proto/filespb"
 )
 
 // lock takes the file's write lock, unless the node has it. The caller holds busy.

@@ -2,8 +2,8 @@ package requests
 
 import (
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/node/attrs"
+	"strake/proto/filespb"
 )
 
 // GetAttr asks for an inode's attributes.

@@ -2,11 +2,11 @@ package suspended
 
 import (
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/files/locks"
 	"strake/internal/files/node/attrs"
 	"strake/internal/files/node/blockmap"
 	"strake/internal/files/pagemerge"
+	"strake/proto/filespb"
 )
 
 // Node is the state of a node between two processes.

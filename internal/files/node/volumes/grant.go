@@ -6,7 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // maxReported bounds the abandoned ranges of one heartbeat.

@@ -10,8 +10,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 const (

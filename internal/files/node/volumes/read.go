@@ -6,8 +6,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/files"
-	"strake/internal/files/filespb"
 	"strake/internal/task"
+	"strake/proto/filespb"
 )
 
 // Learn records how far volumes are flushed.

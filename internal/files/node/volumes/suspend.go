@@ -5,7 +5,7 @@ import (
 	"maps"
 
 	"strake/internal/files"
-	"strake/internal/files/filespb"
+	"strake/proto/filespb"
 )
 
 // FlushOwn makes all writes durable, and records how far a reader must follow their volumes.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/pb/objectivepb"
 	"strake/meta/state"
+	"strake/proto/pb"
 )
 
 // maxFlows bounds the number of flows for which a Ledger keeps a window. The calls of further flows count
@@ -35,10 +35,10 @@ type flow struct {
 }
 
 // Objectives returns the objectives against which clients measure their calls.
-func Objectives(view *state.View) (list []*objectivepb.Objective) {
+func Objectives(view *state.View) (list []*pb.Objective) {
 	for _, c := range view.Classes() {
 		if slo := c.Class().SLO; slo.P99 > 0 {
-			list = append(list, &objectivepb.Objective{Class: uint32(c.Number), P99Ns: int64(slo.P99), Bytes: slo.Bytes})
+			list = append(list, &pb.Objective{Class: uint32(c.Number), P99Ns: int64(slo.P99), Bytes: slo.Bytes})
 		}
 	}
 	return list
@@ -55,7 +55,7 @@ func (l *Ledger) Begin(now time.Time, view *state.View) {
 }
 
 // Report adds the counts that a session has not reported before.
-func (l *Ledger) Report(now time.Time, view *state.View, id layout.SessionID, counts []*objectivepb.CallCount) {
+func (l *Ledger) Report(now time.Time, view *state.View, id layout.SessionID, counts []*pb.CallCount) {
 	session, open := view.Session(id)
 	if !open {
 		return
@@ -112,15 +112,15 @@ func (l *Ledger) sweep(minute uint64, view *state.View) {
 }
 
 // Summary returns the call counts of one tenant, or of all if tenant is empty.
-func (l *Ledger) Summary(now time.Time, view *state.View, tenant string) *objectivepb.GetClientLatencyReply {
+func (l *Ledger) Summary(now time.Time, view *state.View, tenant string) *pb.GetClientLatencyReply {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.follow(now, view)
 	visible := func(owner string) bool { return tenant == "" || owner == tenant }
-	reply := &objectivepb.GetClientLatencyReply{CountedNs: int64(l.shortestPeriod(now))}
+	reply := &pb.GetClientLatencyReply{CountedNs: int64(l.shortestPeriod(now))}
 	for f, w := range l.windows {
 		if visible(f.tenant) {
-			reply.Calls = append(reply.Calls, &objectivepb.TenantCalls{
+			reply.Calls = append(reply.Calls, &pb.TenantCalls{
 				Class:       uint32(f.class),
 				Tenant:      f.tenant,
 				FiveMinutes: w.sum(minuteOf(now), shortMinutes).message(),
@@ -128,7 +128,7 @@ func (l *Ledger) Summary(now time.Time, view *state.View, tenant string) *object
 			})
 		}
 	}
-	slices.SortFunc(reply.Calls, func(a, b *objectivepb.TenantCalls) int {
+	slices.SortFunc(reply.Calls, func(a, b *pb.TenantCalls) int {
 		return cmp.Or(cmp.Compare(a.Class, b.Class), cmp.Compare(a.Tenant, b.Tenant))
 	})
 	return reply

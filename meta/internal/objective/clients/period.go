@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/pb/objectivepb"
 	"strake/meta/state"
+	"strake/proto/pb"
 )
 
 // period is the time in which this leader has counted a class's calls against one objective.
 type period struct {
-	objective *objectivepb.Objective
+	objective *pb.Objective
 	began     time.Time
 }
 
@@ -44,7 +44,7 @@ func (l *Ledger) follow(now time.Time, view *state.View) {
 }
 
 // isCurrent reports whether o is the objective of its class's period. The caller holds l.mu.
-func (l *Ledger) isCurrent(o *objectivepb.Objective) bool {
+func (l *Ledger) isCurrent(o *pb.Objective) bool {
 	p, exists := l.periods[layout.Class(o.GetClass())]
 	return exists && p.objective.P99Ns == o.GetP99Ns() && p.objective.Bytes == o.GetBytes()
 }

@@ -1,6 +1,6 @@
 package clients
 
-import "strake/internal/pb/objectivepb"
+import "strake/proto/pb"
 
 // The lengths of the two windows, in minutes. The chunk servers use the same lengths.
 const (
@@ -13,8 +13,8 @@ type Calls struct{ Timely, Late uint64 }
 
 func (c Calls) plus(o Calls) Calls { return Calls{c.Timely + o.Timely, c.Late + o.Late} }
 
-func (c Calls) message() *objectivepb.Calls {
-	return &objectivepb.Calls{Timely: c.Timely, Late: c.Late}
+func (c Calls) message() *pb.Calls {
+	return &pb.Calls{Timely: c.Timely, Late: c.Late}
 }
 
 // window holds the last hour's calls. Minutes count from the Unix epoch, and index it modulo its length.

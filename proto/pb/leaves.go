@@ -1,0 +1,14 @@
+package pb
+
+import "crypto/sha256"
+
+// This file holds the messages of the LeafHashes service, which caches the hashes that the
+// digests of tags are made of. `make generate` writes the generated part.
+
+// MaxLeaves is the most leaves in one request.
+const MaxLeaves = 256
+
+// Valid reports whether all three hashes have the right length.
+func (l *Leaf) Valid() bool {
+	return len(l.GetKey().GetLocations()) == sha256.Size && len(l.HashV1) == sha256.Size && len(l.HashV2) == sha256.Size
+}
