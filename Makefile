@@ -379,7 +379,7 @@ bench-samples: build ## shuffled tar samples and lines, opening 100 million line
 	  $(if $(CASES),--cases $(CASES))
 
 bench-files: build ## a name server's rate, memory and failover, handovers, a shared log, a reader of 256 nodes, fs usage, and a KV cache
-	$(GO) test ./e2e/filesystems ./internal/files/names -p 1 -run '^$$' -bench . -skip '$(NAME_BENCHMARKS)' -benchtime 1x -timeout 30m
+	$(GO) test ./e2e/filesystems ./files/names -p 1 -run '^$$' -bench . -skip '$(NAME_BENCHMARKS)' -benchtime 1x -timeout 30m
 	bin/strake bench kv
 
 NAME_BENCHMARKS = Benchmark(Tree|ShuffledReads|WritersBesideReaders|SaversBesideReaders|Import|ManyImports)$$

@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"strake/client/internal/salvage"
+	"strake/files"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/layout"
 	"strake/proto/filespb"
 	"strake/proto/pb"

@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"strake/internal/files"
+	"strake/files"
 	"strake/internal/layout"
 	"strake/proto/pb"
 	"strake/proto/transport"

@@ -18,7 +18,7 @@ import (
 	"strake/client/checkpoint"
 	"strake/client/dataset"
 	"strake/ctl/internal/commands/cli"
-	"strake/internal/files"
+	"strake/files"
 	"strake/internal/layout"
 	adapter "strake/internal/network/rdma/verbs"
 	"strake/internal/release"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"strake/files"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/proto/filespb"

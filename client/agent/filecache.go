@@ -5,10 +5,10 @@ import (
 
 	"strake/client/agent/internal/cache"
 	"strake/client/agent/internal/filesystems"
+	"strake/files"
+	filenode "strake/files/node"
 	"strake/internal/calltime"
 	"strake/internal/errs"
-	"strake/internal/files"
-	filenode "strake/internal/files/node"
 	"strake/internal/layout"
 	"strake/proto/agent"
 )

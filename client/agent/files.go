@@ -5,8 +5,8 @@ import (
 
 	"strake/client"
 	"strake/client/agent/internal/filesystems"
-	"strake/internal/files"
-	"strake/internal/files/paths"
+	"strake/files"
+	"strake/files/paths"
 	wire "strake/proto/agent"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"strake/client/archive"
 	"strake/e2e/inprocess"
-	"strake/internal/files"
-	"strake/internal/files/paths"
+	"strake/files"
+	"strake/files/paths"
 	"strake/internal/task"
 	"strake/proto/filespb"
 )

@@ -8,7 +8,7 @@ import (
 	"path"
 	"syscall"
 
-	"strake/internal/iofs"
+	"strake/client/internal/iofs"
 )
 
 // dirPageEntries is the number of entries that an open directory holds at a time.

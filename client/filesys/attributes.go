@@ -5,8 +5,8 @@ import (
 	"syscall"
 	"time"
 
-	"strake/internal/files/node"
-	"strake/internal/iofs"
+	"strake/client/internal/iofs"
+	"strake/files/node"
 )
 
 func fileInfo(name string, a node.Attr) fs.FileInfo {

@@ -7,8 +7,8 @@ import (
 	"os"
 	"syscall"
 
-	"strake/internal/files/paths"
-	"strake/internal/iofs"
+	"strake/client/internal/iofs"
+	"strake/files/paths"
 )
 
 // FS returns the file system or snapshot as an [fs.FS], for functions such as [fs.WalkDir],

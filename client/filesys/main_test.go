@@ -7,7 +7,7 @@ import (
 
 	"strake/client"
 	"strake/e2e/inprocess"
-	"strake/internal/files"
+	"strake/files"
 	"strake/internal/network/memnet"
 )
 

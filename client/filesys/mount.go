@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/files/mount"
-	"strake/internal/fusemount"
+	"strake/files/fusemount"
+	"strake/files/mount"
 )
 
 // reportTimeout bounds the wait for the audit log's entry of a mount.

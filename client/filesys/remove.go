@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"strake/internal/iofs"
+	"strake/client/internal/iofs"
 )
 
 // RemoveAll removes a path and everything below it, as os.RemoveAll does. It removes symbolic links

@@ -8,7 +8,7 @@ import (
 	"os"
 	"syscall"
 
-	"strake/internal/iofs"
+	"strake/client/internal/iofs"
 )
 
 // Stream is an open file with the methods of package io. Read, Write and Seek share an offset, and

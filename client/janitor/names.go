@@ -6,8 +6,8 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/client"
-	"strake/internal/files"
-	"strake/internal/files/server"
+	"strake/files"
+	"strake/files/server"
 	"strake/internal/layout"
 	"strake/proto/filespb"
 )

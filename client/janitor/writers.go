@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"strake/client"
+	"strake/files/names"
 	"strake/internal/errs"
-	"strake/internal/files/names"
 	"strake/internal/identity"
 	"strake/internal/task"
 	"strake/proto/filespb"

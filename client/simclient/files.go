@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"strake/client/internal/volume"
-	"strake/internal/files"
+	"strake/files"
 	"strake/internal/layout"
 	"strake/proto/filespb"
 	"strake/proto/pb"

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/files/node"
-	"strake/internal/files/paths"
+	"strake/files/node"
+	"strake/files/paths"
 	"strake/internal/layout"
 	"strake/internal/task"
 )

@@ -16,8 +16,8 @@ import (
 	"strake/client"
 	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/host"
-	"strake/internal/files"
-	"strake/internal/files/node"
+	"strake/files"
+	"strake/files/node"
 	"strake/internal/layout"
 	"strake/internal/task"
 )

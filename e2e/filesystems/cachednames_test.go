@@ -16,7 +16,7 @@ import (
 	"strake/client"
 	"strake/client/filesys"
 	"strake/e2e/inprocess"
-	"strake/internal/files/mount"
+	"strake/files/mount"
 	"strake/internal/skiptest"
 	"strake/proto/filespb"
 )

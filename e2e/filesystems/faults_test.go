@@ -16,9 +16,9 @@ import (
 
 	"strake/client"
 	"strake/e2e/inprocess"
+	"strake/files"
+	"strake/files/node"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/node"
 	"strake/internal/skiptest"
 	"strake/proto/filespb"
 )

@@ -13,8 +13,8 @@ import (
 	"strake/client"
 	"strake/client/filesys"
 	"strake/e2e/inprocess"
+	"strake/files/paths"
 	"strake/internal/errs"
-	"strake/internal/files/paths"
 	"strake/internal/identity"
 	"strake/proto/filespb"
 )

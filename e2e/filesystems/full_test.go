@@ -10,8 +10,8 @@ import (
 
 	"strake/client"
 	"strake/e2e/inprocess"
-	"strake/internal/files"
-	"strake/internal/files/node"
+	"strake/files"
+	"strake/files/node"
 	"strake/internal/layout"
 	"strake/internal/skiptest"
 )

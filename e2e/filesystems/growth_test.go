@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"strake/internal/files"
+	"strake/files"
 	"strake/internal/skiptest"
 	"strake/proto/filespb"
 )

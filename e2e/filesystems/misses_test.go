@@ -14,7 +14,7 @@ import (
 	"strake/client"
 	"strake/client/filesys"
 	"strake/e2e/inprocess"
-	"strake/internal/files"
+	"strake/files"
 )
 
 // Inference engines treat ENOENT from an open or a read as a miss of their cache, and some survive no other error.

@@ -14,9 +14,9 @@ import (
 
 	"strake/client"
 	"strake/e2e/inprocess"
-	"strake/internal/files"
-	"strake/internal/files/node"
-	"strake/internal/files/paths"
+	"strake/files"
+	"strake/files/node"
+	"strake/files/paths"
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/proto/filespb"

@@ -9,7 +9,7 @@ import (
 
 	"strake/client"
 	"strake/e2e/inprocess"
-	"strake/internal/files"
+	"strake/files"
 )
 
 func TestCallsInADirectoryThatAnotherNodeHasRemovedFailWithENOENT(t *testing.T) {

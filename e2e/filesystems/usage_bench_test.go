@@ -14,12 +14,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client"
+	"strake/files"
+	"strake/files/journal"
+	"strake/files/kv"
+	"strake/files/names"
+	"strake/files/node"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/journal"
-	"strake/internal/files/kv"
-	"strake/internal/files/names"
-	"strake/internal/files/node"
 	"strake/internal/layout"
 	"strake/proto/filespb"
 )

@@ -28,7 +28,7 @@ func TestMounts(t *testing.T) {
 	withTests, err := image.With(t.Context(), dir,
 		build("filestress", "build", "strake/e2e/internal/filestress/run"),
 		build("filesystems.test", "test", "-c", "strake/e2e/filesystems"),
-		build("mount.test", "test", "-c", "strake/internal/files/mount"),
+		build("mount.test", "test", "-c", "strake/files/mount"),
 		build("dataset.test", "test", "-c", "strake/client/dataset/mount"))
 	must(t, err)
 	strake(t, cell, "fs", "create", "files", "--size", "1GiB")

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/e2e/mountmodel/linux"
-	"strake/internal/files"
+	"strake/files"
 )
 
 // document is a file that programs edit one after another. Each must see the content that the previous

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"strake/e2e/mountmodel/linux"
+	"strake/files"
+	"strake/files/filestest"
+	"strake/files/node"
+	"strake/files/server"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/filestest"
-	"strake/internal/files/node"
-	"strake/internal/files/server"
 	"strake/proto/filespb"
 )
 

@@ -10,12 +10,12 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/e2e/mountmodel/linux"
+	"strake/files/filestest"
+	"strake/files/fusemount"
+	"strake/files/locks"
+	"strake/files/mount"
+	"strake/files/node"
 	"strake/internal/caller"
-	"strake/internal/files/filestest"
-	"strake/internal/files/locks"
-	"strake/internal/files/mount"
-	"strake/internal/files/node"
-	"strake/internal/fusemount"
 	"strake/internal/layout"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 
-	"strake/internal/files/coherence"
+	"strake/files/coherence"
 )
 
 func main() {

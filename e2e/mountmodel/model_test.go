@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"strake/internal/files/coherence"
+	"strake/files/coherence"
 )
 
 func TestNoDelayViolatesAGuarantee(t *testing.T) {

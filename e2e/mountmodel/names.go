@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/e2e/mountmodel/linux"
-	"strake/internal/files"
+	"strake/files"
 )
 
 // playRotation has another node keep replacing a file. An open must succeed, and reach a file that

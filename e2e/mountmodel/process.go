@@ -8,8 +8,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/e2e/mountmodel/linux"
-	"strake/internal/files"
-	"strake/internal/files/node"
+	"strake/files"
+	"strake/files/node"
 	"strake/internal/task"
 	"strake/proto/filespb"
 )

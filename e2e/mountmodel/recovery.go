@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"strake/e2e/mountmodel/linux"
-	"strake/internal/files"
+	"strake/files"
 )
 
 // startJob starts a program that prints to its own file, and that no fault may affect. It holds a lock

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"strake/e2e/mountmodel/linux"
-	"strake/internal/files"
+	"strake/files"
 )
 
 // scene is a test scenario: a set of programs, with checks of what they read and of what they leave in the

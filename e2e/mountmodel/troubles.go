@@ -8,10 +8,10 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/e2e/mountmodel/linux"
-	"strake/internal/files/mount"
-	"strake/internal/files/node"
-	"strake/internal/fusemount"
-	"strake/internal/fusemount/ledger"
+	"strake/files/fusemount"
+	"strake/files/fusemount/ledger"
+	"strake/files/mount"
+	"strake/files/node"
 )
 
 // pastExpiry is longer than a session lasts without heartbeats.

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"strake/e2e/mountmodel/linux"
+	"strake/files/coherence"
+	"strake/files/filestest"
+	"strake/files/node"
 	"strake/internal/errs"
-	"strake/internal/files/coherence"
-	"strake/internal/files/filestest"
-	"strake/internal/files/node"
 	"strake/internal/task"
 	"strake/internal/task/fiber"
 	"strake/proto/filespb"

@@ -17,7 +17,7 @@ var mayImport = map[string][]string{
 	"internal/cpuyield":       {},
 	"internal/errs":           {},
 	"internal/erasure":        {"internal/errs", "internal/layout"},
-	"internal/vfs":            {"internal/errs", "internal/layout", "internal/uring", "internal/vfs/"},
+	"internal/vfs":            {"internal/errs", "internal/layout", "internal/vfs/uring", "internal/vfs/"},
 	"internal/identity":       {"internal/errs", "internal/layout", "internal/identity/", "internal/textfile"},
 	"internal/network":        {"internal/errs", "internal/identity", "internal/layout", "internal/network/"},
 	"internal/discovery":      {"internal/errs", "internal/network", "internal/layout", "internal/task"},
@@ -60,7 +60,7 @@ var mayImport = map[string][]string{
 	"client/internal/reader/read":       {"proto/blocksum", "internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
 	"client/internal/gc/clean":          {"proto/blocksum", "internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
 	"client/internal/takeover/recovery": {"internal/errs", "internal/layout", "proto/stripe"},
-	"client/export":                     {"client", "client/export/", "internal/calltime", "internal/iotimeout", "internal/membudget", "internal/leasewait", "internal/stall", "internal/task", "internal/textfile", "internal/uring"}, // of the client, only its public API
+	"client/export":                     {"client", "client/export/", "internal/calltime", "internal/iotimeout", "internal/membudget", "internal/leasewait", "internal/stall", "internal/task", "internal/textfile", "internal/vfs/uring"}, // of the client, only its public API
 	"client":                            {"internal/", "client/", "proto/"},
 	// The top.
 	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/"},
@@ -110,7 +110,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			case strings.HasPrefix(to, commands) && f.dir != "ctl" && !strings.HasPrefix(f.dir, commands):
 				bad = append(bad, t.at(s, "the library %s imports the command package %s: move what they share out of ctl/internal/commands", f.dir, to))
 			case isFileSystemPart(to) && !standsOnFileSystem(f.dir):
-				bad = append(bad, t.at(s, "%s lies below the file system, and may import only internal/files and its messages, not %s", f.dir, to))
+				bad = append(bad, t.at(s, "%s lies below the file system, and may import only files and its messages, not %s", f.dir, to))
 			case to == "internal/tidy":
 				bad = append(bad, t.at(s, "%s imports %s, which nothing may", f.dir, to))
 			case !slices.ContainsFunc(allowed, func(a string) bool { return a == to || strings.HasPrefix(to+"/", a) && strings.HasSuffix(a, "/") }):
@@ -125,7 +125,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 // the metadata service and the client's internals. The file system stands on those. It is under internal all the same, because
 // that is the only place that the client, the commands and the simulator can all import without making its names public.
 func isFileSystemPart(dir string) bool {
-	return strings.HasPrefix(dir, "internal/files/") && dir != "proto/filespb"
+	return strings.HasPrefix(dir, "files/") && dir != "proto/filespb"
 }
 
 func standsOnFileSystem(dir string) bool {

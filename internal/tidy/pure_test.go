@@ -15,7 +15,7 @@ var cores = []string{
 	"meta/state", "meta/state/internal/catalog", "meta/state/internal/codec", "meta/state/internal/index", "meta/state/table", "meta/state/tenant", "meta/placement", "meta/reconcile", "meta/internal/links/verdict", "meta/internal/objective/feedback", "meta/internal/share/regulate",
 	"chunkd/format", "chunkd/sched/mclock",
 	"client/internal/writer/write", "client/internal/peers/lateness", "client/internal/takeover/recovery", "client/internal/extent", "client/internal/reader/read", "internal/readahead", "client/internal/gc/clean", "client/internal/fifo", "internal/latency",
-	"internal/files/namelease", "internal/files/namecache", "internal/files/lapse", "internal/files/changefeed", "internal/files/quota", "internal/files/redo", "internal/files/coherence", "internal/files/pagemerge", "internal/files/node/blockmap", "internal/files/node/leasetime",
+	"files/namelease", "files/namecache", "files/lapse", "files/changefeed", "files/quota", "files/redo", "files/coherence", "files/pagemerge", "files/node/blockmap", "files/node/leasetime",
 }
 
 // impure are what no core imports; a name ending in / stands for all below it.

@@ -50,7 +50,7 @@ func TestEveryRuleCatches(t *testing.T) {
 		{"client imports chunkd", "client/x.go", "package client\nimport _ \"strake/chunkd/store\"\n", ruleImportsPointDown, "may not import chunkd/store"},
 		{"proto imports meta", "proto/frame/x.go", "package frame\nimport _ \"strake/meta\"\n", ruleImportsPointDown, "may not import meta"},
 		{"a library imports a command", "ctl/internal/csi/x.go", "package csi\nimport _ \"strake/ctl/internal/commands/cli\"\n", ruleImportsPointDown, "command package"},
-		{"meta imports the name server", "meta/x.go", "package meta\nimport _ \"strake/internal/files/server\"\n", ruleImportsPointDown, "below the file system"},
+		{"meta imports the name server", "meta/x.go", "package meta\nimport _ \"strake/files/server\"\n", ruleImportsPointDown, "below the file system"},
 		{"an unknown folder", "misc/x.go", "package misc\nimport _ \"strake/client\"\n", ruleImportsPointDown, "no line"},
 		{"a package without comment", "ctl/x.go", "package ctl\n", rulePackagesAreTold, "no package comment"},
 		{"a vague name", "internal/util/x.go", "package util\n", rulePackagesHaveNouns, "noun"},

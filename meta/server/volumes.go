@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"strake/files"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/layout"
 	"strake/meta/internal/standby"
 	"strake/meta/internal/wire"

@@ -12,9 +12,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/client/dataset"
+	"strake/files/fusemount"
 	"strake/internal/calltime"
 	"strake/internal/errs"
-	"strake/internal/fusemount"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/client/dataset"
-	"strake/internal/fusemount"
+	"strake/files/fusemount"
 )
 
 // maxModelEntries bounds the search for model files. A larger tree counts as training data.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"strake/client/dataset"
+	"strake/files/fusemount"
 	"strake/internal/errs"
-	"strake/internal/fusemount"
 )
 
 // Options configure Start.

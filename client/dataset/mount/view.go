@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"strake/client/dataset"
+	"strake/files/fusemount"
 	"strake/internal/errs"
-	"strake/internal/fusemount"
 )
 
 // view is the tree below one directory of a dataset. A node's ID is that of its entry, except that the

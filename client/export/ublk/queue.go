@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/client/export"
-	"strake/internal/uring"
+	"strake/internal/vfs/uring"
 )
 
 // wakeup is the user data of the poll on a queue's eventfd. Other operations carry their tag.

@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"strake/internal/uring"
+	"strake/internal/vfs/uring"
 )
 
 // Constants of <linux/io_uring.h>.

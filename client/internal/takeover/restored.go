@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"strake/client/internal/takeover/recovery"
+	"strake/files"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/layout"
 	"strake/proto/filespb"
 )

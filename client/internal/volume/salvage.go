@@ -5,8 +5,8 @@ import (
 
 	"strake/client/internal/salvage"
 	"strake/client/internal/volmap"
+	"strake/files"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/layout"
 	"strake/proto/pb"
 )

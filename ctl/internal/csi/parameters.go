@@ -13,9 +13,9 @@ import (
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 
 	"strake/client"
+	"strake/files/fusemount"
+	filesmount "strake/files/mount"
 	"strake/internal/errs"
-	filesmount "strake/internal/files/mount"
-	"strake/internal/fusemount"
 	"strake/internal/layout"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"strake/files/fusemount"
 	"strake/internal/errs"
-	"strake/internal/fusemount"
 )
 
 // roleVariable holds the instructions for a process that a mount has started.

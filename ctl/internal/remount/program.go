@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/ctl/internal/executable"
+	"strake/files/fusemount"
 	"strake/internal/errs"
-	"strake/internal/fusemount"
 )
 
 // This file applies the rule of package executable to a restart, at both ends. A request has a path, which the mount resolves in

@@ -10,8 +10,8 @@ import (
 
 	"github.com/prometheus/procfs"
 
+	"strake/files/fusemount"
 	"strake/internal/errs"
-	"strake/internal/fusemount"
 	"strake/internal/release"
 )
 

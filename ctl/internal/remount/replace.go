@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/ctl/internal/executable"
+	"strake/files/fusemount"
 	"strake/internal/errs"
-	"strake/internal/fusemount"
 	"strake/internal/task"
 )
 

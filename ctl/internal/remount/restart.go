@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
+	"strake/files/fusemount"
 	"strake/internal/errs"
-	"strake/internal/fusemount"
 )
 
 // A connection to a mount's socket carries one request and one reply. Either end may be of a later release, so their fields keep their

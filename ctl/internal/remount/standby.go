@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"strake/ctl/internal/executable"
+	"strake/files/fusemount"
 	"strake/internal/errs"
-	"strake/internal/fusemount"
 	"strake/internal/task"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"strake/internal/fusemount"
+	"strake/files/fusemount"
 )
 
 // Write is pwrite. With O_APPEND, it ignores the offset. A short write returns its error.

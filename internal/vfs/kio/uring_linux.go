@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"strake/internal/uring"
+	"strake/internal/vfs/uring"
 )
 
 // From linux/io_uring.h.

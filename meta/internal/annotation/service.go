@@ -5,8 +5,8 @@ import (
 	"context"
 	"strings"
 
+	"strake/files"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/layout"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"strake/files"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/meta/internal/consensus"

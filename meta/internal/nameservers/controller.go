@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"strake/files"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/meta/internal/consensus"

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"time"
 
-	"strake/internal/files"
+	"strake/files"
 	"strake/meta/internal/annotation"
 	"strake/meta/state"
 	"strake/proto/filespb"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"strake/internal/files"
+	"strake/files"
 	"strake/internal/layout"
 	"strake/meta/state"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"strake/internal/files"
+	"strake/files"
 	"strake/internal/layout"
 	"strake/meta/internal/annotation"
 	"strake/meta/internal/consensus"

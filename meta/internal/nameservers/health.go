@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"strake/internal/files"
+	"strake/files"
 	"strake/internal/layout"
 	"strake/meta/internal/status"
 	"strake/meta/state"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"strake/files"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/formatlevel"
 	"strake/internal/layout"
 	"strake/meta/internal/annotation"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"strake/internal/files"
+	"strake/files"
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/meta/internal/wire"

@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"strake/internal/files"
+	"strake/files"
 	"strake/internal/layout"
 	"strake/internal/space/govern"
 	"strake/meta/state"

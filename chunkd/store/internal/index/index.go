@@ -10,10 +10,10 @@ import (
 
 	"strake/chunkd/format"
 	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/pebblefs"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
-	"strake/internal/vfs/pebblefs"
 )
 
 // Index stores a device's records in Pebble. It holds no payloads.

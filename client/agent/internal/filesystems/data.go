@@ -9,9 +9,9 @@ import (
 
 	"strake/client"
 	"strake/client/agent/internal/cached"
+	"strake/files"
+	"strake/files/node"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/node"
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/proto/filespb"

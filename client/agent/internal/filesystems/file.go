@@ -9,10 +9,10 @@ import (
 	"syscall"
 
 	"strake/client"
+	"strake/files/node"
+	"strake/files/paths"
+	"strake/files/prefetch"
 	"strake/internal/errs"
-	"strake/internal/files/node"
-	"strake/internal/files/paths"
-	"strake/internal/files/prefetch"
 	wire "strake/proto/agent"
 )
 

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"syscall"
 
+	"strake/files/node"
+	"strake/files/paths"
 	"strake/internal/errnos"
 	"strake/internal/errs"
-	"strake/internal/files/node"
-	"strake/internal/files/paths"
 )
 
 // Path names a path in a file system. Paths are bytes, which JSON encodes in base64.

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/files/node"
+	"strake/files/paths"
+	"strake/files/prefetch"
 	"strake/internal/errs"
-	"strake/internal/files/node"
-	"strake/internal/files/paths"
-	"strake/internal/files/prefetch"
 	"strake/internal/layout"
 	"strake/internal/task"
 )

@@ -16,10 +16,10 @@ import (
 
 	"strake/client/agent/internal/cache"
 	"strake/client/agent/internal/cached"
+	"strake/files"
+	"strake/files/node"
+	"strake/files/paths"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/node"
-	"strake/internal/files/paths"
 	wire "strake/proto/agent"
 )
 

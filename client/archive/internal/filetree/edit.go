@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"strake/client/internal/pipeline"
-	"strake/internal/files"
-	"strake/internal/files/node"
+	"strake/files"
+	"strake/files/node"
 	"strake/proto/filespb"
 )
 

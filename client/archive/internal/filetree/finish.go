@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"strake/client/internal/pipeline"
+	"strake/files"
+	"strake/files/names"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/names"
 	"strake/proto/filespb"
 )
 

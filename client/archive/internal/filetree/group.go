@@ -5,8 +5,8 @@ import (
 	"context"
 
 	"strake/client/internal/pipeline"
-	"strake/internal/files"
-	"strake/internal/files/node"
+	"strake/files"
+	"strake/files/node"
 )
 
 // This file groups the small edits of many files into one write of the data volume. A chunk server stores small writes

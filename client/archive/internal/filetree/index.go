@@ -5,8 +5,8 @@ import (
 	"slices"
 	"syscall"
 
-	"strake/internal/files"
-	"strake/internal/files/names"
+	"strake/files"
+	"strake/files/names"
 	"strake/proto/filespb"
 )
 

@@ -9,10 +9,10 @@ import (
 	"syscall"
 
 	"strake/client/internal/pipeline"
+	"strake/files"
+	"strake/files/names"
+	"strake/files/node"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/names"
-	"strake/internal/files/node"
 	"strake/proto/filespb"
 )
 

@@ -8,10 +8,10 @@ import (
 	"sort"
 
 	"strake/client"
+	"strake/files"
+	"strake/files/journal"
+	"strake/files/names"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/journal"
-	"strake/internal/files/names"
 	"strake/internal/layout"
 )
 

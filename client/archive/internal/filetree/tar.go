@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"strake/client/internal/pipeline"
+	"strake/files"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/proto/filespb"
 )
 

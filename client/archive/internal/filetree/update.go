@@ -8,8 +8,8 @@ import (
 	"syscall"
 
 	"strake/client/internal/pipeline"
-	"strake/internal/files"
-	"strake/internal/files/names"
+	"strake/files"
+	"strake/files/names"
 )
 
 // Updater makes a file system match an index. It downloads and writes only what differs. Nothing else may

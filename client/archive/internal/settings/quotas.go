@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"strake/client"
-	"strake/internal/files"
-	"strake/internal/files/quota"
+	"strake/files"
+	"strake/files/quota"
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/proto/filespb"

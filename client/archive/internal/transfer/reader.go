@@ -7,9 +7,9 @@ import (
 	"strake/client"
 	"strake/client/archive/internal/format"
 	"strake/client/archive/internal/repo"
+	"strake/files/journal"
+	"strake/files/names"
 	"strake/internal/errs"
-	"strake/internal/files/journal"
-	"strake/internal/files/names"
 )
 
 // Reader reads parts of an archived snapshot, and checks each block against its SHA-256. It is a

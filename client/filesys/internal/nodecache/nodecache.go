@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/files/node"
 	"strake/internal/errs"
-	"strake/internal/files/node"
 	wire "strake/proto/agent"
 	"strake/proto/agent/agentclient"
 	"strake/proto/filespb"

@@ -9,8 +9,8 @@ import (
 
 	"strake/client"
 	"strake/client/agent"
-	"strake/internal/files/node"
-	"strake/internal/files/paths"
+	"strake/files/node"
+	"strake/files/paths"
 	"strake/internal/layout"
 	"strake/internal/task"
 )

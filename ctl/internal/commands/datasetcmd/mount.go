@@ -18,9 +18,9 @@ import (
 	"strake/client/dataset/mount"
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/remount"
+	"strake/files/fusemount"
+	filesmount "strake/files/mount"
 	"strake/internal/errs"
-	filesmount "strake/internal/files/mount"
-	"strake/internal/fusemount"
 	"strake/internal/iotimeout"
 	"strake/proto/agent/agentclient"
 )

@@ -13,9 +13,9 @@ import (
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/doctor"
 	"strake/ctl/internal/remount"
+	"strake/files/fusemount"
+	"strake/files/mount/record"
 	"strake/internal/errs"
-	"strake/internal/files/mount/record"
-	"strake/internal/fusemount"
 	"strake/internal/task"
 )
 

@@ -13,10 +13,10 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
+	"strake/files"
+	"strake/files/fsck"
+	"strake/files/node"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/fsck"
-	"strake/internal/files/node"
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/proto/filespb"

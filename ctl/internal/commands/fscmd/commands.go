@@ -12,8 +12,8 @@ import (
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/statustext"
+	"strake/files"
 	"strake/internal/errs"
-	"strake/internal/files"
 	"strake/internal/layout"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
+	"strake/files/locks"
 	"strake/internal/errs"
-	"strake/internal/files/locks"
 	"strake/proto/filespb"
 )
 

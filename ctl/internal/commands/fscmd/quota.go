@@ -10,9 +10,9 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
+	"strake/files"
+	"strake/files/quota"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/quota"
 	"strake/internal/task"
 	"strake/proto/filespb"
 )

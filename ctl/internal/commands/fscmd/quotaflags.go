@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/ctl/internal/commands/cli"
+	"strake/files/quota"
 	"strake/internal/errs"
-	"strake/internal/files/quota"
 	"strake/internal/layout"
 	"strake/proto/filespb"
 )

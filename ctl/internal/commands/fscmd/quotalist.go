@@ -14,10 +14,10 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
+	"strake/files"
+	"strake/files/quota"
 	"strake/internal/errnos"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/quota"
 	"strake/proto/filespb"
 )
 

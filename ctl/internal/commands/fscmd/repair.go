@@ -12,8 +12,8 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
-	"strake/internal/files/node"
-	"strake/internal/files/paths"
+	"strake/files/node"
+	"strake/files/paths"
 	"strake/internal/layout"
 )
 

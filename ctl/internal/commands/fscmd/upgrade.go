@@ -9,8 +9,8 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
+	"strake/files"
 	"strake/internal/errs"
-	"strake/internal/files"
 )
 
 func (a *app) upgradeCommand() *cobra.Command {

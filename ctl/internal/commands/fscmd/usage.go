@@ -10,9 +10,9 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/commands/cli"
+	"strake/files/node"
+	"strake/files/paths"
 	"strake/internal/errs"
-	"strake/internal/files/node"
-	"strake/internal/files/paths"
 	"strake/internal/layout"
 )
 

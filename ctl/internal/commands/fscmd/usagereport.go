@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 
 	"strake/ctl/internal/commands/cli"
-	"strake/internal/files"
-	"strake/internal/files/names"
+	"strake/files"
+	"strake/files/names"
 	"strake/internal/layout"
 	"strake/proto/filespb"
 )

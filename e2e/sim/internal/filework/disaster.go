@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"strake/client/simclient"
-	"strake/internal/files"
-	"strake/internal/files/fsck"
-	"strake/internal/files/node"
+	"strake/files"
+	"strake/files/fsck"
+	"strake/files/node"
 	"strake/internal/layout"
 )
 

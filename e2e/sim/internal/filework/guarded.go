@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
+	"strake/files/node"
 	"strake/internal/errs"
-	"strake/internal/files/node"
 )
 
 // Each lock guards a register in the locked file, and one in guardedFile. A holder reads a register and replaces its value.

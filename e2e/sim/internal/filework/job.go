@@ -8,10 +8,10 @@ import (
 	"syscall"
 	"time"
 
+	"strake/files"
+	"strake/files/node"
 	"strake/internal/caller"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/node"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"strake/internal/files"
+	"strake/files"
 	"strake/proto/filespb"
 )
 

@@ -9,11 +9,11 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"strake/files"
+	"strake/files/locks"
+	"strake/files/node"
 	"strake/internal/caller"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/locks"
-	"strake/internal/files/node"
 )
 
 // lockedBytes is the number of bytes of rangeFile that are locked, alone or together.

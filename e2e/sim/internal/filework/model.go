@@ -11,7 +11,7 @@ import (
 
 	"strake/client/simclient"
 	"strake/e2e/sim/des"
-	"strake/internal/files"
+	"strake/files"
 )
 
 const (

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"strake/client/simclient"
+	"strake/files"
+	"strake/files/fsck"
+	"strake/files/locks"
+	"strake/files/node"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/fsck"
-	"strake/internal/files/locks"
-	"strake/internal/files/node"
 	"strake/internal/layout"
 )
 

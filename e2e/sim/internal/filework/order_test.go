@@ -9,8 +9,8 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"strake/e2e/sim/des"
-	"strake/internal/files"
-	"strake/internal/files/locks"
+	"strake/files"
+	"strake/files/locks"
 )
 
 func createAndLookUp(m *Model, found files.Inode, err error) {

@@ -3,7 +3,7 @@ package filework
 import (
 	"syscall"
 
-	"strake/internal/files"
+	"strake/files"
 )
 
 // CheckReplaced runs while the disaster's node still reaches a name server that has been replaced. A new node, which

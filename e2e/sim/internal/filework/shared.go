@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"strake/client/simclient"
-	"strake/internal/files"
-	"strake/internal/files/locks"
-	"strake/internal/files/node"
+	"strake/files"
+	"strake/files/locks"
+	"strake/files/node"
 )
 
 // sharedFile is a file that several nodes have open for writing at once. It is created at its first use, and keeps its name.

@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"syscall"
 
+	"strake/files"
+	"strake/files/node"
 	"strake/internal/errs"
-	"strake/internal/files"
-	"strake/internal/files/node"
 )
 
 const maxSnapshots = 6

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"strake/internal/files"
-	"strake/internal/files/node"
+	"strake/files"
+	"strake/files/node"
 )
 
 // Nodes write two shared files without locks. They append records to logFile, and write them to fixed,

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	"strake/internal/files"
+	"strake/files"
 )
 
 // This file tests the nodes' caches of names (F-cached in doc.go). The rest of the workload changes its

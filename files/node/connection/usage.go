@@ -1,0 +1,41 @@
+package connection
+
+import (
+	"context"
+	"math"
+
+	"strake/files"
+	"strake/files/node/requests"
+	"strake/proto/filespb"
+)
+
+// Usage describes the space of a file system.
+type Usage struct {
+	Blocks uint64 // its size
+	Used   uint64 // the blocks in files
+	Names  uint64 // the number of names
+	// OwnGrowth is the part of Used that the node has reported as the growth of its open files.
+	OwnGrowth uint64
+	HasQuotas bool
+	// Room and Exhausted are as in filespb.Space. Room has no limit if the servers do not report it.
+	Room      uint64
+	Exhausted bool
+	IndexFull bool // the index takes no further extents
+}
+
+func usageOf(r *filespb.Reply) Usage {
+	u := Usage{Blocks: r.Size, Used: r.Used, Names: r.Names, OwnGrowth: r.OwnGrowth, HasQuotas: r.HasQuotas, Room: math.MaxUint64, IndexFull: r.IndexFull}
+	if r.Space != nil {
+		u.Room, u.Exhausted = r.Space.Room, r.Space.Exhausted
+	}
+	return u
+}
+
+// LastUsage returns the usage in the newest reply. The caller holds mu.
+func (c *Conn) LastUsage() Usage { return c.usage }
+
+// Usage returns the current usage.
+func (c *Conn) Usage(ctx context.Context) (u Usage, err error) {
+	_, err = c.callServer(ctx, requests.GetAttr(files.RootInode), func(reply *filespb.Reply) { u = usageOf(reply) })
+	return u, err
+}
