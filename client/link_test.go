@@ -19,7 +19,7 @@ func TestTheClientImportsNoServer(t *testing.T) {
 	if !slices.Contains(imports, "strake/client/internal/session") {
 		t.Fatalf("the list lacks a package that the client imports:\n%s", output)
 	}
-	server := regexp.MustCompile(`^strake/((meta|chunkd|client/agent)(/|$)|files/)`)
+	server := regexp.MustCompile(`^strake/((meta|chunkd|node/agent)(/|$)|files/)`)
 	for _, path := range imports {
 		if server.MatchString(path) && path != "strake/proto/filespb" {
 			t.Errorf("package client imports %s", path)

@@ -8,12 +8,12 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/client/agent"
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
 	"strake/internal/network"
 	"strake/internal/vfs/memfs"
 	"strake/meta"
+	"strake/node/agent"
 )
 
 // This test runs on real time, because the agent listens on a real socket.

@@ -26,8 +26,8 @@ import (
 	"strake/ctl/internal/commands/slurmcmd"
 	"strake/ctl/internal/commands/tenantcmd"
 	"strake/ctl/internal/commands/volumecmd"
-	"strake/ctl/internal/mounthelper"
 	"strake/internal/release"
+	"strake/node/mounthelper"
 )
 
 // Main runs a command line and returns its exit code. In a program that was started as mount.strake,

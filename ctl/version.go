@@ -13,7 +13,6 @@ import (
 
 	"strake/chunkd/format"
 	"strake/chunkd/store"
-	"strake/client/agent"
 	"strake/client/archive"
 	"strake/client/checkpoint"
 	"strake/client/dataset"
@@ -25,6 +24,7 @@ import (
 	"strake/meta/backup"
 	"strake/meta/replica/logstore"
 	"strake/meta/state"
+	"strake/node/agent"
 	wire "strake/proto/agent"
 	"strake/proto/frame"
 	"strake/proto/pb"

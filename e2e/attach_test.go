@@ -14,9 +14,9 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/client/export/attach"
 	"strake/ctl/bench/cluster"
 	"strake/internal/skiptest"
+	"strake/node/export/attach"
 )
 
 // needLoopDriver skips a test that this process can't attach a loop device for.

@@ -11,10 +11,10 @@ import (
 	"syscall"
 	"testing"
 
-	"strake/client/export"
-	"strake/client/export/attach"
-	"strake/client/export/loop"
 	"strake/ctl/bench/cluster"
+	"strake/node/export"
+	"strake/node/export/attach"
+	"strake/node/export/loop"
 )
 
 // shell runs a script in which the command strake uses the cell, and $V is a volume's name.

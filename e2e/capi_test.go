@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/client/agent"
 	"strake/client/dataset"
 	"strake/ctl/bench/cluster"
 	"strake/internal/skiptest"
+	"strake/node/agent"
 	"strake/proto/agent/agentclient"
 )
 

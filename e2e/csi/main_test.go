@@ -23,9 +23,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"strake/client"
-	"strake/client/export/attach"
 	"strake/ctl/bench/cluster"
 	"strake/internal/skiptest"
+	"strake/node/export/attach"
 )
 
 var enabled = flag.Bool("csi", false, "run the tests that need root and loop devices")

@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/client/agent"
 	"strake/client/filesys"
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
+	"strake/node/agent"
 	wire "strake/proto/agent"
 	"strake/proto/agent/agentclient"
 )

@@ -29,7 +29,7 @@ func TestMounts(t *testing.T) {
 		build("filestress", "build", "strake/e2e/internal/filestress/run"),
 		build("filesystems.test", "test", "-c", "strake/e2e/filesystems"),
 		build("mount.test", "test", "-c", "strake/files/mount"),
-		build("dataset.test", "test", "-c", "strake/client/dataset/mount"))
+		build("dataset.test", "test", "-c", "strake/node/datasetmount"))
 	must(t, err)
 	strake(t, cell, "fs", "create", "files", "--size", "1GiB")
 	m := bootAll(t, cell, guest.Options{Image: withTests})[0]

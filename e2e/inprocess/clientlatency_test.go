@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/client/export"
 	"strake/client/filesys"
 	"strake/internal/release"
+	"strake/node/export"
 	"strake/proto/pb"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/client/export"
+	"strake/node/export"
 )
 
 func exported(t *testing.T, cell *client.Cell, o export.Options) *export.Volume {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/client/export"
+	"strake/node/export"
 	"strake/proto/pb"
 )
 

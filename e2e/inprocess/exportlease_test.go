@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/client/export"
 	"strake/internal/network"
+	"strake/node/export"
 )
 
 // metaLink is a client's network, in which the link to the metadata server can be cut.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/client/export"
+	"strake/node/export"
 )
 
 // fillCell writes to a new volume until the cell refuses, and closes it.

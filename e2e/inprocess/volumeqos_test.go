@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/client/export"
 	"strake/internal/identity"
 	"strake/internal/layout"
+	"strake/node/export"
 )
 
 func setQoS(t *testing.T, cell *client.Cell, name string, change client.QoSChange) {

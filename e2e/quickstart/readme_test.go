@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"strake/client/export/attach"
 	"strake/ctl/bench/cluster"
 	"strake/internal/porttest"
 	"strake/internal/skiptest"
+	"strake/node/export/attach"
 )
 
 // TestTheREADMEsCommands runs the README's shell blocks in order, and then those that try a volume as a disk.

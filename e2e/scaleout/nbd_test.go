@@ -8,11 +8,11 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"strake/client/export"
-	"strake/client/export/nbd"
 	"strake/e2e/internal/hardware"
 	"strake/internal/membudget"
 	"strake/internal/skiptest"
+	"strake/node/export"
+	"strake/node/export/nbd"
 )
 
 // The client has one request in flight, and must get what a reader of the Go library gets.

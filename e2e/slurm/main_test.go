@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"strake/client/export/attach"
 	"strake/internal/skiptest"
+	"strake/node/export/attach"
 )
 
 var strake = flag.String("strake", "", "the strake binary; without it, the tests are skipped")

@@ -13,9 +13,9 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/client/export/attach"
 	"strake/ctl/bench/cluster"
 	"strake/internal/skiptest"
+	"strake/node/export/attach"
 )
 
 const (

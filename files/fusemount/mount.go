@@ -27,7 +27,7 @@ const (
 	userReadAhead = 128 << 10
 )
 
-// Options configure Start. Package strake/client/dataset/mount documents those that it shares.
+// Options configure Start. Package strake/node/datasetmount documents those that it shares.
 type Options struct {
 	Name       string
 	ReadAhead  int64

@@ -60,7 +60,7 @@ var mayImport = map[string][]string{
 	"client/internal/reader/read":       {"proto/blocksum", "internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
 	"client/internal/gc/clean":          {"proto/blocksum", "internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
 	"client/internal/takeover/recovery": {"internal/errs", "internal/layout", "proto/stripe"},
-	"client/export":                     {"client", "client/export/", "internal/calltime", "internal/iotimeout", "internal/membudget", "internal/leasewait", "internal/stall", "internal/task", "internal/textfile", "internal/vfs/uring"}, // of the client, only its public API
+	"node/export":                       {"client", "node/export/", "internal/calltime", "internal/iotimeout", "internal/membudget", "internal/leasewait", "internal/stall", "internal/task", "internal/textfile", "internal/vfs/uring"}, // of the client, only its public API
 	"client":                            {"internal/", "client/", "proto/"},
 	// The top.
 	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/"},
@@ -80,7 +80,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			role, _ := allowedFor(strings.Split(f.dir, "/")[0])
 			allowed = append(slices.Clone(allowed), role...)
 		}
-		if f.test && (strings.HasPrefix(f.path, f.dir+"/example") || strings.HasPrefix(f.dir, "client/dataset") || f.dir == "client/agent" || f.dir == "client/archive" || f.dir == "client/checkpoint" || f.dir == "client/filesys" || f.dir == "ctl/internal/csi" || f.dir == "ctl/internal/slurm") {
+		if f.test && (strings.HasPrefix(f.path, f.dir+"/example") || strings.HasPrefix(f.dir, "client/dataset") || f.dir == "node/agent" || f.dir == "client/archive" || f.dir == "client/checkpoint" || f.dir == "client/filesys" || f.dir == "ctl/internal/csi" || f.dir == "ctl/internal/slurm") {
 			allowed = append(allowed, "e2e/inprocess", "e2e/examplecell") // examples, and tests of datasets, checkpoints and the agent, run against a real cell
 		}
 		if f.test {
@@ -89,7 +89,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 		if f.test && f.dir == "ctl/internal/console" {
 			allowed = append(allowed, "e2e/inprocess") // its pages are tested against a real cell
 		}
-		if f.test && (f.dir == "client/export/nvmet" || f.dir == "ctl/internal/commands/exportcmd") {
+		if f.test && (f.dir == "node/export/nvmet" || f.dir == "ctl/internal/commands/exportcmd") {
 			allowed = append(allowed, "e2e/inprocess") // the start of a gateway is tested against a real cell
 		}
 		if f.test && f.dir == "ctl/internal/rendezvous" {

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 	"k8s.io/utils/exec"
 
-	"strake/client/export/attach"
 	"strake/internal/errs"
+	"strake/node/export/attach"
 )
 
 const repairHint = "take a snapshot, then attach the volume to a machine and run e2fsck or xfs_repair"

@@ -14,8 +14,8 @@ import (
 	mountutils "k8s.io/mount-utils"
 
 	"strake/client"
-	"strake/client/export/attach"
 	"strake/internal/errs"
+	"strake/node/export/attach"
 )
 
 // mountFileSystem mounts a device, after formatting it if it is empty.

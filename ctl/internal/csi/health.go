@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/client"
-	"strake/client/export/attach"
 	"strake/internal/errs"
+	"strake/node/export/attach"
 )
 
 // health collects a volume's problems.

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"strake/client/agent"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/node/agent"
 	"strake/proto/agent/agentclient"
 )
 

@@ -17,9 +17,9 @@ import (
 	"k8s.io/utils/exec"
 
 	"strake/client"
-	"strake/client/export/attach"
 	"strake/ctl/internal/csi/launcher"
 	"strake/internal/errs"
+	"strake/node/export/attach"
 )
 
 // pollInterval is how often the node plugin checks whether a device has grown.

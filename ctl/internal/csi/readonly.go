@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"strake/client/export/attach"
+	"strake/node/export/attach"
 )
 
 // readOnlyView returns a read-only loop device on top of a writable device. A read-only bind

@@ -8,8 +8,8 @@ import (
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
 
-	"strake/client/export/attach"
 	"strake/internal/errs"
+	"strake/node/export/attach"
 )
 
 // deletePods is the hint for a volume that must be staged again.

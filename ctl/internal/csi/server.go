@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"strake/client"
-	"strake/client/export/attach"
 	"strake/ctl/internal/csi/launcher"
 	"strake/internal/errs"
+	"strake/node/export/attach"
 )
 
 // DriverName is the name that StorageClasses and volumes refer to.

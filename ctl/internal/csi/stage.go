@@ -8,9 +8,9 @@ import (
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 
-	"strake/client/export/attach"
 	"strake/ctl/internal/csi/launcher"
 	"strake/internal/errs"
+	"strake/node/export/attach"
 )
 
 // NodeStageVolume attaches a volume and mounts its file system, or mounts a dataset or a shared file system.

@@ -15,7 +15,6 @@ import (
 
 	"strake/chunkd"
 	"strake/client"
-	"strake/client/agent"
 	"strake/client/archive/jobs"
 	"strake/client/janitor"
 	"strake/internal/errs"
@@ -24,6 +23,7 @@ import (
 	"strake/internal/telemetry"
 	"strake/internal/vfs"
 	"strake/meta"
+	"strake/node/agent"
 	"strake/proto/agent/agentclient"
 )
 

@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/client/agent"
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
 	"strake/internal/network/memnet"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
+	"strake/node/agent"
 )
 
 // These tests run on fake time, with a real cell. Those in e2e/slurm have a real Slurm.

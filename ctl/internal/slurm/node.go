@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"strake/client/export/attach"
 	"strake/ctl/internal/csi/launcher"
 	"strake/internal/errs"
+	"strake/node/export/attach"
 )
 
 // JobsDir has a directory for each job with storage on this node. The task prolog names it too.

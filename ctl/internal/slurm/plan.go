@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"strake/client"
-	"strake/client/agent"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/node/agent"
 )
 
 // defaultClass is the class of a reservation whose directives name none.

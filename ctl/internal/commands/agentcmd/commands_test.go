@@ -19,10 +19,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
-	"strake/client/agent"
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/devcell"
 	"strake/internal/skiptest"
+	"strake/node/agent"
 	"strake/proto/agent/agentclient"
 )
 

@@ -8,11 +8,11 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/client/agent"
 	"strake/files/node"
 	"strake/files/paths"
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/node/agent"
 )
 
 // createHub creates the file system runs, with a model as the cache of a model hub keeps it, and the snapshot runs@monday.

@@ -19,13 +19,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/client"
-	"strake/client/agent"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/telemetry"
+	"strake/node/agent"
 	"strake/proto/agent/agentclient"
 )
 

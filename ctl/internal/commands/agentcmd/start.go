@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"strake/client/agent"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
+	"strake/node/agent"
 	"strake/proto/agent/agentclient"
 )
 

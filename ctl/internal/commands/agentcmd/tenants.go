@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"strake/client/agent"
+	"strake/node/agent"
 )
 
 // Tenants returns the map from users to tenants that the configuration gives this machine's

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
-	"strake/ctl/internal/executable"
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
+	"strake/node/executable"
 	"strake/proto/rpc"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sys/unix"
 
-	"strake/ctl/internal/executable"
 	"strake/internal/errs"
+	"strake/node/executable"
 )
 
 // A background daemon is a child process that runs the same command line, with daemonVariable set. Its

@@ -18,13 +18,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
-	"strake/client/export/attach"
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/csi"
 	"strake/ctl/internal/csi/launcher"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/state"
+	"strake/node/export/attach"
 )
 
 type app struct{ *cli.App }

@@ -14,12 +14,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
-	"strake/client/agent"
 	"strake/ctl/internal/commands/agentcmd"
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/console"
 	"strake/ctl/internal/devcell"
 	"strake/internal/errs"
+	"strake/node/agent"
 )
 
 // devConsoleInterval is short because a development cell is cheap to poll.

@@ -18,7 +18,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/client"
-	"strake/client/agent"
 	"strake/ctl/internal/commands/agentcmd"
 	"strake/ctl/internal/commands/benchcmd"
 	"strake/ctl/internal/commands/cellcmd"
@@ -28,8 +27,9 @@ import (
 	"strake/ctl/internal/commands/tenantcmd"
 	"strake/ctl/internal/commands/volumecmd"
 	"strake/ctl/internal/devcell"
-	"strake/ctl/internal/mounthelper"
 	"strake/internal/skiptest"
+	"strake/node/agent"
+	"strake/node/mounthelper"
 	"strake/proto/agent/agentclient"
 )
 

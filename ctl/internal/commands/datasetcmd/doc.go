@@ -1,3 +1,3 @@
 // Package datasetcmd implements `strake dataset` and `strake mount`, on top of
-// client/dataset and client/dataset/mount. It keeps no state between commands.
+// client/dataset and node/datasetmount. It keeps no state between commands.
 package datasetcmd

@@ -13,15 +13,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
-	"strake/client/agent"
 	"strake/client/dataset"
-	"strake/client/dataset/mount"
 	"strake/ctl/internal/commands/cli"
-	"strake/ctl/internal/remount"
 	"strake/files/fusemount"
 	filesmount "strake/files/mount"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
+	"strake/node/agent"
+	"strake/node/datasetmount"
+	"strake/node/remount"
 	"strake/proto/agent/agentclient"
 )
 
@@ -247,12 +247,12 @@ func (a *app) bypassAgent(ctx context.Context, shared *agent.Shared, name string
 func (a *app) serve(ctx context.Context, d *dataset.Dataset, from source, o mountOptions, result mounted) error {
 	source := path.Join(result.Name, result.Path)
 	log := a.Logger().With("dataset", o.name)
-	var m *mount.Mount
+	var m *datasetmount.Mount
 	ownerOnly := o.user.ids != nil && !o.allowOther
-	options := mount.Options{Name: source, Root: o.root, Timeout: o.timeout, ReadAhead: int64(o.readAhead),
+	options := datasetmount.Options{Name: source, Root: o.root, Timeout: o.timeout, ReadAhead: int64(o.readAhead),
 		AllowOther: o.allowOther || ownerOnly, OwnerOnly: ownerOnly, Logger: log, Stalls: from, Connection: o.connection()}
 	err := o.user.asRoot(func() (err error) {
-		m, err = mount.Start(d, o.dir, options)
+		m, err = datasetmount.Start(d, o.dir, options)
 		return err
 	})
 	if err != nil {

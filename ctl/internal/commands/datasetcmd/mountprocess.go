@@ -12,11 +12,11 @@ import (
 
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/doctor"
-	"strake/ctl/internal/remount"
 	"strake/files/fusemount"
 	"strake/files/mount/record"
 	"strake/internal/errs"
 	"strake/internal/task"
+	"strake/node/remount"
 )
 
 // startMountProcess starts a mount in the background. While autofs mounts a directory, it blocks every

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/ctl/internal/commands/cli"
-	"strake/ctl/internal/remount"
 	"strake/internal/errs"
+	"strake/node/remount"
 )
 
 const remountHelp = `Replace the process of a mount by this program, as after an upgrade. Programs that use the mount

@@ -14,11 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/client"
-	"strake/client/export"
-	"strake/client/export/attach"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/node/export"
+	"strake/node/export/attach"
 )
 
 // A daemon that is stopped while its device is in use leaves the device paused: I/O waits for the next

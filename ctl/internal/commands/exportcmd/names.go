@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"strake/client"
-	"strake/client/export/attach"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/node/export/attach"
 )
 
 // exportNames checks volume names and returns them without repeats. It keeps a default tenant

@@ -16,13 +16,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
-	"strake/client/export"
-	"strake/client/export/nbd"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/node/export"
+	"strake/node/export/nbd"
 )
 
 // exportsAtOnce is how many volumes `nbd serve` opens or closes in parallel.

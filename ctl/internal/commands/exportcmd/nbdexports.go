@@ -12,11 +12,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client"
-	"strake/client/export"
-	"strake/client/export/nbd"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/leasewait"
+	"strake/node/export"
+	"strake/node/export/nbd"
 )
 
 const (

@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/client/export"
-	"strake/client/export/nbd"
 	"strake/ctl/internal/commands/cli"
 	"strake/e2e/inprocess"
 	"strake/internal/network/memnet"
+	"strake/node/export"
+	"strake/node/export/nbd"
 )
 
 // withVolume runs a test on fake time, in a cell that has the volume v.

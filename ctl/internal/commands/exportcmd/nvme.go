@@ -16,11 +16,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
-	"strake/client/export/nvmet"
 	"strake/ctl/internal/commands/cli"
 	"strake/internal/errs"
 	"strake/internal/network"
 	"strake/internal/textfile"
+	"strake/node/export/nvmet"
 )
 
 // maxHostsFile bounds --hosts-file, in bytes.

@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
-	"strake/client/export/attach"
 	"strake/ctl/internal/commands/agentcmd"
 	"strake/ctl/internal/commands/cli"
 	"strake/ctl/internal/csi/launcher"
@@ -20,6 +19,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
+	"strake/node/export/attach"
 )
 
 // syncTimeout is less than the 30 s between Slurm's calls, so that runs do not pile up.

@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"strake/client/export/attach"
-	"strake/ctl/internal/executable"
 	"strake/internal/errs"
+	"strake/node/executable"
+	"strake/node/export/attach"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"strake/client/export/attach"
 	"strake/internal/errs"
+	"strake/node/export/attach"
 )
 
 func check(t *testing.T, err error) {

@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"strake/ctl/internal/executable"
 	"strake/internal/errs"
 	"strake/internal/task"
+	"strake/node/executable"
 )
 
 // offerDelay is how long a node plugin waits before it offers its program again.
