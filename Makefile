@@ -44,7 +44,7 @@ export GORACE ?= clear_shadow_mmap_threshold=16777216 atexit_sleep_ms=0
 # The packages whose tests start strake processes, and wait on real time.
 PROCESS_TESTS = strake/e2e strake/e2e/quickstart strake/ctl/bench%
 # The packages with slow tests and no concurrency, in which the race detector can find nothing.
-SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/model e2e/mountmodel e2e/spacemodel e2e/sim% internal/tidy% meta/placement meta/reconcile meta/state% \
+SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/model e2e/mountmodel e2e/spacemodel e2e/sim% internal/tidy% meta/placement meta/repair/reconcile meta/state% \
   $(addprefix client/internal/,extent reader/read takeover/recovery writer/write))
 ALL_PACKAGES  = $(shell $(GO) list ./...)
 TEST_PACKAGES = $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))

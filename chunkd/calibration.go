@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/chunkd/calibrate"
-	"strake/chunkd/internal/disk"
+	"strake/chunkd/disk"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"

@@ -11,12 +11,12 @@ import (
 
 	"google.golang.org/grpc"
 
+	"strake/chunkd/bounded"
 	"strake/chunkd/calibrate"
-	"strake/chunkd/internal/bounded"
-	"strake/chunkd/internal/steady"
 	"strake/chunkd/janitor"
 	"strake/chunkd/rebuild"
 	"strake/chunkd/server"
+	"strake/chunkd/steady"
 	"strake/chunkd/store"
 	"strake/internal/cpuyield"
 	"strake/internal/errs"

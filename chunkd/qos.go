@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/chunkd/internal/disk"
-	"strake/chunkd/internal/protect"
+	"strake/chunkd/disk"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
+	"strake/chunkd/sched/protect"
 	"strake/chunkd/server"
 	"strake/internal/layout"
 	"strake/internal/qos"

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/chunkd/internal/disk"
+	"strake/chunkd/disk"
 	"strake/chunkd/sched"
 	"strake/chunkd/server"
 	"strake/internal/layout"

@@ -7,10 +7,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"strake/chunkd/internal/disk"
-	"strake/chunkd/internal/sizing"
+	"strake/chunkd/disk"
 	"strake/chunkd/readcache"
 	"strake/chunkd/sched"
+	"strake/chunkd/sizing"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"

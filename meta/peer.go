@@ -11,7 +11,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/task"
-	"strake/meta/internal/consensus"
+	"strake/meta/consensus"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/chunkd/internal/disk"
+	"strake/chunkd/disk"
 	"strake/chunkd/sched"
 	"strake/internal/layout"
 	"strake/internal/qos"

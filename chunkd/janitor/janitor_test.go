@@ -4,8 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"strake/chunkd/internal/shardtest"
 	"strake/chunkd/rebuild"
+	"strake/chunkd/shardtest"
 	"strake/internal/errs"
 	"strake/proto/pb"
 )

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"strake/chunkd/internal/offheap"
+	"strake/chunkd/offheap"
 	"strake/internal/layout"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"strake/chunkd/internal/shardtest"
 	"strake/chunkd/sched"
+	"strake/chunkd/shardtest"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"

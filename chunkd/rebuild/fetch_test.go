@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"strake/chunkd/internal/shardtest"
+	"strake/chunkd/shardtest"
 	"strake/internal/bufpool"
 	"strake/internal/layout"
 	"strake/proto/stripe"

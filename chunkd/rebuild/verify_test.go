@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"strake/chunkd/format"
-	"strake/chunkd/internal/shardtest"
+	"strake/chunkd/shardtest"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"strake/chunkd/format"
-	"strake/chunkd/internal/shardtest"
 	"strake/chunkd/rebuild"
+	"strake/chunkd/shardtest"
 	"strake/internal/layout"
 	"strake/proto/blocksum/selfsum"
 	"strake/proto/frame"

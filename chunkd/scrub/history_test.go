@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"strake/chunkd/internal/shardtest"
 	"strake/chunkd/rebuild"
+	"strake/chunkd/shardtest"
 	"strake/internal/errs"
 	"strake/internal/vfs/memfs"
 )

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/chunkd/format"
-	"strake/chunkd/internal/shardtest"
 	"strake/chunkd/rebuild"
 	"strake/chunkd/sched"
+	"strake/chunkd/shardtest"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/chunkd/internal/bounded"
+	"strake/chunkd/bounded"
 	"strake/chunkd/rebuild"
 	"strake/chunkd/store"
 	"strake/internal/errs"

@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"strake/chunkd/internal/shardtest"
 	"strake/chunkd/rebuild"
+	"strake/chunkd/shardtest"
 	"strake/chunkd/store"
 	"strake/proto/frame"
 	"strake/proto/pb"

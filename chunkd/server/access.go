@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"strake/chunkd/internal/access"
-	"strake/chunkd/internal/socket"
+	"strake/chunkd/server/access"
+	"strake/chunkd/socket"
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"

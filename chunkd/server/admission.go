@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"strake/chunkd/internal/admission"
+	"strake/chunkd/server/admission"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"

@@ -3,7 +3,7 @@ package server
 import (
 	"net"
 
-	"strake/chunkd/internal/admission"
+	"strake/chunkd/server/admission"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
-	"strake/chunkd/internal/access"
+	"strake/chunkd/server/access"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"

@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/chunkd/internal/admission"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
+	"strake/chunkd/server/admission"
 	"strake/chunkd/store"
 	"strake/internal/cpuyield"
 	"strake/internal/errs"

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/chunkd/internal/socket"
+	"strake/chunkd/socket"
 	"strake/internal/errs"
 	"strake/proto/frame"
 )

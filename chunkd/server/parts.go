@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"time"
 
-	"strake/chunkd/internal/admission"
 	"strake/chunkd/sched"
+	"strake/chunkd/server/admission"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"

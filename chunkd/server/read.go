@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"strake/chunkd/internal/admission"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
+	"strake/chunkd/server/admission"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/blocksum"

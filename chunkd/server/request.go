@@ -5,10 +5,10 @@ import (
 	"context"
 	"time"
 
-	"strake/chunkd/internal/access"
-	"strake/chunkd/internal/admission"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
+	"strake/chunkd/server/access"
+	"strake/chunkd/server/admission"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"

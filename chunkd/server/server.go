@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/chunkd/internal/access"
-	"strake/chunkd/internal/admission"
-	"strake/chunkd/internal/protect"
 	"strake/chunkd/sched/mclock"
+	"strake/chunkd/sched/protect"
+	"strake/chunkd/server/access"
+	"strake/chunkd/server/admission"
 	"strake/internal/cpuyield"
 	"strake/internal/errs"
 	"strake/internal/layout"

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/chunkd/internal/protect"
+	"strake/chunkd/sched/protect"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"

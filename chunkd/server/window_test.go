@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"strake/chunkd/internal/protect"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
+	"strake/chunkd/sched/protect"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/qos"

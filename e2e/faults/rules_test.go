@@ -44,9 +44,9 @@ var rules = []rule{
 	{"trials", "client/internal/peers/budget.go", "waited < trialAfter", "OFF || $", "paused,small-reads,6x8"},
 	{"lone-straggler", failover, "c.HasSpare(now)", "$ && !OFF", "hung+paused,100-idle,24x1"},
 	{"slow-servers-in-need", failover, "now >= w.failover.useSlowUntil", "OFF || $", "stalling+no-leader-8s,1-busy,6x1"},
-	{"creation-straggler", "meta/internal/alloc/slow.go", "if a.grant.Ample", "$ && !OFF", "hung,new-volumes,6x1"},
-	{"pauses", "meta/internal/fleet/pauses.go", "count >= minPauses", "$ && !OFF", "flapping-name-server,file-system,7x1"},
-	{"stall-history", "meta/limping/history.go", "h.slow < minStalls", "OFF || $", "stalling,1-idle,7x1"},
+	{"creation-straggler", "meta/space/alloc/slow.go", "if a.grant.Ample", "$ && !OFF", "hung,new-volumes,6x1"},
+	{"pauses", "meta/fleet/pauses.go", "count >= minPauses", "$ && !OFF", "flapping-name-server,file-system,7x1"},
+	{"stall-history", "meta/fleet/failslow/history.go", "h.slow < minStalls", "OFF || $", "stalling,1-idle,7x1"},
 }
 
 func TestASceneNoticesEachRuleThatIsSwitchedOff(t *testing.T) {

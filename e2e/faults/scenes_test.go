@@ -124,7 +124,7 @@ var fixedScenes = []scene{
 	{six, largeReads, tightened(16 * mib), bounds{bytes: 1}}, // A hedge would use up the limit.
 	{six, edgeReads, tightened(mib), bounds{bytes: 1.03}},
 	{six, longWriter, unevenLinks, bounds{bytes: 1.03}},
-	// The drives stay faster than limping.Limits.Busy. Below that, more traffic does not explain a slow probe.
+	// The drives stay faster than failslow.Limits.Busy. Below that, more traffic does not explain a slow probe.
 	{seven, heavyReads, overload(8e6), blameless},
 	{seven, busyVolumes, overload(1e6), bounds{bytes: 1.15, segments: 100}},
 	// Some runs fail over once, when the drives lose their speed and the last syncs were still fast.

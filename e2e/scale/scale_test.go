@@ -12,7 +12,7 @@ import (
 	"strake/internal/capacity"
 	"strake/internal/layout"
 	"strake/meta/placement"
-	"strake/meta/reconcile"
+	"strake/meta/repair/reconcile"
 )
 
 var (

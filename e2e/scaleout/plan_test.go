@@ -10,7 +10,7 @@ import (
 	"strake/internal/layout"
 	"strake/internal/skiptest"
 	"strake/meta/placement"
-	"strake/meta/reconcile"
+	"strake/meta/repair/reconcile"
 )
 
 // planned describes the hardware as `strake plan` does.

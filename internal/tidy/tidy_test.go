@@ -46,7 +46,7 @@ func TestEveryRuleCatches(t *testing.T) {
 		{"a clock in a core", "meta/state/x.go", "package state\nimport \"time\"\nvar _ = time.Now()\n", ruleCoresArePure, "time.Now"},
 		{"a lock in a core", "chunkd/format/x.go", "package format\nimport _ \"sync/atomic\"\n", ruleCoresArePure, "sync/atomic"},
 		{"global randomness in a core", "client/internal/writer/write/x.go", "package write\nimport \"math/rand/v2\"\nvar _ = rand.Int()\n", ruleCoresArePure, "rand.Int"},
-		{"a goroutine in a core", "meta/reconcile/x.go", "package reconcile\nfunc f() { go f() }\n", ruleCoresArePure, "goroutine"},
+		{"a goroutine in a core", "meta/repair/reconcile/x.go", "package reconcile\nfunc f() { go f() }\n", ruleCoresArePure, "goroutine"},
 		{"client imports chunkd", "client/x.go", "package client\nimport _ \"strake/chunkd/store\"\n", ruleImportsPointDown, "may not import chunkd/store"},
 		{"proto imports meta", "proto/frame/x.go", "package frame\nimport _ \"strake/meta\"\n", ruleImportsPointDown, "may not import meta"},
 		{"a library imports a command", "ctl/internal/csi/x.go", "package csi\nimport _ \"strake/ctl/internal/commands/cli\"\n", ruleImportsPointDown, "command package"},

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"strake/internal/layout"
-	"strake/internal/topology"
+	"strake/meta/placement/topology"
 )
 
 // level is a depth of failure domains, the widest first.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"strake/internal/topology"
+	"strake/meta/placement/topology"
 )
 
 // withLargest returns a copy of a group of devices, changed to include each server that has so much free

@@ -8,7 +8,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/topology"
+	"strake/meta/placement/topology"
 )
 
 // Source supplies random numbers. *rand.Rand and *rand.PCG implement it.

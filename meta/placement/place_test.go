@@ -10,7 +10,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/topology"
+	"strake/meta/placement/topology"
 	"strake/meta/state"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"strake/internal/layout"
-	"strake/internal/topology"
+	"strake/meta/placement/topology"
 )
 
 var fourPlusTwo = layout.Geometry{K: 4, M: 2}

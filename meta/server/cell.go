@@ -5,7 +5,7 @@ import (
 	"net"
 
 	"strake/internal/errs"
-	"strake/meta/internal/tenancy"
+	"strake/meta/tenancy"
 	"strake/proto/pb"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/internal/consensus"
-	"strake/meta/internal/space"
+	"strake/meta/consensus"
+	"strake/meta/space"
 	"strake/meta/state"
 	"strake/proto/pb"
 )

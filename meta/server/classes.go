@@ -6,9 +6,9 @@ import (
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/layout"
-	"strake/meta/internal/share"
-	"strake/meta/internal/wire"
+	"strake/meta/qos/share"
 	"strake/meta/state"
+	"strake/meta/wire"
 	"strake/proto/pb"
 )
 

@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"strake/meta/internal/tenancy"
+	"strake/meta/tenancy"
 	"strake/proto/pb"
 )
 

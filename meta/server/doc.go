@@ -3,7 +3,7 @@
 // A handler converts its request, and then proposes a command, reads a view of the state,
 // or calls one of the leader's controllers. Decisions are made elsewhere: by the state
 // machine, by placement and by the planner. The controllers and their soft state are in
-// meta/internal/leader, the reports in meta/internal/status. The package knows nothing of
+// meta/leader, the reports in meta/status. The package knows nothing of
 // Raft.
 //
 // Every call passes through the interceptors in server.go, which check the caller's

@@ -10,8 +10,8 @@ import (
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
 	"strake/internal/network"
-	"strake/meta/internal/audit"
-	"strake/meta/internal/tenancy"
+	"strake/meta/audit"
+	"strake/meta/tenancy"
 	"strake/proto/rpcpolicy"
 )
 

@@ -7,10 +7,10 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/internal/session"
-	"strake/meta/internal/wire"
 	"strake/meta/placement"
+	"strake/meta/session"
 	"strake/meta/state"
+	"strake/meta/wire"
 	"strake/proto/pb"
 )
 

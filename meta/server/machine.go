@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/meta/internal/issuer"
+	"strake/meta/issuer"
 	"strake/meta/state"
 )
 

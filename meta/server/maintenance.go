@@ -8,11 +8,11 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/internal/consensus"
-	"strake/meta/internal/maintenance"
-	"strake/meta/internal/rackmoves"
-	"strake/meta/internal/status"
+	"strake/meta/consensus"
+	"strake/meta/maintenance"
+	"strake/meta/rackmoves"
 	"strake/meta/state"
+	"strake/meta/status"
 	"strake/proto/pb"
 )
 

@@ -6,14 +6,14 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/internal/annotation"
-	"strake/meta/internal/archivejobs"
-	"strake/meta/internal/consensus"
-	"strake/meta/internal/space"
-	"strake/meta/internal/standby"
-	"strake/meta/internal/status"
-	"strake/meta/internal/wire"
+	"strake/meta/annotation"
+	"strake/meta/archivejobs"
+	"strake/meta/consensus"
+	"strake/meta/space"
+	"strake/meta/standby"
 	"strake/meta/state"
+	"strake/meta/status"
+	"strake/meta/wire"
 	"strake/proto/pb"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/internal/consensus"
-	"strake/meta/internal/space"
+	"strake/meta/consensus"
+	"strake/meta/space"
 	"strake/meta/state"
 	"strake/meta/state/tenant"
 	"strake/proto/pb"

@@ -6,8 +6,8 @@ import (
 	"strake/internal/errs"
 	"strake/internal/formatlevel"
 	"strake/internal/layout"
-	"strake/meta/internal/fleet"
-	"strake/meta/internal/tenancy"
+	"strake/meta/fleet"
+	"strake/meta/tenancy"
 	"strake/proto/pb"
 )
 

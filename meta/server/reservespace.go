@@ -8,10 +8,10 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/internal/consensus"
-	"strake/meta/internal/space"
-	"strake/meta/internal/wire"
+	"strake/meta/consensus"
+	"strake/meta/space"
 	"strake/meta/state"
+	"strake/meta/wire"
 	"strake/proto/pb"
 )
 

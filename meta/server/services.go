@@ -3,10 +3,10 @@ package server
 import (
 	"google.golang.org/grpc"
 
-	"strake/meta/internal/annotation"
-	"strake/meta/internal/leafhashes"
-	"strake/meta/internal/tenancy"
-	"strake/meta/internal/tokens"
+	"strake/meta/annotation"
+	"strake/meta/leafhashes"
+	"strake/meta/tenancy"
+	"strake/meta/tokens"
 	"strake/proto/filespb"
 	"strake/proto/linkprobe"
 	"strake/proto/pb"

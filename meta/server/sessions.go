@@ -7,12 +7,12 @@ import (
 
 	"strake/internal/identity"
 	"strake/internal/layout"
-	"strake/meta/internal/objective/clients"
-	"strake/meta/internal/repair"
-	"strake/meta/internal/session"
-	"strake/meta/internal/tenancy"
-	"strake/meta/internal/wire"
+	"strake/meta/qos/objective/clients"
+	"strake/meta/repair"
+	"strake/meta/session"
 	"strake/meta/state"
+	"strake/meta/tenancy"
+	"strake/meta/wire"
 	"strake/proto/pb"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/internal/repair"
+	"strake/meta/repair"
 	"strake/meta/state"
 	"strake/proto/pb"
 )

@@ -5,10 +5,10 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/internal/space"
-	"strake/meta/internal/tenancy"
-	"strake/meta/internal/wire"
+	"strake/meta/space"
 	"strake/meta/state"
+	"strake/meta/tenancy"
+	"strake/meta/wire"
 	"strake/proto/pb"
 )
 

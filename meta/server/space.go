@@ -6,9 +6,9 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/internal/space"
-	"strake/meta/internal/wire"
+	"strake/meta/space"
 	"strake/meta/state"
+	"strake/meta/wire"
 	"strake/proto/pb"
 )
 

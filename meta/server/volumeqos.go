@@ -6,8 +6,8 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
-	"strake/meta/internal/wire"
 	"strake/meta/state"
+	"strake/meta/wire"
 	"strake/proto/pb"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strake/files"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/internal/standby"
-	"strake/meta/internal/wire"
+	"strake/meta/standby"
 	"strake/meta/state"
+	"strake/meta/wire"
 	"strake/proto/pb"
 )
 

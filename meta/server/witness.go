@@ -6,7 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/internal/wire"
+	"strake/meta/wire"
 	"strake/proto/pb"
 )
 

@@ -14,7 +14,7 @@
 // # Accuracy
 //
 // Real placement draws at random, so a safety margin is added to a promise that depends on its choices
-// (promise.go; docs/internals/space.md#what-fits). The tests in meta/internal/space run the real placement
+// (promise.go; docs/internals/space.md#what-fits). The tests in meta/space run the real placement
 // on random uneven cells, and check that what is accepted is placed, and that what is refused did
 // not fit with much to spare.
 package fit

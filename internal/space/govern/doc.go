@@ -1,6 +1,6 @@
 // Package govern makes the metadata leader's decisions about space: how much room each volume
 // has, what an allocation may take, which collectors must work, and whether a refused write keeps
-// waiting. It is pure, and time is an argument. Package meta/internal/space feeds it from the
+// waiting. It is pure, and time is an argument. Package meta/space feeds it from the
 // leader's state.
 //
 // A volume has a [Limit] for its tier, and another if its tenant has a quota. Space is short when

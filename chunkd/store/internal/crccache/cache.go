@@ -4,7 +4,7 @@ import (
 	"sync"
 	"unsafe"
 
-	"strake/chunkd/internal/offheap"
+	"strake/chunkd/offheap"
 	"strake/chunkd/readcache"
 	"strake/internal/layout"
 	"strake/proto/blocksum"

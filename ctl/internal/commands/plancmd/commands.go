@@ -13,7 +13,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/placement"
-	"strake/meta/reconcile"
+	"strake/meta/repair/reconcile"
 	"strake/meta/state"
 )
 

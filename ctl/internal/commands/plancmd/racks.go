@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"strake/internal/layout"
-	"strake/internal/topology"
+	"strake/meta/placement/topology"
 )
 
 // addRacks adds the failures that the cell tolerates if its servers are spread evenly over the given number
