@@ -50,7 +50,7 @@ ALL_PACKAGES  = $(shell $(GO) list ./...)
 TEST_PACKAGES = $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))
 # The packages that `make test` leaves to `make test ALL=1`, which CI always runs. Most start a cell
 # for each test, and take seconds even to link. `make test-times` helps to choose them.
-SLOW_PACKAGES = $(filter-out strake/ctl/internal/commands/cli,$(filter $(SLOW_PATTERNS),$(TEST_PACKAGES)))
+SLOW_PACKAGES = $(filter-out strake/ctl/cli,$(filter $(SLOW_PATTERNS),$(TEST_PACKAGES)))
 SLOW_PATTERNS = $(addprefix strake/,e2e/% ctl $(addprefix ctl/internal/,commands/% console csi% devcell doctor replay slurm) \
   $(addprefix client/,agent archive% checkpoint dataset/mount dataset/s3input export/% metrics stats))
 # Of the packages that remain, client, client/dataset and client/filesys test whole cells.

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/internal/commands/cli"
-	"strake/ctl/internal/devcell"
+	"strake/ctl/cli"
+	"strake/ctl/devcell"
 	"strake/internal/errs"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"strake/ctl/internal/commands/cli"
+	"strake/ctl/cli"
 )
 
 type shown struct {

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/client"
-	"strake/ctl/internal/commands/volumecmd"
+	"strake/ctl/commands/volumecmd"
 	"strake/internal/skiptest"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"strake/ctl/internal/commands/cli"
+	"strake/ctl/cli"
 )
 
 // deployed are the files that start strake on people's machines.

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"strake/ctl/internal/doctor"
-	"strake/ctl/internal/support"
+	"strake/ctl/doctor"
+	"strake/ctl/support"
 )
 
 // configFlag writes a configuration file. Naming it keeps the doctor from other daemons on the machine.

@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"strake/ctl/internal/commands/cli"
+	"strake/ctl/cli"
 )
 
 var (

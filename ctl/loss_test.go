@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/ctl/internal/commands/cli"
-	"strake/ctl/internal/commands/volumecmd"
+	"strake/ctl/cli"
+	"strake/ctl/commands/volumecmd"
 	"strake/internal/layout"
 	"strake/proto/pb"
 )

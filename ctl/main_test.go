@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"strake/ctl/internal/commands/cli"
+	"strake/ctl/cli"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
 )

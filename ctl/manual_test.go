@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"strake/ctl/internal/commands/cli"
+	"strake/ctl/cli"
 )
 
 // commandInManual matches a strake command at the start of a line, of a code span or of a

@@ -19,7 +19,7 @@ import (
 
 	"strake/chunkd"
 	"strake/client"
-	"strake/ctl/internal/devcell"
+	"strake/ctl/devcell"
 	"strake/internal/network/memnet"
 	"strake/internal/porttest"
 	"strake/meta"

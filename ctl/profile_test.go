@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"strake/ctl/internal/commands/cli"
-	"strake/ctl/internal/profile"
-	"strake/ctl/internal/replay"
+	"strake/ctl/bench/replay"
+	"strake/ctl/cli"
+	"strake/ctl/profile"
 )
 
 func runJSON[T any](t *testing.T, args ...string) (v T) {

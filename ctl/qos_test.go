@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/internal/activity"
-	"strake/ctl/internal/commands/cli"
-	"strake/ctl/internal/commands/qoscmd"
+	"strake/ctl/activity"
+	"strake/ctl/cli"
+	"strake/ctl/commands/qoscmd"
 )
 
 // asked runs a verb that must succeed and reads its JSON.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"strake/ctl/internal/commands/cli"
+	"strake/ctl/cli"
 )
 
 func TestQoSCommandsWarnOfLikelyMistakes(t *testing.T) {

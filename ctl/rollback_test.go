@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/ctl/internal/activity"
+	"strake/ctl/activity"
 )
 
 // TestAVolumeThatWasRolledBackIsOneUnderItsName: what it held lies under its former id,

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"strake/ctl/internal/commands/cli"
+	"strake/ctl/cli"
 	"strake/internal/skiptest"
 )
 

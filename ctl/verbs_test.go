@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"strake/ctl/internal/commands/cli"
+	"strake/ctl/cli"
 )
 
 // verbsOf gives the verbs of a command tree: whatever runs, but nouns, which only

@@ -16,7 +16,7 @@ import (
 	"strake/client/archive"
 	"strake/client/checkpoint"
 	"strake/client/dataset"
-	"strake/ctl/internal/commands/cli"
+	"strake/ctl/cli"
 	"strake/files"
 	"strake/internal/layout"
 	adapter "strake/internal/network/rdma/verbs"

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/network"
 	"strake/proto/pb"
 	metadial "strake/proto/rpc"
@@ -20,7 +20,7 @@ import (
 
 // abandoned writes n blocks to a new volume, each flushed, and is gone then. Block i
 // holds its number everywhere.
-func abandoned(t *testing.T, c *cluster.Cluster, name string, n int) {
+func abandoned(t *testing.T, c *localcell.Cluster, name string, n int) {
 	t.Helper()
 	strake(t, c, 0, "volume", "create", name, "--size", "1MiB", "--k", "2", "--m", "2")
 	cell, err := c.Dial(t.Context())
@@ -38,7 +38,7 @@ func abandoned(t *testing.T, c *cluster.Cluster, name string, n int) {
 func numbered(i int) []byte { return []byte(strings.Repeat(string(rune('a'+i)), 4096)) }
 
 // segmentsOf gives a volume's segments.
-func segmentsOf(t *testing.T, c *cluster.Cluster, name string) (segments []*pb.Segment) {
+func segmentsOf(t *testing.T, c *localcell.Cluster, name string) (segments []*pb.Segment) {
 	t.Helper()
 	m, err := metadial.NewMeta(c.Cell, network.Policy{})
 	check(t, err)
@@ -56,7 +56,7 @@ func segmentsOf(t *testing.T, c *cluster.Cluster, name string) (segments []*pb.S
 }
 
 // placedOn gives the server of each shard of a volume's one open segment.
-func placedOn(t *testing.T, c *cluster.Cluster, name string) (servers []uint64) {
+func placedOn(t *testing.T, c *localcell.Cluster, name string) (servers []uint64) {
 	t.Helper()
 	segments := segmentsOf(t, c, name)
 	written := slices.IndexFunc(segments, func(s *pb.Segment) bool { return !s.Map }) // the first
@@ -90,7 +90,7 @@ func blames(t *testing.T, text string, segments []*pb.Segment, down []uint64) {
 }
 
 // onlyLeft kills all chunk servers but the one that the cell calls by a number.
-func onlyLeft(t *testing.T, c *cluster.Cluster, id uint64) {
+func onlyLeft(t *testing.T, c *localcell.Cluster, id uint64) {
 	t.Helper()
 	list, err := dial(t, c).Servers(t.Context())
 	check(t, err)
@@ -111,7 +111,7 @@ func TestWhatCannotBeDecidedIsExplainedAndCanBeGivenUp(t *testing.T) {
 	const blocks = 6
 	for left, shard := range map[string]int{"parity": 3, "data": 0} {
 		t.Run(left, func(t *testing.T) {
-			c := start(t, cluster.Options{Chunkds: 4})
+			c := start(t, localcell.Options{Chunkds: 4})
 			abandoned(t, c, "v", blocks)
 			servers := placedOn(t, c, "v")
 			onlyLeft(t, c, servers[shard])
@@ -158,7 +158,7 @@ func TestWhatCannotBeDecidedIsExplainedAndCanBeGivenUp(t *testing.T) {
 
 // says runs a command until it ends with a code and says what is wanted: a chunk
 // server may be trying to recover the volume at the same time, which holds its lease.
-func says(t *testing.T, c *cluster.Cluster, code int, wants []string, args ...string) (r cluster.Result) {
+func says(t *testing.T, c *localcell.Cluster, code int, wants []string, args ...string) (r localcell.Result) {
 	t.Helper()
 	defer func() {
 		if t.Failed() {
@@ -179,7 +179,7 @@ func says(t *testing.T, c *cluster.Cluster, code int, wants []string, args ...st
 }
 
 // accepted gives up what can't be decided, and gives the log's end.
-func accepted(t *testing.T, c *cluster.Cluster) (cut int) {
+func accepted(t *testing.T, c *localcell.Cluster) (cut int) {
 	t.Helper()
 	var report client.Recovered
 	r := says(t, c, 0, nil, "volume", "recover", "v", "--accept-loss-after", "0", "--yes", "-o", "json")
@@ -191,7 +191,7 @@ func accepted(t *testing.T, c *cluster.Cluster) (cut int) {
 }
 
 // holdsPrefix wants the first cut blocks as they were written, and nothing of the rest.
-func holdsPrefix(t *testing.T, c *cluster.Cluster, cut, blocks int) {
+func holdsPrefix(t *testing.T, c *localcell.Cluster, cut, blocks int) {
 	t.Helper()
 	vol := open(t, c, "v", client.OpenOptions{})
 	got := make([]byte, 4096)
@@ -209,7 +209,7 @@ func holdsPrefix(t *testing.T, c *cluster.Cluster, cut, blocks int) {
 // TestExplainNamesTheServerThatBlocksAcknowledgement: while a paused server holds up a
 // writer that can't move away from it, also once it has given its segment up (after 2 s).
 func TestExplainNamesTheServerThatBlocksAcknowledgement(t *testing.T) {
-	c := start(t, cluster.Options{Chunkds: 2})
+	c := start(t, localcell.Options{Chunkds: 2})
 	create(t, c, "v", 256)
 	vol := open(t, c, "v", client.OpenOptions{Write: true})
 	_, err := vol.WriteAt(make([]byte, 4096), 0)

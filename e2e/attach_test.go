@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/skiptest"
 	"strake/node/export/attach"
 )
@@ -28,7 +28,7 @@ func needLoopDriver(t testing.TB) {
 }
 
 // attached creates a volume with a name that no other test on this machine has, and attaches it.
-func attached(t testing.TB, c *cluster.Cluster, size string) (at attach.Attachment) {
+func attached(t testing.TB, c *localcell.Cluster, size string) (at attach.Attachment) {
 	t.Helper()
 	name := "test-" + strings.ToLower(rand.Text()[:8])
 	strakeExits(t, c, 0, "volume", "create", name, "--size", size)
@@ -41,7 +41,7 @@ func attached(t testing.TB, c *cluster.Cluster, size string) (at attach.Attachme
 }
 
 // awaitAttachment waits until an attachment is as wanted.
-func awaitAttachment(t *testing.T, c *cluster.Cluster, name, what string, ok func(attach.Attachment) bool) {
+func awaitAttachment(t *testing.T, c *localcell.Cluster, name, what string, ok func(attach.Attachment) bool) {
 	t.Helper()
 	if err := c.WaitStatus(t.Context(), what, func(client.CellStatus) bool {
 		at, err := attach.Local(nil).Find(name)
@@ -62,7 +62,7 @@ func mounted(t testing.TB, device string) string {
 func TestFileSystemsOnTheLoopDriverSurviveTwoKilledServers(t *testing.T) {
 	needLoopDriver(t)
 	needTools(t, "mkfs.ext4", "mkfs.xfs", "mount")
-	c := start(t, cluster.Options{Chunkds: 8})
+	c := start(t, localcell.Options{Chunkds: 8})
 	checks := map[string]string{"ext4": "e2fsck -fn", "xfs": "xfs_repair -n"}
 	disks, dirs := map[string]attach.Attachment{}, map[string]string{}
 	for kind := range checks {
@@ -110,7 +110,7 @@ func TestFileSystemsOnTheLoopDriverSurviveTwoKilledServers(t *testing.T) {
 func TestAnAttachedDeviceResizesDiscardsAndReportsADeadDaemon(t *testing.T) {
 	needLoopDriver(t)
 	needTools(t, "blockdev", "blkdiscard")
-	c := start(t, cluster.Options{Chunkds: 2})
+	c := start(t, localcell.Options{Chunkds: 2})
 	at := attached(t, c, "8MiB")
 	if out := strakeExits(t, c, 0, "attach", at.Name); !strings.Contains(out, at.Device) {
 		t.Errorf("a repeated attach does not print %s: %s", at.Device, out)

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/node/export"
 	"strake/node/export/attach"
 	"strake/node/export/loop"
@@ -19,7 +19,7 @@ import (
 
 // shell runs a script in which the command strake uses the cell, and $V is a volume's name.
 // `refused TEXT COMMAND...` expects a command to fail and to print TEXT.
-func shell(t *testing.T, c *cluster.Cluster, volume, script string) {
+func shell(t *testing.T, c *localcell.Cluster, volume, script string) {
 	t.Helper()
 	const refused = `refused() { if out=$("${@:2}" 2>&1); then exit 1; fi; [[ $out == *"$1"* ]]; }` + "\n"
 	cmd := exec.CommandContext(t.Context(), "bash", "-exc", refused+script)
@@ -33,8 +33,8 @@ func shell(t *testing.T, c *cluster.Cluster, volume, script string) {
 func TestAttachments(t *testing.T) {
 	needLoopDriver(t)
 	needTools(t, "blockdev", "losetup", "flock")
-	c := start(t, cluster.Options{Chunkds: 2})
-	for name, test := range map[string]func(*testing.T, *cluster.Cluster, attach.Attachment){
+	c := start(t, localcell.Options{Chunkds: 2})
+	for name, test := range map[string]func(*testing.T, *localcell.Cluster, attach.Attachment){
 		"ReplacedSnapshot": replacedSnapshot, "ReplacedVolume": replacedVolume, "OtherTenant": otherTenant,
 		"ReusedDevice": reusedDevice, "NextDriver": nextDriver, "Partitions": partitions, "CallersLock": callersLock,
 	} {
@@ -48,7 +48,7 @@ func TestAttachments(t *testing.T) {
 	}
 }
 
-func replacedSnapshot(t *testing.T, c *cluster.Cluster, at attach.Attachment) {
+func replacedSnapshot(t *testing.T, c *localcell.Cluster, at attach.Attachment) {
 	shell(t, c, at.Name, `
 		strake snapshot create $V@s
 		[[ $(strake attach $V@s --driver loop) == $(strake attach $V@s) ]]
@@ -66,7 +66,7 @@ func replacedSnapshot(t *testing.T, c *cluster.Cluster, at attach.Attachment) {
 		[[ $(head -c 3 $(strake attach $V@s --driver loop)) == new ]]`)
 }
 
-func replacedVolume(t *testing.T, c *cluster.Cluster, at attach.Attachment) {
+func replacedVolume(t *testing.T, c *localcell.Cluster, at attach.Attachment) {
 	shell(t, c, at.Name, `
 		strake snapshot create $V@s
 		strake detach $V
@@ -76,7 +76,7 @@ func replacedVolume(t *testing.T, c *cluster.Cluster, at attach.Attachment) {
 	awaitAttachment(t, c, at.Name, "the device has failed", func(a attach.Attachment) bool { return a.State == attach.Failed })
 }
 
-func otherTenant(t *testing.T, c *cluster.Cluster, at attach.Attachment) {
+func otherTenant(t *testing.T, c *localcell.Cluster, at attach.Attachment) {
 	shell(t, c, at.Name, `
 		strake tenant create lab
 		export STRAKE_TENANT=lab
@@ -93,7 +93,7 @@ func otherTenant(t *testing.T, c *cluster.Cluster, at attach.Attachment) {
 }
 
 // The daemon dies, its device is removed by hand, and another program gets the number.
-func reusedDevice(t *testing.T, c *cluster.Cluster, at attach.Attachment) {
+func reusedDevice(t *testing.T, c *localcell.Cluster, at attach.Attachment) {
 	if err := syscall.Kill(at.PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func (exhausted) Attach(context.Context, export.Disk) (export.Device, error) {
 	return nil, syscall.EACCES
 }
 
-func nextDriver(t *testing.T, c *cluster.Cluster, at attach.Attachment) {
+func nextDriver(t *testing.T, c *localcell.Cluster, at attach.Attachment) {
 	strakeExits(t, c, 0, "detach", at.Name)
 	cell, err := c.Dial(t.Context())
 	if err != nil {
@@ -137,11 +137,11 @@ type absent struct{ loop.Driver }
 
 func (absent) Attach(context.Context, export.Disk) (export.Device, error) { return nil, syscall.ENODEV }
 
-func partitions(t *testing.T, _ *cluster.Cluster, at attach.Attachment) {
+func partitions(t *testing.T, _ *localcell.Cluster, at attach.Attachment) {
 	tool(t, "blockdev", "--rereadpt", at.Device)
 }
 
-func callersLock(t *testing.T, c *cluster.Cluster, at attach.Attachment) {
+func callersLock(t *testing.T, c *localcell.Cluster, at attach.Attachment) {
 	shell(t, c, at.Name, `
 		strake detach $V
 		(flock 9; strake attach $V --driver loop) 9>lock
@@ -150,7 +150,7 @@ func callersLock(t *testing.T, c *cluster.Cluster, at attach.Attachment) {
 
 func TestNBDOffersNoExportThatWasReplacedOrFenced(t *testing.T) {
 	needTools(t, "nbdinfo")
-	c := start(t, cluster.Options{Chunkds: 2})
+	c := start(t, localcell.Options{Chunkds: 2})
 	shell(t, c, "v", `strake volume create v --size 4MiB; strake snapshot create v@s`)
 	_, uris := serveNBD(t, c, "127.0.0.1:0", "v", "v@s")
 	shell(t, c, uris[0], `

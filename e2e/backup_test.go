@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 // typist gives a function that runs a command, which must exit with a code and say something.
-func typist(t *testing.T, c *cluster.Cluster) func(code int, says string, args ...string) {
+func typist(t *testing.T, c *localcell.Cluster) func(code int, says string, args ...string) {
 	return func(code int, says string, args ...string) {
 		t.Helper()
 		r, err := c.Run(t.Context(), args...)
@@ -29,7 +29,7 @@ func typist(t *testing.T, c *cluster.Cluster) func(code int, says string, args .
 // the only metadata server was lost with its directory. More shards than parity covers have
 // moved since, to servers that the backup does not know; all chunk servers keep running.
 func TestABackupBringsTheMetadataBack(t *testing.T) {
-	c := start(t, cluster.Options{})
+	c := start(t, localcell.Options{})
 	l := startLoad(t, c, "v")
 	l.progress(t, 40, time.Minute)
 	history := l.end(t)
@@ -58,12 +58,12 @@ func TestABackupBringsTheMetadataBack(t *testing.T) {
 }
 
 // replace moves the shards of chunk servers to as many new ones.
-func replace(t *testing.T, c *cluster.Cluster, ids ...string) {
+func replace(t *testing.T, c *localcell.Cluster, ids ...string) {
 	for _, id := range ids {
 		name := "successor-" + id
 		dir := filepath.Join(c.Dir(), name)
 		check(t, os.Mkdir(dir, 0o755))
-		_, err := c.Spawn(name, cluster.Program{Args: []string{"chunkd", "serve", "--listen", "127.0.0.1:0", "--control", "127.0.0.1:0",
+		_, err := c.Spawn(name, localcell.Program{Args: []string{"chunkd", "serve", "--listen", "127.0.0.1:0", "--control", "127.0.0.1:0",
 			"--device", dir, "--domain", "zone/rack/" + name, "--calibrate=false"}})
 		check(t, err)
 	}
@@ -71,7 +71,7 @@ func replace(t *testing.T, c *cluster.Cluster, ids ...string) {
 }
 
 // drain drains chunk servers as soon as the cell lets it, and waits for the end.
-func drain(t *testing.T, c *cluster.Cluster, ids ...string) {
+func drain(t *testing.T, c *localcell.Cluster, ids ...string) {
 	for _, id := range ids {
 		eventually(t, "server "+id+" is drained", time.Minute, func() bool {
 			r, err := c.Run(t.Context(), "server", "drain", id)
@@ -88,7 +88,7 @@ func drain(t *testing.T, c *cluster.Cluster, ids ...string) {
 // TestOneMetadataServerOfThreeBringsTheCellBack, though the others went on without it: what
 // they gave out is on the devices, and must not be given out again.
 func TestOneMetadataServerOfThreeBringsTheCellBack(t *testing.T) {
-	c := start(t, cluster.Options{Meta: 3})
+	c := start(t, localcell.Options{Meta: 3})
 	typed := typist(t, c)
 	written := func(name string) (verified func()) {
 		l := startLoad(t, c, name)
@@ -99,7 +99,7 @@ func TestOneMetadataServerOfThreeBringsTheCellBack(t *testing.T) {
 	before := written("v")
 	left, err := c.Leader(t.Context())
 	check(t, err)
-	lost := slices.DeleteFunc(slices.Clone(c.Metas), func(m *cluster.Process) bool { return m == left })
+	lost := slices.DeleteFunc(slices.Clone(c.Metas), func(m *localcell.Process) bool { return m == left })
 	dir, old := filepath.Join(c.Dir(), left.Name), filepath.Join(c.Dir(), "old")
 	from := func(old string, more ...string) []string {
 		return append([]string{"meta", "recover", old, "--dir", dir, "--advertise", left.Addr}, more...)

@@ -12,7 +12,7 @@ import (
 
 	"strake/client"
 	"strake/client/dataset"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/skiptest"
 	"strake/node/agent"
 	"strake/proto/agent/agentclient"
@@ -41,7 +41,7 @@ func buildC(t *testing.T) (tests, example string) {
 	return filepath.Join(dir, "tests"), filepath.Join(dir, "example")
 }
 
-func importPets(t *testing.T, c *cluster.Cluster, name string, files map[string]string) {
+func importPets(t *testing.T, c *localcell.Cluster, name string, files map[string]string) {
 	dir := t.TempDir()
 	for path, text := range files {
 		check(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, path)), 0o755))
@@ -53,10 +53,10 @@ func importPets(t *testing.T, c *cluster.Cluster, name string, files map[string]
 
 func TestTheCLibrary(t *testing.T) {
 	tests, example := buildC(t)
-	c := start(t, cluster.Options{})
+	c := start(t, localcell.Options{})
 	importPets(t, c, "pets@v1", map[string]string{"a/empty": "", `b/"q"\é`: "quoted", "c/text": "hello"})
 	socket := filepath.Join(c.Dir(), "agent")
-	server, err := c.Spawn("agent", cluster.Program{Args: []string{"agent", "serve", "--socket", socket}})
+	server, err := c.Spawn("agent", localcell.Program{Args: []string{"agent", "serve", "--socket", socket}})
 	check(t, err)
 	eventually(t, "the agent serves", time.Minute, func() bool {
 		conn, err := agentclient.Dial(t.Context(), agentclient.Options{Socket: socket})

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 // strake runs the command against a cell and wants an exit code.
-func strake(t *testing.T, c *cluster.Cluster, code int, args ...string) cluster.Result {
+func strake(t *testing.T, c *localcell.Cluster, code int, args ...string) localcell.Result {
 	t.Helper()
 	r, err := c.Run(t.Context(), args...)
 	check(t, err)
@@ -28,7 +28,7 @@ func strake(t *testing.T, c *cluster.Cluster, code int, args ...string) cluster.
 // TestStatusTellsHealthByExitCode: 0 healthy, 1 degraded, 2 data at risk; and the
 // data is read all the same.
 func TestStatusTellsHealthByExitCode(t *testing.T) {
-	c := start(t, cluster.Options{})
+	c := start(t, localcell.Options{})
 	strake(t, c, 0, "status")
 	strake(t, c, 0, "volume", "create", "v", "--size", "64MiB")
 	file := filepath.Join(t.TempDir(), "in")
@@ -53,7 +53,7 @@ func TestStatusTellsHealthByExitCode(t *testing.T) {
 // TestServersRefuseWhatIsNotTheirs: a device of another cell, a device in use, a
 // port in use.
 func TestServersRefuseWhatIsNotTheirs(t *testing.T) {
-	a, b := start(t, cluster.Options{Chunkds: 2}), start(t, cluster.Options{Chunkds: 2})
+	a, b := start(t, localcell.Options{Chunkds: 2}), start(t, localcell.Options{Chunkds: 2})
 	device := filepath.Join(filepath.Dir(a.Chunkds[0].Log()), "chunkd-1")
 	serve := []string{"chunkd", "serve", "--listen", "127.0.0.1:0", "--device"}
 	for what, c := range map[string]struct {
@@ -74,7 +74,7 @@ func TestServersRefuseWhatIsNotTheirs(t *testing.T) {
 
 func refused(t *testing.T, what, want string, args ...string) {
 	t.Helper()
-	r, err := cluster.Command(t.Context(), binary(t), args...)
+	r, err := localcell.Command(t.Context(), binary(t), args...)
 	if err != nil || r.Code != 1 || !strings.Contains(r.Stderr, want) {
 		t.Errorf("%s: %v, exit %d, want 1 and %q in\n%s", what, err, r.Code, want, r.Stderr)
 	}
@@ -83,9 +83,9 @@ func refused(t *testing.T, what, want string, args ...string) {
 // TestSigtermEndsEveryDaemonCleanly: exit code 0, dev included, which leaves
 // nothing behind.
 func TestSigtermEndsEveryDaemonCleanly(t *testing.T) {
-	c := start(t, cluster.Options{Chunkds: 2})
+	c := start(t, localcell.Options{Chunkds: 2})
 	out := &lines{}
-	dev, err := c.Spawn("dev", cluster.Program{Binary: binary(t), Stdout: out, Args: []string{"dev", "--listen", "127.0.0.1:0", "--chunkds", "2"}})
+	dev, err := c.Spawn("dev", localcell.Program{Binary: binary(t), Stdout: out, Args: []string{"dev", "--listen", "127.0.0.1:0", "--chunkds", "2"}})
 	check(t, err)
 	eventually(t, "dev says what to try", 60*time.Second, func() bool { return strings.Contains(out.String(), "Ctrl-C stops it") || !dev.Running() })
 	dir := strings.TrimSpace(strings.SplitAfter(strings.SplitN(out.String(), "\n", 2)[0], "data in ")[1])
@@ -96,14 +96,14 @@ func TestSigtermEndsEveryDaemonCleanly(t *testing.T) {
 	if _, err := os.Stat(dir); err == nil {
 		t.Errorf("dev left %s behind", dir)
 	}
-	for _, p := range []*cluster.Process{c.Chunkds[0], c.Chunkds[1], c.Metas[0]} {
+	for _, p := range []*localcell.Process{c.Chunkds[0], c.Chunkds[1], c.Metas[0]} {
 		check(t, p.Stop())
 	}
 }
 
 // TestServersHaveTheIdsInTheirNames: people drain and remove those of `make run` by id.
 func TestServersHaveTheIdsInTheirNames(t *testing.T) {
-	servers, err := dial(t, start(t, cluster.Options{})).Servers(t.Context())
+	servers, err := dial(t, start(t, localcell.Options{})).Servers(t.Context())
 	check(t, err)
 	for _, s := range servers {
 		if filepath.Base(s.Domain) != fmt.Sprint("chunkd-", s.ID) {

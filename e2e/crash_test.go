@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/workload"
 	"strake/internal/skiptest"
 )
@@ -29,7 +29,7 @@ func TestKilledWriterKeepsEveryFlushedWrite(t *testing.T) {
 	if testing.Short() {
 		rounds = 3
 	}
-	c := start(t, cluster.Options{})
+	c := start(t, localcell.Options{})
 	create(t, c, "v", volumeBlocks)
 	history := workload.NewHistory("v", volumeBlocks)
 	first := uint64(1)
@@ -55,7 +55,7 @@ func TestKilledWriterKeepsEveryFlushedWrite(t *testing.T) {
 
 // verifyCrash opens a volume whose writer was killed and checks it, first as a
 // writer that takes it over, then as a reader.
-func verifyCrash(t *testing.T, c *cluster.Cluster, h *workload.History, p workload.Plan, flushed, began uint64) {
+func verifyCrash(t *testing.T, c *localcell.Cluster, h *workload.History, p workload.Plan, flushed, began uint64) {
 	t.Helper()
 	cell, err := c.Dial(t.Context())
 	check(t, err)
@@ -83,18 +83,18 @@ type load struct {
 	err    error // set when done
 }
 
-func startLoad(t *testing.T, c *cluster.Cluster, name string) *load {
+func startLoad(t *testing.T, c *localcell.Cluster, name string) *load {
 	return startPlan(t, c, workload.Plan{Volume: name, Seed: 1, First: 1, Blocks: volumeBlocks, Most: mostBlocks})
 }
 
-func startPlan(t *testing.T, c *cluster.Cluster, p workload.Plan) *load {
+func startPlan(t *testing.T, c *localcell.Cluster, p workload.Plan) *load {
 	t.Helper()
 	create(t, c, p.Volume, volumeBlocks)
 	return startWriting(t, c, p)
 }
 
 // startWriting is startPlan for a volume that exists.
-func startWriting(t *testing.T, c *cluster.Cluster, p workload.Plan) *load {
+func startWriting(t *testing.T, c *localcell.Cluster, p workload.Plan) *load {
 	t.Helper()
 	l := &load{vol: open(t, c, p.Volume, client.OpenOptions{Write: true}), plan: p}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -138,7 +138,7 @@ func (l *load) end(t *testing.T) *workload.History {
 }
 
 // verify checks a volume as another process would see it. After a failure it reads again, to tell a wrong read from wrong stored data.
-func verify(t *testing.T, c *cluster.Cluster, h *workload.History, name string) {
+func verify(t *testing.T, c *localcell.Cluster, h *workload.History, name string) {
 	t.Helper()
 	reader := open(t, c, name, client.OpenOptions{})
 	if err := h.Check(reader); err != nil {
@@ -150,7 +150,7 @@ func verify(t *testing.T, c *cluster.Cluster, h *workload.History, name string) 
 // volume's writer. Other volumes, which nobody writes, are read without them: six,
 // each a segment of its own, as of one segment the two may hold parity alone.
 func TestWriterGoesOnWhenMServersDieAtOnce(t *testing.T) {
-	c := start(t, cluster.Options{})
+	c := start(t, localcell.Options{})
 	still := bytes.Repeat([]byte("all work and no play"), 100_000)
 	for i := range 6 {
 		name := fmt.Sprint("still-", i)
@@ -185,7 +185,7 @@ func TestWriterGoesOnWhenMServersDieAtOnce(t *testing.T) {
 // TestServersRestartOneByOne restarts every chunk server under a writer.
 func TestServersRestartOneByOne(t *testing.T) {
 	skiptest.Long(t, "the other tests restart servers too")
-	c := start(t, cluster.Options{})
+	c := start(t, localcell.Options{})
 	l := startLoad(t, c, "v")
 	for i, s := range c.Chunkds {
 		l.progress(t, 20, 30*time.Second)
@@ -203,7 +203,7 @@ func TestServersRestartOneByOne(t *testing.T) {
 // TestPausedServerDelaysAndDoesNotStop stops a server for a while without closing
 // its connections: the writer moves on.
 func TestPausedServerDelaysAndDoesNotStop(t *testing.T) {
-	c := start(t, cluster.Options{})
+	c := start(t, localcell.Options{})
 	l := startLoad(t, c, "v")
 	l.progress(t, 40, 30*time.Second)
 	check(t, c.Chunkds[0].Pause())
@@ -216,7 +216,7 @@ func TestPausedServerDelaysAndDoesNotStop(t *testing.T) {
 // TestWholeCellComesBack kills every process at once, the writer too, and starts
 // the cell again.
 func TestWholeCellComesBack(t *testing.T) {
-	c := start(t, cluster.Options{})
+	c := start(t, localcell.Options{})
 	create(t, c, "v", volumeBlocks)
 	plan := workload.Plan{Volume: "v", Seed: 3, First: 1, Blocks: volumeBlocks, Most: mostBlocks}
 	w, out := spawnWriter(t, c, plan)

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/skiptest"
 )
 
@@ -32,7 +32,7 @@ func manualBlocks(t *testing.T, heading string, want int) (blocks []string) {
 }
 
 // corruptAll damages every copy of some bytes in the shards of a cell whose volumes are mirrored.
-func corruptAll(t *testing.T, c *cluster.Cluster, what []byte) {
+func corruptAll(t *testing.T, c *localcell.Cluster, what []byte) {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(c.Dir(), "chunkd-*", "shards", "*"))
 	check(t, err)
@@ -61,7 +61,7 @@ func corruptAll(t *testing.T, c *cluster.Cluster, what []byte) {
 // An administrator types the manual's commands. Its directory stands in for /mnt.
 type administrator struct {
 	t    *testing.T
-	cell *cluster.Cluster
+	cell *localcell.Cluster
 	dir  string
 }
 
@@ -92,7 +92,7 @@ func TestTheManualRecoversAFileSystem(t *testing.T) {
 	if _, err := os.Stat("/dev/fuse"); err != nil || os.Geteuid() != 0 {
 		skiptest.Missing(t, "it needs /dev/fuse and root")
 	}
-	c, dir := start(t, cluster.Options{Chunkds: 2}), t.TempDir()
+	c, dir := start(t, localcell.Options{Chunkds: 2}), t.TempDir()
 	t.Cleanup(func() {
 		for _, name := range []string{"runs", "kv", "old", "rescued"} {
 			_ = exec.Command("umount", "-l", filepath.Join(dir, name)).Run() // most are not mounted

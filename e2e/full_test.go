@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/layout"
 )
 
@@ -20,8 +20,8 @@ import (
 // what is wrong, removing a volume works and makes room.
 func TestFullCellRefusesWritesAndNothingElse(t *testing.T) {
 	const capacity = 192 << 20
-	c := start(t, cluster.Options{Chunkds: 3, ChunkdArgs: []string{"--capacity", "192MiB"}}) // 2+1
-	const size = 2 * capacity                                                                // all that the devices hold, reserve and overhead included
+	c := start(t, localcell.Options{Chunkds: 3, ChunkdArgs: []string{"--capacity", "192MiB"}}) // 2+1
+	const size = 2 * capacity                                                                  // all that the devices hold, reserve and overhead included
 	create(t, c, "a", size/4096)
 	create(t, c, "b", 4096)
 	vol := open(t, c, "a", client.OpenOptions{Write: true})

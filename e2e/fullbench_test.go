@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 var (
@@ -31,7 +31,7 @@ type fioWrites struct {
 func (w fioWrites) p99() float64 { return w.Latency.Percentile["99.000000"] }
 
 // ext4File makes an attached volume with ext4, and fills one file on it.
-func ext4File(b *testing.B, c *cluster.Cluster, bytes int64) string {
+func ext4File(b *testing.B, c *localcell.Cluster, bytes int64) string {
 	at := attached(b, c, fmt.Sprint(bytes+bytes/16+16<<20))
 	tool(b, "mkfs.ext4", "-q", "-m0", "-b4096", "-N1024", "-Elazy_journal_init=1", at.Device)
 	path := filepath.Join(mounted(b, at.Device), "data")
@@ -43,11 +43,11 @@ func ext4File(b *testing.B, c *cluster.Cluster, bytes int64) string {
 // overwriteInCell starts a cell and overwrites a file at random, at depth 16, in pieces of each
 // size. A neighbour writes 4 KiB to another volume 50 times a second. Any error ends the benchmark.
 func overwriteInCell(b *testing.B, deviceBytes, fileBytes int64, each time.Duration, sizes []string) (main, neighbour []fioWrites) {
-	o := cluster.Options{Binary: binary(b), ChunkdArgs: []string{"--capacity", fmt.Sprint(deviceBytes)}}
+	o := localcell.Options{Binary: binary(b), ChunkdArgs: []string{"--capacity", fmt.Sprint(deviceBytes)}}
 	if *fullShard != "" {
 		o.MetaArgs = []string{"--shard-length", *fullShard}
 	}
-	c := cluster.New(b, o)
+	c := localcell.New(b, o)
 	small, large := ext4File(b, c, 8<<20), ext4File(b, c, fileBytes)
 	for _, size := range sizes {
 		out := tool(b, "fio", "--output-format=json", "--rw=randwrite", "--direct=1", "--ioengine=libaio", "--norandommap", "--time_based",

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 // BenchmarkGeometryChange writes 2 GiB as 1+1, and changes that volume to 4+2 while it is closed.
@@ -21,7 +21,7 @@ func BenchmarkGeometryChange(b *testing.B) {
 	}
 	ctx, data := b.Context(), make([]byte, piece)
 	rand.Read(data)
-	cell, err := cluster.New(b, cluster.Options{Binary: binary(b)}).Dial(ctx)
+	cell, err := localcell.New(b, localcell.Options{Binary: binary(b)}).Dial(ctx)
 	must(err)
 	defer cell.Close()
 	fill := func(name string, k, m int) time.Duration {

@@ -4,13 +4,13 @@ import (
 	"net"
 	"testing"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 // TestACellIsHealthyOnceServersThatWereStartedAgainServe: the cell says for seconds that
 // a server which was killed is up.
 func TestACellIsHealthyOnceServersThatWereStartedAgainServe(t *testing.T) {
-	c := start(t, cluster.Options{Chunkds: 2})
+	c := start(t, localcell.Options{Chunkds: 2})
 	for _, p := range c.Chunkds {
 		check(t, p.Kill())
 		check(t, p.Restart())

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/host"
+	"strake/ctl/bench/localcell"
 	"strake/internal/layout"
 	"strake/internal/skiptest"
 )
@@ -32,7 +32,7 @@ func TestManyChunkServers(t *testing.T) {
 	}
 	binary(t) // not part of the time
 	began := time.Now()
-	c := start(t, cluster.Options{Chunkds: *manyServers, ChunkdArgs: []string{"--capacity", "256MiB"},
+	c := start(t, localcell.Options{Chunkds: *manyServers, ChunkdArgs: []string{"--capacity", "256MiB"},
 		MetaArgs: []string{"--shard-length", "4MiB", "--rebuild-after", "30s"}})
 	t.Logf("%d chunk servers are healthy after %.0f s", *manyServers, time.Since(began).Seconds())
 	meter := host.Meter{PIDs: map[string][]int{host.RoleMeta: {c.Metas[0].Pid()}}}

@@ -13,18 +13,18 @@ import (
 	"testing"
 	"time"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 // idleImport starts an import of standard input that gets some bytes, of which none
 // fills a chunk, and then no more; it is stopped in the middle of a read.
-func idleImport(t *testing.T, c *cluster.Cluster, name string, content []byte, args ...string) (*cluster.Process, *lines) {
+func idleImport(t *testing.T, c *localcell.Cluster, name string, content []byte, args ...string) (*localcell.Process, *lines) {
 	t.Helper()
 	r, w, err := os.Pipe()
 	check(t, err)
 	t.Cleanup(func() { w.Close() })
 	out := &lines{}
-	p, err := c.Spawn(name, cluster.Program{Stdin: r, Stdout: out, Args: append([]string{"volume", "import", name, "-", "--stop-timeout", "1m"}, args...)})
+	p, err := c.Spawn(name, localcell.Program{Stdin: r, Stdout: out, Args: append([]string{"volume", "import", name, "-", "--stop-timeout", "1m"}, args...)})
 	check(t, err)
 	r.Close()
 	_, err = w.Write(content)
@@ -37,7 +37,7 @@ func idleImport(t *testing.T, c *cluster.Cluster, name string, content []byte, a
 }
 
 // exported is a part of a volume.
-func exported(t *testing.T, c *cluster.Cluster, name string, n int) []byte {
+func exported(t *testing.T, c *localcell.Cluster, name string, n int) []byte {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "out")
 	strake(t, c, 0, "volume", "export", name, path, "--bytes", strconv.Itoa(n))
@@ -50,7 +50,7 @@ func exported(t *testing.T, c *cluster.Cluster, name string, n int) []byte {
 // bytes end it, all that it read is there, the lease is free, and what it says of
 // going on works.
 func TestAnImportThatIsStoppedKeepsWhatItRead(t *testing.T) {
-	c := start(t, cluster.Options{Chunkds: 3})
+	c := start(t, localcell.Options{Chunkds: 3})
 	content := make([]byte, 300_001)
 	rand.Read(content)
 	for _, name := range []string{"term", "int"} {
@@ -94,13 +94,13 @@ func TestAnImportThatIsStoppedKeepsWhatItRead(t *testing.T) {
 
 // TestAnImportThatFailsSaysWhatIsDurable: its writer is deposed in the middle.
 func TestAnImportThatFailsSaysWhatIsDurable(t *testing.T) {
-	c := start(t, cluster.Options{Chunkds: 3})
+	c := start(t, localcell.Options{Chunkds: 3})
 	strake(t, c, 0, "volume", "create", "v", "--size", "64MiB")
 	r, w, err := os.Pipe()
 	check(t, err)
 	defer w.Close()
 	out := &lines{}
-	p, err := c.Spawn("import", cluster.Program{Stdin: r, Stdout: out, Args: []string{"volume", "import", "v", "-", "--flush-every", "4MiB", "-o", "json"}})
+	p, err := c.Spawn("import", localcell.Program{Stdin: r, Stdout: out, Args: []string{"volume", "import", "v", "-", "--flush-every", "4MiB", "-o", "json"}})
 	check(t, err)
 	r.Close()
 	chunk := make([]byte, 4<<20)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/workload"
 	"strake/e2e/history"
 )
@@ -21,7 +21,7 @@ var linearRounds = flag.Int("linear.rounds", 1, "how often two servers are kille
 // other by force, read and write single blocks durably, and lose it, while servers
 // are killed and stand still.
 func TestBlocksAreLinearizableUnderLeaseHandOver(t *testing.T) {
-	c := start(t, cluster.Options{})
+	c := start(t, localcell.Options{})
 	create(t, c, "v", volumeBlocks)
 	notes := make([]lines, fighters)
 	ctx, cancel := context.WithCancel(t.Context())

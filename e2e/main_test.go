@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/workload"
 )
 
@@ -64,7 +64,7 @@ func binary(t testing.TB) string {
 	t.Helper()
 	builds.Do(func() {
 		if builds.dir, builds.err = os.MkdirTemp("", "strake-e2e-"); builds.err == nil {
-			builds.binary, builds.err = cluster.Build(context.Background(), builds.dir)
+			builds.binary, builds.err = localcell.Build(context.Background(), builds.dir)
 		}
 	})
 	if builds.err != nil {
@@ -74,10 +74,10 @@ func binary(t testing.TB) string {
 }
 
 // start starts a cell for a test.
-func start(t *testing.T, opts cluster.Options) *cluster.Cluster {
+func start(t *testing.T, opts localcell.Options) *localcell.Cluster {
 	t.Helper()
 	opts.Binary = binary(t)
-	return cluster.New(t, opts)
+	return localcell.New(t, opts)
 }
 
 // writer is the main of a writer process: it opens the volume, taking it over if
@@ -120,14 +120,14 @@ func (l *lines) String() string {
 }
 
 // spawnWriter starts a writer process that follows a plan.
-func spawnWriter(t *testing.T, c *cluster.Cluster, p workload.Plan) (*cluster.Process, *lines) {
+func spawnWriter(t *testing.T, c *localcell.Cluster, p workload.Plan) (*localcell.Process, *lines) {
 	t.Helper()
 	exe, err := os.Executable()
 	check(t, err)
 	plan, err := json.Marshal(p)
 	check(t, err)
 	out := &lines{}
-	w, err := c.Spawn(fmt.Sprintf("writer-%d", p.First), cluster.Program{Binary: exe, Stdout: out,
+	w, err := c.Spawn(fmt.Sprintf("writer-%d", p.First), localcell.Program{Binary: exe, Stdout: out,
 		Env: []string{fmt.Sprintf("%s=%s %s", writerEnv, c.Cell, plan)}})
 	check(t, err)
 	return w, out
@@ -144,7 +144,7 @@ func eventually(t *testing.T, what string, within time.Duration, ok func() bool)
 }
 
 // dial connects to a cell until the test ends.
-func dial(t *testing.T, c *cluster.Cluster) *client.Cell {
+func dial(t *testing.T, c *localcell.Cluster) *client.Cell {
 	t.Helper()
 	cell, err := c.Dial(t.Context())
 	check(t, err)
@@ -168,7 +168,7 @@ func within(t *testing.T, what string, f func()) {
 }
 
 // create makes a volume of so many blocks.
-func create(t *testing.T, c *cluster.Cluster, name string, blocks int64) {
+func create(t *testing.T, c *localcell.Cluster, name string, blocks int64) {
 	t.Helper()
 	cell, err := c.Dial(t.Context())
 	check(t, err)
@@ -178,7 +178,7 @@ func create(t *testing.T, c *cluster.Cluster, name string, blocks int64) {
 }
 
 // open opens a volume until the test ends.
-func open(t *testing.T, c *cluster.Cluster, name string, o client.OpenOptions) *client.Volume {
+func open(t *testing.T, c *localcell.Cluster, name string, o client.OpenOptions) *client.Volume {
 	t.Helper()
 	vol, err := dial(t, c).Open(t.Context(), name, o)
 	check(t, err)

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/proto/frame"
@@ -121,8 +121,8 @@ func createMany(b *testing.B, server pb.ChunkClient, cell layout.CellID, device 
 }
 
 // startQuiet starts a cell of three chunk servers.
-func startQuiet(b *testing.B) (*cluster.Cluster, *client.Cell) {
-	c := cluster.New(b, cluster.Options{Binary: binary(b), Chunkds: 3})
+func startQuiet(b *testing.B) (*localcell.Cluster, *client.Cell) {
+	c := localcell.New(b, localcell.Options{Binary: binary(b), Chunkds: 3})
 	cell, err := c.Dial(b.Context())
 	if err != nil {
 		b.Fatal(err)
@@ -167,7 +167,7 @@ type blockRead struct {
 }
 
 // aBlock writes a block and finds a shard that has it.
-func aBlock(b *testing.B, c *cluster.Cluster, cell *client.Cell) *blockRead {
+func aBlock(b *testing.B, c *localcell.Cluster, cell *client.Cell) *blockRead {
 	b.Helper()
 	ctx := b.Context()
 	if _, err := cell.CreateVolume(ctx, "v", client.VolumeOptions{Size: 16 << 20, K: 2, M: 1}); err != nil {
@@ -213,7 +213,7 @@ func aBlock(b *testing.B, c *cluster.Cluster, cell *client.Cell) *blockRead {
 }
 
 // numberOf finds the process that listens on a data address.
-func numberOf(b *testing.B, c *cluster.Cluster, address string) int {
+func numberOf(b *testing.B, c *localcell.Cluster, address string) int {
 	b.Helper()
 	for i, p := range c.Chunkds {
 		if p.Addr == address {
@@ -224,7 +224,7 @@ func numberOf(b *testing.B, c *cluster.Cluster, address string) int {
 	return 0
 }
 
-func cellID(b *testing.B, c *cluster.Cluster) (id layout.CellID) {
+func cellID(b *testing.B, c *localcell.Cluster) (id layout.CellID) {
 	askMeta(b, c, func(ctx context.Context, m pb.MetaClient) error {
 		r, err := m.OpenSession(ctx, &pb.OpenSessionRequest{Command: rand.Uint64(), Owner: "benchmark", FollowsCompaction: true})
 		id = layout.CellID(r.GetCell())
@@ -233,7 +233,7 @@ func cellID(b *testing.B, c *cluster.Cluster) (id layout.CellID) {
 	return id
 }
 
-func askMeta(b *testing.B, c *cluster.Cluster, call func(context.Context, pb.MetaClient) error) {
+func askMeta(b *testing.B, c *localcell.Cluster, call func(context.Context, pb.MetaClient) error) {
 	b.Helper()
 	meta, err := connect.NewMeta(c.Cell, network.Policy{})
 	if err != nil {

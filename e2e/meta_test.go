@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/workload"
 	"strake/internal/errs"
 	"strake/internal/network"
@@ -21,7 +21,7 @@ import (
 // TestMetadataLeaderDies kills the leader of three: open volumes go on, and new
 // ones can be opened and created soon.
 func TestMetadataLeaderDies(t *testing.T) {
-	c := start(t, cluster.Options{Meta: 3})
+	c := start(t, localcell.Options{Meta: 3})
 	l := startLoad(t, c, "v")
 	l.progress(t, 40, 30*time.Second)
 	leader, err := c.Leader(t.Context())
@@ -46,12 +46,14 @@ func TestMetadataLeaderDies(t *testing.T) {
 // keeps its volume. A server that was stopped has heard nobody meanwhile.
 func TestMetadataOutageStopsNobody(t *testing.T) {
 	skiptest.Long(t, "takes longer than a session's life")
-	for how, end := range map[string]struct{ away, back func(*cluster.Process) error }{
-		"killed":  {(*cluster.Process).Kill, func(p *cluster.Process) error { return p.Restart() }},
-		"stopped": {(*cluster.Process).Pause, (*cluster.Process).Resume},
+	for how, end := range map[string]struct {
+		away, back func(*localcell.Process) error
+	}{
+		"killed":  {(*localcell.Process).Kill, func(p *localcell.Process) error { return p.Restart() }},
+		"stopped": {(*localcell.Process).Pause, (*localcell.Process).Resume},
 	} {
 		t.Run(how, func(t *testing.T) {
-			c := start(t, cluster.Options{})
+			c := start(t, localcell.Options{})
 			l := startPlan(t, c, workload.Plan{Volume: "v", Seed: 1, First: 1, Blocks: volumeBlocks, Most: 4, Every: 10 * time.Millisecond})
 			l.progress(t, 40, 30*time.Second)
 			check(t, end.away(c.Metas[0]))
@@ -70,7 +72,7 @@ func TestMetadataOutageStopsNobody(t *testing.T) {
 // connections open: others take over, volumes can be opened, and when it goes on it
 // answers nothing of its own from the time before.
 func TestMetadataLeaderHangs(t *testing.T) {
-	c := start(t, cluster.Options{Meta: 3})
+	c := start(t, localcell.Options{Meta: 3})
 	l := startLoad(t, c, "v")
 	l.progress(t, 40, 30*time.Second)
 	leader, err := c.Leader(t.Context())
@@ -97,7 +99,7 @@ func TestMetadataLeaderHangs(t *testing.T) {
 
 // askAsItWakes asks a server that stands still for a volume, and then lets it go on: it
 // finds the question beside the news of its successor.
-func askAsItWakes(t *testing.T, server *cluster.Process, conn *grpc.ClientConn, volume string) error {
+func askAsItWakes(t *testing.T, server *localcell.Process, conn *grpc.ClientConn, volume string) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/skiptest"
 )
 
@@ -41,7 +41,7 @@ func tool(t testing.TB, name string, args ...string) string {
 }
 
 // strakeExits runs strake, checks its exit code and returns all its output.
-func strakeExits(t testing.TB, c *cluster.Cluster, code int, args ...string) string {
+func strakeExits(t testing.TB, c *localcell.Cluster, code int, args ...string) string {
 	t.Helper()
 	r, err := c.Run(t.Context(), args...)
 	if err != nil || r.Code != code {
@@ -51,10 +51,10 @@ func strakeExits(t testing.TB, c *cluster.Cluster, code int, args ...string) str
 }
 
 // serveNBD starts `strake nbd serve` and returns it with its exports' URIs.
-func serveNBD(t testing.TB, c *cluster.Cluster, listen string, names ...string) (*cluster.Process, []string) {
+func serveNBD(t testing.TB, c *localcell.Cluster, listen string, names ...string) (*localcell.Process, []string) {
 	t.Helper()
 	out, in := io.Pipe()
-	p, err := c.Spawn("nbd", cluster.Program{Args: append([]string{"nbd", "serve", "-o", "json", "--listen", listen}, names...), Stdout: in})
+	p, err := c.Spawn("nbd", localcell.Program{Args: append([]string{"nbd", "serve", "-o", "json", "--listen", listen}, names...), Stdout: in})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func serveNBD(t testing.TB, c *cluster.Cluster, listen string, names ...string) 
 
 func TestNBDWorksWithRealClients(t *testing.T) {
 	needTools(t, "qemu-io", "qemu-img", "nbdinfo", "nbdcopy", "fio")
-	c, dir := start(t, cluster.Options{Chunkds: 3}), t.TempDir()
+	c, dir := start(t, localcell.Options{Chunkds: 3}), t.TempDir()
 	image, back := filepath.Join(dir, "image"), filepath.Join(dir, "back")
 	content := make([]byte, 16<<20)
 	rand.Read(content[4<<20 : 7<<20])
@@ -124,7 +124,7 @@ func TestNBDWorksWithRealClients(t *testing.T) {
 // A client that reconnects does not repeat the writes that it has not flushed.
 func TestNBDKeepsAnUnflushedWriteThroughACrashOfAllServers(t *testing.T) {
 	needTools(t, "qemu-io")
-	c := start(t, cluster.Options{Chunkds: 2})
+	c := start(t, localcell.Options{Chunkds: 2})
 	strakeExits(t, c, 0, "volume", "create", "v", "--size", "4MiB")
 	server, uris := serveNBD(t, c, "127.0.0.1:0", "v")
 	// qemu-io kills itself, because it flushes when it exits.
@@ -139,7 +139,7 @@ func TestNBDKeepsAnUnflushedWriteThroughACrashOfAllServers(t *testing.T) {
 
 func TestNBDExportsChangeWithoutARestart(t *testing.T) {
 	needTools(t, "nbdinfo", "qemu-io")
-	c, dir := start(t, cluster.Options{Chunkds: 3}), t.TempDir()
+	c, dir := start(t, localcell.Options{Chunkds: 3}), t.TempDir()
 	file, socket := filepath.Join(dir, "exports"), filepath.Join(dir, "s")
 	list := func(text string) {
 		check(t, os.WriteFile(file, []byte(text), 0o600))
@@ -169,7 +169,7 @@ func TestNBDExportsChangeWithoutARestart(t *testing.T) {
 
 func TestABadLineKeepsNoOtherNBDExportDown(t *testing.T) {
 	needTools(t, "nbdinfo")
-	c, dir := start(t, cluster.Options{Chunkds: 3}), t.TempDir()
+	c, dir := start(t, localcell.Options{Chunkds: 3}), t.TempDir()
 	file, socket := filepath.Join(dir, "exports"), filepath.Join(dir, "s")
 	served := func(name string) bool {
 		return exec.Command("nbdinfo", "--size", "nbd+unix:///"+name+"?socket="+socket).Run() == nil

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/skiptest"
 )
 
@@ -45,7 +45,7 @@ const (
 // the rate settle, and holds both against their bars.
 func TestAnOverloadMovesNoVolumeAround(t *testing.T) {
 	skiptest.Long(t, "the long tests overload a cell")
-	c := start(t, cluster.Options{Chunkds: 6, ChunkdArgs: []string{"--emulate-device", "read=20MiB,write=20MiB,iops=2000,latency=100us"}})
+	c := start(t, localcell.Options{Chunkds: 6, ChunkdArgs: []string{"--emulate-device", "read=20MiB,write=20MiB,iops=2000,latency=100us"}})
 	tap := newSealTap(t, c.Cell)
 	c.Cell = tap.address
 	var volumes []*stream

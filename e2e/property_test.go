@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/e2e/property"
 )
 
 // killed is a cell of processes for histories.
-type killed struct{ c *cluster.Cluster }
+type killed struct{ c *localcell.Cluster }
 
 // Dial implements property.Cell.
 func (k killed) Dial(ctx context.Context) (*client.Cell, error) {
@@ -24,7 +24,7 @@ func (k killed) Dial(ctx context.Context) (*client.Cell, error) {
 
 // Harm implements property.Cell: SIGKILL to a chunk server, or to the metadata server.
 func (k killed) Harm(ctx context.Context, pick uint64) (heal func() error, err error) {
-	victims := append(append([]*cluster.Process(nil), k.c.Chunkds...), k.c.Metas...)
+	victims := append(append([]*localcell.Process(nil), k.c.Chunkds...), k.c.Metas...)
 	p := victims[int(pick)%len(victims)]
 	heal = func() error { return errors.Join(p.Restart(), k.c.WaitHealthy(ctx)) }
 	if err := p.Kill(); err != nil {
@@ -45,7 +45,7 @@ func TestAnyHistoryReadsAsInAModelThroughProcesses(t *testing.T) {
 	if testing.Short() {
 		steps = 30
 	}
-	cell, tries := killed{start(t, cluster.Options{Chunkds: 4})}, 0
+	cell, tries := killed{start(t, localcell.Options{Chunkds: 4})}, 0
 	run := func(ops []property.Op) error {
 		tries++
 		return property.Run(t.Context(), cell, fmt.Sprintf("h%d", tries), ops)

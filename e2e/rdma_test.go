@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 // This runs processes because the settings are passed on in the environment.
@@ -30,7 +30,7 @@ func TestTheDefaultBinaryNamesTheOneWithRDMA(t *testing.T) {
 		{"--rdma=on", 1, `from --rdma: rdma is "on"`},
 		{file("[chunkd]\nrdma = \"off\""), 1, "move rdma to the top of the file"},
 	} {
-		r, err := cluster.Command(t.Context(), binary(t), "config", "show", c.flag)
+		r, err := localcell.Command(t.Context(), binary(t), "config", "show", c.flag)
 		if check(t, err); r.Code != c.code || !strings.Contains(r.Stderr, c.want) || c.want == "" && r.Stderr != "" {
 			t.Errorf("%s: exit %d, %q; want %d, %q", c.flag, r.Code, r.Stderr, c.code, c.want)
 		}

@@ -7,14 +7,14 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 // TestARollingRestartStopsAtTheFirstBrokenServer follows the manual, which goes on to the next server
 // when strake status exits with 0.
 func TestARollingRestartStopsAtTheFirstBrokenServer(t *testing.T) {
-	c := start(t, cluster.Options{Meta: 3, Chunkds: 3})
-	restartBroken := func(p *cluster.Process, setting ...string) {
+	c := start(t, localcell.Options{Meta: 3, Chunkds: 3})
+	restartBroken := func(p *localcell.Process, setting ...string) {
 		expectProblem := func(when string) {
 			result, err := c.Run(t.Context(), "status")
 			check(t, err)
@@ -40,7 +40,7 @@ func TestARollingRestartStopsAtTheFirstBrokenServer(t *testing.T) {
 }
 
 func TestServersReportReadinessWithAndWithoutALeader(t *testing.T) {
-	c := start(t, cluster.Options{Meta: 3, Chunkds: 1})
+	c := start(t, localcell.Options{Meta: 3, Chunkds: 1})
 	path := filepath.Join(t.TempDir(), "n")
 	socket, err := net.ListenPacket("unixgram", path)
 	check(t, err)
@@ -63,7 +63,7 @@ func TestServersReportReadinessWithAndWithoutALeader(t *testing.T) {
 	for _, p := range c.Servers() {
 		check(t, p.Kill())
 	}
-	for _, p := range []*cluster.Process{chunkd, c.Metas[0]} {
+	for _, p := range []*localcell.Process{chunkd, c.Metas[0]} {
 		check(t, p.Restart("--metrics", "127.0.0.1:99999"))
 		p.MayExit()
 		<-p.Ended()
@@ -77,7 +77,7 @@ func TestServersReportReadinessWithAndWithoutALeader(t *testing.T) {
 }
 
 func TestWritersLeaveAServerBeforeItStops(t *testing.T) {
-	c := start(t, cluster.Options{Chunkds: 6})
+	c := start(t, localcell.Options{Chunkds: 6})
 	create(t, c, "v", volumeBlocks)
 	cell, err := client.Dial(t.Context(), client.Config{Addresses: c.Cell})
 	check(t, err)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/skiptest"
 )
 
@@ -85,7 +85,7 @@ func TestAFullCellRecoversFromEveryRestart(t *testing.T) {
 	}
 	for _, percent := range []int{66, 80} {
 		t.Run(fmt.Sprint(percent, "-percent"), func(t *testing.T) {
-			c := start(t, cluster.Options{Chunkds: 6, ChunkdArgs: []string{"--capacity", fmt.Sprint(restartDevice + restartOverhead)}}) // 4+2
+			c := start(t, localcell.Options{Chunkds: 6, ChunkdArgs: []string{"--capacity", fmt.Sprint(restartDevice + restartOverhead)}}) // 4+2
 			size := 4 * restartDevice * percent / 100 / restartPiece * restartPiece
 			create(t, c, "v", int64(size/4096))
 			o := &overwriter{t: t, content: make([]byte, size), random: rand.NewChaCha8([32]byte{})}

@@ -11,12 +11,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/skiptest"
 )
 
 // blockedIn reports whether a thread of the process waits in a kernel function of that name.
-func blockedIn(p *cluster.Process, function string) bool {
+func blockedIn(p *localcell.Process, function string) bool {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/wchan", p.Pid()))
 	for _, path := range threads {
 		if b, _ := os.ReadFile(path); strings.Contains(string(b), function) {
@@ -31,7 +31,7 @@ func TestASignalStopsACommandThatIsBlockedInTheKernel(t *testing.T) {
 	if _, err := os.Stat("/proc/self/wchan"); err != nil {
 		skiptest.Missing(t, "%v", err)
 	}
-	c := start(t, cluster.Options{Chunkds: 2})
+	c := start(t, localcell.Options{Chunkds: 2})
 	dir := t.TempDir()
 	file, fifo := filepath.Join(dir, "file"), filepath.Join(dir, "fifo")
 	content := make([]byte, 1<<20)
@@ -43,7 +43,7 @@ func TestASignalStopsACommandThatIsBlockedInTheKernel(t *testing.T) {
 		"volume import v " + fifo, "volume export v " + fifo, "meta backup " + fifo, "volume ls --config " + fifo,
 		"meta restore " + fifo + " --advertise 127.0.0.1:1 --dir " + filepath.Join(dir, "meta"),
 	} {
-		p, err := c.Spawn(fmt.Sprint("blocked", i), cluster.Program{Args: strings.Fields(line)})
+		p, err := c.Spawn(fmt.Sprint("blocked", i), localcell.Program{Args: strings.Fields(line)})
 		check(t, err)
 		eventually(t, line+" waits for the FIFO's other end", 60*time.Second, func() bool {
 			return blockedIn(p, "wait_for_partner") || blockedIn(p, "fifo_open")

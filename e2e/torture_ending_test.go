@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/workload"
 	"strake/internal/identity"
 	"strake/internal/identity/identitytest"
@@ -21,7 +21,7 @@ var (
 
 // ending loses a server, has all damage repaired, and reads the volumes without two more servers. It
 // returns the servers that it has killed.
-func (x *torture) ending(rested *workload.History, veteran *client.Volume) []*cluster.Process {
+func (x *torture) ending(rested *workload.History, veteran *client.Volume) []*localcell.Process {
 	lost := x.lose("lost for ever")
 	check(x.t, x.writer.Kill())
 	x.checkLeft()
@@ -55,7 +55,7 @@ func (x *torture) verifyAll(when string, rested *workload.History, veteran *clie
 // kernel's I/O interfaces.
 func repeatEndings(t *testing.T) {
 	x := newTorture(t)
-	opts := cluster.Options{ChunkdArgs: []string{"--io-engine", *endingEngine}}
+	opts := localcell.Options{ChunkdArgs: []string{"--io-engine", *endingEngine}}
 	credentials := func(identity.Role, string, ...string) string { return "" }
 	if *endingTLS {
 		credentials = identitytest.New(t, nil).Dir

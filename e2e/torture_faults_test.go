@@ -18,7 +18,7 @@ import (
 
 	"strake/chunkd/format"
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/workload"
 )
 
@@ -71,10 +71,10 @@ func (x *torture) anyHarm() {
 }
 
 // victim is a chunk server that harm may come to for a while.
-func (x *torture) victim() *cluster.Process { return x.c.Chunkds[x.r.IntN(x.damagedServer())] }
+func (x *torture) victim() *localcell.Process { return x.c.Chunkds[x.r.IntN(x.damagedServer())] }
 
 // onDisk is one with a disk that may ail.
-func (x *torture) onDisk() *cluster.Process { return x.c.Chunkds[x.r.IntN(tortureOnDisks)] }
+func (x *torture) onDisk() *localcell.Process { return x.c.Chunkds[x.r.IntN(tortureOnDisks)] }
 
 func (x *torture) kill() {
 	x.heal()
@@ -85,7 +85,7 @@ func (x *torture) kill() {
 }
 
 // cut ends a process and cuts the power of its disk.
-func (x *torture) cut(p *cluster.Process) {
+func (x *torture) cut(p *localcell.Process) {
 	check(x.t, p.Kill())
 	if d := x.disks[p.Name]; d != nil {
 		d.Cut(x.r, [...]int{0, 10, 50, 100}[x.r.IntN(4)])
@@ -286,7 +286,7 @@ func (x *torture) outlive() {
 }
 
 // free tells whether a volume can be opened for writing without force.
-func free(t *testing.T, c *cluster.Cluster, name string) bool {
+func free(t *testing.T, c *localcell.Cluster, name string) bool {
 	t.Helper()
 	cell, err := c.Dial(t.Context())
 	check(t, err)
@@ -301,7 +301,7 @@ func free(t *testing.T, c *cluster.Cluster, name string) bool {
 }
 
 // deposed waits for a writer's end, which must be for want of the lease.
-func deposed(t *testing.T, w *cluster.Process) {
+func deposed(t *testing.T, w *localcell.Process) {
 	t.Helper()
 	var exit *exec.ExitError
 	if err := w.Wait(time.Minute); !errors.As(err, &exit) || exit.ExitCode() != exitDeposed {
@@ -310,7 +310,7 @@ func deposed(t *testing.T, w *cluster.Process) {
 }
 
 // still stops a process for a while that nothing else happens in.
-func (x *torture) still(p *cluster.Process, most time.Duration) {
+func (x *torture) still(p *localcell.Process, most time.Duration) {
 	check(x.t, p.Pause())
 	time.Sleep(x.upTo(most))
 	check(x.t, p.Resume())

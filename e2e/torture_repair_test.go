@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/workload"
 	"strake/internal/identity"
 	"strake/internal/network"
@@ -44,7 +44,7 @@ func (x *torture) outage() {
 }
 
 // lose kills a server that has shards of the resting volume, and waits until others have them.
-func (x *torture) lose(what string) *cluster.Process {
+func (x *torture) lose(what string) *localcell.Process {
 	x.heal()
 	holders := x.holders()
 	v := holders[x.r.IntN(len(holders))]
@@ -61,16 +61,16 @@ func (x *torture) lose(what string) *cluster.Process {
 }
 
 // holders are the servers with shards of the resting volume, but for the damaged one.
-func (x *torture) holders() []*cluster.Process {
+func (x *torture) holders() []*localcell.Process {
 	r := x.segmentsOf(resting)
-	return slices.DeleteFunc(slices.Clone(x.c.Chunkds[:x.damagedServer()]), func(p *cluster.Process) bool {
+	return slices.DeleteFunc(slices.Clone(x.c.Chunkds[:x.damagedServer()]), func(p *localcell.Process) bool {
 		return !slices.ContainsFunc(r.Servers, func(s *pb.ServerAddress) bool { return s.DataAddress == p.Addr })
 	})
 }
 
 // rests tells whether a server has bytes of the resting volume. Unlike the writer's, they
 // stay needed, whatever is cleaned meanwhile.
-func (x *torture) rests(on *cluster.Process) bool {
+func (x *torture) rests(on *localcell.Process) bool {
 	r := x.segmentsOf(resting)
 	at := slices.IndexFunc(r.Servers, func(s *pb.ServerAddress) bool { return s.DataAddress == on.Addr })
 	return at >= 0 && slices.ContainsFunc(r.Segments, func(s *pb.Segment) bool {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/workload"
 	"strake/e2e/disks"
 	"strake/internal/skiptest"
@@ -58,7 +58,7 @@ func TestTorture(t *testing.T) {
 		return
 	}
 	x := newTorture(t)
-	rested, veteran := x.begin(cluster.Options{Meta: 3, Program: x.program()})
+	rested, veteran := x.begin(localcell.Options{Meta: 3, Program: x.program()})
 	x.flushEach = true
 	x.spawn()
 	until := time.Now().Add(time.Duration(*tortureMinutes) * time.Minute)
@@ -94,7 +94,7 @@ func (x *torture) dataShards() int { return 4 - int(x.seed/2%2) }
 
 // begin starts the cell, creates the volumes and writes the resting one. It returns that volume's history
 // and a reader of it. The cell's directory is kept if the test fails.
-func (x *torture) begin(opts cluster.Options) (*workload.History, *client.Volume) {
+func (x *torture) begin(opts localcell.Options) (*workload.History, *client.Volume) {
 	t := x.t
 	dir, err := os.MkdirTemp("", "strake-torture-")
 	check(t, err)
@@ -126,7 +126,7 @@ func (x *torture) begin(opts cluster.Options) (*workload.History, *client.Volume
 
 // TestAWriterThatStoodStillIsRefused: its lease is over meanwhile, and another writes.
 func TestAWriterThatStoodStillIsRefused(t *testing.T) {
-	x := &torture{t: t, r: rand.New(rand.NewPCG(1, 1)), history: workload.NewHistory("v", volumeBlocks), c: start(t, cluster.Options{})}
+	x := &torture{t: t, r: rand.New(rand.NewPCG(1, 1)), history: workload.NewHistory("v", volumeBlocks), c: start(t, localcell.Options{})}
 	create(t, x.c, "v", volumeBlocks)
 	x.spawn()
 	x.progress(5)
@@ -157,11 +157,11 @@ type torture struct {
 	seed     uint64
 	r        *rand.Rand
 	damaged  map[string]bool // shards, as segment/index
-	c        *cluster.Cluster
+	c        *localcell.Cluster
 	disks    map[string]*disks.Disk // by server
 	history  *workload.History
 	plan     workload.Plan
-	writer   *cluster.Process
+	writer   *localcell.Process
 	out      *lines
 	began    time.Time
 	timeline []string
@@ -178,7 +178,7 @@ type torture struct {
 // damagedServer is the one whose files are damaged.
 func (x *torture) damagedServer() int { return len(x.c.Chunkds) - 1 }
 
-func (x *torture) note(what string, who *cluster.Process) {
+func (x *torture) note(what string, who *localcell.Process) {
 	x.counts[what]++
 	x.timeline = append(x.timeline, fmt.Sprintf("%8.3f %s %s", time.Since(x.began).Seconds(), what, who.Name))
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"strake/ctl/bench/cluster"
-	"strake/e2e/internal/width"
+	"strake/ctl/bench/localcell"
+	"strake/e2e/width"
 )
 
 var tortureWide = flag.Bool("torture.wide", false, "torture a larger cell, with writers that widen")
@@ -19,7 +19,7 @@ const (
 )
 
 // widenCell leaves room for a writer's segments, even with two servers away and one drained.
-func widenCell(opts *cluster.Options) {
+func widenCell(opts *localcell.Options) {
 	opts.Chunkds = wideServers
 	opts.MetaArgs = append(opts.MetaArgs, "--shard-length", "4194304")
 }

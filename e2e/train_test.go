@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 func TestTheTrainingBenchmarksReportTheirResults(t *testing.T) {
@@ -17,7 +17,7 @@ func TestTheTrainingBenchmarksReportTheirResults(t *testing.T) {
 	} {
 		t.Run(command, func(t *testing.T) {
 			dir := t.TempDir()
-			out, err := cluster.Command(t.Context(), binary(t), append(strings.Fields("bench -o json "+command+" --size 32MiB --chunkds 3 --dir"), dir)...)
+			out, err := localcell.Command(t.Context(), binary(t), append(strings.Fields("bench -o json "+command+" --size 32MiB --chunkds 3 --dir"), dir)...)
 			check(t, err)
 			var result map[string]any
 			if err := json.Unmarshal([]byte(out.Stdout), &result); err != nil {

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 // TestAWriterSaysWhichServersItWaitsFor: with fewer than m+1 servers an import stands
 // still and says why; with one more it goes on by itself and ends well.
 func TestAWriterSaysWhichServersItWaitsFor(t *testing.T) {
-	c := start(t, cluster.Options{Chunkds: 3})
+	c := start(t, localcell.Options{Chunkds: 3})
 	strake(t, c, 0, "volume", "create", "v", "--size", "64MiB", "--k", "1", "--m", "2")
 	for _, p := range c.Chunkds[:2] {
 		check(t, p.Kill())
@@ -25,7 +25,7 @@ func TestAWriterSaysWhichServersItWaitsFor(t *testing.T) {
 	content := make([]byte, 5<<20)
 	rand.Read(content)
 	check(t, os.WriteFile(file, content, 0o644))
-	p, err := c.Spawn("import", cluster.Program{Args: []string{"volume", "import", "v", file}})
+	p, err := c.Spawn("import", localcell.Program{Args: []string{"volume", "import", "v", file}})
 	check(t, err)
 	eventually(t, "it says what it waits for", 60*time.Second, func() bool {
 		log := p.Tail(20)
@@ -42,7 +42,7 @@ func TestAWriterSaysWhichServersItWaitsFor(t *testing.T) {
 
 // TestAMetadataServiceThatFallsSilentIsNamed: to who has dialled before and calls.
 func TestAMetadataServiceThatFallsSilentIsNamed(t *testing.T) {
-	c := start(t, cluster.Options{Chunkds: 2})
+	c := start(t, localcell.Options{Chunkds: 2})
 	told := make(chan client.Waiting, 64)
 	cell, err := client.Dial(t.Context(), client.Config{Addresses: c.Cell, Waiting: func(w client.Waiting) { told <- w }})
 	check(t, err)

@@ -10,7 +10,7 @@ import (
 
 	"strake/ctl/bench"
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/report"
 	"strake/internal/errs"
 	"strake/internal/skiptest"
@@ -30,7 +30,7 @@ var contractKeys = map[string][]string{
 // what must hold whatever the machine's speed.
 func TestEveryCaseRunsAndFillsTheContract(t *testing.T) {
 	skiptest.Long(t, "starts a cell of processes")
-	binary, err := cluster.Build(t.Context(), t.TempDir())
+	binary, err := localcell.Build(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

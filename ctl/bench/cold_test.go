@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/report"
 	"strake/internal/skiptest"
 )
@@ -15,7 +15,7 @@ func TestColdCasesReadTheDiskBesideItsCeiling(t *testing.T) {
 	if InMemory(dir) {
 		skiptest.Unsupported(t, skiptest.Disk, "%s is in memory", dir)
 	}
-	binary, err := cluster.Build(t.Context(), t.TempDir())
+	binary, err := localcell.Build(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/report"
 	"strake/ctl/bench/worker"
 	"strake/internal/errs"
@@ -84,7 +84,7 @@ type outage struct {
 
 // outage kills a server after the first part of the run and restarts it after the second. The returned
 // channel receives one value, after the restart or when ctx has ended.
-func (b *bench) outage(ctx context.Context, p *cluster.Process) <-chan outage {
+func (b *bench) outage(ctx context.Context, p *localcell.Process) <-chan outage {
 	result, begun := make(chan outage, 1), time.Now()
 	part := time.Duration(b.Seconds * float64(time.Second))
 	go func() {

@@ -8,7 +8,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/report"
 	"strake/ctl/bench/worker"
 	"strake/internal/errs"
@@ -93,7 +93,7 @@ func (t *gapWorkers) runTrial(ctx context.Context, g *report.Gap, i int) error {
 
 // runWithFault runs the loads and injects the fault after a third of the time. If the fault
 // kills the leader, recoveryTime is the time until a volume can be opened again.
-func (t *gapWorkers) runWithFault(ctx context.Context, name string, server *cluster.Process) (reports []worker.Reply, recoveryTime time.Duration, err error) {
+func (t *gapWorkers) runWithFault(ctx context.Context, name string, server *localcell.Process) (reports []worker.Reply, recoveryTime time.Duration, err error) {
 	fault := server.Kill
 	if pauses(name) {
 		fault = server.Pause
@@ -137,7 +137,7 @@ func (b *bench) reopen(ctx context.Context) error {
 
 // chooseServer chooses the server to fail. It is the metadata leader or, in rotation, one of the chunk servers that
 // hold a shard of the writer's open segment.
-func (t *gapWorkers) chooseServer(ctx context.Context, name string, i int) (*cluster.Process, error) {
+func (t *gapWorkers) chooseServer(ctx context.Context, name string, i int) (*localcell.Process, error) {
 	localCluster := t.target.localCluster
 	if name == cases.GapLeader {
 		p, err := localCluster.Leader(ctx)
@@ -195,7 +195,7 @@ func addHolders(holders map[string]bool, s *pb.Segment, servers []*pb.ServerAddr
 }
 
 // incarnations returns the sum of the incarnations of a chunk server's devices, or 0 if it is not up.
-func (b *bench) incarnations(ctx context.Context, p *cluster.Process) (sum layout.Incarnation) {
+func (b *bench) incarnations(ctx context.Context, p *localcell.Process) (sum layout.Incarnation) {
 	servers, err := b.target.cell.Servers(ctx)
 	for _, s := range servers {
 		if err != nil || s.Address != p.Addr || s.State != "up" {
@@ -209,7 +209,7 @@ func (b *bench) incarnations(ctx context.Context, p *cluster.Process) (sum layou
 }
 
 // undoFault undoes the fault and waits until the server has rejoined the cell.
-func (b *bench) undoFault(ctx context.Context, name string, p *cluster.Process, before layout.Incarnation) error {
+func (b *bench) undoFault(ctx context.Context, name string, p *localcell.Process, before layout.Incarnation) error {
 	restore := func() error { return p.Restart() }
 	if pauses(name) {
 		restore = p.Resume

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/report"
 	"strake/proto/pb"
 	"strake/proto/rpc"
@@ -48,7 +48,7 @@ func (h holding) typical(addresses []string) (place int, share float64) {
 
 // typical returns the chunk server to stop or slow down, and its share of the volume that all clients read.
 // It picks the server whose share is closest to even. If there is no such volume, any server will do.
-func (b *bench) typical(ctx context.Context) (*cluster.Process, float64, error) {
+func (b *bench) typical(ctx context.Context) (*localcell.Process, float64, error) {
 	localCluster := b.target.localCluster
 	if !b.filled[b.volumeName()] {
 		return localCluster.Chunkds[0], 0, nil

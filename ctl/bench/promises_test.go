@@ -12,7 +12,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/worker"
 	"strake/internal/task"
 )
@@ -48,7 +48,7 @@ func deepReads() cases.Case {
 //
 //	go test ./ctl/bench -run '^$' -bench Promises -benchtime 1x
 func BenchmarkPromises(b *testing.B) {
-	binary, err := cluster.Build(b.Context(), b.TempDir())
+	binary, err := localcell.Build(b.Context(), b.TempDir())
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/host"
+	"strake/ctl/bench/localcell"
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
@@ -25,14 +25,14 @@ const statusTimeout = 5 * time.Second
 // The caller must close it.
 type target struct {
 	address      string
-	dir          string           // data directory of a throwaway cell
-	localCluster *cluster.Cluster // nil for an existing cell
+	dir          string             // data directory of a throwaway cell
+	localCluster *localcell.Cluster // nil for an existing cell
 	cell         *client.Cell
 	control      *rpc.Pool
 	servers      []client.ServerInfo
 	meter        host.Meter // servers only
 	counted      int        // number of servers that meter covers
-	stopped      *cluster.Process
+	stopped      *localcell.Process
 
 	credentials string // the directory of this process's credentials, if it must use TLS
 }
@@ -72,7 +72,7 @@ func (t *target) start(ctx context.Context, o Options) (err error) {
 	if t.dir, err = os.MkdirTemp(o.Dir, "strake-bench-"); err != nil {
 		return errs.As(err, errs.Unavailable, "make a directory for the cell")
 	}
-	options := cluster.Options{Binary: o.Binary, Dir: t.dir, Chunkds: o.Chunkds, Meta: o.Metas, Credentials: t.credentials}
+	options := localcell.Options{Binary: o.Binary, Dir: t.dir, Chunkds: o.Chunkds, Meta: o.Metas, Credentials: t.credentials}
 	if o.Emulate != "" {
 		options.ChunkdArgs = []string{"--emulate-device", o.Emulate}
 	}
@@ -85,7 +85,7 @@ func (t *target) start(ctx context.Context, o Options) (err error) {
 	if o.FIFO {
 		options.ChunkdArgs = append(options.ChunkdArgs, "--qos=off")
 	}
-	if t.localCluster, err = cluster.Start(ctx, options); err != nil {
+	if t.localCluster, err = localcell.Start(ctx, options); err != nil {
 		if ctx.Err() != nil {
 			err = ctx.Err()
 		}
@@ -139,7 +139,7 @@ func (t *target) with(clients []int) host.Meter {
 }
 
 // stopOne kills a chunk server and waits until the cell reports it as down.
-func (t *target) stopOne(ctx context.Context, p *cluster.Process) error {
+func (t *target) stopOne(ctx context.Context, p *localcell.Process) error {
 	if err := t.kill(p); err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func (t *target) stopOne(ctx context.Context, p *cluster.Process) error {
 }
 
 // kill kills a chunk server.
-func (t *target) kill(p *cluster.Process) error {
+func (t *target) kill(p *localcell.Process) error {
 	t.stopped = p
 	return errs.As(t.stopped.Kill(), errs.Unavailable, "stop a chunk server")
 }
@@ -165,7 +165,7 @@ func (t *target) restart(ctx context.Context) error {
 }
 
 // slow restarts a chunk server with a device that adds latency to each request.
-func (t *target) slow(ctx context.Context, p *cluster.Process, latency time.Duration) error {
+func (t *target) slow(ctx context.Context, p *localcell.Process, latency time.Duration) error {
 	t.stopped = p
 	if err := t.stopped.Stop(); err != nil {
 		return errs.As(err, errs.Unavailable, "stop a chunk server")

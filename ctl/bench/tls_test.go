@@ -10,13 +10,13 @@ import (
 	"strings"
 	"testing"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/skiptest"
 )
 
 func TestATemporaryCellWithTLSRefusesOthersAndLeavesNoKeys(t *testing.T) {
 	skiptest.Long(t, "starts a cell of processes")
-	binary, err := cluster.Build(t.Context(), t.TempDir())
+	binary, err := localcell.Build(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func TestATemporaryCellWithTLSRefusesOthersAndLeavesNoKeys(t *testing.T) {
 	}
 	awaitFirstFigure(t, progress)
 
-	r, err := cluster.Command(t.Context(), binary, "status", "--cell", temporaryCellAddress(t, dir), "--credentials", "none")
+	r, err := localcell.Command(t.Context(), binary, "status", "--cell", temporaryCellAddress(t, dir), "--credentials", "none")
 	if err != nil || r.Code == 0 || !strings.Contains(r.Stderr, "requires a certificate") {
 		t.Errorf("a client without credentials got %+v, %v", r, err)
 	}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"os"
 
-	"strake/ctl/internal/figures"
+	"strake/ctl/figures"
 )
 
 const (

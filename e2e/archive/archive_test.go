@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/e2e/archive/s3test"
 	"strake/internal/porttest"
 )
@@ -161,7 +161,7 @@ func TestEvictAndStageWithOwnCredentials(t *testing.T) {
 }
 
 func TestPoliciesRunInTheCellAcrossLeaders(t *testing.T) {
-	s, data := newSite(t, cluster.Options{Chunkds: 3, Meta: 3}), random(1, 1<<20)
+	s, data := newSite(t, localcell.Options{Chunkds: 3, Meta: 3}), random(1, 1<<20)
 	s.snapshot("v@mine", data)
 	s.run("tag create v@cold")
 	s.refused("policy set v --every 1h --keep 1 --to "+store, "invalid-argument", "credentials file")

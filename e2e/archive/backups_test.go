@@ -140,7 +140,7 @@ func TestOnePolicyBacksUpATenantAndVerifiesIt(t *testing.T) {
 
 func TestAnArchivedCheckpointBecomesTheDirectoryOfAnExport(t *testing.T) {
 	s, dir, ctx := start(t), t.TempDir(), t.Context()
-	metadata, err := os.ReadFile("../../ctl/internal/dcp/testdata/metadata.v1")
+	metadata, err := os.ReadFile("../../ctl/dcp/testdata/metadata.v1")
 	s.must(err)
 	cell, err := s.cell.Dial(ctx)
 	s.must(err)

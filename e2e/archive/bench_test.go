@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 var benchMiB = flag.Int("mib", 1024, "the data of each benchmark")
@@ -27,7 +27,7 @@ const piece = 8 << 20
 func BenchmarkTransfers(b *testing.B) {
 	for name, args := range map[string][]string{"local": nil, "emulated": {"--emulate-device", "read=30MiB,write=30MiB,iops=20000,latency=100us"}} {
 		b.Run(name, func(b *testing.B) {
-			s := newSite(b, cluster.Options{ChunkdArgs: args})
+			s := newSite(b, localcell.Options{ChunkdArgs: args})
 			s.endpoint = s.server.Endpoint
 			limit := s.measureAlone()
 			s.measure("dataset-import", "dataset import d@v1 s3://bucket/in", min(limit.get, limit.write))
@@ -123,7 +123,7 @@ func peakMiB(pid int) (peak float64) {
 // BenchmarkIncremental changes one percent of the blocks at random, and counts the bodies of the
 // next archive's requests and replies.
 func BenchmarkIncremental(b *testing.B) {
-	s := newSite(b, cluster.Options{})
+	s := newSite(b, localcell.Options{})
 	size := min(*benchMiB, 256) << 20
 	s.snapshot("v@1", random(1, size))
 	s.run("archive create v@1 " + store)

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/e2e/archive/s3test"
 	"strake/internal/porttest"
 )
@@ -21,7 +21,7 @@ func TestABundleHoldsNoSecretThatTheCellUsed(t *testing.T) {
 	dir := t.TempDir()
 	credentials, config := filepath.Join(dir, "credentials"), filepath.Join(dir, "strake.toml")
 	t.Setenv("STRAKE_CREDENTIALS", credentials)
-	if r, err := cluster.Command(t.Context(), *strake, "ca", "init"); err != nil || r.Code != 0 {
+	if r, err := localcell.Command(t.Context(), *strake, "ca", "init"); err != nil || r.Code != 0 {
 		t.Fatalf("ca init: %+v, %v", r, err)
 	}
 	metrics, err := porttest.Reserve(t)
@@ -31,7 +31,7 @@ func TestABundleHoldsNoSecretThatTheCellUsed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newSite(t, cluster.Options{Chunkds: 3, MetaArgs: []string{"--config", config}, ChunkdArgs: []string{"--config", config}})
+	s := newSite(t, localcell.Options{Chunkds: 3, MetaArgs: []string{"--config", config}, ChunkdArgs: []string{"--config", config}})
 	run := func(line string) string { return s.run(line + " --credentials " + credentials) }
 	const wrongKey = "a-wrong-secret-key"
 	wrong := filepath.Join(dir, "wrong")

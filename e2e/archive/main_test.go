@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"strake/client/s3"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/e2e/archive/s3test"
 )
 
@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	}
 	dir, err := os.MkdirTemp("", "strake-archive-")
 	if err == nil && *strake == "" {
-		*strake, err = cluster.Build(context.Background(), dir)
+		*strake, err = localcell.Build(context.Background(), dir)
 	}
 	if err != nil {
 		panic(err)
@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 // site is a cell, and an S3 server behind a proxy.
 type site struct {
 	testing.TB
-	cell        *cluster.Cluster
+	cell        *localcell.Cluster
 	server      *s3test.Server
 	proxy       *s3test.Proxy
 	endpoint    string     // that commands use
@@ -55,9 +55,9 @@ type site struct {
 	credentials string     // a file, with the proxy's endpoint
 }
 
-func newSite(t testing.TB, o cluster.Options) *site {
+func newSite(t testing.TB, o localcell.Options) *site {
 	o.Binary = *strake
-	s := &site{TB: t, server: s3test.Start(t), cell: cluster.New(t, o), credentials: filepath.Join(t.TempDir(), "credentials")}
+	s := &site{TB: t, server: s3test.Start(t), cell: localcell.New(t, o), credentials: filepath.Join(t.TempDir(), "credentials")}
 	s.proxy = s3test.NewProxy(t, s.server)
 	s.endpoint = s.proxy.Endpoint
 	s.must(os.WriteFile(s.credentials, s3test.CredentialsFile(s.endpoint), 0o600))
@@ -67,7 +67,7 @@ func newSite(t testing.TB, o cluster.Options) *site {
 	return s
 }
 
-func start(t *testing.T) *site { return newSite(t, cluster.Options{Chunkds: 3}) }
+func start(t *testing.T) *site { return newSite(t, localcell.Options{Chunkds: 3}) }
 
 func (s *site) must(err error) {
 	s.Helper()

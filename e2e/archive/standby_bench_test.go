@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"strake/client/filesys"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 var standbyMiB = flag.Int("standby-mib", 4096, "the size of the data that BenchmarkStandbyStep follows")
@@ -85,8 +85,8 @@ func BenchmarkStandbyStep(b *testing.B) {
 		{"files", fmt.Sprint("fs create v --size ", 2*size), (*site).filesContent},
 	} {
 		b.Run(kind.name, func(b *testing.B) {
-			first := newSite(b, cluster.Options{})
-			second := first.newNeighbor(cluster.Options{})
+			first := newSite(b, localcell.Options{})
+			second := first.newNeighbor(localcell.Options{})
 			first.run(kind.create)
 			source, data := rand.NewChaCha8([32]byte{}), make([]byte, 1<<20)
 			c := kind.open(first)
@@ -121,8 +121,8 @@ func BenchmarkStandbyStep(b *testing.B) {
 // BenchmarkStandbyPromotion times the command for 100 volumes.
 func BenchmarkStandbyPromotion(b *testing.B) {
 	const volumes = 100
-	first := newSite(b, cluster.Options{})
-	second := first.newNeighbor(cluster.Options{Meta: 3})
+	first := newSite(b, localcell.Options{})
+	second := first.newNeighbor(localcell.Options{Meta: 3})
 	for i := range volumes {
 		name := fmt.Sprintf("v%d@1", i)
 		first.snapshot(name, random(byte(i), 1<<20))

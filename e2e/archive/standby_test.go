@@ -16,14 +16,14 @@ import (
 
 	"strake/client"
 	"strake/client/filesys"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/e2e/archive/s3test"
 )
 
 // newNeighbor starts another cell that uses the site's S3 server, through a proxy of its own.
-func (s *site) newNeighbor(o cluster.Options) *site {
+func (s *site) newNeighbor(o localcell.Options) *site {
 	o.Binary = *strake
-	n := &site{TB: s.TB, server: s.server, bucket: s.bucket, cell: cluster.New(s.TB, o), proxy: s3test.NewProxy(s.TB, s.server)}
+	n := &site{TB: s.TB, server: s.server, bucket: s.bucket, cell: localcell.New(s.TB, o), proxy: s3test.NewProxy(s.TB, s.server)}
 	n.endpoint, n.credentials = n.proxy.Endpoint, filepath.Join(s.TempDir(), "credentials")
 	s.must(os.WriteFile(n.credentials, s3test.CredentialsFile(n.endpoint), 0o600))
 	return n
@@ -191,7 +191,7 @@ func (s *site) journal() (ofVolume, ofFile []byte) {
 // with two cells, while a program writes.
 func TestTheStandbyRunbook(t *testing.T) {
 	first := start(t)
-	second := first.newNeighbor(cluster.Options{Chunkds: 3})
+	second := first.newNeighbor(localcell.Options{Chunkds: 3})
 	onlyReads := func(r *http.Request) s3test.Fault {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead && !strings.Contains(r.URL.String(), "cell2") {
 			t.Errorf("the second cell has sent %s %s", r.Method, r.URL)
@@ -274,7 +274,7 @@ func (s *site) readFile(path string) []byte {
 
 func TestAPromotionCatchesUpOrChangesNothing(t *testing.T) {
 	first := start(t)
-	second := first.newNeighbor(cluster.Options{Chunkds: 3})
+	second := first.newNeighbor(localcell.Options{Chunkds: 3})
 	backUp := func(name string, seed byte) {
 		first.snapshot(name, random(seed, blockBytes))
 		first.run("archive create " + name + " " + store)
@@ -301,7 +301,7 @@ func TestAPromotionCatchesUpOrChangesNothing(t *testing.T) {
 
 func TestAPromotionWarnsOfWithdrawnDataAndSkipsAnEvictedDataset(t *testing.T) {
 	first := start(t)
-	second := first.newNeighbor(cluster.Options{Chunkds: 3})
+	second := first.newNeighbor(localcell.Options{Chunkds: 3})
 	publish := func(name string, seed byte) {
 		dir := t.TempDir()
 		first.must(os.WriteFile(filepath.Join(dir, "file"), random(seed, blockBytes), 0o644))

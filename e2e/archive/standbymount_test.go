@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/skiptest"
 )
 
@@ -28,7 +28,7 @@ func TestAMountOfAReplicaKeepsItsStepThroughRestartsAndCrashes(t *testing.T) {
 		skiptest.Missing(t, "mounting needs root and /dev/fuse")
 	}
 	first := start(t)
-	second := first.newNeighbor(cluster.Options{Chunkds: 3})
+	second := first.newNeighbor(localcell.Options{Chunkds: 3})
 	first.run("fs create runs --size 64MiB")
 	source, _ := first.mount("runs")
 	events := []string{"remount", "crash", "promotion"} // Each has a file, which the kernel has not cached before.

@@ -9,8 +9,8 @@ import (
 
 	"strake/client"
 	"strake/client/janitor"
+	"strake/e2e/hardware"
 	"strake/e2e/inprocess"
-	"strake/e2e/internal/hardware"
 	"strake/internal/layout"
 )
 

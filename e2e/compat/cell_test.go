@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/e2e/release"
 )
 
@@ -26,7 +26,7 @@ const (
 // cell is a cell of processes that starts on the release, with a record of what
 // each volume and snapshot must contain.
 type cell struct {
-	*cluster.Cluster
+	*localcell.Cluster
 	t            *testing.T
 	baseline     baseline
 	old, current string // binaries
@@ -53,7 +53,7 @@ func startOldCellOf(t *testing.T, old baseline, current build, metas, chunkds in
 		run(t, "", c.old, "ca", "init", "--name", "server", "--credentials", c.credentials)
 		tls = []string{"--credentials", c.credentials, "--insecure-anyone-can-read-and-destroy-data"}
 	}
-	c.Cluster = cluster.New(t, cluster.Options{Binary: c.server, Meta: metas, Chunkds: chunkds, MetaArgs: append(tls, "--shard-length", "4MiB"), ChunkdArgs: tls})
+	c.Cluster = localcell.New(t, localcell.Options{Binary: c.server, Meta: metas, Chunkds: chunkds, MetaArgs: append(tls, "--shard-length", "4MiB"), ChunkdArgs: tls})
 	return c
 }
 
@@ -64,7 +64,7 @@ func (c *cell) install(binary string) {
 }
 
 // replace restarts servers with a binary, one at a time, as the manual says.
-func (c *cell) replace(binary string, servers ...*cluster.Process) {
+func (c *cell) replace(binary string, servers ...*localcell.Process) {
 	c.t.Helper()
 	c.install(binary)
 	for _, p := range servers {
@@ -112,7 +112,7 @@ func (c *cell) clients() []string {
 // status waits until strake status exits with 0, and returns its output.
 func (c *cell) status() (s client.CellStatus) {
 	c.t.Helper()
-	var result cluster.Result
+	var result localcell.Result
 	c.eventually(func() bool {
 		result = c.try(c.current, "status -o json")
 		return result.Code == 0
@@ -124,7 +124,7 @@ func (c *cell) status() (s client.CellStatus) {
 // finalize finalizes the cell. It waits for servers that have just restarted, and so count as absent.
 func (c *cell) finalize(flags string) {
 	c.t.Helper()
-	var result cluster.Result
+	var result localcell.Result
 	c.eventually(func() bool {
 		result = c.try(c.current, "cell finalize -o json "+flags)
 		return !strings.Contains(result.Stderr, `"conflict"`)
@@ -134,9 +134,9 @@ func (c *cell) finalize(flags string) {
 	}
 }
 
-func (c *cell) try(binary, line string) cluster.Result {
+func (c *cell) try(binary, line string) localcell.Result {
 	c.t.Helper()
-	result, err := cluster.Command(c.t.Context(), binary, append(strings.Fields(line), "--cell", c.Cell)...)
+	result, err := localcell.Command(c.t.Context(), binary, append(strings.Fields(line), "--cell", c.Cell)...)
 	must(c.t, err)
 	return result
 }
@@ -223,7 +223,7 @@ func (c *cell) killWriter(name string) {
 	must(c.t, err)
 	defer stdin.Close()
 	defer feed.Close()
-	writer, err := c.Spawn("writer-"+name, cluster.Program{Binary: c.old, Stdin: stdin,
+	writer, err := c.Spawn("writer-"+name, localcell.Program{Binary: c.old, Stdin: stdin,
 		Args: []string{"volume", "import", name, "-", "--flush-every", strconv.Itoa(flushed), "-o", "json", "--cell", c.Cell}})
 	must(c.t, err)
 	_, err = feed.Write(c.want[name][:flushed])

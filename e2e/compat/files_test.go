@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/e2e/release"
 	"strake/internal/skiptest"
 )
@@ -24,7 +24,7 @@ import (
 type mount struct {
 	*cell
 	dir     string
-	process *cluster.Process
+	process *localcell.Process
 }
 
 func (c *cell) mount(binary, name string) mount {
@@ -33,7 +33,7 @@ func (c *cell) mount(binary, name string) mount {
 		skiptest.Missing(c.t, "mounting needs /dev/fuse and fusermount3")
 	}
 	dir := c.t.TempDir()
-	process, err := c.Spawn("mount-"+filepath.Base(dir), cluster.Program{Binary: binary,
+	process, err := c.Spawn("mount-"+filepath.Base(dir), localcell.Program{Binary: binary,
 		Args: []string{"mount", name, dir, "--foreground", "--direct", "--cell", c.Cell}})
 	must(c.t, err)
 	process.MayExit()

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/e2e/release"
 	"strake/internal/layout"
 	"strake/proto/blocksum/selfsum"
@@ -72,7 +72,7 @@ func (c *cell) readsRight(binary, name string) bool {
 
 // misdirect copies a volume's first block over the next one in its shard. It returns the server,
 // which it has restarted to empty its cache.
-func (c *cell) misdirect(name string) *cluster.Process {
+func (c *cell) misdirect(name string) *localcell.Process {
 	first := c.want[name][:layout.BlockSize]
 	for _, server := range c.Chunkds {
 		paths, err := filepath.Glob(filepath.Join(c.Dir(), server.Name, "shards", "*"))

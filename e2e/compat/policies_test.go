@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"strake/client/archive"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/e2e/release"
 )
 
@@ -31,8 +31,8 @@ func (c *cell) awaitArchive(store, name string) {
 }
 
 // stages divides the servers so that upgrading one group after another passes through each kind of mixed cell.
-func (c *cell) stages() [][]*cluster.Process {
-	return [][]*cluster.Process{c.Metas[:1], c.Metas[1:], c.Chunkds[:1], c.Chunkds[1:]}
+func (c *cell) stages() [][]*localcell.Process {
+	return [][]*localcell.Process{c.Metas[:1], c.Metas[1:], c.Chunkds[:1], c.Chunkds[1:]}
 }
 
 // sites is a cell whose policies archive to a store, and a cell that follows that store.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/e2e/release"
 )
 
@@ -20,7 +20,7 @@ func TestProgramsBeforeTheOldestPeerAreRefusedWithTheWayToUpgrade(t *testing.T) 
 		c.write(c.old, "data", 0, mib)
 
 		// A rolling upgrade ends at its first server, and leaves the cell as it was.
-		for _, p := range []*cluster.Process{c.follower(), c.Chunkds[0]} {
+		for _, p := range []*localcell.Process{c.follower(), c.Chunkds[0]} {
 			c.exitsWithAdvice(p, c.current, c.old)
 		}
 		c.verify([]string{c.old})
@@ -34,7 +34,7 @@ func TestProgramsBeforeTheOldestPeerAreRefusedWithTheWayToUpgrade(t *testing.T) 
 		c.install(c.old)
 		must(t, member.Restart())
 		c.eventually(func() bool {
-			return slices.ContainsFunc(c.Metas, func(p *cluster.Process) bool {
+			return slices.ContainsFunc(c.Metas, func(p *localcell.Process) bool {
 				return strings.Contains(p.Tail(20), "the metadata server at "+member.Addr+" runs a release before 0.6.0")
 			})
 		})
@@ -45,7 +45,7 @@ func TestProgramsBeforeTheOldestPeerAreRefusedWithTheWayToUpgrade(t *testing.T) 
 }
 
 // follower returns a metadata server that does not lead.
-func (c *cell) follower() *cluster.Process {
+func (c *cell) follower() *localcell.Process {
 	leader, err := c.Leader(c.t.Context())
 	must(c.t, err)
 	if leader == c.Metas[0] {
@@ -55,7 +55,7 @@ func (c *cell) follower() *cluster.Process {
 }
 
 // exitsWithAdvice checks that a server cannot run one binary, and then starts it with another.
-func (c *cell) exitsWithAdvice(p *cluster.Process, refused, accepted string) {
+func (c *cell) exitsWithAdvice(p *localcell.Process, refused, accepted string) {
 	c.t.Helper()
 	must(c.t, p.Stop())
 	c.install(refused)
@@ -77,7 +77,7 @@ func (c *cell) refusesOldWriter() {
 	stdin, feed, err := os.Pipe()
 	must(c.t, err)
 	defer feed.Close()
-	writer, err := c.Spawn("old-writer", cluster.Program{Binary: c.old, Stdin: stdin,
+	writer, err := c.Spawn("old-writer", localcell.Program{Binary: c.old, Stdin: stdin,
 		Args: []string{"volume", "import", "refused", "-", "--flush-every", "1MiB", "--cell", c.Cell}})
 	must(c.t, err)
 	writer.MayExit()

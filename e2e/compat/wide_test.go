@@ -14,9 +14,9 @@ import (
 	"strings"
 	"testing"
 
-	"strake/ctl/bench/cluster"
-	"strake/e2e/internal/width"
+	"strake/ctl/bench/localcell"
 	"strake/e2e/release"
+	"strake/e2e/width"
 	"strake/internal/network"
 	"strake/internal/skiptest"
 	"strake/proto/pb"
@@ -38,7 +38,7 @@ func TestEachReleaseRecoversAndReadsTheVolumeOfAKilledWideWriter(t *testing.T) {
 	must(t, err)
 	c := &cell{t: t, current: workingTree().binary}
 	// With a capacity, the room of the cell does not depend on how full this machine's disk is.
-	c.Cluster = cluster.New(t, cluster.Options{Binary: c.current, Chunkds: 16, ChunkdArgs: []string{"--capacity", "8GiB", "--read-cache", "0"}})
+	c.Cluster = localcell.New(t, localcell.Options{Binary: c.current, Chunkds: 16, ChunkdArgs: []string{"--capacity", "8GiB", "--read-cache", "0"}})
 	block := filepath.Join(t.TempDir(), "block")
 	must(t, os.WriteFile(block, []byte(strings.Repeat("x", 4096)), 0o600))
 	for _, old := range all {
@@ -64,7 +64,7 @@ func (c *cell) killWideWriter(name string) []byte {
 	stdin, feed, err := os.Pipe()
 	must(c.t, err)
 	defer feed.Close()
-	writer, err := c.Spawn("writer-"+name, cluster.Program{Binary: c.current, Stdin: stdin,
+	writer, err := c.Spawn("writer-"+name, localcell.Program{Binary: c.current, Stdin: stdin,
 		Args: []string{"volume", "import", name, "-", "--flush-every", fmt.Sprint(wideFlushed), "-o", "json", "--cell", c.Cell}})
 	must(c.t, errors.Join(err, stdin.Close()))
 	data, sum := rand.NewChaCha8([32]byte{}), sha256.New()

@@ -13,7 +13,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 // markup is a valid name for a job.
@@ -23,9 +23,9 @@ const markup = `"><img/src=x/onerror=alert(1)><marquee>`
 type site struct {
 	*browser
 	url      string
-	servers  *cluster.Cluster
+	servers  *localcell.Cluster
 	cell     *client.Cell
-	console  *cluster.Process
+	console  *localcell.Process
 	stopLoad func()
 }
 

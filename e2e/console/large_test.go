@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/formatlevel"
 	"strake/internal/network"
 	"strake/meta"
@@ -36,7 +36,7 @@ const (
 // The metadata server is real. The chunk servers are stubs that report a steady load.
 func TestFirstPaintAtAThousandServers(t *testing.T) {
 	b := newBrowser(t)
-	_, url := spawn(t, cluster.New(t, cluster.Options{Binary: *strake, Chunkds: 1}), "console", "--cell", startLargeCell(t))
+	_, url := spawn(t, localcell.New(t, localcell.Options{Binary: *strake, Chunkds: 1}), "console", "--cell", startLargeCell(t))
 	b.open(url + "/")
 	b.sees("1,000 up", "All 25 racks", "GiB/s read")
 	b.open(url + "/repair")

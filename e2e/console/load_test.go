@@ -14,7 +14,7 @@ import (
 
 	"strake/client"
 	"strake/client/dataset"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 const (
@@ -45,9 +45,9 @@ var workloads = []workload{
 }
 
 // startBusyCell starts real servers in four racks, with a dataset and the workloads.
-func startBusyCell(t *testing.T) (_ *cluster.Cluster, _ *client.Cell, stopLoad func()) {
+func startBusyCell(t *testing.T) (_ *localcell.Cluster, _ *client.Cell, stopLoad func()) {
 	// The volumes would fit in a read cache, and its hits have no time at a device to chart.
-	c := cluster.New(t, cluster.Options{Binary: *strake, Chunkds: chunkServers, ChunkdArgs: []string{"--read-cache", "0"}})
+	c := localcell.New(t, localcell.Options{Binary: *strake, Chunkds: chunkServers, ChunkdArgs: []string{"--read-cache", "0"}})
 	for i, p := range c.Chunkds {
 		must(t, p.Stop())
 		must(t, p.Restart("--domain", fmt.Sprintf("zone%d/rack%d/store%d", i/4+1, i/2+1, i+1)))
@@ -88,7 +88,7 @@ func startBusyCell(t *testing.T) (_ *cluster.Cluster, _ *client.Cell, stopLoad f
 }
 
 // awaitCapacity returns the bytes per second that jobs can reserve, once all devices are measured.
-func awaitCapacity(t *testing.T, c *cluster.Cluster, cell *client.Cell) (bytes int64) {
+func awaitCapacity(t *testing.T, c *localcell.Cluster, cell *client.Cell) (bytes int64) {
 	must(t, c.WaitStatus(t.Context(), "calibrated", func(client.CellStatus) bool {
 		_, capacity, err := cell.Reservations(t.Context(), "")
 		bytes = capacity.Total.Bytes

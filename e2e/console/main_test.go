@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 var (
@@ -39,12 +39,12 @@ func must(t testing.TB, err error) {
 }
 
 // spawn runs a command that serves a console, and returns the URL that it prints.
-func spawn(t *testing.T, c *cluster.Cluster, args ...string) (*cluster.Process, string) {
+func spawn(t *testing.T, c *localcell.Cluster, args ...string) (*localcell.Process, string) {
 	t.Helper()
 	r, w, err := os.Pipe()
 	must(t, err)
 	defer r.Close()
-	p, err := c.Spawn(args[0], cluster.Program{Binary: *strake, Args: append(args, "--listen", "127.0.0.1:0", "-o", "json"), Stdout: w})
+	p, err := c.Spawn(args[0], localcell.Program{Binary: *strake, Args: append(args, "--listen", "127.0.0.1:0", "-o", "json"), Stdout: w})
 	w.Close()
 	must(t, err)
 	var printed struct{ Console string }

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/discovery/etcdtest"
 	"strake/internal/porttest"
 	"strake/internal/skiptest"
@@ -61,8 +61,8 @@ contexts: [{name: test, context: {cluster: test, user: test, namespace: vision}}
 	return path
 }
 
-func (s *apiServer) spawn(program string, args ...string) *cluster.Process {
-	p, err := s.cluster.Spawn(program, cluster.Program{Binary: tool(s.t, "kubernetes", program), Args: args})
+func (s *apiServer) spawn(program string, args ...string) *localcell.Process {
+	p, err := s.cluster.Spawn(program, localcell.Program{Binary: tool(s.t, "kubernetes", program), Args: args})
 	check(s.t, err)
 	s.t.Cleanup(func() { p.Kill() })
 	return p
@@ -107,7 +107,7 @@ func (s *apiServer) startSnapshotController() {
 }
 
 // startSidecar runs a container of the controller's Deployment, with its arguments and its service account.
-func (s *apiServer) startSidecar(name string) *cluster.Process {
+func (s *apiServer) startSidecar(name string) *localcell.Process {
 	var args []string
 	text := s.kubectl("get", "--namespace=strake", "deployment/strake-csi-controller", `--output=jsonpath={..containers[?(@.name=="`+name+`")].args}`)
 	check(s.t, json.Unmarshal([]byte(text), &args))
@@ -140,7 +140,7 @@ func TestKubernetesDrivesAClaimAndASnapshot(t *testing.T) {
 	s.kubectl("apply", "--validate=strict", "--kustomize", manifests)
 	s.kubectl("create", "namespace", "vision")
 	s.startSnapshotController()
-	sidecars := []*cluster.Process{s.startSidecar("provisioner"), s.startSidecar("snapshotter"), s.startSidecar("resizer")}
+	sidecars := []*localcell.Process{s.startSidecar("provisioner"), s.startSidecar("snapshotter"), s.startSidecar("resizer")}
 
 	s.kubectl("apply", "--validate=strict", "--filename", manifests+"/examples/training.yaml")
 	pv, volume := s.provision("checkpoints")

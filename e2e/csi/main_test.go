@@ -23,7 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/skiptest"
 	"strake/node/export/attach"
 )
@@ -36,7 +36,7 @@ var binary = sync.OnceValues(func() (_ string, err error) {
 	if buildDir, err = os.MkdirTemp("", "strake-csi-"); err != nil {
 		return "", err
 	}
-	return cluster.Build(context.Background(), buildDir)
+	return localcell.Build(context.Background(), buildDir)
 })
 
 func TestMain(m *testing.M) {
@@ -82,7 +82,7 @@ func tool(t testing.TB, module, name string) string {
 type world struct {
 	spec.ControllerClient
 	t       testing.TB
-	cluster *cluster.Cluster
+	cluster *localcell.Cluster
 	cell    *client.Cell
 	strake  string
 	dir     string // short, for sockets
@@ -99,7 +99,7 @@ func newWorld(t testing.TB, withTLS bool) *world {
 	w.dir, err = os.MkdirTemp("", "csi-")
 	check(t, err)
 	t.Cleanup(func() { os.RemoveAll(w.dir) })
-	w.cluster = cluster.New(t, cluster.Options{Binary: w.strake, Chunkds: 3})
+	w.cluster = localcell.New(t, localcell.Options{Binary: w.strake, Chunkds: 3})
 	if withTLS {
 		w.requireTLS()
 	}
@@ -107,7 +107,7 @@ func newWorld(t testing.TB, withTLS bool) *world {
 	check(t, err)
 	t.Cleanup(w.cell.Abandon)
 	w.socket = filepath.Join(w.dir, "controller.sock")
-	_, err = w.cluster.Spawn("controller", cluster.Program{Args: []string{"csi", "serve", "--controller", "--endpoint", "unix://" + w.socket,
+	_, err = w.cluster.Spawn("controller", localcell.Program{Args: []string{"csi", "serve", "--controller", "--endpoint", "unix://" + w.socket,
 		"--credentials", w.credentials("admin")}})
 	check(t, err)
 	w.ControllerClient = spec.NewControllerClient(w.dial(w.socket))
@@ -181,9 +181,9 @@ type node struct {
 	dir              string // kubelet's, which only the node sees
 	bin              string // first in the node plugin's PATH
 	socket           string
-	namespace        *cluster.Process
-	agent            *cluster.Process
-	launcher, plugin *cluster.Process
+	namespace        *localcell.Process
+	agent            *localcell.Process
+	launcher, plugin *localcell.Process
 }
 
 // needDevices skips the test unless it may attach and mount.
@@ -210,7 +210,7 @@ func (w *world) newNode(name string, pluginArgs ...string) *node {
 	check(w.t, os.Mkdir(n.bin, 0o755))
 	const private = `for d in "$@"; do mkdir -p "$d" && mount -t tmpfs node "$d" || exit; done; touch "$0"; exec sleep infinity`
 	var err error
-	n.namespace, err = w.cluster.Spawn("node-"+name, cluster.Program{Binary: "unshare",
+	n.namespace, err = w.cluster.Spawn("node-"+name, localcell.Program{Binary: "unshare",
 		Args: []string{"--mount", "sh", "-c", private, base + ".ready", n.dir, "/run/strake", "/run/strake-agent", "/dev/strake"}})
 	check(w.t, err)
 	w.t.Cleanup(func() { n.namespace.Kill() })
@@ -233,8 +233,8 @@ func (n *node) enter(args ...string) []string {
 }
 
 // container runs strake as the first process of a PID namespace on the node.
-func (n *node) container(name string, args ...string) *cluster.Process {
-	p, err := n.cluster.Spawn(name, cluster.Program{Binary: "nsenter",
+func (n *node) container(name string, args ...string) *localcell.Process {
+	p, err := n.cluster.Spawn(name, localcell.Program{Binary: "nsenter",
 		Args: n.enter(slices.Concat([]string{"unshare", "--pid", "--kill-child", n.strake, "--cell", n.cluster.Cell, "--credentials", n.credentials("node")}, args)...),
 		Env:  []string{"PATH=" + n.bin + ":" + os.Getenv("PATH"), "XDG_CACHE_HOME=" + n.world.dir}})
 	check(n.t, err)

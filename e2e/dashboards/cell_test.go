@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/porttest"
 	"strake/internal/task"
 	wire "strake/proto/agent"
@@ -33,7 +33,7 @@ DCGM_FI_DEV_GPU_UTIL{gpu="1",UUID="GPU-1",device="nvidia1",Hostname="gpu1"} 41
 
 // site is a cell with an agent, a class with an objective, and a job with a reservation.
 type site struct {
-	*cluster.Cluster
+	*localcell.Cluster
 	t       *testing.T
 	targets []string // the daemons' metrics addresses
 	gpus    string   // the exporter's
@@ -44,12 +44,12 @@ func startSite(t *testing.T) *site {
 	s := &site{t: t}
 	t.Setenv("STRAKE_CREDENTIALS", "none")
 	t.Setenv("STRAKE_CONFIG", os.DevNull)
-	s.Cluster = cluster.New(t, cluster.Options{Binary: *strake, Chunkds: 5, Program: func(string) (string, []string) {
+	s.Cluster = localcell.New(t, localcell.Options{Binary: *strake, Chunkds: 5, Program: func(string) (string, []string) {
 		address := s.target()
 		return *strake, []string{"STRAKE_META_METRICS=" + address, "STRAKE_CHUNKD_METRICS=" + address}
 	}, ChunkdArgs: []string{"--emulate-device", "read=60MiB,write=60MiB,iops=4000,latency=100us", "--calibrate"}})
 	s.socket = filepath.Join(s.Dir(), "agent.sock")
-	_, err := s.Spawn("agent", cluster.Program{Args: []string{"agent", "serve", "--socket", s.socket, "--metrics", s.target(),
+	_, err := s.Spawn("agent", localcell.Program{Args: []string{"agent", "serve", "--socket", s.socket, "--metrics", s.target(),
 		"--cache-dir", filepath.Join(s.Dir(), "cache"), "--cache-size", "4MiB"}})
 	must(t, err)
 	exporter := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, gpuMetrics) }))

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/porttest"
 	"strake/internal/skiptest"
 )
@@ -105,7 +105,7 @@ scrape_configs:
 	must(t, os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(config), 0o644))
 	address, err := porttest.Reserve(t)
 	must(t, err)
-	p, err := s.Spawn("prometheus-"+name, cluster.Program{Binary: "prometheus", Args: append(flags, "--web.listen-address="+address,
+	p, err := s.Spawn("prometheus-"+name, localcell.Program{Binary: "prometheus", Args: append(flags, "--web.listen-address="+address,
 		"--config.file="+filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path="+filepath.Join(dir, "data"))})
 	must(t, err)
 	t.Cleanup(func() { _ = p.Kill() }) // before its directory is removed

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"syscall"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 // options are the command line.
@@ -62,7 +62,7 @@ func demo(ctx context.Context, o options) (err error) {
 		return err
 	}
 	say("starting one metadata server and six chunk servers as processes of their own")
-	cell, err := cluster.Start(ctx, cluster.Options{Binary: o.binary, Dir: o.dir})
+	cell, err := localcell.Start(ctx, localcell.Options{Binary: o.binary, Dir: o.dir})
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func command(ctx context.Context, o options) (string, error) {
 		}
 	}
 	say("building strake")
-	return cluster.Build(ctx, o.dir)
+	return localcell.Build(ctx, o.dir)
 }
 
 // source returns the tree to import.
@@ -108,7 +108,7 @@ func source(ctx context.Context, o options) (string, error) {
 }
 
 // stayUp waits for Ctrl-C.
-func stayUp(ctx context.Context, cell *cluster.Cluster, o options) error {
+func stayUp(ctx context.Context, cell *localcell.Cluster, o options) error {
 	fmt.Printf("\ntry, in another terminal:\n")
 	for _, line := range []string{"volume create demo --size 1GiB", "volume import demo " + o.source, "volume export demo - | tar t | head", "status", "server ls"} {
 		fmt.Printf("  %s --cell %s %s\n", o.binary, cell.Cell, line)

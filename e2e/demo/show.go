@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 const (
@@ -17,7 +17,7 @@ const (
 
 // show holds the demo's state and its results so far.
 type show struct {
-	cell    *cluster.Cluster
+	cell    *localcell.Cluster
 	options options
 
 	bytes int64  // the size of the imported tree

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 const (
@@ -138,7 +138,7 @@ func (s *show) importAndKill(ctx context.Context, volume string) (flushed int64,
 		return 0, err
 	}
 	defer r.Close()
-	p, err := s.cell.Spawn("importer", cluster.Program{Stdout: w,
+	p, err := s.cell.Spawn("importer", localcell.Program{Stdout: w,
 		Args: []string{"volume", "import", volume, s.options.source, "-o", "json", "--flush-every", "8MiB"}})
 	w.Close()
 	if err != nil {

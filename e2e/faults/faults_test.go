@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/e2e/hardware"
 	"strake/e2e/inprocess"
-	"strake/e2e/internal/hardware"
 )
 
 // fault is what goes wrong in a scene. It lasts until world.end. begin has a goroutine of its own.

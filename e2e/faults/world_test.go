@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/e2e/hardware"
 	"strake/e2e/inprocess"
-	"strake/e2e/internal/hardware"
-	"strake/e2e/internal/rig"
+	"strake/e2e/rig"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"strake/e2e/internal/filestress"
+	"strake/e2e/filestress"
 	"strake/internal/skiptest"
 	"strake/proto/filespb"
 )

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/host"
+	"strake/ctl/bench/localcell"
 	"strake/files"
 	"strake/files/node"
 	"strake/internal/layout"
@@ -26,7 +26,7 @@ var binary = flag.String("strake", "../../bin/strake", "the command, for the ben
 
 // processes is a cell of real processes with the file system "fs".
 type processes struct {
-	*cluster.Cluster
+	*localcell.Cluster
 	b      *testing.B
 	binary string
 	admin  *client.Cell
@@ -34,7 +34,7 @@ type processes struct {
 
 func startProcesses(b *testing.B, chunkds int) *processes {
 	if _, err := os.Stat(*binary); err != nil {
-		built, err := cluster.Build(b.Context(), b.TempDir())
+		built, err := localcell.Build(b.Context(), b.TempDir())
 		must(b, err)
 		*binary = built
 		b.Cleanup(func() { *binary = "" })
@@ -43,7 +43,7 @@ func startProcesses(b *testing.B, chunkds int) *processes {
 }
 
 func startProcessesOf(b *testing.B, binary string, chunkds int) *processes {
-	p := &processes{b: b, binary: binary, Cluster: cluster.New(b, cluster.Options{Binary: binary, Chunkds: chunkds, ChunkdArgs: []string{"--read-cache=0"}})}
+	p := &processes{b: b, binary: binary, Cluster: localcell.New(b, localcell.Options{Binary: binary, Chunkds: chunkds, ChunkdArgs: []string{"--read-cache=0"}})}
 	p.admin = p.dial()
 	_, err := p.admin.CreateFileSystem(b.Context(), "fs", client.FileSystemOptions{Size: 16 << 30, Overcommit: true})
 	must(b, err)
@@ -69,7 +69,7 @@ func (p *processes) node(cell *client.Cell) *node.FS {
 }
 
 // host returns the chunk server that runs the name server.
-func (p *processes) host() *cluster.Process {
+func (p *processes) host() *localcell.Process {
 	info, err := p.admin.FileSystem(p.b.Context(), "fs")
 	must(p.b, err)
 	servers, err := p.admin.Servers(p.b.Context())

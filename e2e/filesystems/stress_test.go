@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"strake/e2e/internal/filestress"
+	"strake/e2e/filestress"
 )
 
 var (

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/skiptest"
 )
 
@@ -53,7 +53,7 @@ func (m *mountProcesses) Pause(node int, d time.Duration) error {
 	return unix.Kill(m.pids[node], unix.SIGCONT)
 }
 
-func (m *mountProcesses) mount(t *testing.T, c *cluster.Cluster, flags ...string) {
+func (m *mountProcesses) mount(t *testing.T, c *localcell.Cluster, flags ...string) {
 	dir := t.TempDir()
 	var mounted struct{ PID int }
 	must(t, json.Unmarshal(runStrake(t, c, append([]string{"mount", "fs", dir, "--direct", "-o", "json"}, flags...)...), &mounted))
@@ -71,7 +71,7 @@ func (m *mountProcesses) mount(t *testing.T, c *cluster.Cluster, flags ...string
 	})
 }
 
-func runStrake(t *testing.T, c *cluster.Cluster, args ...string) []byte {
+func runStrake(t *testing.T, c *localcell.Cluster, args ...string) []byte {
 	result, err := c.Run(t.Context(), args...)
 	if err != nil || result.Code != 0 {
 		t.Fatalf("strake %v: %v\n%s", args, err, result.Stderr)
@@ -98,7 +98,7 @@ func TestTroublesUnderStress(t *testing.T) {
 		skiptest.RunBy(t, "stress-mounts")
 	}
 	needFUSE(t)
-	c := cluster.New(t, cluster.Options{Binary: *troubleBinary, Chunkds: 3})
+	c := localcell.New(t, localcell.Options{Binary: *troubleBinary, Chunkds: 3})
 	runStrake(t, c, "fs", "create", "fs", "--size", "1GiB", "--k", "2", "--m", "1")
 	showLogsOnFailure(t)
 	m := &mountProcesses{}

@@ -3,7 +3,7 @@ package guest_test
 import (
 	"testing"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 )
 
 func TestAttach(t *testing.T) {
@@ -78,7 +78,7 @@ no_io_errors "$DRIVER"
 
 // outage kills two chunk servers under a busy file system, and then stops all I/O for
 // longer than the kernel's request timeout.
-func outage(t *testing.T, cell *cluster.Cluster, m *machine) {
+func outage(t *testing.T, cell *localcell.Cluster, m *machine) {
 	m.sh(t, `make_fs xfs "$DEV"; start_load`)
 	for _, p := range cell.Chunkds[:2] {
 		must(t, p.Kill())
@@ -122,7 +122,7 @@ strake detach "$VOLUME@one"
 
 // loseWrites kills the daemon and every chunk server after a write that was acknowledged
 // and not flushed. The mounted file system must get that write or errors, never the old data.
-func loseWrites(t *testing.T, cell *cluster.Cluster, m *machine) {
+func loseWrites(t *testing.T, cell *localcell.Cluster, m *machine) {
 	m.sh(t, `
 		make_fs ext4 "$(attach "$VOLUME" --driver "$DRIVER")"
 		dd if=/dev/zero of=/mnt/file bs=1M count=1 conv=fsync status=none

@@ -3,14 +3,14 @@ package guest_test
 import (
 	"testing"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/e2e/guest"
 	"strake/internal/network"
 )
 
 // pair is two gateways of one volume. The near one shares its machine with the initiator.
 type pair struct {
-	cell      *cluster.Cluster
+	cell      *localcell.Cluster
 	near, far *machine
 }
 

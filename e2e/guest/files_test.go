@@ -26,7 +26,7 @@ func TestMounts(t *testing.T) {
 		return path
 	}
 	withTests, err := image.With(t.Context(), dir,
-		build("filestress", "build", "strake/e2e/internal/filestress/run"),
+		build("filestress", "build", "strake/e2e/filestress/run"),
 		build("filesystems.test", "test", "-c", "strake/e2e/filesystems"),
 		build("mount.test", "test", "-c", "strake/files/mount"),
 		build("dataset.test", "test", "-c", "strake/node/datasetmount"))

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/e2e/guest"
 	"strake/internal/skiptest"
 )
@@ -55,7 +55,7 @@ func run(m *testing.M) (int, error) {
 		return 0, err
 	}
 	defer os.RemoveAll(dir)
-	if binary, err = cluster.Build(context.Background(), dir); err != nil {
+	if binary, err = localcell.Build(context.Background(), dir); err != nil {
 		return 0, err
 	}
 	if image, err = guest.NewImage(context.Background(), *cache, binary, dir); err != nil {
@@ -65,16 +65,16 @@ func run(m *testing.M) (int, error) {
 }
 
 // newCell starts a cell that guests can reach.
-func newCell(t *testing.T) *cluster.Cluster {
+func newCell(t *testing.T) *localcell.Cluster {
 	t.Helper()
 	if *cache == "" {
 		skiptest.RunBy(t, "test-kernel")
 	}
-	return cluster.New(t, cluster.Options{Binary: binary, AdvertiseHost: "localhost"})
+	return localcell.New(t, localcell.Options{Binary: binary, AdvertiseHost: "localhost"})
 }
 
 // strake runs a command on the host.
-func strake(t *testing.T, cell *cluster.Cluster, args ...string) {
+func strake(t *testing.T, cell *localcell.Cluster, args ...string) {
 	t.Helper()
 	if r, err := cell.Run(t.Context(), args...); err != nil || r.Code != 0 {
 		t.Fatalf("strake %s: %v, exit status %d: %s", strings.Join(args, " "), err, r.Code, r.Stderr)
@@ -124,10 +124,12 @@ type machine struct {
 // kernelBug matches the kernel's reports of its own faults, which a driver's misuse causes.
 var kernelBug = regexp.MustCompile(`(?m)^.*(WARNING: CPU|BUG:|Kernel panic).*$`)
 
-func boot(t *testing.T, cell *cluster.Cluster) *machine { return bootAll(t, cell, guest.Options{})[0] }
+func boot(t *testing.T, cell *localcell.Cluster) *machine {
+	return bootAll(t, cell, guest.Options{})[0]
+}
 
 // bootAll boots machines that use a cell on the host.
-func bootAll(t *testing.T, cell *cluster.Cluster, options ...guest.Options) []*machine {
+func bootAll(t *testing.T, cell *localcell.Cluster, options ...guest.Options) []*machine {
 	t.Helper()
 	machines := bootMachines(t, options...)
 	for _, m := range machines {
@@ -206,7 +208,7 @@ func fioWrites() string {
 }
 
 // awaitLeaseExpiry waits until the cell has ended the session of a volume's writer.
-func awaitLeaseExpiry(t *testing.T, cell *cluster.Cluster, volume string) {
+func awaitLeaseExpiry(t *testing.T, cell *localcell.Cluster, volume string) {
 	t.Helper()
 	c, err := cell.Dial(t.Context())
 	must(t, err)

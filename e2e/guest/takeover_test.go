@@ -7,7 +7,7 @@ import (
 
 // takeovers replaces the processes of mounts under programs, as root and as a user who needs fusermount3. Each scene has a cell of its own.
 func (m *machine) takeovers(t *testing.T) {
-	m.install(t, "ctl/internal/commands/datasetcmd/testdata/takeover.py", "/scenes")
+	m.install(t, "ctl/commands/datasetcmd/testdata/takeover.py", "/scenes")
 	m.install(t, "e2e/guest/testdata/in_flight.py", "/scenes")
 	m.sh(t, addUser)
 	scenes := []struct{ name, script string }{

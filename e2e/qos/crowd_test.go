@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/e2e/internal/hardware"
+	"strake/e2e/hardware"
 	"strake/internal/skiptest"
 )
 

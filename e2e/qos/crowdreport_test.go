@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"strake/e2e/internal/hardware"
+	"strake/e2e/hardware"
 )
 
 var seeds = flag.Uint64("report.seeds", 5, "over how many seeds the cases with a crowd run")

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/e2e/internal/hardware"
+	"strake/e2e/hardware"
 	"strake/internal/skiptest"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"strake/e2e/internal/hardware"
+	"strake/e2e/hardware"
 	"strake/internal/skiptest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"strake/e2e/internal/hardware"
+	"strake/e2e/hardware"
 )
 
 const (

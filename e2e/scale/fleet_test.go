@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"strake/internal/capacity"
+	"strake/ctl/capacity"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"

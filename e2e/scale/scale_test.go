@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"strake/internal/capacity"
+	"strake/ctl/capacity"
 	"strake/internal/layout"
 	"strake/meta/placement"
 	"strake/meta/repair/reconcile"

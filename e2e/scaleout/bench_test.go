@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client"
-	"strake/e2e/internal/hardware"
+	"strake/e2e/hardware"
 	"strake/internal/membudget"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"strake/e2e/internal/hardware"
+	"strake/e2e/hardware"
 	"strake/internal/membudget"
 	"strake/internal/skiptest"
 	"strake/node/export"

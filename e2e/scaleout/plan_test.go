@@ -5,8 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"strake/e2e/internal/hardware"
-	"strake/internal/capacity"
+	"strake/ctl/capacity"
+	"strake/e2e/hardware"
 	"strake/internal/layout"
 	"strake/internal/skiptest"
 	"strake/meta/placement"

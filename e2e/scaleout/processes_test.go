@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/e2e/internal/hardware"
+	"strake/e2e/hardware"
 	"strake/internal/skiptest"
 )
 

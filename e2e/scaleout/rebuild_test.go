@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/e2e/hardware"
 	"strake/e2e/inprocess"
-	"strake/e2e/internal/hardware"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/network/memnet"

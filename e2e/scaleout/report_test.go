@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"strake/e2e/internal/hardware"
+	"strake/e2e/hardware"
 	"strake/internal/skiptest"
 )
 

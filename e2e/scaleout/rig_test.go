@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/e2e/hardware"
 	"strake/e2e/inprocess"
-	"strake/e2e/internal/hardware"
-	sharedrig "strake/e2e/internal/rig"
+	sharedrig "strake/e2e/rig"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 
 	"strake/client"
 	"strake/client/filesys"
+	"strake/e2e/hardware"
 	"strake/e2e/inprocess"
-	"strake/e2e/internal/hardware"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
 	"strake/internal/skiptest"

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/e2e/internal/hardware"
+	"strake/e2e/hardware"
 )
 
 // Hedging every request would fetch about four times the data. What remains is a probe of each server, and the

@@ -10,7 +10,7 @@ import (
 
 	"strake/client/simclient"
 	"strake/e2e/sim/des"
-	"strake/e2e/sim/internal/filework"
+	"strake/e2e/sim/filework"
 	"strake/e2e/sim/oracle"
 	"strake/e2e/sim/workload"
 	"strake/files"

@@ -12,7 +12,7 @@ import (
 	linear "strake/e2e/history"
 	"strake/e2e/sim/des"
 	"strake/e2e/sim/disk"
-	"strake/e2e/sim/internal/filework"
+	"strake/e2e/sim/filework"
 	"strake/e2e/sim/oracle"
 	"strake/e2e/sim/workload"
 	"strake/internal/erasure"

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/skiptest"
 	"strake/node/export/attach"
 )
@@ -68,18 +68,18 @@ exit`
 
 // site is a cell and a Slurm cluster.
 type site struct {
-	cluster    *cluster.Cluster
+	cluster    *localcell.Cluster
 	cell       *client.Cell // an administrator's
 	capacity   int64        // that can be reserved, in bytes per second
-	controller *cluster.Process
-	nodes      map[string]*cluster.Process
+	controller *localcell.Process
+	nodes      map[string]*localcell.Process
 }
 
 func newSite(t testing.TB) *site {
 	if *strake == "" {
 		skiptest.RunBy(t, "test-slurm")
 	}
-	s := &site{nodes: map[string]*cluster.Process{}}
+	s := &site{nodes: map[string]*localcell.Process{}}
 	s.startCell(t)
 	run(t, "sh", "-c", accounts)
 	check(t, os.WriteFile("/etc/slurm/slurm.conf", []byte(slurmConf), 0o644))
@@ -98,7 +98,7 @@ func newSite(t testing.TB) *site {
 
 // startCell restarts the servers with credentials, because package cluster starts them without.
 func (s *site) startCell(t testing.TB) {
-	s.cluster = cluster.New(t, cluster.Options{Binary: *strake, Chunkds: 3, ChunkdArgs: []string{"--emulate-device", "read=60MiB,write=60MiB,iops=4000"}})
+	s.cluster = localcell.New(t, localcell.Options{Binary: *strake, Chunkds: 3, ChunkdArgs: []string{"--emulate-device", "read=60MiB,write=60MiB,iops=4000"}})
 	run(t, "strake", "ca", "init", "--credentials", caDir)
 	for _, p := range s.cluster.Servers() {
 		check(t, p.Stop())
@@ -125,8 +125,8 @@ func (s *site) startCell(t testing.TB) {
 	})
 }
 
-func (s *site) spawn(t testing.TB, name string, args ...string) *cluster.Process {
-	p, err := s.cluster.Spawn(name, cluster.Program{Binary: args[0], Args: args[1:]})
+func (s *site) spawn(t testing.TB, name string, args ...string) *localcell.Process {
+	p, err := s.cluster.Spawn(name, localcell.Program{Binary: args[0], Args: args[1:]})
 	check(t, err)
 	t.Cleanup(func() { p.Kill() })
 	return p

@@ -65,11 +65,11 @@ var mayImport = map[string][]string{
 	// The top.
 	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/"},
 	"cmd":          {"ctl", "internal/membudget"}, // Only main may manage the heap: other programs embed ctl.
-	"ctl/generate": {"ctl", "ctl/internal/figures"},
+	"ctl/generate": {"ctl", "ctl/figures"},
 	"e2e":          {"internal/", "proto/", "meta/", "chunkd/", "client/", "ctl", "ctl/bench/", "e2e/"},
 }
 
-const module, commands = "strake/", "ctl/internal/commands/"
+const module, commands = "strake/", "ctl/commands/"
 
 // ruleImportsPointDown: each import of this module stands in the table.
 func ruleImportsPointDown(t *tree) (bad []string) {
@@ -80,19 +80,19 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			role, _ := allowedFor(strings.Split(f.dir, "/")[0])
 			allowed = append(slices.Clone(allowed), role...)
 		}
-		if f.test && (strings.HasPrefix(f.path, f.dir+"/example") || strings.HasPrefix(f.dir, "client/dataset") || f.dir == "node/agent" || f.dir == "client/archive" || f.dir == "client/checkpoint" || f.dir == "client/filesys" || f.dir == "ctl/internal/csi" || f.dir == "ctl/internal/slurm") {
+		if f.test && (strings.HasPrefix(f.path, f.dir+"/example") || strings.HasPrefix(f.dir, "client/dataset") || f.dir == "node/agent" || f.dir == "client/archive" || f.dir == "client/checkpoint" || f.dir == "client/filesys" || f.dir == "ctl/csi" || f.dir == "ctl/slurm") {
 			allowed = append(allowed, "e2e/inprocess", "e2e/examplecell") // examples, and tests of datasets, checkpoints and the agent, run against a real cell
 		}
 		if f.test {
 			allowed = append(allowed, "internal/identity/", "internal/network/memnet", "internal/skiptest")
 		}
-		if f.test && f.dir == "ctl/internal/console" {
+		if f.test && f.dir == "ctl/console" {
 			allowed = append(allowed, "e2e/inprocess") // its pages are tested against a real cell
 		}
-		if f.test && (f.dir == "node/export/nvmet" || f.dir == "ctl/internal/commands/exportcmd") {
+		if f.test && (f.dir == "node/export/nvmet" || f.dir == "ctl/commands/exportcmd") {
 			allowed = append(allowed, "e2e/inprocess") // the start of a gateway is tested against a real cell
 		}
-		if f.test && f.dir == "ctl/internal/rendezvous" {
+		if f.test && f.dir == "ctl/bench/multinode/rendezvous" {
 			allowed = append(allowed, "e2e/inprocess") // its ranks meet in a real cell
 		}
 		if f.test && f.dir == "internal/network/rdma" {
@@ -108,7 +108,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			case !ok:
 				bad = append(bad, t.at(s, "%s has no line in the table of imports", f.dir))
 			case strings.HasPrefix(to, commands) && f.dir != "ctl" && !strings.HasPrefix(f.dir, commands):
-				bad = append(bad, t.at(s, "the library %s imports the command package %s: move what they share out of ctl/internal/commands", f.dir, to))
+				bad = append(bad, t.at(s, "the library %s imports the command package %s: move what they share out of ctl/commands", f.dir, to))
 			case isFileSystemPart(to) && !standsOnFileSystem(f.dir):
 				bad = append(bad, t.at(s, "%s lies below the file system, and may import only files and its messages, not %s", f.dir, to))
 			case to == "internal/tidy":

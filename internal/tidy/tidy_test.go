@@ -49,7 +49,7 @@ func TestEveryRuleCatches(t *testing.T) {
 		{"a goroutine in a core", "meta/repair/reconcile/x.go", "package reconcile\nfunc f() { go f() }\n", ruleCoresArePure, "goroutine"},
 		{"client imports chunkd", "client/x.go", "package client\nimport _ \"strake/chunkd/store\"\n", ruleImportsPointDown, "may not import chunkd/store"},
 		{"proto imports meta", "proto/frame/x.go", "package frame\nimport _ \"strake/meta\"\n", ruleImportsPointDown, "may not import meta"},
-		{"a library imports a command", "ctl/internal/csi/x.go", "package csi\nimport _ \"strake/ctl/internal/commands/cli\"\n", ruleImportsPointDown, "command package"},
+		{"a library imports a command", "ctl/csi/x.go", "package csi\nimport _ \"strake/ctl/cli\"\n", ruleImportsPointDown, "command package"},
 		{"meta imports the name server", "meta/x.go", "package meta\nimport _ \"strake/files/server\"\n", ruleImportsPointDown, "below the file system"},
 		{"an unknown folder", "misc/x.go", "package misc\nimport _ \"strake/client\"\n", ruleImportsPointDown, "no line"},
 		{"a package without comment", "ctl/x.go", "package ctl\n", rulePackagesAreTold, "no package comment"},

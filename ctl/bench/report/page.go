@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"strake/ctl/bench/cases"
-	"strake/ctl/internal/plot"
+	"strake/ctl/bench/plot"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"strake/ctl/bench/cases"
-	"strake/ctl/internal/plot"
+	"strake/ctl/bench/plot"
 	"strake/internal/layout"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"strake/ctl/bench/cases"
-	"strake/ctl/internal/plot"
+	"strake/ctl/bench/plot"
 )
 
 // overTime draws throughput over time with the moment of the fault.

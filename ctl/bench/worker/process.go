@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/localcell"
 	"strake/internal/errs"
 )
 
@@ -21,12 +21,12 @@ const stopTimeout = 30 * time.Second
 
 // Launcher starts worker processes, `BINARY bench worker`. Closing it kills those that still run.
 type Launcher struct {
-	*cluster.Spawner
+	*localcell.Spawner
 	binary string
 }
 
 // NewLauncher returns a Launcher for a strake binary.
-func NewLauncher(binary string) *Launcher { return &Launcher{cluster.NewSpawner(), binary} }
+func NewLauncher(binary string) *Launcher { return &Launcher{localcell.NewSpawner(), binary} }
 
 // Process is one worker process. It takes one request at a time.
 type Process struct {

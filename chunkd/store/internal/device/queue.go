@@ -24,7 +24,7 @@ type Unqueued struct{}
 func (Unqueued) Piece() int           { return MaxRun }
 func (Unqueued) Turn(_ int, w func()) { w() }
 
-// modelledFS is a file system whose timing comes from a model, as in e2e/internal/hardware.
+// modelledFS is a file system whose timing comes from a model, as in e2e/hardware.
 type modelledFS interface {
 	TakesTime(path string) bool
 }

@@ -1,0 +1,5 @@
+//go:build race
+
+package localcell
+
+const raceEnabled = true

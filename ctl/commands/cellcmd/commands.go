@@ -1,0 +1,18 @@
+package cellcmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"strake/ctl/cli"
+)
+
+type app struct{ *cli.App }
+
+// Commands returns the package's top-level commands.
+func Commands(shared *cli.App) []*cobra.Command {
+	a := &app{shared}
+	return []*cobra.Command{
+		a.statusCommand(), a.healthCommand(), a.cellCommand(), a.serverCommand(), a.deviceCommand(),
+		a.rebuildCommand(), a.rebalanceCommand(), a.scrubCommand(), a.eventsCommand(), a.explainCommand(),
+	}
+}

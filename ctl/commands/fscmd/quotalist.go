@@ -1,0 +1,121 @@
+package fscmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"syscall"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"strake/client"
+	"strake/ctl/cli"
+	"strake/files"
+	"strake/files/quota"
+	"strake/internal/errnos"
+	"strake/internal/errs"
+	"strake/proto/filespb"
+)
+
+const quotaListHelp = `List the quotas of a file system, and what each user and group under one takes.
+
+With the path of a mounted directory, which begins with / or a dot, it shows your own usage and
+quotas. That needs no credentials.`
+
+// listedQuota is a row of strake fs quota ls.
+type listedQuota struct {
+	quota.Shown
+	Name string `json:"name"` // empty unless this machine's /etc/passwd or /etc/group has it
+}
+
+func (a *app) quotaListCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "ls NAME|DIR", Short: "list the quotas and their usage", Long: quotaListHelp, Args: cli.ExactArgs(1),
+		Example: "  strake fs quota ls home\n  strake fs quota ls /home",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if isPath(args[0]) {
+				list, err := ownQuotas(args[0])
+				if err != nil {
+					return err
+				}
+				return a.printQuotas(list, true)
+			}
+			return a.WithVolume(cmd.Context(), "list the quotas of", args[0], func(ctx context.Context, cell *client.Cell) error {
+				return a.listQuotas(ctx, cell, args[0])
+			})
+		},
+	}
+}
+
+func ownQuotas(dir string) (list []quota.Shown, _ error) {
+	const largestXattr = 64 << 10
+	op, text := "read your quotas in "+dir, make([]byte, largestXattr)
+	n, err := unix.Getxattr(dir, files.QuotaXattr, text)
+	if err == unix.ENOTSUP || err == unix.ENODATA {
+		return nil, errs.New(errs.InvalidArgument, op, "it is not in the mount of a live file system, or that runs a release before 0.6.0")
+	}
+	if errno, failed := err.(syscall.Errno); failed {
+		return nil, errs.New(errnos.Kind(errno), op, "%v", err)
+	}
+	err = json.Unmarshal(text[:n], &list)
+	return list, errs.Wrap(err, "%s", op)
+}
+
+// askBalances asks the name server for the usage of each user and group. It returns nil if the name server
+// does not answer, or runs a release that does not track usage.
+func askBalances(ctx context.Context, cell *client.Cell, fs client.FileSystemInfo) *filespb.Reply {
+	reply, err := askNameServer(ctx, cell, fs, &filespb.Request{Op: &filespb.Request_GetBalances{GetBalances: &filespb.GetBalances{}}})
+	if err != nil {
+		return nil
+	}
+	return reply
+}
+
+// listQuotas takes the limits from the leader, because the leader also has the limits that take effect only
+// when a standby's replica is promoted.
+func (a *app) listQuotas(ctx context.Context, cell *client.Cell, name string) error {
+	fs, err := cell.FileSystem(ctx, name)
+	if err != nil {
+		return err
+	}
+	books, err := storedQuotas(ctx, cell, fs)
+	if err != nil {
+		return err
+	}
+	stored, reply := books.Accounts(), askBalances(ctx, cell, fs)
+	books.AddUsage(reply.GetBalances())
+	var list []quota.Shown
+	for _, account := range books.Accounts() {
+		if shown := quota.Show(books.Balance(account)); shown.Limited() || slices.Contains(stored, account) {
+			list = append(list, shown)
+		}
+	}
+	return a.printQuotas(list, reply != nil && !reply.More)
+}
+
+func (a *app) printQuotas(list []quota.Shown, usageKnown bool) error {
+	listed := []listedQuota{}
+	var rows [][]string
+	for _, q := range list {
+		name, id, used, count := nameOf(q.Kind, q.ID), fmt.Sprint(q.ID), sizeText(q.UsedBytes), fmt.Sprint(q.Names)
+		if q.Kind == "default" {
+			id = "-"
+		}
+		if q.Kind == "default" || !usageKnown {
+			used, count = "-", "-"
+		}
+		listed = append(listed, listedQuota{q, name})
+		rows = append(rows, []string{q.Kind, id, cmp.Or(name, "-"), used, bytesLimitText(q.QuotaBytes), count, namesLimitText(q.QuotaNames)})
+	}
+	return a.Print(map[string]any{"quotas": listed, "usage_known": usageKnown}, func(w io.Writer) {
+		if len(rows) == 0 {
+			fmt.Fprintln(w, "no quotas; set one: strake fs quota set NAME --default --bytes 100GiB")
+			return
+		}
+		cli.Table(w, []string{"KIND", "ID", "NAME", "USED", "QUOTA", "NAMES", "NAME QUOTA"}, rows)
+	})
+}

@@ -1,0 +1,15 @@
+package volumecmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"strake/ctl/cli"
+)
+
+type app struct{ *cli.App }
+
+// Commands returns the package's top-level commands.
+func Commands(shared *cli.App) []*cobra.Command {
+	a := &app{shared}
+	return []*cobra.Command{a.volumeCommand(), a.snapshotCommand(), a.tagCommand()}
+}

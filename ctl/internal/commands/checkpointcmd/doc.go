@@ -1,3 +1,0 @@
-// Package checkpointcmd implements `strake checkpoint`, which manages the checkpoints of
-// training runs. Packages strake/client/checkpoint and strake/ctl/internal/dcp do the work.
-package checkpointcmd
