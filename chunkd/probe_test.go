@@ -11,6 +11,7 @@ import (
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 )
@@ -40,13 +41,13 @@ func hangAndAnswer(t *testing.T) {
 }
 
 func TestADiskThatHangsHoldsNoHeartbeatUp(t *testing.T) {
-	disk := vfs.NewFault(memfs.New(memfs.Options{Capacity: 1 << 30}))
+	disk := faultfs.NewFault(memfs.New(memfs.Options{Capacity: 1 << 30}))
 	s := &Server{devices: []*device{deviceOn(t, disk)}}
 	defer s.done.Wait()
 	s.report()
 	answers := make(chan struct{})
 	defer close(answers)
-	disk.Hook(func(vfs.Op) error { <-answers; return nil })
+	disk.Hook(func(faultfs.Op) error { <-answers; return nil })
 	told := make(chan uint64, 1)
 	s.done.Go(func() {
 		s.report()
@@ -63,7 +64,7 @@ func TestADiskThatHangsHoldsNoHeartbeatUp(t *testing.T) {
 }
 
 func TestADiskThatHangsHoldsNoStatusUp(t *testing.T) {
-	disk := vfs.NewFault(memfs.New(memfs.Options{Capacity: 1 << 30}))
+	disk := faultfs.NewFault(memfs.New(memfs.Options{Capacity: 1 << 30}))
 	cfg := disks{}.config(startMetaOn(t, network.Policy{}), "a")
 	cfg.FS = func(string) (vfs.FS, error) { return disk, nil }
 	s := started(t, cfg)
@@ -73,7 +74,7 @@ func TestADiskThatHangsHoldsNoStatusUp(t *testing.T) {
 	}
 	answers := make(chan struct{})
 	defer close(answers)
-	disk.Hook(func(vfs.Op) error { <-answers; return nil })
+	disk.Hook(func(faultfs.Op) error { <-answers; return nil })
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	got, err := pb.NewChunkClient(conn).ChunkStatus(ctx, &pb.ChunkStatusRequest{})

@@ -11,13 +11,14 @@ import (
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 )
 
 // faulty puts a Fault over one directory of a configuration.
-func faulty(cfg *Config, dir string) *vfs.Fault {
+func faulty(cfg *Config, dir string) *faultfs.Fault {
 	below := cfg.FS
 	disk, _ := below(dir)
-	fault := vfs.NewFault(disk)
+	fault := faultfs.NewFault(disk)
 	cfg.FS = func(name string) (vfs.FS, error) {
 		if name == dir {
 			return fault, nil
@@ -28,9 +29,9 @@ func faulty(cfg *Config, dir string) *vfs.Fault {
 }
 
 func TestAHungDiskDoesNotHoldUpTheStartAndJoinsLater(t *testing.T) {
-	for name, hangs := range map[string]func(vfs.Op) bool{
-		"reading the superblock": func(vfs.Op) bool { return true },
-		"opening the store":      func(op vfs.Op) bool { return op.Kind == vfs.OpSync },
+	for name, hangs := range map[string]func(faultfs.Op) bool{
+		"reading the superblock": func(faultfs.Op) bool { return true },
+		"opening the store":      func(op faultfs.Op) bool { return op.Kind == faultfs.OpSync },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -40,7 +41,7 @@ func TestAHungDiskDoesNotHoldUpTheStartAndJoinsLater(t *testing.T) {
 				}
 				cfg, responds := d.config(m, "a", "b"), make(chan struct{})
 				cfg.DiskTimeout = diskWait
-				faulty(&cfg, "a").Hook(func(op vfs.Op) error {
+				faulty(&cfg, "a").Hook(func(op faultfs.Op) error {
 					if hangs(op) {
 						<-responds
 					}
@@ -72,8 +73,8 @@ func TestRunFailsOnceAllDevicesHaveFailed(t *testing.T) {
 		m.set(func() { m.probes = true })
 		result := make(chan error, 1)
 		go func() { result <- Run(t.Context(), cfg) }()
-		failSyncs := func(op vfs.Op) error {
-			if op.Kind == vfs.OpSync || op.Kind == vfs.OpWrite {
+		failSyncs := func(op faultfs.Op) error {
+			if op.Kind == faultfs.OpSync || op.Kind == faultfs.OpWrite {
 				return syscall.EIO
 			}
 			return nil

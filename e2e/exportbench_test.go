@@ -15,6 +15,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 )
 
 const (
@@ -64,7 +65,7 @@ func nbdkit(b *testing.B, args ...string) string {
 // memory, which take as many hops. Run it with -benchtime 1x.
 func BenchmarkExportNBD(b *testing.B) {
 	needTools(b, "fio", "nbdkit")
-	c := localcell.New(b, localcell.Options{Binary: binary(b)})
+	c := testcell.New(b, localcell.Options{Binary: binary(b)})
 	strakeExits(b, c, 0, "volume", "create", "v", "--size", fmt.Sprint(benchBytes))
 	_, uris := serveNBD(b, c, "127.0.0.1:0", "v")
 	ours, theirs := "--uri="+uris[0], "--uri="+nbdkit(b, "nbd", "uri="+nbdkit(b, "memory", fmt.Sprint(benchBytes)))
@@ -86,7 +87,7 @@ func BenchmarkExportNBD(b *testing.B) {
 func BenchmarkExportLoop(b *testing.B) {
 	needLoopDriver(b)
 	needTools(b, "fio")
-	c := localcell.New(b, localcell.Options{Binary: binary(b)})
+	c := testcell.New(b, localcell.Options{Binary: binary(b)})
 	at := attached(b, c, fmt.Sprint(benchBytes))
 	fioFill(b, "--direct=1", "--filename="+at.Device)
 	got := fioReads(b, "--direct=1", "--filename="+at.Device, "--ioengine=libaio", "--rw=read", "--bs=1M", "--iodepth=8")
@@ -119,7 +120,7 @@ func BenchmarkExportLoop(b *testing.B) {
 
 // BenchmarkExportIdle reports the resident memory of a server with 1,000 writable exports.
 func BenchmarkExportIdle(b *testing.B) {
-	c := localcell.New(b, localcell.Options{Binary: binary(b), Chunkds: 2})
+	c := testcell.New(b, localcell.Options{Binary: binary(b), Chunkds: 2})
 	cell, err := c.Dial(b.Context())
 	if err != nil {
 		b.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 )
 
 var (
@@ -47,7 +48,7 @@ func overwriteInCell(b *testing.B, deviceBytes, fileBytes int64, each time.Durat
 	if *fullShard != "" {
 		o.MetaArgs = []string{"--shard-length", *fullShard}
 	}
-	c := localcell.New(b, o)
+	c := testcell.New(b, o)
 	small, large := ext4File(b, c, 8<<20), ext4File(b, c, fileBytes)
 	for _, size := range sizes {
 		out := tool(b, "fio", "--output-format=json", "--rw=randwrite", "--direct=1", "--ioengine=libaio", "--norandommap", "--time_based",

@@ -8,6 +8,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 )
 
 // BenchmarkGeometryChange writes 2 GiB as 1+1, and changes that volume to 4+2 while it is closed.
@@ -21,7 +22,7 @@ func BenchmarkGeometryChange(b *testing.B) {
 	}
 	ctx, data := b.Context(), make([]byte, piece)
 	rand.Read(data)
-	cell, err := localcell.New(b, localcell.Options{Binary: binary(b)}).Dial(ctx)
+	cell, err := testcell.New(b, localcell.Options{Binary: binary(b)}).Dial(ctx)
 	must(err)
 	defer cell.Close()
 	fill := func(name string, k, m int) time.Duration {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"strake/ctl/bench/localcell"
-	"strake/ctl/bench/workload"
 	"strake/e2e/history"
 )
 
@@ -28,7 +27,7 @@ func TestBlocksAreLinearizableUnderLeaseHandOver(t *testing.T) {
 	defer cancel()
 	var all sync.WaitGroup
 	for n := range notes {
-		f := workload.Fighter{Cell: dial(t, c), Volume: "v", Number: n, Out: &notes[n]}
+		f := history.Fighter{Cell: dial(t, c), Volume: "v", Number: n, Out: &notes[n]}
 		all.Go(func() {
 			if err := f.Fight(ctx, 5); err != nil {
 				t.Error(err) // P3

@@ -17,6 +17,7 @@ import (
 	"strake/client"
 	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/workload"
+	"strake/e2e/testcell"
 )
 
 // writerEnv makes this test binary a writer, to be killed: CELL PLAN, the plan as JSON.
@@ -64,7 +65,7 @@ func binary(t testing.TB) string {
 	t.Helper()
 	builds.Do(func() {
 		if builds.dir, builds.err = os.MkdirTemp("", "strake-e2e-"); builds.err == nil {
-			builds.binary, builds.err = localcell.Build(context.Background(), builds.dir)
+			builds.binary, builds.err = testcell.Build(context.Background(), builds.dir)
 		}
 	})
 	if builds.err != nil {
@@ -77,7 +78,7 @@ func binary(t testing.TB) string {
 func start(t *testing.T, opts localcell.Options) *localcell.Cluster {
 	t.Helper()
 	opts.Binary = binary(t)
-	return localcell.New(t, opts)
+	return testcell.New(t, opts)
 }
 
 // writer is the main of a writer process: it opens the volume, taking it over if

@@ -16,6 +16,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/proto/frame"
@@ -122,7 +123,7 @@ func createMany(b *testing.B, server pb.ChunkClient, cell layout.CellID, device 
 
 // startQuiet starts a cell of three chunk servers.
 func startQuiet(b *testing.B) (*localcell.Cluster, *client.Cell) {
-	c := localcell.New(b, localcell.Options{Binary: binary(b), Chunkds: 3})
+	c := testcell.New(b, localcell.Options{Binary: binary(b), Chunkds: 3})
 	cell, err := c.Dial(b.Context())
 	if err != nil {
 		b.Fatal(err)

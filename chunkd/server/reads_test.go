@@ -13,6 +13,7 @@ import (
 	"strake/internal/qos"
 	"strake/internal/skiptest"
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 )
@@ -85,12 +86,12 @@ func TestHitsSkipTheSchedulerUnlessTheClassHasALimit(t *testing.T) {
 }
 
 func TestAStalledDriveHoldsUpOnlyItsOwnReads(t *testing.T) {
-	fault := vfs.NewFault(memfs.New(memfs.Options{}))
+	fault := faultfs.NewFault(memfs.New(memfs.Options{}))
 	stalled, healthy := openStore(t, fault), openStore(t, memfs.New(memfs.Options{}))
 	sealedShard(t, stalled, ref(8, 0), 1)
 	sealedShard(t, healthy, ref(9, 0), 1)
 	p, resume := start(t, Limits{}, stalled, healthy).connect(t), make(chan struct{})
-	fault.Hook(func(op vfs.Op) error {
+	fault.Hook(func(op faultfs.Op) error {
 		if strings.HasPrefix(op.Path, store.ShardDir) {
 			<-resume
 		}

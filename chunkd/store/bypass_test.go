@@ -6,7 +6,7 @@ import (
 
 	"strake/chunkd/store/internal/datafile"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 )
 
 // appended appends units of 4 KiB to a new shard, one every so many bytes.
@@ -74,12 +74,12 @@ func TestAStreamAndALargeUnitBehindItAreSyncedTogether(t *testing.T) {
 func TestAFlowThatHasFilledTheLogDoesNotHoldUpAnothersSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := formatted(t, newMem())
-		fault, resume := vfs.NewFault(mem), make(chan struct{})
+		fault, resume := faultfs.NewFault(mem), make(chan struct{})
 		s := opened(t, fault)
 		ok(t, s.Create(testSpec(1)))
 		ok(t, s.Create(testSpec(2)))
 		crowdsFile := datafile.Name{Key: testRef(1).ShardKey, Generation: testRef(1).Generation}.Path()
-		fault.Hook(func(op vfs.Op) error {
+		fault.Hook(func(op faultfs.Op) error {
 			if op.Path == crowdsFile { // The mover cannot keep up.
 				<-resume
 			}

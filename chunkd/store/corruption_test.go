@@ -18,7 +18,7 @@ import (
 	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 	"strake/proto/stripe"
@@ -239,7 +239,7 @@ func TestAnIndexThatIsRemovedEndsTheDeviceAndNotTheProcess(t *testing.T) {
 }
 
 func TestADiskThatFailsAsTheIndexReusesALogEndsNoProcess(t *testing.T) {
-	fault := vfs.NewFault(newMem())
+	fault := faultfs.NewFault(newMem())
 	s := opened(t, formatted(t, fault))
 	for i := range 3 {
 		ok(t, s.Create(testSpec(segment(i+1))))
@@ -265,12 +265,12 @@ func TestWipedIndexIsRefused(t *testing.T) {
 }
 
 func TestFirstFsyncErrorEndsTheDevice(t *testing.T) {
-	fault := vfs.NewFault(newMem())
+	fault := faultfs.NewFault(newMem())
 	s := opened(t, formatted(t, fault))
 	ok(t, s.Create(testSpec(1)))
 	ok(t, s.Append(unitOf(1, 5, 1, 0, 4096)))
-	fault.Hook(func(op vfs.Op) error {
-		if op.Kind == vfs.OpSync {
+	fault.Hook(func(op faultfs.Op) error {
+		if op.Kind == faultfs.OpSync {
 			return fmt.Errorf("medium error")
 		}
 		return nil

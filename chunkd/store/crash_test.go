@@ -10,6 +10,7 @@ import (
 	"strake/chunkd/store/internal/device"
 	"strake/internal/cpuyield"
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 )
 
 // workload touches every path: creates, small and large appends, discards, syncs
@@ -83,7 +84,7 @@ func (shortPieces) Piece() int { return 8 << 10 }
 // countOps counts the disk operations of the workload without faults.
 func countOps(t *testing.T) int64 {
 	t.Helper()
-	fault := vfs.NewFault(newMem())
+	fault := faultfs.NewFault(newMem())
 	m := newModel()
 	workload(m, fault)
 	for id, sh := range m.shards {
@@ -119,7 +120,7 @@ func TestPowerCutAfterEveryOperationKeepsPromises(t *testing.T) {
 			t.Parallel()
 			for n := 1 + int64(variant)%stride(); n <= ops+1; n += stride() {
 				mem := newMem()
-				fault := vfs.NewFault(mem)
+				fault := faultfs.NewFault(mem)
 				fault.CutAt(n)
 				m := newModel()
 				workload(m, fault)
@@ -140,7 +141,7 @@ func TestErrorAtEveryOperationKeepsPromises(t *testing.T) {
 				t.Parallel()
 				for n := 1 + int64(2*i+j)%stride(); n <= ops; n += stride() {
 					mem := newMem()
-					fault := vfs.NewFault(mem)
+					fault := faultfs.NewFault(mem)
 					if forever {
 						fault.FailFrom(n, e)
 					} else {

@@ -6,7 +6,7 @@ import (
 
 	"strake/chunkd/store/internal/device"
 	"strake/internal/errs"
-	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/proto/frame"
 )
 
@@ -27,20 +27,20 @@ func TestCreateAfterItsDeleteIsRefused(t *testing.T) {
 }
 
 func TestAReadThatADeleteOvertakesFindsNoShard(t *testing.T) {
-	fsys := vfs.NewFault(formatted(t, newMem()))
+	fsys := faultfs.NewFault(formatted(t, newMem()))
 	s := opened(t, fsys)
 	defer s.Close()
 	ok(t, s.Finalize(testRef(1), 1, sealOf(appended(t, s, 1, 4096)...)))
 	s.files.Close() // the read has to open the file
 	opening, removing, read := make(chan struct{}), make(chan struct{}), make(chan error)
 	var got error
-	fsys.Hook(func(op vfs.Op) error {
+	fsys.Hook(func(op faultfs.Op) error {
 		switch {
 		case !strings.HasPrefix(op.Path, device.ShardDir):
-		case op.Kind == vfs.OpOpen:
+		case op.Kind == faultfs.OpOpen:
 			close(opening)
 			<-removing
-		case op.Kind == vfs.OpRemove:
+		case op.Kind == faultfs.OpRemove:
 			close(removing)
 			got = <-read
 		}

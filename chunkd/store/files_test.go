@@ -12,17 +12,17 @@ import (
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
 	"strake/internal/errs"
-	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 )
 
-func opens(op vfs.Op) bool {
-	return op.Kind == vfs.OpOpen || op.Kind == vfs.OpCreate || op.Kind == vfs.OpSyncDir || op.Kind == vfs.OpList
+func opens(op faultfs.Op) bool {
+	return op.Kind == faultfs.OpOpen || op.Kind == faultfs.OpCreate || op.Kind == faultfs.OpSyncDir || op.Kind == faultfs.OpList
 }
 
 func TestALackOfDescriptorsIsWaitedOut(t *testing.T) {
-	disk := vfs.NewFault(formatted(t, newMem()))
+	disk := faultfs.NewFault(formatted(t, newMem()))
 	var calls atomic.Int64
-	disk.Hook(func(op vfs.Op) error {
+	disk.Hook(func(op faultfs.Op) error {
 		if opens(op) && op.Path != device.SuperblockFile && calls.Add(1)%2 == 1 {
 			return syscall.EMFILE
 		}
@@ -36,10 +36,10 @@ func TestALackOfDescriptorsIsWaitedOut(t *testing.T) {
 }
 
 func TestALackOfDescriptorsFailsNeitherDeviceNorShard(t *testing.T) {
-	disk := vfs.NewFault(formatted(t, newMem()))
+	disk := faultfs.NewFault(formatted(t, newMem()))
 	s := opened(t, disk)
-	disk.Hook(func(op vfs.Op) error {
-		if op.Kind == vfs.OpSyncDir && op.Path == device.ShardDir {
+	disk.Hook(func(op faultfs.Op) error {
+		if op.Kind == faultfs.OpSyncDir && op.Path == device.ShardDir {
 			return syscall.EMFILE
 		}
 		return nil

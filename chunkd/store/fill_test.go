@@ -9,7 +9,7 @@ import (
 	"strake/chunkd/store/internal/datafile"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 )
@@ -143,7 +143,7 @@ func TestAFillIsWholeOrGoesOnAfterAPowerCut(t *testing.T) {
 	list := someStripes(1)
 	for n := int64(1); ; n++ {
 		disk := formatted(t, newMem()).(*memfs.FS)
-		fault := vfs.NewFault(disk)
+		fault := faultfs.NewFault(disk)
 		s := opened(t, fault)
 		ok(t, s.Create(testSpec(1)))
 		from := fault.Ops()
@@ -174,7 +174,7 @@ func TestAFillThatAnErrorMetIsNotToldWhole(t *testing.T) {
 	for _, bad := range []error{syscall.EIO, syscall.ENOSPC} {
 		for n := int64(1); ; n++ {
 			disk := formatted(t, newMem()).(*memfs.FS)
-			fault := vfs.NewFault(disk)
+			fault := faultfs.NewFault(disk)
 			s := opened(t, fault)
 			ok(t, s.Create(testSpec(1)))
 			from := fault.Ops()

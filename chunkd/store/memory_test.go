@@ -11,14 +11,14 @@ import (
 	"strake/chunkd/store/internal/device"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/proto/frame"
 )
 
 // TestSmallUnitsAreReadFromMemoryUntilTheyMove: neither a read nor the move looks
 // at the log, and the move writes what lies together in one call.
 func TestSmallUnitsAreReadFromMemoryUntilTheyMove(t *testing.T) {
-	fault := vfs.NewFault(newMem())
+	fault := faultfs.NewFault(newMem())
 	s := opened(t, formatted(t, fault))
 	defer s.Close()
 	ok(t, s.Create(testSpec(1)))
@@ -30,11 +30,11 @@ func TestSmallUnitsAreReadFromMemoryUntilTheyMove(t *testing.T) {
 	}
 	synced(t, s, 1)
 	var logReads, dataWrites atomic.Int64
-	fault.Hook(func(op vfs.Op) error {
+	fault.Hook(func(op faultfs.Op) error {
 		switch {
-		case op.Kind == vfs.OpRead && strings.HasPrefix(op.Path, device.LogDir):
+		case op.Kind == faultfs.OpRead && strings.HasPrefix(op.Path, device.LogDir):
 			logReads.Add(1)
-		case op.Kind == vfs.OpWrite && strings.HasPrefix(op.Path, device.ShardDir):
+		case op.Kind == faultfs.OpWrite && strings.HasPrefix(op.Path, device.ShardDir):
 			dataWrites.Add(1)
 		}
 		return nil

@@ -7,7 +7,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/proto/frame"
 )
 
@@ -99,5 +99,5 @@ func TestLogIsReplayedAfterPowerCut(t *testing.T) {
 	is(t, s.Create(testSpec(1)), errs.Conflict)
 	ok(t, s.Check())
 	ok(t, s.Close())
-	_ = vfs.ErrPowerCut
+	_ = faultfs.ErrPowerCut
 }

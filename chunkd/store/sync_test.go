@@ -5,12 +5,12 @@ import (
 	"testing"
 
 	"strake/internal/errs"
-	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/proto/frame"
 )
 
 func TestASyncThatQueuedBehindAFailedOneFails(t *testing.T) {
-	fault := vfs.NewFault(newMem())
+	fault := faultfs.NewFault(newMem())
 	s := opened(t, formatted(t, fault))
 	ok(t, s.Create(testSpec(1)))
 	ok(t, s.Append(unitOf(1, 5, 1, 0, 128<<10)))
@@ -18,7 +18,7 @@ func TestASyncThatQueuedBehindAFailedOneFails(t *testing.T) {
 	queued, err := s.pinSorted(refs) // this sync has found the device healthy, and goes second
 	ok(t, err)
 
-	fault.Hook(func(vfs.Op) error { return errors.New("medium error") })
+	fault.Hook(func(faultfs.Op) error { return errors.New("medium error") })
 	is(t, s.Sync(5, s.Incarnation(), refs), errs.Unavailable)
 	fault.Heal()
 	is(t, s.syncAt(5, queued), errs.Unavailable)
@@ -28,12 +28,12 @@ func TestASyncThatQueuedBehindAFailedOneFails(t *testing.T) {
 
 func TestEarlyFlushesAreOptionalAndTheirErrorsFailTheDevice(t *testing.T) {
 	const unit = 256 << 10
-	fault, early := vfs.NewFault(newMem()), false
+	fault, early := faultfs.NewFault(newMem()), false
 	s := opened(t, formatted(t, fault))
 	s.dev.FlushEarly = func() bool { return early }
 	ok(t, s.Create(testSpec(1)))
-	fault.Hook(func(op vfs.Op) error {
-		if op.Kind == vfs.OpSync {
+	fault.Hook(func(op faultfs.Op) error {
+		if op.Kind == faultfs.OpSync {
 			return errors.New("medium error")
 		}
 		return nil

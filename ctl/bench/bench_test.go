@@ -10,8 +10,8 @@ import (
 
 	"strake/ctl/bench"
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/report"
+	"strake/e2e/testcell"
 	"strake/internal/errs"
 	"strake/internal/skiptest"
 )
@@ -30,7 +30,7 @@ var contractKeys = map[string][]string{
 // what must hold whatever the machine's speed.
 func TestEveryCaseRunsAndFillsTheContract(t *testing.T) {
 	skiptest.Long(t, "starts a cell of processes")
-	binary, err := localcell.Build(t.Context(), t.TempDir())
+	binary, err := testcell.Build(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/report"
+	"strake/e2e/testcell"
 	"strake/internal/skiptest"
 )
 
@@ -15,7 +15,7 @@ func TestColdCasesReadTheDiskBesideItsCeiling(t *testing.T) {
 	if InMemory(dir) {
 		skiptest.Unsupported(t, skiptest.Disk, "%s is in memory", dir)
 	}
-	binary, err := localcell.Build(t.Context(), t.TempDir())
+	binary, err := testcell.Build(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"strake/ctl/bench"
-	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/report"
+	"strake/e2e/testcell"
 	"strake/internal/skiptest"
 )
 
@@ -16,7 +16,7 @@ import (
 // something, with quality of service and without, and nothing is left behind.
 func TestTheMatrixRunsWithEveryKindOfAggressor(t *testing.T) {
 	skiptest.Long(t, "starts two cells of processes")
-	binary, err := localcell.Build(t.Context(), t.TempDir())
+	binary, err := testcell.Build(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,9 +10,9 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/train"
 	"strake/ctl/bench/worker"
+	"strake/e2e/testcell"
 )
 
 var (
@@ -28,7 +28,7 @@ const sweepFactor, sweepEnd = 2, 40
 
 // onDisk starts six chunk servers on the disk of the temporary directory, without read caches.
 func onDisk(b *testing.B) *promises {
-	binary, err := localcell.Build(b.Context(), b.TempDir())
+	binary, err := testcell.Build(b.Context(), b.TempDir())
 	succeed(b, err)
 	p := &promises{bench: bench{Options: Options{Binary: binary, Chunkds: 6, K: matrixK, M: matrixM, Size: 1024 * cases.MiB, Seed: 1, Cache: Cold,
 		Seconds: qosSettling + *qosSeconds, Dir: b.TempDir(), Progress: func(Event) {}}, filled: map[string]bool{}, launcher: worker.NewLauncher(binary)}}
@@ -200,7 +200,7 @@ func BenchmarkIdleProtection(b *testing.B) {
 //
 //	go test ./ctl/bench -run '^$' -bench Train -benchtime 1x -timeout 0 -v
 func BenchmarkTrain(b *testing.B) {
-	binary, err := localcell.Build(b.Context(), b.TempDir())
+	binary, err := testcell.Build(b.Context(), b.TempDir())
 	succeed(b, err)
 	for _, model := range []string{"unet3d", "retinanet"} {
 		b.Run(model, func(b *testing.B) {

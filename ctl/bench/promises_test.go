@@ -12,8 +12,8 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/worker"
+	"strake/e2e/testcell"
 	"strake/internal/task"
 )
 
@@ -48,7 +48,7 @@ func deepReads() cases.Case {
 //
 //	go test ./ctl/bench -run '^$' -bench Promises -benchtime 1x
 func BenchmarkPromises(b *testing.B) {
-	binary, err := localcell.Build(b.Context(), b.TempDir())
+	binary, err := testcell.Build(b.Context(), b.TempDir())
 	if err != nil {
 		b.Fatal(err)
 	}

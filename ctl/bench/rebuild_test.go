@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"strake/ctl/bench"
-	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 	"strake/internal/errs"
 	"strake/internal/skiptest"
 )
@@ -19,7 +19,7 @@ func TestARebuildIsMeasuredBesideAReader(t *testing.T) {
 		t.Errorf("without a server to spare: %v", err)
 	}
 	skiptest.Long(t, "starts a cell of processes")
-	if o.Binary, err = localcell.Build(t.Context(), t.TempDir()); err != nil {
+	if o.Binary, err = testcell.Build(t.Context(), t.TempDir()); err != nil {
 		t.Fatal(err)
 	}
 	o.Chunkds++

@@ -11,12 +11,13 @@ import (
 	"testing"
 
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 	"strake/internal/skiptest"
 )
 
 func TestATemporaryCellWithTLSRefusesOthersAndLeavesNoKeys(t *testing.T) {
 	skiptest.Long(t, "starts a cell of processes")
-	binary, err := localcell.Build(t.Context(), t.TempDir())
+	binary, err := testcell.Build(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 )
 
 func (s *site) wantText(line, text string, env ...string) {
@@ -87,7 +88,7 @@ func testRemovedVolumes(s *site) {
 	s.run("archive expire " + store + " --on 1y --yes")
 	s.wantText("archive ls dropped "+store, "removed; expires")
 
-	s.cell = localcell.New(s.TB, localcell.Options{Binary: *strake, Chunkds: 3})
+	s.cell = testcell.New(s.TB, localcell.Options{Binary: *strake, Chunkds: 3})
 	s.wantText("archive restore --all --skip-removed "+store, "left out dropped")
 	s.refused("volume show dropped", "not-found", "")
 	s.refused("archive restore --all "+store+" --policies-to "+store, "conflict", "could not be restored") // the prefix is the first cell's
@@ -108,7 +109,7 @@ func testRecovery(s *site) {
 			s.must(os.Truncate(path, info.Size()-100))
 		}
 	}
-	s.cell = localcell.New(s.TB, localcell.Options{Binary: *strake, Chunkds: 3})
+	s.cell = testcell.New(s.TB, localcell.Options{Binary: *strake, Chunkds: 3})
 	s.refused("archive restore --all "+store+"-typo", "not-found", "no archives")
 	if out, _, err := s.try("archive restore --all " + store); err == nil || !strings.Contains(out, "restored good@1") || !strings.Contains(out, "failed: restore bad@1") {
 		s.Errorf("got %v: %s", err, out)

@@ -16,6 +16,7 @@ import (
 	"strake/client/s3"
 	"strake/ctl/bench/localcell"
 	"strake/e2e/archive/s3test"
+	"strake/e2e/testcell"
 )
 
 var (
@@ -35,7 +36,7 @@ func TestMain(m *testing.M) {
 	}
 	dir, err := os.MkdirTemp("", "strake-archive-")
 	if err == nil && *strake == "" {
-		*strake, err = localcell.Build(context.Background(), dir)
+		*strake, err = testcell.Build(context.Background(), dir)
 	}
 	if err != nil {
 		panic(err)
@@ -57,7 +58,7 @@ type site struct {
 
 func newSite(t testing.TB, o localcell.Options) *site {
 	o.Binary = *strake
-	s := &site{TB: t, server: s3test.Start(t), cell: localcell.New(t, o), credentials: filepath.Join(t.TempDir(), "credentials")}
+	s := &site{TB: t, server: s3test.Start(t), cell: testcell.New(t, o), credentials: filepath.Join(t.TempDir(), "credentials")}
 	s.proxy = s3test.NewProxy(t, s.server)
 	s.endpoint = s.proxy.Endpoint
 	s.must(os.WriteFile(s.credentials, s3test.CredentialsFile(s.endpoint), 0o600))

@@ -18,12 +18,13 @@ import (
 	"strake/client/filesys"
 	"strake/ctl/bench/localcell"
 	"strake/e2e/archive/s3test"
+	"strake/e2e/testcell"
 )
 
 // newNeighbor starts another cell that uses the site's S3 server, through a proxy of its own.
 func (s *site) newNeighbor(o localcell.Options) *site {
 	o.Binary = *strake
-	n := &site{TB: s.TB, server: s.server, bucket: s.bucket, cell: localcell.New(s.TB, o), proxy: s3test.NewProxy(s.TB, s.server)}
+	n := &site{TB: s.TB, server: s.server, bucket: s.bucket, cell: testcell.New(s.TB, o), proxy: s3test.NewProxy(s.TB, s.server)}
 	n.endpoint, n.credentials = n.proxy.Endpoint, filepath.Join(s.TempDir(), "credentials")
 	s.must(os.WriteFile(n.credentials, s3test.CredentialsFile(n.endpoint), 0o600))
 	return n

@@ -16,6 +16,7 @@ import (
 	"strake/client"
 	"strake/ctl/bench/localcell"
 	"strake/e2e/release"
+	"strake/e2e/testcell"
 )
 
 const (
@@ -53,7 +54,7 @@ func startOldCellOf(t *testing.T, old baseline, current build, metas, chunkds in
 		run(t, "", c.old, "ca", "init", "--name", "server", "--credentials", c.credentials)
 		tls = []string{"--credentials", c.credentials, "--insecure-anyone-can-read-and-destroy-data"}
 	}
-	c.Cluster = localcell.New(t, localcell.Options{Binary: c.server, Meta: metas, Chunkds: chunkds, MetaArgs: append(tls, "--shard-length", "4MiB"), ChunkdArgs: tls})
+	c.Cluster = testcell.New(t, localcell.Options{Binary: c.server, Meta: metas, Chunkds: chunkds, MetaArgs: append(tls, "--shard-length", "4MiB"), ChunkdArgs: tls})
 	return c
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"strake/ctl/bench/localcell"
 	"strake/e2e/release"
+	"strake/e2e/testcell"
 	"strake/e2e/width"
 	"strake/internal/network"
 	"strake/internal/skiptest"
@@ -38,7 +39,7 @@ func TestEachReleaseRecoversAndReadsTheVolumeOfAKilledWideWriter(t *testing.T) {
 	must(t, err)
 	c := &cell{t: t, current: workingTree().binary}
 	// With a capacity, the room of the cell does not depend on how full this machine's disk is.
-	c.Cluster = localcell.New(t, localcell.Options{Binary: c.current, Chunkds: 16, ChunkdArgs: []string{"--capacity", "8GiB", "--read-cache", "0"}})
+	c.Cluster = testcell.New(t, localcell.Options{Binary: c.current, Chunkds: 16, ChunkdArgs: []string{"--capacity", "8GiB", "--read-cache", "0"}})
 	block := filepath.Join(t.TempDir(), "block")
 	must(t, os.WriteFile(block, []byte(strings.Repeat("x", 4096)), 0o600))
 	for _, old := range all {

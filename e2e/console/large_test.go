@@ -17,6 +17,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 	"strake/internal/formatlevel"
 	"strake/internal/network"
 	"strake/meta"
@@ -36,7 +37,7 @@ const (
 // The metadata server is real. The chunk servers are stubs that report a steady load.
 func TestFirstPaintAtAThousandServers(t *testing.T) {
 	b := newBrowser(t)
-	_, url := spawn(t, localcell.New(t, localcell.Options{Binary: *strake, Chunkds: 1}), "console", "--cell", startLargeCell(t))
+	_, url := spawn(t, testcell.New(t, localcell.Options{Binary: *strake, Chunkds: 1}), "console", "--cell", startLargeCell(t))
 	b.open(url + "/")
 	b.sees("1,000 up", "All 25 racks", "GiB/s read")
 	b.open(url + "/repair")

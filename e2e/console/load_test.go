@@ -15,6 +15,7 @@ import (
 	"strake/client"
 	"strake/client/dataset"
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 )
 
 const (
@@ -47,7 +48,7 @@ var workloads = []workload{
 // startBusyCell starts real servers in four racks, with a dataset and the workloads.
 func startBusyCell(t *testing.T) (_ *localcell.Cluster, _ *client.Cell, stopLoad func()) {
 	// The volumes would fit in a read cache, and its hits have no time at a device to chart.
-	c := localcell.New(t, localcell.Options{Binary: *strake, Chunkds: chunkServers, ChunkdArgs: []string{"--read-cache", "0"}})
+	c := testcell.New(t, localcell.Options{Binary: *strake, Chunkds: chunkServers, ChunkdArgs: []string{"--read-cache", "0"}})
 	for i, p := range c.Chunkds {
 		must(t, p.Stop())
 		must(t, p.Restart("--domain", fmt.Sprintf("zone%d/rack%d/store%d", i/4+1, i/2+1, i+1)))

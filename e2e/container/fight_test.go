@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"strake/ctl/bench/workload"
 	"strake/e2e/container"
 	"strake/e2e/history"
 )
@@ -90,7 +89,7 @@ func (f *fight) restart(ctx context.Context, t *testing.T) {
 // check judges all that was noted so far.
 func (f *fight) check(t *testing.T) {
 	t.Helper()
-	until := workload.Now()
+	until := history.Now()
 	var log *history.Log
 	f.cell.Eventually("all is noted that the fighters have read", func() bool {
 		log = &history.Log{}

@@ -24,6 +24,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 	"strake/internal/skiptest"
 	"strake/node/export/attach"
 )
@@ -36,7 +37,7 @@ var binary = sync.OnceValues(func() (_ string, err error) {
 	if buildDir, err = os.MkdirTemp("", "strake-csi-"); err != nil {
 		return "", err
 	}
-	return localcell.Build(context.Background(), buildDir)
+	return testcell.Build(context.Background(), buildDir)
 })
 
 func TestMain(m *testing.M) {
@@ -99,7 +100,7 @@ func newWorld(t testing.TB, withTLS bool) *world {
 	w.dir, err = os.MkdirTemp("", "csi-")
 	check(t, err)
 	t.Cleanup(func() { os.RemoveAll(w.dir) })
-	w.cluster = localcell.New(t, localcell.Options{Binary: w.strake, Chunkds: 3})
+	w.cluster = testcell.New(t, localcell.Options{Binary: w.strake, Chunkds: 3})
 	if withTLS {
 		w.requireTLS()
 	}

@@ -14,6 +14,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 	"strake/internal/porttest"
 	"strake/internal/task"
 	wire "strake/proto/agent"
@@ -44,7 +45,7 @@ func startSite(t *testing.T) *site {
 	s := &site{t: t}
 	t.Setenv("STRAKE_CREDENTIALS", "none")
 	t.Setenv("STRAKE_CONFIG", os.DevNull)
-	s.Cluster = localcell.New(t, localcell.Options{Binary: *strake, Chunkds: 5, Program: func(string) (string, []string) {
+	s.Cluster = testcell.New(t, localcell.Options{Binary: *strake, Chunkds: 5, Program: func(string) (string, []string) {
 		address := s.target()
 		return *strake, []string{"STRAKE_META_METRICS=" + address, "STRAKE_CHUNKD_METRICS=" + address}
 	}, ChunkdArgs: []string{"--emulate-device", "read=60MiB,write=60MiB,iops=4000,latency=100us", "--calibrate"}})

@@ -18,6 +18,7 @@ import (
 	"syscall"
 
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 )
 
 // options are the command line.
@@ -92,7 +93,7 @@ func command(ctx context.Context, o options) (string, error) {
 		}
 	}
 	say("building strake")
-	return localcell.Build(ctx, o.dir)
+	return testcell.Build(ctx, o.dir)
 }
 
 // source returns the tree to import.

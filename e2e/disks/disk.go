@@ -7,21 +7,21 @@ import (
 	"sync"
 	"syscall"
 
-	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 )
 
 // Disk is one disk and its injected faults.
 type Disk struct {
 	mu       sync.Mutex
-	mem      *memfs.FS     // guarded by mu
-	fault    *vfs.Fault    // guarded by mu; wraps mem
-	serving  *session      // guarded by mu; the session of the process that opened the disk last
-	released chan struct{} // guarded by mu; calls hang until it is closed; nil if they do not hang
+	mem      *memfs.FS      // guarded by mu
+	fault    *faultfs.Fault // guarded by mu; wraps mem
+	serving  *session       // guarded by mu; the session of the process that opened the disk last
+	released chan struct{}  // guarded by mu; calls hang until it is closed; nil if they do not hang
 }
 
 func newDisk(mem *memfs.FS) *Disk {
-	return &Disk{mem: mem, fault: vfs.NewFault(mem)}
+	return &Disk{mem: mem, fault: faultfs.NewFault(mem)}
 }
 
 // Cut cuts the power of a disk whose process has exited. Each unsynced write survives with a probability of
@@ -32,7 +32,7 @@ func (d *Disk) Cut(r *rand.Rand, keepPercent int) {
 	defer d.mu.Unlock()
 	d.release()
 	d.mem = d.mem.Crash(r, keepPercent)
-	d.fault = vfs.NewFault(d.mem)
+	d.fault = faultfs.NewFault(d.mem)
 	d.serving = nil
 }
 
@@ -45,7 +45,7 @@ func (d *Disk) Mem() *memfs.FS {
 
 // ReadOnly makes every call that would change the disk fail with EROFS.
 func (d *Disk) ReadOnly() {
-	d.hook(nil, func(op vfs.Op) error {
+	d.hook(nil, func(op faultfs.Op) error {
 		if op.Kind.Mutates() {
 			return syscall.EROFS
 		}
@@ -56,7 +56,7 @@ func (d *Disk) ReadOnly() {
 // Hang makes every call wait until Heal or Cut.
 func (d *Disk) Hang() {
 	until := make(chan struct{})
-	d.hook(until, func(vfs.Op) error {
+	d.hook(until, func(faultfs.Op) error {
 		<-until
 		return nil
 	})
@@ -75,7 +75,7 @@ func (d *Disk) Heal() {
 }
 
 // hook makes the disk call f before each operation. released is closed when the hook is removed.
-func (d *Disk) hook(released chan struct{}, f func(vfs.Op) error) {
+func (d *Disk) hook(released chan struct{}, f func(faultfs.Op) error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.release()

@@ -16,6 +16,7 @@ import (
 	"strake/client"
 	"strake/ctl/bench/host"
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 	"strake/files"
 	"strake/files/node"
 	"strake/internal/layout"
@@ -34,7 +35,7 @@ type processes struct {
 
 func startProcesses(b *testing.B, chunkds int) *processes {
 	if _, err := os.Stat(*binary); err != nil {
-		built, err := localcell.Build(b.Context(), b.TempDir())
+		built, err := testcell.Build(b.Context(), b.TempDir())
 		must(b, err)
 		*binary = built
 		b.Cleanup(func() { *binary = "" })
@@ -43,7 +44,7 @@ func startProcesses(b *testing.B, chunkds int) *processes {
 }
 
 func startProcessesOf(b *testing.B, binary string, chunkds int) *processes {
-	p := &processes{b: b, binary: binary, Cluster: localcell.New(b, localcell.Options{Binary: binary, Chunkds: chunkds, ChunkdArgs: []string{"--read-cache=0"}})}
+	p := &processes{b: b, binary: binary, Cluster: testcell.New(b, localcell.Options{Binary: binary, Chunkds: chunkds, ChunkdArgs: []string{"--read-cache=0"}})}
 	p.admin = p.dial()
 	_, err := p.admin.CreateFileSystem(b.Context(), "fs", client.FileSystemOptions{Size: 16 << 30, Overcommit: true})
 	must(b, err)

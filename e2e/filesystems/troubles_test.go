@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 	"strake/internal/skiptest"
 )
 
@@ -98,7 +99,7 @@ func TestTroublesUnderStress(t *testing.T) {
 		skiptest.RunBy(t, "stress-mounts")
 	}
 	needFUSE(t)
-	c := localcell.New(t, localcell.Options{Binary: *troubleBinary, Chunkds: 3})
+	c := testcell.New(t, localcell.Options{Binary: *troubleBinary, Chunkds: 3})
 	runStrake(t, c, "fs", "create", "fs", "--size", "1GiB", "--k", "2", "--m", "1")
 	showLogsOnFailure(t)
 	m := &mountProcesses{}

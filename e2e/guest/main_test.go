@@ -18,6 +18,7 @@ import (
 	"strake/client"
 	"strake/ctl/bench/localcell"
 	"strake/e2e/guest"
+	"strake/e2e/testcell"
 	"strake/internal/skiptest"
 )
 
@@ -55,7 +56,7 @@ func run(m *testing.M) (int, error) {
 		return 0, err
 	}
 	defer os.RemoveAll(dir)
-	if binary, err = localcell.Build(context.Background(), dir); err != nil {
+	if binary, err = testcell.Build(context.Background(), dir); err != nil {
 		return 0, err
 	}
 	if image, err = guest.NewImage(context.Background(), *cache, binary, dir); err != nil {
@@ -70,7 +71,7 @@ func newCell(t *testing.T) *localcell.Cluster {
 	if *cache == "" {
 		skiptest.RunBy(t, "test-kernel")
 	}
-	return localcell.New(t, localcell.Options{Binary: binary, AdvertiseHost: "localhost"})
+	return testcell.New(t, localcell.Options{Binary: binary, AdvertiseHost: "localhost"})
 }
 
 // strake runs a command on the host.

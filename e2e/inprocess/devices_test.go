@@ -11,6 +11,7 @@ import (
 	"strake/client"
 	"strake/internal/errs"
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 )
@@ -21,18 +22,18 @@ type rack struct {
 	*Cell
 	t     *testing.T
 	admin *client.Cell
-	a, b  *vfs.Fault
+	a, b  *faultfs.Fault
 	want  []byte
 }
 
-func newDisk() *vfs.Fault { return vfs.NewFault(memfs.New(memfs.Options{})) }
+func newDisk() *faultfs.Fault { return faultfs.NewFault(memfs.New(memfs.Options{})) }
 
 // newRack gives one with shards on both disks.
 func newRack(t *testing.T, rebuildAfter time.Duration) *rack {
 	timing := quick()
 	timing.RebuildAfter = rebuildAfter
 	r := &rack{Cell: start(t, Options{Chunkds: 3, Timing: timing}), t: t, b: newDisk()}
-	r.admin, r.a = r.Dial(), vfs.NewFault(r.Chunkds[0].Disk)
+	r.admin, r.a = r.Dial(), faultfs.NewFault(r.Chunkds[0].Disk)
 	t.Cleanup(r.Chunkds[0].Kill) // a disk that failed does not close
 	create(t, r.admin, "v", 64*mib, 2, 1)
 	r.grow()

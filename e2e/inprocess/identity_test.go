@@ -18,6 +18,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 )
@@ -86,8 +87,8 @@ func (s *site) refused(kind errs.Kind, says, host string, drives bays) {
 	var writes atomic.Int64
 	watched := bays{}
 	for dir, drive := range drives {
-		fault := vfs.NewFault(drive)
-		fault.Hook(func(op vfs.Op) error {
+		fault := faultfs.NewFault(drive)
+		fault.Hook(func(op faultfs.Op) error {
 			if op.Kind.Mutates() {
 				writes.Add(1)
 			}
@@ -230,12 +231,12 @@ func TestADrivePulledFromARunningServerJoinsOnAnotherHost(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s, pulled := newSite(t), newDrive()
 		s.up("other", bays{"d": newDrive()})
-		bay := vfs.NewFault(pulled)
+		bay := faultfs.NewFault(pulled)
 		old := s.up("h", bays{"a": newDrive(), "b": bay})
 		s.fill(pulled)
 		moved := pulled.CrashClone(nil, 0)
-		bay.Hook(func(op vfs.Op) error {
-			if op.Kind == vfs.OpSync || op.Kind == vfs.OpWrite {
+		bay.Hook(func(op faultfs.Op) error {
+			if op.Kind == faultfs.OpSync || op.Kind == faultfs.OpWrite {
 				return syscall.EIO
 			}
 			return nil

@@ -7,7 +7,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
-	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 )
 
 func TestBadSectorsAreCorruptButADriveThatReadsNothingIsUnavailable(t *testing.T) {
@@ -20,13 +20,13 @@ func TestBadSectorsAreCorruptButADriveThatReadsNothingIsUnavailable(t *testing.T
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				s, a, b := newSite(t), vfs.NewFault(newDrive()), vfs.NewFault(newDrive())
+				s, a, b := newSite(t), faultfs.NewFault(newDrive()), faultfs.NewFault(newDrive())
 				s.up("a", bays{"d": a})
 				s.up("b", bays{"d": b})
 				s.fill(a, b)
 				v := open(t, s.Dial(), "v", client.OpenOptions{})
-				refuse := func(op vfs.Op) error {
-					if op.Kind == vfs.OpRead && strings.HasPrefix(op.Path, c.unreadable) {
+				refuse := func(op faultfs.Op) error {
+					if op.Kind == faultfs.OpRead && strings.HasPrefix(op.Path, c.unreadable) {
 						return syscall.EIO
 					}
 					return nil

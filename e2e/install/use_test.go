@@ -6,13 +6,14 @@ import (
 	"strings"
 
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 )
 
 // useCell starts a cell from an installed binary, stores a file in it and reads
 // it back with two servers down. The script more runs while all are up.
 func (u *user) useCell(binary, more string) {
 	u.t.Helper()
-	c := localcell.New(u.t, localcell.Options{Binary: binary})
+	c := testcell.New(u.t, localcell.Options{Binary: binary})
 	shell := `export STRAKE_CELL=` + c.Cell + ` PATH="` + filepath.Dir(binary) + `:$PATH"` + "\n"
 	u.sh(shell + `
 		head -c 9000000 /dev/urandom >data

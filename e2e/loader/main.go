@@ -6,7 +6,7 @@
 //	loader check   ... --last N                                 the volume holds operations 1 to N and nothing else
 //	loader crashed ... --flushed N --began N                    it holds a prefix that ends between the two
 //	loader lock    --cell URL                                   make its etcd require a certificate and a password
-//	loader fight   --cell CELL --volume V --seed N --number N   until SIGTERM: see workload.Fighter
+//	loader fight   --cell CELL --volume V --seed N --number N   until SIGTERM: see history.Fighter
 //
 // It reports progress on standard output. Besides the lines of workload.Write, it prints `open`, `failed
 // WHY`, `ended began N reads N slowest MILLISECONDS`, and `slow WHAT MILLISECONDS` for each operation that
@@ -26,6 +26,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/workload"
+	"strake/e2e/history"
 )
 
 // Bounds of a workload.
@@ -140,7 +141,7 @@ func fight(ctx context.Context, o options) error {
 		return err
 	}
 	defer cell.Close()
-	f := workload.Fighter{Cell: cell, Volume: o.volume, Number: o.number, Out: os.Stdout}
+	f := history.Fighter{Cell: cell, Volume: o.volume, Number: o.number, Out: os.Stdout}
 	return f.Fight(ctx, o.seed)
 }
 

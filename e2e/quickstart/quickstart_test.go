@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 	"strake/internal/skiptest"
 )
 
@@ -243,7 +243,7 @@ func sourceFolder(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	check(t, errors.Join(os.MkdirAll(filepath.Join(dir, "bin"), 0o755), os.MkdirAll(filepath.Join(dir, "deploy"), 0o755)))
-	_, err := localcell.Build(t.Context(), filepath.Join(dir, "bin"))
+	_, err := testcell.Build(t.Context(), filepath.Join(dir, "bin"))
 	check(t, err)
 	check(t, os.CopyFS(filepath.Join(dir, "deploy", "systemd"), os.DirFS("../../deploy/systemd")))
 	return dir

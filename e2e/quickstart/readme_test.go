@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 	"strake/internal/porttest"
 	"strake/internal/skiptest"
 	"strake/node/export/attach"
@@ -71,7 +71,7 @@ func newSession(t *testing.T) *session {
 	t.Helper()
 	dir := t.TempDir()
 	check(t, os.Mkdir(filepath.Join(dir, "bin"), 0o755))
-	_, err := localcell.Build(t.Context(), filepath.Join(dir, "bin"))
+	_, err := testcell.Build(t.Context(), filepath.Join(dir, "bin"))
 	check(t, err)
 	check(t, os.CopyFS(filepath.Join(dir, "docs"), os.DirFS("../../docs")))
 	check(t, errors.Join(os.WriteFile(filepath.Join(dir, "README.md"), []byte("# strake\n"), 0o644),

@@ -13,7 +13,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task/fiber"
-	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/proto/filespb"
 	"strake/proto/pb"
 )
@@ -263,8 +263,8 @@ func (c *chunkServer) withPowerCut(single bool, call func() error) error {
 		prefix = "shards/"
 	}
 	keep, rng := [...]int{0, 10, 50, 100}[c.s.Rand.IntN(4)], c.drawPCG()
-	c.disk.Fault.Hook(func(op vfs.Op) error {
-		if strings.HasPrefix(op.Path, prefix) && (op.Kind == vfs.OpWrite || op.Kind == vfs.OpSync) {
+	c.disk.Fault.Hook(func(op faultfs.Op) error {
+		if strings.HasPrefix(op.Path, prefix) && (op.Kind == faultfs.OpWrite || op.Kind == faultfs.OpSync) {
 			cut.skip--
 			if cut.skip < 0 && cut.left == nil {
 				if cut.fails {

@@ -14,6 +14,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/localcell"
+	"strake/e2e/testcell"
 	"strake/internal/skiptest"
 	"strake/node/export/attach"
 )
@@ -98,7 +99,7 @@ func newSite(t testing.TB) *site {
 
 // startCell restarts the servers with credentials, because package cluster starts them without.
 func (s *site) startCell(t testing.TB) {
-	s.cluster = localcell.New(t, localcell.Options{Binary: *strake, Chunkds: 3, ChunkdArgs: []string{"--emulate-device", "read=60MiB,write=60MiB,iops=4000"}})
+	s.cluster = testcell.New(t, localcell.Options{Binary: *strake, Chunkds: 3, ChunkdArgs: []string{"--emulate-device", "read=60MiB,write=60MiB,iops=4000"}})
 	run(t, "strake", "ca", "init", "--credentials", caDir)
 	for _, p := range s.cluster.Servers() {
 		check(t, p.Stop())

@@ -15,6 +15,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/skiptest"
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/kio"
 	"strake/internal/vfs/memfs"
 )
@@ -112,7 +113,7 @@ func (badDescriptor) DirectFd() (int, bool) { return 1 << 30, true }
 
 func TestAnEngineReportsErrorsAndRepeatsWhatTheKernelRefuses(t *testing.T) {
 	eachEngine(t, func(t *testing.T, e *vfs.Engine) {
-		fault := vfs.NewFault(openOS(t))
+		fault := faultfs.NewFault(openOS(t))
 		f, want := patterned(t, fault, 1)
 		p := vfs.AlignedBytes(4096)
 		if _, err := readOne(e, badDescriptor{f}, p, 0); err != nil || !bytes.Equal(p, want) {

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 )
 
@@ -127,8 +128,8 @@ func verify(t *testing.T, fs vfs.FS, p *ackedWrites) {
 }
 
 // run runs the script on a disk with the faults that prepare injects. It also returns the number of disk calls.
-func run(mem *memfs.FS, prepare func(*vfs.Fault)) (*ackedWrites, int64, error) {
-	fault := vfs.NewFault(mem)
+func run(mem *memfs.FS, prepare func(*faultfs.Fault)) (*ackedWrites, int64, error) {
+	fault := faultfs.NewFault(mem)
 	prepare(fault)
 	p := &ackedWrites{entries: map[uint64]string{}}
 	opts := crashOptions
@@ -145,7 +146,7 @@ func run(mem *memfs.FS, prepare func(*vfs.Fault)) (*ackedWrites, int64, error) {
 func everyCall(t *testing.T, do func(n int64)) {
 	t.Helper()
 	mem := memfs.New(memfs.Options{})
-	p, calls, err := run(mem, func(*vfs.Fault) {})
+	p, calls, err := run(mem, func(*faultfs.Fault) {})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +163,7 @@ func everyCall(t *testing.T, do func(n int64)) {
 func TestAcknowledgedWritesSurviveAnErrorAtAnyCall(t *testing.T) {
 	everyCall(t, func(n int64) {
 		mem := memfs.New(memfs.Options{})
-		p, _, _ := run(mem, func(f *vfs.Fault) { f.FailAt(n, syscall.EIO) })
+		p, _, _ := run(mem, func(f *faultfs.Fault) { f.FailAt(n, syscall.EIO) })
 		t.Run(fmt.Sprintf("call %d", n), func(t *testing.T) { verify(t, mem.Crash(nil, 0), p) })
 	})
 }
@@ -170,7 +171,7 @@ func TestAcknowledgedWritesSurviveAnErrorAtAnyCall(t *testing.T) {
 func TestAcknowledgedWritesSurviveAPowerCutAtAnyCall(t *testing.T) {
 	everyCall(t, func(n int64) {
 		mem := memfs.New(memfs.Options{})
-		p, _, _ := run(mem, func(f *vfs.Fault) { f.CutAt(n) })
+		p, _, _ := run(mem, func(f *faultfs.Fault) { f.CutAt(n) })
 		for _, keep := range []int{0, 50, 100} {
 			rng := rand.New(rand.NewPCG(uint64(n), uint64(keep)))
 			after := mem.Crash(rng, keep)

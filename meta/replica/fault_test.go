@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 )
 
@@ -65,7 +66,7 @@ func runMember(t *testing.T, fs vfs.FS, name string) (acknowledged []string, exi
 // No acknowledged command may be lost, no call may hang, no goroutine may leak (see TestMain), and a member that
 // can't write must exit.
 func TestAMemberWhoseDiskFailsAtAnyCallExitsAndLosesNothing(t *testing.T) {
-	whole := vfs.NewFault(memfs.New(memfs.Options{}))
+	whole := faultfs.NewFault(memfs.New(memfs.Options{}))
 	t.Run("without", func(t *testing.T) { // returns when its parallel subtest has ended
 		t.Run("faults", func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -85,7 +86,7 @@ func TestAMemberWhoseDiskFailsAtAnyCallExitsAndLosesNothing(t *testing.T) {
 			t.Run(fmt.Sprint(n), func(t *testing.T) {
 				bubble(t, func(t *testing.T) {
 					mem := memfs.New(memfs.Options{})
-					fault := vfs.NewFault(mem)
+					fault := faultfs.NewFault(mem)
 					fault.FailAt(n, syscall.EIO)
 					acknowledged, exited := runMember(t, fault, "a")
 					if exited {

@@ -299,7 +299,7 @@ func (c *Cluster) Leader(ctx context.Context) (*Process, error) {
 // failures returns an error for every process that has failed.
 func (c *Cluster) failures() error {
 	var all []error
-	for _, p := range c.all() {
+	for _, p := range c.Processes() {
 		if bad := p.failure(); bad != "" {
 			all = append(all, fmt.Errorf("%s\n%s", bad, p.Tail(60)))
 		}
@@ -307,7 +307,7 @@ func (c *Cluster) failures() error {
 	return errors.Join(all...)
 }
 
-func (c *Cluster) all() []*Process {
+func (c *Cluster) Processes() []*Process {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return append(c.Servers(), c.extra...)

@@ -13,6 +13,7 @@ import (
 	"strake/client"
 	"strake/ctl/bench/localcell"
 	"strake/ctl/bench/multinode/rendezvous"
+	"strake/e2e/testcell"
 	"strake/internal/skiptest"
 )
 
@@ -73,9 +74,9 @@ func (s site) startLong(t *testing.T) []*process {
 
 func TestNodesAsProcesses(t *testing.T) {
 	skiptest.Long(t, "starts a cell of processes")
-	binary, err := localcell.Build(t.Context(), t.TempDir())
+	binary, err := testcell.Build(t.Context(), t.TempDir())
 	must(t, err)
-	s := site{binary: binary, cluster: localcell.New(t, localcell.Options{Binary: binary, Chunkds: 3})}
+	s := site{binary: binary, cluster: testcell.New(t, localcell.Options{Binary: binary, Chunkds: 3})}
 	s.cell, err = s.cluster.Dial(t.Context())
 	must(t, err)
 	defer s.cell.Close()

@@ -12,6 +12,7 @@ import (
 	"strake/e2e/sim/ordered"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 )
 
@@ -27,12 +28,12 @@ const (
 type Disk struct {
 	Data, index *memfs.FS
 	Ordered     *ordered.Disk
-	Fault       *vfs.Fault // wraps Data
+	Fault       *faultfs.Fault // wraps Data
 }
 
 func newDisk() *Disk {
 	d := &Disk{Data: memfs.New(memfs.Options{Capacity: Bytes}), index: memfs.New(memfs.Options{Capacity: Bytes}), Ordered: ordered.NewDisk()}
-	d.Fault = vfs.NewFault(d.Data)
+	d.Fault = faultfs.NewFault(d.Data)
 	return d
 }
 
@@ -41,7 +42,7 @@ func newDisk() *Disk {
 func (d *Disk) AfterPowerCut(rng *rand.Rand, keepPercent int) *Disk {
 	n := &Disk{Ordered: d.Ordered.After(), index: d.index.CrashClone(rand.New(rand.NewPCG(uint64(keepPercent), 3)), keepPercent)}
 	n.Data = d.Data.CrashClone(rng, keepPercent)
-	n.Fault = vfs.NewFault(n.Data)
+	n.Fault = faultfs.NewFault(n.Data)
 	return n
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 )
 
@@ -80,7 +81,7 @@ func TestCutFailsOpenFilesAndCalls(t *testing.T) {
 		"open":  second(m.Open("a")),
 		"list":  second(m.List(".")),
 	} {
-		if !errors.Is(err, vfs.ErrPowerCut) {
+		if !errors.Is(err, faultfs.ErrPowerCut) {
 			t.Errorf("%s after the cut gave %v", what, err)
 		}
 	}

@@ -9,11 +9,12 @@ import (
 	"testing/synctest"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 	"strake/internal/vfs/vfstest"
 )
 
-func newFault() *vfs.Fault { return vfs.NewFault(memfs.New(memfs.Options{})) }
+func newFault() *faultfs.Fault { return faultfs.NewFault(memfs.New(memfs.Options{})) }
 
 func TestFaultMeetsContract(t *testing.T) {
 	vfstest.Run(t, func(*testing.T) vfs.FS { return newFault() })
@@ -69,16 +70,16 @@ func TestFaultFailsFromOnUntilHealed(t *testing.T) {
 
 func TestFaultCutReachesMem(t *testing.T) {
 	m := memfs.New(memfs.Options{})
-	f := vfs.NewFault(m)
+	f := faultfs.NewFault(m)
 	file := syncedFile(t, f, "a", []byte("one"))
 	f.CutAt(f.Ops() + 2)
 	must[int](t)(file.WriteAt([]byte("two"), 0))
 	for range 2 {
-		if err := file.Sync(); !errors.Is(err, vfs.ErrPowerCut) {
+		if err := file.Sync(); !errors.Is(err, faultfs.ErrPowerCut) {
 			t.Fatalf("got %v", err)
 		}
 	}
-	if _, err := m.List("."); !errors.Is(err, vfs.ErrPowerCut) {
+	if _, err := m.List("."); !errors.Is(err, faultfs.ErrPowerCut) {
 		t.Fatalf("the file system below lives: %v", err)
 	}
 	if got := readAll(t, m.Crash(nil, 0), "a"); string(got) != "one" {
@@ -89,9 +90,9 @@ func TestFaultCutReachesMem(t *testing.T) {
 func TestFaultHookSeesEachCallAndMayFail(t *testing.T) {
 	f := newFault()
 	var seen []string
-	f.Hook(func(op vfs.Op) error {
+	f.Hook(func(op faultfs.Op) error {
 		seen = append(seen, op.String())
-		if op.Kind == vfs.OpSync {
+		if op.Kind == faultfs.OpSync {
 			return syscall.EIO
 		}
 		return nil
@@ -116,8 +117,8 @@ func TestFaultHookMayHangOneCall(t *testing.T) {
 		f := newFault()
 		file := must[vfs.File](t)(f.Create("a"))
 		release := make(chan struct{})
-		f.Hook(func(op vfs.Op) error {
-			if op.Kind == vfs.OpSync {
+		f.Hook(func(op faultfs.Op) error {
+			if op.Kind == faultfs.OpSync {
 				<-release
 			}
 			return nil
@@ -166,7 +167,7 @@ func TestFaultCountsConcurrentCallsOnce(t *testing.T) {
 
 func TestSyncAfterFailedSyncLies(t *testing.T) {
 	m := memfs.New(memfs.Options{})
-	f := vfs.NewFault(m)
+	f := faultfs.NewFault(m)
 	old, fresh := make([]byte, 3*4096), make([]byte, 3*4096)
 	for i := range fresh {
 		old[i], fresh[i] = 1, 2
@@ -220,7 +221,7 @@ func TestReplacedFileIsOldOrNewAtEveryCut(t *testing.T) {
 		for _, keep := range percents {
 			m := memfs.New(memfs.Options{})
 			syncedFile(t, m, "a", []byte("old"))
-			f := vfs.NewFault(m)
+			f := faultfs.NewFault(m)
 			f.CutAt(1 + n)
 			err := replace(f)
 			got := string(readAll(t, m.Crash(rng(int(n)), keep), "a"))

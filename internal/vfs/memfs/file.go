@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 )
 
 // file is a handle on a node.
@@ -27,7 +28,7 @@ func (f *file) at(op string, do func(c *content) error) error {
 	case f.closed:
 		err = os.ErrClosed
 	case f.m.cut:
-		err = vfs.ErrPowerCut
+		err = faultfs.ErrPowerCut
 	default:
 		err = do(&f.n.data)
 	}
@@ -129,7 +130,7 @@ func (f *file) Sync() error {
 	})
 }
 
-// FailSync applies the effect of a failed sync to the unsynced content. vfs.Fault calls it.
+// FailSync applies the effect of a failed sync to the unsynced content. faultfs.Fault calls it.
 func (f *file) FailSync() {
 	_ = f.at("sync", func(c *content) error {
 		c.failSync()

@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 )
 
 // defaultCapacity is large enough never to matter.
@@ -54,7 +55,7 @@ func (m *FS) at(op, name string, do func(clean string) error) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	err = vfs.ErrPowerCut
+	err = faultfs.ErrPowerCut
 	if !m.cut {
 		err = do(clean)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 	"strake/meta/replica/smallfile"
 )
@@ -194,12 +195,12 @@ func TestAcknowledgedEntriesSurviveAPowerCutOrErrorAtAnyCall(t *testing.T) {
 		}
 		return m
 	}
-	whole := vfs.NewFault(memfs.New(memfs.Options{}))
+	whole := faultfs.NewFault(memfs.New(memfs.Options{}))
 	history(whole)
 	for n := int64(1); n <= whole.Ops(); n++ {
 		for _, cut := range []bool{true, false} {
 			mem := memfs.New(memfs.Options{})
-			fault := vfs.NewFault(mem)
+			fault := faultfs.NewFault(mem)
 			if cut {
 				fault.CutAt(n)
 			} else {

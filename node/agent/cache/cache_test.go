@@ -14,6 +14,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 	"strake/proto/blocksum/selfsum"
 )
@@ -192,18 +193,18 @@ func TestACorruptBlockIsAMissAndIsFilledAgain(t *testing.T) {
 }
 
 func TestAFullOrFailingDiskCostsOnlyHits(t *testing.T) {
-	for name, fault := range map[string]func(vfs.Op) error{
-		"full": func(op vfs.Op) error {
-			if op.Kind == vfs.OpWrite {
+	for name, fault := range map[string]func(faultfs.Op) error{
+		"full": func(op faultfs.Op) error {
+			if op.Kind == faultfs.OpWrite {
 				return syscall.ENOSPC
 			}
 			return nil
 		},
-		"broken": func(vfs.Op) error { return syscall.EIO },
-		"hung":   func(vfs.Op) error { time.Sleep(10 * diskTimeout); return nil },
+		"broken": func(faultfs.Op) error { return syscall.EIO },
+		"hung":   func(faultfs.Op) error { time.Sleep(10 * diskTimeout); return nil },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			disk := vfs.NewFault(newDisk())
+			disk := faultfs.NewFault(newDisk())
 			c := open(t, disk, 32)
 			defer c.Close()
 			read(t, c, 1, 0, 10*SlotSize)

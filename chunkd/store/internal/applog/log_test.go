@@ -8,7 +8,7 @@ import (
 	"strake/chunkd/format"
 	"strake/chunkd/store/internal/device"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 )
 
@@ -22,7 +22,7 @@ func ok(t *testing.T, err error) {
 // The test holds the first write until all other commits wait for the next one.
 func TestCommitsThatWaitShareOneWrite(t *testing.T) {
 	const writers = 7
-	disk, dev := vfs.NewFault(memfs.New(memfs.Options{})), device.New()
+	disk, dev := faultfs.NewFault(memfs.New(memfs.Options{})), device.New()
 	ok(t, disk.MkdirAll(device.LogDir))
 	l := New(dev.Guard(disk, device.LogTraffic, nil), dev, device.Unqueued{}, [16]byte{1}, func() {})
 	defer l.Close()
@@ -38,8 +38,8 @@ func TestCommitsThatWaitShareOneWrite(t *testing.T) {
 		return len(l.waiting.records)
 	}
 	start, before, writes := l.next, dev.Syncs.Load(), 0
-	disk.Hook(func(op vfs.Op) error { // runs under l.writeMu
-		if op.Kind != vfs.OpWrite {
+	disk.Hook(func(op faultfs.Op) error { // runs under l.writeMu
+		if op.Kind != faultfs.OpWrite {
 			return nil
 		}
 		for writes++; writes == 1 && waiting() < writers-int(l.next-start); {

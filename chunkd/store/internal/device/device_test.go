@@ -7,18 +7,18 @@ import (
 	"testing"
 
 	"strake/internal/errs"
-	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 )
 
 func TestAFailedSyncTakesTheDeviceOutOfService(t *testing.T) {
-	disk, dev := vfs.NewFault(memfs.New(memfs.Options{})), New()
+	disk, dev := faultfs.NewFault(memfs.New(memfs.Options{})), New()
 	data, index := dev.Guard(disk, DataTraffic, nil), dev.Guard(disk, IndexTraffic, nil)
 	f, err := data.Create("a")
 	if err != nil {
 		t.Fatal(err)
 	}
-	disk.Hook(func(vfs.Op) error { return syscall.EIO })
+	disk.Hook(func(faultfs.Op) error { return syscall.EIO })
 	if err := f.Sync(); errs.KindOf(err) != errs.Unavailable {
 		t.Errorf("the sync: %v", err)
 	}

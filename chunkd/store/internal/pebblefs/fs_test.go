@@ -15,6 +15,7 @@ import (
 	"strake/chunkd/store/internal/pebblefs"
 	"strake/internal/errs"
 	"strake/internal/vfs"
+	"strake/internal/vfs/faultfs"
 	"strake/internal/vfs/memfs"
 )
 
@@ -90,7 +91,7 @@ func TestStoreReopensOnMem(t *testing.T) { testStore(t, memfs.New(memfs.Options{
 func TestSyncedKeysSurviveCutAtEveryCall(t *testing.T) {
 	const keys = 60
 	type cut struct {
-		op    vfs.Op
+		op    faultfs.Op
 		acked int
 		after *memfs.FS
 	}
@@ -98,8 +99,8 @@ func TestSyncedKeysSurviveCutAtEveryCall(t *testing.T) {
 	var acked int
 	var cuts []cut
 	m := memfs.New(memfs.Options{})
-	f := vfs.NewFault(m)
-	f.Hook(func(op vfs.Op) error {
+	f := faultfs.NewFault(m)
+	f.Hook(func(op faultfs.Op) error {
 		mu.Lock()
 		defer mu.Unlock()
 		keep := []int{0, 10, 50, 100}[op.N%4]

@@ -1,10 +1,11 @@
-package vfs
+package faultfs
 
 import (
 	"math"
 	"sync"
 
 	"strake/internal/errs"
+	"strake/internal/vfs"
 )
 
 // Fault wraps a file system and makes chosen calls fail, hang, or hit a power cut. It numbers the calls to every
@@ -12,7 +13,7 @@ import (
 // does not reach the file system below, except that a failed Sync loses the unsynced data in a memfs.FS. All methods
 // are safe for concurrent use.
 type Fault struct {
-	below FS
+	below vfs.FS
 
 	mu    sync.Mutex // guards all below
 	count int64
@@ -24,10 +25,10 @@ type Fault struct {
 	hook  func(Op) error
 }
 
-var _ FS = (*Fault)(nil)
+var _ vfs.FS = (*Fault)(nil)
 
 // NewFault wraps below. No faults are set initially.
-func NewFault(below FS) *Fault {
+func NewFault(below vfs.FS) *Fault {
 	return &Fault{below: below, at: map[int64]error{}, from: math.MaxInt64, cutAt: math.MaxInt64}
 }
 
@@ -102,13 +103,13 @@ func (f *Fault) begin(kind OpKind, name string) error {
 		err = hook(op)
 	}
 	if err != nil {
-		return PathError(kind.String(), name, err)
+		return vfs.PathError(kind.String(), name, err)
 	}
 	return nil
 }
 
 func (f *Fault) next(kind OpKind, name string) (Op, func(Op) error, error) {
-	if clean, err := Clean(name); err == nil {
+	if clean, err := vfs.Clean(name); err == nil {
 		name = clean
 	}
 	f.mu.Lock()

@@ -1,6 +1,10 @@
-package localcell
+package testcell
 
-import "context"
+import (
+	"context"
+
+	"strake/ctl/bench/localcell"
+)
 
 // T is the subset of *testing.T that New uses.
 type T interface {
@@ -15,12 +19,12 @@ type T interface {
 }
 
 // New starts a cell for a test and stops it when the test ends. If the test failed, it prints the tail of every log.
-func New(t T, opts Options) *Cluster {
+func New(t T, opts localcell.Options) *localcell.Cluster {
 	t.Helper()
 	if opts.Dir == "" {
 		opts.Dir = t.TempDir()
 	}
-	c, err := Start(t.Context(), opts)
+	c, err := localcell.Start(t.Context(), opts)
 	if err != nil {
 		t.Fatalf("start a cell: %v", err)
 	}
@@ -29,7 +33,7 @@ func New(t T, opts Options) *Cluster {
 			t.Errorf("the cell's processes: %v", err)
 		}
 		if t.Failed() {
-			for _, p := range c.all() {
+			for _, p := range c.Processes() {
 				t.Logf("--- %s\n%s", p.Name, p.Tail(40))
 			}
 		}

@@ -1,5 +1,5 @@
 //go:build race
 
-package localcell
+package testcell
 
 const raceEnabled = true

@@ -1,9 +1,11 @@
-package vfs
+package faultfs
+
+import "strake/internal/vfs"
 
 // faultFile is a file whose calls Fault counts.
 type faultFile struct {
 	fs    *Fault
-	below File
+	below vfs.File
 	path  string // as opened
 }
 

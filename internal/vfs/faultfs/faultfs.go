@@ -1,17 +1,23 @@
-package vfs
+package faultfs
 
-import "io/fs"
+import (
+	"io/fs"
+
+	"strake/internal/vfs"
+)
 
 // Create implements FS.
-func (f *Fault) Create(path string) (File, error) { return f.open(OpCreate, path, f.below.Create) }
+func (f *Fault) Create(path string) (vfs.File, error) { return f.open(OpCreate, path, f.below.Create) }
 
 // Open implements FS.
-func (f *Fault) Open(path string) (File, error) { return f.open(OpOpen, path, f.below.Open) }
+func (f *Fault) Open(path string) (vfs.File, error) { return f.open(OpOpen, path, f.below.Open) }
 
 // OpenRead implements FS.
-func (f *Fault) OpenRead(path string) (File, error) { return f.open(OpOpen, path, f.below.OpenRead) }
+func (f *Fault) OpenRead(path string) (vfs.File, error) {
+	return f.open(OpOpen, path, f.below.OpenRead)
+}
 
-func (f *Fault) open(kind OpKind, path string, open func(string) (File, error)) (File, error) {
+func (f *Fault) open(kind OpKind, path string, open func(string) (vfs.File, error)) (vfs.File, error) {
 	if err := f.begin(kind, path); err != nil {
 		return nil, err
 	}
@@ -79,7 +85,7 @@ func (f *Fault) SyncDir(path string) error {
 }
 
 // Lock implements FS.
-func (f *Fault) Lock(path string) (Lock, error) {
+func (f *Fault) Lock(path string) (vfs.Lock, error) {
 	if err := f.begin(OpLock, path); err != nil {
 		return nil, err
 	}
@@ -87,9 +93,9 @@ func (f *Fault) Lock(path string) (Lock, error) {
 }
 
 // Usage implements FS.
-func (f *Fault) Usage() (Usage, error) {
+func (f *Fault) Usage() (vfs.Usage, error) {
 	if err := f.begin(OpUsage, "."); err != nil {
-		return Usage{}, err
+		return vfs.Usage{}, err
 	}
 	return f.below.Usage()
 }

@@ -1,4 +1,4 @@
-package workload
+package history
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/client"
+	"strake/ctl/bench/workload"
 )
 
 const (
@@ -88,14 +89,14 @@ func (f *Fighter) turn(ctx context.Context) error {
 
 func (f *Fighter) read(ctx context.Context, vol *client.Volume, block uint64) (ok bool, err error) {
 	f.logf("read %d %d", block, Now())
-	b := make([]byte, BlockSize)
-	if _, err := vol.ReadAtContext(ctx, b, int64(block)*BlockSize); err != nil {
+	b := make([]byte, workload.BlockSize)
+	if _, err := vol.ReadAtContext(ctx, b, int64(block)*workload.BlockSize); err != nil {
 		return false, nil
 	}
 	if f.write(ctx, vol, FightBlocks+uint64(f.Number), f.value()) != nil {
 		return false, nil
 	}
-	stamp, err := Read(b, f.Volume, block)
+	stamp, err := workload.Read(b, f.Volume, block)
 	if err == nil {
 		f.logf("done %d %d", stamp.Op, Now())
 	}
@@ -104,9 +105,9 @@ func (f *Fighter) read(ctx context.Context, vol *client.Volume, block uint64) (o
 
 // write writes a block and flushes.
 func (f *Fighter) write(ctx context.Context, vol *client.Volume, block, value uint64) error {
-	b := make([]byte, BlockSize)
-	Fill(b, f.Volume, Stamp{Block: block, Op: value})
-	if _, err := vol.WriteAtContext(ctx, b, int64(block)*BlockSize); err != nil {
+	b := make([]byte, workload.BlockSize)
+	workload.Fill(b, f.Volume, workload.Stamp{Block: block, Op: value})
+	if _, err := vol.WriteAtContext(ctx, b, int64(block)*workload.BlockSize); err != nil {
 		return err
 	}
 	return vol.Flush(ctx)
