@@ -1,12 +1,12 @@
 # Most targets need only Go. `race` also needs gcc, RDMA=1 libibverbs-dev, `dist` GNU tar and dpkg-deb,
 # `test-install` and `test-compat` git, and the container targets Docker.
 GO      ?= go
-VERSION ?= $(shell sed -n 's/^var Version = "\(.*\)"/\1/p' internal/release/release.go)
+VERSION ?= $(shell sed -n 's/^var Release = "\(.*\)"/\1/p' internal/version/release.go)
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
 PREFIX  ?= /usr/local
 ARCHES  ?= amd64 arm64
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
-LDFLAGS_GO = -ldflags "-s -w -X strake/internal/release.Version=$(VERSION) -X strake/ctl.Commit=$(COMMIT)"
+LDFLAGS_GO = -ldflags "-s -w -X strake/internal/version.Release=$(VERSION) -X strake/ctl.Commit=$(COMMIT)"
 BUILD   = CGO_ENABLED=0 $(GO) build -trimpath $(LDFLAGS_GO)
 # The RDMA binary links libibverbs statically. Names, users and zstd stay in Go, as in the default one.
 RDMA_TAGS  = strake_rdma,netgo,osusergo,pebblegozstd

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/layout"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
@@ -89,8 +89,8 @@ func (s *Server) admit(ctx context.Context) error {
 // checkRelease refuses a metadata server of a release before 0.6.0.
 func checkRelease(ctx context.Context, m pb.MetaClient) error {
 	p, err := m.Peek(ctx, &pb.PeekRequest{})
-	if err == nil && formatlevel.Level(p.GetReads()) < formatlevel.OldestPeer {
-		return formatlevel.ErrOldPeer(errs.Version, "the metadata server at "+p.GetId())
+	if err == nil && version.Level(p.GetReads()) < version.OldestPeerLevel {
+		return version.ErrOldPeer(errs.Version, "the metadata server at "+p.GetId())
 	}
 	return err
 }

@@ -11,7 +11,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"strake/chunkd/bounded"
 	"strake/chunkd/calibrate"
 	"strake/chunkd/janitor"
 	"strake/chunkd/rebuild"
@@ -22,6 +21,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/internal/task"
 	"strake/internal/telemetry"
 	"strake/proto/pb"
 	"strake/proto/rpc"
@@ -50,12 +50,12 @@ type Server struct {
 	failed   chan struct{} // closed when all devices have failed
 
 	restored atomic.Uint64 // number of the latest known restore of the cell
-	level    atomic.Uint32 // the formatlevel.Level that the devices may hold; see learnLevel
+	level    atomic.Uint32 // the version.Level that the devices may hold; see learnLevel
 	rdma     atomic.Pointer[rdmaState]
 	link     dataLink
 
 	metas           []string // metadata addresses saved on the devices; after startup only stateFileWriter uses it
-	stateFileWriter bounded.Call
+	stateFileWriter task.BoundedCall
 
 	plane        *server.Server
 	classes      *classes

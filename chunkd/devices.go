@@ -11,7 +11,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"strake/chunkd/bounded"
 	"strake/chunkd/disk"
 	"strake/chunkd/format"
 	"strake/chunkd/sched"
@@ -19,8 +18,9 @@ import (
 	"strake/chunkd/sizing"
 	"strake/chunkd/store"
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/layout"
+	"strake/internal/task"
+	"strake/internal/version"
 	"strake/internal/vfs"
 )
 
@@ -44,7 +44,7 @@ type device struct {
 	absolute, resolved string // its path, before and after following symbolic links
 	metas              []string
 	restored           uint64
-	level              formatlevel.Level
+	level              version.Level
 
 	// These fields are set before the store is opened.
 	capacity int64
@@ -57,7 +57,7 @@ type device struct {
 	registered layout.Incarnation // the incarnation registered before this start
 	id         layout.DeviceID    // 0 until this start is registered
 
-	measuring bounded.Call
+	measuring task.BoundedCall
 	usage     atomic.Pointer[store.Usage] // latest measurement
 	condition condition
 }
@@ -134,7 +134,7 @@ func (d *device) readIdentity(cfg *Config) (err error) {
 		return errs.Wrap(store.CheckEmpty(d.fs), "format device %s", d.dir)
 	}
 	d.metas, d.restored = readMetas(d.fs), decodeNumber(readStateFile(d.fs, restoredFile))
-	d.level = formatlevel.Level(decodeNumber(readStateFile(d.fs, levelFile)))
+	d.level = version.Level(decodeNumber(readStateFile(d.fs, levelFile)))
 	return errs.Wrap(err, "open device %s", d.dir)
 }
 

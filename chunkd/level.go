@@ -1,8 +1,8 @@
 package chunkd
 
 import (
-	"strake/internal/formatlevel"
 	"strake/internal/layout"
+	"strake/internal/version"
 )
 
 // levelFile records the highest format level that a device's data may use, encoded like restoredFile. It exists
@@ -13,7 +13,7 @@ const levelFile = "LEVEL"
 // storesBlockHashes reports whether the devices may store block hashes, which release 0.4.0 cannot
 // open. It is up to date before the server takes writes, and changes only from false to true.
 func (s *Server) storesBlockHashes() bool {
-	return formatlevel.Level(s.level.Load()) >= formatlevel.BlockHashes
+	return version.Level(s.level.Load()) >= version.BlockHashes
 }
 
 // noteUnhashed records the number of a device's shards that lack block hashes, for the heartbeats.
@@ -27,15 +27,15 @@ func (s *Server) noteUnhashed(id layout.DeviceID, shards int) {
 
 // learnLevel raises the server's format level to a level that the cell has reached, capped at the newest
 // that this program supports. Calls do not race: after startup only the heartbeat loop calls it.
-func (s *Server) learnLevel(level formatlevel.Level) {
-	if level > formatlevel.Base {
-		s.level.Store(max(s.level.Load(), uint32(min(level, formatlevel.Newest))))
+func (s *Server) learnLevel(level version.Level) {
+	if level > version.Base {
+		s.level.Store(max(s.level.Load(), uint32(min(level, version.Newest))))
 	}
 }
 
 // saveLevel updates the LEVEL files that are out of date.
 func (s *Server) saveLevel() {
-	level := formatlevel.Level(s.level.Load())
+	level := version.Level(s.level.Load())
 	for _, d := range s.devices {
 		if d.level >= level {
 			continue

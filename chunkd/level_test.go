@@ -4,25 +4,25 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"strake/internal/formatlevel"
+	"strake/internal/version"
 )
 
 func TestAServerKnowsTheCellsLevelBeforeItServes(t *testing.T) {
-	for _, c := range []struct{ cell, want formatlevel.Level }{
+	for _, c := range []struct{ cell, want version.Level }{
 		{0, 0},
-		{formatlevel.Base, 0},
-		{formatlevel.BlockHashes, formatlevel.BlockHashes},
-		{formatlevel.Newest + 1, formatlevel.Newest},
+		{version.Base, 0},
+		{version.BlockHashes, version.BlockHashes},
+		{version.Newest + 1, version.Newest},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			m := startMeta(t)
 			m.set(func() { m.level = c.cell })
 			s := started(t, disks{}.config(m, "a"))
-			if got := formatlevel.Level(s.level.Load()); got != c.want {
+			if got := version.Level(s.level.Load()); got != c.want {
 				t.Errorf("in a cell of level %d the server has level %d, want %d", c.cell, got, c.want)
 			}
-			if got := (<-m.registered).NewestLevel; got != uint32(formatlevel.Newest) {
-				t.Errorf("the server says that it supports level %d, want %d", got, formatlevel.Newest)
+			if got := (<-m.registered).NewestLevel; got != uint32(version.Newest) {
+				t.Errorf("the server says that it supports level %d, want %d", got, version.Newest)
 			}
 		})
 	}
@@ -31,7 +31,7 @@ func TestAServerKnowsTheCellsLevelBeforeItServes(t *testing.T) {
 func TestTheLevelRisesWithAHeartbeatAndOutlastsARestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, d := startMeta(t), disks{}
-		announce := func(level formatlevel.Level) {
+		announce := func(level version.Level) {
 			m.set(func() { m.level = level })
 			for range 3 { // The first reply may predate the change, and the third request follows the second reply.
 				<-m.beats
@@ -39,12 +39,12 @@ func TestTheLevelRisesWithAHeartbeatAndOutlastsARestore(t *testing.T) {
 		}
 		s := started(t, d.config(m, "a"))
 		<-m.registered
-		announce(formatlevel.Base)
+		announce(version.Base)
 		if s.storesBlockHashes() || readStateFile(d["a"], levelFile) != nil {
 			t.Fatal("the server uses a new format before the cell is finalized")
 		}
-		announce(formatlevel.BlockHashes)
-		announce(formatlevel.Base)
+		announce(version.BlockHashes)
+		announce(version.Base)
 		if !s.storesBlockHashes() {
 			t.Fatal("the server stores no block hashes, although the cell was finalized")
 		}
@@ -53,8 +53,8 @@ func TestTheLevelRisesWithAHeartbeatAndOutlastsARestore(t *testing.T) {
 		}
 
 		s = started(t, d.config(m, "a"))
-		if got := (<-m.registered).FormatLevel; got != uint32(formatlevel.BlockHashes) || !s.storesBlockHashes() {
-			t.Errorf("after a restart the server reports level %d, want %d", got, formatlevel.BlockHashes)
+		if got := (<-m.registered).FormatLevel; got != uint32(version.BlockHashes) || !s.storesBlockHashes() {
+			t.Errorf("after a restart the server reports level %d, want %d", got, version.BlockHashes)
 		}
 	})
 }

@@ -10,9 +10,9 @@ import (
 
 	"strake/chunkd/server"
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
@@ -35,8 +35,8 @@ type fakeMeta struct {
 	hangs    bool              // guarded by mu: registrations are not answered
 	refuses  bool              // guarded by mu: registrations are refused
 	probes   bool              // guarded by mu: all devices are to be probed
-	level    formatlevel.Level // guarded by mu
-	newest   formatlevel.Level // guarded by mu: the highest level that its release supports
+	level    version.Level     // guarded by mu
+	newest   version.Level     // guarded by mu: the highest level that its release supports
 	restored uint64            // guarded by mu
 
 	classes    []*pb.QosClass // guarded by mu
@@ -53,7 +53,7 @@ func startMetaOn(t *testing.T, policy network.Policy) *fakeMeta {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &fakeMeta{policy: policy, addr: l.Addr().String(), cell: testCell, newest: formatlevel.OldestPeer, devices: map[string]uint64{},
+	m := &fakeMeta{policy: policy, addr: l.Addr().String(), cell: testCell, newest: version.OldestPeerLevel, devices: map[string]uint64{},
 		beats: make(chan *pb.HeartbeatRequest), registered: make(chan *pb.RegisterServerRequest, 100)}
 	g := grpc.NewServer(server.Typed(0)...)
 	pb.RegisterMetaServer(g, m)

@@ -8,8 +8,8 @@ import (
 
 	"strake/chunkd/store"
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/layout"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
@@ -102,7 +102,7 @@ func (s *Server) enroll(ctx context.Context) error {
 func (s *Server) register(ctx context.Context) (ids []layout.DeviceID, refused bool, err error) {
 	req := &pb.RegisterServerRequest{Cell: uint64(s.identity.cell), Uuid: s.identity.server[:], DataAddress: s.dataAddress,
 		ControlAddress: s.controlAddress, Domain: s.cfg.Domain, Version: s.cfg.Version, Devices: s.report(), Restored: s.restored.Load()}
-	req.NewestLevel, req.FormatLevel = uint32(formatlevel.Newest), s.level.Load()
+	req.NewestLevel, req.FormatLevel = uint32(version.Newest), s.level.Load()
 	var reply *pb.RegisterServerReply
 	uncertain := false
 	err = s.retryMeta(ctx, "register", func(ctx context.Context, m pb.MetaClient) (err error) {
@@ -124,7 +124,7 @@ func (s *Server) register(ctx context.Context) (ids []layout.DeviceID, refused b
 	if s.id == 0 { // Other goroutines read it while a running server registers again.
 		s.id = layout.ServerID(reply.Server)
 	}
-	s.learnLevel(formatlevel.Level(reply.FormatLevel))
+	s.learnLevel(version.Level(reply.FormatLevel))
 	for _, d := range reply.Devices {
 		ids = append(ids, layout.DeviceID(d.Id))
 	}
@@ -195,7 +195,7 @@ func (s *Server) heartbeats(ctx context.Context) {
 // bareHeartbeat returns a heartbeat without measurements.
 func (s *Server) bareHeartbeat() *pb.HeartbeatRequest {
 	return &pb.HeartbeatRequest{Server: uint64(s.id), Devices: s.report(), DataAddress: s.dataAddress, Restored: s.restored.Load(),
-		NewestLevel: uint32(formatlevel.Newest), FormatLevel: s.level.Load()}
+		NewestLevel: uint32(version.Newest), FormatLevel: s.level.Load()}
 }
 
 func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err error) {
@@ -225,7 +225,7 @@ func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err err
 		s.probe(reply.Probe)
 		s.janitor.Restored(reply.Restored)
 		s.learnRestored(reply.Restored)
-		s.learnLevel(formatlevel.Level(reply.FormatLevel))
+		s.learnLevel(version.Level(reply.FormatLevel))
 		err = s.classes.learn(reply)
 	}
 	if interval == 0 {

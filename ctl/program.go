@@ -26,7 +26,7 @@ import (
 	"strake/ctl/commands/slurmcmd"
 	"strake/ctl/commands/tenantcmd"
 	"strake/ctl/commands/volumecmd"
-	"strake/internal/release"
+	"strake/internal/version"
 	"strake/node/mounthelper"
 )
 
@@ -44,7 +44,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 func Tree() *cobra.Command { return program().Tree() }
 
 func program() cli.Program {
-	return cli.Program{Version: release.Version, Commit: Commit, Commands: []func(*cli.App) []*cobra.Command{
+	return cli.Program{Version: version.Release, Commit: Commit, Commands: []func(*cli.App) []*cobra.Command{
 		agentcmd.Commands,
 		archivecmd.Commands,
 		benchcmd.Commands,

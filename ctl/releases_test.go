@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"strake/internal/release"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
@@ -21,7 +21,7 @@ func TestServersAndClientsAreListedWithTheirReleases(t *testing.T) {
 			}
 			return err
 		}))
-		c.says("cell releases", 0, "metadata server", "chunk server", "3 at 127.0.0.1", host, release.Version, "strake cell releases on "+host,
+		c.says("cell releases", 0, "metadata server", "chunk server", "3 at 127.0.0.1", host, version.Release, "strake cell releases on "+host,
 			"0.6.0: 1 program", `"an old mount\x1b[2J"`)
 		c.says("cell releases --different -o json", 0, `"release": "0.6.0"`)
 	})

@@ -20,7 +20,7 @@ import (
 	"strake/files"
 	"strake/internal/layout"
 	adapter "strake/internal/network/rdma/verbs"
-	"strake/internal/release"
+	"strake/internal/version"
 	"strake/meta/backup"
 	"strake/meta/replica/logstore"
 	"strake/meta/state"
@@ -36,7 +36,7 @@ func versionCommands(a *cli.App) []*cobra.Command {
 		Use: "version", Short: "print the version", Args: cli.ExactArgs(0), Example: "  strake version",
 		RunE: func(*cobra.Command, []string) error {
 			info, _ := debug.ReadBuildInfo()
-			v := build{Version: release.Version, Go: runtime.Version(), Commit: cmp.Or(Commit, recordedCommit(info)), Formats: formats(), RDMA: adapter.Built}
+			v := build{Version: version.Release, Go: runtime.Version(), Commit: cmp.Or(Commit, recordedCommit(info)), Formats: formats(), RDMA: adapter.Built}
 			line := strings.TrimSpace("strake "+v.Version+" "+v.Commit) + " " + v.Go
 			if v.RDMA {
 				line += " with RDMA"

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"strake/internal/errs"
-	"strake/internal/release"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
@@ -61,7 +61,7 @@ func (w *writer) keep() {
 	go func() {
 		defer close(done)
 		for ctx.Err() == nil {
-			call(w.c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, WaitMs: 100, Release: release.Version})
+			call(w.c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, WaitMs: 100, Release: version.Release})
 		}
 	}()
 	w.c.t.Cleanup(func() {
@@ -277,7 +277,7 @@ func (w *writer) mustLeave(server *fakeChunk) {
 	w.c.t.Helper()
 	var seen uint64
 	eventually(w.c.t, "the writer is told", func() bool {
-		r := must(w.c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, WaitMs: 1000, SeenEvent: seen, Release: release.Version})
+		r := must(w.c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, WaitMs: 1000, SeenEvent: seen, Release: version.Release})
 		for _, e := range r.Events {
 			seen = e.Id
 			if e.Kind == pb.SessionEvent_SERVER_DOWN && e.Server == server.id {
@@ -316,7 +316,7 @@ func TestASilentServerIsMarkedDownAndWritersAreTold(t *testing.T) {
 		}
 		servers[1].beat()
 		eventually(t, "it is up again", func() bool {
-			must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, Release: release.Version})
+			must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, Release: version.Release})
 			return must(c, pb.MetaClient.Status, &pb.StatusRequest{}).ServersUp == 3
 		})
 	})
@@ -351,7 +351,7 @@ func TestASessionThatIsNotKeptExpiresAndItsVolumeIsRecovered(t *testing.T) {
 			v := must(c, pb.MetaClient.GetVolume, &pb.GetVolumeRequest{Name: "a"}).Volume
 			return v.HolderSession == 0
 		})
-		if _, err := call(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, Release: release.Version}); errs.KindOf(err) != errs.LeaseLost {
+		if _, err := call(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, Release: version.Release}); errs.KindOf(err) != errs.LeaseLost {
 			t.Fatalf("keep: %v", err)
 		}
 		eventually(t, "a janitor is asked", func() bool {
@@ -374,7 +374,7 @@ func TestATakeoverTellsTheOldWriter(t *testing.T) {
 		if got.Epoch != w.epoch+1 {
 			t.Fatalf("epoch %d", got.Epoch)
 		}
-		r := must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, WaitMs: 1000, Release: release.Version})
+		r := must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, WaitMs: 1000, Release: version.Release})
 		if len(r.Events) != 1 || r.Events[0].Kind != pb.SessionEvent_LEASE_LOST || r.Events[0].Volume != w.volume {
 			t.Fatalf("events %v", r.Events)
 		}

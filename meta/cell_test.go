@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"strake/internal/errs"
-	"strake/internal/release"
+	"strake/internal/version"
 	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 	"strake/proto/rpc"
@@ -32,7 +32,7 @@ func TestOneServerFormsACellAndKeepsItOverRestarts(t *testing.T) {
 		if again.Cell != first.Cell {
 			t.Fatalf("after the restart: %v", again)
 		}
-		must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: session.Session, Release: release.Version})
+		must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: session.Session, Release: version.Release})
 	})
 }
 

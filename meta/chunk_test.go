@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
@@ -81,13 +81,13 @@ func (f *fakeChunk) register() {
 
 func (f *fakeChunk) registration(life uint64) *pb.RegisterServerRequest {
 	return &pb.RegisterServerRequest{
-		NewestLevel: uint32(formatlevel.Newest), Uuid: f.uuid, DataAddress: f.control, ControlAddress: f.control, Domain: "z/r/" + f.control,
+		NewestLevel: uint32(version.Newest), Uuid: f.uuid, DataAddress: f.control, ControlAddress: f.control, Domain: "z/r/" + f.control,
 		Devices: []*pb.Device{{Uuid: append([]byte{1}, f.uuid[1:]...), TotalBytes: f.total, Incarnation: life, State: "up"}},
 	}
 }
 
 func (f *fakeChunk) heartbeat() (*pb.HeartbeatReply, error) {
-	r := &pb.HeartbeatRequest{Server: f.id, NewestLevel: uint32(formatlevel.Newest), DataAddress: f.control,
+	r := &pb.HeartbeatRequest{Server: f.id, NewestLevel: uint32(version.Newest), DataAddress: f.control,
 		Devices: []*pb.Device{{Id: f.device, TotalBytes: f.total, UsedBytes: f.used, State: "up", Incarnation: f.life}}}
 	f.mu.Lock()
 	if f.failed {

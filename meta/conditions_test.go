@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
@@ -46,7 +46,7 @@ func TestFileSystemsAreJudgedByTheirType(t *testing.T) {
 		f.register()
 		for kind, want := range map[string][2]bool{"ext4": {}, "xfs": {}, "btrfs": {true, false}, "zfs": {true, false},
 			"nfs": {true, false}, "tmpfs": {false, true}, "overlay": {false, true}} {
-			must(c, pb.MetaClient.Heartbeat, &pb.HeartbeatRequest{Server: f.id, NewestLevel: uint32(formatlevel.Newest), Devices: []*pb.Device{
+			must(c, pb.MetaClient.Heartbeat, &pb.HeartbeatRequest{Server: f.id, NewestLevel: uint32(version.Newest), Devices: []*pb.Device{
 				{Id: f.device, TotalBytes: f.total, Incarnation: f.life, FileSystem: &pb.FileSystem{Type: kind}}}})
 			st := must(c, pb.MetaClient.Status, &pb.StatusRequest{})
 			names := func(list []string) bool { return strings.Contains(strings.Join(list, "\n"), kind+" on device 1") }

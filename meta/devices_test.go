@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/release"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
@@ -247,7 +247,7 @@ func TestEachRenewalNamesTheSegmentsToVacate(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range 2 {
-				if got := must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, Release: release.Version}).Vacate; !slices.Equal(got, step.want) {
+				if got := must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, Release: version.Release}).Vacate; !slices.Equal(got, step.want) {
 					t.Errorf("after %v: got %v, want %v", step.change, got, step.want)
 				}
 			}
@@ -267,7 +267,7 @@ func TestAnOpenSegmentOnADeadDeviceIsVacated(t *testing.T) {
 		open := must(c, pb.MetaClient.AllocateSegments, w.request(1)).Segments[0]
 		holder.fail()
 		eventually(t, "the writer is asked to seal its segment", func() bool {
-			return slices.Contains(must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, Release: release.Version}).Vacate, open.Id)
+			return slices.Contains(must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, Release: version.Release}).Vacate, open.Id)
 		})
 	})
 }
@@ -302,7 +302,7 @@ func TestOnlyAReportOfWhatIsPlacedHasASegmentVacated(t *testing.T) {
 		placed := &pb.ShardRef{Segment: seg.Id, Generation: at.Generation, Device: at.Device}
 		for _, ref := range []*pb.ShardRef{{Segment: seg.Id, Generation: 77, Device: at.Device}, {Segment: seg.Id, Generation: at.Generation, Device: 99}, placed} {
 			must(c, pb.MetaClient.ReportShards, &pb.ReportShardsRequest{Reports: []*pb.ShardReport{{Shard: ref, Kind: uint32(errs.Corrupt)}}})
-			if got := must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, Release: release.Version}).Vacate; len(got) > 0 != (ref == placed) {
+			if got := must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, Release: version.Release}).Vacate; len(got) > 0 != (ref == placed) {
 				t.Errorf("after a report of %v: %v are to be vacated", ref, got)
 			}
 		}

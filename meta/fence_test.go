@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
@@ -76,7 +76,7 @@ func TestAnOldLeaderLearnsOfARestoreFromTheChunkServers(t *testing.T) {
 		old, c, servers := chunks(t, 1)
 		f := servers[0]
 		f.silence()
-		beat := &pb.HeartbeatRequest{Server: f.id, NewestLevel: uint32(formatlevel.Newest), Restored: 1 << 50}
+		beat := &pb.HeartbeatRequest{Server: f.id, NewestLevel: uint32(version.Newest), Restored: 1 << 50}
 		if _, err := call(c, pb.MetaClient.Heartbeat, beat); errs.KindOf(err) != errs.WrongCell {
 			t.Errorf("a heartbeat from a later restore: got %v", err)
 		}

@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
 // tooOld is the newest level of release 0.5.0.
-const tooOld = uint32(formatlevel.OldestPeer - 1)
+const tooOld = uint32(version.OldestPeerLevel - 1)
 
 func wantRefusal(t *testing.T, what string, err error, kind errs.Kind) {
 	t.Helper()
@@ -24,7 +24,7 @@ func TestAnOldChunkServerIsRefused(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := api(t, cell(t, 1)...)
 		r := newChunk(t, c, 1).registration(1)
-		r.NewestLevel = uint32(formatlevel.OldestPeer)
+		r.NewestLevel = uint32(version.OldestPeerLevel)
 		id := must(c, pb.MetaClient.RegisterServer, r).Server
 		must(c, pb.MetaClient.Heartbeat, &pb.HeartbeatRequest{Server: id, NewestLevel: r.NewestLevel})
 		for _, level := range []uint32{0, tooOld} {
@@ -82,7 +82,7 @@ func TestAServerDoesNotFollowAnOldLeader(t *testing.T) {
 				if old.Load() && n.replica.Leader() == a {
 					return tooOld
 				}
-				return uint32(formatlevel.OldestPeer)
+				return uint32(version.OldestPeerLevel)
 			}
 			nodes = append(nodes, n.start())
 		}

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
@@ -35,8 +35,8 @@ func TestANewCellStartsAtTheNewestLevel(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := api(t, cell(t, 3)...)
 		reply := must(c, pb.MetaClient.RegisterServer, newChunk(t, c, 1).registration(1))
-		if got := formatlevel.Level(reply.FormatLevel); got != formatlevel.Newest {
-			t.Errorf("a chunk server learns level %d, want %d", got, formatlevel.Newest)
+		if got := version.Level(reply.FormatLevel); got != version.Newest {
+			t.Errorf("a chunk server learns level %d, want %d", got, version.Newest)
 		}
 	})
 }

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"strake/chunkd/offheap"
+	"strake/internal/bufpool"
 	"strake/internal/layout"
 )
 
@@ -42,10 +42,10 @@ func New(bytes int64) *Cache {
 	n := blocks / len(c.partitions)
 	sets := n / blocksPerHistorySet
 	owner := &c.partitions[0] // a partition's lock keeps the array alive
-	data := offheap.Make[block](owner, n*len(c.partitions))
-	entries := offheap.Make[entry](owner, len(data))
-	buckets := offheap.Make[link](owner, len(data))
-	history := offheap.Make[historySet](owner, sets*len(c.partitions))
+	data := bufpool.MakeOffHeap[block](owner, n*len(c.partitions))
+	entries := bufpool.MakeOffHeap[entry](owner, len(data))
+	buckets := bufpool.MakeOffHeap[link](owner, len(data))
+	history := bufpool.MakeOffHeap[historySet](owner, sets*len(c.partitions))
 	for i := range c.partitions {
 		p := &c.partitions[i]
 		p.data, p.entries, p.buckets = data[i*n:][:n], entries[i*n:][:n], buckets[i*n:][:n]

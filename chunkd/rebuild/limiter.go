@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"strake/internal/qos"
 	"strake/internal/task"
-	"strake/internal/tokenbucket"
 )
 
 // burst is how far work may run ahead of its rate.
@@ -18,7 +18,7 @@ type Limiter struct {
 	mu sync.Mutex
 	// rate is in bytes a second. 0 means no limit.
 	rate   int64
-	bucket tokenbucket.Bucket
+	bucket qos.TokenBucket
 	// origin is the time from which the bucket counts. It is zero until the first limited call.
 	origin time.Time
 }

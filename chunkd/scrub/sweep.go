@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/chunkd/bounded"
 	"strake/chunkd/rebuild"
 	"strake/chunkd/store"
 	"strake/internal/errs"
+	"strake/internal/task"
 	"strake/proto/frame"
 	"strake/proto/pb"
 )
@@ -47,7 +47,7 @@ func (sc *Scrubber) SweepSoon() {
 // or stray. It must repeat, because the leader adopts a stray shard only after another server has reported the
 // placed copy missing.
 func (sc *Scrubber) sweeps() {
-	calls := make([]bounded.Call, len(sc.cfg.Devices))
+	calls := make([]task.BoundedCall, len(sc.cfg.Devices))
 	next := sc.cfg.SweepEvery
 	for wait := firstSweep; ; wait = next {
 		select {
@@ -69,7 +69,7 @@ func (sc *Scrubber) sweeps() {
 
 // sweepAll sweeps the devices one at a time, because two of them may claim the same shard. It does not wait
 // indefinitely for a hung disk. It reports whether every sweep succeeded and found no missing or stray shard.
-func (sc *Scrubber) sweepAll(calls []bounded.Call) bool {
+func (sc *Scrubber) sweepAll(calls []task.BoundedCall) bool {
 	var settled atomic.Int64
 	for i := range sc.cfg.Devices {
 		d := &sc.cfg.Devices[i]

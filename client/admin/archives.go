@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/layout"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
@@ -182,7 +182,7 @@ func sendPolicy[R any](ctx context.Context, c *Client, call func(context.Context
 		if err != nil {
 			return nil, err
 		}
-		p.Partial = formatlevel.Level(status.FormatLevel) >= formatlevel.SafeDefaults
+		p.Partial = version.Level(status.FormatLevel) >= version.SafeDefaults
 	}
 	count := func(n int) uint32 { return uint32(min(uint64(n), 1<<32-1)) } // a negative count becomes too large to be accepted
 	reply, err := call(ctx, &pb.SetPolicyRequest{Policy: &pb.Policy{Tenant: n.Tenant, Volume: n.Volume,

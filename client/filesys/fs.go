@@ -25,7 +25,7 @@ import (
 	"strake/files/node"
 	"strake/files/paths"
 	"strake/files/prefetch"
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -248,10 +248,10 @@ func (f *File) Size() int64 {
 
 // ReadAt is like io.ReaderAt. If the file is open only for reading, it fetches ahead of sequential reads.
 func (f *File) ReadAt(ctx context.Context, p []byte, off int64) (n int, err error) {
-	ctx = calltime.Begin(ctx, time.Now())
+	ctx = call.Begin(ctx, time.Now())
 	err = f.do("read", os.O_WRONLY, off, func() (err error) {
 		n, err = f.fsys.reader.ReadAt(ctx, f.h, p, off)
-		calltime.End(ctx, len(p), err)
+		call.End(ctx, len(p), err)
 		return err
 	})
 	if err == nil && n < len(p) {

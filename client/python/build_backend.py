@@ -41,8 +41,8 @@ def describe() -> str:
     """Return the checkout's version as the Makefile computes it."""
     if given := os.environ.get("STRAKE_VERSION"):
         return given
-    source = CHECKOUT / "internal/release/release.go"
-    return str(re.findall(r'(?m)^var Version = "(.*)"', source.read_text())[0]) if source.exists() else "dev"
+    source = CHECKOUT / "internal/version/release.go"
+    return str(re.findall(r'(?m)^var Release = "(.*)"', source.read_text())[0]) if source.exists() else "dev"
 
 
 def version() -> str:
@@ -75,7 +75,7 @@ def binary() -> bytes | None:
         print("strake: no Go toolchain or sources; building without the strake binary", file=sys.stderr)
         return None
     with tempfile.TemporaryDirectory() as directory:
-        flags = f"-s -w -X strake/internal/release.Version={describe()}"
+        flags = f"-s -w -X strake/internal/version.Release={describe()}"
         command = ["go", "build", "-trimpath", "-ldflags", flags, "-o", directory, "./cmd/strake"]
         subprocess.run(command, cwd=CHECKOUT, env={**os.environ, "CGO_ENABLED": "0"}, check=True)
         return Path(directory, "strake").read_bytes()

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/latency"
+	"strake/internal/qos"
 )
 
 // maxMetered bounds the pairs of volume and class that a meter counts separately.
@@ -51,7 +51,7 @@ type Operations struct {
 
 // BucketEnd returns the upper bound of bucket i of Operations.Times. Bounds double every
 // two buckets.
-func BucketEnd(i int) time.Duration { return latency.Edge(i + 1) }
+func BucketEnd(i int) time.Duration { return qos.LatencyEdge(i + 1) }
 
 // Usage returns the counts so far, in no particular order.
 func (m *Meter) Usage() (list []Usage) {
@@ -136,7 +136,7 @@ func (t *Tally) PacedSince(began time.Time) {
 type opTally struct {
 	failed, bytes atomic.Uint64
 	took          atomic.Int64 // ns
-	times         [latency.Buckets]atomic.Uint64
+	times         [qos.LatencyBuckets]atomic.Uint64
 }
 
 func (o *opTally) add(n int, took time.Duration, err error) {
@@ -146,7 +146,7 @@ func (o *opTally) add(n int, took time.Duration, err error) {
 	}
 	o.bytes.Add(uint64(n))
 	o.took.Add(int64(took))
-	o.times[latency.Bucket(took)].Add(1)
+	o.times[qos.LatencyBucket(took)].Add(1)
 }
 
 func (o *opTally) load() Operations {

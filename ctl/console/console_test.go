@@ -20,7 +20,7 @@ import (
 	"strake/client"
 	"strake/client/dataset"
 	"strake/e2e/inprocess"
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
@@ -255,9 +255,9 @@ func TestTheOverviewSaysWhenOnlyTheServersMeetAnObjective(t *testing.T) {
 		volume, err := cell.Dial().Open(t.Context(), "v", client.OpenOptions{}) // A new session knows the objective at once.
 		must(t, err)
 		defer volume.Close()
-		ctx := calltime.Begin(t.Context(), time.Now().Add(-time.Minute))
+		ctx := call.Begin(t.Context(), time.Now().Add(-time.Minute))
 		n, err := volume.ReadAtContext(ctx, make([]byte, 4096), 0)
-		calltime.End(ctx, n, err)
+		call.End(ctx, n, err)
 		visit(t, cell, network.Policy{}).sees("/", `met only here clients \S+ \S+ missed`, "only the servers meet the objective of training")
 	})
 }

@@ -11,8 +11,8 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"strake/internal/fstype"
 	"strake/internal/layout"
+	"strake/internal/vfs"
 )
 
 const (
@@ -114,7 +114,7 @@ func (e *Exam) checkAccess(f *findings, s Service, dir string) bool {
 
 func checkMount(f *findings, s Service, dir string, m mount) {
 	const reformat = "put it on ext4 or XFS"
-	switch why := fstype.Unfit(m.FSType); {
+	switch why := vfs.UnfitType(m.FSType); {
 	case m.FSType == "ext4" || m.FSType == "xfs":
 	case m.FSType == "tmpfs" || m.FSType == "ramfs":
 		f.add(Warning, "%s is on %s, and a reboot loses it", dir, m.FSType).fix(reformat)

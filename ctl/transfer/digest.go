@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"strake/ctl/hostio"
-	"strake/internal/copywindow"
+	"strake/internal/membudget"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 
 // reserveWindow returns how many bytes a copy may have in flight until it calls release.
 func reserveWindow() (bytes int, release func()) {
-	chunks, release := copywindow.Reserve(minChunks, chunk)
+	chunks, release := membudget.ReserveCopyWindow(minChunks, chunk)
 	return chunks * chunk, release
 }
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"strake/e2e/release"
-	"strake/internal/formatlevel"
+	"strake/internal/version"
 )
 
 // fill uses the release to store one of everything, and returns the digest of base@v1.
@@ -94,7 +94,7 @@ func TestAStoppedCellOfTheReleaseOpens(t *testing.T) {
 		c := startOldCell(t, old, current)
 		digest := c.fill()
 		c.stopInto(c.current)
-		if s := c.status(); s.FormatLevel < uint32(formatlevel.Base) || s.RollbackTo != "0.6.0" {
+		if s := c.status(); s.FormatLevel < uint32(version.Base) || s.RollbackTo != "0.6.0" {
 			t.Errorf("before finalizing, the status is %+v", s)
 		}
 		c.finalize("")

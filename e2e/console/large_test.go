@@ -18,8 +18,8 @@ import (
 	"strake/client"
 	"strake/ctl/bench/localcell"
 	"strake/e2e/testcell"
-	"strake/internal/formatlevel"
 	"strake/internal/network"
+	"strake/internal/version"
 	"strake/meta"
 	"strake/meta/server"
 	"strake/proto/pb"
@@ -103,7 +103,7 @@ func startStub(t *testing.T, leader pb.MetaClient, i int) error {
 	}
 	t.Cleanup(func() { l.Close() })
 	uuid := func() []byte { return []byte(rand.Text()[:16]) }
-	request := &pb.RegisterServerRequest{NewestLevel: uint32(formatlevel.Newest), Uuid: uuid(), DataAddress: l.Addr().String(), ControlAddress: l.Addr().String(),
+	request := &pb.RegisterServerRequest{NewestLevel: uint32(version.Newest), Uuid: uuid(), DataAddress: l.Addr().String(), ControlAddress: l.Addr().String(),
 		Domain: fmt.Sprintf("zone%d/rack%d/host%d", i/200+1, i/40+1, i+1)}
 	for d := range largeDevices {
 		request.Devices = append(request.Devices, &pb.Device{Uuid: uuid(), Path: fmt.Sprint("/mnt/nvme", d), State: "up", Incarnation: 1,
@@ -117,7 +117,7 @@ func startStub(t *testing.T, leader pb.MetaClient, i int) error {
 	pb.RegisterChunkServer(s, &stub{devices: reply.Devices, started: time.Now()})
 	go s.Serve(l)
 	t.Cleanup(s.Stop)
-	_, err = leader.Heartbeat(t.Context(), &pb.HeartbeatRequest{Server: reply.Server, NewestLevel: uint32(formatlevel.Newest), Devices: reply.Devices})
+	_, err = leader.Heartbeat(t.Context(), &pb.HeartbeatRequest{Server: reply.Server, NewestLevel: uint32(version.Newest), Devices: reply.Devices})
 	return err
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"strake/client"
 	"strake/client/filesys"
-	"strake/internal/release"
+	"strake/internal/version"
 	"strake/node/export"
 	"strake/proto/pb"
 )
@@ -108,7 +108,7 @@ func TestClientLatencyIgnoresRepeatsAndKeepsTenantsApart(t *testing.T) {
 		speech, vision := dialTenant(t, c, "speech"), dialTenant(t, c, "vision")
 		meta := pb.NewMetaClient(dialRaw(t, c, "speech").Leader())
 		opened := got[*pb.OpenSessionReply](t)(meta.OpenSession(t.Context(), &pb.OpenSessionRequest{Command: 1, FollowsCompaction: true}))
-		renewal := &pb.KeepSessionRequest{Session: opened.Session, Release: release.Version}
+		renewal := &pb.KeepSessionRequest{Session: opened.Session, Release: version.Release}
 		renewal.Calls = []*pb.CallCount{{Number: 1, Objective: opened.Objectives[0], Late: 7}, {Number: 2, Late: 100}}
 		for range 2 {
 			succeeds(t, errOf(meta.KeepSession(t.Context(), renewal)))

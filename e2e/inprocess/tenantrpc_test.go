@@ -17,7 +17,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
-	"strake/internal/release"
+	"strake/internal/version"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
@@ -112,7 +112,7 @@ func (r *rawClient) value(f protoreflect.FieldDescriptor, o objects) protoreflec
 	r.commands++
 	values := map[protoreflect.Kind]map[protoreflect.Name]any{
 		protoreflect.StringKind: {"tenant": o.tenant, "to_tenant": o.tenant, "with": o.tenant, "name": o.name, "volume": o.name, "snapshot": o.name,
-			"job": o.tenant + "/" + o.name, "to_name": fmt.Sprint("clone", r.commands), "by": "me", "class": "training", "release": release.Version},
+			"job": o.tenant + "/" + o.name, "to_name": fmt.Sprint("clone", r.commands), "by": "me", "class": "training", "release": version.Release},
 		protoreflect.Uint64Kind: {"id": o.id, "volume": o.id, "volumes": o.id, "snapshot": o.id, "origin": o.id, "tag": o.id, "session": o.session,
 			"ids": o.segment, "segment": o.segment, "segments": o.segment, "retired": o.segment, "retired_map": o.segment, "released": o.segment, "unused": o.segment,
 			"settled": o.segment, "command": r.commands, "epoch": uint64(2), "size_bytes": uint64(16 * mib), "ttl_ms": uint64(60_000)},
@@ -196,7 +196,7 @@ func TestNoRPCTellsAnotherTenantsObjectFromAMissingOne(t *testing.T) {
 // restore replaces the session if a call has closed it.
 func (o *objects) restore(t *testing.T, raw *rawClient) {
 	meta := pb.NewMetaClient(raw.Leader())
-	if _, err := meta.KeepSession(t.Context(), &pb.KeepSessionRequest{Session: o.session, Release: release.Version}); err != nil {
+	if _, err := meta.KeepSession(t.Context(), &pb.KeepSessionRequest{Session: o.session, Release: version.Release}); err != nil {
 		raw.commands++
 		o.session = got[*pb.OpenSessionReply](t)(meta.OpenSession(t.Context(), &pb.OpenSessionRequest{Command: raw.commands, FollowsCompaction: true})).Session
 	}

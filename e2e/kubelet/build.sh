@@ -62,4 +62,4 @@ pack_debian
 
 log "building strake, and a copy with another version to upgrade to"
 go -C "$checkout" build -trimpath -ldflags "-s -w" -o "$out/bin/strake" ./cmd/strake
-go -C "$checkout" build -trimpath -ldflags "-s -w -X strake/internal/release.Version=99.0.0" -o "$out/bin/strake-next" ./cmd/strake
+go -C "$checkout" build -trimpath -ldflags "-s -w -X strake/internal/version.Release=99.0.0" -o "$out/bin/strake-next" ./cmd/strake

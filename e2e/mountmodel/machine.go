@@ -15,7 +15,7 @@ import (
 	"strake/files/locks"
 	"strake/files/mount"
 	"strake/files/node"
-	"strake/internal/caller"
+	"strake/internal/call"
 	"strake/internal/layout"
 )
 
@@ -71,7 +71,7 @@ type program uint32
 func programOf(l locks.Lock) node.Program { return program(l.PID) }
 
 func (p program) Made(ctx context.Context) bool {
-	id, _ := caller.Of(ctx)
+	id, _ := call.CallerOf(ctx)
 	return id.Thread == uint32(p)
 }
 
@@ -79,7 +79,7 @@ func (p program) Made(ctx context.Context) bool {
 type requests struct{ w *world }
 
 func (r requests) Run(in *fuse.InHeader, serve func(context.Context) error) fuse.Status {
-	ctx := caller.With(context.Background(), caller.ID{Thread: in.Pid, Request: in.Unique})
+	ctx := call.WithCaller(context.Background(), call.Caller{Thread: in.Pid, Request: in.Unique})
 	if r.w.timeout == 0 {
 		return r.status(serve(ctx))
 	}

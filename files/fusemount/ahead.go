@@ -7,7 +7,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/iotimeout"
 )
 
@@ -102,11 +102,11 @@ func (a *readAhead) start(file File, at span) {
 	a.running.Go(func() {
 		ctx, cancel := a.begin()
 		defer cancel()
-		ctx = calltime.Begin(ctx, time.Now())             // no End follows: only the reads that it serves are counted
+		ctx = call.Begin(ctx, time.Now())                 // no End follows: only the reads that it serves are counted
 		c.err = file.Prefetch(ctx, (*c.buf)[:size], from) // on failure, a reader refetches and reports the error
-		c.counter = calltime.CounterOf(ctx)
+		c.counter = call.CounterOf(ctx)
 		a.mu.Lock()
-		a.streams.notePressure(calltime.WasThrottled(ctx), calltime.WasCrowded(ctx))
+		a.streams.notePressure(call.WasThrottled(ctx), call.WasCrowded(ctx))
 		a.mu.Unlock()
 		close(c.done)
 		if c.err != nil {

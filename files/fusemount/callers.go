@@ -6,7 +6,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"strake/internal/caller"
+	"strake/internal/call"
 )
 
 // callerAge is how long a thread's process is remembered. Linux hands thread IDs out in a cycle, which
@@ -22,8 +22,8 @@ type callers struct {
 }
 
 // identify returns the caller of a request that has not been answered.
-func (c *callers) identify(in *fuse.InHeader) caller.ID {
-	id := caller.ID{Thread: in.Pid, Request: in.Unique}
+func (c *callers) identify(in *fuse.InHeader) call.Caller {
+	id := call.Caller{Thread: in.Pid, Request: in.Unique}
 	switch in.Opcode {
 	case opWrite, opSetAttr, opFallocate:
 		id.Process = c.processOf(in.Pid)

@@ -9,7 +9,7 @@ import (
 
 	"strake/files/fusemount/ledger"
 	"strake/internal/errs"
-	"strake/internal/release"
+	"strake/internal/version"
 )
 
 // Connection is all that a process needs to take a mount over from another: the kernel's device, the
@@ -82,8 +82,8 @@ func Inherit(descriptors []int) (*Connection, error) {
 		return nil, err
 	}
 	if l.Get(maintainedKey) == nil {
-		return nil, errs.New(errs.Version, "", "the mount's last process ran a release before %s", release.OldestPeer).
-			WithHint("remount it with release %s first, or unmount it and mount it again", release.OldestPeer)
+		return nil, errs.New(errs.Version, "", "the mount's last process ran a release before %s", version.OldestPeerRelease).
+			WithHint("remount it with release %s first, or unmount it and mount it again", version.OldestPeerRelease)
 	}
 	c := &Connection{Ledger: l, device: files[0], slots: requests, dir: string(l.Get(dirKey))}
 	if _, err := l.GetJSON(takeoversKey, &c.takeovers); err != nil {

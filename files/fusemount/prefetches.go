@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/membudget"
 	"strake/internal/readahead"
 )
@@ -37,7 +37,7 @@ type prefetch struct {
 	traffic  int64         // the mount's traffic when the prefetch began
 	done     chan struct{} // closed when err and counter are set
 	err      error
-	counter  *calltime.Counter // counts the reads that it serves; may be nil
+	counter  *call.Counter // counts the reads that it serves; may be nil
 
 	unread int // bytes; guarded by readAhead.mu
 	users  int // the fetch, and reads that have not been answered; guarded by readAhead.mu

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/membudget"
 )
 
@@ -37,10 +37,10 @@ func (d *distant) ReadAt(_ context.Context, p []byte, offset int64) (int, error)
 
 func (d *distant) Prefetch(ctx context.Context, p []byte, offset int64) error {
 	if d.throttled.Load() {
-		calltime.NoteThrottled(ctx)
+		call.NoteThrottled(ctx)
 	}
 	if d.crowded.Load() {
-		calltime.NoteCrowded(ctx)
+		call.NoteCrowded(ctx)
 	}
 	d.prefetched.Add(int64(len(p)))
 	d.fill(p, offset)

@@ -11,11 +11,9 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"strake/internal/caller"
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
-	"strake/internal/stall"
 )
 
 const (
@@ -40,7 +38,7 @@ type Requests struct {
 	// exitTimedOut holds the exiting threads whose wait has just timed out.
 	exitTimedOut recentSet
 	callers      callers
-	stalls       *stall.Meter
+	stalls       *call.StallMeter
 	log          *slog.Logger
 	*readAhead
 }
@@ -55,7 +53,7 @@ func NewRequests(ctx context.Context, timeout time.Duration, stalls Stalls, log 
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	r.readAhead = newReadAhead(func() (context.Context, context.CancelFunc) { return WithTimeout(r.ctx, timeout) })
 	if stalls != nil {
-		r.stalls = stall.New(stalls.ReportStall)
+		r.stalls = call.NewStallMeter(stalls.ReportStall)
 	}
 	return r
 }
@@ -69,12 +67,12 @@ func (r *Requests) Close() {
 
 // Run serves one request. The request waits until the cell can serve it, the timeout passes or
 // its process is killed. Other signals do not interrupt it, as on a disk. A bare syscall.Errno is the answer,
-// and any other error is logged. To count the request against its latency objective, serve calls calltime.End.
+// and any other error is logged. To count the request against its latency objective, serve calls call.End.
 func (r *Requests) Run(in *fuse.InHeader, serve func(context.Context) error) fuse.Status {
 	if r.timeout > 0 && r.timedOut.recently(in.NodeId) {
 		return fuse.EIO
 	}
-	ctx, cancel := WithTimeout(caller.With(r.ctx, r.callers.identify(in)), r.timeout)
+	ctx, cancel := WithTimeout(call.WithCaller(r.ctx, r.callers.identify(in)), r.timeout)
 	defer cancel()
 	defer r.stalls.Begin().End()
 	thread, exitWait := in.Pid, exitTimeout
@@ -86,7 +84,7 @@ func (r *Requests) Run(in *fuse.InHeader, serve func(context.Context) error) fus
 		cancel()
 	})
 	defer watcher.Stop()
-	return r.status(ctx, in, serve(calltime.Begin(ctx, time.Now())))
+	return r.status(ctx, in, serve(call.Begin(ctx, time.Now())))
 }
 
 // RunUntil is Run for a request that waits for other programs, and not for the cell. It has no timeout, and ends when a

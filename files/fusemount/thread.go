@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"strake/internal/caller"
+	"strake/internal/call"
 )
 
 // This file reads the state of a request's thread from /proc. A thread in a PID namespace that the mount cannot
@@ -112,7 +112,7 @@ func Groups(thread uint32) (groups []uint32) {
 
 // WithThread returns a context that names the thread on whose behalf the mount works.
 func WithThread(ctx context.Context, thread uint32) context.Context {
-	return caller.With(ctx, caller.ID{Thread: thread})
+	return call.WithCaller(ctx, call.Caller{Thread: thread})
 }
 
 // ProcessOf returns the process of a thread, or 0 if the thread is gone.

@@ -12,7 +12,7 @@ import (
 	"strake/files/coherence"
 	"strake/files/fusemount"
 	"strake/files/prefetch"
-	"strake/internal/calltime"
+	"strake/internal/call"
 )
 
 func (f *fileSystem) handle(number uint64) *handle {
@@ -69,7 +69,7 @@ func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (resul
 			read = f.requests.ReadThrough
 		}
 		result, err = read(ctx, fusemount.File{ID: generation, Size: int64(a.Size), Source: source}, buf[:in.Size], int64(in.Offset))
-		calltime.End(ctx, int(in.Size), err)
+		call.End(ctx, int(in.Size), err)
 		return err
 	})
 	if status != fuse.OK {

@@ -17,7 +17,7 @@ import (
 	"strake/files/locks"
 	"strake/files/mount/record"
 	"strake/files/node"
-	"strake/internal/caller"
+	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -88,7 +88,7 @@ func TestACrashStopsAProgramOnlyIfItHadNotClosedItsLockedFile(t *testing.T) {
 		f.records.put(record.KeyOf(record.HandleKeys, 1), record.Handle{Number: 1, Inode: files.RootInode + 1, Opener: self, Owners: []locks.Lock{lock}})
 
 		must(t, f.adoptOrphans(func(uint64) bool { return closed }))
-		err = fs.Remove(caller.With(t.Context(), caller.ID{Thread: self}), files.RootInode, "missing", false)
+		err = fs.Remove(call.WithCaller(t.Context(), call.Caller{Thread: self}), files.RootInode, "missing", false)
 		if stopped := errs.KindOf(err) == errs.LeaseLost; stopped == closed {
 			t.Errorf("closed is %v, and a change returns: %v", closed, err)
 		}

@@ -12,7 +12,7 @@ import (
 	"strake/files"
 	"strake/files/fusemount"
 	"strake/files/node"
-	"strake/internal/calltime"
+	"strake/internal/call"
 )
 
 const (
@@ -92,7 +92,7 @@ func (s *snapshot) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (result 
 		}
 		a, _ := h.Attr()
 		result, err = read(ctx, fusemount.File{ID: in.NodeId, Size: int64(a.Size), Source: file}, buf[:in.Size], int64(in.Offset))
-		calltime.End(ctx, int(in.Size), err)
+		call.End(ctx, int(in.Size), err)
 		return err
 	})
 	if status != fuse.OK {

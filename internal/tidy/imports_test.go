@@ -53,14 +53,14 @@ var mayImport = map[string][]string{
 	"meta/backup":                       {"internal/errs"},
 	"meta":                              {"internal/", "meta/", "proto/"},
 	"chunkd/format":                     {"internal/errs", "internal/layout", "proto/stripe"},
-	"chunkd/sched":                      {"internal/errs", "internal/layout", "internal/latency", "internal/qos", "chunkd/sched/"},
+	"chunkd/sched":                      {"internal/errs", "internal/layout", "internal/qos", "internal/qos", "chunkd/sched/"},
 	"chunkd":                            {"internal/", "chunkd/", "proto/"},
 	"client/internal/extent":            {"internal/errs", "internal/layout", "proto/stripe"},
 	"client/internal/writer/write":      {"internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/fifo"},
 	"client/internal/reader/read":       {"proto/blocksum", "internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
 	"client/internal/gc/clean":          {"proto/blocksum", "internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
 	"client/internal/takeover/recovery": {"internal/errs", "internal/layout", "proto/stripe"},
-	"node/export":                       {"client", "node/export/", "internal/calltime", "internal/iotimeout", "internal/membudget", "internal/leasewait", "internal/stall", "internal/task", "internal/textfile", "internal/vfs/uring"}, // of the client, only its public API
+	"node/export":                       {"client", "node/export/", "internal/call", "internal/iotimeout", "internal/membudget", "internal/leasewait", "internal/call", "internal/task", "internal/textfile", "internal/vfs/uring"}, // of the client, only its public API
 	"client":                            {"internal/", "client/", "proto/"},
 	// The top.
 	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/"},

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/internal/version"
 	"strake/meta/consensus"
 	"strake/meta/leader"
 	"strake/meta/standby"
@@ -73,8 +73,8 @@ const (
 // job is the state of a piece of recurring work during this leader term.
 type job struct {
 	running   bool
-	server    layout.ServerID   // the chunk server that runs it; 0 means the leader
-	level     formatlevel.Level // the newest level that this server supported when the last run started
+	server    layout.ServerID // the chunk server that runs it; 0 means the leader
+	level     version.Level   // the newest level that this server supported when the last run started
 	cancel    context.CancelFunc
 	input     string // the input of the last run
 	err       error  // the error of the last run
@@ -296,7 +296,7 @@ func (c *Controller) start(ctx context.Context, running *task.Group, key jobKey,
 }
 
 // levelOf returns the newest format level that a chunk server supports.
-func (c *Controller) levelOf(server layout.ServerID) formatlevel.Level {
+func (c *Controller) levelOf(server layout.ServerID) version.Level {
 	levels, _ := c.leader.Alive.Levels(server)
 	return levels.Newest
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/layout"
+	"strake/internal/version"
 	"strake/meta/state"
 )
 
@@ -35,7 +35,7 @@ func (c *Controller) Health(view *state.View, failing func(tenant, volume, cause
 		case p.Every > 0 && p.URL != "" && !p.isPattern() && age/overduePeriods > p.Every && age > minOverdue:
 			warnings = append(warnings, fmt.Sprintf("the policy of %s has archived nothing from the last %s", p.name(), layout.DurationText(age)))
 		}
-		if omission := p.omission(); omission != "" && formatlevel.Level(view.Version()) >= formatlevel.SafeDefaults {
+		if omission := p.omission(); omission != "" && version.Level(view.Version()) >= version.SafeDefaults {
 			failing(p.Tenant, p.name(), omission)
 		}
 		if warning := c.warningOf(p); warning != "" && p.From == "" {

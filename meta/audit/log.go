@@ -12,8 +12,8 @@ import (
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/logfilter"
+	"strake/internal/qos"
 	"strake/internal/task"
-	"strake/internal/tokenbucket"
 	"strake/meta/consensus"
 	"strake/meta/state"
 	"strake/meta/state/table"
@@ -78,7 +78,7 @@ type batch struct {
 
 // throttle limits the entries of one ring.
 type throttle struct {
-	bucket tokenbucket.Bucket
+	bucket qos.TokenBucket
 	// began is the time from which the bucket counts.
 	began time.Time
 	// skipped counts the entries that were dropped since the last one that was recorded.
@@ -196,7 +196,7 @@ func (l *Log) allowFailure(e *entry) bool {
 	now := l.store.Runtime.Now()
 	t := l.failures[e.ring]
 	if t == nil {
-		t = &throttle{bucket: tokenbucket.Bucket{Tokens: failureBurst}, began: now}
+		t = &throttle{bucket: qos.TokenBucket{Tokens: failureBurst}, began: now}
 		l.failures[e.ring] = t
 	}
 	t.bucket.Refill(now.Sub(t.began), failuresPerSecond, failureBurst)

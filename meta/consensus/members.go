@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/task"
+	"strake/internal/version"
 	"strake/meta/replica"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -136,8 +136,8 @@ func (s *Store) MembersBelow(ctx context.Context, version uint32) (older, unreac
 
 // CheckRelease refuses a metadata server of a release before 0.6.0.
 func CheckRelease(addr string, p *pb.PeekReply) error {
-	if formatlevel.Level(p.GetReads()) < formatlevel.OldestPeer {
-		return formatlevel.ErrOldPeer(errs.Version, "the metadata server at "+addr)
+	if version.Level(p.GetReads()) < version.OldestPeerLevel {
+		return version.ErrOldPeer(errs.Version, "the metadata server at "+addr)
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func (s *Store) CheckJoin(ctx context.Context, addr string) error {
 	case !p.GetEmpty() && !p.GetWiped():
 		return errs.New(errs.Conflict, op, "its directory is not empty: it belongs to another cell or to a former member").
 			WithHint("keep that directory, and start the server on a new one with this cell's --peers, or --cell; without either it forms a cell of its own")
-	case formatlevel.Level(p.GetReads()) < formatlevel.OldestPeer:
+	case version.Level(p.GetReads()) < version.OldestPeerLevel:
 		return errs.Wrap(CheckRelease(addr, p), "%s", op)
 	case p.GetReads() < need:
 		return errs.New(errs.Version, op, "it supports state version %d, and the cell's state has version %d", p.GetReads(), need).

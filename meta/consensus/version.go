@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
+	"strake/internal/version"
 	"strake/meta/state"
 )
 
@@ -18,7 +18,7 @@ const founderWait = 5 * time.Second
 // server that does not support it could neither apply nor skip it, and would stop permanently.
 func (s *Store) checkVersion(cmd state.Command) error {
 	need := state.Since(cmd)
-	if need <= max(uint32(formatlevel.Base), s.View().Version()) {
+	if need <= max(uint32(version.Base), s.View().Version()) {
 		return nil
 	}
 	return errs.New(errs.Version, fmt.Sprint("apply a command of version ", need), "the cell's upgrade is not finalized").
@@ -39,10 +39,10 @@ func (s *Store) checkMembers(ctx context.Context, need uint32) error {
 	return nil
 }
 
-// Raise raises the state to a format level, and changes nothing else. Above formatlevel.Base, every member
+// Raise raises the state to a format level, and changes nothing else. Above version.Base, every member
 // must confirm that it supports the level. Errors: Version if a member is older, Unavailable if one does not answer.
-func (s *Store) Raise(ctx context.Context, level formatlevel.Level) error {
-	if level > formatlevel.Base {
+func (s *Store) Raise(ctx context.Context, level version.Level) error {
+	if level > version.Base {
 		if err := s.checkMembers(ctx, uint32(level)); err != nil {
 			return err
 		}

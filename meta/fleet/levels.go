@@ -1,17 +1,17 @@
 package fleet
 
 import (
-	"strake/internal/formatlevel"
 	"strake/internal/layout"
+	"strake/internal/version"
 )
 
 // Levels holds the format levels that a chunk server reports.
 type Levels struct {
 	// Newest is the highest level that the server supports.
-	Newest formatlevel.Level
+	Newest version.Level
 	// Stored is the level that its devices may hold. It exceeds the cell's level after the metadata
 	// was restored from a backup that is older than the finalization.
-	Stored formatlevel.Level
+	Stored version.Level
 }
 
 // LevelReport is a registration or a heartbeat.
@@ -24,7 +24,7 @@ type LevelReport interface {
 func (l *Liveness) SetLevels(id layout.ServerID, r LevelReport) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.levels[id] = Levels{Newest: formatlevel.Level(r.GetNewestLevel()), Stored: formatlevel.Level(r.GetFormatLevel())}
+	l.levels[id] = Levels{Newest: version.Level(r.GetNewestLevel()), Stored: version.Level(r.GetFormatLevel())}
 }
 
 // Levels returns a server's levels, and whether it has reported them in this term.

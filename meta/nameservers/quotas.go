@@ -7,8 +7,8 @@ import (
 
 	"strake/files"
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/layout"
+	"strake/internal/version"
 	"strake/meta/annotation"
 	"strake/meta/consensus"
 	"strake/meta/standby"
@@ -75,7 +75,7 @@ func (c *Controller) SetQuotas(ctx context.Context, r *filespb.SetQuotasRequest)
 		return nil, err
 	case index.FileSystem.Cache:
 		return nil, errs.New(errs.InvalidArgument, "", "a cache has no quotas, because it makes room by removing its oldest files")
-	case formatlevel.Level(view.Version()) < formatlevel.FileQuotas:
+	case version.Level(view.Version()) < version.FileQuotas:
 		return nil, errs.New(errs.Version, "", "quotas wait until the cell's upgrade is finalized").
 			WithHint("upgrade all servers, and then end the chance to roll them back: strake cell finalize")
 	case len(r.GetQuotas()) > files.QuotasAtOnce:

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/qos"
+	"strake/internal/version"
 	"strake/meta/replica"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -78,8 +78,8 @@ func TestOnlyANewCellGetsTheDefaultObjectiveFromALaterLeader(t *testing.T) {
 			if got := inference().SLO; got != c.want {
 				t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 			}
-			if got := formatlevel.Level(log.machine.View().Version()); got != formatlevel.Base {
-				t.Errorf("%s: the leader left the cell at level %d, want %d", name, got, formatlevel.Base)
+			if got := version.Level(log.machine.View().Version()); got != version.Base {
+				t.Errorf("%s: the leader left the cell at level %d, want %d", name, got, version.Base)
 			}
 		})
 	}

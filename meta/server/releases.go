@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/layout"
+	"strake/internal/version"
 	"strake/meta/fleet"
 	"strake/meta/tenancy"
 	"strake/proto/pb"
@@ -18,17 +18,17 @@ func (s *Server) checkRelease(ctx context.Context, request any) error {
 	switch r := request.(type) {
 	case fleet.LevelReport:
 		// A chunk server exits if its registration is refused, and logs a refused heartbeat.
-		if formatlevel.Level(r.GetNewestLevel()) < formatlevel.OldestPeer {
-			return formatlevel.ErrOldPeer(errs.Version, "this chunk server")
+		if version.Level(r.GetNewestLevel()) < version.OldestPeerLevel {
+			return version.ErrOldPeer(errs.Version, "this chunk server")
 		}
 	case *pb.OpenSessionRequest:
 		// Releases 0.4.0 and 0.5.0 send the same request as 0.6.0, so only their first renewal reveals them.
 		if !r.GetFollowsCompaction() {
-			return formatlevel.ErrOldPeer(errs.Version, client)
+			return version.ErrOldPeer(errs.Version, client)
 		}
 	case *pb.KeepSessionRequest:
 		if r.GetRelease() == "" {
-			return formatlevel.ErrOldPeer(s.renewalRefusal(ctx, r), client)
+			return version.ErrOldPeer(s.renewalRefusal(ctx, r), client)
 		}
 	}
 	return nil

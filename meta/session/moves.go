@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/tokenbucket"
+	"strake/internal/qos"
 	"strake/meta/state"
 )
 
@@ -28,10 +28,10 @@ const (
 // twentieth of the open segments per minute for the cell, but at least ten. It reads no clock, and the
 // times that the caller passes must not decrease. The zero value is a full budget.
 type MoveBudget struct {
-	cell    *tokenbucket.Bucket // nil means full
-	open    int                 // open segments at the last count
+	cell    *qos.TokenBucket // nil means full
+	open    int              // open segments at the last count
 	counted time.Duration
-	volumes map[layout.VolumeID]*tokenbucket.Bucket // a missing bucket is full
+	volumes map[layout.VolumeID]*qos.TokenBucket // a missing bucket is full
 }
 
 // Take takes one move of a volume from the budget, or returns how long to wait for it.
@@ -44,8 +44,8 @@ func (m *MoveBudget) take(now time.Duration, volume layout.VolumeID, view *state
 	m.count(now, view)
 	perMinute := max(minCellMoves, cellMovesShare*float64(m.open))
 	if m.cell == nil {
-		m.cell = &tokenbucket.Bucket{Tokens: perMinute, Updated: now}
-		m.volumes = map[layout.VolumeID]*tokenbucket.Bucket{}
+		m.cell = &qos.TokenBucket{Tokens: perMinute, Updated: now}
+		m.volumes = map[layout.VolumeID]*qos.TokenBucket{}
 	}
 	m.cell.Refill(now, perMinute/60, perMinute)
 	v, ok := m.volumes[volume]
@@ -53,7 +53,7 @@ func (m *MoveBudget) take(now time.Duration, volume layout.VolumeID, view *state
 		if len(m.volumes) >= maxMoveVolumes {
 			m.forget(now)
 		}
-		v = &tokenbucket.Bucket{Tokens: 1, Updated: now}
+		v = &qos.TokenBucket{Tokens: 1, Updated: now}
 		m.volumes[volume] = v
 	}
 	v.Refill(now, volumeMovesPerSecond, 1)

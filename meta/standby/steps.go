@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/layout"
+	"strake/internal/version"
 	"strake/meta/consensus"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -20,7 +20,7 @@ func (s *Service) GetStandbyJob(ctx context.Context, _ *pb.GetStandbyJobRequest)
 	out := &pb.StandbyJob{}
 	return out, s.asJob(ctx, pb.StandbyJobOf(ctx), func(view *state.View, job Job) error {
 		out.Standby, out.TracksBacklog = job.standby.message(), true
-		out.RenamesSteps = formatlevel.Level(view.Version()) >= formatlevel.ReplicaRenames
+		out.RenamesSteps = version.Level(view.Version()) >= version.ReplicaRenames
 		if job.Lists {
 			return nil
 		}

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strconv"
 
-	"strake/internal/fstype"
 	"strake/internal/layout"
+	"strake/internal/vfs"
 	"strake/meta/state"
 	"strake/meta/wire"
 	"strake/proto/pb"
@@ -112,7 +112,7 @@ func (rp *Reporter) checkFileSystems(view *state.View, c *conditions) {
 	const remedy = "\nuse ext4 or XFS; to empty a server before you reformat its drives: strake server drain ID"
 	for _, kind := range kinds {
 		devices := listed("device", byKind[kind])
-		switch why := fstype.Unfit(kind); {
+		switch why := vfs.UnfitType(kind); {
 		case why != "":
 			c.problem(kindUnsupportedFileSystem, "unsupported file system %s on %s: %s"+remedy, kind, devices, why)
 		case kind == "tmpfs" || kind == "ramfs":

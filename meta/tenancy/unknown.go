@@ -7,10 +7,10 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/internal/version"
 	"strake/meta/consensus"
 	"strake/meta/state"
 	"strake/meta/state/tenant"
@@ -56,7 +56,7 @@ func RefuseUnknown(store *consensus.Store, handle grpc.UnaryHandler) grpc.UnaryH
 		if err != nil {
 			return nil, err
 		}
-		if formatlevel.Level(view.Version()) < formatlevel.SafeDefaults || !isUnknown(view, name) {
+		if version.Level(view.Version()) < version.SafeDefaults || !isUnknown(view, name) {
 			return handle(ctx, request)
 		}
 		// A chunk server creates the volumes of a standby, whose tenants are those of another cell.

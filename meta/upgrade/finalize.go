@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
+	"strake/internal/version"
 	"strake/meta/state"
 	"strake/proto/pb"
 	"strake/proto/rpc"
@@ -20,13 +20,13 @@ func (s *Service) Finalize(ctx context.Context, r *pb.FinalizeCellRequest) (*pb.
 	if err != nil {
 		return nil, err
 	}
-	reply := &pb.FinalizeCellReply{PreviousLevel: view.Version(), FormatLevel: uint32(formatlevel.Newest), Features: levelOf(view).Off()}
-	if levelOf(view) == formatlevel.Newest {
+	reply := &pb.FinalizeCellReply{PreviousLevel: view.Version(), FormatLevel: uint32(version.Newest), Features: levelOf(view).Off()}
+	if levelOf(view) == version.Newest {
 		return reply, s.awaitChunkServers(ctx)
 	}
 	// A new leader has yet to hear from the chunk servers.
 	s.Alive.Await(ctx, s.Store.View, func(view *state.View) bool { return len(s.Report(view).Absent) > 0 })
-	olderMembers, absentMembers := s.Store.MembersBelow(ctx, uint32(formatlevel.Newest))
+	olderMembers, absentMembers := s.Store.MembersBelow(ctx, uint32(version.Newest))
 	if err := ctx.Err(); err != nil {
 		return nil, errs.As(err, errs.Deadline, "wait for the servers")
 	}
@@ -47,10 +47,10 @@ func (s *Service) Finalize(ctx context.Context, r *pb.FinalizeCellRequest) (*pb.
 	if err := s.Prepare(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.raise(ctx, formatlevel.Newest); err != nil {
+	if err := s.raise(ctx, version.Newest); err != nil {
 		return nil, err
 	}
-	rpc.SendNotice(ctx, rollbackText(formatlevel.Newest))
+	rpc.SendNotice(ctx, rollbackText(version.Newest))
 	return reply, s.awaitChunkServers(ctx)
 }
 
@@ -60,7 +60,7 @@ func (s *Service) awaitChunkServers(ctx context.Context) error {
 	const poll = 50 * time.Millisecond
 	unaware := func(server state.Server) bool {
 		levels, heard := s.Alive.Levels(server.ID)
-		return heard && s.Alive.Up(server.ID) && levels.Newest >= formatlevel.Newest && levels.Stored < formatlevel.Newest
+		return heard && s.Alive.Up(server.ID) && levels.Newest >= version.Newest && levels.Stored < version.Newest
 	}
 	for slices.ContainsFunc(s.Store.View().Servers(), unaware) {
 		if err := s.Store.Runtime.Sleep(ctx, poll); err != nil {

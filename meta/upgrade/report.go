@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"strake/internal/formatlevel"
+	"strake/internal/version"
 	"strake/meta/state"
 )
 
@@ -13,7 +13,7 @@ const maxNamed = 20
 
 // Report says where a cell stands in an upgrade.
 type Report struct {
-	Level formatlevel.Level
+	Level version.Level
 	// RollbackTo is the oldest release that the servers can return to, or "" if there is none.
 	RollbackTo string
 	// Older are the chunk servers that are up and do not support the newest level.
@@ -30,20 +30,20 @@ func (s *Service) Report(view *state.View) Report {
 		stored = max(stored, levels.Stored)
 		up := heard && s.Alive.Up(server.ID)
 		switch {
-		case up && levels.Newest < formatlevel.Newest:
+		case up && levels.Newest < version.Newest:
 			r.Older = append(r.Older, server)
 		case !up && len(view.DevicesInService(&server)) > 0:
 			r.Absent = append(r.Absent, server)
 		}
 	}
-	if stored < formatlevel.Newest {
+	if stored < version.Newest {
 		r.RollbackTo = stored.OldestRelease()
 	}
 	return r
 }
 
 // Finalized reports whether the cell has the newest level.
-func (r Report) Finalized() bool { return r.Level >= formatlevel.Newest }
+func (r Report) Finalized() bool { return r.Level >= version.Newest }
 
 // Warning returns what is left of the upgrade, with advice on a second line, or "" if nothing is.
 func (r Report) Warning() string {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"strake/internal/formatlevel"
+	"strake/internal/version"
 	"strake/meta/consensus"
 	"strake/meta/eventlog"
 	"strake/meta/fleet"
@@ -29,13 +29,13 @@ type Service struct {
 	Clients Clients
 }
 
-func levelOf(view *state.View) formatlevel.Level { return formatlevel.Level(view.Version()) }
+func levelOf(view *state.View) version.Level { return version.Level(view.Version()) }
 
-// RaiseToBase raises a cell of an early release to formatlevel.Base (invariant I3 in doc.go). It retries until
+// RaiseToBase raises a cell of an early release to version.Base (invariant I3 in doc.go). It retries until
 // that has succeeded, and returns an error only if ctx ends.
 func (s *Service) RaiseToBase(ctx context.Context) error {
-	for levelOf(s.Store.View()) < formatlevel.Base {
-		err := s.raise(ctx, formatlevel.Base)
+	for levelOf(s.Store.View()) < version.Base {
+		err := s.raise(ctx, version.Base)
 		if err == nil {
 			return nil
 		}
@@ -48,7 +48,7 @@ func (s *Service) RaiseToBase(ctx context.Context) error {
 }
 
 // raise raises the format level, and records an event.
-func (s *Service) raise(ctx context.Context, level formatlevel.Level) error {
+func (s *Service) raise(ctx context.Context, level version.Level) error {
 	if err := s.Store.Raise(ctx, level); err != nil {
 		return err
 	}
@@ -56,6 +56,6 @@ func (s *Service) raise(ctx context.Context, level formatlevel.Level) error {
 	return nil
 }
 
-func rollbackText(level formatlevel.Level) string {
+func rollbackText(level version.Level) string {
 	return fmt.Sprintf("the cell now needs format level %d, so its servers can no longer be rolled back to a release before %s", level, level.OldestRelease())
 }

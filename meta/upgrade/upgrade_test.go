@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/layout"
+	"strake/internal/version"
 	"strake/meta/consensus/consensustest"
 	"strake/meta/eventlog"
 	"strake/meta/fleet"
@@ -28,7 +28,7 @@ func newService(t *testing.T) *Service {
 		Prepare: func(context.Context) error { return nil }, ToDo: func(*state.View) []string { return nil }}
 }
 
-func (s *Service) hear(id layout.ServerID, newest, stored formatlevel.Level) {
+func (s *Service) hear(id layout.ServerID, newest, stored version.Level) {
 	s.Alive.SetLevels(id, &pb.HeartbeatRequest{NewestLevel: uint32(newest), FormatLevel: uint32(stored)})
 	s.Alive.Report(id, nil)
 }
@@ -54,13 +54,13 @@ func TestFinalizeNamesTheServersThatPreventIt(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newService(t)
-			s.hear(2, formatlevel.Newest, 0)
+			s.hear(2, version.Newest, 0)
 			if c.absent {
 				time.Sleep(silence)
 			}
-			s.hear(1, formatlevel.Newest, 0)
+			s.hear(1, version.Newest, 0)
 			if c.older {
-				s.hear(1, formatlevel.OldestPeer, 0)
+				s.hear(1, version.OldestPeerLevel, 0)
 			}
 			if c.absentMember {
 				s.setMembers(replica.Member{Address: "lost:1"})
@@ -89,8 +89,8 @@ func TestANewLeaderWaitsForHeartbeatsBeforeItFinalizes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newService(t)
 		time.AfterFunc(silence/2, func() {
-			s.hear(1, formatlevel.Newest, 0)
-			s.hear(2, formatlevel.Newest, 0)
+			s.hear(1, version.Newest, 0)
+			s.hear(2, version.Newest, 0)
 		})
 		if _, err := s.Finalize(t.Context(), &pb.FinalizeCellRequest{}); err != nil {
 			t.Fatal(err)
@@ -100,7 +100,7 @@ func TestANewLeaderWaitsForHeartbeatsBeforeItFinalizes(t *testing.T) {
 
 func TestRestoredMetadataDoesNotBringTheRollbackBack(t *testing.T) {
 	s := newService(t)
-	s.hear(1, formatlevel.Newest, formatlevel.Newest)
+	s.hear(1, version.Newest, version.Newest)
 	if r := s.Report(s.Store.View()); r.RollbackTo != "" || !strings.Contains(r.Warning(), "finalize it again") {
 		t.Errorf("got a rollback to %q and the warning %q", r.RollbackTo, r.Warning())
 	}
@@ -112,8 +112,8 @@ func TestAnEarlyCellIsRaisedEvenIfAMemberIsDown(t *testing.T) {
 	if err := s.RaiseToBase(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if r := s.Report(s.Store.View()); r.Level != formatlevel.Base || r.RollbackTo != "0.6.0" {
-		t.Errorf("got level %d and a rollback to %q, want %d and 0.6.0", r.Level, r.RollbackTo, formatlevel.Base)
+	if r := s.Report(s.Store.View()); r.Level != version.Base || r.RollbackTo != "0.6.0" {
+		t.Errorf("got level %d and a rollback to %q, want %d and 0.6.0", r.Level, r.RollbackTo, version.Base)
 	}
 }
 
@@ -121,14 +121,14 @@ func TestAnEarlyCellIsRaisedEvenIfAMemberIsDown(t *testing.T) {
 func TestFinalizeReturnsOnceTheChunkServersUseTheNewLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newService(t)
-		s.hear(1, formatlevel.Newest, 0)
-		s.hear(2, formatlevel.Newest, 0)
-		time.AfterFunc(silence/4, func() { s.hear(1, formatlevel.Newest, formatlevel.Newest) })
-		time.AfterFunc(silence/2, func() { s.hear(2, formatlevel.Newest, formatlevel.Newest) })
+		s.hear(1, version.Newest, 0)
+		s.hear(2, version.Newest, 0)
+		time.AfterFunc(silence/4, func() { s.hear(1, version.Newest, version.Newest) })
+		time.AfterFunc(silence/2, func() { s.hear(2, version.Newest, version.Newest) })
 		if _, err := s.Finalize(t.Context(), &pb.FinalizeCellRequest{}); err != nil {
 			t.Fatal(err)
 		}
-		if levels, _ := s.Alive.Levels(2); levels.Stored != formatlevel.Newest {
+		if levels, _ := s.Alive.Levels(2); levels.Stored != version.Newest {
 			t.Errorf("the call returned while a server was at level %d", levels.Stored)
 		}
 	})

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"strake/client"
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/errs"
 	wire "strake/proto/agent"
 )
@@ -111,7 +111,7 @@ func (c *session) flush(ctx context.Context, r *request) error {
 // a flush of a volume. Writes to files are buffered, so they are not counted: only the few that fill a
 // buffer would be measured.
 func (c *session) countForObjective(ctx context.Context, r *request, err error) {
-	if calltime.CounterOf(ctx) == nil {
+	if call.CounterOf(ctx) == nil {
 		return
 	}
 	reads := r.Op == wire.OpRead || r.Op == wire.OpReadSamples
@@ -123,7 +123,7 @@ func (c *session) countForObjective(ctx context.Context, r *request, err error) 
 	for _, x := range r.batch {
 		total += len(x.Buf)
 	}
-	calltime.End(ctx, total, err)
+	call.End(ctx, total, err)
 }
 
 func (v *volume) checkWriteClass(class string) error {

@@ -5,7 +5,7 @@ import (
 
 	"strake/files"
 	filenode "strake/files/node"
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/node/agent/cache"
@@ -65,7 +65,7 @@ func readData(ctx context.Context, c *session, p agent.ReadData) (none, error) {
 	}
 	at := filenode.Stored{Volume: files.VolumeNumber(p.Volume), Flushed: files.Position{Epoch: p.Epoch, Seq: p.Seq}, Offset: p.Offset}
 	err = data.ReadAt(ctx, at, into)
-	calltime.End(ctx, len(into), err)
+	call.End(ctx, len(into), err)
 	return none{}, err
 }
 

@@ -3,7 +3,7 @@ package agent
 import (
 	"context"
 
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/proto/agent"
 )
 
@@ -13,10 +13,10 @@ import (
 // encodePressure returns the body of the reply to a read with agent.ReportPressure.
 func encodePressure(ctx context.Context) []byte {
 	var bits byte
-	if calltime.WasThrottled(ctx) {
+	if call.WasThrottled(ctx) {
 		bits |= agent.Throttled
 	}
-	if calltime.WasCrowded(ctx) {
+	if call.WasCrowded(ctx) {
 		bits |= agent.Crowded
 	}
 	if bits == 0 {
@@ -31,9 +31,9 @@ func notePressure(ctx context.Context, body []byte) {
 		return
 	}
 	if body[0]&agent.Throttled != 0 {
-		calltime.NoteThrottled(ctx)
+		call.NoteThrottled(ctx)
 	}
 	if body[0]&agent.Crowded != 0 {
-		calltime.NoteCrowded(ctx)
+		call.NoteCrowded(ctx)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
 	"strake/node/agent/socket"
@@ -224,7 +224,7 @@ func (c *session) execute(ctx context.Context, r *request) error {
 		ctx, cancel = withTimeout(ctx, time.Duration(r.TimeoutMS)*time.Millisecond)
 		defer cancel()
 	}
-	ctx = calltime.Begin(ctx, r.received)
+	ctx = call.Begin(ctx, r.received)
 	began := time.Now()
 	err := c.dispatch(ctx, r)
 	took := time.Since(began)

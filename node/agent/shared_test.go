@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
 	"strake/internal/task"
@@ -120,11 +120,11 @@ func TestAMountLearnsOfACrowdThroughTheAgent(t *testing.T) {
 	n.must(err)
 	defer shared.Close()
 	read := func() context.Context {
-		ctx := calltime.Begin(t.Context(), time.Now())
+		ctx := call.Begin(t.Context(), time.Now())
 		n.must(shared.ReadBatch(ctx, []client.Range{{Buf: make([]byte, 4096)}}))
 		return ctx
 	}
-	if ctx := read(); calltime.WasCrowded(ctx) || calltime.WasThrottled(ctx) {
+	if ctx := read(); call.WasCrowded(ctx) || call.WasThrottled(ctx) {
 		t.Error("an idle cell has asked for restraint")
 	}
 	n.server.mu.Lock()
@@ -138,7 +138,7 @@ func TestAMountLearnsOfACrowdThroughTheAgent(t *testing.T) {
 		}
 	}
 	n.server.mu.Unlock()
-	if ctx := read(); !calltime.WasCrowded(ctx) || calltime.WasThrottled(ctx) {
+	if ctx := read(); !call.WasCrowded(ctx) || call.WasThrottled(ctx) {
 		t.Error("the crowd has not reached the mount")
 	}
 }
@@ -147,6 +147,6 @@ func TestAMountLearnsOfACrowdThroughTheAgent(t *testing.T) {
 type crowdedReader struct{ batchReader }
 
 func (r crowdedReader) ReadBatchIn(ctx context.Context, class string, ranges []client.Range) error {
-	calltime.NoteCrowded(ctx)
+	call.NoteCrowded(ctx)
 	return r.batchReader.ReadBatchIn(ctx, class, ranges)
 }

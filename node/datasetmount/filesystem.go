@@ -13,7 +13,7 @@ import (
 
 	"strake/client/dataset"
 	"strake/files/fusemount"
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/errs"
 )
 
@@ -138,7 +138,7 @@ func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.
 			read = f.requests.ReadThrough
 		}
 		result, err = read(ctx, fusemount.File{ID: e.ID, Size: e.Size, Source: &content{f.data, e}}, buf[:in.Size], int64(in.Offset))
-		calltime.End(ctx, int(in.Size), err)
+		call.End(ctx, int(in.Size), err)
 		return err
 	})
 	if status != fuse.OK {

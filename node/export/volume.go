@@ -10,8 +10,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/calltime"
-	"strake/internal/stall"
+	"strake/internal/call"
 	"strake/internal/task"
 )
 
@@ -51,7 +50,7 @@ type Volume struct {
 	handle atomic.Pointer[client.Volume]
 	logged atomic.Int64 // when a failed request was last logged, in Unix nanoseconds
 	full   spaceWait
-	stalls *stall.Meter // nil without a job; writes without FUA are usually write-back, and do not count
+	stalls *call.StallMeter // nil without a job; writes without FUA are usually write-back, and do not count
 
 	confirmation leaseConfirmation
 	warningState warningState
@@ -80,7 +79,7 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*Volu
 	v.full.retrySlot = make(chan struct{}, 1)
 	v.confirmation.origin, v.confirmation.renewing = start, make(chan struct{}, 1)
 	if cell.Job() != "" {
-		v.stalls = stall.New(cell.ReportStall)
+		v.stalls = call.NewStallMeter(cell.ReportStall)
 	}
 	v.use(h)
 	return v, nil
@@ -115,8 +114,8 @@ func (v *Volume) Read(ctx context.Context, p []byte, off int64) (err error) {
 		return v.Err()
 	}
 	defer v.stalls.Begin().End()
-	ctx = calltime.Begin(ctx, time.Now())
-	defer func() { calltime.End(ctx, len(p), err) }()
+	ctx = call.Begin(ctx, time.Now())
+	defer func() { call.End(ctx, len(p), err) }()
 	return v.do(ctx, func(ctx context.Context, h *client.Volume) error {
 		if err := v.admitRead(ctx, h); err != nil {
 			return err
@@ -128,8 +127,8 @@ func (v *Volume) Read(ctx context.Context, p []byte, off int64) (err error) {
 
 // Write implements Disk.
 func (v *Volume) Write(ctx context.Context, p []byte, off int64, fua bool) (err error) {
-	ctx = calltime.Begin(ctx, time.Now())
-	defer func() { calltime.End(ctx, len(p), err) }()
+	ctx = call.Begin(ctx, time.Now())
+	defer func() { call.End(ctx, len(p), err) }()
 	if fua {
 		defer v.stalls.Begin().End()
 	}
@@ -154,8 +153,8 @@ func (v *Volume) Flush(ctx context.Context) (err error) {
 		return nil
 	}
 	defer v.stalls.Begin().End()
-	ctx = calltime.Begin(ctx, time.Now())
-	defer func() { calltime.End(ctx, 0, err) }()
+	ctx = call.Begin(ctx, time.Now())
+	defer func() { call.End(ctx, 0, err) }()
 	return v.change(ctx, false, func(ctx context.Context, h *client.Volume) error { return h.Flush(ctx) })
 }
 

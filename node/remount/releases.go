@@ -12,10 +12,10 @@ import (
 
 	"strake/files/fusemount"
 	"strake/internal/errs"
-	"strake/internal/release"
+	"strake/internal/version"
 )
 
-// This file refuses a restart from or to a release before release.OldestPeer, while the mount still works.
+// This file refuses a restart from or to a release before version.OldestPeerRelease, while the mount still works.
 // Such a release does not identify itself in a restart, so its program is asked for its version.
 
 // checkMountRelease runs in a trial, whose parent is the mount's process.
@@ -24,17 +24,17 @@ func checkMountRelease(ctx context.Context) error {
 	if !ok {
 		return nil // fusemount.Inherit refuses the mount instead, and its standby takes over.
 	}
-	if version := versionOf(ctx, parent); release.IsTooOld(version) {
+	if printed := versionOf(ctx, parent); version.IsTooOld(printed) {
 		// The mount passes on only the message, so that has the remedy too.
-		return errs.New(errs.Version, "", "the mount runs strake %s; remount it with release %s first, or unmount it and mount it again", version, release.OldestPeer)
+		return errs.New(errs.Version, "", "the mount runs strake %s; remount it with release %s first, or unmount it and mount it again", printed, version.OldestPeerRelease)
 	}
 	return nil
 }
 
 // checkProgramRelease runs in the mount's process.
 func checkProgramRelease(ctx context.Context, path, name string) error {
-	if version := versionOf(ctx, path); release.IsTooOld(version) {
-		return errs.New(errs.Version, "", "%s is strake %s, and a mount can return only as far as %s", name, version, release.OldestPeer).
+	if printed := versionOf(ctx, path); version.IsTooOld(printed) {
+		return errs.New(errs.Version, "", "%s is strake %s, and a mount can return only as far as %s", name, printed, version.OldestPeerRelease).
 			WithHint("the mount goes on as before; unmount it, and mount it again with that program")
 	}
 	return nil

@@ -3,7 +3,6 @@ package mclock
 import (
 	"time"
 
-	buckets "strake/internal/latency"
 	"strake/internal/qos"
 )
 
@@ -27,11 +26,11 @@ func BucketOf(d time.Duration) int {
 	if d < 2*time.Microsecond {
 		return int(max(d, 0) / time.Microsecond)
 	}
-	return min(buckets.Bucket(d), Buckets-1)
+	return min(qos.LatencyBucket(d), Buckets-1)
 }
 
 // BucketEnd returns the exclusive upper bound of a bucket.
-func BucketEnd(i int) time.Duration { return buckets.Edge(i + 1).Truncate(time.Microsecond) }
+func BucketEnd(i int) time.Duration { return qos.LatencyEdge(i + 1).Truncate(time.Microsecond) }
 
 // Count returns the number of recorded durations.
 func (h *Histogram) Count() (n uint64) {

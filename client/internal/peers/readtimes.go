@@ -7,8 +7,8 @@ import (
 	"strake/client/internal/peers/lateness"
 	"strake/client/internal/session"
 	"strake/internal/errs"
-	"strake/internal/latency"
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/proto/frame"
 )
 
@@ -17,11 +17,11 @@ const busyQueue = 2 * time.Millisecond
 
 // readTimes predicts how long reads take. It is not used to mark devices as suspect.
 type readTimes struct {
-	atDrive [3]latency.Histogram              // by size class
+	atDrive [3]qos.LatencyHistogram           // by size class
 	queues  map[layout.ServerID]time.Duration // a moving average
 }
 
-func (t *readTimes) ofSize(bytes int) *latency.Histogram {
+func (t *readTimes) ofSize(bytes int) *qos.LatencyHistogram {
 	return &t.atDrive[lateness.SizeClass(bytes)]
 }
 

@@ -3,7 +3,7 @@ package pipeline
 import (
 	"context"
 
-	"strake/internal/copywindow"
+	"strake/internal/membudget"
 )
 
 // Pipeline is for one goroutine, which also runs the finish functions.
@@ -50,7 +50,7 @@ func Run(ctx context.Context, depth, bufferBytes int, produce func(*Pipeline) er
 
 // RunWide is Run with a depth that grows from least with the machine's cores and memory.
 func RunWide(ctx context.Context, least, bufferBytes int, produce func(*Pipeline) error) error {
-	depth, release := copywindow.Reserve(least, int64(bufferBytes))
+	depth, release := membudget.ReserveCopyWindow(least, int64(bufferBytes))
 	defer release()
 	return Run(ctx, depth, bufferBytes, produce)
 }

@@ -5,7 +5,7 @@ import (
 
 	"strake/client/internal/peers"
 	"strake/client/internal/reader/read"
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/plantedbug"
@@ -19,10 +19,10 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 	kind := errs.KindOf(c.Err)
 	f.noteHealth(c)
 	if peers.Slowed(&c.Reply) {
-		calltime.NoteThrottled(ctx)
+		call.NoteThrottled(ctx)
 	}
 	if c.Reply.Crowded {
-		calltime.NoteCrowded(ctx)
+		call.NoteCrowded(ctx)
 	}
 	if kind == errs.Overloaded && c.retries < overloadBackoff.Tries {
 		f.resend(ctx, c)

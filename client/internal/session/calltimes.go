@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/layout"
 	"strake/internal/qos"
 	"strake/proto/pb"
@@ -20,7 +20,7 @@ type callReport struct {
 
 // next returns the report for a renewal. New counts are added only once the earlier ones are acknowledged, so
 // that the report does not grow throughout an outage.
-func (r *callReport) next(calls *calltime.Counts) []*pb.CallCount {
+func (r *callReport) next(calls *call.Counts) []*pb.CallCount {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.counts) == 0 {
@@ -30,7 +30,7 @@ func (r *callReport) next(calls *calltime.Counts) []*pb.CallCount {
 }
 
 // final returns all counts that the leader may not have received.
-func (r *callReport) final(calls *calltime.Counts) []*pb.CallCount {
+func (r *callReport) final(calls *call.Counts) []*pb.CallCount {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.collect(calls)
@@ -44,7 +44,7 @@ func (r *callReport) acknowledged() {
 }
 
 // collect adds the calls since the last report. The caller holds r.mu.
-func (r *callReport) collect(calls *calltime.Counts) {
+func (r *callReport) collect(calls *call.Counts) {
 	for _, c := range calls.Take() {
 		r.last++
 		objective := &pb.Objective{Class: uint32(c.Class), P99Ns: int64(c.Objective.P99), Bytes: c.Objective.Bytes}

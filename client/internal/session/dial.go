@@ -5,12 +5,11 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
-	"strake/internal/release"
 	"strake/internal/task"
+	"strake/internal/version"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
@@ -27,7 +26,7 @@ const (
 
 // Dial connects to a cell and opens a session; the caller then calls Start. If cell is
 // not 0, only that cell may answer. Dial fails after DialTimeout if no server answers,
-// and waits longer for an election. It fails with Version if the leader is older than release.OldestPeer.
+// and waits longer for an election. It fails with Version if the leader is older than version.OldestPeerRelease.
 func Dial(ctx context.Context, addresses string, policy network.Policy, cell layout.CellID, cfg Config) (*Session, error) {
 	if err := layout.CheckName("tenant", cfg.Tenant); err != nil && cfg.Tenant != "" {
 		return nil, errs.As(err, errs.InvalidArgument, "connect to the cell")
@@ -64,11 +63,11 @@ func (s *Session) checkLeader(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, peekLeaderTimeout)
 	defer cancel()
 	leader, err := Do(ctx, s.Meta, pb.MetaClient.Peek, &pb.PeekRequest{})
-	if err != nil || formatlevel.Level(leader.Reads) >= formatlevel.OldestPeer {
+	if err != nil || version.Level(leader.Reads) >= version.OldestPeerLevel {
 		return nil
 	}
-	return errs.New(errs.Version, "connect to the cell", "the metadata leader runs strake %s, and this program needs %s or later", leader.Version, release.OldestPeer).
-		WithHint("upgrade the servers through %s, or with all their processes stopped", release.OldestPeer)
+	return errs.New(errs.Version, "connect to the cell", "the metadata leader runs strake %s, and this program needs %s or later", leader.Version, version.OldestPeerRelease).
+		WithHint("upgrade the servers through %s, or with all their processes stopped", version.OldestPeerRelease)
 }
 
 func (s *Session) openAfterElection(ctx context.Context) error {

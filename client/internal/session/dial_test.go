@@ -9,15 +9,15 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
 	"strake/internal/network"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
 // leaderAtLevel opens and closes sessions, and reports the format level that it reads.
 type leaderAtLevel struct {
 	pb.UnimplementedMetaServer
-	level formatlevel.Level
+	level version.Level
 }
 
 func (leaderAtLevel) OpenSession(context.Context, *pb.OpenSessionRequest) (*pb.OpenSessionReply, error) {
@@ -33,7 +33,7 @@ func (l leaderAtLevel) Peek(context.Context, *pb.PeekRequest) (*pb.PeekReply, er
 }
 
 func TestDialRefusesALeaderBeforeTheOldestPeer(t *testing.T) {
-	for level, want := range map[formatlevel.Level]errs.Kind{0: errs.Version, formatlevel.OldestPeer - 1: errs.Version, formatlevel.OldestPeer: errs.OK} {
+	for level, want := range map[version.Level]errs.Kind{0: errs.Version, version.OldestPeerLevel - 1: errs.Version, version.OldestPeerLevel: errs.OK} {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)

@@ -10,11 +10,11 @@ import (
 
 	"google.golang.org/grpc"
 
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/release"
 	"strake/internal/task"
+	"strake/internal/version"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
@@ -69,8 +69,8 @@ type Session struct {
 	Conn   *rpc.Meta                // the connections behind Meta; nil unless the Session came from Dial
 	Leader grpc.ClientConnInterface // reaches the leader's other services, as Meta does; may be nil
 	Places *Placements
-	Tokens *Tokens         // nil if the client needs none
-	Calls  calltime.Counts // the application's calls; each renewal reports them, and so does Close
+	Tokens *Tokens     // nil if the client needs none
+	Calls  call.Counts // the application's calls; each renewal reports them, and so does Close
 
 	cell   layout.CellID
 	id     atomic.Uint64
@@ -212,7 +212,7 @@ func (s *Session) renew(seen uint64) (*pb.KeepSessionReply, error) {
 	ctx, cancel := s.RT.WithTimeout(s.ctx, wait+s.ttlPart(3))
 	defer cancel()
 	request := &pb.KeepSessionRequest{Session: s.id.Load(), WaitMs: uint32(wait.Milliseconds()), SeenEvent: seen, Stalls: s.stalls.take(), FollowsCompaction: true,
-		Calls: s.callReport.next(&s.Calls), TimesCalls: true, Release: release.Version, Host: s.Host}
+		Calls: s.callReport.next(&s.Calls), TimesCalls: true, Release: version.Release, Host: s.Host}
 	return DoWithin(ctx, s.Meta, wait+s.ttlPart(4), pb.MetaClient.KeepSession, request)
 }
 

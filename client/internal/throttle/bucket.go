@@ -6,7 +6,7 @@ package throttle
 import (
 	"time"
 
-	"strake/internal/tokenbucket"
+	"strake/internal/qos"
 )
 
 // burst is how much unused time a Bucket saves up, so that it does not delay an application that stays
@@ -24,12 +24,12 @@ type Bucket struct {
 	// queued sums the units of all requests so far.
 	queued int64
 	// credit holds the units that may be admitted beyond the queued ones. It is negative while requests wait.
-	credit tokenbucket.Bucket
+	credit qos.TokenBucket
 }
 
 func (b *Bucket) advance(now time.Duration) {
 	if b.rate == 0 {
-		b.credit = tokenbucket.Bucket{Updated: now}
+		b.credit = qos.TokenBucket{Updated: now}
 		return
 	}
 	rate := float64(b.rate)

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/client/internal/readclass"
+	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
 	"strake/internal/layout"
@@ -55,7 +55,7 @@ func (v *Volume) Limited() bool { return v != nil && v.limited.Load() }
 func (v *Volume) Wait(ctx context.Context, work qos.Rate) error {
 	const op = "wait for the volume's rate limit"
 	defer iotimeout.Pause(ctx)(false)
-	queue := v.queueOf(readclass.Of(ctx))
+	queue := v.queueOf(call.ClassOf(ctx))
 	if err := queue.Acquire(ctx); err != nil {
 		return errs.Wrap(err, op)
 	}

@@ -10,7 +10,6 @@ import (
 	"strake/client/internal/extent"
 	"strake/client/internal/fill"
 	"strake/client/internal/gc"
-	"strake/client/internal/readclass"
 	"strake/client/internal/reader"
 	"strake/client/internal/takeover"
 	"strake/client/internal/throttle"
@@ -18,7 +17,7 @@ import (
 	"strake/client/internal/writer"
 	"strake/client/internal/writer/write"
 	"strake/client/stats"
-	"strake/internal/calltime"
+	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
@@ -39,7 +38,7 @@ type Handle struct {
 	Writer *writer.Writer // nil when read-only
 	GC     *gc.Collector  // nil when read-only
 
-	calls       *calltime.Tenant
+	calls       *call.Tenant
 	damageState damageState
 	plain       bool // see Flow.Plain
 	set         *Set
@@ -88,11 +87,11 @@ func (h *Handle) Class() layout.Class { return cmp.Or(h.asked, h.qos.Class()) }
 
 // TimeCall begins to time an operation against a class's objective. On the volumes of a file system, an operation
 // counts only as part of an application's call, because the rest is the file system's own work.
-func (h *Handle) TimeCall(ctx context.Context, class layout.Class) calltime.Timer {
+func (h *Handle) TimeCall(ctx context.Context, class layout.Class) call.Timer {
 	counter := h.calls.In(class)
 	if h.Reader.Files {
 		counter.Claim(ctx)
-		return calltime.Timer{}
+		return call.Timer{}
 	}
 	return counter.Start(ctx)
 }
@@ -141,7 +140,7 @@ func (h *Handle) WithClass(ctx context.Context, class layout.Class) context.Cont
 	if class == h.Class() && !h.Reader.Limit.Limited() {
 		return ctx
 	}
-	return readclass.With(ctx, h.set.Session.ClassName(class))
+	return call.WithClass(ctx, h.set.Session.ClassName(class))
 }
 
 // WithClassAt is WithClass for n bytes at off. It also avoids a new context if their map pages are loaded.
@@ -163,7 +162,7 @@ func (h *Handle) lacksPages(off int64, n int) bool {
 
 // pageClass returns the class of the read that needs a page, or else the handle's.
 func (h *Handle) pageClass(ctx context.Context) layout.Class {
-	if name := readclass.Of(ctx); name != "" {
+	if name := call.ClassOf(ctx); name != "" {
 		if class, err := h.ReadClass(ctx, name); err == nil { // The read itself reports a wrong name.
 			return class
 		}

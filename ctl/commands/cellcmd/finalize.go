@@ -11,7 +11,7 @@ import (
 	"strake/client"
 	"strake/ctl/cli"
 	"strake/internal/errs"
-	"strake/internal/formatlevel"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
@@ -68,7 +68,7 @@ func (f finalization) print(w io.Writer) {
 		fmt.Fprintf(w, "the cell can be finalized; that would rule out a rollback, and turn on: %s\n", features)
 	default:
 		fmt.Fprintf(w, "finalized the cell, and turned on: %s\n", features)
-		if formatlevel.Level(f.PreviousLevel) < formatlevel.BlockHashes {
+		if version.Level(f.PreviousLevel) < version.BlockHashes {
 			fmt.Fprintln(w, "the periodic scrub adds block hashes to the existing data; to do that now:  strake scrub start")
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"strake/ctl/cli"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/release"
+	"strake/internal/version"
 	"strake/proto/pb"
 )
 
@@ -53,7 +53,7 @@ reached this leader yet.`,
 				self := a.ClientConfig().Owner
 				for _, p := range reply.Programs {
 					if p.Name == self { // This command may not have renewed its session yet.
-						p.Release = release.Version
+						p.Release = version.Release
 						p.Host, _ = os.Hostname()
 					}
 					if !onlyOthers || p.Release != reply.LeaderRelease {

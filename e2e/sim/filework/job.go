@@ -10,7 +10,7 @@ import (
 
 	"strake/files"
 	"strake/files/node"
-	"strake/internal/caller"
+	"strake/internal/call"
 	"strake/internal/errs"
 )
 
@@ -110,7 +110,7 @@ func (p *program) print(j *job, h *node.Handle) {
 	} else {
 		p.Rare("a write repeated after a crash")
 	}
-	n, err := h.Append(caller.With(background, caller.ID{Thread: jobThread, Request: j.request}), j.pending)
+	n, err := h.Append(call.WithCaller(background, call.Caller{Thread: jobThread, Request: j.request}), j.pending)
 	p.Note("line", uint64(j.descriptor.Inode), j.request, uint64(errs.KindOf(err)))
 	switch refused := errs.KindOf(err) == errs.NoSpace && p.Scarce; {
 	case refused && n == 0 && h.Err() == nil: // The later checks show that it has changed nothing.

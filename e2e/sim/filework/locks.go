@@ -12,7 +12,7 @@ import (
 	"strake/files"
 	"strake/files/locks"
 	"strake/files/node"
-	"strake/internal/caller"
+	"strake/internal/call"
 	"strake/internal/errs"
 )
 
@@ -33,13 +33,13 @@ type hold struct {
 
 // Made implements node.Program. Each hold is a program of its own, whose thread has its owner's number.
 func (h *hold) Made(ctx context.Context) bool {
-	id, _ := caller.Of(ctx)
+	id, _ := call.CallerOf(ctx)
 	return uint64(id.Thread) == h.Owner
 }
 
 // context returns the context of the program's calls.
 func (h *hold) context() context.Context {
-	return caller.With(background, caller.ID{Thread: uint32(h.Owner)})
+	return call.WithCaller(background, call.Caller{Thread: uint32(h.Owner)})
 }
 
 // lostAt returns the time from which the lock may have ended with its session, or math.MaxInt64.
@@ -196,7 +196,7 @@ func (m *Model) CheckLocks() {
 	}
 	model := porcupine.Model{
 		Init:  func() any { return []int(nil) },
-		Step:  func(state, call, _ any) (bool, any) { return m.stepLocks(state.([]int), call.(lockCall)) },
+		Step:  func(state, input, _ any) (bool, any) { return m.stepLocks(state.([]int), input.(lockCall)) },
 		Equal: func(a, b any) bool { return slices.Equal(a.([]int), b.([]int)) },
 	}
 	m.checkOrder("F-locks", model, calls, maxSearchSteps)

@@ -130,7 +130,7 @@ const (
 	remove
 )
 
-type call struct{ op, name, to int }
+type nameCall struct{ op, name, to int }
 
 type outcome struct {
 	known bool
@@ -139,7 +139,7 @@ type outcome struct {
 }
 
 // begin records a call. Until end is called, it may take effect at any later time, or never.
-func (m *Model) begin(c call) (end func(inode files.Inode, err error)) {
+func (m *Model) begin(c nameCall) (end func(inode files.Inode, err error)) {
 	i := len(m.calls)
 	m.calls = append(m.calls, porcupine.Operation{Input: c, Call: m.tick(), Output: outcome{}, Return: math.MaxInt64})
 	return func(inode files.Inode, err error) {
@@ -152,7 +152,7 @@ func (m *Model) begin(c call) (end func(inode files.Inode, err error)) {
 }
 
 func (m *Model) step(state, input, output any) (bool, any) {
-	names, c, got := state.([nameCount]files.Inode), input.(call), output.(outcome)
+	names, c, got := state.([nameCount]files.Inode), input.(nameCall), output.(outcome)
 	old, want := names[c.name], syscall.Errno(0)
 	switch {
 	case c.op == create && old != 0:
@@ -181,7 +181,7 @@ func (m *Model) step(state, input, output any) (bool, any) {
 
 // CheckNames checks the history of the names. In a cache, names also change without any call.
 func (m *Model) CheckNames() {
-	calls := slices.DeleteFunc(m.calls, func(o porcupine.Operation) bool { return o.Input.(call).op == lookup && !o.Output.(outcome).known })
+	calls := slices.DeleteFunc(m.calls, func(o porcupine.Operation) bool { return o.Input.(nameCall).op == lookup && !o.Output.(outcome).known })
 	model := porcupine.Model{Init: func() any { return [nameCount]files.Inode{} }, Step: m.step}
 	if !m.Cache {
 		m.checkOrder("F-names", model, calls, maxSearchSteps)

@@ -114,7 +114,7 @@ func (p *program) rename(name, to int) {
 		p.expose(d)
 	}
 	p.renaming++
-	end := p.begin(call{rename, name, to})
+	end := p.begin(nameCall{rename, name, to})
 	end(0, p.fs.Rename(background, files.RootInode, strconv.Itoa(name), files.RootInode, strconv.Itoa(to), false))
 	p.renaming--
 }
@@ -136,12 +136,12 @@ func (p *program) expose(d *draft) {
 }
 
 func (p *program) remove(name int) {
-	end := p.begin(call{op: remove, name: name})
+	end := p.begin(nameCall{op: remove, name: name})
 	end(0, p.fs.Remove(background, files.RootInode, strconv.Itoa(name), false))
 }
 
 func (p *program) lookup(name int) (files.Inode, error) {
-	end := p.begin(call{op: lookup, name: name})
+	end := p.begin(nameCall{op: lookup, name: name})
 	a, err := p.fs.Lookup(background, files.RootInode, strconv.Itoa(name))
 	end(a.Inode, err)
 	return a.Inode, err
@@ -183,7 +183,7 @@ func readAll(h *node.Handle) ([]byte, error) {
 // openForWriting creates a file or opens the one that has the name, unless the node's other task is writing
 // that file.
 func (p *program) openForWriting(name int) (h *node.Handle, inode files.Inode, err error) {
-	end := p.begin(call{op: create, name: name})
+	end := p.begin(nameCall{op: create, name: name})
 	if h, err = p.fs.CreateFile(background, files.RootInode, strconv.Itoa(name), 0o644, 0, 0); err == nil {
 		a, _ := h.Attr()
 		end(a.Inode, nil)

@@ -14,8 +14,8 @@ import (
 )
 
 func createAndLookUp(m *Model, found files.Inode, err error) {
-	m.begin(call{op: create})(2, nil)
-	m.begin(call{op: lookup})(found, err)
+	m.begin(nameCall{op: create})(2, nil)
+	m.begin(nameCall{op: lookup})(found, err)
 }
 
 // checkTwoHolds checks a lock that is held from 2 to 10, and another that is granted at some time.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"strake/files/fusemount"
-	"strake/internal/caller"
+	"strake/internal/call"
 )
 
 // Program is a process that has taken a lock, together with the process that has opened the file if the lock
@@ -20,7 +20,7 @@ type Program struct {
 // Made implements node.Program: it reports whether the call in ctx comes from the lock's holder, or from a
 // process that the holder has started.
 func (p Program) Made(ctx context.Context) bool {
-	id, ok := caller.Of(ctx)
+	id, ok := call.CallerOf(ctx)
 	if !ok {
 		return false
 	}

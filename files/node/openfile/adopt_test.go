@@ -16,7 +16,7 @@ import (
 	"strake/files/node/leasetime"
 	"strake/files/node/openfile"
 	"strake/files/redo"
-	"strake/internal/caller"
+	"strake/internal/call"
 	"strake/proto/filespb"
 )
 
@@ -281,7 +281,7 @@ func TestNoPieceOfAnAsynchronousAppendLandsTwice(t *testing.T) {
 		h = m.takeOver(m.crash(h))[0]
 		thread(2).appends(t, h, "3", 3)
 		thread(2).appends(t, h, "2", 2)
-		if _, err := h.Append(caller.With(t.Context(), caller.ID{Request: 1}), []byte("1")); err == nil {
+		if _, err := h.Append(call.WithCaller(t.Context(), call.Caller{Request: 1}), []byte("1")); err == nil {
 			t.Error("a piece whose result is not known has succeeded")
 		}
 		reads(t, h, []byte("123"))

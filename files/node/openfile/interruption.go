@@ -13,7 +13,7 @@ import (
 	"strake/files/node/connection"
 	"strake/files/node/writebuf"
 	"strake/files/redo"
-	"strake/internal/caller"
+	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/internal/plantedbug"
 	"strake/proto/filespb"
@@ -136,7 +136,7 @@ func (f *file) checkLostLockOwners() {
 	f.table.mu.Unlock()
 	for _, program := range lostLockOwners {
 		isAuthor := func(thread uint32) bool {
-			return thread == 0 || program.Made(caller.With(f.table.ctx, caller.ID{Thread: thread, Returned: true}))
+			return thread == 0 || program.Made(call.WithCaller(f.table.ctx, call.Caller{Thread: thread, Returned: true}))
 		}
 		if slices.ContainsFunc(f.log.Threads, isAuthor) && !plantedbug.Is(plantedbug.LostLockIgnored) {
 			f.lose(errLostLock())

@@ -17,7 +17,7 @@ import (
 	"strake/files/node/openfile"
 	"strake/files/node/volumes"
 	"strake/files/redo"
-	"strake/internal/caller"
+	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/proto/filespb"
 )
@@ -197,13 +197,13 @@ func TestTheFirstAppendAfterAPauseFollowsThoseOfOtherNodes(t *testing.T) {
 type thread uint32
 
 func (n thread) Made(ctx context.Context) bool {
-	id, _ := caller.Of(ctx)
+	id, _ := call.CallerOf(ctx)
 	return id.Thread == uint32(n)
 }
 
 func (n thread) appends(t *testing.T, h *node.Handle, text string, request uint64) {
 	t.Helper()
-	written, err := h.Append(caller.With(t.Context(), caller.ID{Thread: uint32(n), Request: request}), []byte(text))
+	written, err := h.Append(call.WithCaller(t.Context(), call.Caller{Thread: uint32(n), Request: request}), []byte(text))
 	if err != nil || written != len(text) {
 		t.Fatalf("request %d has appended %d of %d bytes: %v", request, written, len(text), err)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"strake/files"
 	"strake/files/redo"
-	"strake/internal/caller"
+	"strake/internal/call"
 	"strake/proto/filespb"
 )
 
@@ -63,7 +63,7 @@ func (f *file) logFits(bytes int) bool {
 // nearly full, so that the log restarts instead of overflowing. The commit costs little compared with the
 // many write requests that have filled the log. The caller holds busy.
 func (f *file) commitLines(ctx context.Context) {
-	id, _ := caller.Of(ctx)
+	id, _ := call.CallerOf(ctx)
 	if id.Request == 0 || !f.canRedo() || f.logFits(longLine) || f.log.Bytes > f.log.Changes*lineBytes {
 		return
 	}
@@ -98,7 +98,7 @@ func (f *file) reserveLog(ctx context.Context, bytes int) error {
 
 // stamp describes the change that has just been made. The caller holds mu.
 func (f *file) stamp(ctx context.Context) redo.Stamp {
-	id, _ := caller.Of(ctx)
+	id, _ := call.CallerOf(ctx)
 	return redo.Stamp{Thread: id.Author(), Ctime: f.attr.Ctime, Mtime: f.attr.Mtime}
 }
 
@@ -113,7 +113,7 @@ func (f *file) logWrite(ctx context.Context, p []byte, off uint64, atEnd bool) {
 	if f.interrupted != nil {
 		f.recountBlocks()
 	}
-	if id, _ := caller.Of(ctx); atEnd && id.Request != 0 {
+	if id, _ := call.CallerOf(ctx); atEnd && id.Request != 0 {
 		f.log.Acknowledge(redo.Receipt{Request: id.Request, Offset: off, Length: uint64(len(p))})
 	}
 }
@@ -123,7 +123,7 @@ func (f *file) logWrite(ctx context.Context, p []byte, off uint64, atEnd bool) {
 // request can still be unanswered only if it is a piece of an asynchronous append, and it then fails. The
 // caller holds busy.
 func (f *file) receipt(ctx context.Context) (r redo.Receipt, found bool, err error) {
-	switch id, _ := caller.Of(ctx); {
+	switch id, _ := call.CallerOf(ctx); {
 	case id.Request == 0 || id.Request > f.inherited.Request:
 		return r, false, nil
 	case id.Request < f.inherited.Request:

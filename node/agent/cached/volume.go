@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"strake/client"
-	"strake/client/internal/readclass"
+	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/node/agent/cache"
 )
@@ -107,7 +107,7 @@ func (s *Volume) ReadBatchIn(ctx context.Context, class string, ranges []client.
 	// volume claim the call (see package calltime). Its errors matter only to a miss, whose own read
 	// reports them again.
 	_ = s.Volume.ReadBatchIn(ctx, class, nil)
-	pieces, err := s.split(readclass.With(ctx, class), ranges)
+	pieces, err := s.split(call.WithClass(ctx, class), ranges)
 	if err != nil {
 		return errs.Wrap(err, "read %s", s.Name())
 	}

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/internal/errs"
-	"strake/internal/release"
+	"strake/internal/version"
 	wire "strake/proto/agent"
 )
 
@@ -65,7 +65,7 @@ type Conn struct {
 }
 
 // Dial connects to a running agent. Errors: ErrNoAgent, Version if it is older than
-// release.OldestPeer, and those of the hello method.
+// version.OldestPeerRelease, and those of the hello method.
 func Dial(ctx context.Context, o Options) (*Conn, error) {
 	o.Job, o.Class = cmp.Or(o.Job, os.Getenv("STRAKE_JOB")), cmp.Or(o.Class, os.Getenv("STRAKE_CLASS"))
 	if path := cmp.Or(o.Socket, os.Getenv("STRAKE_AGENT")); path != "" {
@@ -91,9 +91,9 @@ func connect(ctx context.Context, path string, o Options) (*Conn, error) {
 		_ = c.Close()
 		return nil, errs.Wrap(err, "connect to the agent at %s", path)
 	}
-	if release.IsTooOld(c.Agent.Release) {
+	if version.IsTooOld(c.Agent.Release) {
 		_ = c.Close()
-		return nil, errs.New(errs.Version, "", "the agent at %s runs strake %s, and this program needs %s or later", path, c.Agent.Release, release.OldestPeer).
+		return nil, errs.New(errs.Version, "", "the agent at %s runs strake %s, and this program needs %s or later", path, c.Agent.Release, version.OldestPeerRelease).
 			WithHint("upgrade strake on this node, and restart the agent")
 	}
 	c.dialed = o

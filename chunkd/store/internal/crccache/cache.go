@@ -4,8 +4,8 @@ import (
 	"sync"
 	"unsafe"
 
-	"strake/chunkd/offheap"
 	"strake/chunkd/readcache"
+	"strake/internal/bufpool"
 	"strake/internal/layout"
 	"strake/proto/blocksum"
 	"strake/proto/frame"
@@ -44,7 +44,7 @@ type Cache struct {
 func New(bytes int64) *Cache {
 	n := int(max(1, bytes/int64(unsafe.Sizeof([spanWays]span{})+1)))
 	c := &Cache{}
-	c.sets, c.hands = offheap.MakeSparse[[spanWays]span](c, n), offheap.MakeSparse[uint8](c, n)
+	c.sets, c.hands = bufpool.MakeSparseOffHeap[[spanWays]span](c, n), bufpool.MakeSparseOffHeap[uint8](c, n)
 	return c
 }
 

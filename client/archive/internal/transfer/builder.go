@@ -13,8 +13,8 @@ import (
 	"strake/client/archive/internal/repo"
 	"strake/client/internal/content"
 	"strake/client/internal/pipeline"
-	"strake/internal/copywindow"
 	"strake/internal/layout"
+	"strake/internal/membudget"
 )
 
 // Builder turns one snapshot into an image. Workers read, hash and upload chunks. Everything
@@ -41,7 +41,7 @@ type Extents = iter.Seq2[client.Extent, error]
 // Build reads the extents, and returns the image. A Builder can build only one image.
 func (b *Builder) Build(ctx context.Context, extents Extents) (format.Image, error) {
 	b.image.Size = b.Volume.Size()
-	window, release := copywindow.Reserve(Workers, 2*format.ChunkBytes) // A chunk may also be held in its encoded form.
+	window, release := membudget.ReserveCopyWindow(Workers, 2*format.ChunkBytes) // A chunk may also be held in its encoded form.
 	defer release()
 	err := pipeline.Run(ctx, window, int(min(format.ChunkBytes, b.image.Size)), func(p *pipeline.Pipeline) error {
 		group := &leafGroup{pipeline: p, size: groupSize(window), progress: b.Progress}

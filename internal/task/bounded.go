@@ -1,4 +1,4 @@
-package bounded
+package task
 
 import (
 	"sync"
@@ -6,14 +6,17 @@ import (
 	"time"
 )
 
-// Call is a recurring call to a disk. The zero value is ready. It is safe for concurrent use.
-type Call struct {
+// This file limits the wait for calls to a disk that may hang, so that a loop over all
+// devices can time out and continue. A hung disk holds at most one goroutine per Call.
+
+// BoundedCall is a recurring call to a disk. The zero value is ready. It is safe for concurrent use.
+type BoundedCall struct {
 	running atomic.Bool
 }
 
 // Run calls work in a goroutine of group and waits for it at most timeout. It does nothing
 // while the previous call has not returned.
-func (c *Call) Run(group *sync.WaitGroup, timeout time.Duration, work func()) {
+func (c *BoundedCall) Run(group *sync.WaitGroup, timeout time.Duration, work func()) {
 	if !c.running.CompareAndSwap(false, true) {
 		return
 	}

@@ -1,4 +1,4 @@
-package latency
+package qos
 
 import (
 	"testing"
@@ -6,7 +6,7 @@ import (
 )
 
 func TestTheQuantileIsAnUpperBoundWithinAHalf(t *testing.T) {
-	var q Histogram
+	var q LatencyHistogram
 	for i := range 1000 {
 		q.Add(time.Duration(i) * time.Microsecond)
 	}

@@ -1,4 +1,4 @@
-package calltime
+package call
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-// Package calltime counts how many of an application's calls meet their class's latency objective. A client's
+// Package call counts how many of an application's calls meet their class's latency objective. A client's
 // session sends the counts to the metadata leader, which only reports them: they do not steer enforcement.
 //
 // A call is counted once, by the outermost layer that sees it. A front end, such as the agent or a mount, brackets
@@ -6,4 +6,4 @@
 // their Counter through the context. If no front end has begun a call, the volume counts its own operation.
 //
 // Counting takes no lock. Everything here is safe for concurrent use.
-package calltime
+package call

@@ -1,4 +1,4 @@
-// Package formatlevel numbers the sets of formats that a cell may store. A cell's level is the
+// Package version numbers the sets of formats that a cell may store. A cell's level is the
 // version of its metadata, so it is replicated and backed up with the metadata, and a metadata
 // server that does not support it refuses to start.
 //
@@ -9,5 +9,5 @@
 //	I3  A chunk server's level never falls, even if the metadata is restored from an older backup.
 //
 // A level permits formats, and does not prove that every server uses them. An older chunk server
-// may join or return at any time if it supports [OldestPeer], and then keeps its own devices in the formats that it knows.
-package formatlevel
+// may join or return at any time if it supports [OldestPeerLevel], and then keeps its own devices in the formats that it knows.
+package version

@@ -1,16 +1,17 @@
-// Package stall measures the stall time of a mount or a disk: the time in which at least one request waits.
-// That is what Linux reports as "some" pressure, and it never exceeds the elapsed time.
-package stall
+package call
 
 import (
 	"sync"
 	"time"
 )
 
+// This file measures the stall time of a mount or a disk: the time in which at least one request waits.
+// That is what Linux reports as "some" pressure, and it never exceeds the elapsed time.
+
 const reportEvery = time.Second
 
-// Meter is safe for concurrent use. A nil Meter measures nothing.
-type Meter struct {
+// StallMeter is safe for concurrent use. A nil StallMeter measures nothing.
+type StallMeter struct {
 	report func(time.Duration)
 
 	mu         sync.Mutex // guards all below
@@ -20,11 +21,11 @@ type Meter struct {
 	timer      *time.Timer // nil while there is nothing to report
 }
 
-// New returns a Meter that passes new stall time to report once a second, outside of any request.
-func New(report func(time.Duration)) *Meter { return &Meter{report: report} }
+// NewStallMeter returns a Meter that passes new stall time to report once a second, outside of any request.
+func NewStallMeter(report func(time.Duration)) *StallMeter { return &StallMeter{report: report} }
 
 // Begin starts a request. It returns m, so that one line can measure a call: defer m.Begin().End().
-func (m *Meter) Begin() *Meter {
+func (m *StallMeter) Begin() *StallMeter {
 	if m == nil {
 		return nil
 	}
@@ -41,7 +42,7 @@ func (m *Meter) Begin() *Meter {
 }
 
 // End ends a request.
-func (m *Meter) End() {
+func (m *StallMeter) End() {
 	if m == nil {
 		return
 	}
@@ -54,7 +55,7 @@ func (m *Meter) End() {
 }
 
 // Flush reports at once, including the time of requests that still wait.
-func (m *Meter) Flush() {
+func (m *StallMeter) Flush() {
 	if m == nil {
 		return
 	}
@@ -63,7 +64,7 @@ func (m *Meter) Flush() {
 	}
 }
 
-func (m *Meter) take() (d time.Duration) {
+func (m *StallMeter) take() (d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	d, m.unreported = m.unreported, 0

@@ -1,4 +1,4 @@
-package formatlevel
+package version
 
 // Level is a format level. Each level includes all lower ones.
 type Level uint32
@@ -17,8 +17,8 @@ const (
 	// SafeDefaults says that every server runs release 0.7.0 or later. It turns on the checks of that
 	// release that need new records or request fields.
 	SafeDefaults Level = 14
-	// OldestPeer is the level of release 0.6.0. A server that does not support it is refused.
-	OldestPeer Level = 13
+	// OldestPeerLevel is the level of release 0.6.0. A server that does not support it is refused.
+	OldestPeerLevel Level = 13
 	// Newest is the highest level that this program supports.
 	Newest = SafeDefaults
 )
@@ -47,7 +47,7 @@ func (l Level) Off() (names []string) {
 
 // OldestRelease returns the oldest release that supports level l, and that can run beside this one.
 func (l Level) OldestRelease() string {
-	if l <= OldestPeer {
+	if l <= OldestPeerLevel {
 		return "0.6.0"
 	}
 	return "0.7.0"

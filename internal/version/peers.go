@@ -1,4 +1,4 @@
-package formatlevel
+package version
 
 import "strake/internal/errs"
 

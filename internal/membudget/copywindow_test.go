@@ -1,9 +1,7 @@
-package copywindow
+package membudget
 
 import (
 	"testing"
-
-	"strake/internal/membudget"
 )
 
 func TestTheWindowFollowsTheCoresWithinHalfOfTheBudget(t *testing.T) {
@@ -12,9 +10,9 @@ func TestTheWindowFollowsTheCoresWithinHalfOfTheBudget(t *testing.T) {
 		free        int64
 		cores, want int
 	}{{1024, 2, 16}, {1024, 8, 32}, {1024, 192, 80}, {0, 192, 16}} {
-		var budget membudget.Budget
+		var budget Budget
 		budget.Add(c.free)
-		got, release := reserve(&budget, c.cores, least, piece)
+		got, release := reserveCopyWindow(&budget, c.cores, least, piece)
 		borrowed := c.free - budget.Free()
 		release()
 		if got != c.want || borrowed != int64(got-least)*piece || budget.Free() != c.free {

@@ -1,4 +1,4 @@
-package bounded
+package task
 
 import (
 	"sync"
@@ -10,7 +10,7 @@ import (
 
 func TestAHungCallTimesOutAndIsNotRepeatedUntilItReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var c Call
+		var c BoundedCall
 		var group sync.WaitGroup
 		disk, began := make(chan struct{}), time.Now()
 		c.Run(&group, time.Second, func() { <-disk })
@@ -30,7 +30,7 @@ func TestAHungCallTimesOutAndIsNotRepeatedUntilItReturns(t *testing.T) {
 // A server that is stopping reports its devices while its regular heartbeats still do.
 func TestConcurrentRunsShareOneCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var c Call
+		var c BoundedCall
 		var callers, group sync.WaitGroup
 		var calls atomic.Int32
 		disk := make(chan struct{})

@@ -1,4 +1,4 @@
-package tokenbucket
+package qos
 
 import (
 	"testing"
@@ -6,7 +6,7 @@ import (
 )
 
 func TestIdleTimeEarnsOnlyTheCapacity(t *testing.T) {
-	var b Bucket
+	var b TokenBucket
 	b.Refill(time.Hour, 10, 5)
 	if got := b.Delay(5, 10); got != 0 {
 		t.Errorf("the capacity takes %v, want no time", got)
@@ -17,7 +17,7 @@ func TestIdleTimeEarnsOnlyTheCapacity(t *testing.T) {
 }
 
 func TestADebtIsPaidAtTheRate(t *testing.T) {
-	b := Bucket{Tokens: -30}
+	b := TokenBucket{Tokens: -30}
 	b.Refill(time.Second, 10, 5)
 	if got := b.Delay(0, 10); got != 2*time.Second {
 		t.Errorf("the rest of the debt takes %v, want 2s", got)
@@ -25,7 +25,7 @@ func TestADebtIsPaidAtTheRate(t *testing.T) {
 }
 
 func TestOneWaitIsEnough(t *testing.T) {
-	var b Bucket
+	var b TokenBucket
 	b.Refill(b.Delay(1, 3), 3, 5)
 	if got := b.Delay(1, 3); got != 0 {
 		t.Errorf("a caller that has waited must wait for another %v", got)

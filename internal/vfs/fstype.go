@@ -1,9 +1,10 @@
-// Package fstype knows which file systems cannot hold a device. `strake status` and
-// `strake doctor` both use it.
-package fstype
+package vfs
 
-// Unfit says why a file system cannot hold a device; it returns "" if there is no known problem.
-func Unfit(name string) string {
+// This file knows which file systems cannot hold a device. `strake status` and
+// `strake doctor` both use it.
+
+// UnfitType says why a file system cannot hold a device; it returns "" if there is no known problem.
+func UnfitType(name string) string {
 	switch name {
 	case "btrfs", "zfs", "bcachefs", "nilfs2", "f2fs":
 		return "it needs free space to overwrite a file, so the device fails when it fills up"
