@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"strake/chunkd/calibrate"
-	"strake/chunkd/disk"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -37,8 +36,8 @@ type measurable struct {
 
 // calibrated is a device's measured capacity and the time of the measurement.
 type calibrated struct {
-	*disk.Estimate // only the heartbeat goroutine uses it
-	at             time.Time
+	*calibrate.Estimate // only the heartbeat goroutine uses it
+	at                  time.Time
 }
 
 // trial creates a scratch file for measuring the device.
@@ -120,8 +119,8 @@ func (c *calibrations) end(id layout.DeviceID, r calibrate.Result, err error) {
 	defer c.mu.Unlock()
 	delete(c.running, id)
 	if err == nil {
-		rates := disk.Work{disk.ReadBytes: float64(r.ReadBytes), disk.WriteBytes: float64(r.WriteBytes), disk.ReadOps: float64(r.ReadOps), disk.WriteOps: float64(r.WriteOps)}
-		c.found[id] = calibrated{disk.NewEstimate(rates), time.Now()}
+		rates := calibrate.Work{calibrate.ReadBytes: float64(r.ReadBytes), calibrate.WriteBytes: float64(r.WriteBytes), calibrate.ReadOps: float64(r.ReadOps), calibrate.WriteOps: float64(r.WriteOps)}
+		c.found[id] = calibrated{calibrate.NewEstimate(rates), time.Now()}
 	}
 }
 

@@ -12,10 +12,8 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/chunkd/calibrate"
-	"strake/chunkd/janitor"
 	"strake/chunkd/rebuild"
 	"strake/chunkd/server"
-	"strake/chunkd/steady"
 	"strake/chunkd/store"
 	"strake/internal/cpuyield"
 	"strake/internal/errs"
@@ -63,7 +61,7 @@ type Server struct {
 	calibrations *calibrations
 	metrics      *telemetry.Endpoint // nil means none
 	grpc         *grpc.Server
-	janitor      *janitor.Janitor
+	janitor      *Janitor
 	stopNames    func() // stops the name servers; may be nil
 	nameCalls    nameCalls
 	refusals     refusalCount
@@ -211,7 +209,7 @@ func (s *Server) checkMetricsAddress(ctx context.Context) error {
 // serve starts all goroutines.
 func (s *Server) serve() {
 	cfg := server.Config{Cell: s.identity.cell, Server: s.id, Limits: s.cfg.Limits, Policy: s.cfg.Policy, Logger: s.log, Yield: s.cfg.yield}
-	janitorCfg := janitor.Config{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: transport.Dialer(s.cfg.Policy), RDMA: s.cfg.Policy.RDMA, Logger: s.log, Yield: s.cfg.yield, BlockHashes: s.storesBlockHashes,
+	janitorCfg := JanitorConfig{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: transport.Dialer(s.cfg.Policy), RDMA: s.cfg.Policy.RDMA, Logger: s.log, Yield: s.cfg.yield, BlockHashes: s.storesBlockHashes,
 		Unhashed:    s.noteUnhashed,
 		RebuildRate: s.cfg.Upkeep.RebuildRate, ScrubRate: s.cfg.Upkeep.ScrubRate, ScrubCycle: s.cfg.Upkeep.ScrubCycle, SweepEvery: s.cfg.Upkeep.SweepEvery}
 	for _, d := range s.devices {
@@ -229,7 +227,7 @@ func (s *Server) serve() {
 		janitorCfg.Devices = append(janitorCfg.Devices, rebuild.Device{ID: d.ID, Store: s.device(d.ID), Sched: s.plane.Sched(d.ID), Dir: s.devices[i].fs, Logger: s.log})
 	}
 	janitorCfg.Made, janitorCfg.Gone = s.plane.Made, s.plane.Gone
-	s.janitor = janitor.New(janitorCfg)
+	s.janitor = NewJanitor(janitorCfg)
 	s.nameCalls = newNameCalls()
 	options := append(rpc.ServerOptions(s.cfg.Policy), server.Typed(s.identity.cell)...)
 	s.grpc = grpc.NewServer(append(options, grpc.ChainUnaryInterceptor(s.nameCalls.intercept), grpc.NumStreamWorkers(callWorkers))...)
@@ -260,7 +258,7 @@ func (s *Server) serve() {
 	s.done.Go(func() { s.watchRDMA(ctx) })
 	s.done.Go(func() { s.keepCredentials(ctx) })
 	if s.cfg.Tuning.OwnProcess {
-		s.done.Go(func() { steady.Run(ctx, len(s.devices), s.blocksMoved) })
+		s.done.Go(func() { steadyRuntime(ctx, len(s.devices), s.blocksMoved) })
 	}
 	if s.cfg.Calibrate {
 		s.done.Go(func() { s.calibrateAll(ctx) })
@@ -300,7 +298,7 @@ func (s *Server) device(id layout.DeviceID) *store.Store {
 // control is the control service: the server's calls, the janitor's, and Calibrate.
 type control struct {
 	*server.Control
-	*janitor.Janitor
+	*Janitor
 	*calibrations
 	meta     *rpc.Meta
 	devices  []*device // in the data plane's order

@@ -11,11 +11,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"strake/chunkd/disk"
+	"strake/chunkd/calibrate"
 	"strake/chunkd/format"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
-	"strake/chunkd/sizing"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -49,9 +48,9 @@ type device struct {
 	// These fields are set before the store is opened.
 	capacity int64
 	depth    int
-	disk     disk.Disk // unknown for an emulated device
+	disk     calibrate.Disk // unknown for an emulated device
 	engine   *vfs.Engine
-	sizes    sizing.Device
+	sizes    sizedDevice
 
 	// These fields come from the metadata leader.
 	registered layout.Incarnation // the incarnation registered before this start

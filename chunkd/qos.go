@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/chunkd/disk"
+	"strake/chunkd/calibrate"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
 	"strake/chunkd/sched/protect"
@@ -32,7 +32,7 @@ type classes struct {
 	active     map[workOn]bool            // tenants that had work between the last two heartbeats
 	own        map[workOn]bool            // tenants with shares of their own
 	jobs       jobs
-	disks      map[layout.DeviceID]disk.Disk
+	disks      map[layout.DeviceID]calibrate.Disk
 	peaks      map[layout.DeviceID]peak
 	capacities map[layout.DeviceID]qos.Rate            // measured capacity of each device
 	names      atomic.Pointer[map[layout.Class]string] // read by name, from any goroutine
@@ -71,7 +71,7 @@ type peak struct {
 
 func newClasses(plane *server.Server, found func(layout.DeviceID) (calibrated, bool)) *classes {
 	c := &classes{plane: plane, found: found, known: map[layout.Class]qos.Class{}, set: map[workOn]qos.Params{}, before: map[workOn]workTotals{}, peaks: map[layout.DeviceID]peak{}, capacities: map[layout.DeviceID]qos.Rate{}}
-	c.disks = map[layout.DeviceID]disk.Disk{}
+	c.disks = map[layout.DeviceID]calibrate.Disk{}
 	c.publish()
 	return c
 }

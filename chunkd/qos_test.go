@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/chunkd/disk"
+	"strake/chunkd/calibrate"
 	"strake/chunkd/sched"
 	"strake/chunkd/server"
 	"strake/internal/layout"
@@ -156,7 +156,7 @@ func TestTenantsShareWhatTheirClassHas(t *testing.T) {
 func TestUrgentRebuildsHaveAFloor(t *testing.T) {
 	s, _ := classedServer(t)
 	c := newClasses(s, func(layout.DeviceID) (calibrated, bool) {
-		return calibrated{Estimate: disk.NewEstimate(disk.Work{500 << 20, 500 << 20, 1000, 1000})}, true
+		return calibrated{Estimate: calibrate.NewEstimate(calibrate.Work{500 << 20, 500 << 20, 1000, 1000})}, true
 	})
 	c.report(&pb.HeartbeatRequest{}, time.Unix(100, 0))
 	background := &pb.QosClass{Number: uint32(layout.ClassBackground), Name: "background", Weight: 1, Limit: &pb.Rate{Bytes: 1 << 20}}

@@ -7,10 +7,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"strake/chunkd/disk"
+	"strake/chunkd/calibrate"
 	"strake/chunkd/readcache"
 	"strake/chunkd/sched"
-	"strake/chunkd/sizing"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -57,7 +56,7 @@ func (c *Config) checkTuning() error {
 			WithHint("use 1 to %d, or 0 for the drive's own", maxQueueDepth)
 	}
 	plan, err := c.plan(make([]int64, len(c.Devices)))
-	if available := sizing.AvailableMemory(os.DirFS("/")); available > 0 && plan.Memory > available {
+	if available := availableMemory(os.DirFS("/")); available > 0 && plan.Memory > available {
 		c.Logger.Warn("the memory setting exceeds what the machine or container has; the server may be killed when its caches fill",
 			"memory", layout.SizeText(uint64(plan.Memory)), "available", layout.SizeText(uint64(available)))
 	}
@@ -68,13 +67,13 @@ func (t Tuning) newEngine() (*vfs.Engine, error) {
 	return vfs.NewEngine(vfs.EngineKind(strings.ToLower(strings.TrimSpace(t.Engine))))
 }
 
-func (c *Config) plan(capacities []int64) (sizing.Plan, error) {
+func (c *Config) plan(capacities []int64) (memoryPlan, error) {
 	t := c.Tuning
-	settings := sizing.Settings{Memory: t.Memory, Payloads: max(c.Limits.Memory, 0), ReadCache: t.ReadCache, ChecksumCache: t.ChecksumCache, IndexCache: t.IndexCache}
-	return sizing.Divide(settings, sizing.UsableMemory(os.DirFS("/")), capacities)
+	settings := memorySettings{Memory: t.Memory, Payloads: max(c.Limits.Memory, 0), ReadCache: t.ReadCache, ChecksumCache: t.ChecksumCache, IndexCache: t.IndexCache}
+	return divideMemory(settings, usableMemory(os.DirFS("/")), capacities)
 }
 
-func (c *Config) warnIfReduced(plan sizing.Plan) {
+func (c *Config) warnIfReduced(plan memoryPlan) {
 	if plan.Reduced {
 		c.Logger.Warn("the default caches and buffers are reduced to fit the memory setting, which can slow reads",
 			"memory", layout.SizeText(uint64(plan.Memory)), "hint", "raise --memory, or lower the caches that are set")
@@ -88,8 +87,8 @@ func (d *device) detect(cfg *Config) (err error) {
 	}
 	d.depth = cfg.Tuning.QueueDepth
 	if st := (unix.Stat_t{}); cfg.Emulate == "" && unix.Stat(d.dir, &st) == nil {
-		d.disk = disk.Find(os.DirFS("/"), st.Dev)
-		d.depth = cmp.Or(d.depth, sizing.QueueDepth(d.disk.Requests))
+		d.disk = calibrate.FindDisk(os.DirFS("/"), st.Dev)
+		d.depth = cmp.Or(d.depth, queueDepth(d.disk.Requests))
 	}
 	d.depth = cmp.Or(d.depth, sched.DefaultWidth)
 	d.engine, err = cfg.Tuning.newEngine()

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/chunkd/disk"
 	"strake/chunkd/sched"
 	"strake/internal/layout"
 	"strake/internal/qos"
@@ -52,7 +51,7 @@ type Device struct {
 	Sched sched.Scheduler
 	// Disk is the underlying disk, if known. Other I/O on it, such as that of devices being measured at the
 	// same time, counts towards the result.
-	Disk disk.Disk
+	Disk Disk
 }
 
 // Run measures a device for at most the given duration, or until ctx ends. It returns NoSpace, or an error from
@@ -125,9 +124,9 @@ func (m *meter) scheduled(write bool) (sum qos.Rate) {
 func (m *meter) onDisk(write bool) qos.Rate {
 	w := m.dev.Disk.Totals()
 	if write {
-		return qos.Rate{Bytes: int64(w[disk.WriteBytes]), Ops: int64(w[disk.WriteOps])}
+		return qos.Rate{Bytes: int64(w[WriteBytes]), Ops: int64(w[WriteOps])}
 	}
-	return qos.Rate{Bytes: int64(w[disk.ReadBytes]), Ops: int64(w[disk.ReadOps])}
+	return qos.Rate{Bytes: int64(w[ReadBytes]), Ops: int64(w[ReadOps])}
 }
 
 // runWorkers issues the phase's I/Os from concurrent workers until the phase ends, and returns how many completed.

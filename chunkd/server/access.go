@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"strake/chunkd/server/access"
-	"strake/chunkd/socket"
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
@@ -34,13 +33,13 @@ func (s *Server) accessOf(nc net.Conn) access.Conn {
 }
 
 // socketOf returns the socket that carries a connection's frames, through TLS if they are encrypted.
-func (s *Server) socketOf(nc net.Conn) *socket.Socket {
-	raw := socket.New(network.Raw(nc), &s.Counters.Calls, s.yield)
+func (s *Server) socketOf(nc net.Conn) *rawSocket {
+	raw := newRawSocket(network.Raw(nc), &s.Counters.Calls, s.yield)
 	if !network.Encrypted(nc) || network.Cleartext(nc) {
 		return raw
 	}
 	write := func(p []byte) (int, error) { return len(p), raw.Write(p) } // an error ends the connection
-	return socket.New(tlsconn.New(nc, raw.Read, write), &s.Counters.Calls, s.yield)
+	return newRawSocket(tlsconn.New(nc, raw.Read, write), &s.Counters.Calls, s.yield)
 }
 
 // writeGrant verifies the token of a control call that changes shards in an epoch. The grant

@@ -11,7 +11,6 @@ import (
 	"strake/chunkd/sched/protect"
 	"strake/chunkd/server/access"
 	"strake/chunkd/server/admission"
-	"strake/chunkd/socket"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
@@ -27,7 +26,7 @@ import (
 type conn struct {
 	srv     *Server
 	nc      net.Conn
-	sock    *socket.Socket // over nc
+	sock    *rawSocket // over nc
 	marker  network.Marker
 	window  protect.Window
 	in      input

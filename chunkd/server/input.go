@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/chunkd/socket"
 	"strake/internal/errs"
 	"strake/proto/frame"
 )
@@ -32,7 +31,7 @@ var (
 // the connection's goroutine uses it, except that any goroutine may call stop.
 type input struct {
 	nc       net.Conn
-	sock     *socket.Socket // over nc
+	sock     *rawSocket // over nc
 	pool     *buffers
 	copied   *atomic.Uint64 // payload bytes copied out of the buffer; shared by all connections
 	idle     time.Duration

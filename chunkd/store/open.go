@@ -11,7 +11,6 @@ import (
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
-	"strake/chunkd/store/internal/reclaim"
 	"strake/chunkd/store/internal/shardread"
 	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/bufpool"
@@ -103,7 +102,7 @@ func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error)
 	s.reader = &shardread.Reader{Device: dev, Table: s.table, Files: s.files, Checksums: crccache.New(opts.HeaderCacheBytes), Cache: opts.Cache}
 	dev.CloseIdle = s.files.CloseIdle
 	s.log = applog.New(dev.Guard(fsys, device.LogTraffic, nil), dev, opts.Queue, sb.LogKey, s.wakeMover)
-	s.deleted = reclaim.NewQueue(s.data, s.logger, s.pacesDeletion)
+	s.deleted = newReclaimQueue(s.data, s.logger, s.pacesDeletion)
 	s.ballast = device.NewBallast(s.data, s.logger, sb.UUID, opts.ReserveBytes)
 	if sb, err = Inspect(fsys); err != nil { // reread, now that the lock is held
 		s.abandon()

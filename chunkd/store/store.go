@@ -12,7 +12,6 @@ import (
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
-	"strake/chunkd/store/internal/reclaim"
 	"strake/chunkd/store/internal/shardread"
 	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/bufpool"
@@ -37,7 +36,7 @@ type Store struct {
 	pool    applog.Pool
 	runBufs *bufpool.List[[]byte] // a pointer, or its timer would keep a closed store alive
 	ballast *device.Ballast
-	deleted *reclaim.Queue // the files of deleted shards
+	deleted *reclaimQueue // the files of deleted shards
 
 	creating [64]shardtable.SyncLock // by key; see Create
 	quiet    lastAppends             // see byclock.go

@@ -3,7 +3,7 @@ package capacity
 import (
 	"math"
 
-	"strake/internal/rebuildslots"
+	"strake/meta/repair/reconcile"
 )
 
 // StreamRate is the rate at which one shard is rebuilt if no device or link is the bottleneck, in bytes
@@ -48,9 +48,9 @@ func (c Cell) rebuild(lost int) Rebuild {
 	target := bytes / targetDevices * (1/c.WriteRate + 1/c.ReadRate) // written, and read back
 	sent := expectedMax(servers, copysets, peers/servers) * perPeer
 	received := k * bytes / targetServers
-	atTargets := targetServers * float64(rebuildslots.OfServer(c.RebuildsPerDevice, int(targetDevices/targetServers)))
+	atTargets := targetServers * float64(reconcile.SlotsOfServer(c.RebuildsPerDevice, int(targetDevices/targetServers)))
 	// The busiest source's slots serve its share of all copysets.
-	atSources := float64(c.RebuildsPerDevice*rebuildslots.SourceFactor*copysets) / busiest
+	atSources := float64(c.RebuildsPerDevice*reconcile.SourceFactor*copysets) / busiest
 	streams := min(float64(c.Rebuilds), atTargets, atSources)
 
 	slowest := Rebuild{(source + target) / c.RebuildShare, "devices"}

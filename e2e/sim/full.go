@@ -10,7 +10,6 @@ import (
 	"strake/internal/layout"
 	"strake/meta/state"
 	"strake/meta/state/table"
-	"strake/meta/state/tenant"
 )
 
 // Nearly full cells and quotas: no write that fits is refused. A refusal is allowed during the faults, because
@@ -37,7 +36,7 @@ func (s *Sim) limitSpace() {
 		return
 	}
 	var batch table.Batch
-	tenant.Records.Put(&batch, layout.DefaultTenant, tenant.Record{QuotaStored: s.room})
+	state.Tenants.Put(&batch, layout.DefaultTenant, state.Tenant{QuotaStored: s.room})
 	rows, needs, _ := batch.Changes() // the record is valid
 	s.meta.submit(state.UpdateTables{Rows: rows, Needs: needs}, func(r state.Result) {
 		if r.Err != nil {

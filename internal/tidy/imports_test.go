@@ -48,7 +48,7 @@ var mayImport = map[string][]string{
 	// The roles: beside each other, known to each other by proto alone.
 	"meta/state":                        {"internal/errs", "internal/layout", "internal/qos", "proto/stripe", "meta/state/"},
 	"meta/placement":                    {"internal/errs", "internal/layout", "meta/placement/topology", "internal/space/backpressure", "meta/state"},
-	"meta/repair/reconcile":             {"internal/errs", "internal/layout", "internal/rebuildslots", "meta/placement/topology", "meta/placement", "meta/state"},
+	"meta/repair/reconcile":             {"internal/errs", "internal/layout", "meta/repair/reconcile", "meta/placement/topology", "meta/placement", "meta/state"},
 	"meta/replica":                      {"internal/", "meta/replica/"},
 	"meta/backup":                       {"internal/errs"},
 	"meta":                              {"internal/", "meta/", "proto/"},

@@ -9,10 +9,10 @@ import (
 // cores are the pure packages: a value in, a value out. Replaying the same inputs
 // must give the same bytes, so they may not reach the machine at all.
 var cores = []string{
-	"internal/layout", "internal/errs", "internal/qos", "internal/rebuildslots", "meta/placement/topology", "internal/space/fit", "internal/version", "internal/retention", "client/archive/internal/lineage",
+	"internal/layout", "internal/errs", "internal/qos", "meta/repair/reconcile", "meta/placement/topology", "internal/space/fit", "internal/version", "internal/retention", "client/archive/internal/lineage",
 	"client/archive/internal/versions", "client/archive/internal/follow",
 	"proto/stripe", "proto/frame", "proto/blocksum",
-	"meta/state", "meta/state/internal/catalog", "meta/state/internal/codec", "meta/state/internal/index", "meta/state/table", "meta/state/tenant", "meta/placement", "meta/repair/reconcile", "meta/fleet/links/verdict", "meta/qos/objective/feedback", "meta/qos/share/regulate",
+	"meta/state", "meta/state/internal/catalog", "meta/state/internal/codec", "meta/state/internal/index", "meta/state/table", "meta/state", "meta/placement", "meta/repair/reconcile", "meta/fleet/links/verdict", "meta/qos/objective/feedback", "meta/qos/share/regulate",
 	"chunkd/format", "chunkd/sched/mclock",
 	"client/internal/writer/write", "client/internal/peers/lateness", "client/internal/takeover/recovery", "client/internal/extent", "client/internal/reader/read", "internal/readahead", "client/internal/gc/clean", "client/internal/fifo", "internal/qos",
 	"files/namelease", "files/namecache", "files/lapse", "files/changefeed", "files/quota", "files/redo", "files/coherence", "files/pagemerge", "files/node/blockmap", "files/node/leasetime",

@@ -18,10 +18,8 @@ import (
 	"strake/meta/eventlog"
 	"strake/meta/fleet"
 	"strake/meta/fleet/links"
-	"strake/meta/plan"
 	"strake/meta/qos/objective"
 	"strake/meta/qos/share"
-	"strake/meta/rackmoves"
 	"strake/meta/repair"
 	"strake/meta/repair/reconcile"
 	"strake/meta/session"
@@ -49,7 +47,7 @@ type Config struct {
 type Leader struct {
 	Timing     Timing
 	Store      *consensus.Store
-	Planner    *plan.Planner
+	Planner    *repair.Planner
 	Chunks     *fleet.Client
 	Alive      *fleet.Liveness
 	Slow       *fleet.SlowDevices
@@ -92,7 +90,7 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	limits.GarbageLeast = cmp.Or(cfg.MinGarbage, limits.GarbageLeast)
 	l := &Leader{Timing: t, Store: store, rt: rt, log: store.Log, superseded: cfg.Superseded, wake: make(chan struct{}, 1), down: map[layout.ServerID]bool{}}
 	l.leavers.byID = map[layout.ServerID]*leaver{}
-	l.Planner = plan.New(rt, limits, max(t.ServerSilence/2, 2*t.Control))
+	l.Planner = repair.NewPlanner(rt, limits, max(t.ServerSilence/2, 2*t.Control))
 	l.Alive = fleet.NewLiveness(rt, t.ServerSilence)
 	l.Links = links.New(links.Config{Store: store, Alive: l.Alive, EventLog: &l.EventLog, Policy: cfg.Policy, Silence: t.ServerSilence, Hold: t.LimpingHold,
 		Failed: l.linkFailed, StopTimeouts: l.Planner.StopClock, Resign: cfg.Resign})
@@ -135,7 +133,7 @@ func (l *Leader) Lead(ctx context.Context, term uint64) {
 		p.ShortOfSpace, p.InMaintenance = l.Space.Short, l.holdsOffRebuild
 		p.Repackable = l.Space.Repackable
 		p.FaultyLink = l.Links.Faulty
-		p.MovesPaused, p.Vacate = rackmoves.Paused, l.Vacating.Add
+		p.MovesPaused, p.Vacate = fleet.RackMovesPaused, l.Vacating.Add
 	})
 	l.Alive.Begin()
 	l.Space.Begin()

@@ -7,8 +7,8 @@ import (
 
 	"strake/internal/layout"
 	"strake/internal/task"
+	"strake/meta/fleet"
 	"strake/meta/leafhashes"
-	"strake/meta/maintenance"
 	"strake/meta/repair/reconcile"
 	"strake/meta/space"
 	"strake/meta/state"
@@ -86,7 +86,7 @@ func (l *Leader) scanForLoss(due time.Time) time.Time {
 	lost := view.Lost(l.Alive.Present).All()
 	l.Planner.With(func(p *reconcile.Planner, _ time.Duration) { p.NoteLost(view, lost) })
 	endangered := false
-	for range maintenance.All(view, began) {
+	for range fleet.MaintenanceWindows(view, began) {
 		health := view.Health(l.Alive.Present)
 		endangered = health.AtRisk+health.Lost > 0
 		break
@@ -99,7 +99,7 @@ func (l *Leader) scanForLoss(due time.Time) time.Time {
 func (l *Leader) Endangered() bool { return l.endangered.Load() }
 
 func (l *Leader) holdsOffRebuild(view *state.View, id layout.ServerID) bool {
-	w, in := maintenance.Of(view, id, l.rt.Now())
+	w, in := fleet.MaintenanceOf(view, id, l.rt.Now())
 	return in && (w.AtRisk || !l.Endangered())
 }
 

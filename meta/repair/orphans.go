@@ -10,7 +10,6 @@ import (
 	"strake/internal/plantedbug"
 	"strake/meta/consensus"
 	"strake/meta/fleet"
-	"strake/meta/plan"
 	"strake/meta/repair/reconcile"
 	"strake/meta/state"
 	"strake/meta/wire"
@@ -25,13 +24,13 @@ const maxChecked = 4096
 type Orphans struct {
 	store   *consensus.Store
 	alive   *fleet.Liveness
-	planner *plan.Planner
+	planner *Planner
 	copies  oldCopies
 	offers  offers
 }
 
 // NewOrphans returns an Orphans.
-func NewOrphans(store *consensus.Store, alive *fleet.Liveness, planner *plan.Planner) *Orphans {
+func NewOrphans(store *consensus.Store, alive *fleet.Liveness, planner *Planner) *Orphans {
 	return &Orphans{store: store, alive: alive, planner: planner}
 }
 

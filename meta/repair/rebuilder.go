@@ -6,11 +6,9 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/rebuildslots"
 	"strake/internal/task"
 	"strake/meta/consensus"
 	"strake/meta/fleet"
-	"strake/meta/plan"
 	"strake/meta/repair/reconcile"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -24,7 +22,7 @@ type Rebuilder struct {
 	Store   *consensus.Store
 	Alive   *fleet.Liveness
 	Chunks  *fleet.Client
-	Planner *plan.Planner
+	Planner *Planner
 	Orphans *Orphans      // knows older generations of lost shards
 	Timeout time.Duration // timeout of an urgent rebuild; other rebuilds get more time
 	Poll    time.Duration // how often a rebuild checks whether it is recalled
@@ -128,6 +126,6 @@ func (rb *Rebuilder) timeout(r *pb.RebuildShard) time.Duration {
 	if r.GetUrgent() {
 		return rb.Timeout
 	}
-	passes := uint64(reconcile.DefaultLimits().PerTarget) * uint64(3+max(rebuildslots.SourceFactor, r.GetTarget().GetGeometry().GetK()))
+	passes := uint64(reconcile.DefaultLimits().PerTarget) * uint64(3+max(reconcile.SourceFactor, r.GetTarget().GetGeometry().GetK()))
 	return rb.Timeout + time.Duration(passes*r.GetTarget().GetLength()/slowestRebuilds)*time.Second
 }

@@ -9,8 +9,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/consensus"
-	"strake/meta/maintenance"
-	"strake/meta/rackmoves"
+	"strake/meta/fleet"
 	"strake/meta/state"
 	"strake/meta/status"
 	"strake/proto/pb"
@@ -19,8 +18,8 @@ import (
 // SetMaintenance is serialized with changes of devices, because two changes that are each safe may be
 // unsafe together.
 func (o operations) SetMaintenance(ctx context.Context, r *pb.SetMaintenanceRequest) (*pb.SetMaintenanceReply, error) {
-	if r.GetSeconds() > uint64(maintenance.Longest/time.Second) {
-		return nil, errs.New(errs.InvalidArgument, "", "maintenance lasts at most %s", layout.DurationText(maintenance.Longest)).WithHint("for longer, drain the server")
+	if r.GetSeconds() > uint64(fleet.LongestMaintenance/time.Second) {
+		return nil, errs.New(errs.InvalidArgument, "", "maintenance lasts at most %s", layout.DurationText(fleet.LongestMaintenance)).WithHint("for longer, drain the server")
 	}
 	if err := o.s.changing.Acquire(ctx); err != nil {
 		return nil, errs.As(err, errs.Deadline, "another change of devices is in progress")
@@ -31,18 +30,18 @@ func (o operations) SetMaintenance(ctx context.Context, r *pb.SetMaintenanceRequ
 		return nil, err
 	}
 	server := servers[0]
-	var w maintenance.Window
+	var w fleet.MaintenanceWindow
 	now := o.s.store.Runtime.Now()
 	if r.GetSeconds() > 0 {
-		w, err = maintenance.Window{UntilUnix: now.Unix() + int64(r.GetSeconds()), AtRisk: r.GetAtRisk()}, o.s.status.MayStop(view, servers, r.GetAtRisk())
+		w, err = fleet.MaintenanceWindow{UntilUnix: now.Unix() + int64(r.GetSeconds()), AtRisk: r.GetAtRisk()}, o.s.status.MayStop(view, servers, r.GetAtRisk())
 	}
 	if err == nil {
 		err = o.s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
-			maintenance.Set(tx, server, w, now)
+			fleet.SetMaintenance(tx, server, w, now)
 			return nil
 		})
 	}
-	if _, was := maintenance.Of(view, server, now); err == nil && (was || w.UntilUnix != 0) {
+	if _, was := fleet.MaintenanceOf(view, server, now); err == nil && (was || w.UntilUnix != 0) {
 		o.s.leader.EventLog.Add("maintenance", fmt.Sprintf("server %d %s", server, cmp.Or(maintenanceText(w), "is no longer in maintenance")))
 	}
 	reply := &pb.SetMaintenanceReply{UntilUnix: w.UntilUnix}
@@ -57,7 +56,7 @@ func (o operations) SetMaintenance(ctx context.Context, r *pb.SetMaintenanceRequ
 	return reply, err
 }
 
-func maintenanceText(w maintenance.Window) string {
+func maintenanceText(w fleet.MaintenanceWindow) string {
 	if w.UntilUnix == 0 {
 		return ""
 	}
@@ -109,8 +108,8 @@ func (o operations) freshView(ctx context.Context, ids ...uint64) (view *state.V
 func (o operations) PauseRackMoves(ctx context.Context, r *pb.PauseRackMovesRequest) (*pb.PauseRackMovesReply, error) {
 	var changed bool
 	err := o.s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
-		changed = rackmoves.Paused(tx.View) != r.GetPaused()
-		rackmoves.SetPaused(tx, r.GetPaused())
+		changed = fleet.RackMovesPaused(tx.View) != r.GetPaused()
+		fleet.SetRackMovesPaused(tx, r.GetPaused())
 		return nil
 	})
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"strake/meta/consensus"
 	"strake/meta/space"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 	"strake/proto/pb"
 )
 
@@ -72,11 +71,11 @@ func (s *Server) proposeVolume(ctx context.Context, cmd state.CreateVolume) (lay
 		result, err := s.store.Propose(ctx, cmd)
 		return result.Volume, err
 	}
-	key, restore := name+"/"+cmd.Name, tenant.Restore{Name: cmd.Name, Bytes: cmd.SizeBytes, AtUnix: int64(s.nowUnix())}
+	key, restore := name+"/"+cmd.Name, state.TenantRestore{Name: cmd.Name, Bytes: cmd.SizeBytes, AtUnix: int64(s.nowUnix())}
 	record := func(pending bool, also state.Command) error {
 		return s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 			restore.Pending, tx.Also = pending, also
-			tenant.Restores.Put(tx, key, restore)
+			state.TenantRestores.Put(tx, key, restore)
 			return nil
 		})
 	}
@@ -94,9 +93,9 @@ func (s *Server) proposeVolume(ctx context.Context, cmd state.CreateVolume) (lay
 // restoresIntoVolume reports whether a command creates a new scratch volume for an existing
 // volume of a tenant with quotas.
 func restoresIntoVolume(view *state.View, name string, cmd state.CreateVolume) bool {
-	record, _ := tenant.Records.Get(view, name)
+	record, _ := state.Tenants.Get(view, name)
 	if !layout.IsScratchVolume(cmd.Name) || record.QuotaBytes == 0 && record.QuotaVolumes == 0 ||
-		record.QuotaBytes > 0 && cmd.SizeBytes > record.QuotaBytes || tenant.Restores.Count(view, name+"/") >= maxRestores {
+		record.QuotaBytes > 0 && cmd.SizeBytes > record.QuotaBytes || state.TenantRestores.Count(view, name+"/") >= maxRestores {
 		return false
 	}
 	if _, exists := view.VolumeByName(name, cmd.Name); exists || layout.CheckName("volume", cmd.Name) != nil {
@@ -118,7 +117,7 @@ func (a archives) AdoptSnapshot(ctx context.Context, r *pb.AdoptSnapshotRequest)
 	view, name := a.s.store.View(), cmp.Or(r.GetTenant(), layout.DefaultTenant)
 	f, _ := view.SnapshotByID(layout.SnapshotID(r.GetSnapshot()))
 	scratch, _ := view.Volume(f.Volume)
-	restore, exempt := tenant.Restores.Get(view, name+"/"+scratch.Name)
+	restore, exempt := state.TenantRestores.Get(view, name+"/"+scratch.Name)
 	if _, exists := view.VolumeByName(name, r.GetVolume()); exempt && !exists {
 		if err := restore.Admit(view, "restore as a new volume", name); err != nil {
 			return nil, err

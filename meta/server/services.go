@@ -6,7 +6,6 @@ import (
 	"strake/meta/annotation"
 	"strake/meta/leafhashes"
 	"strake/meta/tenancy"
-	"strake/meta/tokens"
 	"strake/proto/filespb"
 	"strake/proto/linkprobe"
 	"strake/proto/pb"
@@ -35,7 +34,7 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterLeafHashesServer(to, &leafhashes.Service{Store: s.store})
 	pb.RegisterArchivesServer(to, archives{s.archiveJobs, s})
 	filespb.RegisterFileSystemsServer(to, s.names)
-	issuer := &tokens.Issuer{Store: s.store}
+	issuer := &tokenIssuer{Store: s.store}
 	if s.opts.Pool != nil {
 		issuer.Credentials = s.opts.Pool.Policy().Credentials
 	}

@@ -6,7 +6,6 @@ import (
 
 	"strake/internal/layout"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 )
 
 // RestoreTarget returns the existing volume into which a scratch volume restores a snapshot. The scratch
@@ -59,6 +58,6 @@ func (c copies) uncharged(view *state.View, name string) (bytes uint64) {
 	for _, of := range c { // the order does not matter
 		bytes += of.sum - of.largest
 	}
-	record, _ := tenant.Records.Get(view, name)
+	record, _ := state.Tenants.Get(view, name)
 	return min(bytes, StoredLimit(record))
 }

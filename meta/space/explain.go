@@ -7,7 +7,6 @@ import (
 	"strake/internal/layout"
 	"strake/internal/space/govern"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 	"strake/meta/wire"
 )
 
@@ -79,7 +78,7 @@ func ErrAwaitsGarbage() error {
 }
 
 func (g *Governor) errQuota(view *state.View, name string) error {
-	record, _ := tenant.Records.Get(view, name)
+	record, _ := state.Tenants.Get(view, name)
 	err := errStored("place segment", name, record, AccountOf(view, name, g.Garbage))
 	if reserved := ReservedBy(view, name); reserved > 0 {
 		err.Message += ", of which volumes have reserved " + layout.SizeText(reserved)

@@ -4,7 +4,6 @@ import (
 	"strake/internal/layout"
 	"strake/internal/space/govern"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 )
 
 // limits returns a volume's limits. The caller holds g.mu.
@@ -34,7 +33,7 @@ func (g *Governor) limitsOf(view *state.View, v govern.Volume, size uint64) *gov
 
 // storedAgainstQuota returns a tenant's stored quota, which is 0 if it has none, and the bytes that its segments take.
 func storedAgainstQuota(view *state.View, name string) (quota, stored int64) {
-	record, _ := tenant.Records.Get(view, name)
+	record, _ := state.Tenants.Get(view, name)
 	usage := view.Usage(name)
 	return int64(min(record.QuotaStored, layout.MaxVolumeBytes)), int64(usage.StoredBytes + usage.ReservedBytes)
 }

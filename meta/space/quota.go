@@ -7,7 +7,6 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 )
 
 const (
@@ -18,7 +17,7 @@ const (
 )
 
 // StoredLimit returns the stored bytes at which a tenant gets no new volumes and snapshots, or 0.
-func StoredLimit(r tenant.Record) uint64 {
+func StoredLimit(r state.Tenant) uint64 {
 	if r.QuotaStored > 0 {
 		return r.QuotaStored
 	}
@@ -28,14 +27,14 @@ func StoredLimit(r tenant.Record) uint64 {
 // Admit refuses a new volume, clone, snapshot or import of a tenant that has reached its
 // StoredLimit. Error: NoSpace.
 func (g *Governor) Admit(view *state.View, name string) error {
-	record, _ := tenant.Records.Get(view, name)
+	record, _ := state.Tenants.Get(view, name)
 	return g.admit(view, name, record, StoredLimit(record))
 }
 
 // AdmitRestore is Admit for a restore into an existing volume, which may add nothing to the
 // charge. It is refused only above the limit plus its slack, which is as much as the tenant could have written.
 func (g *Governor) AdmitRestore(view *state.View, name string) error {
-	record, _ := tenant.Records.Get(view, name)
+	record, _ := state.Tenants.Get(view, name)
 	if most := min(StoredLimit(record), layout.MaxVolumeBytes); most > 0 {
 		return g.admit(view, name, record, most+slack(most))
 	}
@@ -44,11 +43,11 @@ func (g *Governor) AdmitRestore(view *state.View, name string) error {
 
 // UsedUp is Admit for a stored quota alone, which also limits writes.
 func (g *Governor) UsedUp(view *state.View, name string) error {
-	record, _ := tenant.Records.Get(view, name)
+	record, _ := state.Tenants.Get(view, name)
 	return g.admit(view, name, record, record.QuotaStored)
 }
 
-func (g *Governor) admit(view *state.View, name string, record tenant.Record, most uint64) error {
+func (g *Governor) admit(view *state.View, name string, record state.Tenant, most uint64) error {
 	if most == 0 || view.Usage(name).StoredBytes < most {
 		return nil
 	}
@@ -66,7 +65,7 @@ func Finishing(view *state.View, v *state.Volume) bool {
 }
 
 // errStored says what holds a tenant's space, and how to free it.
-func errStored(op, name string, record tenant.Record, a Account) *errs.Error {
+func errStored(op, name string, record state.Tenant, a Account) *errs.Error {
 	var ways []string
 	for _, way := range []struct {
 		bytes uint64
@@ -90,7 +89,7 @@ func errStored(op, name string, record tenant.Record, a Account) *errs.Error {
 		WithHint("%s", strings.Join(ways, ", ")))
 }
 
-func limitText(r tenant.Record) string {
+func limitText(r state.Tenant) string {
 	if r.QuotaStored > 0 {
 		return "its stored quota is " + layout.SizeText(r.QuotaStored)
 	}

@@ -7,7 +7,6 @@ import (
 	"strake/internal/layout"
 	"strake/internal/space/fit"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 )
 
 // Settled iterates over the volumes that have settings and are not removed.
@@ -99,7 +98,7 @@ func (g *Governor) unusedOfTenant(view *state.View, of *state.Volume) (bytes uin
 }
 
 func (g *Governor) checkQuota(view *state.View, name string, need, others uint64) error {
-	record, _ := tenant.Records.Get(view, name)
+	record, _ := state.Tenants.Get(view, name)
 	if StoredLimit(record) == 0 {
 		return nil
 	}

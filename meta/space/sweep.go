@@ -9,7 +9,6 @@ import (
 	"strake/meta/consensus"
 	"strake/meta/state"
 	"strake/meta/state/table"
-	"strake/meta/state/tenant"
 )
 
 // pendingFor is how long a pending restore's quota exemption is kept while its scratch volume does not
@@ -35,11 +34,11 @@ func (g *Governor) sweep(view *state.View, to table.Writer) (deleted int) {
 			deleted++
 		}
 	}
-	for key, r := range tenant.Restores.All(view, "") {
+	for key, r := range state.TenantRestores.All(view, "") {
 		name, _, _ := strings.Cut(key, "/")
 		_, filling := view.VolumeByName(name, r.Name)
 		if deleted < state.MaxPage && !filling && (!r.Pending || now.Sub(time.Unix(r.AtUnix, 0)) > pendingFor) {
-			tenant.Restores.Delete(to, key)
+			state.TenantRestores.Delete(to, key)
 			deleted++
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/state/internal/catalog"
-	"strake/meta/state/tenant"
 )
 
 // branch returns the record of a new branch that starts at snapshot f. The caller sets its name.
@@ -50,7 +49,7 @@ func (c CloneVolume) apply(t *machine, r *Result) error {
 	if id, taken := t.Names.Get(catalog.NameKey(c.Tenant, c.Name)); taken {
 		return t.nameTaken("clone volume to "+catalog.PathOf(c.Tenant, c.Name), id)
 	}
-	if err := tenant.Admit(t.View(), "clone volume to "+catalog.PathOf(c.Tenant, c.Name), c.Tenant, 1, f.SizeBytes); err != nil {
+	if err := AdmitUsage(t.View(), "clone volume to "+catalog.PathOf(c.Tenant, c.Name), c.Tenant, 1, f.SizeBytes); err != nil {
 		return err
 	}
 	v := t.branch(f, f.Epoch)
@@ -95,7 +94,7 @@ func (c RollbackVolume) apply(t *machine, r *Result) error {
 	case err != nil:
 		return err
 	}
-	if err := tenant.AdmitResize(t.View(), op, old, f.SizeBytes); err != nil {
+	if err := AdmitResize(t.View(), op, old, f.SizeBytes); err != nil {
 		return err
 	}
 	rewinds := c.RewindEpoch != 0

@@ -4,7 +4,6 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/state/internal/catalog"
-	"strake/meta/state/tenant"
 )
 
 // FileSystem marks the volumes of a file system. Package catalog documents it.
@@ -59,7 +58,7 @@ func (c ResizeVolume) resizeFileSystem(t *machine, v *Volume, r *Result) error {
 	if err := t.CheckCapacity(op, c.SizeBytes, v.Geometry, v.Tier); err != nil && !c.Overcommit && c.SizeBytes > old {
 		return err
 	}
-	if err := tenant.AdmitResize(t.View(), op, v, c.SizeBytes); err != nil {
+	if err := AdmitResize(t.View(), op, v, c.SizeBytes); err != nil {
 		return err
 	}
 	v.FileSystem.Bytes, r.Volume = c.SizeBytes, v.ID

@@ -7,7 +7,6 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/state/internal/catalog"
-	"strake/meta/state/tenant"
 )
 
 func (c CreateVolume) check() error {
@@ -66,7 +65,7 @@ func (c CreateVolume) apply(t *machine, r *Result) error {
 	if err := t.CheckCapacity(op, v.QuotaBytes(), g, c.Tier); err != nil && !c.Overcommit {
 		return err
 	}
-	if err := tenant.Admit(t.View(), op, c.Tenant, 1, v.QuotaBytes()); err != nil {
+	if err := AdmitUsage(t.View(), op, c.Tenant, 1, v.QuotaBytes()); err != nil {
 		return err
 	}
 	t.addVolume(v, r)
@@ -115,7 +114,7 @@ func (c ResizeVolume) apply(t *machine, r *Result) error {
 	} else if err := t.CheckCapacity(op, c.SizeBytes, v.Geometry, v.Tier); err != nil && !c.Overcommit {
 		return err
 	}
-	if err := tenant.AdmitResize(t.View(), op, v, c.SizeBytes); err != nil {
+	if err := AdmitResize(t.View(), op, v, c.SizeBytes); err != nil {
 		return err
 	}
 	old := v.SizeBytes
@@ -166,7 +165,7 @@ func (c UndeleteVolume) apply(t *machine, r *Result) error {
 	if id, taken := t.Names.Get(catalog.NameKey(v.Tenant, v.Name)); taken {
 		return errs.New(errs.AlreadyExists, op, "the name is now used by volume %d", id).WithHint("remove that volume first")
 	}
-	if err := tenant.Admit(t.View(), op, v.Tenant, 1, v.QuotaBytes()); err != nil {
+	if err := AdmitUsage(t.View(), op, v.Tenant, 1, v.QuotaBytes()); err != nil {
 		return err
 	}
 	v.Removed, v.RemovedAtUnix = false, 0

@@ -7,7 +7,6 @@ import (
 
 	"strake/internal/layout"
 	"strake/meta/fleet"
-	"strake/meta/maintenance"
 	"strake/meta/repair/reconcile"
 	"strake/meta/space"
 	"strake/meta/state"
@@ -78,7 +77,7 @@ func (rp *Reporter) Server(view *state.View, srv *state.Server) *pb.Server {
 	if srv.Up && rp.Alive.Up(srv.ID) {
 		out.State = "up"
 	}
-	window, _ := maintenance.Of(view, srv.ID, rp.Store.Runtime.Now())
+	window, _ := fleet.MaintenanceOf(view, srv.ID, rp.Store.Runtime.Now())
 	out.MaintenanceUntilUnix = window.UntilUnix
 	if silent := rp.Alive.Silence(srv.ID); silent < fleet.Forever {
 		out.SilentMs = uint64(silent.Milliseconds())

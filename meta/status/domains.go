@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"strake/internal/layout"
+	"strake/meta/fleet"
 	"strake/meta/placement"
 	"strake/meta/placement/topology"
-	"strake/meta/rackmoves"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -107,7 +107,7 @@ func checkCrowdedDomains(view *state.View, found *survival, l topology.Level, c 
 	switch {
 	case segments == 0:
 		return
-	case rackmoves.Paused(view):
+	case fleet.RackMovesPaused(view):
 		why = "their moves are paused; resume them: strake rebalance resume"
 	case lacksServers:
 		why = "they can move into place once the servers and devices that are down or slow are back"

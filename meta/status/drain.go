@@ -8,7 +8,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/maintenance"
+	"strake/meta/fleet"
 	"strake/meta/state"
 )
 
@@ -66,7 +66,7 @@ func (rp *Reporter) Narrowing(view *state.View, ids []layout.DeviceID) (list []N
 
 // maintenanceNote says what a server's maintenance means for its rebuild, or returns "".
 func (rp *Reporter) maintenanceNote(view *state.View, id layout.ServerID) string {
-	w, in := maintenance.Of(view, id, rp.Store.Runtime.Now())
+	w, in := fleet.MaintenanceOf(view, id, rp.Store.Runtime.Now())
 	if !in {
 		return ""
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/meta/rackmoves"
+	"strake/meta/fleet"
 	"strake/meta/repair"
 	"strake/meta/repair/reconcile"
 	"strake/meta/state"
@@ -122,7 +122,7 @@ func notBegun(health state.Health) string {
 
 // Rebalance returns the progress of rebalancing.
 func (rp *Reporter) Rebalance(view *state.View) *pb.RebalanceReply {
-	out := &pb.RebalanceReply{Running: view.Cell().Rebalancing != 0, GoalPermille: reconcile.BalanceGoal, RackMovesPaused: rackmoves.Paused(view)}
+	out := &pb.RebalanceReply{Running: view.Cell().Rebalancing != 0, GoalPermille: reconcile.BalanceGoal, RackMovesPaused: fleet.RackMovesPaused(view)}
 	var inFlight uint64
 	rp.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
 		inFlight = p.Moving()

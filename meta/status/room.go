@@ -8,7 +8,6 @@ import (
 	"strake/meta/placement"
 	"strake/meta/space"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 	"strake/proto/pb"
 )
 
@@ -49,7 +48,7 @@ func (rp *Reporter) holdingsOf(view *state.View, tier layout.Tier, owner string)
 // addRoom adds the amount of stored data and the remaining capacity to the status of the cell or of a tenant.
 func (rp *Reporter) addRoom(view *state.View, r *pb.StatusReply) {
 	cluster := placement.Of(view, rp.Alive.Present, rp.Alive.Usage)
-	record, _ := tenant.Records.Get(view, r.Tenant)
+	record, _ := state.Tenants.Get(view, r.Tenant)
 	var chosen, hot layout.Geometry
 	if len(record.Geometries) > 0 {
 		chosen = record.Geometries[0]
@@ -86,7 +85,7 @@ func (rp *Reporter) addRoom(view *state.View, r *pb.StatusReply) {
 }
 
 // roomInQuotas returns how much more data a tenant with quotas may store.
-func roomInQuotas(record tenant.Record, a space.Account, g layout.Geometry) uint64 {
+func roomInQuotas(record state.Tenant, a space.Account, g layout.Geometry) uint64 {
 	room := withoutParity(less(space.StoredLimit(record), a.Total()), g)
 	if record.QuotaBytes > 0 {
 		room = min(room, less(record.QuotaBytes, withoutParity(a.Live, g)))

@@ -8,7 +8,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/space/fit"
-	"strake/meta/maintenance"
+	"strake/meta/fleet"
 	"strake/meta/placement"
 	"strake/meta/replica"
 	"strake/meta/state"
@@ -27,7 +27,7 @@ func (rp *Reporter) MayStop(view *state.View, servers []layout.ServerID, atRisk 
 		own = append(own, server.Devices...)
 	}
 	away, others := slices.Clone(own), ""
-	for id := range maintenance.All(view, rp.Store.Runtime.Now()) {
+	for id := range fleet.MaintenanceWindows(view, rp.Store.Runtime.Now()) {
 		if other, _ := view.Server(id); !slices.Contains(servers, id) {
 			away, others = append(away, other.Devices...), "end the maintenance of the others, "
 		}
@@ -114,7 +114,7 @@ func count(yes bool) int {
 // already down or in maintenance.
 func (rp *Reporter) StopWarnings(view *state.View, servers []layout.ServerID) (list []string) {
 	away := slices.Clone(servers)
-	for id := range maintenance.All(view, rp.Store.Runtime.Now()) {
+	for id := range fleet.MaintenanceWindows(view, rp.Store.Runtime.Now()) {
 		away = append(away, id)
 	}
 	cluster, now := rp.allUp(view), placement.Of(view, rp.Alive.Present, rp.Alive.Usage)

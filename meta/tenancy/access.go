@@ -5,7 +5,6 @@ import (
 
 	"strake/internal/layout"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 )
 
 // Rights is what a tenant may do with the segments of one volume.
@@ -26,7 +25,7 @@ func Access(view *state.View, name string, id layout.VolumeID) (r Rights, ok boo
 	if !ok {
 		return r, false
 	}
-	record, _ := tenant.Records.Get(view, name)
+	record, _ := state.Tenants.Get(view, name)
 	r.Write, r.Classes = name == "" || v.Tenant == name, allowedClasses(view, record)
 	if !r.Write {
 		r.Upto = newestReadable(view, name, id)
@@ -55,7 +54,7 @@ func newestReadable(view *state.View, name string, volume layout.VolumeID) *stat
 
 // allowedClasses returns the tenant's classes with its default first, or nil if it may use all.
 // Background is always among them, because recovery and garbage collection run in it.
-func allowedClasses(view *state.View, record tenant.Record) (list []layout.Class) {
+func allowedClasses(view *state.View, record state.Tenant) (list []layout.Class) {
 	if len(record.Classes) == 0 {
 		return nil
 	}

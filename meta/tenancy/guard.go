@@ -14,7 +14,6 @@ import (
 	"strake/internal/network"
 	"strake/meta/consensus"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 	"strake/proto/pb"
 	"strake/proto/rpcpolicy"
 )
@@ -23,7 +22,7 @@ import (
 type call struct {
 	view   *state.View
 	tenant string
-	record tenant.Record
+	record state.Tenant
 	// answer, if a rule sets it, is the reply, and the handler does not run.
 	answer proto.Message
 }
@@ -53,7 +52,7 @@ func Guard(ctx context.Context, store *consensus.Store, method string, req any, 
 	if err != nil {
 		return nil, err
 	}
-	c.record, _ = tenant.Records.Get(c.view, c.tenant)
+	c.record, _ = state.Tenants.Get(c.view, c.tenant)
 	request := req.(proto.Message)
 	c.complete(request)
 	if err := c.check(policy.Tenant, request); err != nil {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
@@ -22,7 +21,7 @@ func AnnounceImplicit(ctx context.Context, before, after *state.View, request an
 	if name == "" || pb.AddsTenant(ctx) || exists(before, name) || !exists(after, name) {
 		return
 	}
-	if _, explicit := tenant.Records.Get(after, name); !explicit {
+	if _, explicit := state.Tenants.Get(after, name); !explicit {
 		rpc.SendNotice(ctx, fmt.Sprintf("this has created the tenant %s, without quotas; `strake tenant ls` lists the tenants", name))
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"strake/meta/consensus"
 	"strake/meta/state"
 	"strake/meta/state/table"
-	"strake/meta/state/tenant"
 	"strake/proto/pb"
 )
 
@@ -37,8 +36,8 @@ func removedAt(view *state.View, name string) time.Time {
 // checkCurrent refuses a tenant that is removed, or that was removed at some time after the certificate was
 // first issued.
 func checkCurrent(view *state.View, p identity.Peer, name string) error {
-	if record, _ := tenant.Records.Get(view, name); record.Removed {
-		return tenant.ErrRemoved("", name)
+	if record, _ := state.Tenants.Get(view, name); record.Removed {
+		return state.ErrTenantRemoved("", name)
 	}
 	if at := removedAt(view, name); p.Leaf() != nil && !p.ActsForAll() && at.UnixNano() != 0 && ca.FirstIssued(p.Leaf()).Before(at) {
 		return errs.New(errs.PermissionDenied, "", "the certificate of %s is for an earlier tenant %s, which was removed at %s", p, name, at.UTC().Format(time.RFC3339)).
@@ -69,7 +68,7 @@ func CheckHolder(view *state.View, p identity.Peer) (err error) {
 // HasTenant is CheckHolder for a certificate that is known only by its tenants, and by when it was first issued, if that is not 0.
 func HasTenant(view *state.View, tenants []string, firstIssued time.Time) bool {
 	return len(tenants) == 0 || slices.ContainsFunc(tenants, func(name string) bool {
-		record, _ := tenant.Records.Get(view, name)
+		record, _ := state.Tenants.Get(view, name)
 		return !record.Removed && (firstIssued.UnixNano() == 0 || !firstIssued.Before(removedAt(view, name)))
 	})
 }
@@ -85,7 +84,7 @@ func (s *Service) RemoveTenant(ctx context.Context, r *pb.RemoveTenantRequest) (
 			return errNoTenant(name)
 		}
 		tx.Also = state.RetireTenant{Tenant: name}
-		tenant.Records.Put(tx, name, tenant.Record{Removed: true})
+		state.Tenants.Put(tx, name, state.Tenant{Removed: true})
 		removals.Put(tx, name, s.store.Runtime.Now().UnixNano())
 		pruneShares(tx, name)
 		s.cancelTokens(tx, name, sweepRows)
@@ -103,7 +102,7 @@ func (s *Service) cleanUp(ctx context.Context, name string, sweepers ...Sweeper)
 		for changed := 1; changed > 0; {
 			err := s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
 				changed = 0
-				if record, _ := tenant.Records.Get(tx, name); record.Removed {
+				if record, _ := state.Tenants.Get(tx, name); record.Removed {
 					changed = sweep(tx, name, sweepRows)
 				}
 				return nil

@@ -15,7 +15,6 @@ import (
 	"strake/internal/qos"
 	"strake/meta/audit"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 	"strake/meta/wire"
 	"strake/proto/pb"
 )
@@ -126,7 +125,7 @@ func geometryNames(list []layout.Geometry) (names []string) {
 
 // GeometryOfClone returns the geometry that a confined caller's new clone must get, if it may not keep its origin's.
 func GeometryOfClone(ctx context.Context, view *state.View, id layout.VolumeID) (_ layout.Geometry, differs bool) {
-	record, _ := tenant.Records.Get(view, Of(ctx))
+	record, _ := state.Tenants.Get(view, Of(ctx))
 	if v, _ := view.Volume(id); len(record.Geometries) > 0 && !slices.Contains(record.Geometries, v.Geometry) {
 		return record.Geometries[0], true
 	}

@@ -11,7 +11,6 @@ import (
 	"strake/meta/consensus"
 	"strake/meta/space"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 	"strake/meta/wire"
 	"strake/proto/pb"
 )
@@ -45,7 +44,7 @@ func errNoTenant(name string) error {
 
 // exists reports whether a tenant was created, or has volumes.
 func exists(view *state.View, name string) bool {
-	if record, ok := tenant.Records.Get(view, name); ok {
+	if record, ok := state.Tenants.Get(view, name); ok {
 		return !record.Removed
 	}
 	return name == layout.DefaultTenant || view.Usage(name) != state.Usage{}
@@ -55,7 +54,7 @@ func exists(view *state.View, name string) bool {
 func All(view *state.View, garbage space.Garbage) (list []*pb.Tenant) {
 	accounts := space.Accounts(view, garbage)
 	names := []string{layout.DefaultTenant}
-	for name := range tenant.Records.All(view, "") {
+	for name := range state.Tenants.All(view, "") {
 		names = append(names, name)
 	}
 	for name := range view.Usages() {
@@ -87,7 +86,7 @@ func (s *Service) withTraffic(list ...*pb.Tenant) []*pb.Tenant {
 }
 
 func describe(view *state.View, name string, a space.Account) *pb.Tenant {
-	r, _ := tenant.Records.Get(view, name)
+	r, _ := state.Tenants.Get(view, name)
 	u := view.Usage(name)
 	return &pb.Tenant{Name: name, QuotaBytes: r.QuotaBytes, QuotaVolumes: r.QuotaVolumes, Limit: wire.RateOut(r.Limit()), Classes: r.Classes, Geometries: geometryNames(r.Geometries),
 		Volumes: u.Volumes, Bytes: u.Bytes, RemovedVolumes: u.Removed, StoredBytes: u.StoredBytes,
@@ -130,7 +129,7 @@ func (s *Service) CreateTenant(ctx context.Context, r *pb.SetTenantRequest) (*pb
 		}
 	}
 	return s.set(ctx, r, func(view *state.View) error {
-		if record, ok := tenant.Records.Get(view, r.GetTenant()); ok && !record.Removed {
+		if record, ok := state.Tenants.Get(view, r.GetTenant()); ok && !record.Removed {
 			return errs.New(errs.AlreadyExists, "", "it already exists").WithHint("change it with `strake tenant set %s`", r.GetTenant())
 		}
 		return nil
@@ -156,11 +155,11 @@ func (s *Service) set(ctx context.Context, r *pb.SetTenantRequest, check func(*s
 		if err := check(tx.View); err != nil {
 			return err
 		}
-		record, _ := tenant.Records.Get(tx, name)
+		record, _ := state.Tenants.Get(tx, name)
 		if err := change(tx.View, &record, r); err != nil {
 			return err
 		}
-		tenant.Records.Put(tx, name, record)
+		state.Tenants.Put(tx, name, record)
 		return checkRoom(tx.View, name, record)
 	})
 	if err != nil {
@@ -170,7 +169,7 @@ func (s *Service) set(ctx context.Context, r *pb.SetTenantRequest, check func(*s
 }
 
 // change applies the fields that a request has.
-func change(view *state.View, record *tenant.Record, r *pb.SetTenantRequest) error {
+func change(view *state.View, record *state.Tenant, r *pb.SetTenantRequest) error {
 	record.Removed = false
 	assign(&record.QuotaBytes, r.QuotaBytes)
 	assign(&record.QuotaStored, r.QuotaStored)
@@ -225,9 +224,9 @@ func assign[T any](to, from *T) {
 
 // checkRoom refuses a record that would exceed the limits on the number of tenants, or whose name hashes to
 // the number of another tenant.
-func checkRoom(view *state.View, name string, record tenant.Record) error {
+func checkRoom(view *state.View, name string, record state.Tenant) error {
 	var others, limited int
-	for other, r := range tenant.Records.All(view, "") {
+	for other, r := range state.Tenants.All(view, "") {
 		if other == name {
 			continue
 		}
@@ -239,8 +238,8 @@ func checkRoom(view *state.View, name string, record tenant.Record) error {
 			return errs.New(errs.Conflict, "", "its name hashes to the same number as %s, so they would share rate limits", other).WithHint("choose another name")
 		}
 	}
-	if others >= tenant.MaxRecords || limited >= tenant.MaxLimited && !record.Limit().IsZero() {
-		return errs.New(errs.TooLarge, "", "a cell can have %d tenants, %d of them with rate limits", tenant.MaxRecords, tenant.MaxLimited)
+	if others >= state.MaxTenants || limited >= state.MaxLimitedTenants && !record.Limit().IsZero() {
+		return errs.New(errs.TooLarge, "", "a cell can have %d tenants, %d of them with rate limits", state.MaxTenants, state.MaxLimitedTenants)
 	}
 	return nil
 }

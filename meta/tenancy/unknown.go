@@ -13,7 +13,6 @@ import (
 	"strake/internal/version"
 	"strake/meta/consensus"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 	"strake/proto/pb"
 )
 
@@ -25,7 +24,7 @@ func hasCertificate(ctx context.Context) bool { return network.Caller(ctx).Peer.
 
 // isUnknown reports whether a name is valid, and neither is nor was a tenant's. The handlers refuse the other bad names.
 func isUnknown(view *state.View, name string) bool {
-	_, recorded := tenant.Records.Get(view, name)
+	_, recorded := state.Tenants.Get(view, name)
 	return checkName(name) == nil && !recorded && !exists(view, name)
 }
 
@@ -113,8 +112,8 @@ func RecordExisting(ctx context.Context, store *consensus.Store, named []string)
 	for batch := range slices.Chunk(slices.Compact(slices.Sorted(slices.Values(named))), sweepRows) {
 		err := store.Update(ctx, 0, func(tx *consensus.Tx) error {
 			for _, name := range batch {
-				if _, recorded := tenant.Records.Get(tx, name); !recorded && name != layout.DefaultTenant && checkName(name) == nil {
-					tenant.Records.Put(tx, name, tenant.Record{})
+				if _, recorded := state.Tenants.Get(tx, name); !recorded && name != layout.DefaultTenant && checkName(name) == nil {
+					state.Tenants.Put(tx, name, state.Tenant{})
 				}
 			}
 			return nil

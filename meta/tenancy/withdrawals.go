@@ -12,7 +12,6 @@ import (
 	"strake/meta/consensus"
 	"strake/meta/state"
 	"strake/meta/state/table"
-	"strake/meta/state/tenant"
 )
 
 // A withdrawal is the removal of a tenant or the end of a share. A restore of the metadata would forget it, and so give
@@ -75,7 +74,7 @@ func WithdrawAgain(ctx context.Context, store *consensus.Store, withdrawal strin
 			return nil
 		}
 		return store.Update(ctx, 0, func(tx *consensus.Tx) error {
-			if known, _ := removals.Get(tx, name); known < at && (known != 0 || removals.Count(tx, "") < tenant.MaxRecords) {
+			if known, _ := removals.Get(tx, name); known < at && (known != 0 || removals.Count(tx, "") < state.MaxTenants) {
 				removals.Put(tx, name, min(at, store.Runtime.Now().UnixNano()))
 				leaveShares(tx, name, sweepRows)
 			}

@@ -6,7 +6,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"strake/chunkd"
-	"strake/chunkd/janitor"
 	"strake/ctl/cli"
 	"strake/internal/errs"
 )
@@ -18,7 +17,7 @@ type maintenanceFlags struct {
 }
 
 func newMaintenanceFlags() *maintenanceFlags {
-	return &maintenanceFlags{scrubRate: janitor.DefaultScrubRate, scrubCycle: janitor.DefaultScrubCycle}
+	return &maintenanceFlags{scrubRate: chunkd.DefaultScrubRate, scrubCycle: chunkd.DefaultScrubCycle}
 }
 
 func (u *maintenanceFlags) add(f *pflag.FlagSet) {

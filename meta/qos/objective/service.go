@@ -15,7 +15,6 @@ import (
 	"strake/internal/qos"
 	"strake/meta/consensus"
 	"strake/meta/eventlog"
-	"strake/meta/qos/objective/clients"
 	"strake/meta/qos/objective/feedback"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -28,7 +27,7 @@ const announceEvery = 10 * time.Minute
 type Service struct {
 	pb.UnimplementedObjectivesServer
 	// Clients holds the latencies that applications observed for all objectives, whether enforced or not.
-	Clients clients.Ledger
+	Clients Ledger
 
 	store    *consensus.Store
 	eventLog *eventlog.Log

@@ -7,7 +7,6 @@ import (
 	"strake/internal/layout"
 	"strake/internal/qos"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 )
 
 // withTenantLimits adds the rate limits of tenants to claims. A limit covers all classes, so it is
@@ -16,7 +15,7 @@ import (
 func (s *Table) withTenantLimits(view *state.View, claims []claim) []claim {
 	classes, wanted := view.Classes(), sync.OnceValue(s.wantedInCell)
 	reserving := claims[:len(claims):len(claims)]
-	for name, record := range tenant.Records.All(view, "") {
+	for name, record := range state.Tenants.All(view, "") {
 		if record.Limit().IsZero() {
 			continue
 		}

@@ -9,7 +9,6 @@ import (
 	"strake/internal/layout"
 	"strake/internal/qos"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 	"strake/meta/wire"
 	"strake/proto/pb"
 )
@@ -26,12 +25,12 @@ func (ctl *Controller) withinQuota(view *state.View, want state.Reservation, con
 			has, last = has.Plus(r.Rate()), max(last, ctl.left(r))
 		}
 	}
-	record, _ := tenant.Records.Get(view, name)
+	record, _ := state.Tenants.Get(view, name)
 	of, percent := wire.RateIn(reply.Capacity), int64(record.QuotaBandwidth)
 	rule := fmt.Sprintf("%d %% of the capacity", percent)
 	switch {
 	case record.Removed:
-		return tenant.ErrRemoved(op, name)
+		return state.ErrTenantRemoved(op, name)
 	case percent > 0:
 	case !confined || name == layout.DefaultTenant && !hasTenants(view):
 		return nil
@@ -58,7 +57,7 @@ func hasTenants(view *state.View) bool {
 			return true
 		}
 	}
-	for name, r := range tenant.Records.All(view, "") {
+	for name, r := range state.Tenants.All(view, "") {
 		if name != layout.DefaultTenant && !r.Removed {
 			return true
 		}

@@ -11,7 +11,6 @@ import (
 	"strake/internal/task"
 	"strake/meta/qos/share/regulate"
 	"strake/meta/state"
-	"strake/meta/state/tenant"
 	"strake/meta/wire"
 	"strake/proto/pb"
 )
@@ -76,7 +75,7 @@ func (s *Table) Begin() {
 
 // maxDemands bounds the demands of one heartbeat: every class, and every tenant with
 // a reservation or a limit, on every device.
-const maxDemands = (qos.MaxClasses + state.MaxReservations + tenant.MaxLimited*qos.MaxClasses) * state.MaxServerDevices
+const maxDemands = (qos.MaxClasses + state.MaxReservations + state.MaxLimitedTenants*qos.MaxClasses) * state.MaxServerDevices
 
 // device returns a device's record, and creates it if there is none. mu is held.
 func (s *Table) device(id layout.DeviceID) *device {

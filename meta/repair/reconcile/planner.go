@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"strake/internal/layout"
-	"strake/internal/rebuildslots"
 	"strake/meta/placement"
 	"strake/meta/state"
 )
@@ -53,8 +52,8 @@ type Planner struct {
 	down      ageTracker[layout.DeviceID]
 
 	rebuilds    rebuilds
-	slots       *rebuildslots.Table // slots of the rebuilds in flight
-	urgentSlots *rebuildslots.Table // slots of the urgent rebuilds in flight
+	slots       *slotTable // slots of the rebuilds in flight
+	urgentSlots *slotTable // slots of the urgent rebuilds in flight
 	balance     balancing
 	cleaning    cleaning
 	losses      map[layout.VolumeID]Loss
@@ -110,8 +109,8 @@ func New(limits Limits) *Planner {
 		removed:     newAgeTracker[layout.VolumeID](),
 		down:        newAgeTracker[layout.DeviceID](),
 		rebuilds:    newRebuilds(limits.Waiting),
-		slots:       rebuildslots.New(limits.PerTarget),
-		urgentSlots: rebuildslots.New(limits.PerTarget),
+		slots:       newSlotTable(limits.PerTarget),
+		urgentSlots: newSlotTable(limits.PerTarget),
 		balance:     newBalancing(),
 		cleaning:    newCleaning()}
 }

@@ -2,11 +2,10 @@ package reconcile
 
 import (
 	"strake/internal/layout"
-	"strake/internal/rebuildslots"
 )
 
-func claimOf(t *Rebuild) rebuildslots.Claim {
-	c := rebuildslots.Claim{Server: t.Server, Target: t.Device}
+func claimOf(t *Rebuild) slotClaim {
+	c := slotClaim{Server: t.Server, Target: t.Device}
 	for _, s := range t.Sources {
 		c.Sources = append(c.Sources, s.Placement.Device)
 	}
@@ -15,7 +14,7 @@ func claimOf(t *Rebuild) rebuildslots.Claim {
 
 // slotsFor returns the slots that a new rebuild competes for. An urgent one waits only for urgent
 // ones: the others may be throttled for a long time to protect a latency target.
-func (p *Planner) slotsFor(urgent bool) *rebuildslots.Table {
+func (p *Planner) slotsFor(urgent bool) *slotTable {
 	if urgent {
 		return p.urgentSlots
 	}
@@ -55,6 +54,6 @@ func (p *Planner) freeSlots(t *Rebuild) {
 // server with one device would be preferred to a half idle one with many.
 func (pl *plan) rebuildLoad(id layout.ServerID) int {
 	server, _ := pl.view.Server(id)
-	slots := rebuildslots.OfServer(pl.p.limits.PerTarget, len(pl.view.DevicesInService(&server)))
+	slots := SlotsOfServer(pl.p.limits.PerTarget, len(pl.view.DevicesInService(&server)))
 	return 1000 * pl.p.slots.At(id) / max(1, slots)
 }

@@ -1,9 +1,0 @@
-//go:build !race
-
-package socket
-
-// Only the race detector needs these annotations; see race_linux.go.
-
-func annotateSend(uintptr) {}
-
-func annotateReceive(uintptr) {}
