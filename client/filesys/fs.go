@@ -21,10 +21,8 @@ import (
 	"strake/client/internal/iofs"
 	"strake/files/fusemount"
 	"strake/files/mount"
-	"strake/files/mount/subdir"
 	"strake/files/node"
 	"strake/files/paths"
-	"strake/files/prefetch"
 	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -68,7 +66,7 @@ type NodeCache struct {
 // concurrent use.
 type FS struct {
 	walker paths.Walker
-	reader *prefetch.Reader
+	reader *paths.PrefetchReader
 	cell   *client.Cell
 	name   string
 	log    *slog.Logger
@@ -116,13 +114,13 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 	}
 	if o.Internal.Subdir != "" {
 		f.name += ":" + path.Join("/", o.Internal.Subdir)
-		f.top, err = subdir.Find(ctx, f.walker, o.Internal.Subdir, f.connection)
+		f.top, err = mount.FindSubdirectory(ctx, f.walker, o.Internal.Subdir, f.connection)
 		if err != nil {
 			_ = f.walker.FS.Close(ctx) // It has no open files.
 			return nil, errs.Wrap(err, "mount %s", name)
 		}
 	}
-	f.reader = prefetch.NewReader(f.log)
+	f.reader = paths.NewPrefetchReader(f.log)
 	if f.cache != nil && !f.walker.FS.Cache() {
 		f.cache.Start(ctx, f.walker.FS.ID())
 	}

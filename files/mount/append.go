@@ -6,7 +6,6 @@ import (
 
 	"strake/files/coherence"
 	"strake/files/fusemount"
-	"strake/files/mount/kernelwait"
 	"strake/files/node"
 )
 
@@ -53,7 +52,7 @@ func (w write) dropMisplaced(ctx context.Context) error {
 	err := f.dropPages(ctx, w.id, pages.Unlocked)
 	if !pages.Doubtful.Empty() {
 		dropped := f.startNotifying(func() { f.invalidate(w.id, pages.Doubtful) })
-		f.waits.Prefer(ctx, dropped, doubtfulWait, kernelwait.DroppingLockedPage, w.id)
+		f.waits.Prefer(ctx, dropped, doubtfulWait, DroppingLockedPage, w.id)
 	}
 	return err
 }
@@ -83,7 +82,7 @@ func (w write) dropBypassed(ctx context.Context, offset uint64) (err error) {
 	_, outdated, mark := w.h.CachedPages()
 	if f.inodes.mayHavePages(w.h) {
 		id, pages := w.id, coherence.Range{From: min(offset, w.From), To: math.MaxInt64}
-		err = f.notify(ctx, kernelwait.DroppingPages, id, func() {
+		err = f.notify(ctx, DroppingPages, id, func() {
 			f.invalidate(id, pages)
 			if outdated {
 				f.drainQueue(id)

@@ -9,7 +9,6 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/files"
-	"strake/files/mount/decode"
 	"strake/files/node"
 	"strake/files/node/attrs"
 	"strake/proto/filespb"
@@ -144,7 +143,7 @@ func (f *fileSystem) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) (err error) {
 		defer f.recordFileByNumber(f.ids.Inode(in.NodeId))
 		var a node.Attr
-		r, setsAttributes := decode.Changes(f.ids.Inode(in.NodeId), in)
+		r, setsAttributes := decodeChanges(f.ids.Inode(in.NodeId), in)
 		size, resize := in.GetSize()
 		// The kernel leaves it to the mount to clear the set-user-ID bit. Before a write, it sends
 		// a request that sets nothing.

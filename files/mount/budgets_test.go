@@ -12,7 +12,7 @@ import (
 	"strake/files"
 	"strake/files/filestest"
 	"strake/files/node/writebuf"
-	"strake/files/prefetch"
+	"strake/files/paths"
 	"strake/internal/membudget"
 	"strake/internal/skiptest"
 	"strake/internal/task"
@@ -87,7 +87,7 @@ write("starved/output", "x" * (80 << 20))`)
 	}
 
 	must(t, python(`write("other/copy", read("other/input"))`).Run())
-	job, reader := openNode(t, cell), prefetch.NewReader(slog.New(slog.DiscardHandler))
+	job, reader := openNode(t, cell), paths.NewPrefetchReader(slog.New(slog.DiscardHandler))
 	defer job.Close(t.Context())
 	defer reader.Close()
 	found, err := job.Lookup(t.Context(), files.RootInode, "copy")

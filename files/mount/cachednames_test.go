@@ -8,7 +8,6 @@ import (
 
 	"strake/files"
 	"strake/files/coherence"
-	"strake/files/mount/nodeid"
 	"strake/files/node"
 	"strake/internal/task"
 )
@@ -108,7 +107,7 @@ func TestTheNameOfADirectoryIsCachedForASecondAtMost(t *testing.T) {
 
 func TestTheNextProcessKnowsTheCachedNames(t *testing.T) {
 	file := node.Attr{Inode: 2, Mode: syscall.S_IFREG}
-	before := &fileSystem{ids: nodeid.NewTable(files.RootInode, 0), inodes: newInodes(task.Real, &coherence.Policy{}, Options{}.top(), nil, time.Hour)}
+	before := &fileSystem{ids: newNodeIDs(files.RootInode, 0), inodes: newInodes(task.Real, &coherence.Policy{}, Options{}.top(), nil, time.Hour)}
 	var want []lookup
 	for _, name := range []entryName{{files.RootInode, "f"}, {files.RootInode, "g"}} {
 		before.inodes.listed(name, file, time.Hour)

@@ -8,7 +8,6 @@ import (
 	"strake/files/coherence"
 	"strake/files/fusemount"
 	"strake/files/locks"
-	"strake/files/mount/guess"
 	"strake/files/node"
 )
 
@@ -51,8 +50,8 @@ func (f *fileSystem) guardOpen(ctx context.Context, h *handle) error {
 // isSharedMemory reports whether a name is that of a database's shared memory. Ordinary lock files
 // can have the same suffixes, but they have no data file beside them.
 func (f *fileSystem) isSharedMemory(ctx context.Context, name entryName) (bool, error) {
-	protected := guess.ProtectedBy(name.name)
-	if protected == nil || name.name == guess.LMDBLock {
+	protected := protectedBy(name.name)
+	if protected == nil || name.name == lMDBLock {
 		return protected != nil, nil
 	}
 	data, err := f.fs.Lookup(ctx, name.dir, protected[0])
@@ -73,15 +72,15 @@ func (f *fileSystem) guard(ctx context.Context, h *handle, kind locks.Kind, excl
 // openLMDBLock returns an existing writable handle of the lock file that belongs to an LMDB data file, or nil.
 func (f *fileSystem) openLMDBLock(data entryName) *handle {
 	writes := func(h *handle) bool { return h.Writable() }
-	if h := f.inodes.handleAt(entryName{data.dir, guess.LMDBLock}, writes); h != nil && data.name == guess.LMDBData {
+	if h := f.inodes.handleAt(entryName{data.dir, lMDBLock}, writes); h != nil && data.name == lMDBData {
 		return h
 	}
-	return f.inodes.handleAt(entryName{data.dir, data.name + guess.LMDBSuffix}, writes)
+	return f.inodes.handleAt(entryName{data.dir, data.name + lmdbSuffix}, writes)
 }
 
 func (f *fileSystem) openSharedMemory(ctx context.Context, h *handle) error {
 	// LMDB opens the data file first only if it will not write.
-	reader := f.inodes.handleAt(entryName{h.name.dir, guess.LMDBDataOf(h.name.name)}, func(other *handle) bool {
+	reader := f.inodes.handleAt(entryName{h.name.dir, lmdbDataOf(h.name.name)}, func(other *handle) bool {
 		return other.opener == h.opener && !other.Writable()
 	})
 	if reader == nil {
@@ -140,7 +139,7 @@ func (f *fileSystem) commitProtected(ctx context.Context, h *handle) {
 
 // protected returns a handle of each open file that belongs to a handle's shared memory.
 func (f *fileSystem) protected(h *handle) (list []*handle) {
-	for _, name := range guess.ProtectedBy(h.name.name) {
+	for _, name := range protectedBy(h.name.name) {
 		if other := f.inodes.handleAt(entryName{h.name.dir, name}, func(*handle) bool { return true }); other != nil {
 			list = append(list, other)
 		}

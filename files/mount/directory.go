@@ -8,7 +8,6 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"strake/files"
-	"strake/files/mount/nodeid"
 	"strake/files/node"
 )
 
@@ -132,7 +131,7 @@ func (f *fileSystem) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEn
 // cache names.
 func (f *fileSystem) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
 	return f.listWithAttributes(in, out, f.inodes.cacheNames, func(e node.Entry, left time.Duration, out *fuse.EntryOut) {
-		at := nodeid.At(in.NodeId, e.Name)
+		at := placeAt(in.NodeId, e.Name)
 		if lifetimes, ok := f.inodes.listed(f.nameAt(at), e.Attr, left); ok {
 			f.fillEntry(at, e.Attr, lifetimes, out)
 		}

@@ -11,7 +11,7 @@ import (
 
 	"strake/files/coherence"
 	"strake/files/fusemount"
-	"strake/files/prefetch"
+	"strake/files/paths"
 	"strake/internal/call"
 )
 
@@ -41,7 +41,7 @@ func (f *fileSystem) withContent(in *fuse.InHeader, number uint64, serve func(co
 
 // content is the fusemount.Source of a handle.
 type content struct {
-	prefetch.Source
+	paths.PrefetchSource
 	// intoPages says that the kernel keeps what is read.
 	intoPages bool
 }
@@ -50,13 +50,13 @@ func (c content) ReadAt(ctx context.Context, p []byte, offset int64) (int, error
 	if c.intoPages {
 		return c.Handle.ReadPages(ctx, p, uint64(offset))
 	}
-	return c.Source.ReadAt(ctx, p, offset)
+	return c.PrefetchSource.ReadAt(ctx, p, offset)
 }
 
 func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (result fuse.ReadResult, _ fuse.Status) {
 	status := f.withContent(&in.InHeader, in.Fh, func(ctx context.Context, h *handle) (err error) {
 		defer f.refreshSoon(h)
-		source := content{prefetch.Source{Handle: h.Handle}, in.ReadFlags&fuse.READ_LOCKOWNER == 0} // only direct reads have an owner
+		source := content{paths.PrefetchSource{Handle: h.Handle}, in.ReadFlags&fuse.READ_LOCKOWNER == 0} // only direct reads have an owner
 		if source.intoPages {
 			f.inodes.with(h.inode, func(c *coherence.Inode) { c.Read(requestOf(&in.InHeader, in.Offset, in.Size)) })
 		}

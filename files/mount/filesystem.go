@@ -13,9 +13,6 @@ import (
 	"strake/files/coherence"
 	"strake/files/fusemount"
 	"strake/files/locks"
-	"strake/files/mount/background"
-	"strake/files/mount/kernelwait"
-	"strake/files/mount/nodeid"
 	"strake/files/mount/reopen"
 	"strake/files/node"
 	"strake/internal/errs"
@@ -43,7 +40,7 @@ type Options struct {
 	CacheNames time.Duration
 	// OnlyUser, if not nil, restricts access to the top directory to root and that user.
 	OnlyUser *uint32
-	// Top is the directory that the mount shows, from subdir.Find. The zero value shows the whole file
+	// Top is the directory that the mount shows, from FindSubdirectory. The zero value shows the whole file
 	// system.
 	Top node.Attr
 	// Inheritance is what Inherit has returned for the Connection.
@@ -59,7 +56,7 @@ type fileSystem struct {
 	kernel    Kernel
 	connected atomic.Bool // says that kernel is set, so that requests are about to be served
 	policy    *coherence.Policy
-	waits     *kernelwait.Waits
+	waits     *kernelWaits
 	onlyUser  *uint32
 	programOf func(locks.Lock) node.Program // see Host
 	device    string                        // as in fusemount.Opened; it is set before there is any handle
@@ -67,7 +64,7 @@ type fileSystem struct {
 	// topIsGuessed says that the kernel has last got the top directory's attributes from root, and not from the name server.
 	topIsGuessed atomic.Bool
 
-	ids           *nodeid.Table
+	ids           *nodeIDs
 	inodes        *inodes
 	restarts      *reopen.Table
 	lastLookups   reopen.LastLookups[entryName]
@@ -76,7 +73,7 @@ type fileSystem struct {
 	regrouping    *task.Semaphore     // held from the check of a group's quota until the group has the file
 	mountCtx      context.Context     // ends with the mount
 	end           context.CancelFunc
-	background    *background.Work
+	background    *backgroundWork
 	prober        fusemount.Prober
 	records       *records // nil unless another process can take the mount over
 
@@ -119,8 +116,8 @@ func newFileSystem(fs *node.FS, o Options, h Host) *fileSystem {
 		requests:      h.Requests,
 		expirations:   task.NewSemaphore(h.RT, expirationsAtOnce),
 		regrouping:    task.NewSemaphore(h.RT, 1),
-		background:    background.New(h.RT),
-		waits:         kernelwait.New(h.RT, o.Logger),
+		background:    newBackgroundWork(h.RT),
+		waits:         newKernelWaits(h.RT, o.Logger),
 		programOf:     h.ProgramOf,
 		device:        o.Connection.Device(),
 		onlyUser:      o.OnlyUser,
@@ -137,7 +134,7 @@ func newFileSystem(fs *node.FS, o Options, h Host) *fileSystem {
 	fs.OnRevoke(f.invalidateAttributes)
 	// The kernel may still use the numbers that earlier processes have given it.
 	f.last = o.Connection.Takeovers() << numberBits
-	f.ids = nodeid.NewTable(o.top().Inode, f.last)
+	f.ids = newNodeIDs(o.top().Inode, f.last)
 	return f
 }
 

@@ -8,8 +8,6 @@ import (
 
 	"strake/files/fusemount"
 	"strake/files/locks"
-	"strake/files/mount/decode"
-	"strake/files/mount/guess"
 	"strake/files/node"
 )
 
@@ -22,7 +20,7 @@ import (
 // next process finds a lock that no handle owns. It releases that lock, and acquires it again when it
 // repeats the request.
 
-// hasDescriptor implements guess.Program.Has for a handle.
+// hasDescriptor implements guessProgram.Has for a handle.
 func (f *fileSystem) hasDescriptor(h *handle, thread uint32) (has, known bool) {
 	opens := f.opensLike(h)
 	if f.connected.Load() {
@@ -30,7 +28,7 @@ func (f *fileSystem) hasDescriptor(h *handle, thread uint32) (has, known bool) {
 			return has, true
 		}
 	}
-	return guess.Inherited(thread, opens, func() []uint32 { return f.inodes.otherOpeners(h) }), false
+	return guessInherited(thread, opens, func() []uint32 { return f.inodes.otherOpeners(h) }), false
 }
 
 // startProbe runs a probe of fusemount.Prober as background work, so that the mount is not suspended
@@ -67,7 +65,7 @@ func (f *fileSystem) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fu
 		if err := f.beforeLocking(ctx, h); err != nil {
 			return err
 		}
-		conflict, found, err := h.TestLock(ctx, decode.Lock(in))
+		conflict, found, err := h.TestLock(ctx, decodeLock(in))
 		out.Lk = fuse.FileLock{Start: conflict.First, End: conflict.Last, Typ: syscall.F_RDLCK, Pid: conflict.PID}
 		if !found {
 			out.Lk = fuse.FileLock{Typ: syscall.F_UNLCK}
@@ -79,7 +77,7 @@ func (f *fileSystem) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fu
 }
 
 func (f *fileSystem) SetLk(_ <-chan struct{}, in *fuse.LkIn) fuse.Status {
-	h, l := f.handle(in.Fh), decode.Lock(in)
+	h, l := f.handle(in.Fh), decodeLock(in)
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
 		if in.Lk.Typ == syscall.F_UNLCK {
 			return f.unlock(ctx, h, l)
@@ -98,7 +96,7 @@ func (f *fileSystem) SetLkw(interrupt <-chan struct{}, in *fuse.LkIn) fuse.Statu
 	if in.Lk.Typ == syscall.F_UNLCK {
 		return f.SetLk(interrupt, in)
 	}
-	h, l := f.handle(in.Fh), decode.Lock(in)
+	h, l := f.handle(in.Fh), decodeLock(in)
 	defer f.recordLocks(h)
 	held := h.Holds(l)
 	status := f.requests.RunUntil(interrupt, &in.InHeader, func(ctx context.Context) error { return f.lock(ctx, h, l, node.WaitInQueue) })
@@ -134,7 +132,7 @@ func (f *fileSystem) holderOf(h *handle, l locks.Lock) node.Program {
 	if f.programOf != nil {
 		return f.programOf(l)
 	}
-	holder := guess.Program{Locker: l.PID}
+	holder := guessProgram{Locker: l.PID}
 	if l.Kind == locks.Flock {
 		holder.Opener = h.opener
 		holder.Has = func(thread uint32) (has, known bool) { return f.hasDescriptor(h, thread) }

@@ -15,7 +15,6 @@ import (
 	"strake/files/fusemount"
 	"strake/files/fusemount/ledger"
 	"strake/files/locks"
-	"strake/files/mount/record"
 	"strake/files/node"
 	"strake/internal/call"
 	"strake/internal/errs"
@@ -50,8 +49,8 @@ func emptyLedger(t *testing.T) *ledger.Ledger {
 func TestALockIsRecordedOnlyWhenItsReplyIsReady(t *testing.T) {
 	l := emptyLedger(t)
 	isRecorded := func() bool {
-		return slices.ContainsFunc(l.Keys(record.HandleKeys), func(key string) bool {
-			var r record.Handle
+		return slices.ContainsFunc(l.Keys(handleKeys), func(key string) bool {
+			var r handleRecord
 			_, err := l.GetJSON(key, &r)
 			return err == nil && len(r.Owners) > 0
 		})
@@ -85,7 +84,7 @@ func TestACrashStopsAProgramOnlyIfItHadNotClosedItsLockedFile(t *testing.T) {
 		o := Options{Options: fusemount.Options{Logger: quiet}}
 		f := newFileSystem(fs, o, realHost(o))
 		f.records = &records{Ledger: emptyLedger(t)}
-		f.records.put(record.KeyOf(record.HandleKeys, 1), record.Handle{Number: 1, Inode: files.RootInode + 1, Opener: self, Owners: []locks.Lock{lock}})
+		f.records.put(ledgerKey(handleKeys, 1), handleRecord{Number: 1, Inode: files.RootInode + 1, Opener: self, Owners: []locks.Lock{lock}})
 
 		must(t, f.adoptOrphans(func(uint64) bool { return closed }))
 		err = fs.Remove(call.WithCaller(t.Context(), call.Caller{Thread: self}), files.RootInode, "missing", false)

@@ -5,7 +5,6 @@ import (
 	"strconv"
 
 	"strake/files"
-	"strake/files/mount/record"
 )
 
 // The kernel drops a cached name only if it is told the name, while the name server reports changes by inode. So
@@ -18,11 +17,11 @@ func (c *inodes) recordNames(number files.Inode) {
 	if c.records == nil {
 		return
 	}
-	var list []record.Name
+	var list []nameRecord
 	for _, n := range c.namesInKernel(number) {
-		list = append(list, record.Name{Dir: n.dir, Name: []byte(n.name)})
+		list = append(list, nameRecord{Dir: n.dir, Name: []byte(n.name)})
 	}
-	c.records.put(record.KeyOf(record.NameKeys, uint64(number)), list)
+	c.records.put(ledgerKey(nameKeys, uint64(number)), list)
 }
 
 // dropRecordedNames removes the recorded names of an inode that the kernel has forgotten.
@@ -30,7 +29,7 @@ func (c *inodes) dropRecordedNames(number files.Inode) {
 	if c.records == nil || c.cacheNames == 0 {
 		return
 	}
-	if key := record.KeyOf(record.NameKeys, uint64(number)); c.records.Get(key) != nil {
+	if key := ledgerKey(nameKeys, uint64(number)); c.records.Get(key) != nil {
 		c.records.put(key, nil)
 	}
 }
@@ -43,8 +42,8 @@ func (c *inodes) namesInKernel(number files.Inode) (names []entryName) {
 	if !c.afterCrash || c.records == nil {
 		return names
 	}
-	var recorded []record.Name
-	_, _ = c.records.GetJSON(record.KeyOf(record.NameKeys, uint64(number)), &recorded) // On failure, the names just expire.
+	var recorded []nameRecord
+	_, _ = c.records.GetJSON(ledgerKey(nameKeys, uint64(number)), &recorded) // On failure, the names just expire.
 	for _, r := range recorded {
 		if n := (entryName{r.Dir, string(r.Name)}); !slices.Contains(names, n) {
 			names = append(names, n)
@@ -58,8 +57,8 @@ func (c *inodes) inheritedFiles() (numbers []uint64) {
 	if !c.afterCrash || c.records == nil {
 		return nil
 	}
-	for _, key := range c.records.Keys(record.NameKeys) {
-		if number, err := strconv.ParseUint(key[len(record.NameKeys):], 10, 64); err == nil {
+	for _, key := range c.records.Keys(nameKeys) {
+		if number, err := strconv.ParseUint(key[len(nameKeys):], 10, 64); err == nil {
 			numbers = append(numbers, number)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 
 	"strake/files/filestest"
 	"strake/files/fusemount"
-	"strake/files/mount/record"
 )
 
 // expiringKernel lists the names that the mount has made it drop.
@@ -67,9 +66,9 @@ func TestTheLedgerDropsTheNamesOfAFileThatTheKernelForgets(t *testing.T) {
 			if crashes {
 				o.crash()
 			}
-			before := o.connection.Ledger.Keys(record.NameKeys)
+			before := o.connection.Ledger.Keys(nameKeys)
 			o.mount.Forget(file, 2)
-			if after := o.connection.Ledger.Keys(record.NameKeys); len(before) != 1 || len(after) != 0 {
+			if after := o.connection.Ledger.Keys(nameKeys); len(before) != 1 || len(after) != 0 {
 				o.t.Errorf("with crashes=%v, the ledger had %q, and has %q", crashes, before, after)
 			}
 		})

@@ -8,17 +8,16 @@ import (
 
 	"strake/files"
 	"strake/files/coherence"
-	"strake/files/mount/nodeid"
 	"strake/files/node"
 )
 
 // describe fills the reply to a request that finds or creates a name.
-func (f *fileSystem) describe(ctx context.Context, at nodeid.Place, a node.Attr, out *fuse.EntryOut) {
+func (f *fileSystem) describe(ctx context.Context, at nodePlace, a node.Attr, out *fuse.EntryOut) {
 	f.fillEntry(at, a, f.inodes.found(f.nameAt(at), a), out)
 	f.reportSize(ctx, a)
 }
 
-func (f *fileSystem) fillEntry(at nodeid.Place, a node.Attr, l lifetimes, out *fuse.EntryOut) {
+func (f *fileSystem) fillEntry(at nodePlace, a node.Attr, l lifetimes, out *fuse.EntryOut) {
 	out.NodeId, out.Attr = f.ids.Found(at, a), f.attributes(a)
 	if !f.policy.Follows(coherence.DirectoryAlias) {
 		out.NodeId = uint64(a.Inode)
@@ -30,7 +29,7 @@ func (f *fileSystem) fillEntry(at nodeid.Place, a node.Attr, l lifetimes, out *f
 	out.SetAttrTimeout(f.limitLifetime(a, l.attributes))
 }
 
-func (f *fileSystem) nameAt(at nodeid.Place) entryName {
+func (f *fileSystem) nameAt(at nodePlace) entryName {
 	return entryName{f.ids.Inode(at.Parent), at.Name}
 }
 
@@ -40,7 +39,7 @@ func (f *fileSystem) entry(in *fuse.InHeader, name string, out *fuse.EntryOut, g
 		defer f.expireIfLate(f.rt.Now(), out)
 		a, err := get(ctx)
 		if err == nil {
-			f.describe(ctx, nodeid.At(in.NodeId, name), a, out)
+			f.describe(ctx, placeAt(in.NodeId, name), a, out)
 		}
 		return err
 	})
@@ -65,7 +64,7 @@ func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, o
 		}
 		return f.lookUpAgain(ctx, in, name, r, ahead)
 	})
-	at := nodeid.At(in.NodeId, name)
+	at := placeAt(in.NodeId, name)
 	switch status {
 	case fuse.OK:
 		f.lastLookups.Record(in.Pid, f.nameAt(at), files.Inode(out.Ino))
@@ -151,7 +150,7 @@ func (f *fileSystem) Rmdir(_ <-chan struct{}, in *fuse.InHeader, name string) fu
 func (f *fileSystem) remove(in *fuse.InHeader, name string, directory bool) fuse.Status {
 	status := f.requests.Run(in, func(ctx context.Context) error { return f.fs.Remove(ctx, f.ids.Inode(in.NodeId), name, directory) })
 	if status == fuse.OK {
-		f.inodes.removed(f.nameAt(nodeid.At(in.NodeId, name)))
+		f.inodes.removed(f.nameAt(placeAt(in.NodeId, name)))
 	}
 	return status
 }
@@ -165,7 +164,7 @@ func (f *fileSystem) Rename(_ <-chan struct{}, in *fuse.RenameIn, name, toName s
 		return f.fs.Rename(ctx, f.ids.Inode(in.NodeId), name, f.ids.Inode(in.Newdir), toName, in.Flags == noReplace)
 	})
 	if status == fuse.OK {
-		from, to := nodeid.At(in.NodeId, name), nodeid.At(in.Newdir, toName)
+		from, to := placeAt(in.NodeId, name), placeAt(in.Newdir, toName)
 		f.ids.Renamed(from, to)
 		f.inodes.renamed(f.nameAt(from), f.nameAt(to))
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"strake/files/coherence"
-	"strake/files/mount/kernelwait"
 )
 
 // startNotifying sends a notification in the background, and returns a channel that is closed when it
@@ -19,7 +18,7 @@ func (f *fileSystem) startNotifying(notify func()) <-chan struct{} {
 }
 
 // notify sends a notification that the request depends on. If it does not complete, the request must fail.
-func (f *fileSystem) notify(ctx context.Context, what kernelwait.Goal, id uint64, notify func()) error {
+func (f *fileSystem) notify(ctx context.Context, what waitGoal, id uint64, notify func()) error {
 	done := f.startNotifying(notify)
 	return f.waits.Require(ctx, what, id, func(ctx context.Context) error { return f.await(ctx, done) })
 }
@@ -29,7 +28,7 @@ func (f *fileSystem) dropPages(ctx context.Context, id uint64, r coherence.Range
 	if r.Empty() {
 		return nil
 	}
-	return f.notify(ctx, kernelwait.DroppingPages, id, func() { f.invalidate(id, r) })
+	return f.notify(ctx, DroppingPages, id, func() { f.invalidate(id, r) })
 }
 
 func (f *fileSystem) invalidate(id uint64, r coherence.Range) {

@@ -10,8 +10,6 @@ import (
 	"strake/files"
 	"strake/files/coherence"
 	"strake/files/fusemount"
-	"strake/files/mount/nodeid"
-	"strake/files/mount/record"
 	"strake/files/mount/reopen"
 	"strake/files/node"
 	"strake/files/paths"
@@ -38,7 +36,7 @@ type handle struct {
 	kept      bool // the kernel has released it: see keptlogs.go
 	// recorded is its crash-recovery record in the ledger (records.go). It is nil until the open has
 	// succeeded, and after the close.
-	recorded *record.Handle
+	recorded *handleRecord
 }
 
 // accessOf returns the part of an open's flags that says what the descriptor can do.
@@ -141,7 +139,7 @@ func isRegular(a node.Attr) bool { return a.Mode&syscall.S_IFMT == syscall.S_IFR
 func (f *fileSystem) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	return f.requests.Run(&in.InHeader, func(ctx context.Context) error {
 		defer f.expireIfLate(f.rt.Now(), &out.EntryOut)
-		at := nodeid.At(in.NodeId, name)
+		at := placeAt(in.NodeId, name)
 		opened, err := f.create(ctx, in, name)
 		if err != nil {
 			return err

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"strake/files/coherence"
-	"strake/files/mount/kernelwait"
 	"strake/internal/task"
 )
 
@@ -58,7 +57,7 @@ func (w write) drop(r coherence.Range) {
 
 func (w write) dropUnlocked(ctx context.Context, r coherence.Range) error {
 	defer w.unguard(r)
-	if err := w.f.notify(ctx, kernelwait.DroppingPages, w.id, func() { w.drop(r) }); err != nil {
+	if err := w.f.notify(ctx, DroppingPages, w.id, func() { w.drop(r) }); err != nil {
 		return err
 	}
 	return w.f.ready(ctx, w.h)
@@ -77,7 +76,7 @@ func (w write) dropDoubtful(ctx context.Context, r coherence.Range) error {
 		w.unguard(r)
 	})
 	gone := false
-	err := f.waits.Require(ctx, kernelwait.DroppingPages, w.id, func(ctx context.Context) error {
+	err := f.waits.Require(ctx, DroppingPages, w.id, func(ctx context.Context) error {
 		for ctx.Err() == nil {
 			gone = task.WaitFor(ctx, f.rt, dropped, doubtfulWait)
 			if gone {

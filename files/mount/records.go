@@ -10,7 +10,6 @@ import (
 	"strake/files"
 	"strake/files/fusemount/ledger"
 	"strake/files/locks"
-	"strake/files/mount/record"
 	"strake/files/mount/reopen"
 	"strake/files/node"
 	"strake/files/node/tasks"
@@ -25,12 +24,12 @@ import (
 // recordInterval is how soon the ledger learns of a commit that no program has waited for.
 const recordInterval = time.Second
 
-func recordOf(h *handle) *record.Handle {
-	return &record.Handle{Number: h.number, Inode: h.inode.attr.Inode, Dir: h.name.dir, Name: []byte(h.name.name), Opener: h.opener, Flags: h.flags,
+func recordOf(h *handle) *handleRecord {
+	return &handleRecord{Number: h.number, Inode: h.inode.attr.Inode, Dir: h.name.dir, Name: []byte(h.name.name), Opener: h.opener, Flags: h.flags,
 		Direct: h.direct, SharedMemory: h.sharedMemory.Load(), Owners: h.Owners(), Kept: h.kept}
 }
 
-func labelOf(r *record.Handle) node.Label { return node.Label{Number: r.Number, Name: string(r.Name)} }
+func labelOf(r *handleRecord) node.Label { return node.Label{Number: r.Number, Name: string(r.Name)} }
 
 // records is a mount's ledger, with the task that keeps it up to date.
 type records struct {
@@ -82,7 +81,7 @@ func mustRecord(err error) {
 // recordRestarts makes the ledger record the opens that are between their two attempts, and resumes the ones
 // that the ledger already has.
 func (f *fileSystem) recordRestarts() error {
-	keys := f.records.Keys(record.RestartKeys)
+	keys := f.records.Keys(restartKeys)
 	inherited := make([]reopen.Saved, len(keys))
 	for i, key := range keys {
 		if _, err := f.records.GetJSON(key, &inherited[i]); err != nil {
@@ -90,7 +89,7 @@ func (f *fileSystem) recordRestarts() error {
 		}
 	}
 	f.restarts.SaveWith(func(thread uint32, s *reopen.Saved) {
-		if key := record.KeyOf(record.RestartKeys, uint64(thread)); s == nil {
+		if key := ledgerKey(restartKeys, uint64(thread)); s == nil {
 			f.records.put(key, nil)
 		} else {
 			f.records.put(key, s)
@@ -113,7 +112,7 @@ func (f *fileSystem) recordOpen(h *handle) {
 func (f *fileSystem) recordHandle(h *handle) {
 	if f.records != nil {
 		h.recorded = recordOf(h)
-		f.records.put(record.KeyOf(record.HandleKeys, h.number), h.recorded)
+		f.records.put(ledgerKey(handleKeys, h.number), h.recorded)
 	}
 }
 
@@ -124,7 +123,7 @@ func (f *fileSystem) recordClose(h *handle) {
 	f.inodes.mu.Lock()
 	defer f.inodes.mu.Unlock()
 	h.recorded = nil
-	f.records.put(record.KeyOf(record.HandleKeys, h.number), nil)
+	f.records.put(ledgerKey(handleKeys, h.number), nil)
 	f.recordExposure(h.inode)
 }
 
@@ -186,7 +185,7 @@ func (f *fileSystem) recordExposure(in *inode) {
 	if len(in.writers) == 0 {
 		if in.recorded != nil {
 			in.recorded = nil
-			f.records.put(record.KeyOf(record.FileKeys, uint64(in.attr.Inode)), nil)
+			f.records.put(ledgerKey(fileKeys, uint64(in.attr.Inode)), nil)
 		}
 		return
 	}
@@ -197,7 +196,7 @@ func (f *fileSystem) recordExposure(in *inode) {
 	}
 	if in.recorded == nil || *in.recorded != exposure {
 		in.recorded = new(exposure)
-		f.records.put(record.KeyOf(record.FileKeys, uint64(in.attr.Inode)), in.recorded)
+		f.records.put(ledgerKey(fileKeys, uint64(in.attr.Inode)), in.recorded)
 	}
 }
 
@@ -226,8 +225,8 @@ func isDone(done <-chan struct{}) bool {
 func (f *fileSystem) adoptOrphans(wasReleasing func(handle uint64) bool) error {
 	f.inodes.afterCrash = true
 	f.inodes.inheritUnknownNames()
-	keys := f.records.Keys(record.HandleKeys)
-	list, opened := make([]record.Handle, len(keys)), make([]*node.Handle, len(keys))
+	keys := f.records.Keys(handleKeys)
+	list, opened := make([]handleRecord, len(keys)), make([]*node.Handle, len(keys))
 	err := tasks.ForEach(context.Background(), f.rt, len(keys), func(_ context.Context, i int) (err error) {
 		opened[i], err = f.adoptOrphan(keys[i], &list[i])
 		return err
@@ -269,12 +268,12 @@ func (f *fileSystem) inferKernelState(h *handle) {
 }
 
 func (f *fileSystem) recordedExposure(file files.Inode) (recorded node.Exposure, _ error) {
-	found, err := f.records.GetJSON(record.KeyOf(record.FileKeys, uint64(file)), &recorded)
+	found, err := f.records.GetJSON(ledgerKey(fileKeys, uint64(file)), &recorded)
 	recorded.Uncommitted = recorded.Uncommitted || !found
 	return recorded, err
 }
 
-func (f *fileSystem) adoptOrphan(key string, r *record.Handle) (*node.Handle, error) {
+func (f *fileSystem) adoptOrphan(key string, r *handleRecord) (*node.Handle, error) {
 	if _, err := f.records.GetJSON(key, r); err != nil {
 		return nil, err
 	}
@@ -295,7 +294,7 @@ func (f *fileSystem) adoptOrphan(key string, r *record.Handle) (*node.Handle, er
 }
 
 // restoreHandle registers a handle of an earlier process, before the first request.
-func (f *fileSystem) restoreHandle(r *record.Handle, opened *node.Handle, in *inode) *handle {
+func (f *fileSystem) restoreHandle(r *handleRecord, opened *node.Handle, in *inode) *handle {
 	h := &handle{Handle: opened, number: r.Number, opener: r.Opener, name: entryName{r.Dir, string(r.Name)}, flags: r.Flags, inode: in,
 		direct: r.Direct, kept: r.Kept, recorded: r}
 	h.sharedMemory.Store(r.SharedMemory)

@@ -10,7 +10,6 @@ import (
 
 	"strake/files"
 	"strake/files/coherence"
-	"strake/files/mount/kernelwait"
 	"strake/files/node"
 )
 
@@ -35,7 +34,7 @@ func (f *fileSystem) reportSize(ctx context.Context, a node.Attr) {
 	// A write that waits for the lease can hold up the refresh, and must not hold up every stat.
 	// Only an open and a lock guarantee that later seeks and reads see the new size, and both wait for the
 	// refresh themselves.
-	f.waits.Prefer(ctx, refreshed, statWait, kernelwait.RaisingSize, uint64(a.Inode))
+	f.waits.Prefer(ctx, refreshed, statWait, RaisingSize, uint64(a.Inode))
 }
 
 // resized records the reply to SETATTR, which the kernel always applies, at a time when no write is in flight.
@@ -95,7 +94,7 @@ func (f *fileSystem) awaitRaise(ctx context.Context, number files.Inode) error {
 	if isDone(raised) || !f.policy.Follows(coherence.RaiseBeforeTruncation) {
 		return nil
 	}
-	err := f.waits.Require(ctx, kernelwait.RaisingSize, uint64(number), func(ctx context.Context) error { return f.await(ctx, raised) })
+	err := f.waits.Require(ctx, RaisingSize, uint64(number), func(ctx context.Context) error { return f.await(ctx, raised) })
 	if err != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()

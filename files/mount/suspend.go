@@ -9,8 +9,6 @@ import (
 	"strake/files"
 	"strake/files/coherence"
 	"strake/files/fusemount"
-	"strake/files/mount/nodeid"
-	"strake/files/mount/record"
 	"strake/files/mount/reopen"
 	"strake/files/node"
 	"strake/internal/errs"
@@ -20,13 +18,13 @@ import (
 // request.
 const idleWait = 200 * time.Millisecond
 
-// suspended is the complete state that one process of a mount passes to the next. It is a stored format:
+// suspendedMount is the complete state that one process of a mount passes to the next. It is a stored format:
 // later releases must read what this one has written.
-type suspended struct {
+type suspendedMount struct {
 	Node        *node.Suspended // lists the node's handles for Handles first, then those for Restarts with HasHandle
 	AfterCrash  bool
 	Inodes      []suspendedInode
-	Held        []nodeid.Saved
+	Held        []savedNodeIDs
 	Handles     []suspendedHandle
 	Restarts    []suspendedRestart
 	Directories map[uint64]suspendedDirectory
@@ -56,7 +54,7 @@ type suspendedName struct {
 }
 
 type suspendedHandle struct {
-	Record                     record.Handle
+	Record                     handleRecord
 	PagesAt                    coherence.Revision
 	Opening, LossNoted, Killed bool
 }
@@ -103,7 +101,7 @@ func (f *fileSystem) Suspend(ctx context.Context) error {
 	// after a crash.
 	var encoded bytes.Buffer
 	if gob.NewEncoder(&encoded).Encode(s) == nil {
-		_ = f.records.Put(record.SuspendedKey, encoded.Bytes())
+		_ = f.records.Put(suspendedKey, encoded.Bytes())
 	}
 	return nil
 }
@@ -121,12 +119,12 @@ func (f *fileSystem) abortSuspend(pending map[uint32][]*reopen.Restart) {
 
 // describeState returns what the next process needs. No request or task is running, so it reads
 // f.killed and f.dirs without f.mu.
-func (f *fileSystem) describeState(pending map[uint32][]*reopen.Restart) (s suspended, handles []*node.Handle) {
+func (f *fileSystem) describeState(pending map[uint32][]*reopen.Restart) (s suspendedMount, handles []*node.Handle) {
 	open := f.allHandles()
 	c := f.inodes
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s = suspended{AfterCrash: c.afterCrash, Held: f.ids.Describe(), Directories: map[uint64]suspendedDirectory{}}
+	s = suspendedMount{AfterCrash: c.afterCrash, Held: f.ids.Describe(), Directories: map[uint64]suspendedDirectory{}}
 	s.ListsCachedNames, s.UnknownNames = true, c.unknownNames
 	for _, in := range c.byNumber {
 		s.Inodes = append(s.Inodes, c.describe(in))
@@ -180,7 +178,7 @@ func (s *suspendedInode) resume(p *coherence.Policy) *inode {
 
 // Inheritance is what an earlier process of a file system's mount has left.
 type Inheritance struct {
-	state *suspended // nil after a crash
+	state *suspendedMount // nil after a crash
 }
 
 // Inherit prepares the node of a mount. It returns nil unless an earlier process has served the mount. c
@@ -191,13 +189,13 @@ func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
 		return nil, nil
 	}
 	cfg.RecordSession = func(session files.Session) {
-		_ = c.Ledger.PutJSON(record.SessionKey, session) // If this fails, the session expires instead.
+		_ = c.Ledger.PutJSON(sessionKey, session) // If this fails, the session expires instead.
 	}
 	cfg.SaveLog = func(inode files.Inode, log []byte, saved int) {
-		mustRecord(c.Ledger.Extend(record.KeyOf(record.RedoKeys, uint64(inode)), log, saved))
+		mustRecord(c.Ledger.Extend(ledgerKey(redoKeys, uint64(inode)), log, saved))
 	}
 	cfg.SaveLocks = func(inode files.Inode, l *node.SavedLocks) {
-		if key := record.KeyOf(record.LockKeys, uint64(inode)); l == nil {
+		if key := ledgerKey(lockKeys, uint64(inode)); l == nil {
 			mustRecord(c.Ledger.Put(key, nil))
 		} else {
 			mustRecord(c.Ledger.PutJSON(key, l))
@@ -207,27 +205,27 @@ func Inherit(c *fusemount.Connection, cfg *node.Config) (*Inheritance, error) {
 		return nil, nil
 	}
 	cfg.Predecessor = &node.Predecessor{}
-	if _, err := c.Ledger.GetJSON(record.SessionKey, &cfg.Predecessor.Session); err != nil {
+	if _, err := c.Ledger.GetJSON(sessionKey, &cfg.Predecessor.Session); err != nil {
 		return nil, err
 	}
-	if _, err := c.Ledger.GetJSON(record.SharedLocksKey, &cfg.Predecessor.SharedLocks); err != nil {
+	if _, err := c.Ledger.GetJSON(sharedLocksKey, &cfg.Predecessor.SharedLocks); err != nil {
 		return nil, err
 	}
-	encoded := c.Ledger.Get(record.SuspendedKey)
+	encoded := c.Ledger.Get(suspendedKey)
 	if encoded == nil {
-		held, err := record.Locks(c.Ledger)
-		cfg.Predecessor.Logs, cfg.Predecessor.Locks = record.RedoLogs(c.Ledger), held
+		held, err := RecordedLocks(c.Ledger)
+		cfg.Predecessor.Logs, cfg.Predecessor.Locks = RecordedRedoLogs(c.Ledger), held
 		return &Inheritance{}, err
 	}
-	for inode := range record.RedoLogs(c.Ledger) { // The suspended state has the logs that are still needed.
+	for inode := range RecordedRedoLogs(c.Ledger) { // The suspended state has the logs that are still needed.
 		cfg.SaveLog(inode, nil, 0)
 	}
-	var s suspended
+	var s suspendedMount
 	if err := gob.NewDecoder(bytes.NewReader(encoded)).Decode(&s); err != nil {
 		return nil, errs.As(err, errs.Version, "read the state of the mount's last process")
 	}
 	cfg.Predecessor.Suspended = s.Node
-	return &Inheritance{&s}, c.Ledger.Put(record.SuspendedKey, nil)
+	return &Inheritance{&s}, c.Ledger.Put(suspendedKey, nil)
 }
 
 // inherit begins the ledger, or continues from it. It runs before the first request.
@@ -243,7 +241,7 @@ func (f *fileSystem) inherit(o Options) error {
 	var err error
 	switch {
 	case o.Inheritance == nil:
-		err = f.records.PutJSON(record.SharedLocksKey, f.fs.SharesLocks())
+		err = f.records.PutJSON(sharedLocksKey, f.fs.SharesLocks())
 	case o.Inheritance.state == nil:
 		err = f.adoptOrphans(o.Connection.WasReleasing)
 	default:
@@ -254,10 +252,10 @@ func (f *fileSystem) inherit(o Options) error {
 	if err != nil {
 		return err
 	}
-	return f.records.PutJSON(record.AllLocksKey, true)
+	return f.records.PutJSON(allLocksKey, true)
 }
 
-func (c *inodes) resume(s *suspended) {
+func (c *inodes) resume(s *suspendedMount) {
 	c.afterCrash, c.unknownNames = s.AfterCrash, s.UnknownNames
 	for _, saved := range s.Inodes {
 		in := saved.resume(c.policy)
@@ -275,7 +273,7 @@ func (c *inodes) resume(s *suspended) {
 	}
 }
 
-func (f *fileSystem) resume(s *suspended) {
+func (f *fileSystem) resume(s *suspendedMount) {
 	c := f.inodes
 	c.resume(s)
 	f.ids.Resume(s.Held)

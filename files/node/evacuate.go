@@ -8,7 +8,7 @@ import (
 
 	"strake/files"
 	"strake/files/node/blockmap"
-	"strake/files/node/requests"
+	"strake/files/node/connection"
 	"strake/files/node/writebuf"
 	"strake/proto/filespb"
 )
@@ -38,12 +38,12 @@ func (fs *FS) Evacuate(ctx context.Context, inode files.Inode, progress func(byt
 	copyErr := fs.rewriteStranded(ctx, h, before, progress)
 	syncErr := h.Sync(ctx)
 	// The time is set back before the close, while no other node can write the file.
-	_, timeErr := fs.conn.Call(ctx, requests.SetAttr(&filespb.SetAttr{Inode: uint64(before.Inode), Mtime: &before.Mtime}), nil)
+	_, timeErr := fs.conn.Call(ctx, connection.SetAttrRequest(&filespb.SetAttr{Inode: uint64(before.Inode), Mtime: &before.Mtime}), nil)
 	return cmp.Or(copyErr, syncErr, timeErr, h.Close(ctx))
 }
 
 func (fs *FS) rewriteStranded(ctx context.Context, h *Handle, a Attr, progress func(bytes int64)) error {
-	reply, err := fs.conn.Call(ctx, requests.Lock(a.Inode, 0, false), nil) // A plain open would not find a file of a cache now.
+	reply, err := fs.conn.Call(ctx, connection.LockRequest(a.Inode, 0, false), nil) // A plain open would not find a file of a cache now.
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 	"strake/files/coherence"
 	"strake/files/node/blockio"
 	"strake/files/node/connection"
-	"strake/files/node/localindex"
 	"strake/files/node/openfile"
 	"strake/files/node/tasks"
 	"strake/files/node/volumes"
@@ -65,10 +64,10 @@ type FS struct {
 	Files
 
 	cfg      Config
-	id       uint64            // of the index volume
-	cache    bool              // the file system itself is a cache, which evicts files; this is unrelated to Config.Cache
-	snapshot *localindex.Index // the index in the node's own memory; nil for a live file system
-	resumed  []*Handle         // the handles of a predecessor that was suspended
+	id       uint64      // of the index volume
+	cache    bool        // the file system itself is a cache, which evicts files; this is unrelated to Config.Cache
+	snapshot *localIndex // the index in the node's own memory; nil for a live file system
+	resumed  []*Handle   // the handles of a predecessor that was suspended
 
 	mu      sync.Mutex // shared with conn, blocks and open
 	tasks   *tasks.Group

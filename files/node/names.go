@@ -6,7 +6,7 @@ import (
 
 	"strake/files"
 	"strake/files/node/attrs"
-	"strake/files/node/requests"
+	"strake/files/node/connection"
 	"strake/proto/filespb"
 )
 
@@ -23,7 +23,7 @@ func (fs *FS) Lookup(ctx context.Context, dir files.Inode, name string) (attr At
 
 // Readlink returns the target of a symbolic link.
 func (fs *FS) Readlink(ctx context.Context, inode files.Inode) (string, error) {
-	reply, err := fs.conn.Call(ctx, requests.GetAttr(inode), nil)
+	reply, err := fs.conn.Call(ctx, connection.GetAttrRequest(inode), nil)
 	if err == nil && reply.Attr.Mode&syscall.S_IFMT != syscall.S_IFLNK {
 		err = syscall.EINVAL
 	}
@@ -39,7 +39,7 @@ type Entry struct {
 // List returns a page of a directory's entries after a name, in order. The first page begins with "..". That entry has only
 // an inode number and a kind, and so do the others unless attributes is set.
 func (fs *FS) List(ctx context.Context, dir files.Inode, after string, attributes bool) (page []Entry, more bool, err error) {
-	reply, err := fs.conn.Call(ctx, requests.List(dir, after, attributes), func(reply *filespb.Reply) {
+	reply, err := fs.conn.Call(ctx, connection.ListRequest(dir, after, attributes), func(reply *filespb.Reply) {
 		page = make([]Entry, len(reply.Entries))
 		for i, e := range reply.Entries {
 			page[i] = Entry{string(e.Name), Attr{Inode: files.Inode(e.Inode), Mode: e.Mode}}
@@ -53,12 +53,12 @@ func (fs *FS) List(ctx context.Context, dir files.Inode, after string, attribute
 
 // Mkdir creates a directory.
 func (fs *FS) Mkdir(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (Attr, error) {
-	return fs.create(ctx, requests.Create(dir, name, syscall.S_IFDIR, mode, uid, gid))
+	return fs.create(ctx, connection.CreateRequest(dir, name, syscall.S_IFDIR, mode, uid, gid))
 }
 
 // Symlink creates a symbolic link.
 func (fs *FS) Symlink(ctx context.Context, dir files.Inode, name, target string, uid, gid uint32) (Attr, error) {
-	r := requests.Create(dir, name, syscall.S_IFLNK, 0o777, uid, gid)
+	r := connection.CreateRequest(dir, name, syscall.S_IFLNK, 0o777, uid, gid)
 	r.GetCreate().Target = []byte(target)
 	return fs.create(ctx, r)
 }
@@ -66,7 +66,7 @@ func (fs *FS) Symlink(ctx context.Context, dir files.Inode, name, target string,
 // Mknod creates a pipe or a socket, as the kind in mode says. It fails with EPERM if the file system's
 // format does not support them.
 func (fs *FS) Mknod(ctx context.Context, dir files.Inode, name string, mode, uid, gid uint32) (Attr, error) {
-	a, err := fs.create(ctx, requests.Create(dir, name, mode&syscall.S_IFMT, mode, uid, gid))
+	a, err := fs.create(ctx, connection.CreateRequest(dir, name, mode&syscall.S_IFMT, mode, uid, gid))
 	return a, fs.explainFormat(err, syscall.EPERM)
 }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"strake/files"
-	"strake/files/locktable"
 	"strake/files/node/advisory"
 	"strake/files/node/attrs"
 	"strake/files/node/blockio"
@@ -46,7 +45,7 @@ type (
 	Cache      = blockio.Cache
 	Stored     = blockio.Stored
 	Staged     = blockio.Staged
-	Program    = locktable.Program
+	Program    = advisory.Program
 	Wait       = advisory.Wait
 	Usage      = connection.Usage
 	Label      = openfile.Label

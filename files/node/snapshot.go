@@ -6,7 +6,6 @@ import (
 	"strake/files"
 	"strake/files/fsck"
 	"strake/files/names"
-	"strake/files/node/localindex"
 	"strake/internal/errs"
 	"strake/proto/filespb"
 )
@@ -29,7 +28,7 @@ func settingsOf(info *filespb.FileSystem) names.Settings {
 func (fs *FS) loadIndex(ctx context.Context, info *filespb.FileSystem) error {
 	volume, err := fs.volumes.Open(ctx, fs.indexName(info), files.OpenOptions{})
 	if err == nil {
-		fs.snapshot, err = localindex.Load(ctx, volume, settingsOf(info), fs.cfg.IndexProgress)
+		fs.snapshot, err = loadLocalIndex(ctx, volume, settingsOf(info), fs.cfg.IndexProgress)
 	}
 	if err == nil {
 		fs.conn.UseIndex(fs.snapshot.View)
@@ -43,7 +42,7 @@ func (fs *FS) loadIndex(ctx context.Context, info *filespb.FileSystem) error {
 func (fs *FS) salvageIndex(ctx context.Context, info *filespb.FileSystem) error {
 	remains, err := fs.cfg.Cell.OpenRemains(ctx, fs.indexName(info))
 	if err == nil {
-		fs.snapshot, err = localindex.Salvage(ctx, remains, settingsOf(info))
+		fs.snapshot, err = salvageLocalIndex(ctx, remains, settingsOf(info))
 	}
 	if err == nil {
 		fs.conn.UseIndex(fs.snapshot.View)

@@ -13,7 +13,7 @@ import (
 	"strake/ctl/cli"
 	"strake/ctl/doctor"
 	"strake/files/fusemount"
-	"strake/files/mount/record"
+	"strake/files/mount"
 	"strake/internal/errs"
 	"strake/internal/task"
 	"strake/node/remount"
@@ -95,7 +95,7 @@ func (a *app) mountWhenReachable(ctx context.Context, o mountOptions) error {
 // serveInterim handles the kernel's FUSE requests until the process has opened what is mounted. It calls
 // abort if the mount ends before then.
 func (a *app) serveInterim(ctx context.Context, o mountOptions, abort func()) error {
-	options, err := record.InterimOptions(o.connection().Ledger)
+	options, err := mount.InterimOptions(o.connection().Ledger)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"strake/files/locks"
-	"strake/files/locktable"
 	"strake/internal/errs"
 	"strake/proto/filespb"
 )
@@ -31,7 +30,7 @@ const grantTime = time.Second
 
 // Lock polls the name server until it reports no conflict, and then stores the lock there. Another node may take the
 // lock in between.
-func (t *Locks[H]) Lock(ctx context.Context, wanted locktable.Grant[H], wait Wait) error {
+func (t *Locks[H]) Lock(ctx context.Context, wanted Grant[H], wait Wait) error {
 	mode := filespb.AwaitLock_TRY
 	if wait == WaitInQueue {
 		mode = filespb.AwaitLock_WAIT
@@ -69,7 +68,7 @@ func (t *Locks[H]) Lock(ctx context.Context, wanted locktable.Grant[H], wait Wai
 
 // decideLocally grants or refuses a lock if the decision does not depend on other nodes. Otherwise it makes
 // sure that the name server knows the locks of this node.
-func (t *Locks[H]) decideLocally(ctx context.Context, wanted locktable.Grant[H], waits bool) (decided bool, err error) {
+func (t *Locks[H]) decideLocally(ctx context.Context, wanted Grant[H], waits bool) (decided bool, err error) {
 	t.mu.Lock()
 	conflict, conflicts := locks.Conflict(slices.Values(t.Held), wanted.Lock)
 	granted := !conflicts && (t.delegated || t.Held.Covers(wanted.Lock))
@@ -94,7 +93,7 @@ func (t *Locks[H]) decideLocally(ctx context.Context, wanted locktable.Grant[H],
 }
 
 // grant gives a program its lock. The caller holds mu.
-func (t *Locks[H]) grant(wanted locktable.Grant[H]) error {
+func (t *Locks[H]) grant(wanted Grant[H]) error {
 	defer t.cfg.Changed()
 	return t.Add(wanted)
 }
@@ -106,7 +105,7 @@ func (t *Locks[H]) await(ctx context.Context, l locks.Lock, mode filespb.AwaitLo
 
 // acquire stores a lock at the name server, and then grants it unless the caller has stopped waiting. It fails with
 // EAGAIN if the lock conflicts.
-func (t *Locks[H]) acquire(ctx context.Context, wanted locktable.Grant[H], wait Wait) error {
+func (t *Locks[H]) acquire(ctx context.Context, wanted Grant[H], wait Wait) error {
 	var granted, abandoned bool // guarded by mu
 	install := func(reply *filespb.Reply) {
 		if reply.Attr != nil {

@@ -6,7 +6,6 @@ import (
 
 	"strake/files"
 	"strake/files/locks"
-	"strake/files/locktable"
 	"strake/files/node/connection"
 	"strake/files/node/tasks"
 	"strake/internal/task"
@@ -37,7 +36,7 @@ type Locks[H comparable] struct {
 	storing *task.Semaphore
 
 	mu *sync.Mutex // guards all below
-	locktable.Table[H]
+	Table[H]
 	stored    locks.Set // the locks that the name server has stored
 	delegated bool      // the node may grant locks by itself
 	users     int       // the calls in progress

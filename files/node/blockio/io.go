@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"strake/files/node/connection"
-	"strake/files/node/neighbors"
 	"strake/files/node/tasks"
 	"strake/files/node/volumes"
 )
@@ -23,7 +22,7 @@ type Config struct {
 // IO reads and writes the data of one node. It is safe for concurrent use.
 type IO struct {
 	cfg       Config
-	neighbors *neighbors.Cache
+	neighbors *neighborCache
 
 	mu        *sync.Mutex // the node's; guards the fields below
 	evictedAt time.Time   // when the node last asked a cache to evict
@@ -36,7 +35,7 @@ type IO struct {
 
 // New returns an IO.
 func New(cfg Config, mu *sync.Mutex) *IO {
-	return &IO{cfg: cfg, neighbors: neighbors.New(cfg.Tasks.RT, cfg.Volumes.With), mu: mu}
+	return &IO{cfg: cfg, neighbors: newNeighborCache(cfg.Tasks.RT, cfg.Volumes.With), mu: mu}
 }
 
 // Trim frees the memory that reads no longer use.

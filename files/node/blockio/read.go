@@ -5,7 +5,6 @@ import (
 
 	"strake/files"
 	"strake/files/node/blockmap"
-	"strake/files/node/neighbors"
 	"strake/files/node/tasks"
 )
 
@@ -44,7 +43,7 @@ func (b *IO) Read(ctx context.Context, parts blockmap.Map, p []byte, off, size u
 				return nil
 			}
 		}
-		if cacheable && size <= neighbors.MaxFileBytes && b.neighbors.Read(ctx, e.Volume, p[from:to], at) {
+		if cacheable && size <= maxNeighborBytes && b.neighbors.Read(ctx, e.Volume, p[from:to], at) {
 			return nil
 		}
 		return b.cfg.Volumes.With(ctx, e.Volume, func(v files.Volume) error { return v.ReadAt(ctx, p[from:to], at) })

@@ -9,7 +9,6 @@ import (
 	"strake/files"
 	"strake/files/coherence"
 	"strake/files/namecache"
-	"strake/files/nameclient"
 	"strake/files/names"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -40,7 +39,7 @@ type Config struct {
 // Conn is a node's connection to its name server. It is safe for concurrent use.
 type Conn struct {
 	cfg    Config
-	server *nameclient.Client
+	server *nameClient
 	// These do not change once the node is open.
 	shared bool        // the node shares its locks
 	index  *names.View // answers the calls instead of the name server; nil for a live file system
@@ -78,7 +77,7 @@ func New(cfg Config, mu *sync.Mutex, info *filespb.FileSystem) *Conn {
 	for slot := range uint32(files.Slots) {
 		c.freeSlots = append(c.freeSlots, slot)
 	}
-	c.server = nameclient.New(nameclient.Config{
+	c.server = newNameClient(nameClientConfig{
 		RT: cfg.RT, Log: cfg.Log, Cell: cfg.Cell, Name: cfg.Name, ID: info.Id, Served: c.wasServed, Gone: c.noteGone,
 	}, info.Server)
 	return c

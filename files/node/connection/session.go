@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"strake/files"
-	"strake/files/nameclient"
 	"strake/internal/errs"
 	"strake/proto/filespb"
 )
@@ -152,7 +151,7 @@ func (c *Conn) Close(ctx context.Context) {
 	if c.session == 0 || c.gone != nil {
 		return
 	}
-	ctx, cancel := c.cfg.RT.WithTimeout(ctx, 2*nameclient.AttemptTimeout)
+	ctx, cancel := c.cfg.RT.WithTimeout(ctx, 2*attemptTimeout)
 	defer cancel()
 	_, _, _ = c.server.Send(ctx, closeSessionRequest(c.session))
 }

@@ -5,7 +5,6 @@ import (
 	"math"
 
 	"strake/files"
-	"strake/files/node/requests"
 	"strake/proto/filespb"
 )
 
@@ -36,6 +35,6 @@ func (c *Conn) LastUsage() Usage { return c.usage }
 
 // Usage returns the current usage.
 func (c *Conn) Usage(ctx context.Context) (u Usage, err error) {
-	_, err = c.callServer(ctx, requests.GetAttr(files.RootInode), func(reply *filespb.Reply) { u = usageOf(reply) })
+	_, err = c.callServer(ctx, GetAttrRequest(files.RootInode), func(reply *filespb.Reply) { u = usageOf(reply) })
 	return u, err
 }

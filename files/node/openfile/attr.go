@@ -6,7 +6,7 @@ import (
 
 	"strake/files"
 	"strake/files/node/attrs"
-	"strake/files/node/requests"
+	"strake/files/node/connection"
 	"strake/proto/filespb"
 )
 
@@ -47,7 +47,7 @@ func (t *Table) Current(reported *filespb.Attr) attrs.Attr {
 // GetAttr returns the attributes of an inode. It also works for an inode that was removed while the node
 // has it open, or just after the node has looked it up.
 func (t *Table) GetAttr(ctx context.Context, inode files.Inode) (attr attrs.Attr, linked bool, err error) {
-	_, err = t.Conn.Call(ctx, requests.GetAttr(inode), func(reply *filespb.Reply) { attr = t.Current(reply.Attr) })
+	_, err = t.Conn.Call(ctx, connection.GetAttrRequest(inode), func(reply *filespb.Reply) { attr = t.Current(reply.Attr) })
 	if err != syscall.ESTALE {
 		return attr, true, err
 	}
@@ -72,7 +72,7 @@ func (t *Table) SetAttr(ctx context.Context, r *filespb.SetAttr) (attr attrs.Att
 	if f != nil {
 		return f.setAttr(ctx, r)
 	}
-	_, err = t.Conn.Call(ctx, requests.SetAttr(r), func(reply *filespb.Reply) { attr = t.Current(reply.Attr) })
+	_, err = t.Conn.Call(ctx, connection.SetAttrRequest(r), func(reply *filespb.Reply) { attr = t.Current(reply.Attr) })
 	return attr, err
 }
 
@@ -93,7 +93,7 @@ func (f *file) setAttr(ctx context.Context, r *filespb.SetAttr) (attr attrs.Attr
 	}
 	defer f.busy.Release()
 	defer f.saveLog()
-	_, err = f.table.Conn.Call(ctx, requests.SetAttr(r), func(reply *filespb.Reply) {
+	_, err = f.table.Conn.Call(ctx, connection.SetAttrRequest(r), func(reply *filespb.Reply) {
 		if r.Mtime != nil {
 			f.touched, f.committed.mtime = false, *r.Mtime
 		}

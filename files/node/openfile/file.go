@@ -10,7 +10,7 @@ import (
 	"strake/files/node/advisory"
 	"strake/files/node/attrs"
 	"strake/files/node/blockmap"
-	"strake/files/node/requests"
+	"strake/files/node/connection"
 	"strake/files/node/volumes"
 	"strake/files/node/writebuf"
 	"strake/internal/task"
@@ -233,9 +233,9 @@ func (f *file) fetchOrKeep(ctx context.Context) (gone bool, _ error) {
 	f.table.mu.Lock()
 	since := f.knownVersion()
 	f.table.mu.Unlock()
-	_, err := f.table.Conn.CallUntilComplete(ctx, requests.Open(f.inode, since), f.load)
+	_, err := f.table.Conn.CallUntilComplete(ctx, connection.OpenRequest(f.inode, since), f.load)
 	if err == nil && since != 0 && f.lacksExtents() {
-		_, err = f.table.Conn.CallUntilComplete(ctx, requests.Open(f.inode, 0), f.load)
+		_, err = f.table.Conn.CallUntilComplete(ctx, connection.OpenRequest(f.inode, 0), f.load)
 	}
 	f.table.mu.Lock()
 	defer f.table.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"strake/files"
-	"strake/files/locktable"
+	"strake/files/node/advisory"
 	"strake/files/node/attrs"
 	"strake/files/node/blockmap"
 	"strake/files/node/connection"
@@ -33,7 +33,7 @@ type interruption struct {
 	interrupted error // the cause, or nil if the file is not interrupted
 	// lostLockOwners are the programs that have lost an exclusive lock, and have yet to be compared with
 	// the threads in the log.
-	lostLockOwners []locktable.Program
+	lostLockOwners []advisory.Program
 	// attempted has the extents of the last commit that has returned an error.
 	attempted blockmap.Map
 }

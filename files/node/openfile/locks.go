@@ -9,7 +9,6 @@ import (
 
 	"strake/files"
 	"strake/files/locks"
-	"strake/files/locktable"
 	"strake/files/node/advisory"
 	"strake/files/node/suspended"
 	"strake/internal/plantedbug"
@@ -70,7 +69,7 @@ func (f *file) saveLocks() {
 // the last holder has written. The lock ends with the handle at the latest. If Lock fails, it has taken nothing.
 //
 // Errors: those that Wait names, and ENOLCK if the node has too many locks on the file or if the owner has lost one.
-func (h *Handle) Lock(ctx context.Context, l locks.Lock, program locktable.Program, wait advisory.Wait) error {
+func (h *Handle) Lock(ctx context.Context, l locks.Lock, program advisory.Program, wait advisory.Wait) error {
 	if !h.f.table.Conn.SharesLocks() {
 		return syscall.ENOLCK
 	}
@@ -81,7 +80,7 @@ func (h *Handle) Lock(ctx context.Context, l locks.Lock, program locktable.Progr
 			return err
 		}
 	}
-	wanted := locktable.Grant[*Handle]{Lock: l, Handle: h, Program: program}
+	wanted := advisory.Grant[*Handle]{Lock: l, Handle: h, Program: program}
 	if wait == advisory.WaitInQueue {
 		h.f.table.mu.Lock()
 		h.stopKeeping() // The holder may need to write the file before it releases its lock.

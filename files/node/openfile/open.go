@@ -7,8 +7,8 @@ import (
 
 	"strake/files"
 	"strake/files/node/attrs"
+	"strake/files/node/connection"
 	"strake/files/node/leasetime"
-	"strake/files/node/requests"
 	"strake/proto/filespb"
 )
 
@@ -202,7 +202,7 @@ func (t *Table) createFile(ctx context.Context, dir files.Inode, name string, mo
 	if err := t.checkOpenFiles(); err != nil {
 		return nil, nil, err
 	}
-	r := requests.Create(dir, name, syscall.S_IFREG, mode, uid, gid)
+	r := connection.CreateRequest(dir, name, syscall.S_IFREG, mode, uid, gid)
 	t.countCreation(1)
 	defer t.countCreation(-1)
 	reply, err := t.Conn.Call(ctx, r, func(reply *filespb.Reply) {

@@ -7,7 +7,7 @@ import (
 
 	"strake/files"
 	"strake/files/node/blockmap"
-	"strake/files/node/requests"
+	"strake/files/node/connection"
 	"strake/internal/errs"
 	"strake/proto/filespb"
 )
@@ -67,7 +67,7 @@ func (f *file) markStale(generation uint64) {
 // missing returns the error for blocks that are not stored. Only a version that was dropped can have been freed.
 func (f *file) missing(ctx context.Context) error {
 	var current bool
-	_, err := f.table.Conn.Call(ctx, requests.GetAttr(f.inode), func(reply *filespb.Reply) {
+	_, err := f.table.Conn.Call(ctx, connection.GetAttrRequest(f.inode), func(reply *filespb.Reply) {
 		current = files.Clock(reply.Attr.Version) == f.attr.Version && !f.changed
 	})
 	if err != nil { // It is ESTALE for a file that was removed.

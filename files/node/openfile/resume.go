@@ -2,7 +2,7 @@ package openfile
 
 import (
 	"strake/files/locks"
-	"strake/files/locktable"
+	"strake/files/node/advisory"
 	"strake/files/node/suspended"
 	"strake/files/pagemerge"
 	"strake/files/redo"
@@ -12,7 +12,7 @@ import (
 // This file continues the work of another process from its suspended state. For a crash, see adopt.go.
 
 // ProgramOf returns the holder of a lock that was taken in an earlier process.
-type ProgramOf func(locks.Lock) locktable.Program
+type ProgramOf func(locks.Lock) advisory.Program
 
 // Resume takes over the files of a suspended state, and returns its handles. No task may be running yet.
 func (t *Table) Resume(s *suspended.Node) (handles []*Handle) {
@@ -100,7 +100,7 @@ func (f *file) resumeHandle(s suspended.Handle) *Handle {
 func (h *Handle) assignLocks(owners []locks.Lock, ranges locks.Set) {
 	for _, l := range owners {
 		if ofOwner := ranges.Overlapping(locks.Whole(l.Kind, l.Owner, false)); len(ofOwner) > 0 {
-			holding := locktable.Holding[*Handle]{Grant: locktable.Grant[*Handle]{Lock: l, Handle: h}, Ranges: ofOwner}
+			holding := advisory.Holding[*Handle]{Grant: advisory.Grant[*Handle]{Lock: l, Handle: h}, Ranges: ofOwner}
 			h.f.locks.Holdings = append(h.f.locks.Holdings, holding)
 		}
 	}

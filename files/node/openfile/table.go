@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 
 	"strake/files"
-	"strake/files/locktable"
+	"strake/files/node/advisory"
 	"strake/files/node/attrs"
 	"strake/files/node/blockio"
 	"strake/files/node/connection"
@@ -63,7 +63,7 @@ type Table struct {
 
 	// lostLockHolders lists the programs that have lost an exclusive lock. The slice is replaced and never changed,
 	// so a reader may keep it after releasing mu.
-	lostLockHolders []locktable.Program
+	lostLockHolders []advisory.Program
 	creating        int // counts the calls in flight that create a file
 
 	growth      int64 // the blocks by which open files have grown since their commits

@@ -5,7 +5,7 @@ import (
 	"syscall"
 
 	"strake/files"
-	"strake/files/node/requests"
+	"strake/files/node/connection"
 	"strake/internal/errs"
 	"strake/internal/plantedbug"
 	"strake/proto/filespb"
@@ -36,7 +36,7 @@ func (f *file) lock(ctx context.Context, truncate bool, renumbered func(*filespb
 		if held {
 			return nil
 		}
-		reply, err := t.Conn.Call(ctx, requests.Lock(f.inode, since, truncate), install)
+		reply, err := t.Conn.Call(ctx, connection.LockRequest(f.inode, since, truncate), install)
 		switch {
 		case err == nil && files.Inode(reply.Attr.Inode) != f.inode:
 			return syscall.ESTALE

@@ -11,7 +11,6 @@ import (
 	"strake/client"
 	"strake/files/node"
 	"strake/files/paths"
-	"strake/files/prefetch"
 	"strake/internal/errs"
 	wire "strake/proto/agent"
 )
@@ -36,7 +35,7 @@ type File struct {
 	name, id string
 	flags    int
 	gone     <-chan struct{}
-	reader   *prefetch.Reader
+	reader   *paths.PrefetchReader
 	release  func()
 
 	mu sync.RWMutex // Close waits for the requests in progress

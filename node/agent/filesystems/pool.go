@@ -12,7 +12,6 @@ import (
 	"strake/client"
 	"strake/files/node"
 	"strake/files/paths"
-	"strake/files/prefetch"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -44,7 +43,7 @@ type shared struct {
 	opening *task.Semaphore
 	// These are set under opening. data is nil if the agent has no cache.
 	fs     *node.FS
-	reader *prefetch.Reader
+	reader *paths.PrefetchReader
 	data   *Data
 
 	// guarded by Pool.mu
@@ -213,7 +212,7 @@ func (p *Pool) open(ctx context.Context, s *shared, k key, c Caller) (err error)
 	if err != nil {
 		return err
 	}
-	s.reader = prefetch.NewReader(cfg.Log)
+	s.reader = paths.NewPrefetchReader(cfg.Log)
 	if s.data != nil { // Setting these after the open is safe, because opening reads no data.
 		s.data.tenant, s.data.id = s.fs.Name().Tenant, s.fs.ID()
 	}

@@ -1,4 +1,4 @@
-package nameclient
+package connection
 
 import (
 	"context"
@@ -14,11 +14,16 @@ import (
 	"strake/proto/filespb"
 )
 
+// This file delivers a node's requests to the name server, wherever that runs. It retries a
+// request until there is a reply, and asks the metadata leader for the current server between attempts.
+//
+// It knows nothing of sessions. The caller numbers the requests that must take effect only once.
+
 const (
-	// AttemptTimeout is how long the node waits for a name server's reply before it looks for another
+	// attemptTimeout is how long the node waits for a name server's reply before it looks for another
 	// server. After quickAttempts, a dead server will have been replaced, so the server is assumed to be
 	// slow and gets longAttempt.
-	AttemptTimeout = 2 * time.Second
+	attemptTimeout = 2 * time.Second
 	quickAttempts  = 6
 	longAttempt    = 20 * time.Second
 	// noticeAfter is how long a call waits before it is logged, and noticeEvery how often it is logged from then on.
@@ -28,8 +33,8 @@ const (
 
 var retryDelay = task.Backoff{First: 10 * time.Millisecond, Max: 250 * time.Millisecond}
 
-// Config configures New. All fields are required.
-type Config struct {
+// nameClientConfig configures New. All fields are required.
+type nameClientConfig struct {
 	RT   task.Runtime
 	Log  *slog.Logger
 	Cell files.Cell
@@ -41,28 +46,28 @@ type Config struct {
 	Gone func(why error)
 }
 
-// Client reaches the name server of one file system. It is safe for concurrent use.
-type Client struct {
-	cfg Config
+// nameClient reaches the name server of one file system. It is safe for concurrent use.
+type nameClient struct {
+	cfg nameClientConfig
 	// server is the name server that the leader last reported, or nil if there is none yet.
 	server atomic.Pointer[filespb.NameServer]
 	gone   atomic.Pointer[error]
 }
 
-// New returns a Client that begins with a name server, which may be nil.
-func New(cfg Config, server *filespb.NameServer) *Client {
-	c := &Client{cfg: cfg}
+// newNameClient returns a Client that begins with a name server, which may be nil.
+func newNameClient(cfg nameClientConfig, server *filespb.NameServer) *nameClient {
+	c := &nameClient{cfg: cfg}
 	c.server.Store(server)
 	return c
 }
 
 // Send delivers a request to the current name server, and reports whether that took several attempts.
-func (c *Client) Send(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, repeated bool, err error) {
+func (c *nameClient) Send(ctx context.Context, r *filespb.Request) (reply *filespb.Reply, repeated bool, err error) {
 	rt := c.cfg.RT
 	began, notice := rt.Now(), noticeAfter
 	timeouts := 0
 	for try := 1; ; try++ {
-		timeout := AttemptTimeout
+		timeout := attemptTimeout
 		if timeouts >= quickAttempts {
 			timeout = longAttempt
 		}
@@ -101,7 +106,7 @@ func (c *Client) Send(ctx context.Context, r *filespb.Request) (reply *filespb.R
 }
 
 // attempt sends a request once, to a name server, which may be nil.
-func (c *Client) attempt(ctx context.Context, server *filespb.NameServer, r *filespb.Request, timeout time.Duration) (*filespb.Reply, error) {
+func (c *nameClient) attempt(ctx context.Context, server *filespb.NameServer, r *filespb.Request, timeout time.Duration) (*filespb.Reply, error) {
 	ctx, cancel := c.cfg.RT.WithTimeout(ctx, timeout)
 	defer cancel()
 	if gone := c.gone.Load(); gone != nil {
@@ -117,8 +122,8 @@ func (c *Client) attempt(ctx context.Context, server *filespb.NameServer, r *fil
 
 // locate asks the leader for the name server. If the leader does not answer, the last known server is kept.
 // It fails if the node has never been served and no name server can start.
-func (c *Client) locate(ctx context.Context) error {
-	ctx, cancel := c.cfg.RT.WithTimeout(ctx, AttemptTimeout)
+func (c *nameClient) locate(ctx context.Context) error {
+	ctx, cancel := c.cfg.RT.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	info, err := c.cfg.Cell.Meta().GetFileSystem(ctx, &filespb.GetFileSystemRequest{Id: c.cfg.ID})
 	if kind := errs.KindOf(err); kind == errs.NotFound || kind == errs.PermissionDenied {

@@ -1,4 +1,4 @@
-package neighbors
+package blockio
 
 import (
 	"math/bits"
@@ -15,8 +15,8 @@ const (
 	minShareDivisor = 3
 )
 
-// usage records which blocks of the most recent windows were read. The zero value is ready.
-type usage struct {
+// neighborUsage records which blocks of the most recent windows were read. The zero value is ready.
+type neighborUsage struct {
 	recent []usedWindow // the latest is last
 }
 
@@ -27,7 +27,7 @@ type usedWindow struct {
 
 // note records a read of a window's bytes from one offset to another, and reports whether the other
 // recent windows were worth fetching.
-func (u *usage) note(id windowID, from, to int64) (dense bool) {
+func (u *neighborUsage) note(id windowID, from, to int64) (dense bool) {
 	current := usedWindow{id: id}
 	if i := slices.IndexFunc(u.recent, func(w usedWindow) bool { return w.id == id }); i >= 0 {
 		current = u.recent[i]

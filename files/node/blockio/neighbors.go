@@ -1,4 +1,4 @@
-package neighbors
+package blockio
 
 import (
 	"context"
@@ -10,9 +10,20 @@ import (
 	"strake/internal/task"
 )
 
+// This file batches the reads of small files that were written together.
+//
+// Such files lie next to each other in a data volume, and a program that reads a tree mostly takes them
+// in about that order. So a node fetches the whole aligned window around a small file, and keeps a
+// bounded number of windows. A block is written only once (F1), so they cannot be stale.
+//
+// This pays off only if much of each window is used. The cache therefore records which blocks of the last
+// few windows were read, whether or not it fetched those windows. It fetches only while a large share of
+// the blocks is read. Shuffled and strided reads use little of each window, so they read just their own
+// bytes.
+
 const (
-	// MaxFileBytes is the size up to which a file counts as small.
-	MaxFileBytes = 64 << 10
+	// maxNeighborBytes is the size up to which a file counts as small.
+	maxNeighborBytes = 64 << 10
 
 	windowBlocks = 64
 	windowBytes  = windowBlocks * files.BlockSize
@@ -24,16 +35,16 @@ const (
 	fetchTimeout = time.Second
 )
 
-// Volumes is volumes.Pool.With.
-type Volumes func(ctx context.Context, number files.VolumeNumber, read func(files.Volume) error) error
+// neighborVolumes is volumes.Pool.With.
+type neighborVolumes func(ctx context.Context, number files.VolumeNumber, read func(files.Volume) error) error
 
-// Cache holds the windows of one node. It is safe for concurrent use.
-type Cache struct {
+// neighborCache holds the windows of one node. It is safe for concurrent use.
+type neighborCache struct {
 	rt   task.Runtime
-	with Volumes
+	with neighborVolumes
 
 	mu      sync.Mutex // guards the fields below, and window.usedAt
-	usage   usage
+	usage   neighborUsage
 	windows []*window // the most recently used is last
 }
 
@@ -52,12 +63,14 @@ type window struct {
 	data    []byte
 }
 
-// New returns an empty Cache.
-func New(rt task.Runtime, with Volumes) *Cache { return &Cache{rt: rt, with: with} }
+// newNeighborCache returns an empty Cache.
+func newNeighborCache(rt task.Runtime, with neighborVolumes) *neighborCache {
+	return &neighborCache{rt: rt, with: with}
+}
 
 // Read fills p with committed bytes of a small file, which lie at an offset of a volume. It reports
 // false if the caller must read them itself.
-func (c *Cache) Read(ctx context.Context, volume files.VolumeNumber, p []byte, at int64) (served bool) {
+func (c *neighborCache) Read(ctx context.Context, volume files.VolumeNumber, p []byte, at int64) (served bool) {
 	served = true
 	for len(p) > 0 {
 		from := at % windowBytes
@@ -68,7 +81,7 @@ func (c *Cache) Read(ctx context.Context, volume files.VolumeNumber, p []byte, a
 	return served
 }
 
-func (c *Cache) readPiece(ctx context.Context, id windowID, p []byte, from int64) bool {
+func (c *neighborCache) readPiece(ctx context.Context, id windowID, p []byte, from int64) bool {
 	to := from + int64(len(p))
 	w, isNew := c.use(id, from, to)
 	if w == nil {
@@ -86,7 +99,7 @@ func (c *Cache) readPiece(ctx context.Context, id windowID, p []byte, from int64
 
 // use returns the window for a read, or nil if there should be none. If the window is new, the caller must
 // fetch it.
-func (c *Cache) use(id windowID, from, to int64) (w *window, isNew bool) {
+func (c *neighborCache) use(id windowID, from, to int64) (w *window, isNew bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	dense := c.usage.note(id, from, to)
@@ -109,7 +122,7 @@ func (c *Cache) use(id windowID, from, to int64) (w *window, isNew bool) {
 
 // fetch reads the run of stored blocks around some bytes of a window. The window's other blocks are
 // garbage, or are not written yet.
-func (c *Cache) fetch(ctx context.Context, w *window, from, to int64) {
+func (c *neighborCache) fetch(ctx context.Context, w *window, from, to int64) {
 	defer close(w.fetched)
 	_ = c.with(ctx, w.id.volume, func(v files.Volume) error { // If it fails, each file is read by itself.
 		ctx, cancel := c.rt.WithTimeout(ctx, fetchTimeout)
@@ -155,7 +168,7 @@ func storedRun(ctx context.Context, v files.Volume, offset, first, end int64) (_
 }
 
 // Trim frees the windows that are no longer used.
-func (c *Cache) Trim(now time.Time) {
+func (c *neighborCache) Trim(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.windows = slices.DeleteFunc(c.windows, func(w *window) bool { return now.Sub(w.usedAt) > maxIdle })

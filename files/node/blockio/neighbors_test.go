@@ -1,4 +1,4 @@
-package neighbors
+package blockio
 
 import (
 	"bytes"
@@ -20,7 +20,7 @@ import (
 type volume struct {
 	files.Volume
 	t            *testing.T
-	cache        *Cache
+	cache        *neighborCache
 	fileBytes    int
 	data         []byte
 	discarded    map[int]bool // by the file's number
@@ -31,7 +31,7 @@ type volume struct {
 func newVolume(t *testing.T, count, fileBytes int) *volume {
 	v := &volume{t: t, fileBytes: fileBytes, data: make([]byte, count*fileBytes), discarded: map[int]bool{}}
 	rand.NewChaCha8([32]byte{}).Read(v.data)
-	v.cache = New(task.Real, func(_ context.Context, _ files.VolumeNumber, read func(files.Volume) error) error { return read(v) })
+	v.cache = newNeighborCache(task.Real, func(_ context.Context, _ files.VolumeNumber, read func(files.Volume) error) error { return read(v) })
 	return v
 }
 
@@ -90,7 +90,7 @@ func TestFilesInOrderTakeOneReadForEachWindowInBoundedMemory(t *testing.T) {
 }
 
 func TestShuffledAndStridedReadsFetchLittleMoreThanTheirFiles(t *testing.T) {
-	for _, fileBytes := range []int{4 << 10, 20 << 10, MaxFileBytes} {
+	for _, fileBytes := range []int{4 << 10, 20 << 10, maxNeighborBytes} {
 		for _, total := range []int{16 << 20, 64 << 20} {
 			count := total / fileBytes
 			orders := map[string][]int{"shuffled": rand.New(rand.NewPCG(1, 2)).Perm(count)}

@@ -1,4 +1,4 @@
-package prefetch
+package paths
 
 import (
 	"bytes"
@@ -49,7 +49,7 @@ func fill(t *testing.T, h *node.Handle, seed byte) []byte {
 
 // rig is a node with one file, which is open for reading.
 type rig struct {
-	*Reader
+	*PrefetchReader
 	fs      *node.FS
 	h       *node.Handle
 	content []byte
@@ -64,7 +64,7 @@ func inRig(t *testing.T, test func(*testing.T, rig)) {
 			Name: layout.VolumeName{Tenant: filestest.Tenant, Volume: filestest.Name}, Owner: "a test"})
 		must(t, err)
 		defer fs.Close(ctx)
-		r := NewReader(log)
+		r := NewPrefetchReader(log)
 		defer r.Close()
 		writer, err := fs.CreateFile(ctx, files.RootInode, "f", 0o644, 0, 0)
 		must(t, err)

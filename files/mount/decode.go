@@ -1,4 +1,4 @@
-package decode
+package mount
 
 import (
 	"syscall"
@@ -11,8 +11,10 @@ import (
 	"strake/proto/filespb"
 )
 
-// Changes returns the attributes that a request sets, other than the size.
-func Changes(inode files.Inode, in *fuse.SetAttrIn) (r *filespb.SetAttr, some bool) {
+// This file converts the arguments of the kernel's requests to those of a node.
+
+// decodeChanges returns the attributes that a request sets, other than the size.
+func decodeChanges(inode files.Inode, in *fuse.SetAttrIn) (r *filespb.SetAttr, some bool) {
 	r = &filespb.SetAttr{Inode: uint64(inode)}
 	if mode, ok := in.GetMode(); ok {
 		r.Mode = &mode
@@ -35,8 +37,8 @@ func Changes(inode files.Inode, in *fuse.SetAttrIn) (r *filespb.SetAttr, some bo
 // nanoseconds clamps a time to the years that 64 bits hold, 1678 to 2262.
 func nanoseconds(t time.Time) int64 { return int64(t.Sub(time.Unix(0, 0))) }
 
-// Lock returns the lock that a request names.
-func Lock(in *fuse.LkIn) locks.Lock {
+// decodeLock returns the lock that a request names.
+func decodeLock(in *fuse.LkIn) locks.Lock {
 	l := locks.Whole(locks.Flock, in.Owner, in.Lk.Typ == syscall.F_WRLCK)
 	l.PID = in.Lk.Pid
 	if in.LkFlags&fuse.LK_FLOCK == 0 {

@@ -1,4 +1,4 @@
-package background
+package mount
 
 import (
 	"sync"
@@ -6,9 +6,12 @@ import (
 	"strake/internal/task"
 )
 
-// Work counts the work that outlives its request, so that the mount knows when it is idle. It is safe for concurrent
+// This file counts a mount's work that outlives its request, so that a restart can wait until the mount is
+// idle.
+
+// backgroundWork counts the work that outlives its request, so that the mount knows when it is idle. It is safe for concurrent
 // use.
-type Work struct {
+type backgroundWork struct {
 	rt task.Runtime
 
 	mu      sync.Mutex
@@ -16,11 +19,11 @@ type Work struct {
 	stopped bool // guarded by mu
 }
 
-// New returns a Work that is idle.
-func New(rt task.Runtime) *Work { return &Work{rt: rt} }
+// newBackgroundWork returns a Work that is idle.
+func newBackgroundWork(rt task.Runtime) *backgroundWork { return &backgroundWork{rt: rt} }
 
 // Run starts work. The caller is a request, or other work that is counted.
-func (b *Work) Run(work func()) {
+func (b *backgroundWork) Run(work func()) {
 	b.mu.Lock()
 	b.running++
 	b.mu.Unlock()
@@ -30,14 +33,14 @@ func (b *Work) Run(work func()) {
 	})
 }
 
-func (b *Work) done() {
+func (b *backgroundWork) done() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.running--
 }
 
 // UnlessStopped runs a timer's work and waits for it, unless StopIfIdle has stopped the timers.
-func (b *Work) UnlessStopped(work func()) {
+func (b *backgroundWork) UnlessStopped(work func()) {
 	b.mu.Lock()
 	stopped := b.stopped
 	b.running++
@@ -49,7 +52,7 @@ func (b *Work) UnlessStopped(work func()) {
 }
 
 // StopIfIdle keeps timers from starting work, unless some work is still running.
-func (b *Work) StopIfIdle() (stopped bool) {
+func (b *backgroundWork) StopIfIdle() (stopped bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.stopped = b.running == 0
@@ -57,7 +60,7 @@ func (b *Work) StopIfIdle() (stopped bool) {
 }
 
 // Restart undoes StopIfIdle.
-func (b *Work) Restart() {
+func (b *backgroundWork) Restart() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.stopped = false

@@ -1,4 +1,4 @@
-package subdir
+package mount
 
 import (
 	"context"
@@ -12,14 +12,17 @@ import (
 	"strake/files/paths"
 )
 
+// This file finds the directory that the mount of a subdirectory shows, and keeps it the same
+// for all of the mount's processes.
+
 // topKey is where the ledger has the attributes of a subdirectory, as of its mounting.
 const topKey = "top"
 
-// Find returns the attributes of the directory to mount. c may be nil.
+// FindSubdirectory returns the attributes of the directory to mount. c may be nil.
 //
 // Only the mount's first process resolves the path. The kernel keeps using the inode that was found then,
 // so later processes must serve the same inode, even if the path leads elsewhere by now.
-func Find(ctx context.Context, w paths.Walker, path string, c *fusemount.Connection) (top node.Attr, err error) {
+func FindSubdirectory(ctx context.Context, w paths.Walker, path string, c *fusemount.Connection) (top node.Attr, err error) {
 	if c.Takeovers() > 0 {
 		_, err = c.Ledger.GetJSON(topKey, &top)
 		return top, err

@@ -1,4 +1,4 @@
-package localindex
+package node
 
 import (
 	"context"
@@ -11,8 +11,11 @@ import (
 	"strake/internal/layout"
 )
 
-// Index is an index that does not change. It is safe for concurrent use.
-type Index struct {
+// This file loads a file system's index into the memory of a node, which can then read it
+// without a name server. That serves snapshots, checks and salvages.
+
+// localIndex is an index that does not change. It is safe for concurrent use.
+type localIndex struct {
 	*names.View
 	// Salvaged is nil unless the index comes from Salvage.
 	Salvaged *names.Salvaged
@@ -22,10 +25,10 @@ type Index struct {
 	volume interface{ Close(context.Context) error }
 }
 
-// Load reads a whole index. It takes over the volume, even if it fails. progress, if not nil, gets the
+// loadLocalIndex reads a whole index. It takes over the volume, even if it fails. progress, if not nil, gets the
 // size of each read.
-func Load(ctx context.Context, volume files.Volume, settings names.Settings, progress func(bytes int64)) (*Index, error) {
-	x := &Index{volume: volume}
+func loadLocalIndex(ctx context.Context, volume files.Volume, settings names.Settings, progress func(bytes int64)) (*localIndex, error) {
+	x := &localIndex{volume: volume}
 	tree, err := journal.Read(ctx, progressReader{volume, progress})
 	if err != nil {
 		x.Close(ctx)
@@ -35,9 +38,9 @@ func Load(ctx context.Context, volume files.Volume, settings names.Settings, pro
 	return x, nil
 }
 
-// Salvage is Load for what is left of a damaged index.
-func Salvage(ctx context.Context, remains files.Remains, settings names.Settings) (*Index, error) {
-	x := &Index{volume: remains}
+// salvageLocalIndex is Load for what is left of a damaged index.
+func salvageLocalIndex(ctx context.Context, remains files.Remains, settings names.Settings) (*localIndex, error) {
+	x := &localIndex{volume: remains}
 	tree, damage, err := journal.Salvage(ctx, remains)
 	if err != nil {
 		x.Close(ctx)
@@ -49,7 +52,7 @@ func Salvage(ctx context.Context, remains files.Remains, settings names.Settings
 }
 
 // Damage describes what a salvage could not read. It is empty if nothing is missing.
-func (x *Index) Damage() string {
+func (x *localIndex) Damage() string {
 	const costs = "files may be missing, in /lost+found, or as they were earlier"
 	switch {
 	case x.damage.Blocks > 0:
@@ -61,7 +64,7 @@ func (x *Index) Damage() string {
 }
 
 // Close closes the volume.
-func (x *Index) Close(ctx context.Context) {
+func (x *localIndex) Close(ctx context.Context) {
 	_ = x.volume.Close(ctx) // It was only read.
 }
 

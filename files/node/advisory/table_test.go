@@ -1,4 +1,4 @@
-package locktable
+package advisory
 
 import (
 	"errors"

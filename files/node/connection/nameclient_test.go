@@ -1,4 +1,4 @@
-package nameclient
+package connection
 
 import (
 	"context"
@@ -39,8 +39,8 @@ func (c *recoveringCell) Call(context.Context, string, *filespb.Request) (*files
 func TestOnlyANodeThatWasServedWaitsForADamagedIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for served, want := range map[bool]errs.Kind{true: errs.OK, false: errs.Corrupt} {
-			cfg := Config{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: &recoveringCell{failures: 3}, Served: func() bool { return served }}
-			if _, _, err := New(cfg, &filespb.NameServer{}).Send(t.Context(), &filespb.Request{}); errs.KindOf(err) != want {
+			cfg := nameClientConfig{RT: task.Real, Log: slog.New(slog.DiscardHandler), Cell: &recoveringCell{failures: 3}, Served: func() bool { return served }}
+			if _, _, err := newNameClient(cfg, &filespb.NameServer{}).Send(t.Context(), &filespb.Request{}); errs.KindOf(err) != want {
 				t.Errorf("served=%v: got %v, want %v", served, err, want)
 			}
 		}

@@ -1,4 +1,4 @@
-package nodeid
+package mount
 
 import (
 	"slices"
@@ -9,59 +9,61 @@ import (
 	"strake/files/node"
 )
 
+// This file translates between inodes and the node IDs by which the kernel names them.
+
 // topID is the node ID of a mount's top directory.
 const topID = 1
 
 // firstAlias is above every inode number.
 const firstAlias = 1 << 63
 
-// Table chooses the numbers by which the kernel names inodes. It is safe for concurrent use.
+// nodeIDs chooses the numbers by which the kernel names inodes. It is safe for concurrent use.
 //
 // A node ID is the inode number, with two exceptions. The kernel calls the top directory 1, even if
 // that is a subdirectory of the file system. And if another node has moved a directory that the
 // kernel holds to another parent, the directory gets an alias there. The kernel then has two
 // directories, and never has to move one during a lookup, which can fail (one-parent in package coherence).
 // Both reach the same inode, and stat shows its number for both.
-type Table struct {
+type nodeIDs struct {
 	Top files.Inode // the directory that is mounted
 
 	mu      sync.Mutex // guards all below
 	aliases uint64     // the next alias, less firstAlias; each process of a mount starts a range of its own
 	byID    map[uint64]*heldDirectory
 	byInode map[files.Inode][]*heldDirectory
-	byPlace map[Place]*heldDirectory
+	byPlace map[nodePlace]*heldDirectory
 }
 
-// Place is a name in a directory, which is identified by its node ID.
-type Place struct {
+// nodePlace is a name in a directory, which is identified by its node ID.
+type nodePlace struct {
 	Parent uint64
 	Name   string
 }
 
-// At returns a Place.
-func At(parent uint64, name string) Place { return Place{parent, name} }
+// placeAt returns a Place.
+func placeAt(parent uint64, name string) nodePlace { return nodePlace{parent, name} }
 
 // heldDirectory is a directory that the kernel holds.
 type heldDirectory struct {
 	id      uint64
 	inode   files.Inode
-	place   Place  // its parent and name in the kernel's cache
-	lookups uint64 // the replies that gave the kernel this ID, less those that it has forgotten
+	place   nodePlace // its parent and name in the kernel's cache
+	lookups uint64    // the replies that gave the kernel this ID, less those that it has forgotten
 }
 
-// NewTable returns the table of a mount. aliases is the number of aliases that earlier processes may have used.
-func NewTable(top files.Inode, aliases uint64) *Table {
-	return &Table{
+// newNodeIDs returns the table of a mount. aliases is the number of aliases that earlier processes may have used.
+func newNodeIDs(top files.Inode, aliases uint64) *nodeIDs {
+	return &nodeIDs{
 		Top:     top,
 		aliases: aliases,
 		byID:    map[uint64]*heldDirectory{},
 		byInode: map[files.Inode][]*heldDirectory{},
-		byPlace: map[Place]*heldDirectory{},
+		byPlace: map[nodePlace]*heldDirectory{},
 	}
 }
 
 // Inode returns the inode that a request names.
-func (n *Table) Inode(id uint64) files.Inode {
+func (n *nodeIDs) Inode(id uint64) files.Inode {
 	if id == topID {
 		return n.Top
 	}
@@ -77,7 +79,7 @@ func (n *Table) Inode(id uint64) files.Inode {
 }
 
 // All returns the node IDs under which the kernel may hold an inode.
-func (n *Table) All(inode files.Inode) []uint64 {
+func (n *nodeIDs) All(inode files.Inode) []uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	ids := []uint64{uint64(inode)}
@@ -93,7 +95,7 @@ func (n *Table) All(inode files.Inode) []uint64 {
 }
 
 // Found returns the node ID for a reply that finds or creates a name.
-func (n *Table) Found(at Place, a node.Attr) uint64 {
+func (n *nodeIDs) Found(at nodePlace, a node.Attr) uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if a.Mode&syscall.S_IFMT != syscall.S_IFDIR {
@@ -112,7 +114,7 @@ func (n *Table) Found(at Place, a node.Attr) uint64 {
 // heldIn returns a directory that the kernel has under the parent of a place, or nil. It prefers
 // the one with that name, because the kernel drops a name whose node ID changes. The caller holds
 // mu.
-func (n *Table) heldIn(at Place, inode files.Inode) *heldDirectory {
+func (n *nodeIDs) heldIn(at nodePlace, inode files.Inode) *heldDirectory {
 	if d := n.byPlace[at]; d != nil && d.inode == inode {
 		return d
 	}
@@ -125,7 +127,7 @@ func (n *Table) heldIn(at Place, inode files.Inode) *heldDirectory {
 }
 
 // add gives a directory a node ID that the kernel does not hold. The caller holds mu.
-func (n *Table) add(inode files.Inode) *heldDirectory {
+func (n *nodeIDs) add(inode files.Inode) *heldDirectory {
 	d := &heldDirectory{id: uint64(inode), inode: inode}
 	if n.byID[d.id] != nil {
 		d.id = firstAlias + n.aliases
@@ -137,20 +139,20 @@ func (n *Table) add(inode files.Inode) *heldDirectory {
 }
 
 // move records where the kernel has a directory. The caller holds mu.
-func (n *Table) move(d *heldDirectory, to Place) {
+func (n *nodeIDs) move(d *heldDirectory, to nodePlace) {
 	n.leave(d)
 	d.place = to
 	n.byPlace[to] = d
 }
 
-func (n *Table) leave(d *heldDirectory) {
+func (n *nodeIDs) leave(d *heldDirectory) {
 	if n.byPlace[d.place] == d {
 		delete(n.byPlace, d.place)
 	}
 }
 
 // Renamed records a rename by this mount, after which the kernel moves its cached entry.
-func (n *Table) Renamed(from, to Place) {
+func (n *nodeIDs) Renamed(from, to nodePlace) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if d := n.byPlace[from]; d != nil {
@@ -159,7 +161,7 @@ func (n *Table) Renamed(from, to Place) {
 }
 
 // Forget records that the kernel has dropped the given number of lookups of a node ID.
-func (n *Table) Forget(id, lookups uint64) {
+func (n *nodeIDs) Forget(id, lookups uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	d := n.byID[id]
@@ -178,8 +180,8 @@ func (n *Table) Forget(id, lookups uint64) {
 	}
 }
 
-// Saved is a directory that the kernel holds. It is part of the format of a suspended mount.
-type Saved struct {
+// savedNodeIDs is a directory that the kernel holds. It is part of the format of a suspended mount.
+type savedNodeIDs struct {
 	ID, Parent, Lookups uint64
 	Inode               files.Inode
 	Name                string
@@ -187,19 +189,19 @@ type Saved struct {
 }
 
 // Describe returns what the next process of the mount needs.
-func (n *Table) Describe() (list []Saved) {
+func (n *nodeIDs) Describe() (list []savedNodeIDs) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, d := range n.byID {
-		list = append(list, Saved{d.id, d.place.Parent, d.lookups, d.inode, d.place.Name, n.byPlace[d.place] == d})
+		list = append(list, savedNodeIDs{d.id, d.place.Parent, d.lookups, d.inode, d.place.Name, n.byPlace[d.place] == d})
 	}
 	return list
 }
 
 // Resume restores the state that Describe has returned. It must precede any other call.
-func (n *Table) Resume(list []Saved) {
+func (n *nodeIDs) Resume(list []savedNodeIDs) {
 	for _, s := range list {
-		d := &heldDirectory{id: s.ID, inode: s.Inode, place: Place{s.Parent, s.Name}, lookups: s.Lookups}
+		d := &heldDirectory{id: s.ID, inode: s.Inode, place: nodePlace{s.Parent, s.Name}, lookups: s.Lookups}
 		n.byID[d.id] = d
 		n.byInode[d.inode] = append(n.byInode[d.inode], d)
 		if s.HasPlace {

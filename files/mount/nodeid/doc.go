@@ -1,2 +1,0 @@
-// Package nodeid translates between inodes and the node IDs by which the kernel names them.
-package nodeid
