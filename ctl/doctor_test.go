@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"strake/ctl/doctor"
-	"strake/ctl/support"
 )
 
 // configFlag writes a configuration file. Naming it keeps the doctor from other daemons on the machine.
@@ -195,7 +194,7 @@ func TestABundleOfATLSCellHoldsNoSecret(t *testing.T) {
 				t.Errorf("%s lacks %q: %.500s", name, want, files[name])
 			}
 		}
-		var m support.Manifest
+		var m doctor.BundleManifest
 		must(t, json.Unmarshal([]byte(files["manifest.json"]), &m))
 		for _, missing := range m.Missing {
 			if strings.HasPrefix(missing.Name, "cell/") {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/host"
+	"strake/ctl/bench"
 	"strake/ctl/bench/localcell"
 	"strake/internal/layout"
 	"strake/internal/skiptest"
@@ -35,9 +35,9 @@ func TestManyChunkServers(t *testing.T) {
 	c := start(t, localcell.Options{Chunkds: *manyServers, ChunkdArgs: []string{"--capacity", "256MiB"},
 		MetaArgs: []string{"--shard-length", "4MiB", "--rebuild-after", "30s"}})
 	t.Logf("%d chunk servers are healthy after %.0f s", *manyServers, time.Since(began).Seconds())
-	meter := host.Meter{PIDs: map[string][]int{host.RoleMeta: {c.Metas[0].Pid()}}}
+	meter := bench.HostMeter{PIDs: map[string][]int{bench.RoleMeta: {c.Metas[0].Pid()}}}
 	for _, p := range c.Chunkds {
-		meter.PIDs[host.RoleChunkd] = append(meter.PIDs[host.RoleChunkd], p.Pid())
+		meter.PIDs[bench.RoleChunkd] = append(meter.PIDs[bench.RoleChunkd], p.Pid())
 	}
 	logUsage(t, meter, "idle", func() { time.Sleep(10 * time.Second) }) // the length of the measurement
 
@@ -101,7 +101,7 @@ func eachManyVolume(t *testing.T, cell *client.Cell, write bool) {
 }
 
 // logUsage logs the CPU time that the servers use during f, and their peak memory.
-func logUsage(t *testing.T, meter host.Meter, what string, f func()) {
+func logUsage(t *testing.T, meter bench.HostMeter, what string, f func()) {
 	t.Helper()
 	before, err := meter.Read()
 	check(t, err)
@@ -111,5 +111,5 @@ func logUsage(t *testing.T, meter host.Meter, what string, f func()) {
 	used, wall := after.Used(before), after.At.Sub(before.At).Seconds()
 	_, peak := meter.Peaks()
 	t.Logf("%s: %.1f s; metadata server %.2f s of CPU and %.0f MiB; chunk servers %.2f s of CPU together, the largest %.0f MiB; others kept %.1f cores busy",
-		what, wall, used[host.RoleMeta], peak[host.RoleMeta], used[host.RoleChunkd], peak[host.RoleChunkd], after.OthersBusy(before))
+		what, wall, used[bench.RoleMeta], peak[bench.RoleMeta], used[bench.RoleChunkd], peak[bench.RoleChunkd], after.OthersBusy(before))
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"strake/ctl/bench/localcell"
-	"strake/e2e/width"
+	"strake/e2e/testcell"
 )
 
 var tortureWide = flag.Bool("torture.wide", false, "torture a larger cell, with writers that widen")
@@ -35,13 +35,13 @@ func (x *torture) spawnWide() {
 
 // noteWidth records how wide the writer was whose volume has just been recovered.
 func (x *torture) noteWidth() {
-	x.widths = append(x.widths, width.Of(x.segmentsOf(x.plan.Volume).Segments))
+	x.widths = append(x.widths, testcell.WidthOf(x.segmentsOf(x.plan.Volume).Segments))
 }
 
 // checkWidths fails a run that has not tested wide writers.
 func (x *torture) checkWidths() {
 	x.t.Logf("the writers had so many segments open: %v", x.widths)
-	if slices.Max(x.widths) <= width.Narrow {
+	if slices.Max(x.widths) <= testcell.NarrowWidth {
 		x.t.Error("no writer was wide")
 	}
 }

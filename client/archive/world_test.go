@@ -18,7 +18,6 @@ import (
 
 	"strake/client"
 	"strake/client/archive"
-	"strake/client/archive/internal/job"
 	"strake/client/archive/jobs"
 	"strake/client/janitor"
 	"strake/client/s3"
@@ -197,7 +196,7 @@ func (b bucketJobs) RunArchiveJob(ctx context.Context, r *pb.RunArchiveJobReques
 	defer cell.Close()
 	objects := &process{bucket: b.w.bucket}
 	defer func() { b.w.jobBytes.Add(objects.moved) }()
-	return job.Runner{Open: func(p client.Policy) (store *archive.Store, err error) {
+	return jobs.Runner{Open: func(p client.Policy) (store *archive.Store, err error) {
 		if see := b.w.jobRequest.Load(); see != nil {
 			objects.before = func(request string) error { return (*see)(p.CredentialsFile, request) }
 		}

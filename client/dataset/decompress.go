@@ -7,7 +7,6 @@ import (
 
 	"strake/client/dataset/internal/index"
 	"strake/client/dataset/internal/packed"
-	"strake/client/dataset/internal/unpack"
 	"strake/internal/errs"
 )
 
@@ -24,7 +23,7 @@ const (
 // unpacking is a compressed file that is queued to be stored.
 type unpacking struct {
 	item
-	content *unpack.File
+	content *packed.Unpacked
 }
 
 func (o *ImportOptions) window() packed.Window {
@@ -62,10 +61,10 @@ func (im *importer) followDecompressed(it item) item {
 // decompress starts to decompress a regular file. A later call, or storeUnpacked, stores it.
 func (im *importer) decompress(ctx context.Context, it item) error {
 	if it.readAt == nil { // An archive's member can be read only once, and only now.
-		content := unpack.Start(ctx, func(context.Context) io.Reader { return it.stream }, im.o.window(), im.o.TempDir, math.MaxInt64)
+		content := packed.Unpack(ctx, func(context.Context) io.Reader { return it.stream }, im.o.window(), im.o.TempDir, math.MaxInt64)
 		return im.store(ctx, unpacking{it, content})
 	}
-	im.unpacking = append(im.unpacking, unpacking{it, unpack.Start(ctx, it.reader, im.o.window(), im.o.TempDir, spoolBytes)})
+	im.unpacking = append(im.unpacking, unpacking{it, packed.Unpack(ctx, it.reader, im.o.window(), im.o.TempDir, spoolBytes)})
 	if im.o.LargeWindow {
 		return im.storeUnpacked(ctx, parallelLargeUnpacks-1)
 	}

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"strake/client/dataset/internal/exclude"
+	"strake/client/dataset/internal/glob"
 	"strake/client/dataset/internal/scan"
 	"strake/internal/errs"
 )
@@ -14,14 +14,14 @@ import (
 // they were meant to do.
 type exclusions struct {
 	rules     []*exclusion
-	remove    exclude.List
+	remove    glob.Exclusions
 	hasInputs bool
 }
 
 // exclusion is a pattern of Exclude, and what it has matched so far.
 type exclusion struct {
 	text     string
-	pattern  exclude.List
+	pattern  glob.Exclusions
 	anchored bool // it matches from the root, and not at any depth
 
 	inInputs, inBase bool
@@ -33,13 +33,13 @@ type exclusion struct {
 }
 
 func newExclusions(o *ImportOptions) (*exclusions, error) {
-	remove, err := exclude.Parse(o.Remove)
+	remove, err := glob.ParseExclusions(o.Remove)
 	if err != nil {
 		return nil, err
 	}
 	x := &exclusions{remove: remove}
 	for _, text := range o.Exclude {
-		pattern, err := exclude.Parse([]string{text})
+		pattern, err := glob.ParseExclusions([]string{text})
 		if err != nil {
 			return nil, err
 		}

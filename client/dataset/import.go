@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/client/dataset/internal/exclude"
 	"strake/client/dataset/internal/extsort"
+	"strake/client/dataset/internal/glob"
 	"strake/client/dataset/internal/index"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -297,7 +297,7 @@ func checkImport(ctx context.Context, cell *client.Cell, name string, o *ImportO
 			return n, err
 		}
 	}
-	if _, err := exclude.Parse(o.Lines); err != nil {
+	if _, err := glob.ParseExclusions(o.Lines); err != nil {
 		return n, err
 	}
 	if err := checkPrefix(o.Prefix, inputs); err != nil {

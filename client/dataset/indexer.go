@@ -6,7 +6,7 @@ import (
 	"context"
 	"errors"
 
-	"strake/client/dataset/internal/exclude"
+	"strake/client/dataset/internal/glob"
 	"strake/client/dataset/internal/packed"
 	"strake/client/dataset/internal/samples"
 	"strake/client/dataset/internal/scan"
@@ -20,7 +20,7 @@ type indexer struct {
 	o       *ImportOptions
 	result  *ImportResult
 	refused *refusals
-	removed exclude.List
+	removed glob.Exclusions
 	kinds   *fileKinds
 	base    *Dataset // nil unless the base has an intact index of samples
 	rescan  bool     // the base's files are scanned again

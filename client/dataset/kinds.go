@@ -5,7 +5,7 @@ import (
 	"path"
 	"slices"
 
-	"strake/client/dataset/internal/exclude"
+	"strake/client/dataset/internal/glob"
 	"strake/client/dataset/internal/packed"
 	"strake/client/dataset/internal/samples"
 	"strake/client/dataset/internal/scan"
@@ -16,11 +16,11 @@ import (
 type fileKinds struct {
 	given []string // the patterns of ImportOptions.Lines
 	texts []string // those, and the base's
-	lines exclude.List
+	lines glob.Exclusions
 }
 
 func newFileKinds(given, all []string) (*fileKinds, error) {
-	lines, err := exclude.Parse(all)
+	lines, err := glob.ParseExclusions(all)
 	return &fileKinds{given: given, texts: all, lines: lines}, err
 }
 

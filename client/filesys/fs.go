@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/client/filesys/internal/nodecache"
 	"strake/client/internal/iofs"
 	"strake/files/fusemount"
 	"strake/files/mount"
@@ -70,8 +69,8 @@ type FS struct {
 	cell   *client.Cell
 	name   string
 	log    *slog.Logger
-	cache  *nodecache.Cache // may be nil
-	top    node.Attr        // the subdirectory that its mount shows, or zero
+	cache  *nodeCache // may be nil
+	top    node.Attr  // the subdirectory that its mount shows, or zero
 	closed atomic.Bool
 	// These are nil unless other processes can take its mount over.
 	connection  *fusemount.Connection
@@ -99,7 +98,7 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*FS, 
 	cfg := node.Config{RT: task.Real, Log: f.log, Cell: cell.Internal().Files(), Name: n, Salvage: o.Salvage,
 		Owner: fmt.Sprintf("%s on %s, pid %d", filepath.Base(os.Args[0]), host, os.Getpid())}
 	if o.NodeCache != nil && !o.Salvage {
-		f.cache = nodecache.New(cell, agentclient.Options{Socket: o.NodeCache.Socket, Cell: o.NodeCache.Addresses, AnyCell: true, SkipPrivate: true,
+		f.cache = newNodeCache(cell, agentclient.Options{Socket: o.NodeCache.Socket, Cell: o.NodeCache.Addresses, AnyCell: true, SkipPrivate: true,
 			Job: cmp.Or(cell.Job(), "mount"), Class: o.Class}, f.log)
 		cfg.Cache = f.cache
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/host"
 	"strake/ctl/bench/report"
 	"strake/ctl/bench/worker"
 )
@@ -24,7 +23,7 @@ func (b *bench) ceiling(ctx context.Context, c cases.Case) (*sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := b.measureWorker(ctx, b.ceilingClient, map[string][]int{host.RoleClient: {b.ceilingClient.PID()}, host.RoleChunkd: {b.ceilingServer.PID()}},
+	s, err := b.measureWorker(ctx, b.ceilingClient, map[string][]int{RoleClient: {b.ceilingClient.PID()}, RoleChunkd: {b.ceilingServer.PID()}},
 		worker.Request{Do: worker.DoExchange, Ceiling: &shape, Address: served.Address, Seconds: b.ceilingSeconds()})
 	if err != nil {
 		return nil, err
@@ -41,7 +40,7 @@ func (b *bench) ceilingSeconds() float64 {
 
 // measureWorker sends a request to one worker and reads the meters before and after it.
 func (b *bench) measureWorker(ctx context.Context, h *worker.Process, pids map[string][]int, o worker.Request) (*sample, error) {
-	meter := host.Meter{PIDs: pids}
+	meter := HostMeter{PIDs: pids}
 	meter.ResetPeaks()
 	before, err := meter.Read()
 	if err != nil {
@@ -113,7 +112,7 @@ func (b *bench) diskReads(ctx context.Context, c cases.Case) (*sample, error) {
 		return nil, err
 	}
 	j.Seconds = b.ceilingSeconds()
-	s, err := b.measureWorker(ctx, b.ceilingClient, map[string][]int{host.RoleClient: {b.ceilingClient.PID()}}, request)
+	s, err := b.measureWorker(ctx, b.ceilingClient, map[string][]int{RoleClient: {b.ceilingClient.PID()}}, request)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +128,7 @@ func (b *bench) computeCeiling(ctx context.Context, name string, seconds float64
 	if b.target != nil && b.target.localCluster != nil {
 		dir = b.target.dir
 	}
-	s, err := b.measureWorker(ctx, b.ceilingClient, map[string][]int{host.RoleClient: {b.ceilingClient.PID()}},
+	s, err := b.measureWorker(ctx, b.ceilingClient, map[string][]int{RoleClient: {b.ceilingClient.PID()}},
 		worker.Request{Do: worker.DoCompute, Name: name, Dir: dir, K: k, M: m, Seconds: seconds})
 	if err != nil {
 		return nil, err

@@ -4,7 +4,6 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/host"
 	"strake/ctl/bench/report"
 	"strake/ctl/bench/worker"
 )
@@ -76,12 +75,12 @@ func (s *sample) latencies(h *hdrhistogram.Histogram) {
 
 // processors sets the CPU metrics from the seconds used by each role.
 func (s *sample) processors(seconds map[string]float64) {
-	total := seconds[host.RoleClient] + seconds[host.RoleChunkd] + seconds[host.RoleMeta]
+	total := seconds[RoleClient] + seconds[RoleChunkd] + seconds[RoleMeta]
 	s.CPUPerGiB = report.Ratio(total, s.Bytes/cases.GiB)
 	s.CPUPerOp = report.Ratio(total*1e6, s.Ops)
-	s.ClientCPU = report.Ratio(seconds[host.RoleClient]*1e6, s.Ops)
-	s.ChunkdCPU = report.Ratio(seconds[host.RoleChunkd]*1e6, s.Ops)
-	s.MetaCPU = report.Ratio(seconds[host.RoleMeta]*1e6, s.Ops)
+	s.ClientCPU = report.Ratio(seconds[RoleClient]*1e6, s.Ops)
+	s.ChunkdCPU = report.Ratio(seconds[RoleChunkd]*1e6, s.Ops)
+	s.MetaCPU = report.Ratio(seconds[RoleMeta]*1e6, s.Ops)
 }
 
 // servers sets the metrics that come from the chunk servers' counters.
@@ -96,8 +95,8 @@ func (s *sample) servers(c cases.Case, begun, ended served) {
 
 // memory sets the memory metrics from the peaks of each role, in MiB.
 func (s *sample) memory(sum, largest map[string]float64) {
-	s.PeakMemory = sum[host.RoleClient] + sum[host.RoleChunkd] + sum[host.RoleMeta]
-	s.ClientMemory, s.ChunkdMemory = largest[host.RoleClient], largest[host.RoleChunkd]
+	s.PeakMemory = sum[RoleClient] + sum[RoleChunkd] + sum[RoleMeta]
+	s.ClientMemory, s.ChunkdMemory = largest[RoleClient], largest[RoleChunkd]
 }
 
 // series is all runs of one case.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/host"
 	"strake/ctl/bench/report"
 	"strake/ctl/bench/worker"
 )
@@ -60,7 +59,7 @@ func TestRatesOfClientsAddUp(t *testing.T) {
 
 func TestProcessorTimeIsPerGiBAndPerOperation(t *testing.T) {
 	s := &sample{Figures: report.Figures{Bytes: 2 * cases.GiB, Ops: 1000}}
-	s.processors(map[string]float64{host.RoleClient: 1, host.RoleChunkd: 2, host.RoleMeta: 1})
+	s.processors(map[string]float64{RoleClient: 1, RoleChunkd: 2, RoleMeta: 1})
 	if s.CPUPerGiB != 2 || s.CPUPerOp != 4000 || s.ClientCPU != 1000 || s.ChunkdCPU != 2000 || s.MetaCPU != 1000 {
 		t.Errorf("4 s for 2 GiB and 1000 operations: %+v", s.Figures)
 	}

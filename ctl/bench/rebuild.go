@@ -11,7 +11,6 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/host"
 	"strake/ctl/bench/report"
 	"strake/ctl/bench/worker"
 	"strake/internal/errs"
@@ -170,7 +169,7 @@ func (l *rebuildRun) rebuild(ctx context.Context, server uint64, clients ...int)
 	}
 	f, used := &l.figures, after.Used(before)
 	f.Bytes, f.Seconds, f.Others = float64(bytes), after.At.Sub(before.At).Seconds(), after.OthersBusy(before)
-	f.MiBPerS, f.CPUPerGiB = report.Ratio(f.Bytes/cases.MiB, f.Seconds), report.Ratio(used[host.RoleChunkd]+used[host.RoleMeta], f.Bytes/cases.GiB)
+	f.MiBPerS, f.CPUPerGiB = report.Ratio(f.Bytes/cases.MiB, f.Seconds), report.Ratio(used[RoleChunkd]+used[RoleMeta], f.Bytes/cases.GiB)
 	if shape, err := vfs.ParseShape(l.Emulate); err == nil {
 		f.OfBound = report.Ratio(f.MiBPerS*cases.MiB, float64(shape.Read)*float64(l.Chunkds-1)/float64(l.K+1))
 	}

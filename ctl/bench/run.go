@@ -8,7 +8,6 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/host"
 	"strake/ctl/bench/report"
 	"strake/ctl/bench/worker"
 	"strake/internal/errs"
@@ -50,7 +49,7 @@ func Run(ctx context.Context, o Options) (r *report.Result, err error) {
 			err = endErr
 		}
 	}()
-	meter := host.Meter{}
+	meter := HostMeter{}
 	before, err := meter.Read()
 	if err != nil {
 		return nil, err
@@ -349,7 +348,7 @@ func (b *bench) notifyRun(name string, run int, f *report.Figures) {
 }
 
 // result assembles the measurements of all cases into a report.
-func (b *bench) result(before host.Reading, m host.Meter) (*report.Result, error) {
+func (b *bench) result(before HostReading, m HostMeter) (*report.Result, error) {
 	r := &report.Result{Faults: b.faults, Gaps: b.gaps, Machine: thisMachine(), Run: b.runInfo()}
 	r.Cell.K, r.Cell.M = b.geometry()
 	r.Cell.Sync, r.Cell.PageCache, r.Cell.Emulated = "fdatasync on flush", cmp.Or(b.Cache, Warm), b.Emulate

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/host"
 	"strake/ctl/bench/localcell"
 	"strake/internal/errs"
 	"strake/internal/identity"
@@ -30,8 +29,8 @@ type target struct {
 	cell         *client.Cell
 	control      *rpc.Pool
 	servers      []client.ServerInfo
-	meter        host.Meter // servers only
-	counted      int        // number of servers that meter covers
+	meter        HostMeter // servers only
+	counted      int       // number of servers that meter covers
 	stopped      *localcell.Process
 
 	credentials string // the directory of this process's credentials, if it must use TLS
@@ -111,10 +110,10 @@ func (t *target) refresh(ctx context.Context) error {
 	for _, m := range status.Members {
 		members = append(members, m.Address)
 	}
-	found := host.Listeners(slices.Concat(data, members))
-	t.counted, t.meter = 0, host.Meter{PIDs: map[string][]int{}}
-	t.account(host.RoleChunkd, data, found)
-	t.account(host.RoleMeta, members, found)
+	found := Listeners(slices.Concat(data, members))
+	t.counted, t.meter = 0, HostMeter{PIDs: map[string][]int{}}
+	t.account(RoleChunkd, data, found)
+	t.account(RoleMeta, members, found)
 	return nil
 }
 
@@ -127,15 +126,15 @@ func (t *target) account(role string, addresses []string, found map[string]int) 
 			continue
 		}
 		t.counted++
-		if !slices.Contains(t.meter.PIDs[host.RoleChunkd], pid) && !slices.Contains(t.meter.PIDs[host.RoleMeta], pid) {
+		if !slices.Contains(t.meter.PIDs[RoleChunkd], pid) && !slices.Contains(t.meter.PIDs[RoleMeta], pid) {
 			t.meter.PIDs[role] = append(t.meter.PIDs[role], pid)
 		}
 	}
 }
 
 // with returns a meter for the servers and the given client processes.
-func (t *target) with(clients []int) host.Meter {
-	return host.Meter{PIDs: map[string][]int{host.RoleClient: clients, host.RoleChunkd: t.meter.PIDs[host.RoleChunkd], host.RoleMeta: t.meter.PIDs[host.RoleMeta]}}
+func (t *target) with(clients []int) HostMeter {
+	return HostMeter{PIDs: map[string][]int{RoleClient: clients, RoleChunkd: t.meter.PIDs[RoleChunkd], RoleMeta: t.meter.PIDs[RoleMeta]}}
 }
 
 // stopOne kills a chunk server and waits until the cell reports it as down.

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/ctl/bench/cases"
-	"strake/ctl/bench/host"
 	"strake/ctl/bench/train"
 	"strake/ctl/bench/worker"
 	"strake/internal/errs"
@@ -91,7 +90,7 @@ func (t *target) evict() error {
 
 // deviceBytes returns what the kernel has read from block devices for the chunk servers.
 func (t *target) deviceBytes() (sum uint64) {
-	for _, pid := range t.meter.PIDs[host.RoleChunkd] {
+	for _, pid := range t.meter.PIDs[RoleChunkd] {
 		if process, err := procfs.NewProc(pid); err == nil {
 			counters, _ := process.IO() // zero without I/O accounting
 			sum += counters.ReadBytes

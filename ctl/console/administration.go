@@ -8,8 +8,8 @@ import (
 
 	"strake/client"
 	"strake/client/checkpoint"
+	"strake/ctl/activity"
 	"strake/ctl/console/watch"
-	"strake/ctl/standbys"
 	"strake/internal/layout"
 	"strake/internal/retention"
 	"strake/proto/pb"
@@ -91,14 +91,14 @@ func backsUp(p client.Policy) bool { return p.URL != "" && (p.Every > 0 || p.Tag
 type backupLists struct {
 	paged[backup]
 	Uncovered paged[client.VolumeInfo]
-	Replicas  paged[standbys.Replica]
+	Replicas  paged[activity.Replica]
 }
 
 // replicaRows returns the replicas that match the filter: those that fail, and then those with the largest lag.
-func replicaRows(p *page) []standbys.Replica {
-	rows := filter(p.Standbys.Value.Replicas, func(r standbys.Replica) bool { return p.matches(r.Name, r.State) })
-	lagOf := func(r standbys.Replica) time.Duration { return *cmp.Or(r.Lag, new(time.Duration)) }
-	slices.SortStableFunc(rows, func(a, b standbys.Replica) int {
+func replicaRows(p *page) []activity.Replica {
+	rows := filter(p.Standbys.Value.Replicas, func(r activity.Replica) bool { return p.matches(r.Name, r.State) })
+	lagOf := func(r activity.Replica) time.Duration { return *cmp.Or(r.Lag, new(time.Duration)) }
+	slices.SortStableFunc(rows, func(a, b activity.Replica) int {
 		return cmp.Or(trueFirst(a.Problem != "", b.Problem != ""), cmp.Compare(lagOf(b), lagOf(a)))
 	})
 	return rows

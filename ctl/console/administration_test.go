@@ -14,7 +14,7 @@ import (
 
 	"strake/client"
 	"strake/client/checkpoint"
-	"strake/ctl/standbys"
+	"strake/ctl/activity"
 	"strake/e2e/inprocess"
 	"strake/internal/identity"
 )
@@ -95,11 +95,11 @@ func TestBackupsShowTheirAgeAndTheLateOnesFirst(t *testing.T) {
 func TestReplicasShowTheirLagAndTheFailingOnesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixed{}
-		f.Cell.Standbys.Value.Standbys = []standbys.Standby{{Pattern: "vision/*", URL: "s3://b/", Every: 5 * time.Minute}}
-		f.Cell.Standbys.Value.Replicas = []standbys.Replica{
+		f.Cell.Standbys.Value.Standbys = []activity.Standby{{Pattern: "vision/*", URL: "s3://b/", Every: 5 * time.Minute}}
+		f.Cell.Standbys.Value.Replicas = []activity.Replica{
 			{Name: "near", Kind: "volume", State: "following", Step: "tuesday", Lag: new(7 * time.Minute)},
 			{Name: "far", Kind: "volume", State: "following", Step: "monday", Lag: new(5 * time.Hour)},
-			{Name: "broken", State: standbys.Failing, Problem: "<the key is missing>"},
+			{Name: "broken", State: activity.StandbyFailing, Problem: "<the key is missing>"},
 		}
 		got := textOf(request(f.site(t), "GET", "/backups").Body.String())
 		if !regexp.MustCompile(`follows s3://b/ .*broken failing .*the key is missing.* far volume following 5 h 0 min monday .*near volume following 7 min`).MatchString(got) {

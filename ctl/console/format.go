@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"strake/ctl/activity"
-	"strake/ctl/console/chart"
-	"strake/ctl/statustext"
 	"strake/internal/layout"
 )
 
@@ -22,8 +20,8 @@ const none = "–"
 // functions are those that templates can call. The ones for numbers take any numeric type.
 var functions = template.FuncMap{
 	"size":      func(n any) string { return layout.ShortSizeText(number(n)) },
-	"rate":      func(n any) string { return unlessZero(number(n), chart.Throughput.Text) },
-	"latency":   func(n any) string { return unlessZero(number(n), chart.Latency.Text) },
+	"rate":      func(n any) string { return unlessZero(number(n), throughput.Text) },
+	"latency":   func(n any) string { return unlessZero(number(n), latency.Text) },
 	"ops":       func(n any) string { return unlessZero(number(n), countText) },
 	"count":     func(n any) string { return countText(number(n)) },
 	"plural":    func(n any, noun string) string { return plural(number(n), noun) },
@@ -37,7 +35,7 @@ var functions = template.FuncMap{
 	"clock":     func(t time.Time) string { return t.Local().Format(time.TimeOnly) },
 	"date":      dateText,
 	"tone":      tone,
-	"stateText": statustext.State,
+	"stateText": activity.StateText,
 	"join":      strings.Join,
 	"color":     classColor,
 	"spans":     spans,
@@ -86,7 +84,7 @@ func percentText(fraction float64) string {
 func durationText(d time.Duration) string {
 	switch s := int64(math.Round(d.Seconds())); {
 	case d > 0 && d < time.Second:
-		return chart.Latency.Text(float64(d))
+		return latency.Text(float64(d))
 	case s < 60:
 		return fmt.Sprintf("%d s", s)
 	case s < 3600:

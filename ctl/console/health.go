@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"strake/client"
-	"strake/ctl/statustext"
+	"strake/ctl/activity"
 	"strake/internal/errs"
 )
 
@@ -62,7 +62,7 @@ func healthOf(s client.CellStatus) health {
 		h = health{Label: "Data at risk", Tone: "bad", Summary: "Some data has no redundancy left. One more failure would make it unreadable."}
 	case s.Health != "healthy":
 		h = health{Label: "Degraded", Tone: "warn", Summary: "The cell needs attention."}
-	case statustext.Health(s.Health, s.ServersUp) == statustext.NotReady:
+	case activity.HealthText(s.Health, s.ServersUp) == activity.NotReady:
 		return health{Label: "Not ready", Tone: "plain", Summary: "The cell needs chunk servers to store data.", Findings: findings("plain", s.Warnings)}
 	}
 	problems := findings(h.Tone, s.Problems)
@@ -70,7 +70,7 @@ func healthOf(s client.CellStatus) health {
 	if h.Tone != "good" {
 		h.NextStep = nextStep(s, problems)
 	}
-	h.CanLose = statustext.CanLose(s)
+	h.CanLose = activity.CanLoseText(s)
 	shown := min(shownFindings, len(problems))
 	h.Findings, h.More = slices.Concat(problems[:shown], findings("plain", s.Warnings)), problems[shown:]
 	return h

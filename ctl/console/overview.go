@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"strake/client"
-	"strake/ctl/statustext"
+	"strake/ctl/activity"
 )
 
 // How much of each list the overview shows.
@@ -26,7 +26,7 @@ type overview struct {
 func overviewView(p *page) any {
 	s := p.Status.Value
 	return overview{
-		Room:   statustext.Room(s),
+		Room:   activity.RoomText(s),
 		Space:  space{s.TotalBytes, s.UsedBytes, s.ReservedBytes, s.OtherBytes}.Own(),
 		Charts: p.charts(ranges[0].span),
 		Racks:  paginate(p, "racks", overviewRacks, racksOf(p.servers())),

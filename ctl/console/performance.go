@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"strake/ctl/console/chart"
 	"strake/ctl/console/watch"
 )
 
@@ -27,17 +26,17 @@ var ranges = []struct {
 // metrics are the charts, and how each gets its value from the load of a class.
 var metrics = []struct {
 	title, about string
-	unit         chart.Unit
+	unit         chartUnit
 	value        func(watch.ClassLoad) float64
 }{
-	{"Throughput", "reads and writes, with parity", chart.Throughput, watch.ClassLoad.Bytes},
-	{"Queue p99", "wait for a device", chart.Latency, func(c watch.ClassLoad) float64 { return float64(c.QueueP99) }},
-	{"Device p99", "time at the device", chart.Latency, func(c watch.ClassLoad) float64 { return float64(c.DeviceP99) }},
+	{"Throughput", "reads and writes, with parity", throughput, watch.ClassLoad.Bytes},
+	{"Queue p99", "wait for a device", latency, func(c watch.ClassLoad) float64 { return float64(c.QueueP99) }},
+	{"Device p99", "time at the device", latency, func(c watch.ClassLoad) float64 { return float64(c.DeviceP99) }},
 }
 
 type titledChart struct {
 	Title, About string
-	chart.Chart
+	chart
 }
 
 type performance struct {
@@ -78,11 +77,11 @@ func (p *page) charts(span time.Duration) (list []titledChart) {
 	}
 	classes := busiestClasses(points)
 	for _, m := range metrics {
-		var series []chart.Series
+		var series []chartSeries
 		for _, c := range classes {
-			series = append(series, chart.Series{Name: c.Name, Color: classColor(c.Number), Values: values(points, c.Number, m.unit, m.value)})
+			series = append(series, chartSeries{Name: c.Name, Color: classColor(c.Number), Values: values(points, c.Number, m.unit, m.value)})
 		}
-		list = append(list, titledChart{m.title, m.about, chart.New(m.unit, from, to, times, series)})
+		list = append(list, titledChart{m.title, m.about, newChart(m.unit, from, to, times, series)})
 		if p.Tenant != "" {
 			break // a tenant sees only the throughput chart
 		}
@@ -91,13 +90,13 @@ func (p *page) charts(span time.Duration) (list []titledChart) {
 }
 
 // values returns one metric of one class. An idle class has a throughput of zero, but no latency.
-func values(points []watch.Point, class uint32, unit chart.Unit, value func(watch.ClassLoad) float64) []float64 {
+func values(points []watch.Point, class uint32, unit chartUnit, value func(watch.ClassLoad) float64) []float64 {
 	list := make([]float64, len(points))
 	for i, pt := range points {
 		if k := slices.IndexFunc(pt.Classes, func(c watch.ClassLoad) bool { return c.Number == class }); k >= 0 {
 			list[i] = value(pt.Classes[k])
 		}
-		if pt.Gap || unit == chart.Latency && list[i] == 0 {
+		if pt.Gap || unit == latency && list[i] == 0 {
 			list[i] = math.NaN()
 		}
 	}

@@ -4,8 +4,8 @@ import (
 	"strconv"
 
 	"strake/client"
+	"strake/ctl/activity"
 	"strake/ctl/console/watch"
-	"strake/ctl/statustext"
 	"strake/internal/errs"
 )
 
@@ -29,10 +29,10 @@ type volumeLists struct {
 
 func volumesView(p *page) any {
 	volumes := filter(p.volumes(), func(v volumeRow) bool {
-		return !v.FileSystem && p.matches(v.Name, v.Health, statustext.State(v.Health), v.State, v.Class, v.Tier, v.Holder)
+		return !v.FileSystem && p.matches(v.Name, v.Health, activity.StateText(v.Health), v.State, v.Class, v.Tier, v.Holder)
 	})
 	fileSystems := filter(p.FileSystems.Value, func(f client.FileSystemInfo) bool {
-		return p.matches(f.Name, f.Health, statustext.State(f.Health), f.State, f.Class, f.Tier)
+		return p.matches(f.Name, f.Health, activity.StateText(f.Health), f.State, f.Class, f.Tier)
 	})
 	return volumeLists{paginate(p, "page", pageRows, volumes), paginate(p, "fs", pageRows, fileSystems)}
 }

@@ -3,8 +3,6 @@ package main
 import (
 	"fmt"
 	"os"
-
-	"strake/ctl/figures"
 )
 
 const (
@@ -19,7 +17,7 @@ func renderFigures() (map[string][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err := figures.Parse(string(text))
+	data, err := parseFigures(string(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", figuresFile, err)
 	}

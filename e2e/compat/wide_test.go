@@ -17,7 +17,6 @@ import (
 	"strake/ctl/bench/localcell"
 	"strake/e2e/release"
 	"strake/e2e/testcell"
-	"strake/e2e/width"
 	"strake/internal/network"
 	"strake/internal/skiptest"
 	"strake/proto/pb"
@@ -47,9 +46,9 @@ func TestEachReleaseRecoversAndReadsTheVolumeOfAKilledWideWriter(t *testing.T) {
 		want := c.killWideWriter(name)
 		// The dead writer still has the lease, so the release's client recovers the volume itself.
 		c.run(old.binary, "volume import %s %s --offset %d --force", name, block, wideFlushed+wideTail)
-		open := width.Of(c.segmentsOf(name))
+		open := testcell.WidthOf(c.segmentsOf(name))
 		t.Logf("%v: the writer had %d segments open", old.release, open)
-		if open <= width.Narrow {
+		if open <= testcell.NarrowWidth {
 			t.Error("the writer was not wide, so this test proves nothing")
 		}
 		if !slices.Equal(c.sumOfFlushed(old.binary, name), want) {

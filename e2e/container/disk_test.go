@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"strake/e2e/container"
-	"strake/e2e/fault"
 	"strake/internal/skiptest"
 )
 
@@ -13,7 +12,7 @@ import (
 // room again.
 func TestADeviceThatIsFull(t *testing.T) {
 	images(t)
-	dir, unmount, err := fault.SmallDisk(t.Context(), t.TempDir(), 400<<20)
+	dir, unmount, err := container.SmallDisk(t.Context(), t.TempDir(), 400<<20)
 	if err != nil {
 		skiptest.Missing(t, "no file systems in files here: %v", err)
 	}
@@ -23,10 +22,10 @@ func TestADeviceThatIsFull(t *testing.T) {
 	c.Note("fill the device of chunkd-1")
 	// A running server would release its reserve meanwhile, and Fill would take that too.
 	must(t, c.Chunkds[0].Pause(t.Context()))
-	must(t, fault.Fill(dir))
+	must(t, container.FillDisk(dir))
 	must(t, c.Chunkds[0].Resume(t.Context()))
 	l.progress(300)
-	must(t, fault.Free(dir))
+	must(t, container.FreeDisk(dir))
 	l.progress(100)
 	c.WaitUp()
 	l.end()

@@ -8,7 +8,6 @@ import (
 
 	"strake/client"
 	"strake/e2e/container"
-	"strake/e2e/fault"
 	"strake/internal/skiptest"
 )
 
@@ -136,7 +135,7 @@ func newLeader(t *testing.T, c *container.Cell, old *container.Node) {
 // network skips a test where rules can't be set.
 func network(t *testing.T) {
 	t.Helper()
-	if err := fault.Network(); err != nil {
+	if err := container.CheckNetworkFaults(); err != nil {
 		skiptest.Missing(t, "no rules in a container's network here: %v", err)
 	}
 }
@@ -145,9 +144,9 @@ func oneWay(t *testing.T, c *container.Cell, l *load) {
 	network(t)
 	victim := some(c, c.Chunkds, 1)[0]
 	c.Note("%s does not hear %s", l.node.Name, victim.Name)
-	must(t, fault.Deafen(t.Context(), l.node, victim))
+	must(t, container.Deafen(t.Context(), l.node, victim))
 	l.progress(300)
-	must(t, fault.Heal(t.Context(), l.node))
+	must(t, container.Heal(t.Context(), l.node))
 	l.progress(20)
 }
 
@@ -155,10 +154,10 @@ func deafServer(t *testing.T, c *container.Cell, l *load) {
 	network(t)
 	victim, leader := some(c, c.Chunkds, 1)[0], c.Leader()
 	c.Note("%s does not hear %s", victim.Name, leader.Name)
-	must(t, fault.Deafen(t.Context(), victim, leader))
+	must(t, container.Deafen(t.Context(), victim, leader))
 	c.WaitStatus("the server is down", func(s client.CellStatus) bool { return s.ServersDown == 1 })
 	l.progress(60)
-	must(t, fault.Heal(t.Context(), victim))
+	must(t, container.Heal(t.Context(), victim))
 }
 
 // mute cuts a chunk server off one way: it hears all, and nobody hears it.
@@ -170,13 +169,13 @@ func mute(t *testing.T, c *container.Cell, l *load) {
 	for _, n := range append(c.Servers(), c.Loads()...) {
 		if n != victim && n.Running(t.Context()) {
 			hearers = append(hearers, n)
-			must(t, fault.Deafen(t.Context(), n, victim))
+			must(t, container.Deafen(t.Context(), n, victim))
 		}
 	}
 	c.WaitStatus("the server is down", func(s client.CellStatus) bool { return s.ServersDown == 1 })
 	l.progress(60)
 	for _, n := range hearers {
-		must(t, fault.Heal(t.Context(), n))
+		must(t, container.Heal(t.Context(), n))
 	}
 }
 
@@ -186,10 +185,10 @@ func deafLeader(t *testing.T, c *container.Cell, l *load) {
 	network(t)
 	leader := c.Leader()
 	c.Note("%s hears nobody", leader.Name)
-	must(t, fault.Lossy(t.Context(), leader, 1))
+	must(t, container.Lossy(t.Context(), leader, 1))
 	newLeader(t, c, leader)
 	l.progress(60)
-	must(t, fault.Heal(t.Context(), leader))
+	must(t, container.Heal(t.Context(), leader))
 }
 
 func partedMetas(t *testing.T, c *container.Cell, l *load) {
@@ -202,41 +201,41 @@ func partedMetas(t *testing.T, c *container.Cell, l *load) {
 		}
 	}
 	c.Note("%s and %s are cut off from each other", leader.Name, follower.Name)
-	must(t, fault.Cut(t.Context(), leader, follower))
+	must(t, container.Cut(t.Context(), leader, follower))
 	l.progress(300)
-	must(t, fault.Heal(t.Context(), leader), fault.Heal(t.Context(), follower))
+	must(t, container.Heal(t.Context(), leader), container.Heal(t.Context(), follower))
 }
 
 func lossy(t *testing.T, c *container.Cell, l *load) {
 	network(t)
 	victim := some(c, c.Chunkds, 1)[0]
 	c.Note("%s loses every fifth packet", victim.Name)
-	must(t, fault.Lossy(t.Context(), victim, 0.2))
+	must(t, container.Lossy(t.Context(), victim, 0.2))
 	l.progress(300)
-	must(t, fault.Heal(t.Context(), victim))
+	must(t, container.Heal(t.Context(), victim))
 }
 
 func slowed(t *testing.T, c *container.Cell, l *load) {
 	network(t)
 	victim := some(c, c.Chunkds, 1)[0]
 	c.Note("%s takes 200 packets a second", victim.Name)
-	must(t, fault.Slow(t.Context(), victim, 200))
+	must(t, container.Slow(t.Context(), victim, 200))
 	l.progress(300)
-	must(t, fault.Heal(t.Context(), victim))
+	must(t, container.Heal(t.Context(), victim))
 }
 
 // narrowed gives a chunk server a link of 4 Mbit/s, on which what it sends queues up.
 func narrowed(t *testing.T, c *container.Cell, l *load) {
 	network(t)
 	victim := some(c, c.Chunkds, 1)[0]
-	err := fault.Narrow(t.Context(), victim, 4000)
+	err := container.Narrow(t.Context(), victim, 4000)
 	if errors.Is(err, errors.ErrUnsupported) {
 		skiptest.Unsupported(t, skiptest.Kernel, "this kernel shapes no links")
 	}
 	must(t, err)
 	c.Note("%s sends 4 Mbit/s", victim.Name)
 	l.progress(300)
-	must(t, fault.Widen(t.Context(), victim))
+	must(t, container.Widen(t.Context(), victim))
 }
 
 // etcdKilled: who runs goes on, a chunk server and a metadata server that start

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/host"
+	"strake/ctl/bench"
 	"strake/ctl/bench/localcell"
 	"strake/e2e/testcell"
 	"strake/files"
@@ -77,7 +77,7 @@ func (p *processes) host() *localcell.Process {
 	must(p.b, err)
 	for _, s := range servers {
 		for _, process := range p.Chunkds {
-			if uint64(s.ID) == info.Server && host.Listeners([]string{s.Address})[s.Address] == process.Pid() {
+			if uint64(s.ID) == info.Server && bench.Listeners([]string{s.Address})[s.Address] == process.Pid() {
 				return process
 			}
 		}
@@ -102,7 +102,7 @@ func BenchmarkNameServer(b *testing.B) {
 	p, ctx := startProcesses(b, 6), b.Context()
 	nodes := []*node.FS{p.node(p.dial()), p.node(p.dial()), p.node(p.dial()), p.node(p.dial())}
 	const count = 100_000
-	meter := host.Meter{PIDs: map[string][]int{host.RoleChunkd: {p.host().Pid()}}}
+	meter := bench.HostMeter{PIDs: map[string][]int{bench.RoleChunkd: {p.host().Pid()}}}
 	measure := func(name string, op func(fs *node.FS, name string) (node.Attr, error)) {
 		before, err := meter.Read()
 		must(b, err)
@@ -122,7 +122,7 @@ func BenchmarkNameServer(b *testing.B) {
 		after, err := meter.Read()
 		must(b, err)
 		b.ReportMetric(count/after.At.Sub(before.At).Seconds(), name+"/s")
-		b.ReportMetric(count/after.Used(before)[host.RoleChunkd], name+"/core-s")
+		b.ReportMetric(count/after.Used(before)[bench.RoleChunkd], name+"/core-s")
 	}
 	measure("creates", func(fs *node.FS, name string) (node.Attr, error) {
 		return fs.Mkdir(ctx, files.RootInode, name, 0, 0, 0)

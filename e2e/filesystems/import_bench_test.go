@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/bench/host"
+	"strake/ctl/bench"
 	"strake/files/fusemount"
 	"strake/files/mount"
 	"strake/files/node"
@@ -93,7 +93,7 @@ func BenchmarkImport(b *testing.B) {
 func BenchmarkManyImports(b *testing.B) {
 	compare(b, func(p *processes) func(figures) {
 		modules, cells := p.installPackage(), []*client.Cell{p.dial(), p.dial(), p.dial(), p.dial()}
-		meter := host.Meter{PIDs: map[string][]int{host.RoleChunkd: {p.host().Pid()}}}
+		meter := bench.HostMeter{PIDs: map[string][]int{bench.RoleChunkd: {p.host().Pid()}}}
 		return func(f figures) {
 			nodes := make([]*node.FS, *importingNodes)
 			must(b, inParallel(len(nodes), func(i int) (err error) {
@@ -108,7 +108,7 @@ func BenchmarkManyImports(b *testing.B) {
 			})
 			after, err := meter.Read()
 			must(b, err)
-			f["name-server-cpu"] = after.Used(before)[host.RoleChunkd]
+			f["name-server-cpu"] = after.Used(before)[bench.RoleChunkd]
 			must(b, inParallel(len(nodes), func(i int) error { return nodes[i].Close(b.Context()) }))
 		}
 	})

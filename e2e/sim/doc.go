@@ -2,7 +2,7 @@
 // the network, disks and clocks all run in one event loop, in virtual time. The same seed produces the same
 // history, event for event.
 //
-// It runs this shipped code: chunkd/store on memfs.FS (with Pebble in some seeds, and e2e/sim/ordered in the
+// It runs this shipped code: chunkd/store on memfs.FS (with Pebble in some seeds, and e2e/sim/disk in the
 // others), the janitor's rebuild, the whole metadata server above Raft (meta/server and its controllers, on
 // fibers), and the client below its public facade (client/simclient connects it to the simulated network). An
 // ordered log stands in for Raft, whose library cannot be seeded, and function calls for sockets.

@@ -60,12 +60,12 @@ var mayImport = map[string][]string{
 	"client/internal/reader/read":       {"proto/blocksum", "internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
 	"client/internal/gc/clean":          {"proto/blocksum", "internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
 	"client/internal/takeover/recovery": {"internal/errs", "internal/layout", "proto/stripe"},
-	"node/export":                       {"client", "node/export/", "internal/call", "internal/iotimeout", "internal/membudget", "internal/leasewait", "internal/call", "internal/task", "internal/textfile", "internal/vfs/uring"}, // of the client, only its public API
+	"node/export":                       {"client", "node/export/", "internal/call", "internal/iotimeout", "internal/membudget", "node/export", "internal/call", "internal/task", "internal/textfile", "internal/vfs/uring"}, // of the client, only its public API
 	"client":                            {"internal/", "client/", "proto/"},
 	// The top.
 	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/"},
 	"cmd":          {"ctl", "internal/membudget"}, // Only main may manage the heap: other programs embed ctl.
-	"ctl/generate": {"ctl", "ctl/figures"},
+	"ctl/generate": {"ctl", "ctl/generate"},
 	"e2e":          {"internal/", "proto/", "meta/", "chunkd/", "client/", "ctl", "ctl/bench/", "e2e/"},
 }
 

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"strake/internal/errs"
-	"strake/node/agent/socket"
 )
 
 // maxCellAddresses bounds the addresses of a hello that the agent resolves.
@@ -29,7 +28,7 @@ type peer struct {
 }
 
 func peerOf(conn *net.UnixConn) (p peer, err error) {
-	p.pid, p.user, p.groups, err = socket.PeerOf(conn)
+	p.pid, p.user, p.groups, err = peerCredentials(conn)
 	return p, err
 }
 

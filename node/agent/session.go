@@ -14,7 +14,6 @@ import (
 	"strake/internal/call"
 	"strake/internal/errs"
 	"strake/internal/iotimeout"
-	"strake/node/agent/socket"
 	wire "strake/proto/agent"
 	"strake/proto/agent/agentclient"
 	"strake/proto/pb"
@@ -38,7 +37,7 @@ const (
 // session is the agent's state for one connection.
 type session struct {
 	server *Server
-	socket *socket.Conn
+	socket *socketConn
 	in     *bufio.Reader
 	cancel context.CancelFunc // ends the session
 	gone   <-chan struct{}    // closed by cancel
@@ -79,7 +78,7 @@ type request struct {
 }
 
 func newSession(s *Server, conn *net.UnixConn, gone <-chan struct{}, cancel context.CancelFunc) *session {
-	c := &session{server: s, socket: &socket.Conn{UnixConn: conn}, cancel: cancel, gone: gone, slots: make(chan struct{}, maxConcurrent),
+	c := &session{server: s, socket: &socketConn{UnixConn: conn}, cancel: cancel, gone: gone, slots: make(chan struct{}, maxConcurrent),
 		handles: map[uint32]io.Closer{}, buffers: map[uint32]*mapping{}, classes: wire.Classes()}
 	c.in = bufio.NewReaderSize(c.socket, readBufferSize)
 	return c

@@ -19,7 +19,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/internal/errs"
-	"strake/node/agent/socket"
 	wire "strake/proto/agent"
 	"strake/proto/agent/agentclient"
 )
@@ -155,7 +154,7 @@ func TestAnApplicationThatNeverReadsHoldsUpNobody(t *testing.T) {
 	deaf := n.connect("")
 	flood := slices.Repeat(wire.Request{Op: 99, Flags: wire.Concurrent}.Append(nil), 1024)
 	for full := false; !full; { // until the agent has stopped reading
-		n.must(socket.WithDescriptor(deaf.socket, func(fd int) error {
+		n.must(withDescriptor(deaf.socket, func(fd int) error {
 			_, err := unix.Write(fd, flood)
 			full = err != nil
 			return nil

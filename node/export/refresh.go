@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"strake/client"
-	"strake/node/export/origin"
 )
 
 // Refresh picks up the volume's size after a resize, and notices a lost lease or a removed
@@ -44,7 +43,7 @@ func (v *Volume) checkSnapshot(ctx context.Context) error {
 	if last := v.checked.Load(); last != nil && last.id == info.ID {
 		return last.err
 	}
-	err = origin.CheckSnapshot(ctx, v.cell, v.name, v.Position(), v.Size())
+	err = CheckSameSnapshot(ctx, v.cell, v.name, v.Position(), v.Size())
 	if err == nil || client.KindOf(err) == client.ErrConflict {
 		v.checked.Store(&snapshotCheck{info.ID, err})
 	}

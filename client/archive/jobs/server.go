@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"strake/client/archive"
-	"strake/client/archive/internal/job"
 	"strake/client/janitor"
 	"strake/proto/pb"
 )
@@ -23,5 +22,5 @@ func (s Server) RunArchiveJob(ctx context.Context, r *pb.RunArchiveJobRequest) (
 		return nil, err
 	}
 	defer cell.Close()
-	return job.Runner{Open: archive.OpenPolicy}.Run(ctx, cell, r), nil
+	return Runner{Open: archive.OpenPolicy}.Run(ctx, cell, r), nil
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/standbys"
+	"strake/ctl/activity"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -21,13 +21,13 @@ const (
 // catchUp waits until the replicas that match a pattern have everything that their stores held when it was
 // called. There is no timeout, because a copy can take arbitrarily long.
 func (a *app) catchUp(ctx context.Context, cell *client.Cell, p layout.Pattern) error {
-	reply, err := standbys.Client(cell).CheckStandbys(ctx, patternRequest(p))
+	reply, err := activity.StandbyClient(cell).CheckStandbys(ctx, patternRequest(p))
 	if err != nil {
 		return a.adminHint(err)
 	}
-	asked, notes, announced := standbys.ListOf(reply).Standbys, a.NewNotes(), map[string]bool{}
+	asked, notes, announced := activity.StandbysOf(reply).Standbys, a.NewNotes(), map[string]bool{}
 	for {
-		list, err := standbys.Read(ctx, cell)
+		list, err := activity.ReadStandbys(ctx, cell)
 		if err != nil {
 			return err
 		}
@@ -49,11 +49,11 @@ func (a *app) catchUp(ctx context.Context, cell *client.Cell, p layout.Pattern) 
 
 // hasCaughtUp reports whether the standbys in asked have listed their stores since the request, and each
 // replica's job has succeeded after that listing.
-func hasCaughtUp(asked []standbys.Standby, list standbys.List) (done bool, _ error) {
+func hasCaughtUp(asked []activity.Standby, list activity.Standbys) (done bool, _ error) {
 	done = true
 	for _, s := range list.Standbys {
 		switch {
-		case !slices.ContainsFunc(asked, func(other standbys.Standby) bool { return other.Pattern == s.Pattern }):
+		case !slices.ContainsFunc(asked, func(other activity.Standby) bool { return other.Pattern == s.Pattern }):
 		case s.Problem != "":
 			return false, errs.New(errs.Unavailable, "", "the cell cannot list %s: %s", s.URL, s.Problem).WithHint(withoutCatchUp)
 		case s.CheckedAt.IsZero():

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/ctl/activity"
 	"strake/ctl/cli"
-	"strake/ctl/standbys"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -62,16 +62,16 @@ func (a *app) standbyPromote() *cobra.Command {
 	return c
 }
 
-func isPromoting(r standbys.Replica) bool { return r.State == pb.ReplicaPromoting }
+func isPromoting(r activity.Replica) bool { return r.State == pb.ReplicaPromoting }
 
 func (a *app) promote(ctx context.Context, cell *client.Cell, p layout.Pattern) error {
 	op := "promote " + p.String()
-	before, _ := standbys.Read(ctx, cell) // This is only for the report, so an error must not prevent the promotion.
-	reply, err := standbys.Client(cell).PromoteStandby(ctx, patternRequest(p))
+	before, _ := activity.ReadStandbys(ctx, cell) // This is only for the report, so an error must not prevent the promotion.
+	reply, err := activity.StandbyClient(cell).PromoteStandby(ctx, patternRequest(p))
 	if err != nil {
 		return a.adminHint(errs.Wrap(err, "%s", op))
 	}
-	promoted, notes := standbys.ListOf(reply).Matching(p), a.NewNotes()
+	promoted, notes := activity.StandbysOf(reply).Matching(p), a.NewNotes()
 	replicas := promoted.Replicas
 	if len(replicas) == 0 {
 		for _, text := range noticeTexts(promoted) {
@@ -82,12 +82,12 @@ func (a *app) promote(ctx context.Context, cell *client.Cell, p layout.Pattern) 
 	notes.Add(notFenced)
 	if slices.ContainsFunc(replicas, isPromoting) {
 		notes.Add("waiting for the replicas that drop an unfinished step")
-		now, err := awaitStandbys(ctx, cell, promotionTimeout, func(list standbys.List) bool { return !slices.ContainsFunc(list.Matching(p).Replicas, isPromoting) })
+		now, err := awaitStandbys(ctx, cell, promotionTimeout, func(list activity.Standbys) bool { return !slices.ContainsFunc(list.Matching(p).Replicas, isPromoting) })
 		if err != nil {
 			return errs.Wrap(err, "%s: wait for the promotion, which goes on", op)
 		}
 		for _, later := range now.Replicas {
-			if i := slices.IndexFunc(replicas, func(r standbys.Replica) bool { return r.Name == later.Name && r.Kind == later.Kind }); i >= 0 {
+			if i := slices.IndexFunc(replicas, func(r activity.Replica) bool { return r.Name == later.Name && r.Kind == later.Kind }); i >= 0 {
 				later.Newer, later.Missing = replicas[i].Newer, replicas[i].Missing
 				replicas[i] = later
 			}
@@ -97,14 +97,14 @@ func (a *app) promote(ctx context.Context, cell *client.Cell, p layout.Pattern) 
 }
 
 // reportPromotion prints the outcome. before is the list from just before the promotion.
-func (a *app) reportPromotion(op string, before, promoted standbys.List) error {
+func (a *app) reportPromotion(op string, before, promoted activity.Standbys) error {
 	promoted = promoted.WithProblemsOf(before)
 	result := map[string]any{"replicas": promoted.Replicas, "notices": cli.OrEmpty(promoted.Notices), "fenced": false}
 	if err := a.Print(result, func(w io.Writer) { printPromotion(w, promoted) }); err != nil {
 		return err
 	}
 	replicas := slices.DeleteFunc(slices.Clone(promoted.Replicas), promoted.HasNothingToCopy)
-	left := slices.DeleteFunc(slices.Clone(replicas), func(r standbys.Replica) bool { return r.State == pb.ReplicaPromoted })
+	left := slices.DeleteFunc(slices.Clone(replicas), func(r activity.Replica) bool { return r.State == pb.ReplicaPromoted })
 	if len(left) > 0 {
 		return errs.New(errs.Conflict, op, "%d of %s could not be promoted, such as %s", len(left), layout.CountText(len(replicas), "replica", "replicas"), left[0].Name).
 			WithHint("the cell finishes those that are promoting by itself; if a replica has no step, restore it from the store with `strake archive restore --as`")
@@ -112,7 +112,7 @@ func (a *app) reportPromotion(op string, before, promoted standbys.List) error {
 	return nil
 }
 
-func printPromotion(w io.Writer, list standbys.List) {
+func printPromotion(w io.Writer, list activity.Standbys) {
 	for _, r := range list.Replicas {
 		switch {
 		case r.State == pb.ReplicaPromoted:

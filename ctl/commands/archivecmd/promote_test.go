@@ -4,13 +4,13 @@ import (
 	"strings"
 	"testing"
 
+	"strake/ctl/activity"
 	"strake/ctl/cli"
-	"strake/ctl/standbys"
 	"strake/internal/errs"
 	"strake/proto/pb"
 )
 
-func reported(format string, before, promoted standbys.List) (string, error) {
+func reported(format string, before, promoted activity.Standbys) (string, error) {
 	var out strings.Builder
 	err := (&app{&cli.App{Out: &out, Format: format}}).reportPromotion("promote", before, promoted)
 	return out.String(), err
@@ -18,13 +18,13 @@ func reported(format string, before, promoted standbys.List) (string, error) {
 
 func TestAPromotionReportsAllThatTheListShowed(t *testing.T) {
 	for _, format := range []string{"text", "json"} {
-		before := standbys.List{
-			Standbys: []standbys.Standby{{Pattern: "lab/*", Problem: "no route"}, {Pattern: "other/*", Problem: "irrelevant"}},
-			Replicas: []standbys.Replica{{Name: "lab/d", Kind: "volume", State: standbys.Failing, Problem: "lost manifest; try: irrelevant"}},
+		before := activity.Standbys{
+			Standbys: []activity.Standby{{Pattern: "lab/*", Problem: "no route"}, {Pattern: "other/*", Problem: "irrelevant"}},
+			Replicas: []activity.Replica{{Name: "lab/d", Kind: "volume", State: activity.StandbyFailing, Problem: "lost manifest; try: irrelevant"}},
 		}
-		out, err := reported(format, before, standbys.List{
-			Replicas: []standbys.Replica{{Name: "lab/d", Kind: "volume", State: pb.ReplicaPromoted, Step: "v1", Note: "renamed to e"}},
-			Notices:  []standbys.Notice{{Name: "lab/d", Text: "removed @v0"}},
+		out, err := reported(format, before, activity.Standbys{
+			Replicas: []activity.Replica{{Name: "lab/d", Kind: "volume", State: pb.ReplicaPromoted, Step: "v1", Note: "renamed to e"}},
+			Notices:  []activity.StandbyNotice{{Name: "lab/d", Text: "removed @v0"}},
 		})
 		for _, want := range []string{"no route", "lost manifest", "renamed to e", "removed @v0"} {
 			if err != nil || !strings.Contains(out, want) || strings.Contains(out, "irrelevant") {
@@ -35,9 +35,9 @@ func TestAPromotionReportsAllThatTheListShowed(t *testing.T) {
 }
 
 func TestANameWithNothingToCopyDoesNotFailAPromotion(t *testing.T) {
-	list := standbys.List{
-		Replicas: []standbys.Replica{{Name: "cold", State: pb.ReplicaStopped}},
-		Notices:  []standbys.Notice{{Name: "cold", Text: "its newest archive is evicted"}},
+	list := activity.Standbys{
+		Replicas: []activity.Replica{{Name: "cold", State: pb.ReplicaStopped}},
+		Notices:  []activity.StandbyNotice{{Name: "cold", Text: "its newest archive is evicted"}},
 	}
 	if out, err := reported("text", list, list); err != nil {
 		t.Errorf("got %v: %s", err, out)

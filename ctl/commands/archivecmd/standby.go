@@ -13,8 +13,8 @@ import (
 
 	"strake/client"
 	"strake/client/s3"
+	"strake/ctl/activity"
 	"strake/ctl/cli"
-	"strake/ctl/standbys"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -103,12 +103,12 @@ func normalizeStore(s *pb.Standby) error {
 }
 
 func (a *app) createStandby(ctx context.Context, cell *client.Cell, p layout.Pattern, s *pb.Standby) error {
-	if _, err := standbys.Client(cell).SetStandby(ctx, s); err != nil {
+	if _, err := activity.StandbyClient(cell).SetStandby(ctx, s); err != nil {
 		return cli.InvalidAsUsage(a.adminHint(errs.Wrap(err, "create the standby of %s", p)))
 	}
-	var created standbys.Standby
-	_, err := awaitStandbys(ctx, cell, firstListingTimeout, func(list standbys.List) bool {
-		if i := slices.IndexFunc(list.Standbys, func(s standbys.Standby) bool { return s.Pattern == p.String() }); i >= 0 {
+	var created activity.Standby
+	_, err := awaitStandbys(ctx, cell, firstListingTimeout, func(list activity.Standbys) bool {
+		if i := slices.IndexFunc(list.Standbys, func(s activity.Standby) bool { return s.Pattern == p.String() }); i >= 0 {
 			created = list.Standbys[i]
 		}
 		return created.Problem != "" || !created.CheckedAt.IsZero()
@@ -124,14 +124,14 @@ func (a *app) createStandby(ctx context.Context, cell *client.Cell, p layout.Pat
 	case created.Names == 0:
 		notes.Add("no archives in " + created.URL + " match " + qualified(p.String()) + " yet; check the prefix and the spelling, and write a tenant as TENANT/")
 	}
-	return a.Print(created, func(w io.Writer) { printStandbys(w, standbys.List{Standbys: []standbys.Standby{created}}) })
+	return a.Print(created, func(w io.Writer) { printStandbys(w, activity.Standbys{Standbys: []activity.Standby{created}}) })
 }
 
 // awaitStandbys polls the list of standbys until passes accepts it or the limit expires. It returns the
 // last list.
-func awaitStandbys(ctx context.Context, cell *client.Cell, limit time.Duration, passes func(standbys.List) bool) (standbys.List, error) {
+func awaitStandbys(ctx context.Context, cell *client.Cell, limit time.Duration, passes func(activity.Standbys) bool) (activity.Standbys, error) {
 	for deadline := time.Now().Add(limit); ; {
-		list, err := standbys.Read(ctx, cell)
+		list, err := activity.ReadStandbys(ctx, cell)
 		if err != nil || passes(list) || time.Now().After(deadline) {
 			return list, err
 		}
@@ -155,7 +155,7 @@ func (a *app) standbyList() *cobra.Command {
 				return err
 			}
 			return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error {
-				list, err := standbys.Read(ctx, cell)
+				list, err := activity.ReadStandbys(ctx, cell)
 				if err != nil {
 					return a.adminHint(err)
 				}
@@ -166,7 +166,7 @@ func (a *app) standbyList() *cobra.Command {
 	}
 }
 
-func noticeTexts(list standbys.List) (texts []string) {
+func noticeTexts(list activity.Standbys) (texts []string) {
 	for _, n := range list.Notices {
 		texts = append(texts, n.Name+": "+n.Text)
 	}
@@ -180,7 +180,7 @@ func timeText(t time.Time) string {
 	return t.Format(time.DateTime)
 }
 
-func printStandbys(w io.Writer, list standbys.List) {
+func printStandbys(w io.Writer, list activity.Standbys) {
 	if len(list.Standbys)+len(list.Replicas) == 0 {
 		fmt.Fprintln(w, "no standbys; create one: strake standby create PATTERN --from s3://BUCKET/PREFIX")
 		return
@@ -203,7 +203,7 @@ func printStandbys(w io.Writer, list standbys.List) {
 	printNotices(w, list)
 }
 
-func printNotices(w io.Writer, list standbys.List) {
+func printNotices(w io.Writer, list activity.Standbys) {
 	for _, text := range noticeTexts(list) {
 		fmt.Fprintln(w)
 		cli.Hanging(w, "note: ", text)
@@ -211,7 +211,7 @@ func printNotices(w io.Writer, list standbys.List) {
 }
 
 // printReplicas prints the replicas, and returns their problems.
-func printReplicas(w io.Writer, list []standbys.Replica) (problems []string) {
+func printReplicas(w io.Writer, list []activity.Replica) (problems []string) {
 	var rows [][]string
 	for _, r := range list {
 		lag := "-"
@@ -246,11 +246,11 @@ them, or have a new standby continue them. Promoted ones that match leave the li
 
 func (a *app) removeStandby(ctx context.Context, cell *client.Cell, p layout.Pattern) error {
 	op := "remove the standby of " + p.String()
-	reply, err := standbys.Client(cell).RemoveStandby(ctx, patternRequest(p))
+	reply, err := activity.StandbyClient(cell).RemoveStandby(ctx, patternRequest(p))
 	if err != nil {
 		return a.adminHint(errs.Wrap(err, "%s", op))
 	}
-	removed, inState := standbys.ListOf(reply), map[string]int{}
+	removed, inState := activity.StandbysOf(reply), map[string]int{}
 	for _, r := range removed.Replicas {
 		inState[r.State]++
 	}

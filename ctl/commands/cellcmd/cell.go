@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/ctl/activity"
 	"strake/ctl/cli"
-	"strake/ctl/statustext"
 	"strake/internal/discovery"
 	"strake/internal/errs"
 )
@@ -47,7 +47,7 @@ func cellTable(w io.Writer, list []client.FleetCell) {
 	}
 	var rows [][]string
 	for _, c := range list {
-		rows = append(rows, []string{c.Name, cmp.Or(c.ID, "not formed"), statustext.Health(c.Health, c.ServersUp), fmt.Sprintf("%d up, %d down", c.ServersUp, c.ServersDown),
+		rows = append(rows, []string{c.Name, cmp.Or(c.ID, "not formed"), activity.HealthText(c.Health, c.ServersUp), fmt.Sprintf("%d up, %d down", c.ServersUp, c.ServersDown),
 			strconv.FormatUint(c.Volumes, 10), strings.Join(c.Servers, ",")})
 	}
 	cli.Table(w, []string{"CELL", "ID", "HEALTH", "CHUNK SERVERS", "VOLUMES", "METADATA SERVERS"}, rows)

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/ctl/activity"
 	"strake/ctl/cli"
 	"strake/ctl/commands/qoscmd"
-	"strake/ctl/statustext"
 )
 
 func (a *app) explainCommand() *cobra.Command {
@@ -38,7 +38,7 @@ func explained(w io.Writer, e client.Explanation) {
 	if !e.Healthy {
 		state = "not healthy"
 	}
-	fmt.Fprintf(w, "%s is %s (%s)\n\n", e.Volume.Name, state, statustext.State(e.Volume.State))
+	fmt.Fprintf(w, "%s is %s (%s)\n\n", e.Volume.Name, state, activity.StateText(e.Volume.State))
 	for _, f := range e.Findings {
 		mark := " "
 		if f.Bad {

@@ -10,11 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/ctl/activity"
 	"strake/ctl/cli"
 	"strake/ctl/commands/cacmd"
 	"strake/ctl/commands/qoscmd"
-	"strake/ctl/standbys"
-	"strake/ctl/statustext"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -46,7 +45,7 @@ Exit codes:
 				a.Exit = healthExit[s.Health]
 				shown := shownStatus{CellStatus: s}
 				if s.Tenant == "" {
-					list, _ := standbys.Read(ctx, cell) // If this fails, the status still has the standby warnings.
+					list, _ := activity.ReadStandbys(ctx, cell) // If this fails, the status still has the standby warnings.
 					shown.Standby = list.Summary()
 				}
 				return a.Print(shown, func(w io.Writer) { statusText(w, shown) })
@@ -76,10 +75,10 @@ func (a *app) noQuorum(ctx context.Context, err error) error {
 // shownStatus is the result of strake status.
 type shownStatus struct {
 	client.CellStatus
-	Standby *standbys.Summary `json:"standby,omitempty"`
+	Standby *activity.StandbySummary `json:"standby,omitempty"`
 }
 
-func standbyText(s *standbys.Summary) string {
+func standbyText(s *activity.StandbySummary) string {
 	if s == nil {
 		return ""
 	}
@@ -107,15 +106,15 @@ func formatsText(s client.CellStatus) string {
 }
 
 func healthText(s client.CellStatus) string {
-	health := statustext.Health(s.Health, s.ServersUp)
-	if health == statustext.NotReady {
+	health := activity.HealthText(s.Health, s.ServersUp)
+	if health == activity.NotReady {
 		health += ": the cell needs chunk servers to store data"
 	}
 	return health
 }
 
 func dataText(s client.CellStatus) string {
-	room := statustext.Room(s)
+	room := activity.RoomText(s)
 	if room == "" {
 		return ""
 	}
@@ -153,7 +152,7 @@ func statusText(w io.Writer, s shownStatus) {
 		{"volumes", strconv.FormatUint(s.Volumes, 10)},
 		{"segments", fmt.Sprintf("%d: %d degraded, %d at risk, %d unreadable", s.Segments, s.SegmentsDegraded, s.SegmentsAtRisk, s.SegmentsLost)},
 		{"space", space + " (raw, with parity)"}, {"guaranteed", guaranteed},
-		{"can lose", statustext.CanLose(s.CellStatus)},
+		{"can lose", activity.CanLoseText(s.CellStatus)},
 		{"resilience", resilienceText(s.CellStatus)},
 		{"standby", standbyText(s.Standby)},
 		{"formats", formatsText(s.CellStatus)},

@@ -18,7 +18,6 @@ import (
 
 	"strake/ctl/cli"
 	"strake/ctl/doctor"
-	"strake/ctl/support"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -85,8 +84,8 @@ func (a *app) bundle(cmd *cobra.Command, o bundleOptions, name, path string) err
 	}
 	var archive bytes.Buffer // so that a command that is killed leaves no partial file
 	items := slices.Concat(a.reportItems(cmd, e, r), a.machineItems(e, o.since), logs)
-	manifest, err := support.Write(cmd.Context(), &archive, support.Bundle{Name: name, Version: a.Program.Version, Items: items,
-		Redactor: support.NewRedactor(os.Environ()), Progress: func(item string) { a.Infof("collecting %s", item) }})
+	manifest, err := doctor.WriteBundle(cmd.Context(), &archive, doctor.Bundle{Name: name, Version: a.Program.Version, Items: items,
+		Redactor: doctor.NewRedactor(os.Environ()), Progress: func(item string) { a.Infof("collecting %s", item) }})
 	if err != nil {
 		return err
 	}
@@ -139,26 +138,26 @@ func save(path string, content []byte) error {
 }
 
 // logItems reads the logs at once, so that a wrong name is refused before any work is done.
-func logItems(paths []string) (items []support.Item, err error) {
+func logItems(paths []string) (items []doctor.BundleItem, err error) {
 	for i, path := range paths {
-		text, err := support.ReadLog(path)
+		text, err := doctor.ReadLog(path)
 		if err != nil {
 			return nil, err
 		}
-		items = append(items, support.Fixed(fmt.Sprintf("logs/%d-%s.txt", i+1, filepath.Base(path)), text))
+		items = append(items, doctor.FixedItem(fmt.Sprintf("logs/%d-%s.txt", i+1, filepath.Base(path)), text))
 	}
 	return items, nil
 }
 
 // reportItems are the findings, and the output of other commands.
-func (a *app) reportItems(cmd *cobra.Command, e *doctor.Exam, r report) []support.Item {
+func (a *app) reportItems(cmd *cobra.Command, e *doctor.Exam, r report) []doctor.BundleItem {
 	var text bytes.Buffer
 	r.text(&text)
-	items := []support.Item{support.Fixed("doctor.txt", text.Bytes()),
+	items := []doctor.BundleItem{doctor.FixedItem("doctor.txt", text.Bytes()),
 		{Name: "doctor.json", Collect: func(context.Context) ([]byte, error) { return json.Marshal(r) }},
 		a.commandItem(cmd, "", "version"), a.commandItem(cmd, "", "config show")}
-	skip := func(reason string) []support.Item {
-		return append(items, support.Item{Name: "cell/", Collect: func(context.Context) ([]byte, error) { return nil, errors.New(reason) }})
+	skip := func(reason string) []doctor.BundleItem {
+		return append(items, doctor.BundleItem{Name: "cell/", Collect: func(context.Context) ([]byte, error) { return nil, errors.New(reason) }})
 	}
 	if !e.Cell.Answers() { // each command would wait for the cell until it timed out
 		return skip("the cell was not asked or does not answer; see doctor.txt")
@@ -174,7 +173,7 @@ func (a *app) reportItems(cmd *cobra.Command, e *doctor.Exam, r report) []suppor
 }
 
 // commandItem is the JSON output of a command that is run with this command's global flags.
-func (a *app) commandItem(cmd *cobra.Command, dir, line string) support.Item {
+func (a *app) commandItem(cmd *cobra.Command, dir, line string) doctor.BundleItem {
 	args := append(strings.Fields(line), "-o", "json")
 	for _, name := range []string{"cell", "config", "credentials", "trusted-fabric", "rdma", "rdma-device", "rdma-memory", "rdma-pkey"} {
 		if f := cmd.Flags().Lookup(name); f.Changed {
@@ -182,7 +181,7 @@ func (a *app) commandItem(cmd *cobra.Command, dir, line string) support.Item {
 		}
 	}
 	verb, _, _ := strings.Cut(line, " --")
-	return support.Item{Name: dir + strings.ReplaceAll(verb, " ", "-") + ".json", Collect: func(context.Context) ([]byte, error) {
+	return doctor.BundleItem{Name: dir + strings.ReplaceAll(verb, " ", "-") + ".json", Collect: func(context.Context) ([]byte, error) {
 		var out, bad bytes.Buffer
 		if a.Program.Main(args, &out, &bad) == 0 || out.Len() > 0 { // status exits with the cell's health
 			return out.Bytes(), nil
@@ -197,16 +196,16 @@ func (a *app) commandItem(cmd *cobra.Command, dir, line string) support.Item {
 }
 
 // machineItems are facts about the machine, and its daemons' metrics and logs.
-func (a *app) machineItems(e *doctor.Exam, since time.Duration) (items []support.Item) {
+func (a *app) machineItems(e *doctor.Exam, since time.Duration) (items []doctor.BundleItem) {
 	for _, path := range hostFiles {
-		items = append(items, support.Item{Name: "host/" + strings.ReplaceAll(path[1:], "/", "-") + ".txt",
+		items = append(items, doctor.BundleItem{Name: "host/" + strings.ReplaceAll(path[1:], "/", "-") + ".txt",
 			Collect: func(context.Context) ([]byte, error) { return os.ReadFile(e.Root + path) }})
 	}
 	policy, _ := a.policy() // the doctor's findings already report the error
 	for i, s := range e.Services {
 		if s.Metrics != "" {
-			items = append(items, support.Metrics(fmt.Sprintf("metrics/%d-%s.txt", i+1, s.Role), s.Metrics, policy, s.Insecure))
+			items = append(items, doctor.ReadMetrics(fmt.Sprintf("metrics/%d-%s.txt", i+1, s.Role), s.Metrics, policy, s.Insecure))
 		}
 	}
-	return append(items, support.Journal("logs/strake.txt", since, "--unit=strake-*"), support.Journal("logs/kernel.txt", since, "--priority=warning", "_TRANSPORT=kernel"))
+	return append(items, doctor.ReadJournal("logs/strake.txt", since, "--unit=strake-*"), doctor.ReadJournal("logs/kernel.txt", since, "--priority=warning", "_TRANSPORT=kernel"))
 }

@@ -14,7 +14,6 @@ import (
 	"strake/client"
 	"strake/ctl/cli"
 	"strake/internal/errs"
-	"strake/internal/leasewait"
 	"strake/node/export"
 	"strake/node/export/nbd"
 )
@@ -63,7 +62,7 @@ func newExports(ctx context.Context, cell *client.Cell, o export.Options) *expor
 // start opens the first exports. It fails only if none can be opened, even after waiting for a previous
 // server's leases to expire.
 func (e *exports) start(names []string) error {
-	return leasewait.Outlast(e.ctx, e.log, func() error { return e.openFirst(names) })
+	return export.OutlastLease(e.ctx, e.log, func() error { return e.openFirst(names) })
 }
 
 // openFirst fails if it can open no export. It then returns the error of an export that has another writer,

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/ctl/activity"
 	"strake/ctl/cli"
-	"strake/ctl/statustext"
 	"strake/files"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -125,7 +125,7 @@ func printList(w io.Writer, list []client.FileSystemInfo) {
 	}
 	var rows [][]string
 	for _, fs := range list {
-		rows = append(rows, []string{fs.Name, kind(fs), sizeText(fs.Size), reported(fs, sizeText(fs.UsedBytes)), reported(fs, fs.Names), reported(fs, fs.Nodes), fs.Class, fs.State, statustext.State(fs.Health)})
+		rows = append(rows, []string{fs.Name, kind(fs), sizeText(fs.Size), reported(fs, sizeText(fs.UsedBytes)), reported(fs, fs.Names), reported(fs, fs.Nodes), fs.Class, fs.State, activity.StateText(fs.Health)})
 	}
 	cli.Table(w, []string{"NAME", "KIND", "SIZE", "USED", "NAMES", "NODES", "CLASS", "STATE", "HEALTH"}, rows)
 }
@@ -155,7 +155,7 @@ func (a *app) show(ctx context.Context, cell *client.Cell, name string) error {
 			{"name", fs.Name}, {"kind", kind(fs)}, {"size", sizeText(fs.Size)}, {"used", reported(fs, sizeText(fs.UsedBytes))},
 			{"stored", sizeText(fs.StoredBytes) + " in sealed segments, with parity"}, {"names", reported(fs, fs.Names)}, {"nodes", reported(fs, fs.Nodes)},
 			{"snapshots", fmt.Sprint(fs.Snapshots)}, {"geometry", fmt.Sprintf("%d+%d", fs.K, fs.M)}, {"class", fs.Class}, {"tier", fs.Tier},
-			{"format", formatText(fs)}, {"health", statustext.State(fs.Health)}, {"state", fs.State}, {"name server", reported(fs, fmt.Sprint("on chunk server ", fs.Server))},
+			{"format", formatText(fs)}, {"health", activity.StateText(fs.Health)}, {"state", fs.State}, {"name server", reported(fs, fmt.Sprint("on chunk server ", fs.Server))},
 		}
 		lines = append(lines, out.openSpace.lines()...)
 		if fs.Problem != "" {

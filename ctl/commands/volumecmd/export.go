@@ -14,7 +14,6 @@ import (
 	"strake/client/dataset"
 	"strake/ctl/cli"
 	"strake/ctl/hostio"
-	"strake/ctl/transfer"
 	"strake/internal/errs"
 )
 
@@ -103,7 +102,7 @@ func (a *app) exportRange(ctx context.Context, vol exportable, to *hostio.Target
 			WithHint("strake volume show %s", vol.Name())
 	}
 	begun := time.Now()
-	data, err := transfer.Allocated(ctx, vol, at, n)
+	data, err := hostio.Allocated(ctx, vol, at, n)
 	if err != nil {
 		return r, err
 	}
@@ -112,7 +111,7 @@ func (a *app) exportRange(ctx context.Context, vol exportable, to *hostio.Target
 	}
 	bar := a.NewProgress("exporting", n)
 	defer bar.Finish()
-	job := transfer.Export{Volume: vol, Target: to, Offset: at, Bytes: n, Unreadable: r.gaps.add}
+	job := hostio.Export{Volume: vol, Target: to, Offset: at, Bytes: n, Unreadable: r.gaps.add}
 	job.SHA256, r.unhashed = a.wantsSHA256(o.noSHA256, n-data)
 	if to.IsPipe() {
 		job.Boundary = datasetTarEnd(ctx, vol)

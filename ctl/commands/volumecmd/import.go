@@ -16,7 +16,6 @@ import (
 	"strake/client/s3"
 	"strake/ctl/cli"
 	"strake/ctl/hostio"
-	"strake/ctl/transfer"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -225,7 +224,7 @@ func (j *importJob) importInto(ctx context.Context, vol *client.Volume) error {
 	case errors.Is(err, hostio.ErrChanged): // What the volume has so far may be out of date.
 		j.skip, r.Flushed = 0, 0
 		return j.failed(err, r, "or add --allow-changes; then start again: ")
-	case errors.Is(err, transfer.ErrOtherData):
+	case errors.Is(err, hostio.ErrOtherData):
 		j.skip, r.Flushed = 0, 0
 		return j.failed(err, r, "to replace the volume's data: ")
 	case !cli.Interrupted(ctx, err) && r.Flushed == 0 && j.creates():
@@ -246,7 +245,7 @@ func (j *importJob) copy(ctx, work context.Context, vol *client.Volume) (CopyRes
 	defer bar.Finish()
 	begun := time.Now()
 	hashed, unhashed := j.app.wantsSHA256(j.noSHA256, j.source.Holes)
-	durable, err := transfer.Import{
+	durable, err := hostio.Import{
 		Volume: vol, Source: j.source, Offset: int64(j.offset), Skip: int64(j.skip), FlushEvery: int64(j.flushEvery), SHA256: hashed,
 		Unread: j.unread, Preserve: j.skip > 0 && !j.yes, // without --skip, prepareVolume has checked the volume
 		Grow:     func(ctx context.Context, end int64) error { return j.grow(ctx, vol, end) },

@@ -2,7 +2,7 @@ package volumecmd
 
 import (
 	"strake/client"
-	"strake/ctl/standbys"
+	"strake/ctl/activity"
 	"strake/proto/pb"
 )
 
@@ -14,7 +14,7 @@ type listedVolume struct {
 }
 
 // markReplicas returns the rows of a list of volumes.
-func markReplicas(list []client.VolumeInfo, replicas []standbys.Replica) []listedVolume {
+func markReplicas(list []client.VolumeInfo, replicas []activity.Replica) []listedVolume {
 	isReplica := map[string]bool{}
 	for _, r := range replicas {
 		// An entry without a Kind has no replica yet, so a volume of that name is an ordinary local volume.

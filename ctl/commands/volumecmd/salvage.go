@@ -9,14 +9,14 @@ import (
 
 	"strake/client"
 	"strake/ctl/cli"
-	"strake/ctl/transfer"
+	"strake/ctl/hostio"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
 // exportable is the source of an export: a whole volume, or the part of it that can be salvaged.
 type exportable interface {
-	transfer.Readable
+	hostio.Readable
 	Name() string
 	Size() int64
 	Stats() client.VolumeStats

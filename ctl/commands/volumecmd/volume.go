@@ -13,9 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/ctl/activity"
 	"strake/ctl/cli"
-	"strake/ctl/standbys"
-	"strake/ctl/statustext"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -138,9 +137,9 @@ func (a *app) volumeList() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				var followed standbys.List
+				var followed activity.Standbys
 				if !removed { // A replica may have the name of a removed volume.
-					followed, err = standbys.Read(ctx, cell)
+					followed, err = activity.ReadStandbys(ctx, cell)
 				}
 				if err != nil {
 					return err
@@ -172,7 +171,7 @@ func volumeTable(w io.Writer, list []listedVolume, removed bool) {
 			continue
 		}
 		row := []string{v.Name, layout.SizeText(uint64(v.Size)), fmt.Sprintf("%d+%d", v.K, v.M), v.Class,
-			statustext.State(v.stateColumn()), liveColumn(v.VolumeInfo), layout.SizeText(v.StoredBytes), cmp.Or(statustext.State(v.Health), "-"), v.Tier, v.Holder}
+			activity.StateText(v.stateColumn()), liveColumn(v.VolumeInfo), layout.SizeText(v.StoredBytes), cmp.Or(activity.StateText(v.Health), "-"), v.Tier, v.Holder}
 		if limited {
 			row = slices.Insert(row, len(row)-1, cmp.Or(limitText(v.VolumeInfo), "-"))
 		}
@@ -217,7 +216,7 @@ func volumePairs(w io.Writer, v client.VolumeInfo) {
 		{"size", fmt.Sprintf("%s (%d bytes)", layout.SizeText(uint64(v.Size)), v.Size)},
 		{"geometry", geometryText(v)},
 		{"rewriting", reshapeText(v)}, {"waits", waitText(v)},
-		{"class", v.Class}, {"limit", limitText(v)}, {"tier", tierText(v)}, {"state", statustext.State(v.State)}, {"health", statustext.State(v.Health)},
+		{"class", v.Class}, {"limit", limitText(v)}, {"tier", tierText(v)}, {"state", activity.StateText(v.State)}, {"health", activity.StateText(v.Health)},
 		{"undecided", v.Undecided}, {"blocked", v.Blocked}, {"writer", v.Holder},
 		{"epoch", strconv.FormatUint(v.Epoch, 10)},
 		{"segments", fmt.Sprintf("%d (%d unsealed)", v.Segments, v.Unsealed)},

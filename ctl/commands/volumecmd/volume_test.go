@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/ctl/standbys"
+	"strake/ctl/activity"
 	"strake/proto/pb"
 )
 
@@ -67,10 +67,10 @@ func TestTheListMarksOnlyReplicasThatAreNotPromoted(t *testing.T) {
 		{pb.ReplicaOfVolume, pb.ReplicaFollowing, "lost", "lost"},
 		{pb.ReplicaOfVolume, pb.ReplicaPromoted, "idle", "idle"},
 		{pb.ReplicaOfRun, pb.ReplicaFollowing, "idle", "idle"},
-		{"", standbys.Failing, "idle", "idle"},
+		{"", activity.StandbyFailing, "idle", "idle"},
 	} {
 		list := []client.VolumeInfo{{Name: "v", State: one.volumeState}}
-		rows := markReplicas(list, []standbys.Replica{{Name: "v", Kind: one.kind, State: one.replicaState}})
+		rows := markReplicas(list, []activity.Replica{{Name: "v", Kind: one.kind, State: one.replicaState}})
 		if got := rows[0].stateColumn(); got != one.want {
 			t.Errorf("%+v: got %s", one, got)
 		}

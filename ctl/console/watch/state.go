@@ -5,7 +5,7 @@ import (
 
 	"strake/client"
 	"strake/client/checkpoint"
-	"strake/ctl/standbys"
+	"strake/ctl/activity"
 	"strake/internal/errs"
 )
 
@@ -24,7 +24,7 @@ type State struct {
 	Events      Reading[[]client.Event] // newest first
 	Tenants     Reading[[]client.TenantInfo]
 	Policies    Reading[[]client.Policy]
-	Standbys    Reading[standbys.List]
+	Standbys    Reading[activity.Standbys]
 	Access      Reading[[]client.Access]     // as of the last call of Watcher.Access
 	Audit       Reading[[]client.AuditEntry] // newest first
 	Checkpoints Reading[[]checkpoint.Info]   // as of the last call of Watcher.Checkpoints

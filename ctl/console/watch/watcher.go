@@ -9,7 +9,7 @@ import (
 
 	"strake/client"
 	"strake/client/checkpoint"
-	"strake/ctl/standbys"
+	"strake/ctl/activity"
 	"strake/internal/errs"
 )
 
@@ -204,7 +204,7 @@ func (w *Watcher) readers(cell *client.Cell) []reader {
 		into(w, &s.Rebuild, cell.Rebuild),
 		into(w, &s.Rebalance, func(ctx context.Context) (client.RebalanceInfo, error) { return cell.Rebalance(ctx, 0) }),
 		into(w, &s.Policies, cell.Policies),
-		into(w, &s.Standbys, func(ctx context.Context) (standbys.List, error) { return standbys.Read(ctx, cell) }),
+		into(w, &s.Standbys, func(ctx context.Context) (activity.Standbys, error) { return activity.ReadStandbys(ctx, cell) }),
 		into(w, &s.Scrub, func(ctx context.Context) ([]client.ScrubInfo, error) {
 			list, err := cell.Scrub(ctx, false, false)
 			if load := w.State().Load; err != nil && load.Denied() {

@@ -9,7 +9,6 @@ import (
 
 	"strake/chunkd/format"
 	"strake/chunkd/store"
-	"strake/e2e/sim/ordered"
 	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/internal/vfs/faultfs"
@@ -27,12 +26,12 @@ const (
 // where it is not Pebble), all others in another.
 type Disk struct {
 	Data, index *memfs.FS
-	Ordered     *ordered.Disk
+	Ordered     *memoryIndex
 	Fault       *faultfs.Fault // wraps Data
 }
 
 func newDisk() *Disk {
-	d := &Disk{Data: memfs.New(memfs.Options{Capacity: Bytes}), index: memfs.New(memfs.Options{Capacity: Bytes}), Ordered: ordered.NewDisk()}
+	d := &Disk{Data: memfs.New(memfs.Options{Capacity: Bytes}), index: memfs.New(memfs.Options{Capacity: Bytes}), Ordered: newMemoryIndex()}
 	d.Fault = faultfs.NewFault(d.Data)
 	return d
 }
@@ -92,7 +91,7 @@ type diskKey struct {
 // Kind is how a seed's stores are set up.
 type Kind struct {
 	Mode   Mode
-	Pebble bool // use Pebble for the index, instead of e2e/sim/ordered
+	Pebble bool // use Pebble for the index, instead of e2e/sim/disk
 	Hashes bool // the stores keep block hashes
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"strake/client"
-	"strake/node/export/origin"
+	"strake/node/export"
 )
 
 // Verify returns nil if a running attachment is what the options ask for, and has the data that
@@ -23,9 +23,9 @@ func (h Host) Verify(ctx context.Context, cell *client.Cell, a Attachment, o Opt
 		return err
 	}
 	if strings.Contains(o.Name, "@") {
-		err = origin.CheckSnapshot(ctx, cell, o.Name, at, a.Size)
+		err = export.CheckSameSnapshot(ctx, cell, o.Name, at, a.Size)
 	} else {
-		err = origin.CheckVolume(ctx, cell, o.Name, at)
+		err = export.CheckSameVolume(ctx, cell, o.Name, at)
 	}
 	if outdated(err) {
 		return &client.Error{Kind: client.ErrConflict, Message: a.Device + " has outdated content", Cause: err,

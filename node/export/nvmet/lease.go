@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/leasewait"
 	"strake/internal/task"
 	"strake/node/export"
 )
@@ -24,7 +23,7 @@ const (
 
 // start opens the volume, or leaves a multipath gateway as a standby.
 func (p *path) start(ctx context.Context) error {
-	err := leasewait.Outlast(ctx, p.log, func() error {
+	err := export.OutlastLease(ctx, p.log, func() error {
 		err := p.acquire(ctx, p.cfg.Force)
 		if p.shared() && errors.Is(err, client.ErrLeaseHeld) {
 			return nil

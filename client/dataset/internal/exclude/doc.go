@@ -1,2 +1,0 @@
-// Package exclude matches the paths of a dataset against the patterns of an import.
-package exclude

@@ -1,0 +1,28 @@
+package testcell
+
+import (
+	"slices"
+
+	"strake/proto/pb"
+)
+
+// This file determines from a volume's segments how many of them its writers had open at once, so that
+// a test of wide writes can verify that it exercised them.
+
+// NarrowWidth is the most segments that a writer has open without widening.
+const NarrowWidth = 4
+
+// WidthOf returns the most sealed data segments whose stripes are interleaved.
+func WidthOf(segments []*pb.Segment) (width int) {
+	list := slices.DeleteFunc(slices.Clone(segments), func(s *pb.Segment) bool { return s.Map || s.GetSeal().GetLastSeq() == 0 })
+	for _, s := range list {
+		open := 0
+		for _, other := range list {
+			if other.Seal.FirstSeq <= s.Seal.FirstSeq && s.Seal.FirstSeq <= other.Seal.LastSeq {
+				open++
+			}
+		}
+		width = max(width, open)
+	}
+	return width
+}
