@@ -35,7 +35,7 @@ type collector struct {
 // Figures returns the server's metrics, for a process that has its own endpoint.
 func (s *Server) Figures() prometheus.Collector {
 	f := newCollector(s.plane, s.classes.name)
-	mismatches := telemetry.Mismatches("strake_block_mismatches_total", "Reads and appends in which this process found wrong blocks.", &mismatch.Found)
+	mismatches := telemetry.CountersBy("strake_block_mismatches_total", "Reads and appends in which this process found wrong blocks.", "cause", mismatch.Found.All)
 	f.ofServer = []prometheus.Collector{mismatches, newReadMetrics(s), newMaintenanceMetrics(s), s.nameCalls, s.refusalMetric()}
 	return f
 }

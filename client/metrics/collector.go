@@ -23,7 +23,7 @@ type collector struct {
 // connections and block mismatches.
 func NewCollector(meter *client.Meter) prometheus.Collector {
 	c := &collector{meter: meter, connections: telemetry.Connections("strake_client_", &rdma.Dialed)}
-	c.mismatches = telemetry.Mismatches("strake_client_block_mismatches_total", "Reads in which this process found wrong blocks.", &mismatch.Found)
+	c.mismatches = telemetry.CountersBy("strake_client_block_mismatches_total", "Reads in which this process found wrong blocks.", "cause", mismatch.Found.All)
 	desc := func(name, help string, more ...string) *prometheus.Desc {
 		d := prometheus.NewDesc("strake_client_"+name, help, append([]string{"volume", "class"}, more...), nil)
 		c.all = append(c.all, d)

@@ -156,7 +156,7 @@ func (s *Server) Happened(at time.Time, events []state.Event) { s.leader.Applied
 func (s *Server) Figures() prometheus.Collector {
 	all := prometheus.NewRegistry()
 	all.MustRegister(s.status.Metrics(), s.status.RebuildMetrics(), s.archiveJobs.Metrics(), s.archiveJobs.Standbys.Metrics(), s.names.Metrics())
-	all.MustRegister(telemetry.Mismatches("strake_meta_reported_block_mismatches_total", "Wrong blocks that clients reported to this server.", &mismatch.Reported))
+	all.MustRegister(telemetry.CountersBy("strake_meta_reported_block_mismatches_total", "Wrong blocks that clients reported to this server.", "cause", mismatch.Reported.All))
 	return all
 }
 

@@ -113,8 +113,8 @@ func TestShuffledPrefetchesBeginAtDifferentPlacesAndMissNothing(t *testing.T) {
 		h := a.open(wire.Open{Name: "v@v1"})
 		var lengths []int64
 		for step := (wire.Prefetched{}); step.Next < h.Size; {
-			request := wire.Prefetch{Handle: h.Handle, Offset: step.Next, Length: 1}
-			a.must(a.call("cache.prefetch", wire.ShuffledPrefetch{Prefetch: request, Shuffled: true}, &step))
+			request := wire.Prefetch{Handle: h.Handle, Offset: step.Next, Length: 1, Shuffled: true}
+			a.must(a.call("cache.prefetch", request, &step))
 			lengths = append(lengths, step.CachedBytes+step.FetchedBytes)
 		}
 		if len(lengths) != 2 || lengths[0]+lengths[1] != int64(len(data)) {

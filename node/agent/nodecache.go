@@ -151,7 +151,7 @@ func showCache(_ context.Context, c *session, _ none) (wire.CacheStatus, error) 
 	return status, nil
 }
 
-func prefetch(ctx context.Context, c *session, p wire.ShuffledPrefetch) (wire.Prefetched, error) {
+func prefetch(ctx context.Context, c *session, p wire.Prefetch) (wire.Prefetched, error) {
 	v, err := held[*volume](c, p.Handle)
 	if err != nil {
 		return wire.Prefetched{}, err

@@ -121,6 +121,9 @@ type Prefetch struct {
 	Offset int64  `json:"offset"`
 	Length int64  `json:"length"` // bytes of stored data; holes do not count
 	Pin    bool   `json:"pin,omitempty"`
+	// Shuffled lets the agent choose the order. Offset is then a position in that order: 0, or the Next of an earlier
+	// result on the same handle.
+	Shuffled bool `json:"shuffled,omitempty"`
 }
 
 // Prefetched is the result of the cache.prefetch method.

@@ -66,8 +66,9 @@ const (
 
 // Of returns the policy of a method with its full gRPC name.
 func Of(method string) (p Policy, known bool) {
-	for _, prefix := range [...]string{"/strake.v1.", "/strake.files.v1.", "/strake.leaves.v1.", "/strake.links.v1.", "/strake.objective.v1.", "/strake.ops.v1.", "/strake.standby.v1.", "/strake.witness.v1."} {
-		method = strings.TrimPrefix(method, prefix)
+	if strings.HasPrefix(method, "/strake.") {
+		// The table leaves out the protobuf package, since the names of strake's services are unique.
+		method = method[strings.LastIndexByte(method, '.')+1:]
 	}
 	p, known = methods[method]
 	return p, known

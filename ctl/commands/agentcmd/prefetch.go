@@ -97,7 +97,7 @@ func (a *app) prefetch(ctx context.Context, conn *agentclient.Conn, t target, pi
 		return result, err
 	}
 	var step wire.Prefetched
-	request := wire.ShuffledPrefetch{Prefetch: wire.Prefetch{Handle: h.Handle, Pin: pin}, Shuffled: true}
+	request := wire.Prefetch{Handle: h.Handle, Pin: pin, Shuffled: true}
 	if err := conn.Call(ctx, "cache.prefetch", request, &step); err != nil {
 		return result, err
 	}
@@ -105,7 +105,7 @@ func (a *app) prefetch(ctx context.Context, conn *agentclient.Conn, t target, pi
 	progress := a.NewProgress("prefetch "+h.Name, step.TotalBytes)
 	defer progress.Finish()
 	for step.Next < h.Size {
-		request.Prefetch = wire.Prefetch{Handle: h.Handle, Offset: step.Next, Length: prefetchStep}
+		request = wire.Prefetch{Handle: h.Handle, Offset: step.Next, Length: prefetchStep, Shuffled: true}
 		if err := conn.Call(ctx, "cache.prefetch", request, &step); err != nil {
 			return result, err
 		}

@@ -65,3 +65,12 @@ func (t *Tally) Record(log *slog.Logger, e Event) {
 
 // Count returns the number of events with cause c, which must be in Causes.
 func (t *Tally) Count(c Cause) uint64 { return t.counts[slices.Index(Causes[:], c)].Load() }
+
+// All yields each cause with its number of events.
+func (t *Tally) All(yield func(Cause, uint64) bool) {
+	for i, cause := range Causes {
+		if !yield(cause, t.counts[i].Load()) {
+			return
+		}
+	}
+}
