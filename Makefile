@@ -1,5 +1,5 @@
-# Most targets need only Go. `race` also needs gcc, RDMA=1 libibverbs-dev, `dist` GNU tar and dpkg-deb,
-# `test-install` and `test-compat` git, and the container targets Docker.
+# Most targets need only Go. `race` also needs gcc, RDMA=1 libibverbs-dev, `dist` GNU tar and dpkg-deb, and the
+# container targets Docker. The system tests and the benchmarks are in e2e, and are called from here too.
 GO      ?= go
 VERSION ?= $(shell sed -n 's/^var Release = "\(.*\)"/\1/p' internal/version/release.go)
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
@@ -42,17 +42,17 @@ export GOFLAGS += -trimpath
 # By default the race detector maps fresh shadow memory for each large buffer, and sleeps at exit.
 export GORACE ?= clear_shadow_mmap_threshold=16777216 atexit_sleep_ms=0
 # The packages whose tests start strake processes, and wait on real time.
-PROCESS_TESTS = strake/e2e strake/e2e/quickstart strake/ctl/bench%
+PROCESS_TESTS = strake/e2e strake/e2e/quickstart strake/ctl/bench strake/ctl/bench/localcell strake/ctl/bench/worker strake/ctl/bench/train
 # The packages with slow tests and no concurrency, in which the race detector can find nothing.
-SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/model e2e/mountmodel e2e/spacemodel e2e/sim% internal/tidy% meta/placement meta/repair/reconcile meta/state% \
-  $(addprefix client/internal/,extent reader/read takeover/recovery writer/write))
+SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/model e2e/mountmodel e2e/spacemodel e2e/sim% internal/tidy% meta/placement% meta/repair/reconcile meta/state% \
+  client/internal/extent client/internal/reader/read client/internal/takeover/recovery client/internal/writer/write)
 ALL_PACKAGES  = $(shell $(GO) list ./...)
 TEST_PACKAGES = $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))
 # The packages that `make test` leaves to `make test ALL=1`, which CI always runs. Most start a cell
 # for each test, and take seconds even to link. `make test-times` helps to choose them.
-SLOW_PACKAGES = $(filter-out strake/ctl/cli,$(filter $(SLOW_PATTERNS),$(TEST_PACKAGES)))
-SLOW_PATTERNS = $(addprefix strake/,e2e/% ctl $(addprefix ctl/internal/,commands/% console csi% devcell doctor replay slurm) \
-  $(addprefix client/,agent archive% checkpoint dataset/mount dataset/s3input export/% metrics stats))
+SLOW_PACKAGES = $(filter $(SLOW_PATTERNS),$(TEST_PACKAGES))
+SLOW_PATTERNS = $(addprefix strake/,e2e/% ctl ctl/commands/% ctl/console ctl/csi% ctl/devcell ctl/doctor ctl/slurm ctl/bench/% \
+  node/agent node/datasetmount node/export/% client/archive% client/checkpoint client/dataset/s3input client/metrics client/stats)
 # Of the packages that remain, client, client/dataset and client/filesys test whole cells.
 CHOSEN_PACKAGES = $(filter-out $(if $(filter 1,$(ALL)),,$(SLOW_PACKAGES)),$(TEST_PACKAGES))
 # $(call WITH_TESTS_THAT_USE,PATTERN) lists the packages whose test files match a regular expression.
@@ -66,14 +66,14 @@ RACE_PACKAGES   = $(if $(ONLY),$(addprefix strake/,$(ONLY)),$(filter-out $(PROCE
 RACE_ON_ONE     = $(filter $(call WITH_TESTS_THAT_USE,testing/synctest),$(RACE_PACKAGES))
 RACE_ON_ALL     = $(filter-out $(RACE_ON_ONE),$(RACE_PACKAGES))
 RACE_TEST   = CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 50m
-FAULTS_TEST = cd e2e/faults && $(GO) test -vet=off -tags faults -ldflags=-checklinkname=0 -timeout 0
 SECONDS ?= 20
 SEEDS   ?= 1000
 IMAGE_TAG = $(shell echo '$(VERSION)' | tr -c 'a-zA-Z0-9_.\n-' -)
 COMPOSE   = $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose) -p strake -f deploy/compose/compose.yaml
 
-# Every target that `make help` lists is phony.
-.PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.* \x23\x23 .*/\1/p' Makefile)
+# Every target that `make help ALL=1` lists is phony.
+MAKEFILES_ALL = Makefile e2e/tests.mk e2e/benchmarks.mk
+.PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.* \x23\x23 .*/\1/p' $(MAKEFILES_ALL))
 
 ##@ Build
 
@@ -151,8 +151,8 @@ bin/etcdctl: deploy/etcd/go.mod deploy/etcd/go.sum
 clean: ## remove bin and dist
 	rm -rf bin dist
 
-help: ## this list
-	@sed -n 's/^##@ \(.*\)/\n\1/p; s/^\([a-z0-9-]*\):.* ## /  \1\t/p' Makefile | expand -t 20
+help: ## this list; ALL=1 adds the system tests and benchmarks in e2e
+	@sed -n 's/^##@ \(.*\)/\n\1/p; s/^\([a-z0-9-]*\):.* ## /  \1\t/p' $(if $(filter 1,$(ALL)),$(MAKEFILES_ALL),Makefile) | expand -t 20
 
 ##@ Try
 
@@ -181,13 +181,6 @@ test: ## the unit tests, and the Go library against whole cells; ALL=1 adds the 
 	@$(GO) test -vet=off -short -timeout 20m $(CHOSEN_PACKAGES)
 	@echo "make test: passed. 'make test ALL=1' includes the slower packages, 'make test-long' runs the long cases, and 'make lint' the linters."
 
-test-times: build ## `make test`, with the seconds of each package, without linking, in bin/test-times.txt: [ALL=1]
-	@: >bin/test-times.txt
-	@$(GO) test -vet=off -short -timeout 20m -count=1 -exec '"$(CURDIR)/.ci/timed.sh" "$(CURDIR)/bin/test-times.txt"' $(CHOSEN_PACKAGES)
-	@sort -rn -o bin/test-times.txt bin/test-times.txt
-	@printf '\nelapsed\tuser\tsystem\tslowest packages\n'
-	@head -20 bin/test-times.txt
-
 test-long: build ## the packages that have long cases, with those cases
 	@$(GO) test -vet=off -timeout 30m $(LONG_PACKAGES)
 
@@ -197,223 +190,24 @@ lint: ## format, vet, staticcheck, go.mod as the code needs it
 	$(GO) vet ./...
 	$(GO) tool staticcheck -tags chromium,faults ./...
 
-vulncheck: ## known vulnerabilities in the code that strake calls; needs the internet
-	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
-
-lint-shell: ## shellcheck on every shell script
-	git ls-files -z '*.sh' .ci/run | xargs -0 -r shellcheck -x
-
-lint-rdma: ## build the RDMA binary, with C warnings as errors, and lint the code that only it has
-	$(MAKE) build RDMA=1
-	CGO_ENABLED=1 $(GO) vet -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
-	CGO_ENABLED=1 $(GO) build -tags $(RDMA_TAGS),strake_rdma_dynamic ./internal/network/rdma/verbs
-	CGO_ENABLED=1 "$$($(GO) tool -n staticcheck)" -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
-
 race: ## `make test ALL=1` under the race detector: [ONLY="folder..."]
 	@$(if $(RACE_ON_ALL),$(RACE_TEST) $(RACE_ON_ALL))
 	@$(if $(RACE_ON_ONE),$(RACE_TEST) -cpu 1 $(RACE_ON_ONE))
 	@# The tests of the watchers need etcd, which -short leaves out.
 	@$(if $(filter strake/internal/discovery,$(RACE_PACKAGES)),CGO_ENABLED=1 $(GO) test -vet=off -race ./internal/discovery)
 
-race-packages: ## list the folders that `make race` tests
-	@printf '%s\n' $(or $(RACE_PACKAGES:strake/%=%),$(error go list found no packages))
-
 generate: ## the protobuf code, client/admin_gen.go, docs/reference/commands.md and what docs/figures.toml holds
 	$(GO) run ./proto/generate
 	$(GO) run ./client/internal/generate
 	$(GENERATE)
 
-generate-check: ## fails when one of those files is stale
-	$(GO) run ./proto/generate -check
-	$(GO) run ./client/internal/generate -check
-	$(GENERATE) -check
-
-coverage: ## the statements of client, chunkd and meta that seeds and fake-time cells cover
-	mkdir -p bin
-	$(GO) test -vet=off -timeout 30m -coverprofile bin/coverage.out \
-	  -coverpkg "$$($(GO) list -deps ./cmd/strake | grep -E '^strake/(client|chunkd|meta)' | paste -sd,)" ./e2e/sim ./e2e/inprocess | cut -d' ' -f1-5
-	@$(GO) tool cover -func bin/coverage.out | tail -1
-
-##@ Test with real programs
-
-test-processes: ## cells of real processes on loopback, the quick start and `strake bench`: [RACE=1]
-	@$(if $(RACE),CGO_ENABLED=1) $(GO) test -vet=off -timeout 30m $(if $(RACE),-race -short) $(filter $(PROCESS_TESTS),$(ALL_PACKAGES))
-
-test-links: build ## a cell of real processes whose links lose packets, in network namespaces; needs root and nft
-	STRAKE_BIN=$(abspath bin/strake) $(GO) test -vet=off -count 1 ./e2e/badlinks -exec $(abspath e2e/badlinks/inside.sh) -run RealLinks
-
-test-python: build ## flake8, mypy, the Python tests and the examples: [SUITE=unstable]
-	e2e/python/root.sh e2e/python/test.sh
-
-test-python-release: build ## the latest release's Python tests and examples against today's package: [RUN=pattern]
-	e2e/python/release.sh $(if $(RUN),-k '$(RUN)')
-
-test-programs: build ## Hugging Face's Trainer and llama.cpp from Debian unstable, on mounts: [RUN=pattern]
-	SUITE=unstable e2e/python/root.sh e2e/python/programs.sh $(if $(RUN),-k '$(RUN)')
-
-python-root: ## build and cache the Debian root with PyTorch that test-python and bench-python use: [SUITE=unstable]
-	e2e/python/root.sh
-
-test-archive: build ## imports, archives, staging and policies against a real S3 server on loopback
-	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
-	$(GO) test ./client/s3 ./client/archive ./client/dataset/s3input -count=1 -run '^Example$$' -args -archive
-	$(GO) test ./e2e/archive -count=1 -timeout 20m -args -archive -strake=$(abspath bin/strake)
-
-test-csi: ## csi-sanity, and the CSI driver through kills, restarts and fencing, with real mounts; needs root
-	$(GO) test ./e2e/csi -count=1 -timeout 10m -v -args -csi
-
-test-manifests: ## the Kubernetes manifests against the API's types, without a cluster
-	$(GO) -C deploy/kubernetes/check test .
-
-test-helm: ## the Helm chart against kustomize, and its values, with the real Helm, which it builds
-	$(GO) -C deploy/helm/tool tool -n helm >/dev/null
-	$(GO) -C deploy/kubernetes/check test -count=1 ./chart
-
-test-kubernetes: ## the manifests, a claim and a snapshot on a real kube-apiserver, which it builds; needs kubectl
-	$(GO) test ./e2e/csi -count=1 -timeout 90m -v -run TestKubernetes -args -kubernetes
-	$(GO) test ./e2e/helm -count=1 -timeout 90m -v -args -kubernetes
-
-test-kubelet: ## the manifests and the Helm chart in a cluster of three real kubelets, which it builds; needs root: [RUN=test]
-	e2e/kubelet/build.sh bin/kubelet
-	$(GO) test ./e2e/kubelet -count=1 -timeout 90m -v -exec $(abspath e2e/kubelet/inside.sh) $(if $(RUN),-run '$(RUN)') \
-		-args -built=$(abspath bin/kubelet) -logs=$(abspath bin/kubelet/logs)
-
-test-slurm: build ## the Slurm integration with a real slurmctld, slurmd and munge; needs root: [RUN=test]
-	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
-	$(GO) test ./e2e/slurm -count=1 -timeout 15m -parallel 16 -v $(if $(RUN),-run $(RUN)) -args -strake=$(abspath bin/strake)
-
-test-console: build ## the web console in headless Chromium, also at 1,000 servers: [SCREENSHOTS=directory] [RUN=test]
-	$(GO) test -tags chromium ./e2e/console -count=1 -timeout 15m -v $(if $(RUN),-run $(RUN)) -args -strake=$(abspath bin/strake) -screenshots=$(abspath $(SCREENSHOTS))
-
-test-dashboards: build ## every dashboard query against Prometheus scraping a live cell
-	$(GO) test ./e2e/dashboards -count=1 -timeout 10m -v -args -dashboards -strake=$(abspath bin/strake)
-
-test-kernel: ## ublk, nbd, NVMe over Fabrics, RDMA and systemd on a real kernel in QEMU: [SHORT=1] [RUN=test] [GUEST=directory]
-	e2e/guest/build.sh $(or $(GUEST),bin/guest)
-	$(GO) test ./e2e/guest -count=1 -timeout 40m -v $(if $(SHORT),-short) $(if $(RUN),-run $(RUN)) -args -guest=$(abspath $(or $(GUEST),bin/guest))
-
-test-old-kernels: ## both kinds of mount on the kernels of Debian 12 (6.1) and Debian 11 (5.10), in QEMU
-	GUEST_KERNEL=linux-image-amd64 $(MAKE) test-kernel RUN=TestMounts GUEST=bin/guest-bookworm
-	GUEST_KERNEL=linux-image-amd64 GUEST_KERNEL_SUITE=bullseye $(MAKE) test-kernel RUN=TestMounts GUEST=bin/guest-bullseye
-
-.PHONY: rdma-programs
-rdma-programs: # what the RDMA tests of test-kernel put into the guests
-	$(BUILD_RDMA) -o $(DIR)/strake-rdma ./cmd/strake
-	CGO_ENABLED=1 $(GO) test -c -tags $(RDMA_TAGS) -o $(DIR)/rdma.test ./internal/network/rdma
-
-test-install: ## install from the packages and from a git URL, and use the result: [TEST_ARCHES="amd64 arm64"]
-	$(GO) test ./e2e/install -count=1 -timeout 30m -v -args -install -arches="$(TEST_ARCHES)"
-
-test-compat: ## compare names, commands, RPCs and stored data with each release: [RUN=test] [RELEASE=commit]
-	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
-	$(GO) test ./e2e/compat -count=1 -timeout 50m -parallel 4 -v $(if $(RUN),-run $(RUN)) -args -compat -release=$(RELEASE)
-
-e2e: ## cells in containers, through faults, upgrades and lost machines: [SEED=n] [BARS=1 to check timing too]
-	$(GO) test ./e2e/container -count=1 -timeout 40m -v -args -containers $(if $(SEED),-seed=$(SEED)) $(if $(BARS),-bars)
-
-##@ Search for faults
-
 sim: ## the seeded cluster: SEEDS=n [FIRST=seed], or SEED=n for one; FILES=1 for a file system
 	$(GO) test ./e2e/sim -run $(if $(FILES),TestFileSystemSeeds,TestSeeds) -count=1 -timeout 0 -v -args -seeds=$(if $(SEED),1,$(SEEDS)) -first=$(if $(SEED),$(SEED),$(or $(FIRST),1))
-
-test-the-tester: ## plants known bugs one after another; each must be caught by random seeds
-	$(GO) run -tags planted ./e2e/sim/tester
-
-test-faults: ## the scenes of bench-faults within their bounds, an hour of flapping, and each rule switched off: [RUN=test]
-	$(FAULTS_TEST) $(if $(RUN),-run '$(RUN)')
-
-test-crash: ## the store under every kind of power cut and disk error at every disk operation
-	$(GO) test ./chunkd/store -run 'EveryOperation' -timeout 20m -args -exhaustive
 
 fuzz: ## each fuzz target for SECONDS; a failure does not stop the others
 	$(GO) run ./internal/tidy/fuzz -seconds $(SECONDS)
 
-torture: ## injects faults into a cell of processes under a verifying writer: MINUTES=n or FAULTS=n, [SEED=n] [WIDE=1]
-	$(GO) test ./e2e -run TestTorture -count=1 -timeout 0 -v -args $(if $(WIDE),-torture.wide) -torture.minutes=$(or $(MINUTES),$(if $(FAULTS),0,10)) -torture.faults=$(or $(FAULTS),20) -torture.seed=$(or $(SEED),0)
-
-torture-endings: ## repeats the ending of torture, with poisoned buffers: ENDINGS=n [ENGINE=aio|io_uring] [TLS=1] [SEED=n]
-	GOFLAGS="$(GOFLAGS) -tags=poison" $(GO) test ./e2e -run TestTorture -count=1 -timeout 0 -v -args -endings=$(or $(ENDINGS),10) \
-	  -endings.engine=$(or $(ENGINE),auto) $(if $(TLS),-endings.tls) -torture.seed=$(or $(SEED),0)
-
-stress-files: ## random file operations by several processes on two mounts, and a check of their history: MINUTES=n [SEED=n]
-	$(GO) test ./e2e/filesystems -run TestStress -count=1 -timeout 0 -v -args -stress.duration=$(or $(MINUTES),10)m -stress.seed=$(or $(SEED),1)
-
-stress-mounts: build ## the same while mounts are killed or paused, and one caches names: MINUTES=n [SEED=n]
-	$(GO) test ./e2e/filesystems -run TestTroublesUnderStress -count=1 -timeout 0 -v -args -stress.strake=$(abspath bin/strake) \
-	  -stress.duration=$(or $(MINUTES),10)m -stress.seed=$(or $(SEED),1)
-
-linearizable: ## a long history of clients that compete for a volume while servers are killed and paused
-	$(GO) test ./e2e -run TestBlocksAreLinearizable -count=1 -timeout 0 -v -args -linear.rounds=30
-
-overload: ## ten times the load for 60 s; fails unless throughput is back to 90 % after it
-	$(GO) test ./e2e -run TestAnOverload -count=1 -v -args -overload.seconds=60
-
-simulate-scale: ## the metadata service of a simulated large cell: [SERVERS=1000] [UNTIMED=1]
-	$(GO) test ./e2e/scale -count=1 -timeout 0 -v -args -servers=$(or $(SERVERS),1000) $(if $(UNTIMED),-untimed)
-
-test-hundred: ## a cell of many chunk server processes, through writes, kills and a rebuild: [SERVERS=100]
-	$(GO) test ./e2e -run TestManyChunkServers -count=1 -timeout 30m -v -args -many.servers=$(or $(SERVERS),100)
-
-test-restarts: ## kills and restarts one of k+m servers under overwrites, at 66% and 80% full: [CYCLES=100]
-	$(GO) test ./e2e -run TestAFullCellRecoversFromEveryRestart -count=1 -timeout 0 -v -args -restart.cycles=$(or $(CYCLES),100)
-
-##@ Measure
-
 bench: ## the packages' benchmarks
 	$(GO) test -run '^$$' -bench . -benchtime 1s ./...
 
-bench-python: build ## Python against the Go client, and a DataLoader against the local disk: [FILES=100000] [SECONDS=n]
-	$(BUILD) -o bin/baseline ./e2e/python/baseline
-	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=client/python:examples python3 e2e/python/bench.py \
-	  --baseline bin/baseline --seconds $(SECONDS) $(if $(FILES),--files $(FILES))
-
-bench-trainer: build ## a DataLoader, small files, a stream, a mapped model, listing, unpacking and saving, on each path, cold; needs root: [TLS=1] [OTHER=directory] [FILES=12000] [CASES=pattern]
-	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=client/python:examples python3 -B e2e/python/bench_trainer.py \
-	  $(if $(TLS),--tls) $(if $(OTHER),--other $(OTHER)) $(if $(FILES),--files $(FILES)) $(if $(CASES),--cases '$(CASES)')
-
-bench-versions: build ## what the digest and the diff of a new version read, and a mapped model through a default mount; needs root: [MIB=10240]
-	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=client/python:examples python3 -B e2e/python/bench_versions.py $(if $(MIB),--mib $(MIB))
-
-bench-samples: build ## shuffled tar samples and lines, opening 100 million lines, and indexing, cold with TLS: [CASES="tar lines scale import"]
-	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=client/python:examples OMP_NUM_THREADS=1 python3 -B e2e/python/bench_samples.py \
-	  $(if $(CASES),--cases $(CASES))
-
-bench-files: build ## a name server's rate, memory and failover, handovers, a shared log, a reader of 256 nodes, fs usage, and a KV cache
-	$(GO) test ./e2e/filesystems ./files/names -p 1 -run '^$$' -bench . -skip '$(NAME_BENCHMARKS)' -benchtime 1x -timeout 30m
-	bin/strake bench kv
-
-NAME_BENCHMARKS = Benchmark(Tree|ShuffledReads|WritersBesideReaders|SaversBesideReaders|Import|ManyImports)$$
-bench-names: build ## a tree of small files, Python's imports on 1,000 nodes, and writers beside readers; needs root: [BASELINE=binary] [RUN=benchmark]
-	$(GO) test ./e2e/filesystems -run '^$$' -bench '$(or $(RUN),$(NAME_BENCHMARKS))' -benchtime 1x -timeout 0 -v -args -baseline=$(abspath $(BASELINE))
-
-bench-network: build ## inference beside a checkpoint on a shaped link, with marks and with enforcement; needs root: [COUNT=1]
-	STRAKE_BIN=$(abspath bin/strake) $(GO) test ./e2e/network -exec $(abspath e2e/network/inside.sh) -run '^$$' -bench . -benchtime 1x \
-	  -count $(or $(COUNT),1) -timeout 0
-
-bin/strake-0.4.0:
-	source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && git archive 135497e6 | tar -x -C "$$source" && \
-	  CGO_ENABLED=0 $(GO) -C "$$source" build -trimpath -o $(abspath $@) ./cmd/strake
-
-bench-models: build bin/strake-0.4.0 ## nodes load one model over 18 shaped links; needs root: [MIB=4096] [MBIT=100] [CASES="group load prefetch get_tensor"]
-	STRAKE_BIN=$(abspath bin/strake) STRAKE_OLD_BIN=$(abspath bin/strake-0.4.0) MBIT=$(MBIT) \
-	  e2e/python/models.sh $(if $(MIB),--mib $(MIB)) $(if $(CASES),--cases $(CASES))
-
-bench-scale: build ## streams and crowds in simulated cells of 6 to 96 servers, then on 18 shaped links, which needs root: [MIB=8192]
-	cd e2e/scaleout && $(GO) test -run 'Report$$' -timeout 0 -args -report -report.mib=$(or $(MIB),8192)
-	$(MAKE) bench-links
-
-bench-links: build ## only the real servers on shaped links; needs root: [SERVERS=18] [TLS=1] [MIB=8192]
-	cd e2e/scaleout && STRAKE_BIN=$(abspath bin/strake) STRAKE_SHAPED_SERVERS=$(or $(SERVERS),18) STRAKE_SHAPED_TLS=$(TLS) \
-	  $(GO) test -exec ./links.sh -run TestReportOfProcesses -timeout 1h -args -report.mib=$(or $(MIB),8192)
-
-bench-qos: ## inference beside training, checkpoints, a hot start and a rebuild in a simulated cell: [CASES=pattern] [SEED=1] [PAUSE=30m]
-	cd e2e/qos && $(GO) test -cpu 1 -run 'Report/$(CASES)' -timeout 0 -args -report -report.seed=$(or $(SEED),1) -report.pause=$(or $(PAUSE),30m)
-
-bench-faults: ## what one slow part costs in simulated cells, as one table: [CASES=pattern] [SEED=1] [DRAWN=10]
-	$(FAULTS_TEST) -run 'Scenes/$(CASES)' -args -report -seed=$(or $(SEED),1) -drawn=$(or $(DRAWN),10)
-
-bench-archive: build ## import, archive and restore against the S3 server and the cell alone: [MIB=1024]
-	$(GO) test ./e2e/archive -run '^$$' -bench . -benchtime 1x -timeout 60m -args -archive -strake=$(abspath bin/strake) -mib=$(or $(MIB),1024)
-
-bench-slurm: build ## how long slurmctld waits for the synchronous hooks, with the cell up and down; needs root
-	$(GO) test ./e2e/slurm -run '^$$' -bench . -benchtime 1x -args -strake=$(abspath bin/strake)
+include $(filter-out Makefile,$(MAKEFILES_ALL))

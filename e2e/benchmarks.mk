@@ -1,0 +1,59 @@
+# The benchmarks of whole cells. The top Makefile includes this file, so run them from the top of the tree.
+
+##@ Measure
+
+bench-python: build ## Python against the Go client, and a DataLoader against the local disk: [FILES=100000] [SECONDS=n]
+	$(BUILD) -o bin/baseline ./e2e/python/baseline
+	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=client/python:examples python3 e2e/python/bench.py \
+	  --baseline bin/baseline --seconds $(SECONDS) $(if $(FILES),--files $(FILES))
+
+bench-trainer: build ## a DataLoader, small files, a stream, a mapped model, listing, unpacking and saving, on each path, cold; needs root: [TLS=1] [OTHER=directory] [FILES=12000] [CASES=pattern]
+	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=client/python:examples python3 -B e2e/python/bench_trainer.py \
+	  $(if $(TLS),--tls) $(if $(OTHER),--other $(OTHER)) $(if $(FILES),--files $(FILES)) $(if $(CASES),--cases '$(CASES)')
+
+bench-versions: build ## what the digest and the diff of a new version read, and a mapped model through a default mount; needs root: [MIB=10240]
+	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=client/python:examples python3 -B e2e/python/bench_versions.py $(if $(MIB),--mib $(MIB))
+
+bench-samples: build ## shuffled tar samples and lines, opening 100 million lines, and indexing, cold with TLS: [CASES="tar lines scale import"]
+	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=client/python:examples OMP_NUM_THREADS=1 python3 -B e2e/python/bench_samples.py \
+	  $(if $(CASES),--cases $(CASES))
+
+bench-files: build ## a name server's rate, memory and failover, handovers, a shared log, a reader of 256 nodes, fs usage, and a KV cache
+	$(GO) test ./e2e/filesystems ./files/names -p 1 -run '^$$' -bench . -skip '$(NAME_BENCHMARKS)' -benchtime 1x -timeout 30m
+	bin/strake bench kv
+
+NAME_BENCHMARKS = Benchmark(Tree|ShuffledReads|WritersBesideReaders|SaversBesideReaders|Import|ManyImports)$$
+bench-names: build ## a tree of small files, Python's imports on 1,000 nodes, and writers beside readers; needs root: [BASELINE=binary] [RUN=benchmark]
+	$(GO) test ./e2e/filesystems -run '^$$' -bench '$(or $(RUN),$(NAME_BENCHMARKS))' -benchtime 1x -timeout 0 -v -args -baseline=$(abspath $(BASELINE))
+
+bench-network: build ## inference beside a checkpoint on a shaped link, with marks and with enforcement; needs root: [COUNT=1]
+	STRAKE_BIN=$(abspath bin/strake) $(GO) test ./e2e/network -exec $(abspath e2e/network/inside.sh) -run '^$$' -bench . -benchtime 1x \
+	  -count $(or $(COUNT),1) -timeout 0
+
+bin/strake-0.4.0:
+	source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && git archive 135497e6 | tar -x -C "$$source" && \
+	  CGO_ENABLED=0 $(GO) -C "$$source" build -trimpath -o $(abspath $@) ./cmd/strake
+
+bench-models: build bin/strake-0.4.0 ## nodes load one model over 18 shaped links; needs root: [MIB=4096] [MBIT=100] [CASES="group load prefetch get_tensor"]
+	STRAKE_BIN=$(abspath bin/strake) STRAKE_OLD_BIN=$(abspath bin/strake-0.4.0) MBIT=$(MBIT) \
+	  e2e/python/models.sh $(if $(MIB),--mib $(MIB)) $(if $(CASES),--cases $(CASES))
+
+bench-scale: build ## streams and crowds in simulated cells of 6 to 96 servers, then on 18 shaped links, which needs root: [MIB=8192]
+	cd e2e/scaleout && $(GO) test -run 'Report$$' -timeout 0 -args -report -report.mib=$(or $(MIB),8192)
+	$(MAKE) bench-links
+
+bench-links: build ## only the real servers on shaped links; needs root: [SERVERS=18] [TLS=1] [MIB=8192]
+	cd e2e/scaleout && STRAKE_BIN=$(abspath bin/strake) STRAKE_SHAPED_SERVERS=$(or $(SERVERS),18) STRAKE_SHAPED_TLS=$(TLS) \
+	  $(GO) test -exec ./links.sh -run TestReportOfProcesses -timeout 1h -args -report.mib=$(or $(MIB),8192)
+
+bench-qos: ## inference beside training, checkpoints, a hot start and a rebuild in a simulated cell: [CASES=pattern] [SEED=1] [PAUSE=30m]
+	cd e2e/qos && $(GO) test -cpu 1 -run 'Report/$(CASES)' -timeout 0 -args -report -report.seed=$(or $(SEED),1) -report.pause=$(or $(PAUSE),30m)
+
+bench-faults: ## what one slow part costs in simulated cells, as one table: [CASES=pattern] [SEED=1] [DRAWN=10]
+	$(FAULTS_TEST) -run 'Scenes/$(CASES)' -args -report -seed=$(or $(SEED),1) -drawn=$(or $(DRAWN),10)
+
+bench-archive: build ## import, archive and restore against the S3 server and the cell alone: [MIB=1024]
+	$(GO) test ./e2e/archive -run '^$$' -bench . -benchtime 1x -timeout 60m -args -archive -strake=$(abspath bin/strake) -mib=$(or $(MIB),1024)
+
+bench-slurm: build ## how long slurmctld waits for the synchronous hooks, with the cell up and down; needs root
+	$(GO) test ./e2e/slurm -run '^$$' -bench . -benchtime 1x -args -strake=$(abspath bin/strake)
