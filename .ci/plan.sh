@@ -12,7 +12,7 @@ add_part() { # add_part NAME WHEN MINUTES ARGUMENTS INPUTS
   # shellcheck disable=SC2034 # .ci/run reads it.
   estimate[$1]=$3
   arguments[$1]=$4
-  inputs[$1]=${5//PRODUCT/chunkd client cmd ctl internal meta proto go.mod}
+  inputs[$1]=${5//PRODUCT/chunkd client cmd ctl files internal meta node proto go.mod}
 }
 
 # read_parts adds a part for the race detector on each package, and then the rows of .ci/parts.
@@ -69,6 +69,14 @@ is_due() { # is_due PART
   else
     [ "${key[$1]}" != "$(key_in "$release" "$1")" ]
   fi
+}
+
+count_due_parts() {
+  local name count=0
+  for name in "${names[@]}"; do
+    ! is_due "$name" || count=$((count + 1))
+  done
+  echo "$count"
 }
 
 # The choices. Each of these functions prints one part on each line.

@@ -167,6 +167,14 @@ func TestCIResumesTheCheckOfARelease(t *testing.T) {
 	r.expect("bash .ci/run all", 0, "parts: 7 passed, 0 failed, 0 skipped")
 }
 
+func TestCISaysInItsLastLineThatPartsAreDue(t *testing.T) {
+	r := newCIRepository(t)
+	r.commit("a", "c")
+	r.expect("bash .ci/run gate | tail -1", 0, "This run is not complete. Parts that are still due: 3. .*")
+	r.expect("bash .ci/run | tail -1", 0, "This run is not complete. Parts that are still due: 2. .*")
+	r.expect("bash .ci/run all | tail -1", 0, "parts: .* 0 failed, 0 skipped")
+}
+
 func TestCIRunsTheNamedParts(t *testing.T) {
 	r := newCIRepository(t)
 	r.commit("a")
@@ -181,11 +189,11 @@ func TestThePartsOfCIAgreeWithTheMakefileAndTheTree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	makefile, err := os.ReadFile("../../Makefile")
-	if err != nil {
-		t.Fatal(err)
+	texts, makefile := loadTree(t).texts, ""
+	for _, name := range makefiles {
+		makefile += texts[name]
 	}
-	_, tests, _ := strings.Cut(string(makefile), "##@ Develop")
+	_, tests, _ := strings.Cut(makefile, "##@ Develop")
 	tests, _, found := strings.Cut(tests, "##@ Measure")
 	if !found {
 		t.Fatal("the Makefile lacks the headings between which its tests are")
@@ -206,7 +214,7 @@ func TestThePartsOfCIAgreeWithTheMakefileAndTheTree(t *testing.T) {
 			t.Errorf("this line of .ci/parts is not a row of its table: %s", line)
 			continue
 		}
-		if target := columns[1]; !strings.Contains(string(makefile), "\n"+target+":") {
+		if target := columns[1]; !strings.Contains(makefile, "\n"+target+":") {
 			t.Errorf(".ci/parts names the target %s, which the Makefile lacks", target)
 		}
 		for folder := range strings.FieldsSeq(strings.TrimPrefix(columns[2], "PRODUCT")) {
