@@ -36,7 +36,7 @@ var (
 // command. A flag that stands alone must belong to some command.
 func TestMessagesAdviseOnlyCommandsAndFlagsThatExist(t *testing.T) {
 	root, commands := Tree(), 0
-	for _, dir := range []string{"chunkd", "client", "ctl", "internal", "meta", "proto"} {
+	for _, dir := range []string{"chunkd", "client", "ctl", "files", "internal", "meta", "node", "proto"} {
 		eachString(t, filepath.Join("..", dir), func(at token.Position, text string) {
 			commands += len(advisedCommand.FindAllString(text, -1))
 			for _, err := range wrongAdvice(root, text) {

@@ -7,7 +7,8 @@ umask 022
 
 # The source code is not installed, so a link into it becomes its text and its path.
 # The pages that lie beside the code are installed, so a mark keeps the links to those.
-source_code='\.ci|api|chunkd|client|cmd|ctl|deploy|e2e|internal|meta|proto|Makefile'
+source_folders='chunkd client cmd ctl deploy e2e files internal meta node proto'
+source_code="\.ci|Makefile|$(echo "$source_folders" | tr ' ' '|')"
 mark='s,\]\(([^)]*\.md[#)]|#|https?:),](@\1,g'
 unlink="s,\[([^]]*)\]\((\.\./)*(($source_code)(/[^)]*)?)\),\1 (\`\3\` in the source),g"
 unlink_all="s,\[([^]]*)\]\(([^@)][^)]*)\),\1 (\`\2\` in the source),g"
@@ -24,7 +25,8 @@ find README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs examples \
   done
 
 # In a page beside the code, every link without the mark leads into the source.
-find chunkd client ctl deploy e2e internal meta proto \
+# shellcheck disable=SC2086 # Each folder is an argument.
+find $source_folders \
   \( -name '.*' -o -name testdata \) -prune -o -name '*.md' -print |
   while read -r file; do
     mkdir -p "$(dirname "$1/$file")"

@@ -1,6 +1,6 @@
 // Package tidy enforces this repository's conventions with tests over its source: which packages
-// are pure, which imports are allowed, and which decoders are fuzzed. It contains no product code,
-// and nothing imports it.
+// are pure, which imports are allowed, and which decoders are fuzzed. It also checks that the paths in
+// these rules, the Makefiles and CI exist. It contains no product code, and nothing imports it.
 //
 // A rule is a function from the parsed tree to a list of complaints. Each complaint begins with a
 // position that an editor can jump to. Every rule is also tested on a small tree that breaks it.

@@ -9,13 +9,29 @@ import (
 // cores are the pure packages: a value in, a value out. Replaying the same inputs
 // must give the same bytes, so they may not reach the machine at all.
 var cores = []string{
-	"internal/layout", "internal/errs", "internal/qos", "meta/repair/reconcile", "meta/placement/topology", "internal/space/fit", "internal/version", "internal/retention", "client/archive/internal/lineage",
-	"client/archive/internal/versions", "client/archive/internal/follow",
-	"proto/stripe", "proto/frame", "proto/blocksum",
-	"meta/state", "meta/state/internal/catalog", "meta/state/internal/codec", "meta/state/internal/index", "meta/state/table", "meta/state", "meta/placement", "meta/repair/reconcile", "meta/fleet/links/verdict", "meta/qos/objective/feedback", "meta/qos/share/regulate",
+	"internal/errs", "internal/layout", "internal/qos", "internal/readahead", "internal/retention", "internal/version",
+	"internal/space/backpressure", "internal/space/collect", "internal/space/fit", "internal/space/govern",
+
+	"proto/blocksum", "proto/frame", "proto/stripe",
+
+	"files/changefeed", "files/coherence", "files/lapse", "files/namecache", "files/namelease", "files/pagemerge",
+	"files/quota", "files/redo", "files/node/blockmap", "files/node/leasetime",
+
 	"chunkd/format", "chunkd/sched/mclock",
-	"client/internal/writer/write", "client/internal/peers/lateness", "client/internal/takeover/recovery", "client/internal/extent", "client/internal/reader/read", "internal/readahead", "client/internal/gc/clean", "client/internal/fifo", "internal/qos",
-	"files/namelease", "files/namecache", "files/lapse", "files/changefeed", "files/quota", "files/redo", "files/coherence", "files/pagemerge", "files/node/blockmap", "files/node/leasetime",
+
+	"meta/state", "meta/state/internal/catalog", "meta/state/internal/codec", "meta/state/internal/index", "meta/state/table",
+	"meta/placement", "meta/placement/topology", "meta/repair/reconcile", "meta/fleet/links/verdict",
+	"meta/qos/objective/feedback", "meta/qos/share/regulate",
+
+	"client/internal/extent", "client/internal/fifo", "client/internal/gc/clean", "client/internal/peers/lateness",
+	"client/internal/reader/read", "client/internal/takeover/recovery", "client/internal/writer/write",
+	"client/archive/internal/follow", "client/archive/internal/lineage", "client/archive/internal/versions",
+}
+
+// vocabulary are the packages that a core may import beside other cores. It uses only their types and values, or hooks
+// that do nothing unless a test's build tag enables them.
+var vocabulary = []string{
+	"internal/plantedbug", "internal/poison", "proto/filespb", "files", "files/locks", "files/node/attrs", "client/archive/internal/format",
 }
 
 // impure are what no core imports; a name ending in / stands for all below it.
@@ -25,9 +41,9 @@ var impure = []string{
 }
 
 // exempt are the imports that a core may have all the same, with the reason.
-var exempt = map[string]string{
-	"internal/errs context": "its kinds stand for context errors",
-	"internal/errs io/fs":   "one of its kinds matches fs.ErrNotExist",
+var exempt = map[[2]string]string{
+	{"internal/errs", "context"}: "its kinds stand for context errors",
+	{"internal/errs", "io/fs"}:   "one of its kinds matches fs.ErrNotExist",
 }
 
 // clockReads are the functions of package time that look at a clock.
@@ -41,7 +57,7 @@ func ruleCoresArePure(t *tree) (bad []string) {
 			continue
 		}
 		f.imports(func(p string, s *ast.ImportSpec) {
-			if isImpure(p) && exempt[f.dir+" "+p] == "" {
+			if isImpure(p) && exempt[[2]string{f.dir, p}] == "" {
 				bad = append(bad, t.at(s, "a pure core imports %s; the shell owns that", p))
 			}
 		})
@@ -68,6 +84,9 @@ func ruleCoresArePure(t *tree) (bad []string) {
 }
 
 func isImpure(importPath string) bool {
+	if dir, ours := strings.CutPrefix(importPath, module); ours {
+		return !slices.Contains(cores, dir) && !slices.Contains(vocabulary, dir)
+	}
 	return slices.ContainsFunc(impure, func(p string) bool {
 		return p == importPath || strings.HasSuffix(p, "/") && strings.HasPrefix(importPath, p)
 	})

@@ -20,6 +20,7 @@ func TestTree(t *testing.T) {
 	}
 	check("CoresArePure", ruleCoresArePure(all))
 	check("ImportsPointDown", ruleImportsPointDown(all))
+	check("InternalGuardsSomething", ruleInternalGuardsSomething(all))
 	check("PackagesAreTold", rulePackagesAreTold(all))
 	check("PackagesHaveNouns", rulePackagesHaveNouns(all))
 	check("DecodersAreFuzzed", ruleDecodersAreFuzzed(all))
@@ -51,7 +52,12 @@ func TestEveryRuleCatches(t *testing.T) {
 		{"proto imports meta", "proto/frame/x.go", "package frame\nimport _ \"strake/meta\"\n", ruleImportsPointDown, "may not import meta"},
 		{"a library imports a command", "ctl/csi/x.go", "package csi\nimport _ \"strake/ctl/cli\"\n", ruleImportsPointDown, "command package"},
 		{"meta imports the name server", "meta/x.go", "package meta\nimport _ \"strake/files/server\"\n", ruleImportsPointDown, "below the file system"},
-		{"an unknown folder", "misc/x.go", "package misc\nimport _ \"strake/client\"\n", ruleImportsPointDown, "no line"},
+		{"an unknown folder", "misc/x.go", "package misc\nimport _ \"strake/client\"\n", ruleImportsPointDown, "in no layer"},
+		{"a helper imports a message", "internal/qos/x.go", "package qos\nimport _ \"strake/proto/pb\"\n", ruleImportsPointDown, "point down"},
+		{"the client imports the agent", "client/filesys/x.go", "package filesys\nimport _ \"strake/node/agent\"\n", ruleImportsPointDown, "point down"},
+		{"the product imports a harness", "ctl/x.go", "package ctl\nimport _ \"strake/e2e/testcell\"\n", ruleImportsPointDown, "point down"},
+		{"a core imports a shell", "meta/placement/x.go", "package placement\nimport _ \"strake/meta/fleet\"\n", ruleCoresArePure, "meta/fleet"},
+		{"a twin under internal", "meta/internal/x/x.go", "package x\n", ruleInternalGuardsSomething, "beside its subject"},
 		{"a package without comment", "ctl/x.go", "package ctl\n", rulePackagesAreTold, "no package comment"},
 		{"a vague name", "internal/util/x.go", "package util\n", rulePackagesHaveNouns, "noun"},
 		{"a decoder without fuzz target", "proto/frame/x.go", "package frame\nfunc DecodeX(b []byte) {}\n", ruleDecodersAreFuzzed, "DecodeX"},

@@ -32,7 +32,7 @@ type file struct {
 }
 
 // textEndings are the other files that rules look at.
-var textEndings = []string{".md", ".proto", ".mod", ".sh", "Makefile", ".ci/run", ".ci/parts"}
+var textEndings = []string{".md", ".proto", ".mod", ".sh", "Makefile", ".mk", ".ci/run", ".ci/parts"}
 
 func loadTree(t *testing.T) *tree {
 	t.Helper()

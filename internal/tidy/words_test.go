@@ -40,8 +40,8 @@ var standardTerms = map[string]string{
 	"census": "usage", "nobody": "no caller, no writer", "somebody": "a caller, a writer", "whoever": "the caller that", "whom": "which",
 }
 
-// plainPackages matches the packages in which a misread comment can lose data.
-var plainPackages = regexp.MustCompile(`^(chunkd|client/internal/(writer|takeover)|meta/state)(/.*)?$`)
+// plainPackages are the folders in which a misread comment can lose data.
+var plainPackages = []string{"chunkd", "client/internal/writer", "client/internal/takeover", "meta/state"}
 
 // ruleCommentsUseStandardTerms also checks file names and identifiers.
 func ruleCommentsUseStandardTerms(t *tree) (bad []string) {
@@ -54,7 +54,7 @@ func ruleCommentsUseStandardTerms(t *tree) (bad []string) {
 		}
 	}
 	for _, f := range t.product() {
-		if !plainPackages.MatchString(f.dir) {
+		if !within(f.dir, plainPackages...) {
 			continue
 		}
 		check(f.ast, f.path)
