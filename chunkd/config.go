@@ -95,7 +95,7 @@ type Config struct {
 	cache       *readcache.Cache
 }
 
-// Upkeep sets the pace of rebuild, scrub and orphan removal. Zero fields take package janitor's defaults.
+// Upkeep sets the pace of rebuild, scrub and orphan removal. Zero fields take the defaults of [JanitorConfig].
 type Upkeep struct {
 	RebuildRate int64         // maximum bytes per second that this server's rebuilds write; 0 means no limit
 	ScrubRate   int64         // bytes per second that a requested scrub reads from each device

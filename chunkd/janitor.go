@@ -16,9 +16,6 @@ import (
 	"strake/proto/pb"
 )
 
-// This file starts and stops a chunk server's background maintenance: rebuilds
-// (chunkd/rebuild), and scrubs and sweeps for orphans (chunkd/scrub).
-
 // JanitorConfig configures a Janitor. Zero values select the defaults.
 type JanitorConfig struct {
 	Cell    layout.CellID

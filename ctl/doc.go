@@ -15,6 +15,6 @@
 //
 // I4. SIGTERM and SIGINT stop every command gracefully. A daemon then exits with 0.
 //
-// The commands and their framework, cli, are in internal/commands. The other packages of
-// internal are the programs behind them, and import no command.
+// The folder commands has the commands by subject, and package cli their framework. The other packages of
+// ctl are the programs behind them, and import neither.
 package ctl

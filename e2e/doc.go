@@ -22,6 +22,7 @@
 // These simulate, model or measure it:
 //
 //	badlinks     servers whose links carry heartbeats but cannot carry work
+//	faults       what one slow drive or server costs
 //	inprocess    a whole cell in the test's process, and the tests that use it
 //	model        a model checker for writes, seals and recovery
 //	mountmodel   the mount against a model of the kernel
@@ -36,11 +37,13 @@
 //
 //	disks        disks in memory for server processes, with power cuts and errors
 //	examplecell  the servers that the library's examples use
-//	fault        fault injection for containers
-//	history      a linearizability checker
-//	internal     shared test rigs, workloads and hardware models
+//	filestress   random file operations, and the check of their history
+//	hardware     models of drives and links
+//	history      writers that compete for a volume, and a linearizability checker
 //	loader       the workload of the tests in containers
 //	property     random operations on a volume, compared with an array of bytes
 //	release      the source of each release
+//	rig          a cell on modeled hardware
+//	testcell     the strake command, and cells of its processes
 //	testdata     a script for this package's tests
 package e2e

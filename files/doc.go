@@ -1,7 +1,7 @@
 // Package files holds what the parts of a file system share: its limits, its identifiers, and what they need of a cell.
-// docs/internals/files.md has the design. Each part imports only those that are listed before it.
+// docs/internals/files.md has the design, and proto/filespb the messages. Each part imports only those that are listed
+// before it.
 //
-//	filespb    the messages
 //	kv         an ordered map in packed, copy-on-write pages
 //	journal    stores that map on the index volume
 //	locks      the rules of advisory locks
@@ -14,11 +14,9 @@
 //	server     the name server
 //	namecache  the names and attributes that a node may use without a call
 //	fsck       the check of an index and its files' blocks
-//	nameclient delivers a node's requests to the name server
-//	locktable  which programs hold the advisory locks of a file on one node
 //	node       the client of a file system, which reads and writes the data
-//	prefetch   reads ahead for programs that have no mount
-//	paths      finds a node's files by path, for programs that have no mount
+//	paths      finds a node's files by path and reads ahead, for programs that have no mount
+//	fusemount  what the mounts of file systems and of datasets share
 //	mount      shows a node's file system through FUSE
 //	filestest  a cell in memory, for the tests of server and node
 //
@@ -26,7 +24,7 @@
 // provides through a [Link], and the simulator in its own way. The metadata service and the client's internals use only
 // this package and filespb.
 //
-// All but prefetch, mount and server.Host follow the rules of package task.
+// All but the read-ahead, the mounts and server.Host follow the rules of package task.
 //
 // # Invariants
 //

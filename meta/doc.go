@@ -1,8 +1,8 @@
 // Package meta is the metadata server: one process of a cell's metadata service.
 //
 // It owns how a process becomes a member (form.go decides, join.go queries the peers and acts) and how it starts and
-// stops. Each package below it has one job: state is the state machine, placement and reconcile make decisions,
-// replica replicates the state machine, server is the API, and internal/leader runs the leader's controllers.
+// stops. Each package below it has one job: state is the state machine, replica replicates it, and server is the API.
+// Package leader runs the controllers, which the other packages provide by subject.
 //
 // # One port
 //

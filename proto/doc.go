@@ -1,7 +1,13 @@
-// Package proto is the root of the packages that define strake's wire protocols.
+// Package proto is the root of all that crosses a wire. Clients and servers interact only through these packages.
 //
-// The data plane consists of package frame (requests and replies between clients and chunk servers) and package
-// stripe (the stripe header, which has the same encoding on the wire and on disk). The control plane is package pb
-// (the protobuf services of the metadata and chunk servers). Clients and servers interact only through these
-// packages.
+//	pb, filespb     the protobuf messages and services: those of the cell, and those of file systems
+//	rpc, rpcpolicy  the gRPC client, and which roles may make each call
+//	frame           the requests and replies between clients and chunk servers
+//	transport       the client that sends those frames
+//	stripe          the stripe header, which has the same encoding on the wire and on disk
+//	blocksum        the checksums and hashes of blocks
+//	agent           the protocol of a node's agent, and its Go client
+//	linkprobe       the probes with which servers test the network between them
+//	tlsconn         TLS for data connections
+//	token, trust    block tokens, and the renewal of certificates
 package proto

@@ -1,5 +1,5 @@
 // Package calibrate measures a device's throughput for large reads and writes, and its
-// IOPS for 4 KiB ones.
+// IOPS for 4 KiB ones. An [Estimate] follows the capacity of its disk afterwards, from the kernel's counters.
 //
 // The package owns the procedure and its bounds. It does not own the device or store the result. The device's
 // scheduler dispatches each I/O as background work, so foreground requests have priority. I/O that other users

@@ -1,3 +1,3 @@
-// Package activity turns the chunk servers' counters into rates and into the attainment of latency
-// objectives, for the commands and the console.
+// Package activity describes what a cell is doing, for both the commands and the console: its health, its standbys, its
+// rates, and the attainment of its latency objectives.
 package activity

@@ -1,7 +1,7 @@
 // Package doctor checks whether a machine is fit to run strake's daemons, and says how to
-// fix what is not.
+// fix what is not. [WriteBundle] collects diagnostics for support.
 //
-// It only reads: /proc, /sys, credentials, and the cell's status. It writes no file, loads no
+// A check only reads: /proc, /sys, credentials, and the cell's status. It writes no file, loads no
 // module, binds no port and renews no certificate. It needs no privilege and no cell. What it
 // cannot see becomes a finding with the status Unchecked.
 //

@@ -9,7 +9,7 @@ import (
 )
 
 // This file turns the measurements in docs/figures.toml into the page on performance, its
-// charts and the README's table. That file describes its own format. The package does no I/O.
+// charts and the README's table. That file describes its own format.
 
 // figures is the content of the data file.
 type figures struct {

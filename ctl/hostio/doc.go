@@ -1,6 +1,9 @@
 // Package hostio opens what an operator names as the source or target of a copy: files,
 // directories, symbolic links, block and character devices, FIFOs, standard input and
-// output, and inherited descriptors (/dev/fd/N). It knows nothing of volumes.
+// output, and inherited descriptors (/dev/fd/N).
+//
+// [Import] and [Export] copy between those and volumes. Both keep thin data thin: holes are neither read nor stored,
+// so a copy takes time and space in proportion to its data. They print nothing and handle no signals.
 //
 // I1. Opening checks everything that can be known in advance and changes no existing data.
 //

@@ -11,10 +11,6 @@ import (
 	"strake/internal/errs"
 )
 
-// This file copies between volumes and the sources and targets of package hostio.
-// Both directions keep thin data thin: holes are neither read nor stored, so a copy takes
-// time and space in proportion to its data. It prints nothing and handles no signals.
-
 // Import describes a copy from a source into a volume. All functions must be set.
 type Import struct {
 	Volume     *client.Volume

@@ -2,7 +2,7 @@
 // checks with porcupine whether the history is linearizable: whether each operation can have taken effect at
 // one instant between its start and its end.
 //
-// It owns the records, not the clients. docs/guarantees.md#guarantees makes promises about a block that
+// A [Fighter] is such a client. docs/guarantees.md#guarantees makes promises about a block that
 // several clients write in turn, each under its own lease. Only two kinds of operation can test them: durable
 // writes, and reads whose reader still held its lease afterwards, which a durable write proves. A fenced writer may
 // serve stale data, and an unflushed write may be lost with its writer.

@@ -21,7 +21,7 @@
 // from the seed. After each fault, one more process opens or refreshes each volume (reader.go). A range of seeds has zones and racks, which fail as a whole (racks.go).
 //
 // With Options.Files, three nodes use a file system instead (files.go). Its name server and the nodes are
-// the shipped code too, and internal/filework has their workload and checks.
+// the shipped code too, and filework has their workload and checks.
 //
 // # Packages
 //

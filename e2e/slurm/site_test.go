@@ -97,7 +97,7 @@ func newSite(t testing.TB) *site {
 	return s
 }
 
-// startCell restarts the servers with credentials, because package cluster starts them without.
+// startCell restarts the servers with credentials, because package localcell starts them without.
 func (s *site) startCell(t testing.TB) {
 	s.cluster = testcell.New(t, localcell.Options{Binary: *strake, Chunkds: 3, ChunkdArgs: []string{"--emulate-device", "read=60MiB,write=60MiB,iops=4000"}})
 	run(t, "strake", "ca", "init", "--credentials", caDir)

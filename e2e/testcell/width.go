@@ -6,9 +6,6 @@ import (
 	"strake/proto/pb"
 )
 
-// This file determines from a volume's segments how many of them its writers had open at once, so that
-// a test of wide writes can verify that it exercised them.
-
 // NarrowWidth is the most segments that a writer has open without widening.
 const NarrowWidth = 4
 

@@ -51,7 +51,7 @@
 //     only after the reply. It holds such a request outside its queue during a truncation, an fsync
 //     or a full window of read-ahead.
 //   - late-release: It reports the last close of an open file after that call has returned, and may
-//     give the file's lock owner to another open file before then. Package locktable handles this.
+//     give the file's lock owner to another open file before then. Package advisory handles this.
 //
 // The rules rely on nothing newer than Linux 5.8.
 package coherence

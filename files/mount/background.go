@@ -6,9 +6,6 @@ import (
 	"strake/internal/task"
 )
 
-// This file counts a mount's work that outlives its request, so that a restart can wait until the mount is
-// idle.
-
 // backgroundWork counts the work that outlives its request, so that the mount knows when it is idle. It is safe for concurrent
 // use.
 type backgroundWork struct {

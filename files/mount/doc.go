@@ -12,7 +12,7 @@
 // # Waiting for the kernel
 //
 // A notification can wait for a page or an inode that a request keeps locked. So notifications run
-// as background tasks, and a request that needs one waits for it by the rules of package kernelwait.
+// as background tasks, and a request that needs one waits for it by the rules in kernelwaits.go.
 //
 // # Other processes
 //

@@ -8,8 +8,8 @@ import (
 	"strake/internal/call"
 )
 
-// This file has a mount's heuristics for what FUSE does not report: which files a database uses
-// as shared memory, and which processes act for the holder of a lock.
+// This file and databasenames.go have a mount's heuristics for what FUSE does not report: which processes act for
+// the holder of a lock, and which files a database uses as shared memory.
 //
 // Both are best effort. A false positive refuses a call that would have been safe. A false negative leaves a
 // program without a safeguard: a database with other file names is not restricted to one node, and a

@@ -11,11 +11,10 @@
 // and each imports only those that are listed before it:
 //
 //	attrs, blockmap, leasetime  attributes, extents, and when a write lease is handed over
-//	requests, suspended         the messages to the name server and to the node's next process
+//	suspended                   the state for the node's next process
 //	tasks, writebuf             background work, and the memory of writes
-//	localindex                  the index of a snapshot or a salvage
-//	connection                  the session and its calls
-//	volumes, neighbors, blockio the data volumes, the small files around one that is read, and the I/O of extents
+//	connection                  the session and its calls to the name server
+//	volumes, blockio            the data volumes, and the I/O of extents
 //	advisory                    the programs' own locks
 //	openfile                    open files: their content, commits and write leases
 //

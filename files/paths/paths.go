@@ -1,4 +1,5 @@
 // Package paths finds the inodes of a node.FS by path, and checks permissions as the kernel does for a mount.
+// A [PrefetchReader] reads ahead in a file.
 //
 // Paths begin at the top of the file system, with or without a slash. A symbolic link is followed if its
 // target is relative and stays in the file system. Any other fails with EXDEV, because its meaning depends on

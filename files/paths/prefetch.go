@@ -13,7 +13,7 @@ import (
 // This file gives programs that read files without a mount the read-ahead that mounts have.
 //
 // Prefetched data belongs to one generation of a file's content. So a read returns what it would
-// without this package, and a change of the file needs no invalidation.
+// without read-ahead, and a change of the file needs no invalidation.
 
 // largeRead is a whole stripe. A program that has several such reads of a file in flight reads ahead
 // by itself, and a prefetch would only add a copy.

@@ -18,7 +18,7 @@ const hugeOffHeapFrom = 64 << 20
 // If the kernel refuses the mapping, the values come from the heap.
 func MakeOffHeap[T, O any](owner *O, n int) []T { return mapped[T](owner, n, unix.MADV_HUGEPAGE) }
 
-// MakeSparseOffHeap is Make for a table that is filled at scattered places. It avoids huge pages, because each
+// MakeSparseOffHeap is MakeOffHeap for a table that is filled at scattered places. It avoids huge pages, because each
 // write to a new place would then allocate and zero 2 MiB.
 func MakeSparseOffHeap[T, O any](owner *O, n int) []T {
 	return mapped[T](owner, n, unix.MADV_NOHUGEPAGE)

@@ -1,5 +1,8 @@
-// Package call counts how many of an application's calls meet their class's latency objective. A client's
-// session sends the counts to the metadata leader, which only reports them: they do not steer enforcement.
+// Package call describes an application's call to all the layers that serve it. The call's context carries its caller,
+// its class and its timing, and a [StallMeter] measures how long the calls of a mount or a disk wait.
+//
+// A [Counter] counts how many calls meet their class's latency objective. A client's session sends the counts to
+// the metadata leader, which only reports them: they do not steer enforcement.
 //
 // A call is counted once, by the outermost layer that sees it. A front end, such as the agent or a mount, brackets
 // each request with Begin and End. The volume that serves the request knows the tenant and the class, and supplies

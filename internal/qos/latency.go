@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// This file is a small histogram of recent durations, from which readers and writers
+// This file has a small histogram of recent durations, from which readers and writers
 // decide when a reply is late. It has no lock and does not read the clock.
 
 const (

@@ -2,7 +2,7 @@ package qos
 
 import "time"
 
-// This file is the arithmetic of strake's rate limits. It is pure: the caller supplies the
+// This file has the arithmetic of strake's rate limits. It is pure: the caller supplies the
 // time, the lock and the waiting. The rate and the capacity are arguments too, because most of them change.
 
 // TokenBucket is a token bucket. It is not safe for concurrent use.

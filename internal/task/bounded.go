@@ -7,7 +7,7 @@ import (
 )
 
 // This file limits the wait for calls to a disk that may hang, so that a loop over all
-// devices can time out and continue. A hung disk holds at most one goroutine per Call.
+// devices can time out and continue. A hung disk holds at most one goroutine per BoundedCall.
 
 // BoundedCall is a recurring call to a disk. The zero value is ready. It is safe for concurrent use.
 type BoundedCall struct {

@@ -1,6 +1,7 @@
-// Package version numbers the sets of formats that a cell may store. A cell's level is the
-// version of its metadata, so it is replicated and backed up with the metadata, and a metadata
-// server that does not support it refuses to start.
+// Package version names strake's release, and numbers the sets of formats that a cell may store.
+//
+// A cell's format level is the version of its metadata, so it is replicated and backed up with the metadata.
+// A metadata server that does not support it refuses to start.
 //
 // Invariants:
 //

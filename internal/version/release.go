@@ -1,7 +1,5 @@
 package version
 
-// This file names the release that a program was built from.
-
-// Release is the release. The Makefile and the wheel's build read it from this file, and can
-// override it (-ldflags "-X strake/internal/version.Version=...").
+// Release names this release. The Makefile and the wheel's build read it from this file, and can
+// override it (-ldflags "-X strake/internal/version.Release=...").
 var Release = "0.7.0"

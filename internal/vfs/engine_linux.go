@@ -46,7 +46,7 @@ type Read struct {
 }
 
 // Engine does the direct reads of one device without a thread or goroutine for each. That holds for
-// files of OS. A read of any other file, such as one in memory or behind Fault, is a ReadDirect on
+// files of OS. A read of any other file, such as one in memory or behind faultfs, is a ReadDirect on
 // its own goroutine. An Engine needs no Close, and is safe for concurrent use.
 type Engine struct {
 	kind   EngineKind

@@ -1,8 +1,5 @@
 package vfs
 
-// This file knows which file systems cannot hold a device. `strake status` and
-// `strake doctor` both use it.
-
 // UnfitType says why a file system cannot hold a device; it returns "" if there is no known problem.
 func UnfitType(name string) string {
 	switch name {

@@ -7,6 +7,8 @@
 //   - [Rejections] remembers servers whose calls were rejected.
 //   - [Client] makes the calls.
 //
-// All of it is soft state: a new leader learns it again. Each type has its own mutex, and
+// Operators set maintenance windows, and pause the moves between racks. Those are replicated records.
+//
+// All else is soft state: a new leader learns it again. Each type has its own mutex, and
 // none is held during a call or a wait.
 package fleet

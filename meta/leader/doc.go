@@ -1,16 +1,15 @@
 // Package leader connects the controllers of the metadata leader, and runs them for a term.
 //
-// Each controller is a type of its own, with its own lock, in a package below this one:
+// Each controller is a type of its own, with its own lock, in a package of meta:
 //
-//	consensus  proposes commands and reads the state
-//	plan       shares the planner, which decides what to do next
-//	fleet      heartbeats, probes and calls to chunk servers
-//	session    client events, snapshot barriers, the budget for moves
-//	space      how much each volume may allocate, and whose garbage is urgent
-//	alloc      segment allocation
-//	repair     finalization, deletion, rebuilds and orphans
-//	share      reservations and the devices' shares of them
-//	eventlog   recent events
+//	consensus    proposes commands and reads the state
+//	fleet        heartbeats, probes and calls to chunk servers
+//	session      client events, snapshot barriers, the budget for moves
+//	space        how much each volume may allocate, and whose garbage is urgent
+//	space/alloc  segment allocation
+//	repair       the planner, finalization, deletion, rebuilds and orphans
+//	qos/share    reservations and the devices' shares of them
+//	eventlog     recent events
 //
 // They block only through a task.Runtime, so the simulator runs this same code.
 //

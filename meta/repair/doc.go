@@ -1,5 +1,6 @@
 // Package repair keeps the shards on chunk servers in line with the replicated state.
 //
+//   - [Planner] asks package reconcile what to do next.
 //   - [Shards] finalizes and deletes segments, and marks reported shards lost. [Reports]
 //     remembers the bad shards that cannot be marked yet.
 //   - [Rebuilder] rebuilds and moves shards, in the order that [Rebuild] defines. [Meter]

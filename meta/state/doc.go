@@ -41,7 +41,6 @@
 // This package defines the commands, their encoding and their effects. Below it, internal/catalog has the records,
 // their indexes, the queries and the invariants. internal/codec has the snapshot format, and internal/index has the
 // sets that indexes are built from. Package table stores the records of features that need no commands of their own.
-// Package tenant has the records of tenants and the quota rule.
 //
 // # Retries
 //

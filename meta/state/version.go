@@ -22,7 +22,7 @@ import (
 // leader proposes no command above the state's version, except to raise that version.
 //
 // The state's version is also the cell's format level. A leader raises it to at least 11. Beyond that, only
-// forming or finalizing the cell raises it; see package formatlevel.
+// forming or finalizing the cell raises it; see package version.
 //
 // Versioning began at 2. Commands of versions 1 and 2 are both encoded as version 1.
 const Version = 14

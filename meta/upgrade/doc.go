@@ -1,5 +1,5 @@
 // Package upgrade decides when a cell's format level rises. It reports how far the servers can be
-// rolled back, and which release each server and client runs. Package formatlevel defines the levels.
+// rolled back, and which release each server and client runs. Package version defines the levels.
 //
 // Invariants:
 //

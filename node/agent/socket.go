@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file is the agent's end of an application's Unix socket: its descriptors, its credentials, and its hangup.
+// This file has the agent's end of an application's Unix socket: its descriptors, its credentials, and its hangup.
 
 // maxPendingFiles bounds the descriptors that wait for their REGISTER request.
 const maxPendingFiles = 4

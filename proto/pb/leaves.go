@@ -2,9 +2,6 @@ package pb
 
 import "crypto/sha256"
 
-// This file holds the messages of the LeafHashes service, which caches the hashes that the
-// digests of tags are made of. `make generate` writes the generated part.
-
 // MaxLeaves is the most leaves in one request.
 const MaxLeaves = 256
 

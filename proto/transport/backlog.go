@@ -4,7 +4,7 @@ import "time"
 
 // This file describes the replies that a data connection still has to deliver, and how fast
 // it delivers them. The transport measures both. The client uses them to decide when a read is late, and
-// which connection gets the next read. It is separate so that the transport's API does not grow.
+// which connection gets the next read.
 
 // Backlog is a connection's progress at one moment.
 type Backlog struct {

@@ -12,9 +12,6 @@ import (
 	"strake/proto/pb"
 )
 
-// This file runs the archive jobs that the metadata leader assigns to a chunk server, in that server's
-// process.
-
 // Runner runs jobs.
 type Runner struct {
 	// Open opens a policy's store.

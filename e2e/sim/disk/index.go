@@ -14,10 +14,10 @@ import (
 	"strake/internal/vfs"
 )
 
-// This file is the index of a device in the simulation: an ordered map in memory. It stands in for
+// This file has the index of a device in the simulation: an ordered map in memory. It stands in for
 // Pebble, which has its own goroutines and costs more to open and close than everything else in a seed.
 //
-// A Disk is the state that outlives an engine. A batch is applied to it atomically before Commit returns,
+// A memoryIndex is the state that outlives an engine. A batch is applied to it atomically before Commit returns,
 // which meets the engine's contract for power cuts. This does not test what a power cut does to Pebble's own
 // files, so some seeds use the real Pebble.
 

@@ -15,7 +15,7 @@ type Config struct {
 	Conn    *connection.Conn
 	Volumes *volumes.Pool
 	Cache   Cache
-	// Evicts says that the file system itself is a cache. Its reads use neither Cache nor package neighbors.
+	// Evicts says that the file system itself is a cache. Its reads use neither Cache nor the cache of neighbors.
 	Evicts bool
 }
 

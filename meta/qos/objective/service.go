@@ -1,6 +1,6 @@
 // Package objective enforces latency objectives on the metadata leader. Package feedback makes the decisions;
 // this package gives it the clock, the classes and the chunk servers' reports. It keeps its state only in
-// memory: a new leader continues from the ceilings that the chunk servers report.
+// memory: a new leader continues from the ceilings that the chunk servers report. A [Ledger] sums what the clients measure.
 package objective
 
 import (

@@ -104,7 +104,7 @@ func (s *Volume) split(ctx context.Context, ranges []client.Range) (pieces []pie
 // ReadBatchIn reads the hits from the cache disk while it fetches the misses from the cell.
 func (s *Volume) ReadBatchIn(ctx context.Context, class string, ranges []client.Range) error {
 	// Hits count towards the class's latency objective too. An empty batch does no I/O, but lets the
-	// volume claim the call (see package calltime). Its errors matter only to a miss, whose own read
+	// volume claim the call (see package call). Its errors matter only to a miss, whose own read
 	// reports them again.
 	_ = s.Volume.ReadBatchIn(ctx, class, nil)
 	pieces, err := s.split(call.WithClass(ctx, class), ranges)

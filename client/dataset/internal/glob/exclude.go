@@ -8,7 +8,7 @@ import (
 	"strake/internal/errs"
 )
 
-// This file matches the paths of a dataset against the patterns of an import.
+// This file matches the paths of a dataset against the patterns that an import excludes.
 
 // anyDepth is the part of a pattern that matches any number of a path's parts.
 const anyDepth = "**"
