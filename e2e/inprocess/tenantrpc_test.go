@@ -116,7 +116,7 @@ func (r *rawClient) value(f protoreflect.FieldDescriptor, o objects) protoreflec
 		protoreflect.Uint64Kind: {"id": o.id, "volume": o.id, "volumes": o.id, "snapshot": o.id, "origin": o.id, "tag": o.id, "session": o.session,
 			"ids": o.segment, "segment": o.segment, "segments": o.segment, "retired": o.segment, "retired_map": o.segment, "released": o.segment, "unused": o.segment,
 			"settled": o.segment, "command": r.commands, "epoch": uint64(2), "size_bytes": uint64(16 * mib), "ttl_ms": uint64(60_000)},
-		protoreflect.Uint32Kind: {"count": uint32(1), "generation": uint32(1), "kind": uint32(errs.Corrupt)},
+		protoreflect.Uint32Kind: {"count": uint32(1), "generation": uint32(1), "kind": uint32(errs.Corrupt), "newest_level": uint32(version.Newest)},
 		protoreflect.Int64Kind:  {"bytes": int64(1)},
 		protoreflect.BoolKind:   {"force": true, "follows_compaction": true},
 	}
