@@ -80,7 +80,7 @@ func TestAPackageWorksWithoutTheRepository(t *testing.T) {
 	dir := t.TempDir()
 	_, err := helm(t, "package", chart, "--destination", dir)
 	check(t, err)
-	version := regexp.MustCompile(`var Version = "(.*)"`).FindStringSubmatch(read(t, repository+"/internal/release/release.go"))[1]
+	version := regexp.MustCompile(`var Release = "(.*)"`).FindStringSubmatch(read(t, repository+"/internal/version/release.go"))[1]
 	archive := filepath.Join(dir, "strake-"+version+".tgz")
 	description, err := helm(t, "show", "chart", archive)
 	if err != nil || !strings.Contains(description, "appVersion: "+version+"\n") {
