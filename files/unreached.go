@@ -13,7 +13,7 @@ import (
 // ErrNoConnection marks the error of a Cell.Call that has no connection to the chunk server. A busy name server does not cause it.
 var ErrNoConnection = errors.New("no connection")
 
-// unreachedKey names a header. Leaders of earlier releases ignore it, whereas they would refuse a new field.
+// unreachedKey names the header that carries the report.
 const unreachedKey = "strake-unreached"
 
 // WithUnreached makes a call of GetFileSystem report that the node cannot connect to the name server on a chunk server.

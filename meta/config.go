@@ -45,7 +45,7 @@ type Config struct {
 
 	// RenewExpired makes the server renew certificates that have expired, to revive a cell.
 	RenewExpired bool
-	// NoObjective forms a cell without the default latency objective, as earlier releases did.
+	// NoObjective forms a cell without the default latency objective. Only tests set it.
 	NoObjective bool
 
 	Policy      network.Policy

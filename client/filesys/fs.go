@@ -207,7 +207,7 @@ func (f *FS) Rename(ctx context.Context, name, to string) error {
 }
 
 // OpenFile opens a regular file as os.OpenFile does. If several nodes have it open for writing, they pass
-// its write lease between them. In a cache file system, and with servers or nodes of release 0.3.0, the
+// its write lease between them. In a cache file system, the
 // open or a write instead fails with EBUSY while another node writes the file.
 func (f *FS) OpenFile(ctx context.Context, name string, flag int, perm fs.FileMode) (*File, error) {
 	h, err := f.walker.Open(ctx, name, flag, modeBits(perm))

@@ -29,12 +29,11 @@ func compareRPCs(t *testing.T, old baseline, current build) {
 	}
 }
 
-// wireFormat describes each method, field and enum value of a tree's .proto files. It includes those
-// in internal packages, because a release's clients call them too.
+// wireFormat describes each method, field and enum value of a tree's .proto files.
 func wireFormat(t *testing.T, source string) (elements []string) {
 	t.Helper()
 	var paths, dirs []string
-	for _, top := range productDirs {
+	for _, top := range productDirs(t, source) {
 		eachFile(t, filepath.Join(source, top), func(path, _ string) {
 			if filepath.Ext(path) == ".proto" {
 				paths = append(paths, path)

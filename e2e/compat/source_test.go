@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -26,12 +27,21 @@ var (
 	metricName = regexp.MustCompile(`\bstrake_\w+`)
 )
 
-// productDirs are the top directories with the code that users run.
-var productDirs = []string{"chunkd", "client", "ctl", "internal", "meta", "proto"}
+// productDirs returns the top directories of a tree that have the code that users run.
+func productDirs(t *testing.T, tree string) (dirs []string) {
+	entries, err := os.ReadDir(tree)
+	must(t, err)
+	for _, entry := range entries {
+		if entry.IsDir() && !slices.Contains([]string{".git", "bin", "deploy", "dist", "e2e"}, entry.Name()) {
+			dirs = append(dirs, entry.Name())
+		}
+	}
+	return dirs
+}
 
 func readDeclared(t *testing.T, tree string) *declared {
 	d := &declared{events: map[string]bool{}}
-	for _, dir := range productDirs {
+	for _, dir := range productDirs(t, tree) {
 		eachFile(t, filepath.Join(tree, dir), func(path, text string) {
 			if strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
 				d.addFile(t, path, text, dir == "meta")
@@ -67,8 +77,8 @@ func (d *declared) addFile(t *testing.T, path, text string, inMeta bool) {
 	}
 }
 
-// addsEvent matches a call that records an event. Releases up to 0.4.0 call the event log a journal.
-var addsEvent = regexp.MustCompile(`(?i)(journal|eventlog)\.add\(`)
+// addsEvent matches a call that records an event.
+var addsEvent = regexp.MustCompile(`(?i)eventlog\.add\(`)
 
 // hasMetric reports whether one file has the name as a literal, or as a prefix and a rest.
 func (d *declared) hasMetric(name string) bool {

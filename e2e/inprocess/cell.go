@@ -85,7 +85,7 @@ type Options struct {
 	MetaDisk func(server int) (vfs.FS, error)
 	// Recoverer extends what chunk servers do for the leader, as package client/archive/jobs does.
 	Recoverer func(*janitor.Janitor) Jobs
-	// NoObjective forms a cell without the default latency objective, as earlier releases did.
+	// NoObjective forms a cell without the default latency objective. Only tests set it.
 	NoObjective bool
 	// BeforeChunkds is called once the metadata servers have started.
 	BeforeChunkds func(*Cell)

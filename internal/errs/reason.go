@@ -4,7 +4,7 @@ import "errors"
 
 // Reason tells apart errors of one kind, for the callers that treat them differently. Test it with
 // errors.Is, not by the text of a message or a hint. Reasons cross the wire, so their values are frozen.
-// Only an error that an earlier release sends, or that crosses the data path, has to be recognized by its wording.
+// Only an error that crosses the data path has to be recognized by its wording.
 type Reason string
 
 const (

@@ -34,11 +34,7 @@ func (s *Server) SetClass(ctx context.Context, r *pb.SetClassRequest) (*pb.SetCl
 	if err != nil {
 		return nil, err
 	}
-	// Released clients drop the fields that they do not know.
 	was, _ := view.ClassByName(record.Name) // the state machine refuses an unknown class
-	if !r.GetKnowsDscp() && record.DSCP == 0 {
-		record.DSCP = was.DSCP
-	}
 	if was.Enforce && record.SLONs != 0 && !r.GetStopEnforcing() {
 		record.Enforce = true
 	}

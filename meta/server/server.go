@@ -69,7 +69,7 @@ type Options struct {
 	ShardLength int64
 	Logger      *slog.Logger
 	Timing      Timing
-	// NoObjective forms a cell without the default latency objective, as earlier releases did.
+	// NoObjective forms a cell without the default latency objective. Only tests set it.
 	NoObjective bool
 	// Policy has the server's credentials. With RenewExpired, it renews expired certificates.
 	Policy       network.Policy

@@ -49,7 +49,7 @@ type FileSystem struct {
 	IndexWaitsFor string `protobuf:"bytes,19,opt,name=index_waits_for,json=indexWaitsFor,proto3" json:"index_waits_for,omitempty"`
 	// If not 0, the index was set back and has passed no check since. A check that passes stores this in files.CheckedAnnotation.
 	Unchecked uint64 `protobuf:"varint,20,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
-	// The highest format version that the index may use. Leaders of release 0.3.0 send 0.
+	// The highest format version that the index may use.
 	Format uint32 `protobuf:"varint,21,opt,name=format,proto3" json:"format,omitempty"`
 	// The chunk servers whose release knows neither shared locks nor format version 2.
 	OldServers []uint64 `protobuf:"varint,22,rep,packed,name=old_servers,json=oldServers,proto3" json:"old_servers,omitempty"`
@@ -1044,7 +1044,7 @@ type ReportFileSystemRequest struct {
 	Server *NameServer            `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
 	// If not 0, the cell refuses snapshots of the index volume below this seq from now on, and lists those that exist.
 	Floor uint64 `protobuf:"varint,4,opt,name=floor,proto3" json:"floor,omitempty"`
-	// HeldBySnapshots is sent only after a reply with takes_held, because leaders of release 0.3.0 refuse it.
+	// A name server of release 0.6.0 sends this only after a reply with takes_held.
 	Held          *HeldBySnapshots `protobuf:"bytes,5,opt,name=held,proto3" json:"held,omitempty"`
 	IsSetBack     bool             `protobuf:"varint,6,opt,name=is_set_back,json=isSetBack,proto3" json:"is_set_back,omitempty"`  // it has done what set_back_to asked
 	QuotaStamp    uint64           `protobuf:"varint,7,opt,name=quota_stamp,json=quotaStamp,proto3" json:"quota_stamp,omitempty"` // of the quotas that it has
@@ -1409,7 +1409,7 @@ type SetDataVolumeRequest struct {
 	Id     uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Number uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
 	Exists bool                   `protobuf:"varint,3,opt,name=exists,proto3" json:"exists,omitempty"`
-	// Of the name server's lease. The leader refuses an older one than the index has. Releases before 0.5.0 leave it out.
+	// Of the name server's lease. The leader refuses an older one than the index has.
 	Epoch         uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -754,7 +754,6 @@ type Request_ListNodes struct {
 }
 
 type Request_Watch struct {
-	// Name servers of release 0.3.0 refuse the rest, and all fields that are marked as new.
 	Watch *Watch `protobuf:"bytes,25,opt,name=watch,proto3,oneof"`
 }
 
@@ -1892,7 +1891,7 @@ func (x *LockHolder) GetTakesTurns() bool {
 type OpenNodeSession struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Owner string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
-	// New. The node keeps its programs' advisory locks at the name server. Except in a cache, it also takes turns at writing.
+	// The node keeps its programs' advisory locks at the name server. Except in a cache, it also takes turns at writing.
 	SharesLocks   bool `protobuf:"varint,2,opt,name=shares_locks,json=sharesLocks,proto3" json:"shares_locks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1944,7 +1943,7 @@ func (x *OpenNodeSession) GetSharesLocks() bool {
 
 type CloseNodeSession struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// An open session that gets the write locks. Name servers before release 0.5.0 refuse it.
+	// An open session that gets the write locks.
 	Successor     uint64 `protobuf:"varint,1,opt,name=successor,proto3" json:"successor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2243,7 +2242,7 @@ type Open struct {
 	Inode         uint64                 `protobuf:"varint,1,opt,name=inode,proto3" json:"inode,omitempty"`
 	Write         bool                   `protobuf:"varint,2,opt,name=write,proto3" json:"write,omitempty"`
 	Truncate      bool                   `protobuf:"varint,3,opt,name=truncate,proto3" json:"truncate,omitempty"` // the node is about to empty the file
-	Since         uint64                 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`       // new: the node has the extents of this version
+	Since         uint64                 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`       // the node has the extents of this version
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2855,12 +2854,12 @@ type Commit struct {
 	Size      uint64                 `protobuf:"varint,5,opt,name=size,proto3" json:"size,omitempty"`
 	Mtime     *int64                 `protobuf:"varint,6,opt,name=mtime,proto3,oneof" json:"mtime,omitempty"`
 	Stage     Commit_Stage           `protobuf:"varint,7,opt,name=stage,proto3,enum=strake.files.v1.Commit_Stage" json:"stage,omitempty"`
-	Release   bool                   `protobuf:"varint,8,opt,name=release,proto3" json:"release,omitempty"` // new: it also gives up the write lock
-	// new: attributes that were set since the file was created. A mode, user or group applies only if the file still has the former one.
+	Release   bool                   `protobuf:"varint,8,opt,name=release,proto3" json:"release,omitempty"` // it also gives up the write lock
+	// attributes that were set since the file was created. A mode, user or group applies only if the file still has the former one.
 	Deferred *SetAttr `protobuf:"bytes,9,opt,name=deferred,proto3" json:"deferred,omitempty"`
 	Former   *SetAttr `protobuf:"bytes,10,opt,name=former,proto3" json:"former,omitempty"`
 	// The change time that the node has shown. The file keeps its own if that is later. Without this
-	// field, the file gets the name server's time. Name servers before release 0.5.0 refuse it.
+	// field, the file gets the name server's time.
 	Ctime         *int64 `protobuf:"varint,11,opt,name=ctime,proto3,oneof" json:"ctime,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -563,13 +563,13 @@ type StatusReply struct {
 	LiveBytes             uint64                 `protobuf:"varint,91,opt,name=live_bytes,json=liveBytes,proto3" json:"live_bytes,omitempty"`                                 // in the hot tier: with parity, without garbage
 	OverwriteLimitBytes   uint64                 `protobuf:"varint,92,opt,name=overwrite_limit_bytes,json=overwriteLimitBytes,proto3" json:"overwrite_limit_bytes,omitempty"` // the live_bytes up to which overwrites continue with any one server down
 	Overwrites            string                 `protobuf:"bytes,93,opt,name=overwrites,proto3" json:"overwrites,omitempty"`                                                 // the same for people, of all tiers; empty in a cell of one server
-	FormatLevel           uint32                 `protobuf:"varint,100,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`                          // 0 before release 0.5.0, and for a tenant
+	FormatLevel           uint32                 `protobuf:"varint,100,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`                          // 0 for a tenant
 	Finalized             bool                   `protobuf:"varint,101,opt,name=finalized,proto3" json:"finalized,omitempty"`                                                 // the level is the newest that the leader supports
 	RollbackTo            string                 `protobuf:"bytes,102,opt,name=rollback_to,json=rollbackTo,proto3" json:"rollback_to,omitempty"`                              // the oldest release that the servers can return to; empty if there is none
 	FeaturesOff           []string               `protobuf:"bytes,103,rep,name=features_off,json=featuresOff,proto3" json:"features_off,omitempty"`                           // until the cell is finalized
 	DataBytes             uint64                 `protobuf:"varint,110,opt,name=data_bytes,json=dataBytes,proto3" json:"data_bytes,omitempty"`                                // what is stored, without parity and garbage
 	RoomBytes             uint64                 `protobuf:"varint,111,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`                                // how much more fits, without parity
-	RoomGeometry          string                 `protobuf:"bytes,112,opt,name=room_geometry,json=roomGeometry,proto3" json:"room_geometry,omitempty"`                        // what room_bytes assumes of the hot tier, such as 4+2; empty before release 0.5.0
+	RoomGeometry          string                 `protobuf:"bytes,112,opt,name=room_geometry,json=roomGeometry,proto3" json:"room_geometry,omitempty"`                        // what room_bytes assumes of the hot tier, such as 4+2
 	// How many domains of each named level may be lost now: zone, rack, host, server. Empty before release 0.6.0,
 	// for a tenant, in a cell without data, and while a large cell is being surveyed.
 	CanLose             map[string]uint32 `protobuf:"bytes,120,rep,name=can_lose,json=canLose,proto3" json:"can_lose,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
@@ -1942,7 +1942,7 @@ type RegisterServerReply struct {
 	Cell          uint64                 `protobuf:"varint,1,opt,name=cell,proto3" json:"cell,omitempty"`
 	Server        uint64                 `protobuf:"varint,2,opt,name=server,proto3" json:"server,omitempty"`
 	Devices       []*Device              `protobuf:"bytes,3,rep,name=devices,proto3" json:"devices,omitempty"`                             // in the request's order, with ids
-	FormatLevel   uint32                 `protobuf:"varint,4,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"` // of the cell; 0 before release 0.5.0
+	FormatLevel   uint32                 `protobuf:"varint,4,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"` // of the cell
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2536,7 +2536,7 @@ type HeartbeatReply struct {
 	Jobs            []*JobKey              `protobuf:"bytes,31,rep,name=jobs,proto3" json:"jobs,omitempty"`                               // all that have a reservation; sent together with classes
 	JobShares       []*JobShare            `protobuf:"bytes,32,rep,name=job_shares,json=jobShares,proto3" json:"job_shares,omitempty"`    // of this server's devices, where a job has had work lately
 	FlowLimits      []*FlowLimit           `protobuf:"bytes,33,rep,name=flow_limits,json=flowLimits,proto3" json:"flow_limits,omitempty"`
-	FormatLevel     uint32                 `protobuf:"varint,34,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`               // of the cell; 0 before release 0.5.0
+	FormatLevel     uint32                 `protobuf:"varint,34,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`               // of the cell
 	Stopped         bool                   `protobuf:"varint,40,opt,name=stopped,proto3" json:"stopped,omitempty"`                                          // the leader counts the stopping server as down; false before release 0.6.0
 	SegmentsToLeave uint32                 `protobuf:"varint,41,opt,name=segments_to_leave,json=segmentsToLeave,proto3" json:"segments_to_leave,omitempty"` // that writers still have open on the leaving server
 	unknownFields   protoimpl.UnknownFields
@@ -3680,7 +3680,7 @@ type KeepSessionRequest struct {
 	SeenEvent         uint64                 `protobuf:"varint,3,opt,name=seen_event,json=seenEvent,proto3" json:"seen_event,omitempty"` // the last event that the client has dealt with
 	Stalls            []*JobStall            `protobuf:"bytes,30,rep,name=stalls,proto3" json:"stalls,omitempty"`
 	Calls             []*CallCount           `protobuf:"bytes,31,rep,name=calls,proto3" json:"calls,omitempty"`
-	TimesCalls        bool                   `protobuf:"varint,32,opt,name=times_calls,json=timesCalls,proto3" json:"times_calls,omitempty"`                      // false from releases before 0.5.0
+	TimesCalls        bool                   `protobuf:"varint,32,opt,name=times_calls,json=timesCalls,proto3" json:"times_calls,omitempty"`                      // always set; a leader of release 0.6.0 reads it
 	FollowsCompaction bool                   `protobuf:"varint,90,opt,name=follows_compaction,json=followsCompaction,proto3" json:"follows_compaction,omitempty"` // as in OpenSessionRequest, for a new leader
 	Release           string                 `protobuf:"bytes,91,opt,name=release,proto3" json:"release,omitempty"`                                               // of the client; empty before release 0.6.0
 	Host              string                 `protobuf:"bytes,92,opt,name=host,proto3" json:"host,omitempty"`                                                     // likewise
@@ -7933,7 +7933,7 @@ type AllocateSegmentsRequest struct {
 	Cleaning      bool                   `protobuf:"varint,10,opt,name=cleaning,proto3" json:"cleaning,omitempty"`                                   // for relocated blocks: may take from it too, less of it
 	Ahead         uint32                 `protobuf:"varint,11,opt,name=ahead,proto3" json:"ahead,omitempty"`                                         // of the count, so many are not needed yet: only while the cell has room to spare
 	Copies        bool                   `protobuf:"varint,12,opt,name=copies,proto3" json:"copies,omitempty"`                                       // with map: for a compaction's copies, which become data segments
-	AnyGeometry   bool                   `protobuf:"varint,13,opt,name=any_geometry,json=anyGeometry,proto3" json:"any_geometry,omitempty"`          // the writer follows a change of the volume's geometry
+	AnyGeometry   bool                   `protobuf:"varint,13,opt,name=any_geometry,json=anyGeometry,proto3" json:"any_geometry,omitempty"`          // always set; without it, a leader of release 0.6.0 keeps the volume's former geometry
 	Wide          bool                   `protobuf:"varint,14,opt,name=wide,proto3" json:"wide,omitempty"`                                           // the writer keeps several segments open, so place them apart; only after a width above 1
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11006,7 +11006,7 @@ type SetClassRequest struct {
 	Command       uint64                 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"`
 	Class         *QosClass              `protobuf:"bytes,2,opt,name=class,proto3" json:"class,omitempty"`
 	Add           bool                   `protobuf:"varint,3,opt,name=add,proto3" json:"add,omitempty"`
-	KnowsDscp     bool                   `protobuf:"varint,30,opt,name=knows_dscp,json=knowsDscp,proto3" json:"knows_dscp,omitempty"`             // false: a DSCP of 0 keeps the class's mark
+	KnowsDscp     bool                   `protobuf:"varint,30,opt,name=knows_dscp,json=knowsDscp,proto3" json:"knows_dscp,omitempty"`             // always set; without it, a leader of release 0.6.0 ignores a DSCP of 0
 	StopEnforcing bool                   `protobuf:"varint,31,opt,name=stop_enforcing,json=stopEnforcing,proto3" json:"stop_enforcing,omitempty"` // false: an objective stays enforced, because released clients drop that field
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -150,7 +150,7 @@ type LatencyCount struct {
 	Requests      int64                  `protobuf:"varint,3,opt,name=requests,proto3" json:"requests,omitempty"`
 	Late          int64                  `protobuf:"varint,4,opt,name=late,proto3" json:"late,omitempty"`                                  // by the server's clock
 	ClientLate    int64                  `protobuf:"varint,5,opt,name=client_late,json=clientLate,proto3" json:"client_late,omitempty"`    // others, by their clients' clocks
-	ObjectiveNs   int64                  `protobuf:"varint,6,opt,name=objective_ns,json=objectiveNs,proto3" json:"objective_ns,omitempty"` // that they were measured against; 0 from releases before 0.4.0
+	ObjectiveNs   int64                  `protobuf:"varint,6,opt,name=objective_ns,json=objectiveNs,proto3" json:"objective_ns,omitempty"` // that they were measured against
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -311,7 +311,7 @@ type Ceiling struct {
 	Work          int64                  `protobuf:"varint,3,opt,name=work,proto3" json:"work,omitempty"`
 	Busiest       int64                  `protobuf:"varint,4,opt,name=busiest,proto3" json:"busiest,omitempty"`                            // before it was slowed
 	Before        int64                  `protobuf:"varint,5,opt,name=before,proto3" json:"before,omitempty"`                              // its work in the cell then
-	ObjectiveNs   int64                  `protobuf:"varint,6,opt,name=objective_ns,json=objectiveNs,proto3" json:"objective_ns,omitempty"` // that it was found for; 0 from releases before 0.4.0
+	ObjectiveNs   int64                  `protobuf:"varint,6,opt,name=objective_ns,json=objectiveNs,proto3" json:"objective_ns,omitempty"` // that it was found for
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -712,15 +712,14 @@ func (*GetStandbyJobRequest) Descriptor() ([]byte, []int) {
 }
 
 type StandbyJob struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Standby *Standby               `protobuf:"bytes,1,opt,name=standby,proto3" json:"standby,omitempty"`
-	Name    string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // the volume and the run to bring up to date; empty: list the store instead
-	Volume  *Replica               `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
-	Run     *Replica               `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
-	// A leader of release 0.4.0 sets none of the rest.
-	TracksBacklog bool   `protobuf:"varint,5,opt,name=tracks_backlog,json=tracksBacklog,proto3" json:"tracks_backlog,omitempty"` // it knows ReportBacklog and Offers.newest
-	RenamesSteps  bool   `protobuf:"varint,6,opt,name=renames_steps,json=renamesSteps,proto3" json:"renames_steps,omitempty"`    // RenameStep works
-	Cache         []byte `protobuf:"bytes,7,opt,name=cache,proto3" json:"cache,omitempty"`                                       // from the last job for the name in this term
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Standby       *Standby               `protobuf:"bytes,1,opt,name=standby,proto3" json:"standby,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // the volume and the run to bring up to date; empty: list the store instead
+	Volume        *Replica               `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
+	Run           *Replica               `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
+	TracksBacklog bool                   `protobuf:"varint,5,opt,name=tracks_backlog,json=tracksBacklog,proto3" json:"tracks_backlog,omitempty"` // always set; a chunk server of release 0.6.0 reports no backlog without it
+	RenamesSteps  bool                   `protobuf:"varint,6,opt,name=renames_steps,json=renamesSteps,proto3" json:"renames_steps,omitempty"`    // RenameStep works
+	Cache         []byte                 `protobuf:"bytes,7,opt,name=cache,proto3" json:"cache,omitempty"`                                       // from the last job for the name in this term
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // This file carries a message for the user from a server to a command, along with the reply to
-// any unary call. It uses a gRPC trailer, which callers of earlier releases ignore.
+// any unary call. It uses a gRPC trailer.
 
 const (
 	trailerKey = "strake-notice"

@@ -67,7 +67,7 @@ func (k *Keeper) Refresh(ctx context.Context) {
 	}
 }
 
-// ignoreTransient returns nil for errors that an outage or an older cell causes, because those are reported elsewhere.
+// ignoreTransient returns nil for errors that an outage or a difference of releases causes, because those are reported elsewhere.
 func ignoreTransient(err error) error {
 	if kind := errs.KindOf(err); kind == errs.Unavailable || kind == errs.Version {
 		return nil

@@ -2,8 +2,6 @@ package rdma_test
 
 import (
 	"bytes"
-	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"io"
 	"net"
@@ -56,32 +54,10 @@ type pipe struct{ net.Conn }
 
 func (pipe) LocalAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1} }
 
-// earlierRelease leaves only the fields that release 0.3.0 knows in the endpoints that it writes.
-type earlierRelease struct{ io.ReadWriter }
-
-func (w earlierRelease) Write(p []byte) (int, error) {
-	var m struct {
-		Endpoint *struct {
-			GID netip.Addr `json:"gid"`
-			LID uint16     `json:"lid,omitempty"`
-			QP  uint32     `json:"qp"`
-			PSN uint32     `json:"psn"`
-			MTU int        `json:"mtu"`
-		} `json:"endpoint,omitempty"`
-		Fallback json.RawMessage `json:"fallback,omitempty"`
-		DSCP     uint8           `json:"dscp,omitempty"`
-	}
-	malformed := json.Unmarshal(p[2:], &m)
-	text, _ := json.Marshal(m)
-	_, err := w.ReadWriter.Write(append(binary.LittleEndian.AppendUint16(nil, uint16(len(text))), text...))
-	return len(p), errors.Join(malformed, err)
-}
-
 // negotiation is a connection between two machines.
 type negotiation struct {
 	client, server end
 	dscp           uint8
-	earlier        bool // one end is of release 0.3.0, so the new fields reach neither
 }
 
 // run returns why the connection stays on TCP, or nil once it has carried data over RDMA.
@@ -89,9 +65,6 @@ func (n negotiation) run(t *testing.T, f *rdmatest.Fabric) *rdma.Fallback {
 	client := n.client.host(t, f.Machine(n.client.adapter))
 	server := n.server.host(t, f.Machine(n.server.adapter))
 	link := func(c net.Conn) rdma.Link {
-		if n.earlier {
-			return rdma.Link{Messages: earlierRelease{c}, TCP: pipe{c}}
-		}
 		return rdma.Link{Messages: c, TCP: pipe{c}}
 	}
 	near, far := net.Pipe()
@@ -128,22 +101,18 @@ func TestInfiniBandFabricsCarryRDMA(t *testing.T) {
 	tenant := infiniBand(0x8001, 0x7fff, 0x8001) // a limited member of the default partition
 	both := infiniBand(0x8001, 0xffff, 0x8001)
 	for name, n := range map[string]negotiation{
-		"the default partition":        {client: plain, server: plain},
-		"the client needs a GRH":       {client: plain.needingGRH(), server: plain},
-		"the server needs a GRH":       {client: plain, server: plain.needingGRH()},
-		"both need a GRH":              {client: tenant.needingGRH(), server: tenant.needingGRH()},
-		"tables in different orders":   {client: tenant, server: infiniBand(0x8001, 0x7fff, 0x8002, 0, 0x8001)},
-		"a limited and a full member":  {client: infiniBand(0x8001, 0x7fff, 0x0001), server: tenant},
-		"both kinds of membership":     {client: infiniBand(0x8001, 0x7fff, 0x0001), server: infiniBand(0x8001, 0x0001, 0x8001, 0x0001)},
-		"a setting without IPoIB":      {client: infiniBand(0, 0x7fff, 0x8001).choosing(0x0001), server: tenant},
-		"a setting overrides IPoIB":    {client: infiniBand(0xffff, 0x7fff, 0x8001).choosing(0x8001), server: tenant},
-		"no IPoIB and no setting":      {client: infiniBand(0, 0x8001), server: tenant},
-		"TCP is routed between two":    {client: both, server: infiniBand(0x8002, 0xffff, 0x8002)},
-		"RoCE ignores the setting":     {client: end{pkey: 0x8001}},
-		"release 0.3.0 on RoCE":        {earlier: true},
-		"a server of release 0.3.0":    {client: both, server: infiniBand(0, 0xffff, 0x8001), earlier: true},
-		"a client of release 0.3.0":    {client: infiniBand(0, 0xffff, 0x8001), server: both, earlier: true},
-		"a setting with release 0.3.0": {client: tenant.choosing(0x8001), server: infiniBand(0, 0x8001), earlier: true},
+		"the default partition":       {client: plain, server: plain},
+		"the client needs a GRH":      {client: plain.needingGRH(), server: plain},
+		"the server needs a GRH":      {client: plain, server: plain.needingGRH()},
+		"both need a GRH":             {client: tenant.needingGRH(), server: tenant.needingGRH()},
+		"tables in different orders":  {client: tenant, server: infiniBand(0x8001, 0x7fff, 0x8002, 0, 0x8001)},
+		"a limited and a full member": {client: infiniBand(0x8001, 0x7fff, 0x0001), server: tenant},
+		"both kinds of membership":    {client: infiniBand(0x8001, 0x7fff, 0x0001), server: infiniBand(0x8001, 0x0001, 0x8001, 0x0001)},
+		"a setting without IPoIB":     {client: infiniBand(0, 0x7fff, 0x8001).choosing(0x0001), server: tenant},
+		"a setting overrides IPoIB":   {client: infiniBand(0xffff, 0x7fff, 0x8001).choosing(0x8001), server: tenant},
+		"no IPoIB and no setting":     {client: infiniBand(0, 0x8001), server: tenant},
+		"TCP is routed between two":   {client: both, server: infiniBand(0x8002, 0xffff, 0x8002)},
+		"RoCE ignores the setting":    {client: end{pkey: 0x8001}},
 	} {
 		inBubble(t, name, func(t *testing.T) {
 			why := n.run(t, new(rdmatest.Fabric))
@@ -168,7 +137,6 @@ func TestAFallbackNamesItsCause(t *testing.T) {
 		{negotiation{client: limited, server: limited}, rdma.NoPath, "limited members of the partition 0x0001", "full member"},
 		{negotiation{client: tenant, server: infiniBand(0x8002, 0x7fff, 0x8002)}, rdma.NoPath, "0x8001, and the server has 0x8002", "--rdma-pkey"},
 		{negotiation{client: both.choosing(0x8001), server: both}, rdma.NoPath, "0x8001, and the server has 0xffff", "--rdma-pkey"},
-		{negotiation{client: tenant, server: infiniBand(0, 0x7fff, 0x8001), earlier: true}, rdma.NoPath, "release 0.3.0", ""},
 		{negotiation{client: tenant.choosing(0x8003), server: tenant}, rdma.NoDevice, "not a member of the partition 0x8003", ""},
 		{negotiation{client: tenant}, rdma.NoPath, "one is on InfiniBand", ""},
 		{negotiation{server: vendor}, rdma.NoDriver, "test0, whose kernel driver has ABI version 8", "RDMA=dynamic"},

@@ -25,8 +25,7 @@ func (s Settings) choosePath(port verbs.Port, own, peer verbs.Endpoint, dscp uin
 	// Virtual functions can share a LID, and then only the GID in the header tells them apart.
 	// So the header is needed in both directions if either end needs it.
 	path.Global = own.NeedsGRH || peer.NeedsGRH
-	// Release 0.3.0 names no partition, and always uses the first key in its table. Ends whose partitions
-	// differ also fall back to that key, unless the user has chosen the partition.
+	// Ends whose partitions differ fall back to the first key in their tables, unless the user has chosen the partition.
 	if s.PKey != 0 || samePartition(own.PKey, peer.PKey) {
 		path.PKeyIndex = port.PKeyIndex
 	}
@@ -39,8 +38,6 @@ func describePartitionProblem(client, server verbs.Endpoint) string {
 	switch {
 	case client.PKey == 0:
 		return ""
-	case server.PKey == 0:
-		return fmt.Sprintf("; the client has the partition key %#04x, and the server names none, as in release 0.3.0", client.PKey)
 	case !samePartition(client.PKey, server.PKey):
 		return fmt.Sprintf("; the client has the partition key %#04x, and the server has %#04x", client.PKey, server.PKey)
 	case (client.PKey|server.PKey)&fullMember == 0:

@@ -69,7 +69,7 @@ func (al *Allocator) Allocate(ctx context.Context, r *pb.AllocateSegmentsRequest
 	if err := al.checkAllocate(cmd); err != nil {
 		return nil, 0, err
 	}
-	job := &allocation{Allocator: al, cmd: cmd, avoid: r.GetAvoidServers(), urgent: r.GetUrgent(), ahead: uint64(r.GetAhead()), copies: r.GetCopies(), anyGeometry: r.GetAnyGeometry(),
+	job := &allocation{Allocator: al, cmd: cmd, avoid: r.GetAvoidServers(), urgent: r.GetUrgent(), ahead: uint64(r.GetAhead()), copies: r.GetCopies(),
 		wide: r.GetWide(), failed: map[layout.DeviceID]error{}, refused: map[layout.DeviceID]layout.ShardOffset{}}
 	switch {
 	case job.urgent || cmd.Map && !job.copies:
@@ -149,7 +149,6 @@ type allocation struct {
 	again       bool                                   // the last attempt failed because of devices, so another may succeed
 	avoidedLate bool                                   // an attempt has excluded a server that was late
 	copies      bool                                   // for a compaction: the chunk servers treat them as the data segments that they become
-	anyGeometry bool                                   // the writer can handle a change of the volume's geometry
 	wide        bool                                   // the writer keeps several segments open
 	purpose     layout.Purpose
 	createFor   layout.Purpose // how far into the reserve this attempt's shards may go
@@ -213,9 +212,6 @@ func (a *allocation) record(ctx context.Context) ([]layout.SegmentID, error) {
 	v, err := view.Resolve(state.VolumeRef{ID: a.cmd.Volume})
 	if err != nil {
 		return nil, err
-	}
-	if !a.anyGeometry {
-		v.Geometry = v.LeasedGeometry()
 	}
 	cmd := a.cmd
 	cmd.Placed, err = a.chooseAfterHeartbeats(ctx, &v)

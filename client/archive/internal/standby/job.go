@@ -72,7 +72,7 @@ func (j *job) list(ctx context.Context) error {
 	for _, o := range found {
 		key := o.Name.Tenant + "/" + o.Name.Volume
 		offers.Fingerprints[key] = o.Fingerprint
-		if j.spec.TracksBacklog && len(offers.Newest) < pb.MaxReplicas { // That keeps the request within its limit.
+		if len(offers.Newest) < pb.MaxReplicas { // That keeps the request within its limit.
 			offers.Newest[key] = o.Newest
 		}
 	}
@@ -97,9 +97,6 @@ func (j *job) follow(ctx context.Context) error {
 
 // sendReport ignores a failure, which must not stop the replication. The next report replaces this one.
 func (j *job) sendReport(ctx context.Context) {
-	if !j.spec.TracksBacklog {
-		return
-	}
 	if _, err := j.leader.ReportBacklog(ctx, j.report); err == nil {
 		j.report.Cache = nil
 	}

@@ -29,7 +29,6 @@ type Endpoint struct {
 	Sequence uint32     `json:"psn"`
 	MTU      int        `json:"mtu"` // bytes of payload in a packet
 
-	// Release 0.3.0 neither sends nor reads the fields below.
 	NeedsGRH bool   `json:"grh,omitempty"`  // an InfiniBand port that works only with a global route header
 	PKey     uint16 `json:"pkey,omitempty"` // Port.PKey
 }

@@ -11,8 +11,8 @@ func (v *Volume) HasFormerGeometry(s *Segment) bool {
 	return v.LeasedK != 0 && v.Geometry.Replaces(s.Geometry, s.ID <= v.ReshapedAt)
 }
 
-// LeasedGeometry returns the geometry that the volume had when its epoch began. Writers of older releases
-// keep using that geometry.
+// LeasedGeometry returns the geometry that the volume had when its epoch began. A stored log may have
+// allocations that kept using that geometry.
 func (v *Volume) LeasedGeometry() layout.Geometry {
 	return cmp.Or(layout.Geometry{K: v.LeasedK, M: v.LeasedM}, v.Geometry)
 }
