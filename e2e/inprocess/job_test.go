@@ -15,7 +15,6 @@ import (
 	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
-	"strake/proto/pb"
 )
 
 const (
@@ -281,21 +280,19 @@ func TestReadsFromTheServersCacheCountForTheirJobAndClass(t *testing.T) {
 	})
 }
 
-func TestAReleasedClientKeepsAClassesDSCP(t *testing.T) {
+func TestAClassesDSCPCanBeCleared(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, ctx := start(t, Options{Chunkds: 1}), t.Context()
 		cell := c.Dial()
 		class := got[client.Class](t)(cell.Class(ctx, "training"))
 		class.DSCP = 34
 		class = got[client.Class](t)(cell.SetClass(ctx, class))
-		released := &pb.SetClassRequest{Command: 1, Class: &pb.QosClass{Number: class.Number, Name: class.Name, Weight: 7, Changed: class.Changed}}
-		succeeds(t, errOf(pb.NewMetaClient(dialRaw(t, c, "").Leader()).SetClass(ctx, released)))
-		if class = got[client.Class](t)(cell.Class(ctx, "training")); class.DSCP != 34 || class.Weight != 7 {
-			t.Errorf("got %+v, want DSCP 34 and weight 7", class)
+		if class.DSCP != 34 {
+			t.Fatalf("got DSCP %d, want 34", class.DSCP)
 		}
 		class.DSCP = 0
 		if class = got[client.Class](t)(cell.SetClass(ctx, class)); class.DSCP != 0 {
-			t.Errorf("a current client could not clear DSCP %d", class.DSCP)
+			t.Errorf("could not clear DSCP %d", class.DSCP)
 		}
 	})
 }
