@@ -1,10 +1,19 @@
 // Package lateness decides when a request to a chunk server is late, and which devices a process should
 // avoid. The readers and writers of a process share one [Estimator]. It is pure, and not safe for concurrent use.
 //
-// It never compares a device with its own past or with a fixed time, but only with its peers: the other servers,
-// as they answer requests of the same class, operation and size. Full links, an overload, a noisy machine and a
+// It judges a device by its peers, and not by its own past. The peers are the other servers, as they answer
+// requests of the same class, operation and size. Full links, an overload, a noisy machine and a
 // stalled client slow the peers too, and so need no rule of their own. A dead server sends no replies, so
 // it does not affect the baseline for the others.
+//
+// Fixed times only bound that judgment. They set the earliest and the latest moment at which a request is late,
+// the limit while a server has no peers, the penalty that makes a device suspect, and the lengths of a quarantine.
+//
+// # States
+//
+// A device is trusted at first. Enough penalty makes it quarantined, until the quarantine ends. If a writer fails
+// over from it, it is unanswered until its next reply, and then quarantined for any time that is left. A device
+// that is not trusted is suspect.
 //
 // # Rules
 //
@@ -35,5 +44,6 @@
 //
 // The callers decide what follows. A reader hedges a late request within a budget, and reads around a suspect
 // device without a budget (package peers). A writer fails over from a suspect device (package writer).
-// Nothing here marks a shard lost. Package e2e/faults has the test scenarios.
+// Nothing here marks a shard lost. Package e2e/faults has the test scenes. Add a rule only with a scene that
+// fails without it.
 package lateness

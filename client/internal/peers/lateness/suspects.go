@@ -21,11 +21,22 @@ const (
 	longestQuarantine = time.Minute
 )
 
+// state says whether a device is used. Time alone can end a state, so it is derived and not stored.
+type state uint8
+
+const (
+	trusted     state = iota // The device is used as usual, although it may have a penalty.
+	quarantined              // It is avoided until its quarantine ends.
+	unanswered               // A writer has failed over from it, and it is avoided until it replies.
+)
+
 // device holds the evidence that one device is slow.
 type device struct {
-	server     layout.ServerID
-	penalty    decaying // its time is the end of the last period that was penalized
-	quarantine decaying // its time is the end of the quarantine
+	server layout.ServerID
+	// penalty is the time that the device has kept late requests waiting, as of the end of the last such wait.
+	penalty decaying
+	// quarantine is the length of the latest quarantine, as of its end.
+	quarantine decaying
 	// unansweredUntil bounds the wait for a request that a writer has abandoned. It is zero after any reply.
 	unansweredUntil time.Time
 	abandonedAt     time.Time // when a writer last failed over from the device
@@ -44,9 +55,17 @@ func (e *Estimator) deviceOf(r Request) *device {
 
 func (d *device) clearPending() { d.unansweredUntil, d.expiredSince = time.Time{}, time.Time{} }
 
-func (d *device) suspect(now time.Time) bool {
-	return now.Before(d.quarantine.at) || now.Before(d.unansweredUntil)
+func (d *device) stateAt(now time.Time) state {
+	switch {
+	case now.Before(d.unansweredUntil):
+		return unanswered
+	case now.Before(d.quarantine.at):
+		return quarantined
+	}
+	return trusted
 }
+
+func (d *device) suspect(now time.Time) bool { return d.stateAt(now) != trusted }
 
 // penalizeIfWitnessed penalizes a device only if a fast peer has answered meanwhile (R3 in doc.go).
 func (e *Estimator) penalizeIfWitnessed(r Request, start, now time.Time) {
@@ -117,20 +136,20 @@ func (e *Estimator) AnySuspect(now time.Time) bool {
 }
 
 // SuspectServers lists the servers that writers should avoid. A server stores the appends of a connection in
-// order, so one bad device also delays the appends to the server's other devices. unanswered lists the
+// order, so one bad device also delays the appends to the server's other devices. awaited lists the
 // servers that have yet to reply to a writer. slow lists the other suspects, but only a few, so that enough
 // servers remain for a segment.
-func (e *Estimator) SuspectServers(now time.Time) (unanswered, slow []layout.ServerID) {
+func (e *Estimator) SuspectServers(now time.Time) (awaited, slow []layout.ServerID) {
 	for _, d := range e.suspects {
-		if now.Before(d.unansweredUntil) && !slices.Contains(unanswered, d.server) {
-			unanswered = append(unanswered, d.server)
+		if d.stateAt(now) == unanswered && !slices.Contains(awaited, d.server) {
+			awaited = append(awaited, d.server)
 		}
 	}
-	room := max(len(e.servers)/4, 2) - len(unanswered)
+	room := max(len(e.servers)/4, 2) - len(awaited)
 	for _, d := range e.suspects {
-		if len(slow) < room && d.suspect(now) && !slices.Contains(unanswered, d.server) && !slices.Contains(slow, d.server) {
+		if len(slow) < room && d.suspect(now) && !slices.Contains(awaited, d.server) && !slices.Contains(slow, d.server) {
 			slow = append(slow, d.server)
 		}
 	}
-	return unanswered, slow
+	return awaited, slow
 }
