@@ -38,7 +38,7 @@ type JanitorConfig struct {
 	Unhashed func(device layout.DeviceID, shards int)
 }
 
-// Defaults of Config.
+// Defaults of JanitorConfig.
 const (
 	DefaultScrubRate  = scrub.DefaultRate  // bytes per second per device
 	DefaultScrubCycle = scrub.DefaultCycle // period in which each device is read once

@@ -53,7 +53,7 @@ type memoryPlan struct {
 	Reduced   bool // some defaults are smaller than usual, to fit the settings
 }
 
-// sizedDevice is one device's part of a Plan.
+// sizedDevice is one device's part of a memoryPlan.
 type sizedDevice struct {
 	ChecksumCache, IndexCache int64
 	OpenFiles                 int // file descriptors that the device can use and has enough memory for

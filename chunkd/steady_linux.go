@@ -32,7 +32,7 @@ const (
 )
 
 // steadyRuntime tunes the runtime for a server with the given number of devices, until ctx ends. events returns a count
-// that grows with the I/O of the server's devices. If the operator has set GOMAXPROCS, Run does nothing.
+// that grows with the I/O of the server's devices. If the operator has set GOMAXPROCS, steadyRuntime does nothing.
 func steadyRuntime(ctx context.Context, devices int, events func() uint64) {
 	if os.Getenv("GOMAXPROCS") != "" {
 		return

@@ -56,7 +56,7 @@ type vector [maxPieces]unix.Iovec
 
 var vectors = sync.Pool{New: func() any { return new(vector) }}
 
-// newRawSocket returns a Socket that counts its system calls in calls. Long reads are split into steps, between
+// newRawSocket returns a rawSocket that counts its system calls in calls. Long reads are split into steps, between
 // which y may yield the CPU. y may be nil.
 func newRawSocket(nc net.Conn, calls *atomic.Uint64, y *cpuyield.Yielder) *rawSocket {
 	s := &rawSocket{nc: nc, calls: calls, yield: y}

@@ -5,7 +5,7 @@ package server
 import "syscall"
 
 // Package syscall annotates Write and Read, so that the race detector knows that a send happens
-// before the matching receive. This package makes raw system calls, which lack those annotations.
+// before the matching receive. A rawSocket makes raw system calls, which lack those annotations.
 // A test with both ends in one process would therefore report false races. The functions below
 // restore the annotations by transferring zero bytes through package syscall.
 

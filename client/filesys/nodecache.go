@@ -51,7 +51,7 @@ type lane struct {
 	buffer *agentclient.Buffer
 }
 
-// newNodeCache returns a Cache that is not started. The caller must close it.
+// newNodeCache returns a nodeCache that is not started. The caller must close it.
 func newNodeCache(cell *client.Cell, o agentclient.Options, log *slog.Logger) *nodeCache {
 	return &nodeCache{cell: cell, agent: o, log: log, reads: make(chan struct{}, maxLanes)}
 }

@@ -101,7 +101,7 @@ func StandbyClient(cell *client.Cell) pb.StandbysClient {
 	return pb.NewStandbysClient(cell.Internal().Leader())
 }
 
-// ReadStandbys fetches a cell's List.
+// ReadStandbys fetches a cell's Standbys.
 func ReadStandbys(ctx context.Context, cell *client.Cell) (Standbys, error) {
 	reply, err := StandbyClient(cell).ListStandbys(ctx, &pb.StandbyPattern{})
 	return StandbysOf(reply), errs.Wrap(err, "list the standbys")
@@ -143,7 +143,7 @@ func replicaOf(r *pb.Replica) Replica {
 	return out
 }
 
-// StandbySummary summarizes a List.
+// StandbySummary summarizes the Standbys of a cell.
 type StandbySummary struct {
 	Replicas int `json:"replicas"` // excludes promoted replicas
 	// Incomplete counts the replicas that have not received any step.

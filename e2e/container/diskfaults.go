@@ -60,7 +60,7 @@ func FillDisk(dir string) error {
 	return nil
 }
 
-// FreeDisk releases the space that Fill allocated.
+// FreeDisk releases the space that FillDisk allocated.
 func FreeDisk(dir string) error {
 	err := os.Remove(filepath.Join(dir, filler))
 	if errors.Is(err, os.ErrNotExist) {

@@ -16,7 +16,7 @@ type backgroundWork struct {
 	stopped bool // guarded by mu
 }
 
-// newBackgroundWork returns a Work that is idle.
+// newBackgroundWork returns a backgroundWork that is idle.
 func newBackgroundWork(rt task.Runtime) *backgroundWork { return &backgroundWork{rt: rt} }
 
 // Run starts work. The caller is a request, or other work that is counted.

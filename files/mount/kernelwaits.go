@@ -40,12 +40,12 @@ type kernelWaits struct {
 	expired map[waitGoal]uint64 // guarded by mu
 }
 
-// newKernelWaits returns a Waits that logs the waits that time out.
+// newKernelWaits returns kernelWaits that log the waits that time out.
 func newKernelWaits(rt task.Runtime, log *slog.Logger) *kernelWaits {
 	return &kernelWaits{rt: rt, log: log, expired: map[waitGoal]uint64{}}
 }
 
-// Require runs a wait, which fails after Limit.
+// Require runs a wait, which fails after kernelWaitLimit.
 func (w *kernelWaits) Require(ctx context.Context, what waitGoal, inode uint64, wait func(context.Context) error) error {
 	limited, cancel := w.rt.WithTimeout(ctx, kernelWaitLimit)
 	defer cancel()

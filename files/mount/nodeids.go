@@ -40,7 +40,7 @@ type nodePlace struct {
 	Name   string
 }
 
-// placeAt returns a Place.
+// placeAt returns a nodePlace.
 func placeAt(parent uint64, name string) nodePlace { return nodePlace{parent, name} }
 
 // heldDirectory is a directory that the kernel holds.

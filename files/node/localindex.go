@@ -17,7 +17,7 @@ import (
 // localIndex is an index that does not change. It is safe for concurrent use.
 type localIndex struct {
 	*names.View
-	// Salvaged is nil unless the index comes from Salvage.
+	// Salvaged is nil unless the index comes from salvageLocalIndex.
 	Salvaged *names.Salvaged
 
 	damage journal.Damage
@@ -38,7 +38,7 @@ func loadLocalIndex(ctx context.Context, volume files.Volume, settings names.Set
 	return x, nil
 }
 
-// salvageLocalIndex is Load for what is left of a damaged index.
+// salvageLocalIndex is loadLocalIndex for what is left of a damaged index.
 func salvageLocalIndex(ctx context.Context, remains files.Remains, settings names.Settings) (*localIndex, error) {
 	x := &localIndex{volume: remains}
 	tree, damage, err := journal.Salvage(ctx, remains)

@@ -28,7 +28,7 @@ type PrefetchReader struct {
 	closed bool
 }
 
-// NewPrefetchReader returns a Reader that the caller must close before the node.
+// NewPrefetchReader returns a PrefetchReader that the caller must close before the node.
 func NewPrefetchReader(log *slog.Logger) *PrefetchReader {
 	return &PrefetchReader{requests: fusemount.NewRequests(context.Background(), 0, nil, log), reads: map[*node.Handle]int{}}
 }
@@ -77,7 +77,7 @@ func (r *PrefetchReader) Close() {
 	r.stopIfDone()
 }
 
-// stopIfDone stops the prefetches once the Reader is closed and no read is in progress. It waits only for
+// stopIfDone stops the prefetches once the PrefetchReader is closed and no read is in progress. It waits only for
 // prefetches that it has canceled. The caller holds mu.
 func (r *PrefetchReader) stopIfDone() {
 	if r.closed && len(r.reads) == 0 {

@@ -32,7 +32,7 @@ func WithCaller(ctx context.Context, id Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, id)
 }
 
-// CallerOf returns the ID that With has stored in ctx. It reports false for work that no program has requested.
+// CallerOf returns the Caller that WithCaller has stored in ctx. It reports false for work that no program has requested.
 func CallerOf(ctx context.Context) (id Caller, ok bool) {
 	id, ok = ctx.Value(callerKey{}).(Caller)
 	return id, ok

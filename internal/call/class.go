@@ -16,7 +16,7 @@ func WithClass(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, classKey{}, name)
 }
 
-// ClassOf returns the name that With has recorded, or "".
+// ClassOf returns the name that WithClass has recorded, or "".
 func ClassOf(ctx context.Context) string {
 	name, _ := ctx.Value(classKey{}).(string)
 	return name

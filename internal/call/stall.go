@@ -21,7 +21,7 @@ type StallMeter struct {
 	timer      *time.Timer // nil while there is nothing to report
 }
 
-// NewStallMeter returns a Meter that passes new stall time to report once a second, outside of any request.
+// NewStallMeter returns a StallMeter that passes new stall time to report once a second, outside of any request.
 func NewStallMeter(report func(time.Duration)) *StallMeter { return &StallMeter{report: report} }
 
 // Begin starts a request. It returns m, so that one line can measure a call: defer m.Begin().End().

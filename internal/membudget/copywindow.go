@@ -11,7 +11,7 @@ import (
 const piecesPerCore = 4
 
 // ReserveCopyWindow returns how many pieces of pieceBytes each may be in flight. The minimum number, least, is not
-// charged to the budget. A copy keeps its memory until it calls release, so Reserve takes at most half of
+// charged to the budget. A copy keeps its memory until it calls release, so ReserveCopyWindow takes at most half of
 // the free budget.
 func ReserveCopyWindow(least int, pieceBytes int64) (pieces int, release func()) {
 	return reserveCopyWindow(Process(), runtime.GOMAXPROCS(0), least, pieceBytes)

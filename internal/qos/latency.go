@@ -11,7 +11,7 @@ import (
 const (
 	// LatencyBuckets is the number of buckets. They are half octaves, from 1 µs on.
 	LatencyBuckets = 64
-	// LatencyWindow is the number of samples at which a Histogram decays.
+	// LatencyWindow is the number of samples at which a LatencyHistogram decays.
 	LatencyWindow = 1024
 	// MinLatencySamples is the number of samples below which there are no percentiles.
 	MinLatencySamples = 4

@@ -77,7 +77,7 @@ func admitUsage(view volumeReader, op, name string, volumes, bytes uint64) error
 	return nil
 }
 
-// AdmitResize is Admit for a volume that gets another size. Shrinking is always admitted.
+// AdmitResize is AdmitUsage for a volume that gets another size. Shrinking is always admitted.
 func AdmitResize(view catalog.View, op string, v *catalog.Volume, size uint64) error {
 	return AdmitUsage(view, op, v.Tenant, 0, size-min(size, v.QuotaBytes()))
 }

@@ -5,7 +5,7 @@ import (
 	"strake/meta/state/table"
 )
 
-// TenantRestores lists the scratch volumes that Admit does not count, by "tenant/name". Each is about
+// TenantRestores lists the scratch volumes that AdmitUsage does not count, by "tenant/name". Each is about
 // to become a snapshot of an existing volume, and snapshots have no size.
 const TenantRestores table.Table[TenantRestore] = "quota-restores"
 

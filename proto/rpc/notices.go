@@ -14,7 +14,7 @@ import (
 
 const (
 	trailerKey = "strake-notice"
-	// maxNotices bounds a List, whose command may run for months.
+	// maxNotices bounds the notices of a command, which may run for months.
 	maxNotices = 16
 )
 
@@ -52,7 +52,7 @@ func (l *Notices) add(text string) {
 	}
 }
 
-// ReceiveNotices is the client interceptor that Collect relies on.
+// ReceiveNotices is the client interceptor that CollectNotices relies on.
 func ReceiveNotices(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	l, collects := ctx.Value(noticesKey{}).(*Notices)
 	if !collects {

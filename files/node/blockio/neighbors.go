@@ -63,7 +63,7 @@ type window struct {
 	data    []byte
 }
 
-// newNeighborCache returns an empty Cache.
+// newNeighborCache returns an empty neighborCache.
 func newNeighborCache(rt task.Runtime, with neighborVolumes) *neighborCache {
 	return &neighborCache{rt: rt, with: with}
 }

@@ -33,7 +33,7 @@ const (
 
 var retryDelay = task.Backoff{First: 10 * time.Millisecond, Max: 250 * time.Millisecond}
 
-// nameClientConfig configures New. All fields are required.
+// nameClientConfig configures newNameClient. All fields are required.
 type nameClientConfig struct {
 	RT   task.Runtime
 	Log  *slog.Logger
@@ -54,7 +54,7 @@ type nameClient struct {
 	gone   atomic.Pointer[error]
 }
 
-// newNameClient returns a Client that begins with a name server, which may be nil.
+// newNameClient returns a nameClient that begins with a name server, which may be nil.
 func newNameClient(cfg nameClientConfig, server *filespb.NameServer) *nameClient {
 	c := &nameClient{cfg: cfg}
 	c.server.Store(server)

@@ -28,7 +28,7 @@ func OpenRequest(inode files.Inode, since files.Clock) *filespb.Request {
 	return &filespb.Request{Op: &filespb.Request_Open{Open: &filespb.Open{Inode: uint64(inode), Since: uint64(since)}}}
 }
 
-// LockRequest is like Open, but also asks for the file's write lock.
+// LockRequest is like OpenRequest, but also asks for the file's write lock.
 func LockRequest(inode files.Inode, since files.Clock, truncate bool) *filespb.Request {
 	r := OpenRequest(inode, since)
 	r.GetOpen().Write, r.GetOpen().Truncate = true, truncate

@@ -83,7 +83,7 @@ func (p exclusion) match(name []string, isDir bool) bool {
 		for i := len(name); i > 0; i-- {
 			reached[i] = reached[i-1]
 			if reached[i] {
-				reached[i], _ = path.Match(part, name[i-1]) // Parse has checked it
+				reached[i], _ = path.Match(part, name[i-1]) // ParseExclusions has checked it
 			}
 		}
 		reached[0] = false

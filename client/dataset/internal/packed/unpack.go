@@ -125,7 +125,7 @@ func (d *cancelableDecoder) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// explain gives a decompressor's error a kind. The errors of a Source, and some of package packed, already have one.
+// explain gives a decompressor's error a kind. The errors of an UnpackSource, and some of Decompress, already have one.
 func explain(err error) error {
 	if errs.KindOf(err) != errs.Internal {
 		return err
