@@ -99,7 +99,7 @@ type Options struct {
 	Connections int
 }
 
-// Jobs is what a chunk server does as a client of its cell. A *chunkd.Janitor implements it.
+// Jobs is what a chunk server does as a client of its cell. A *janitor.Janitor implements it.
 type Jobs interface {
 	chunkd.Recoverer
 	ServeNames(grpc.ServiceRegistrar) (stop func())

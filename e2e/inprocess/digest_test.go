@@ -7,12 +7,15 @@ import (
 	"encoding/hex"
 	"fmt"
 	"hash/crc32"
-	"regexp"
 	"slices"
+	"sync/atomic"
 	"testing"
-	"time"
 
 	"strake/client"
+	"strake/client/janitor"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/pb"
 	"strake/proto/stripe"
 )
 
@@ -123,41 +126,57 @@ func TestTheDigestOfAThinVolumeReadsOnlyItsData(t *testing.T) {
 	})
 }
 
-// TestVersion1DigestsOpenTheirTagsUnlessAmbiguous creates tags while the version of one
-// metadata server is unknown, as in a rolling upgrade.
+// pausedDigests is a chunk server's janitor that computes no digests while paused is set.
+type pausedDigests struct {
+	*janitor.Janitor
+	paused *atomic.Bool
+}
+
+func (p pausedDigests) DigestTag(ctx context.Context, id layout.SnapshotID) error {
+	if p.paused.Load() {
+		return errs.New(errs.Unavailable, "", "digests are paused")
+	}
+	return p.Janitor.DigestTag(ctx, id)
+}
+
+// TestVersion1DigestsOpenTheirTagsUnlessAmbiguous records tags as the first releases stored them, without a version 2 digest.
 func TestVersion1DigestsOpenTheirTagsUnlessAmbiguous(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		// The leader cannot raise the state's version while a member is down.
-		c := start(t, Options{Chunkds: 3, Metas: 3, NoObjective: true, BeforeChunkds: formWithoutOneMember})
+		const blocks = 8
+		var paused atomic.Bool
+		c := start(t, Options{Chunkds: 3, Recoverer: func(j *janitor.Janitor) Jobs { return pausedDigests{j, &paused} }})
 		cell, v := volume(t, c, mib, 2, 1)
-		data := selfChecked(1, 8)
+		data := selfChecked(1, blocks)
 		write(t, v, data, 0)
-		old := tagged(t, c, cell, "v@old")
+		// All data in this test has the same checksums, and so the same version 1 digest.
+		digest := got[[]byte](t)(hex.DecodeString(tagged(t, c, cell, "v@model").DigestV1))
+		unfreeze(t, cell, "v@model")
+		paused.Store(true)
+		taggedV1 := func(name string) client.SnapshotInfo {
+			tags := got[[]client.SnapshotInfo](t)(cell.CreateTags(t.Context(), name))
+			request := &pb.MarkTagReadyRequest{Snapshot: tags[0].ID, Digest: digest, Blocks: blocks}
+			succeeds(t, errOf(pb.NewMetaClient(cell.Internal().Leader()).MarkTagReady(t.Context(), request)))
+			return readyTag(t, c, cell, name)
+		}
+		old := taggedV1("v@old")
 		if old.DigestVersion != 1 || old.Digest != old.DigestV1 {
 			t.Fatalf("%+v", old)
 		}
 		write(t, v, data, 0) // the same data at another location
-		tagged(t, c, cell, "v@same")
+		taggedV1("v@same")
 		frozenAs(t, cell, "v@"+old.Digest, data, 0)
-		write(t, v, selfChecked(2, 8), 0)
-		tagged(t, c, cell, "v@other")
+		write(t, v, selfChecked(2, blocks), 0)
+		taggedV1("v@other")
 		_, err := cell.OpenDigest(t.Context(), "", old.Digest)
 		fails(t, "open by an ambiguous digest", err, client.ErrConflict)
 		fails(t, "remove by an ambiguous digest", cell.RemoveSnapshot(t.Context(), "v@"+old.Digest), client.ErrConflict)
 		unfreeze(t, cell, "v@other")
 
-		if err := cell.RemoveMember(t.Context(), c.Metas[2].address); err != nil {
-			t.Fatal(err)
-		}
+		paused.Store(false)
 		write(t, v, data, 0)
-		tries := 0
-		c.Eventually("a tag gets a version 2 digest", func() error {
-			tries++
-			if tag := tagged(t, c, cell, fmt.Sprint("v@new", tries)); tag.DigestVersion != 2 {
-				return fmt.Errorf("%+v", tag)
-			}
-			return nil
-		})
+		if tag := tagged(t, c, cell, "v@new"); tag.DigestVersion != 2 {
+			t.Errorf("a new tag has no version 2 digest: %+v", tag)
+		}
 		if err := cell.DigestTag(t.Context(), old.ID); err != nil { // a repeat changes nothing
 			t.Fatal(err)
 		}
@@ -166,19 +185,6 @@ func TestVersion1DigestsOpenTheirTagsUnlessAmbiguous(t *testing.T) {
 			t.Errorf("%+v, %v", r, err)
 		}
 	})
-}
-
-// formWithoutOneMember stops the third metadata server between the start of Raft and its first election,
-// so the cell forms at the lowest format level. It needs fake time.
-func formWithoutOneMember(c *Cell) {
-	startsRaft := regexp.MustCompile("all peers are reachable|the cell is being formed|to form the cell")
-	for len(startsRaft.FindAllString(c.log.String(), -1)) < len(c.Metas) {
-		time.Sleep(firstPoll)
-	}
-	if err := c.Metas[2].Stop(); err != nil {
-		c.t.Fatalf("%v", err)
-	}
-	c.Dial() // It waits until the cell has formed.
 }
 
 // A new tag's leaves are hashed in parallel, while a verification goes through the data in order.

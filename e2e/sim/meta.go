@@ -10,6 +10,7 @@ import (
 	"strake/e2e/sim/disk"
 	"strake/internal/layout"
 	"strake/internal/task/fiber"
+	"strake/internal/version"
 	"strake/meta/replica"
 	"strake/meta/server"
 	"strake/meta/state"
@@ -70,7 +71,9 @@ type proposal struct {
 
 // newMetaService returns a service without a leader, whose log has formed the cell.
 func newMetaService(s *Sim, shardLength layout.ShardOffset) *metaService {
-	m := &metaService{s: s, leader: -1, term: &term{}, log: [][]byte{state.Encode(state.FormCell{Cell: disk.CellID, ShardLength: shardLength})}}
+	// A cell at a lower level would have to be raised before the first commands of the seed.
+	form := state.FormCell{Cell: disk.CellID, ShardLength: shardLength, Version: uint32(version.Base)}
+	m := &metaService{s: s, leader: -1, term: &term{}, log: [][]byte{state.Encode(form)}}
 	for i := range m.replicas {
 		m.replicas[i] = &metaReplica{Process: des.Process{Loop: s.Loop, Node: des.Node(i), Up: true}, m: m, number: i, machine: server.NewMachine(nil)}
 	}
