@@ -53,6 +53,8 @@ def module(file: Path) -> Scope:
 def resolve(file: Path, node: ast.AST) -> tuple[Path, ast.AST]:
     """Follow an imported name, or one that is assigned another, to its definition."""
     if isinstance(node, ast.alias):
+        if file.name == "__init__.py" and file.with_name(f"{node.name}.py").exists():  # a module of a subpackage
+            return file, node
         return resolve(*module(file)[node.name])
     if isinstance(node, ast.Assign) and isinstance(node.value, ast.Name) and node.value.id in module(file):
         return resolve(*module(file)[node.value.id])
