@@ -43,17 +43,21 @@ func TestAnOldChunkServerIsRefused(t *testing.T) {
 
 func TestAnOldClientIsRefusedWithAnErrorThatItReports(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		_, c, _ := chunks(t, 3)
-		_, err := call(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 901})
+		server, current, _ := chunks(t, 3)
+		old := api(t, server)
+		_, err := call(old, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 901})
 		wantRefusal(t, "a session of 0.3.0", err, errs.Version)
-		id := must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 902, FollowsCompaction: true}).Session
-		_, err = call(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: id})
-		wantRefusal(t, "a renewal of 0.3.0", err, errs.LeaseLost)
-		_, err = call(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: id, FollowsCompaction: true, TimesCalls: true})
-		wantRefusal(t, "a renewal of 0.5.0", err, errs.PermissionDenied)
-		must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: id, FollowsCompaction: true, TimesCalls: true, Release: "0.6.0"})
-		_, err = call(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: write(c, "a", 2, 1).session, FollowsCompaction: true, TimesCalls: true})
-		wantRefusal(t, "a renewal of a writer of 0.5.0", err, errs.LeaseLost)
+
+		w := write(old, "a", 2, 1)
+		_, err = call(old, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session, FollowsCompaction: true, TimesCalls: true})
+		wantRefusal(t, "a renewal of 0.5.0", err, errs.LeaseLost)
+		_, err = call(old, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 902, FollowsCompaction: true})
+		wantRefusal(t, "its next session", err, errs.Version)
+		_, err = call(old, pb.MetaClient.AcquireLease, &pb.AcquireLeaseRequest{Command: 903, Session: w.session, Name: "a"})
+		wantRefusal(t, "its next lease", err, errs.Version)
+
+		session := write(current, "bb", 2, 1).session
+		must(current, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: session, FollowsCompaction: true, TimesCalls: true, Release: "0.6.0"})
 	})
 }
 

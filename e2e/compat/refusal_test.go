@@ -25,7 +25,10 @@ func TestProgramsBeforeTheOldestPeerAreRefusedWithTheWayToUpgrade(t *testing.T) 
 		}
 		c.verify([]string{c.old})
 
+		c.run(c.old, "fs create files --size 1GiB --k 2 --m 1")
+		forgotten := c.mount(c.old, "files")
 		c.stopInto(c.current)
+		forgotten.failsWithAdvice()
 		c.exitsWithAdvice(c.Chunkds[0], c.old, c.current)
 		c.refusesOldWriter()
 
@@ -68,6 +71,16 @@ func (c *cell) exitsWithAdvice(p *localcell.Process, refused, accepted string) {
 	c.install(accepted)
 	must(c.t, p.Restart())
 	must(c.t, c.WaitHealthy(c.t.Context()))
+}
+
+// failsWithAdvice checks that a write to a mount of the release fails instead of waiting, and then unmounts it.
+func (m mount) failsWithAdvice() {
+	m.t.Helper()
+	m.eventually(func() bool { return strings.Contains(m.process.Tail(20), upgradeAdvice) })
+	if err := os.WriteFile(m.path("refused"), []byte("data"), 0o644); err == nil {
+		m.t.Error("the release's mount has stored a file")
+	}
+	m.unmount()
 }
 
 // refusesOldWriter feeds an import of the release until it fails.

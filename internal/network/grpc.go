@@ -3,6 +3,7 @@ package network
 import (
 	"context"
 	"net"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -58,7 +59,16 @@ type AuthInfo struct {
 	Peer    identity.Peer
 	Refusal error // why the peer is anonymous
 	conn    net.Conn
+	// outdated is shared by all calls on the connection.
+	outdated *atomic.Bool
 }
+
+// MarkOutdated records, for as long as the connection lasts, that the peer runs a release that is refused.
+// It reports whether that is news.
+func (a AuthInfo) MarkOutdated() bool { return a.outdated != nil && !a.outdated.Swap(true) }
+
+// Outdated reports whether MarkOutdated was called for the connection.
+func (a AuthInfo) Outdated() bool { return a.outdated != nil && a.outdated.Load() }
 
 // AuthType implements credentials.AuthInfo.
 func (AuthInfo) AuthType() string { return "strake" }
@@ -84,7 +94,7 @@ func (p Policy) WithIssuer(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, issuerKey, string(p.Credentials.Leaf().AuthorityKeyId))
 }
 
-// ClaimedIssuer returns the authority key ID that a caller names. Older releases name none.
+// ClaimedIssuer returns the authority key ID that a caller names.
 func ClaimedIssuer(ctx context.Context) string {
 	if list := metadata.ValueFromIncomingContext(ctx, issuerKey); len(list) > 0 {
 		return list[0]
@@ -126,7 +136,7 @@ func (t transport) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, 
 	if conn := ConnOf(c); conn != nil && refusal != nil {
 		conn.socket.budget.Store(min(conn.socket.budget.Load(), anonymousBytes))
 	}
-	return c, AuthInfo{peer, refusal, c}, nil
+	return c, AuthInfo{peer, refusal, c, new(atomic.Bool)}, nil
 }
 
 func (t transport) ClientHandshake(_ context.Context, _ string, c net.Conn) (net.Conn, credentials.AuthInfo, error) {

@@ -4,14 +4,14 @@ import (
 	"context"
 
 	"strake/internal/errs"
-	"strake/internal/layout"
+	"strake/internal/network"
 	"strake/internal/version"
 	"strake/meta/fleet"
-	"strake/meta/tenancy"
+	"strake/meta/wire"
 	"strake/proto/pb"
 )
 
-// checkRelease refuses a request that shows its sender to be older than release 0.6.0. Each error has the
+// checkRelease refuses the requests of a chunk server or a client that is older than release 0.6.0. Each error has the
 // kind that makes those releases report it to their user.
 func (s *Server) checkRelease(ctx context.Context, request any) error {
 	const client = "this client"
@@ -22,29 +22,22 @@ func (s *Server) checkRelease(ctx context.Context, request any) error {
 			return version.ErrOldPeer(errs.Version, "this chunk server")
 		}
 	case *pb.OpenSessionRequest:
-		// Releases 0.4.0 and 0.5.0 send the same request as 0.6.0, so only their first renewal reveals them.
 		if !r.GetFollowsCompaction() {
 			return version.ErrOldPeer(errs.Version, client)
 		}
 	case *pb.KeepSessionRequest:
+		// Releases 0.4.0 and 0.5.0 open a session as 0.6.0 does, so only their first renewal reveals them. After
+		// LeaseLost they log the error, fail their writers, and open another session. That call and all others
+		// on their connection are refused below.
 		if r.GetRelease() == "" {
-			return version.ErrOldPeer(s.renewalRefusal(ctx, r), client)
+			if network.Caller(ctx).MarkOutdated() {
+				s.opts.Logger.Warn("refused a client of a release before "+version.OldestPeerRelease, "peer", wire.CallerHost(ctx))
+			}
+			return version.ErrOldPeer(errs.LeaseLost, client)
 		}
 	}
-	return nil
-}
-
-// renewalRefusal returns the kind of error that refuses an old client's renewal. After Version, the client would
-// retry in silence. After LeaseLost, it logs the error, fails its writers with it, and opens another session
-// without a pause, so that kind must not be repeated. After PermissionDenied, release 0.3.0 and later ones retry
-// slowly, and log the error once the session has expired.
-func (s *Server) renewalRefusal(ctx context.Context, r *pb.KeepSessionRequest) errs.Kind {
-	view := s.store.View()
-	session, _ := view.Session(layout.SessionID(r.GetSession()))
-	writes := session.Tenant == tenancy.Of(ctx) && len(view.Held(session.ID)) > 0
-	cannotReopen := !r.GetFollowsCompaction()
-	if writes || cannotReopen {
-		return errs.LeaseLost
+	if network.Caller(ctx).Outdated() {
+		return version.ErrOldPeer(errs.Version, client)
 	}
-	return errs.PermissionDenied
+	return nil
 }

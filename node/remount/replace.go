@@ -152,7 +152,7 @@ func causeIn(stderr []byte) string {
 			return reported.Error.Message
 		}
 	}
-	return string(bytes.TrimSpace(stderr))
+	return string(bytes.TrimPrefix(bytes.TrimSpace(stderr), []byte("strake: ")))
 }
 
 // replace suspends the mount, and executes a program in place of this one. It returns only on a failure

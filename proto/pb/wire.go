@@ -13,7 +13,7 @@ import (
 	"strake/internal/errs"
 )
 
-// WireVersion is the version of the two services that this program speaks. Each call carries it. It is raised when
+// WireVersion is the version of the gRPC services that this program speaks. Each call carries it. It is raised when
 // a call changes in a way that the previous version must not serve. Programs of adjacent versions interoperate, so
 // that a cell can be upgraded one server at a time. A call without a version counts as version 1.
 const WireVersion = 1
