@@ -76,9 +76,9 @@ func (c *cell) exitsWithAdvice(p *localcell.Process, refused, accepted string) {
 // failsWithAdvice checks that a write to a mount of the release fails instead of waiting, and then unmounts it.
 func (m mount) failsWithAdvice() {
 	m.t.Helper()
-	m.eventually(func() bool { return strings.Contains(m.process.Tail(20), upgradeAdvice) })
-	if err := os.WriteFile(m.path("refused"), []byte("data"), 0o644); err == nil {
-		m.t.Error("the release's mount has stored a file")
+	m.eventually(func() bool { return os.WriteFile(m.path("refused"), []byte("data"), 0o644) != nil })
+	if log := m.process.Tail(20); !strings.Contains(log, upgradeAdvice) {
+		m.t.Errorf("the release's mount has failed a write without naming the upgrade:\n%s", log)
 	}
 	m.unmount()
 }

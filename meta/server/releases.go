@@ -8,6 +8,7 @@ import (
 	"strake/internal/version"
 	"strake/meta/fleet"
 	"strake/meta/wire"
+	"strake/proto/filespb"
 	"strake/proto/pb"
 )
 
@@ -27,7 +28,7 @@ func (s *Server) checkRelease(ctx context.Context, request any) error {
 		}
 	case *pb.KeepSessionRequest:
 		// Releases 0.4.0 and 0.5.0 open a session as 0.6.0 does, so only their first renewal reveals them. After
-		// LeaseLost they log the error, fail their writers, and open another session. That call and all others
+		// LeaseLost they log the error, fail their writers, and open another session. That call and the others
 		// on their connection are refused below.
 		if r.GetRelease() == "" {
 			if network.Caller(ctx).MarkOutdated() {
@@ -35,6 +36,8 @@ func (s *Server) checkRelease(ctx context.Context, request any) error {
 			}
 			return version.ErrOldPeer(errs.LeaseLost, client)
 		}
+	case *filespb.GetFileSystemRequest:
+		return nil // An old mount would repeat this call in silence. It reports the refusal of a volume.
 	}
 	if network.Caller(ctx).Outdated() {
 		return version.ErrOldPeer(errs.Version, client)
