@@ -143,9 +143,11 @@ func (c *Cell) server(name string, args []string) *Node {
 	return &Node{Name: name, cell: c, image: c.opts.Images.Strake, args: args, mounts: mounts, env: []string{"STRAKE_CELL=" + c.Address}}
 }
 
-// ShareCredentials gives later workloads the credentials of a server's machine.
-func (c *Cell) ShareCredentials(n *Node) {
+// ShareCredentials gives later workloads the credentials of a server's machine, until stop is called.
+func (c *Cell) ShareCredentials(n *Node) (stop func()) {
+	before := c.keys
 	c.keys = append(slices.Clip(c.keys), "-v", n.Container()+"-credentials:"+identity.SystemDir)
+	return func() { c.keys = before }
 }
 
 // volume creates a node's volume, unless Options.Dirs replaces it, and returns the options that mount it.

@@ -43,7 +43,7 @@ func TestMoveToTLSUnderLoad(t *testing.T) {
 		replaceAll(t, c, old, stage.images.Strake, []*container.Node{n})
 	}
 	c.RunFlags = nil
-	c.ShareCredentials(first)
+	stopSharing := c.ShareCredentials(first)
 	secured := startLoad(t, c)
 	old.end()
 
@@ -53,11 +53,10 @@ func TestMoveToTLSUnderLoad(t *testing.T) {
 	replaceAll(t, c, secured, stage.images.Strake, c.Metas, c.Chunkds)
 	secured.end()
 
-	if oldClient != stage.images.Loader { // which now has credentials
-		late := c.LoadOf(ctx, oldClient, "late", "write", "--volume", "late", "--blocks", "16")
-		code, err := late.Wait(ctx)
-		if log := late.Log(ctx, 5); err != nil || code == 0 || !strings.Contains(log, "requires a certificate") {
-			t.Errorf("an old client after the move: exit %d, %v: %s", code, err, log)
-		}
+	stopSharing()
+	late := c.LoadOf(ctx, oldClient, "late", "write", "--volume", "late", "--blocks", "16")
+	code, err := late.Wait(ctx)
+	if log := late.Log(ctx, 5); err != nil || code == 0 || !strings.Contains(log, "requires a certificate") {
+		t.Errorf("a client without a certificate after the move: exit %d, %v: %s", code, err, log)
 	}
 }
