@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-func TestRunAddsProcessorsUntilItEnds(t *testing.T) {
+func TestASteadyRuntimeHasMoreProcessorsUntilItEnds(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0)) // Under the race detector, the other tests need to keep one processor.
 	for setting, extra := range map[string]int{"": 1 + 2*sparePerDevice, "3": 0} {
 		t.Setenv("GOMAXPROCS", setting)
 		runtime.SetDefaultGOMAXPROCS()
