@@ -158,6 +158,7 @@ func TestTwoJobsOfOneTenantGetTheirReservationsBesideAGreedyThird(t *testing.T) 
 	long(t) // it counts on the usual heartbeat interval, which race builds stretch
 	bubble(t, func(t *testing.T) {
 		c, _ := startEmulated(t, true)
+		withTenants(t, c, "acme")
 		acme := c.DialAs(c.PolicyOf(identity.Client, "trainer", "acme"))
 		create(t, acme, "v", jobVolume, 2, 1)
 		v := open(t, acme, "v", writing)

@@ -68,6 +68,9 @@ func dialRaw(t *testing.T, c *Cell, tenant string) *rawClient {
 func (r *rawClient) send(t *testing.T, m protoreflect.MethodDescriptor, request protoreflect.Message) (proto.Message, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
+	if renewal, ok := request.Interface().(*pb.KeepSessionRequest); ok && renewal.Release == "" {
+		renewal.Release = version.Release // Otherwise the leader would refuse all later calls on the connection unread.
+	}
 	reply := newMessage(m.Output()).Interface()
 	return reply, r.Leader().Invoke(ctx, fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name()), request.Interface(), reply)
 }
