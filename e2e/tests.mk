@@ -23,11 +23,12 @@ race-packages: ## list the folders that `make race` tests
 lint-shell: ## shellcheck on every shell script
 	git ls-files -z '*.sh' .ci/run | xargs -0 -r shellcheck -x
 
+# With -trimpath, the build cache would give the linters cgo's output from another checkout, whose files may be gone.
 lint-rdma: ## build the RDMA binary, with C warnings as errors, and lint the code that only it has
 	$(MAKE) build RDMA=1
-	CGO_ENABLED=1 $(GO) vet -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
+	CGO_ENABLED=1 GOFLAGS= $(GO) vet -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
 	CGO_ENABLED=1 $(GO) build -tags $(RDMA_TAGS),strake_rdma_dynamic ./internal/network/rdma/verbs
-	CGO_ENABLED=1 "$$($(GO) tool -n staticcheck)" -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
+	CGO_ENABLED=1 GOFLAGS= "$$($(GO) tool -n staticcheck)" -tags $(RDMA_TAGS) ./internal/network/rdma/verbs
 
 generate-check: ## fails when one of those files is stale
 	$(GO) run ./proto/generate -check
