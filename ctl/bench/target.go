@@ -84,7 +84,8 @@ func (t *target) start(ctx context.Context, o Options) (err error) {
 	if o.FIFO {
 		options.ChunkdArgs = append(options.ChunkdArgs, "--qos=off")
 	}
-	if t.localCluster, err = localcell.Start(ctx, options); err != nil {
+	t.localCluster, err = localcell.Start(ctx, options)
+	if err != nil {
 		if ctx.Err() != nil {
 			err = ctx.Err()
 		}

@@ -116,7 +116,8 @@ func (d *Cell) startAgent(ctx context.Context, o Options, log *slog.Logger) {
 	cfg := *o.Agent
 	cfg.Client, cfg.Replace, cfg.Release = client.Config{Addresses: d.Address, Logger: log, Credentials: &client.Credentials{}, Trace: cfg.Client.Trace}, true, o.Version
 	var err error
-	if cfg.Socket, err = agentclient.PrivateSocket(d.Address); err == nil {
+	cfg.Socket, err = agentclient.PrivateSocket(d.Address)
+	if err == nil {
 		d.agent, err = agent.Start(ctx, cfg)
 	}
 	if err != nil {

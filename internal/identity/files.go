@@ -46,16 +46,20 @@ func (f Files) equal(g Files) bool {
 
 // ReadFiles reads a credentials directory. Errors: NotFound, PermissionDenied, InvalidArgument.
 func ReadFiles(dir string) (f Files, err error) {
-	if f.Cert, err = readText(filepath.Join(dir, CertFile), false); err != nil {
+	f.Cert, err = readText(filepath.Join(dir, CertFile), false)
+	if err != nil {
 		return f, err
 	}
-	if f.CA, err = readText(filepath.Join(dir, CAFile), false); err != nil {
+	f.CA, err = readText(filepath.Join(dir, CAFile), false)
+	if err != nil {
 		return f, err
 	}
-	if f.Key, err = ReadSecret(filepath.Join(dir, KeyFile)); err != nil {
+	f.Key, err = ReadSecret(filepath.Join(dir, KeyFile))
+	if err != nil {
 		return f, err
 	}
-	if f.Revoked, err = readFile(filepath.Join(dir, RevokedFile), false); err != nil && !errors.Is(err, errs.NotFound) {
+	f.Revoked, err = readFile(filepath.Join(dir, RevokedFile), false)
+	if err != nil && !errors.Is(err, errs.NotFound) {
 		return f, err
 	}
 	f.Revoked, f.crls = revocationText(f.Revoked), readCRLs(dir)
