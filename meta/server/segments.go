@@ -41,7 +41,7 @@ func (s *Server) GetSegments(ctx context.Context, r *pb.GetSegmentsRequest) (*pb
 	return reply, nil
 }
 
-// ListSegments implements pb.MetaServer.
+// ListSegments implements pb.MetaServer. Segments whose shards are being created or deleted are left out.
 func (s *Server) ListSegments(ctx context.Context, r *pb.ListSegmentsRequest) (*pb.ListSegmentsReply, error) {
 	view, err := s.store.Read(ctx)
 	if err != nil {
@@ -52,7 +52,7 @@ func (s *Server) ListSegments(ctx context.Context, r *pb.ListSegmentsRequest) (*
 	if !ok {
 		return nil, errs.New(errs.NotFound, "list segments", "volume %d does not exist", id)
 	}
-	page, more := view.SegmentsOfVolume(id, layout.SegmentID(r.GetAfter()), pageOf(r.GetMost()))
+	page, more := view.StoredOfVolume(id, layout.SegmentID(r.GetAfter()), pageOf(r.GetMost()))
 	origin, _ := view.SnapshotByID(v.Origin)
 	reply := &pb.ListSegmentsReply{More: more, OriginVolume: uint64(origin.Volume), OriginSeq: uint64(origin.Seq)}
 	reply.Segments, reply.Servers = s.located(view, page)

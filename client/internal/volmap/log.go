@@ -86,6 +86,15 @@ func (l *Log) Lineage(ctx context.Context, volume layout.VolumeID, last layout.S
 	}
 }
 
+// StillStored reports whether Lineage would list a segment again. If not, its shards may have been deleted.
+func (l *Log) StillStored(ctx context.Context, s *pb.Segment) (bool, error) {
+	page, err := session.Call(ctx, l.Session, "list segments", pb.MetaClient.ListSegments, &pb.ListSegmentsRequest{Volume: s.Volume, After: s.Id - 1, Most: 1})
+	if err != nil {
+		return false, err
+	}
+	return len(page.Segments) > 0 && page.Segments[0].Id == s.Id, nil
+}
+
 // Stripes returns the headers of a segment's stripes that carry data, by offset.
 func (l *Log) Stripes(ctx context.Context, s *pb.Segment) (map[layout.ShardOffset]*stripe.Header, error) {
 	lists, err := l.headerLists(ctx, 0, []*pb.Segment{s})

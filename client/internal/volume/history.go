@@ -8,7 +8,6 @@ import (
 
 	"strake/client/internal/extent"
 	"strake/client/internal/gc/clean"
-	"strake/client/internal/reader"
 	"strake/internal/layout"
 	"strake/proto/pb"
 )
@@ -51,12 +50,25 @@ func (h *Handle) FindHistory(ctx context.Context) (offset int64, found bool, err
 			return 0, false, err
 		}
 		for _, s := range page.Segments {
-			if offset, found, err = scan.segment(ctx, s, page.Last); found || err != nil && !reader.Freed(err) {
+			offset, found, err = scan.segment(ctx, s, page.Last)
+			if err != nil {
+				err = scan.unlessFreed(ctx, s, err)
+			}
+			if found || err != nil {
 				return offset, found, err
 			}
 		}
 	}
 	return 0, false, nil
+}
+
+// unlessFreed returns the error of a segment's scan, or nil if the segment has been freed since it was listed.
+func (s historyScan) unlessFreed(ctx context.Context, segment *pb.Segment, cause error) error {
+	stored, err := s.set.Log.StillStored(ctx, segment)
+	if err == nil && !stored {
+		return nil
+	}
+	return cause
 }
 
 // segment examines the stripes of a segment up to seq last.

@@ -50,6 +50,21 @@ func (v *View) SegmentsOfVolume(id layout.VolumeID, after layout.SegmentID, most
 	return v.page(v.t.ByVolume, uint64(id), after, most)
 }
 
+// StoredOfVolume lists a volume's segments whose shards exist, and are not about to be deleted.
+func (v *View) StoredOfVolume(id layout.VolumeID, after layout.SegmentID, most int) (page []Segment, more bool) {
+	most = clampPage(most)
+	for s := range v.segments(v.t.ByVolume, uint64(id), after) {
+		if s.State == Allocated || !v.Needed(s) {
+			continue
+		}
+		if len(page) == most {
+			return page, true
+		}
+		page = append(page, *s)
+	}
+	return page, false
+}
+
 // SegmentsOnDevice lists the segments with a shard on the device.
 func (v *View) SegmentsOnDevice(id layout.DeviceID, after layout.SegmentID, most int) (page []Segment, more bool) {
 	return v.page(v.t.byDevice, uint64(id), after, most)
