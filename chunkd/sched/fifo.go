@@ -142,6 +142,9 @@ func (f *FIFO) Stats() mclock.Stats {
 	return mclock.Stats{Width: f.width, Running: f.running, Waiting: f.waiting, Quantum: [2]int{Quantum, Quantum}}
 }
 
+// BundleReads implements Scheduler.
+func (f *FIFO) BundleReads() int { return mclock.MaxBundle }
+
 // QuantumOf implements Scheduler.
 func (f *FIFO) QuantumOf(layout.Class) int { return f.Quantum(false) }
 

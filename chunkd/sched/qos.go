@@ -348,6 +348,13 @@ func (q *QoS) Quantum(write bool) int {
 	return q.core.Quantum(write)
 }
 
+// BundleReads implements Scheduler.
+func (q *QoS) BundleReads() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.core.BundleReads()
+}
+
 // QuantumOf implements Scheduler.
 func (q *QoS) QuantumOf(class layout.Class) int {
 	q.mu.Lock()
@@ -404,7 +411,7 @@ func (q *QoS) take(tag Tag) *pending {
 
 // describe fills in an idle request from a tag.
 func (q *QoS) describe(r *mclock.Request, tag Tag) {
-	r.Class, r.Tenant, r.Job, r.Write, r.Bytes = tag.Class, tag.Tenant, tag.Job, tag.Write, tag.Bytes
+	r.Class, r.Tenant, r.Job, r.Write, r.Bytes, r.Reads = tag.Class, tag.Tenant, tag.Job, tag.Write, tag.Bytes, tag.Reads
 	r.Part, r.Service, r.Upkeep, r.Deadline, r.Late = tag.Part, tag.Service, tag.Upkeep, 0, false
 	if !tag.Deadline.IsZero() {
 		r.Deadline = max(1, tag.Deadline.Sub(q.start))

@@ -23,6 +23,7 @@ type Tag struct {
 	Service  bool      // internal I/O, such as a list of headers: scheduled in its class, but does not activate the latency target
 	Upkeep   bool      // rebuild or scrub I/O; unless urgent, it is slowed while a latency target is missed
 	Bytes    int       // at most Quantum for a read, or the longest unit for a write
+	Reads    int       // for a bundle of scattered reads: how many device reads transfer Bytes; otherwise 0 or 1
 	Deadline time.Time // the work fails with Deadline if it cannot finish by then; zero means none
 }
 
@@ -63,6 +64,8 @@ type Scheduler interface {
 	Quantum(write bool) int
 	// QuantumOf is the same for the reads of one class.
 	QuantumOf(class layout.Class) int
+	// BundleReads returns the most device reads that one piece of work should have now.
+	BundleReads() int
 	// Stats returns the statistics so far.
 	Stats() mclock.Stats
 }

@@ -109,4 +109,5 @@ type piece struct {
 	buf    *buffer            // backs bytes; nil if not pooled, or if an earlier piece owns it
 	offset layout.ShardOffset // for a read: offset in the shard
 	cached bool               // for a read: filled from the cache
+	joined bool               // for a read: it follows the previous piece at the same distance in the buffer as in the shard
 }

@@ -2,18 +2,15 @@ package server
 
 import (
 	"cmp"
-	"errors"
 	"sync"
-	"syscall"
+	"sync/atomic"
 	"time"
 
 	"strake/chunkd/sched"
 	"strake/chunkd/server/admission"
 	"strake/chunkd/store"
 	"strake/internal/errs"
-	"strake/internal/layout"
 	"strake/internal/vfs"
-	"strake/proto/frame"
 )
 
 const (
@@ -30,7 +27,7 @@ const (
 //  1. The connection's goroutine opens its source and copies what the cache has. If opening takes
 //     I/O, or the read must first wait for admission, one of the device's lookup goroutines does this.
 //  2. The rest is cut into parts of at most a quantum. Each part waits for the scheduler as a
-//     ticket, and is submitted to the device's engine when it gets a dispatch slot.
+//     ticket. When it gets a dispatch slot, its device reads are submitted to the engine together.
 //  3. When the engine completes a part, the part is reused for the next quantum.
 //  4. When the last part is done, conn.reads writes the reply.
 type reading struct {
@@ -38,6 +35,7 @@ type reading struct {
 	source    store.Source
 	headers   []byte // the reply's meta, if the request asked for stripe headers
 	pieces    []piece
+	buffered  int              // the result of bufferBytes
 	waiter    admission.Ticket // its place in the queue for the device's memory
 	missed    bool             // the read missed the cache entirely before that wait; the miss is already counted
 	contended bool             // many connections of its flow were waiting for admission when it finished
@@ -62,16 +60,21 @@ func (g *reading) begin(c *conn) {
 	g.missed = false
 }
 
-// part is one quantum of a read.
+// part is one quantum of a read. It is one device read, or a bundle of them if the read's blocks are scattered.
 type part struct {
 	r        *request
 	ticket   sched.Ticket
 	tickets  [1]*sched.Ticket // the ticket as an argument list, to avoid allocating one
-	io       vfs.Read         // its Buf and Off say what the part covers
-	cached   bool             // Buf is filled already
-	one      [1]frame.ReadRange
-	blocking func() // readBlocking
+	cached   bool             // its bytes are filled already
+	reads    []*deviceRead    // kept for reuse
+	ios      []*vfs.Read      // the same, as an argument list
+	used     int              // how many of them are in use
+	pending  atomic.Int32     // how many of them the engine has not completed
+	blocking func()           // readBlocking
 }
+
+// partLimit says how large a part may be.
+type partLimit struct{ bytes, reads int }
 
 // makeParts allocates a request's parts on its first asynchronous read, so that an idle connection has none.
 // Their callbacks are bound once, so that later reads allocate nothing.
@@ -83,58 +86,91 @@ func (r *request) makeParts() {
 	for i := range r.parts {
 		p := &r.parts[i]
 		p.r, p.tickets[0] = r, &p.ticket
-		p.ticket.Ready, p.io.Done, p.blocking = p.ready, p.completed, p.readBlocking
+		p.ticket.Ready, p.blocking = p.ready, p.readBlocking
 	}
 }
 
 // claimParts begins the read's first parts, and appends their tickets for the caller to submit.
 func (r *request) claimParts(tickets []*sched.Ticket) []*sched.Ticket {
-	quantum, window := r.quantum(), maxParts
+	limit, window := r.partLimit(), maxParts
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if quantum < sched.Quantum || r.state.Load > longQueue {
+	if limit.bytes < sched.Quantum || r.state.Load > longQueue {
 		window = fewParts
 	}
-	for i := 0; i < window && r.claim(&r.parts[i], quantum); i++ {
+	for i := 0; i < window && r.claim(&r.parts[i], limit); i++ {
 		r.holds++
 		tickets = append(tickets, &r.parts[i].ticket)
 	}
 	return tickets
 }
 
-// quantum is the longest that a part may be now.
-func (r *request) quantum() int {
-	if r.read.Bytes() <= smallRead {
-		return sched.Quantum // not worth splitting
+// partLimit returns how large a part may be now.
+func (r *request) partLimit() partLimit {
+	limit := partLimit{bytes: sched.Quantum, reads: 1}
+	if r.buffered > smallRead { // a smaller one is not worth splitting
+		limit.bytes = r.dev.Sched.QuantumOf(r.Class)
 	}
-	return r.dev.Sched.QuantumOf(r.Class)
+	if len(r.read.Ranges) > 1 {
+		limit.reads = r.dev.Sched.BundleReads()
+	}
+	return limit
 }
 
 // claim gives p the read's next quantum, and reports whether there is one. mu is held.
-func (r *request) claim(p *part, quantum int) bool {
+func (r *request) claim(p *part, limit partLimit) bool {
 	for r.piece < len(r.pieces) && r.pieces[r.piece].cached && !r.limited {
 		r.piece++
 	}
 	if r.failure != nil || r.piece == len(r.pieces) {
 		return false
 	}
-	from := &r.pieces[r.piece]
-	n := min(quantum, len(from.bytes)-r.at)
-	p.io.Buf, p.io.Off, p.cached = from.bytes[r.at:][:n], int64(from.offset)+int64(r.at), from.cached
-	p.ticket.Tag = r.tag(false, n)
-	p.ticket.Tag.Part, r.claimed = r.claimed, true
-	r.at += n
-	if r.at == len(from.bytes) {
-		r.piece, r.at = r.piece+1, 0
+	p.cached, p.used = r.pieces[r.piece].cached, 0
+	bytes := r.take(p.addRead(), limit.bytes)
+	for p.used < limit.reads && !p.cached && r.nextFits(limit.bytes-bytes) {
+		bytes += r.take(p.addRead(), limit.bytes-bytes)
 	}
+	p.ticket.Tag = r.tag(false, bytes)
+	p.ticket.Tag.Reads = p.used
+	p.ticket.Tag.Part, r.claimed = r.claimed, true
 	return true
+}
+
+// nextFits reports whether the next piece must come from the device, and is no longer than room. mu is held.
+func (r *request) nextFits(room int) bool {
+	return r.piece < len(r.pieces) && !r.pieces[r.piece].cached && len(r.pieces[r.piece].bytes)-r.at <= room
+}
+
+// take points a device read at the read's next bytes, and returns how many it covers, which is at most room. mu is held.
+func (r *request) take(d *deviceRead, room int) int {
+	first, from := r.piece, &r.pieces[r.piece]
+	n := min(room, len(from.bytes)-r.at)
+	d.io.Buf, d.io.Off, d.pieces = from.bytes[r.at:][:n], int64(from.offset)+int64(r.at), nil
+	r.at += n
+	if r.at < len(from.bytes) {
+		return n
+	}
+	r.piece, r.at = r.piece+1, 0
+	if n < len(from.bytes) || from.cached {
+		return n
+	}
+	for r.piece < len(r.pieces) {
+		next := &r.pieces[r.piece]
+		end := int(next.offset-from.offset) + len(next.bytes)
+		if !next.joined || next.cached || end > room {
+			break
+		}
+		r.piece++
+		d.io.Buf, d.pieces = d.io.Buf[:end], r.pieces[first:r.piece]
+	}
+	return len(d.io.Buf)
 }
 
 // ready is called when the part gets a dispatch slot, or with an error if it never will.
 func (p *part) ready(err error) {
 	r := p.r
 	if err != nil {
-		p.io.Buf = nil
+		p.forgetBuffers()
 		r.release(errs.Wrap(err, "%v", r.Kind))
 		return
 	}
@@ -152,38 +188,46 @@ func (p *part) ready(err error) {
 	case file == nil:
 		go p.blocking()
 	default:
-		p.io.File = file
-		r.dev.submit(&p.io)
+		for _, io := range p.ios[:p.used] {
+			io.File = file
+		}
+		p.pending.Store(int32(p.used))
+		r.dev.submit(p.ios[:p.used]...)
 	}
-}
-
-// completed is called by the device's engine.
-func (p *part) completed(n int, err error) (reply func()) {
-	if errors.Is(err, syscall.EIO) { // Check then reads from the device, which the engine must not wait for.
-		go func() { spawn(p.finish(p.r.source.Check(p.io.Buf, n, err))) }()
-		return nil
-	}
-	return p.finish(p.r.source.Check(p.io.Buf, n, err))
 }
 
 // readBlocking reads a part through the Store, when the source has no file for the engine to read.
 func (p *part) readBlocking() {
-	r := p.r
-	p.one[0] = frame.ReadRange{Offset: layout.ShardOffset(p.io.Off), Length: uint32(len(p.io.Buf))}
-	n, err := r.dev.Store.Read(r.read.Shard, p.one[:], p.io.Buf)
-	if err == nil && n != len(p.io.Buf) {
-		err = errs.New(errs.Internal, "read "+r.read.Shard.String(), "%d bytes, want %d", n, len(p.io.Buf))
+	var err error
+	for _, d := range p.reads[:p.used] {
+		if err == nil {
+			err = d.readThroughStore()
+		}
 	}
 	if reply := p.finish(err); reply != nil {
 		reply()
 	}
 }
 
+// readDone notes the end of one of the part's device reads, and finishes the part after the last. The result is as for
+// dropHold.
+func (p *part) readDone(err error) (reply func()) {
+	if err != nil {
+		p.r.mu.Lock()
+		p.r.failure = cmp.Or(p.r.failure, err)
+		p.r.mu.Unlock()
+	}
+	if p.pending.Add(-1) > 0 {
+		return nil
+	}
+	return p.finish(nil)
+}
+
 // finish frees the part's dispatch slot and reuses the part for the next quantum. The result is as for
 // dropHold.
 func (p *part) finish(err error) (reply func()) {
 	r := p.r
-	p.io.Buf, p.io.File = nil, nil
+	p.forgetBuffers()
 	r.dev.Sched.Finish(p.tickets[:]...)
 	r.mu.Lock()
 	r.running--
@@ -201,10 +245,10 @@ func (p *part) finish(err error) (reply func()) {
 }
 
 func (p *part) next() bool {
-	quantum := p.r.quantum()
+	limit := p.r.partLimit()
 	p.r.mu.Lock()
 	defer p.r.mu.Unlock()
-	return p.r.claim(p, quantum)
+	return p.r.claim(p, limit)
 }
 
 // hold keeps a read from finishing until release. It returns false if it has finished.

@@ -30,9 +30,10 @@ func (c *conn) read(r *request) (err error) {
 		return c.refuse(r, err)
 	}
 	r.reading.begin(c)
+	r.buffered = r.bufferBytes()
 	admitted := false
 	if len(c.slots) < cap(c.slots) { // Otherwise the read would hold its grant while it waits for a slot.
-		r.memory, admitted = r.dev.memory.Try(c.claim(r, r.read.Bytes()))
+		r.memory, admitted = r.dev.memory.Try(c.claim(r, r.buffered))
 	}
 	prepared := false
 	if admitted || r.read.Bytes() <= smallRead { // A small cache hit holds no memory after this call.
@@ -55,7 +56,7 @@ func (c *conn) read(r *request) (err error) {
 	c.reads.add(r)
 	switch {
 	case !admitted:
-		r.waiter.Claim = c.claim(r, r.read.Bytes())
+		r.waiter.Claim = c.claim(r, r.buffered)
 		r.dev.memory.Enter(&r.waiter)
 	case prepared:
 		c.starting = append(c.starting, r)
@@ -75,8 +76,14 @@ func (r *request) gotMemory(memory admission.Grant) {
 // buffers take little more than the memory that was granted.
 func (r *request) allocBuffers() {
 	var room []byte
-	wanted := r.read.Bytes()
+	wanted, gaps := r.buffered, r.gaps()
 	for _, g := range r.read.Ranges {
+		gap := gaps.before(g)
+		wanted -= gap
+		joined := gap > 0 && gap < len(room)
+		if joined {
+			room = room[gap:]
+		}
 		for done := 0; done < int(g.Length); {
 			var buf *buffer
 			if len(room) == 0 {
@@ -84,7 +91,7 @@ func (r *request) allocBuffers() {
 				room = buf.bytes
 			}
 			n := min(int(g.Length)-done, len(room))
-			r.pieces = append(r.pieces, piece{bytes: room[:n], buf: buf, offset: g.Offset + layout.ShardOffset(done)})
+			r.pieces = append(r.pieces, piece{bytes: room[:n], buf: buf, offset: g.Offset + layout.ShardOffset(done), joined: joined && done == 0})
 			room, done, wanted = room[n:], done+n, wanted-n
 		}
 	}

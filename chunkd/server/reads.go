@@ -166,16 +166,16 @@ type plug struct {
 	held    []*vfs.Read
 }
 
-// submit passes a dispatched read to the device's engine, or adds it to the plug while that is held.
-func (d *device) submit(io *vfs.Read) {
+// submit passes dispatched reads to the device's engine, or adds them to the plug while that is held.
+func (d *device) submit(ios ...*vfs.Read) {
 	d.plug.mu.Lock()
 	plugged := d.plug.holders > 0
 	if plugged {
-		d.plug.held = append(d.plug.held, io)
+		d.plug.held = append(d.plug.held, ios...)
 	}
 	d.plug.mu.Unlock()
 	if !plugged {
-		d.engine().Submit(io)
+		d.engine().Submit(ios...)
 	}
 }
 

@@ -118,7 +118,8 @@ func TestManyShortRangesTakeNoMoreMemoryThanTheirBytes(t *testing.T) {
 	for i := range 128 {
 		r.read.Ranges = append(r.read.Ranges, frame.ReadRange{Offset: layout.ShardOffset(i * 8192), Length: 4096})
 	}
-	r.conn = &conn{srv: &Server{}}
+	r.conn, r.buffered = &conn{srv: &Server{}}, r.read.Bytes()
+	r.dev = &device{}
 	r.allocBuffers()
 	held := 0
 	for _, p := range r.pieces {

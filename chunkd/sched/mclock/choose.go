@@ -93,7 +93,7 @@ func (c *Core) pick(now time.Duration) (f *flow, reserved bool) {
 	c.updateReserveLag(now, time.Duration(at))
 	if share != nil && share != due {
 		first := share.served().queue.first
-		if c.reservedTime >= (floorShare-1)*c.costs.of(first.Write, first.Bytes) {
+		if c.reservedTime >= (floorShare-1)*c.costs.ofRequest(first) {
 			return share, false
 		}
 	}

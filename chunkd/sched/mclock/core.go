@@ -50,6 +50,7 @@ type Core struct {
 	costs            costs
 	latencies        [2][sizes]latency
 	direct           [sizes]latency // the latencies of maintenance reads
+	bundles          [sizes]latency // the latencies of bundles of scattered reads
 	contention       contention
 	target           time.Duration // the smallest latency target of the classes in use
 	hasTarget        bool          // whether a class in use has a target
@@ -105,7 +106,7 @@ func (c *Core) Enqueue(now time.Duration, r *Request) error {
 		return c.late
 	}
 	r.state, r.flow, r.arrived, r.Late = queued, f, now, false
-	r.cost = c.costs.of(r.Write, r.Bytes)
+	r.cost = c.costs.ofRequest(r)
 	if f.queue.n == 0 {
 		f.siblingTag = max(f.siblingTag, root.servedTag)
 	}
@@ -174,7 +175,7 @@ func (c *Core) refuseLate(now time.Duration, r *Request, f *flow, lat *latency) 
 // dispatch charges a request and counts it as running. f is the flow that was picked: the
 // request's own, or its parent.
 func (c *Core) dispatch(now time.Duration, f *flow, r *Request, reserved bool) {
-	r.cost = c.costs.of(r.Write, r.Bytes)
+	r.cost = c.costs.ofRequest(r)
 	c.noteSlowed(now, f.root(), r)
 	if reserved {
 		if r.transfers() {
@@ -291,7 +292,7 @@ func (c *Core) measure(now time.Duration, r *Request, took time.Duration) {
 	if c.hasTarget && (missedTarget || lat.seen == 1) {
 		c.retarget(now)
 	}
-	if c.costs.done(now, c.width.now, r.Write, r.Bytes) {
+	if c.costs.done(now, c.width.now, r) {
 		c.stat.samples, c.stat.sampledAt = c.stat.samples+1, now
 		c.retarget(now)
 	}
@@ -351,6 +352,9 @@ func (c *Core) noteSaturation(now time.Duration, saturated bool) {
 
 // latency returns the latency statistics for requests of r's kind and size.
 func (c *Core) latency(r *Request) *latency {
+	if r.Reads > 1 {
+		return &c.bundles[sizeOf(max(r.Bytes, r.Reads*bundledReadBytes))]
+	}
 	return &c.latencies[kindOf(r.Write)][sizeOf(r.Bytes)]
 }
 

@@ -113,6 +113,12 @@ func (c *costs) of(write bool, bytes int) time.Duration {
 	return max(1, time.Duration((c.op[k]+c.byte[k]*float64(bytes))*c.sizeFactor[k][sizeOf(bytes)]))
 }
 
+// ofRequest is like of, but a bundle costs as much as its reads would one by one.
+func (c *costs) ofRequest(r *Request) time.Duration {
+	n := r.deviceOps()
+	return time.Duration(n) * c.of(r.Write, r.Bytes/n)
+}
+
 // charged returns the amount to charge to a request's flow: the request's cost, with the current sample's
 // dither.
 func (c *costs) charged(r *Request) int64 {
@@ -137,14 +143,14 @@ func (c *costs) setSaturated(now time.Duration, saturated bool) {
 }
 
 // done records a completed request. It reports whether that ended a sample and updated the model.
-func (c *costs) done(now time.Duration, width int, write bool, bytes int) (updated bool) {
+func (c *costs) done(now time.Duration, width int, r *Request) (updated bool) {
 	if c.since < 0 {
 		return false
 	}
 	c.setSaturated(now, true)
-	w := &c.completed[kindOf(write)][sizeOf(bytes)]
-	w.ops++
-	w.bytes += float64(bytes)
+	w := &c.completed[kindOf(r.Write)][sizeOf(r.Bytes/r.deviceOps())]
+	w.ops += float64(r.deviceOps())
+	w.bytes += float64(r.Bytes)
 	c.requests++
 	stretch := 1 + int(c.random>>29)%sampleSpread
 	if c.elapsed < minSampleTime*time.Duration(stretch) || c.requests < stretch*max(minSampleRequests, 3*width) {

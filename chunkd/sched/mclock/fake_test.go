@@ -44,6 +44,7 @@ type load struct {
 	write       bool
 	bytes       int
 	pieces      bool // cap requests at the core's quantum, as the shell does
+	scattered   bool // each request is a bundle of blocks, as large as the core allows
 	depth       int
 	every       time.Duration
 	from, until time.Duration // if until is 0, the load never ends
@@ -130,6 +131,10 @@ func (d *disk) enqueue(l *load, r *Request) {
 	if l.pieces {
 		r.Bytes = min(r.Bytes, d.core.Quantum(l.write))
 	}
+	if l.scattered {
+		r.Reads = d.core.BundleReads()
+		r.Bytes = r.Reads * layout.BlockSize
+	}
 	if err := d.core.Enqueue(d.now, r); err != nil {
 		l.refused++
 	}
@@ -144,7 +149,7 @@ func (d *disk) dispatch() {
 		}
 		least := slices.Index(d.channel, slices.Min(d.channel))
 		start := max(d.now, d.channel[least])
-		cost := d.cost(r.Bytes)
+		cost := time.Duration(r.deviceOps()) * d.cost(r.Bytes/r.deviceOps())
 		r.Owner.(*load).busy += cost
 		d.channel[least] = start + cost
 		d.done = append(d.done, completion{d.channel[least] + d.latency, d.now, r, r.Owner.(*load)})

@@ -22,6 +22,7 @@ type Request struct {
 	Service  bool          // internal I/O: it does not mark its class as in use, and is measured only with Upkeep
 	Upkeep   bool          // a rebuild or scrub, which bypasses the caches; see Rest
 	Bytes    int           // 0 to MaxBytesOfRequest
+	Reads    int           // for a bundle: how many device reads transfer Bytes; otherwise 0 or 1
 	Deadline time.Duration // when it must be complete; 0 means no deadline
 	Owner    any           // for the caller's use; the core ignores it
 

@@ -38,7 +38,7 @@ type shardCall struct {
 	req     *read.Request
 	to      peers.Target
 	own     []byte // receives a degraded request's bytes; a part of scratch
-	scratch []byte // kept for reuse; receives the gaps (unwanted bytes between runs) of any other request
+	scratch []byte // kept for reuse
 	body    frame.ReadBody
 
 	// Owned by the reading goroutine.
@@ -99,12 +99,7 @@ func (f *fetcher) send(ctx context.Context, r *read.Request, n int) {
 	}
 	rd.Stats.ShardRequests.Add(1)
 	for _, g := range r.Scatter {
-		if g.IsGap() { // all gaps overwrite the same memory
-			c.scratch = slices.Grow(c.scratch[:0], read.MaxGap)
-			c.Into = append(c.Into, c.scratch[:g.Length])
-		} else {
-			c.Into = f.dest.slice(c.Into, int(g.Offset), g.Length)
-		}
+		c.Into = f.dest.slice(c.Into, int(g.Offset), g.Length)
 	}
 	if !r.Degraded() {
 		f.peers.Health.Earn(r.Bytes())

@@ -91,11 +91,7 @@ func (r *Request) String() string {
 	}
 	b.WriteString(" into")
 	for _, s := range r.Scatter {
-		if s.IsGap() {
-			fmt.Fprintf(&b, " gap+%d", s.Length)
-		} else {
-			fmt.Fprintf(&b, " %d+%d", s.Offset, s.Length)
-		}
+		fmt.Fprintf(&b, " %d+%d", s.Offset, s.Length)
 	}
 	return b.String()
 }

@@ -253,9 +253,6 @@ func (s *shell) reply(t testing.TB, r *Request) {
 
 // destination returns the memory that a span's bytes go to.
 func (s *shell) destination(span Span) []byte {
-	if span.IsGap() {
-		return make([]byte, span.Length)
-	}
 	return s.buffer[span.Offset:][:span.Length]
 }
 

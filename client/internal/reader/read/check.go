@@ -57,21 +57,17 @@ func (r *Request) Check(reply Reply, err error) (v Verdict) {
 	return v
 }
 
-// checkBlocks checks the content of each wanted block, and for a direct request its identity too.
+// checkBlocks checks the content of each block, and for a direct request its identity too.
 func (r *Request) checkBlocks(bufs [][]byte, sums *blocksum.Reply, v *Verdict) {
 	payload := blockReader{bufs: bufs, joined: &r.joined}
-	inReply, wanted := 0, 0 // the current block's number with and without the gaps
+	block := 0 // its number in the reply
 	for i := range r.runs {
 		p := &r.runs[i]
-		for range p.gap / layout.BlockSize {
-			payload.next()
-			inReply++
-		}
 		first := blocksum.Place{ShardKey: layout.ShardKey{Segment: r.Segment, Shard: r.Shard}, Offset: p.offset}
 		for row := range p.length / layout.BlockSize {
 			var sum blocksum.Sum
 			if sums.Complete || !r.Headers {
-				sum = sums.At(inReply)
+				sum = sums.At(block)
 			}
 			if r.Headers {
 				sum.CRC = unitCRCs(v.headers[i], r.Shard, p)[row]
@@ -79,11 +75,10 @@ func (r *Request) checkBlocks(bufs [][]byte, sums *blocksum.Reply, v *Verdict) {
 			intact := sum.Matches(payload.next(), first.Plus(row))
 			otherBlock := sums.Complete && !r.Degraded() && sum.Tag != p.tag.Plus(row)
 			if !intact || otherBlock {
-				v.Bad = append(v.Bad, wanted)
+				v.Bad = append(v.Bad, block)
 				v.explain(p.part(row*layout.BlockSize, layout.BlockSize), sum, intact)
 			}
-			inReply++
-			wanted++
+			block++
 		}
 	}
 }

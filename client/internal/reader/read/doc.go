@@ -7,10 +7,6 @@
 // identity, against the sums that came with it (see package blocksum). When all requests have succeeded the read is
 // Done. The data goes straight into the caller's buffer, without any other copy or allocation.
 //
-// Gaps. Overwrites leave holes between the runs of a shard. A request reads over
-// the short ones, so that the server makes one device read instead of many. If the
-// server reports corruption, the request is sent again without its gaps.
-//
 // Degraded. The runs of a failed request, and the bad blocks of a corrupt reply, are put into groups of runs with the
 // same participants. A group requests the same rows from as many other participants as its stripes have data units, and
 // replaces each participant that fails with another. One participant also sends its stripe headers, which hold the

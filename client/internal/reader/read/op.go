@@ -214,9 +214,6 @@ func (o *Op) settle(r *Request, v *Verdict) {
 	case isFatal(kind):
 		r.state = failed
 		o.failRead(v.Err)
-	case kind == errs.Corrupt && r.gaps > 0: // the damage may lie in a gap
-		r.dropGaps()
-		o.ask(r)
 	case kind == errs.TooLarge && r.group != nil && len(r.group.runs) > 1:
 		r.state = failed
 		o.splitGroup(r.group, r.group.runs)

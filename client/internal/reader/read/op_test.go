@@ -124,7 +124,7 @@ func checkThrift(t *testing.T, s *shell, seed int64) {
 	asked := 0
 	for _, r := range s.op.requests {
 		if r.group == nil {
-			asked += r.bytes - r.gaps
+			asked += r.bytes
 		}
 	}
 	if asked != len(s.buffer) {

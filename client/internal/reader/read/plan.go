@@ -27,7 +27,7 @@ type Piece struct {
 	Down     layout.Mask  // shards known to be unreachable: not asked
 }
 
-// Span is a part of the caller's buffer, or a gap (see IsGap).
+// Span is a part of the caller's buffer.
 type Span struct {
 	Offset int64
 	Length int
@@ -46,7 +46,6 @@ type run struct {
 	length   int
 	into     int64
 	tag      blocksum.Tag // the tag that its first block must have
-	gap      int          // unwanted bytes before it that are read too
 }
 
 func (r *run) sameShard(other *run) bool { return r.segment == other.segment && r.shard == other.shard }
@@ -90,11 +89,10 @@ func sortRuns(runs []run) {
 
 // plan builds the requests from the sorted runs.
 func (o *Op) plan() {
-	markGaps(o.runs)
 	for from := 0; from < len(o.runs); {
 		to, total := from, 0
 		for to < len(o.runs) && o.runs[to].sameShard(&o.runs[from]) {
-			total += o.runs[to].gap + o.runs[to].length
+			total += o.runs[to].length
 			to++
 		}
 		o.planShard(o.runs[from:to], total)
@@ -108,13 +106,6 @@ func (o *Op) planShard(runs []run, total int) {
 	size := (total/layout.BlockSize + n - 1) / n * layout.BlockSize
 	r := o.newRequest(runs[0].segment, runs[0].geometry, runs[0].shard)
 	for i := range runs {
-		switch gap := runs[i].gap; {
-		case gap == 0:
-		case gap >= size-r.bytes || len(r.Ranges) == frame.MaxReadRanges: // no request ends with a gap
-			r = o.newRequest(runs[0].segment, runs[0].geometry, runs[0].shard)
-		default:
-			r.addGap(gap)
-		}
 		for skip := 0; skip < runs[i].length; {
 			room := size - r.bytes
 			if room == 0 || len(r.Ranges) == frame.MaxReadRanges {
@@ -144,8 +135,6 @@ type Request struct {
 
 	runs     []run // in range order
 	bytes    int
-	gaps     int    // how many of the bytes are gaps
-	lastGap  int    // gap bytes added since the last run
 	joined   []byte // see blockReader
 	cell     layout.CellID
 	state    state
@@ -166,7 +155,6 @@ func (r *Request) down() bool { return r.runs[0].down.Has(r.Shard) }
 
 // add appends a run to the request.
 func (r *Request) add(p run) {
-	p.gap, r.lastGap = r.lastGap, 0
 	r.runs = append(r.runs, p)
 	r.bytes += p.length
 	if n := len(r.Ranges); n > 0 {
@@ -181,7 +169,7 @@ func (r *Request) add(p run) {
 // scatter adds a run's place in the buffer.
 func (r *Request) scatter(p run) {
 	if n := len(r.Scatter); n > 0 {
-		if last := &r.Scatter[n-1]; !last.IsGap() && last.Offset+int64(last.Length) == p.into {
+		if last := &r.Scatter[n-1]; last.Offset+int64(last.Length) == p.into {
 			last.Length += p.length
 			return
 		}
