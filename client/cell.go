@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"sync"
 	"sync/atomic"
 
 	"strake/client/admin"
@@ -48,7 +49,7 @@ type Config struct {
 	MemoryCap int64
 	// MapCap bounds what the extent maps of all volumes hold in memory together, in
 	// bytes: loaded pages, and changes since the newest map checkpoint, which are
-	// never evicted. Default 256 MiB.
+	// never evicted. The default is a thirty-second of the memory that the process may use, and at least 256 MiB.
 	MapCap int64
 	// Logger receives operational events. Default: none.
 	Logger *slog.Logger
@@ -115,13 +116,19 @@ func (c Config) writeBudget() *membudget.Budget {
 	return membudget.Process()
 }
 
+// defaultMapCap leaves room for the other ranks of a job, which share the machine.
+var defaultMapCap = sync.OnceValue(func() int64 {
+	root := os.DirFS("/")
+	return max(256<<20, min(membudget.MachineMemory(root), membudget.GroupLimit(root))/32)
+})
+
 func (c Config) withDefaults() Config {
 	if c.Owner == "" {
 		host, _ := os.Hostname()
 		c.Owner = fmt.Sprintf("%s on %s, pid %d", filepath.Base(os.Args[0]), host, os.Getpid())
 	}
 	if c.MapCap == 0 {
-		c.MapCap = 256 << 20
+		c.MapCap = defaultMapCap()
 	}
 	if c.Internal.MapHeaders == 0 {
 		c.Internal.MapHeaders = extent.DueHeaders

@@ -39,6 +39,7 @@ func (m *Map) Apply(h *stripe.Header) error {
 	}
 	m.applied = h.Seq
 	l.headers++
+	l.ranges += int64(len(h.Ranges))
 	l.bytes += int64(h.EncodedLen())
 	return nil
 }

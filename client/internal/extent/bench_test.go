@@ -27,6 +27,7 @@ func ragged(w *world, size, n uint64, per int) (written int64) {
 		if err := w.m.Apply(h); err != nil {
 			w.t.Fatal(err)
 		}
+		w.longestReplay = max(w.longestReplay, w.m.Dirty().Ranges)
 		if w.m.Dirty().Due() {
 			written += w.checkpointAndDrop()
 		}

@@ -52,6 +52,7 @@ func (m *Map) Committed(c *Checkpoint) {
 	}
 	m.extents.top, m.live.top = *c.extents, *c.live
 	m.segments, m.root, m.covers = c.segments, c.rootRef, c.covers
+	m.measurePages()
 	m.layers = m.layers[:1]
 	for _, ref := range c.freed {
 		m.cache.drop(ref)
@@ -105,5 +106,6 @@ func (l *layer) absorb(newer *layer) {
 		}
 	}
 	l.headers += newer.headers
+	l.ranges += newer.ranges
 	l.bytes += newer.bytes
 }

@@ -9,6 +9,7 @@ type layer struct {
 	delta     sorted[change]
 	unsettled uint64 // blocks of unsettled runs
 	headers   int64
+	ranges    int64
 	bytes     int64
 }
 

@@ -16,6 +16,7 @@ type Map struct {
 	loaded        bool    // the root page was read
 	extents, live tree
 	segments      sorted[change] // live page blocks of each map segment, excluding the root page
+	pageBytes     int64          // their total size
 
 	cache      *cache
 	checkpoint *Checkpoint    // in progress, or nil
@@ -96,7 +97,15 @@ func (m *Map) installRoot(ref PageRef, b []byte) error {
 		add(&m.segments, r[colID], int64(r[colLive]))
 	}
 	add(&m.segments, uint64(ref.Segment), 0)
+	m.measurePages()
 	return nil
+}
+
+func (m *Map) measurePages() {
+	m.pageBytes = 0
+	for p := (position{}); m.segments.at(p) != nil; p = m.segments.next(p) {
+		m.pageBytes += m.segments.at(p).n * layout.BlockSize
+	}
 }
 
 // Evict drops pages, least recently used first, until MemoryBytes is at most limit or no page is left. Call it after an
@@ -127,26 +136,3 @@ func (l *layer) memoryBytes() int64 {
 	return int64(len(l.runs.chunks))*chunkLen*runBytes +
 		int64(len(l.delta.chunks))*chunkLen*changeBytes
 }
-
-// Dirty measures the changes that the next checkpoint would write.
-type Dirty struct {
-	Headers     int64
-	HeaderBytes int64
-	Runs        int   // entries of the layer of recent changes
-	MemoryBytes int64 // memory used by those entries
-}
-
-// Dirty returns the amount of changes applied since the last Freeze.
-func (m *Map) Dirty() Dirty {
-	l := m.active()
-	return Dirty{l.headers, l.bytes, l.runs.n, l.memoryBytes()}
-}
-
-// A checkpoint is due at DueHeaders headers or DueBytes of headers.
-const (
-	DueHeaders = 1 << 20
-	DueBytes   = 64 << 20
-)
-
-// Due reports whether these headers have reached the most that opening a volume should have to replay.
-func (d Dirty) Due() bool { return d.Headers >= DueHeaders || d.HeaderBytes >= DueBytes }

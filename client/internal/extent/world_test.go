@@ -30,6 +30,8 @@ type world struct {
 	nextSegment, dataSegment, mapSegment layout.SegmentID
 	dataEnd, mapEnd                      layout.ShardOffset
 	shard                                layout.ShardOffset
+
+	longestReplay int64 // the most ranges that were not in a checkpoint
 }
 
 func newWorld(t testing.TB, seed int64, size uint64) *world {
