@@ -2,6 +2,7 @@ package space
 
 import (
 	"strake/internal/layout"
+	"strake/internal/space/backpressure"
 	"strake/internal/space/govern"
 	"strake/meta/state"
 )
@@ -9,6 +10,13 @@ import (
 // limits returns a volume's limits. The caller holds g.mu.
 func (g *Governor) limits(view *state.View, v *state.Volume) *govern.Limits {
 	return g.limitsWith(view, v, g.released(view, v))
+}
+
+// LacksHeadroom reports whether a volume has less room, in its tier or in its tenant's quota, than collectors try to keep.
+func (g *Governor) LacksHeadroom(view *state.View, v *state.Volume) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.limits(view, v).Tightest().Level() >= backpressure.Short
 }
 
 // limitsWith is limits as if the given part of the emergency reserve were released.

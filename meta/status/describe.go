@@ -32,7 +32,8 @@ func (rp *Reporter) Brief(view *state.View, v *state.Volume) *pb.Volume {
 // the fields that require a scan of all the volume's segments.
 func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Volume {
 	out := rp.Brief(view, v)
-	out.Pressed, out.OutlivedSeq = rp.Alive.ShortOfSpace(view, v.Tier), uint64(rp.Planner.Held(view, v.ID).Outlived)
+	out.Pressed = rp.Alive.ShortOfSpace(view, v.Tier) || rp.Space.LacksHeadroom(view, v)
+	out.OutlivedSeq = uint64(rp.Planner.Held(view, v.ID).Outlived)
 	out.SnapshotsStamp = space.HeldStamp(view, v)
 	out.DisputedSegments = wire.SegmentIDsOut(disputed(view, v))
 	if w, waits := rp.Blocked.Of(v.ID, time.Now()); waits {

@@ -139,6 +139,7 @@ type Collector struct {
 	cancel     context.CancelFunc
 	background chan struct{} // closed when the background task has ended
 	short      atomic.Bool   // space was short at the last report
+	reorderer  *Reorderer    // nil unless the Collector works in the background
 
 	running    *task.Semaphore // guards all below
 	core       *collect.Core
@@ -168,17 +169,29 @@ func Start(cfg Config) *Collector {
 	if cfg.Interval > 0 {
 		cfg.Writer.WaitForSpace(true)
 		cfg.RT.Go(c.run)
+		c.reorderer = startReorderer(c)
 	} else {
 		close(c.background)
 	}
 	return c
 }
 
-// Stop cancels any collection, and waits for the background task as long as ctx allows. The recording of a
+// Reorderer returns what the volume's reader should report scattered ranges to, or nil if the policy has no interval.
+func (c *Collector) Reorderer() reader.Reorderer {
+	if c.reorderer == nil {
+		return nil
+	}
+	return c.reorderer
+}
+
+// Stop cancels any collection, and waits for the background tasks as long as ctx allows. The recording of a
 // root is not cancelled; the writer waits for it.
 func (c *Collector) Stop(ctx context.Context) {
 	c.cancel()
 	_ = c.cfg.RT.Wait(ctx, c.background) // the caller's next step sees that ctx has ended
+	if c.reorderer != nil {
+		_ = c.cfg.RT.Wait(ctx, c.reorderer.done)
+	}
 }
 
 // Collect restores the volume's logical order and cleans it down to its idle goal. It then

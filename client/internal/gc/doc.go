@@ -14,7 +14,9 @@
 //
 // Before it cleans an idle volume, it scans the map in block order and relocates the windows
 // that random writes have scattered. Reordering comes first because it empties the same segments as
-// cleaning. In the opposite order, their blocks would move twice.
+// cleaning. In the opposite order, their blocks would move twice. The scan serves readers on other nodes
+// too, which the writer cannot see. A volume that is never idle relies on the [Reorderer], which follows
+// the reads of the writer's own handle.
 //
 // # Invariants
 //
@@ -27,6 +29,7 @@
 // # Locking
 //
 // One collection runs at a time, under a semaphore that also guards the Collector's state.
+// The Reorderer appends beside it, and shares none of that state.
 // The Collector holds no lock of the map or the writer. The package follows the rules of
 // package task, so the simulation runs it unchanged.
 package gc

@@ -153,20 +153,33 @@ func (c *Collector) updateCache(ctx context.Context, list []extent.SegmentLive) 
 			unknown = append(unknown, s.Segment)
 		}
 	}
-	maps.DeleteFunc(c.segments, func(id layout.SegmentID, info segmentInfo) bool { return !listed[id] || !info.sealed })
-	for ids := range slices.Chunk(unknown, lookupBatch) {
-		found, err := c.cfg.Catalog.Locate(ctx, ids)
-		if err != nil {
-			return err
-		}
-		for _, s := range found {
-			c.segments[layout.SegmentID(s.Id)] = infoOf(c.cfg.Volume, s)
-		}
+	maps.DeleteFunc(c.segments, func(id layout.SegmentID, _ segmentInfo) bool { return !listed[id] })
+	c.segments.forgetUnsealed()
+	if err := c.segments.lookUp(ctx, &c.cfg, unknown); err != nil {
+		return err
 	}
 	c.cfg.Map.Forget(slices.DeleteFunc(unknown, func(id layout.SegmentID) bool {
 		_, exists := c.segments[id]
 		return exists
 	})...)
+	return nil
+}
+
+func (c segmentCache) forgetUnsealed() {
+	maps.DeleteFunc(c, func(_ layout.SegmentID, info segmentInfo) bool { return !info.sealed })
+}
+
+// lookUp adds those of the segments that still exist.
+func (c segmentCache) lookUp(ctx context.Context, cfg *Config, segments []layout.SegmentID) error {
+	for ids := range slices.Chunk(segments, lookupBatch) {
+		found, err := cfg.Catalog.Locate(ctx, ids)
+		if err != nil {
+			return err
+		}
+		for _, s := range found {
+			c[layout.SegmentID(s.Id)] = infoOf(cfg.Volume, s)
+		}
+	}
 	return nil
 }
 

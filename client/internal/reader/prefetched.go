@@ -2,6 +2,8 @@ package reader
 
 import (
 	"context"
+	"slices"
+	"sort"
 	"time"
 
 	"strake/client/internal/extent"
@@ -33,7 +35,8 @@ func (rd *Reader) serveAhead(ctx context.Context, r *request) ([]Piece, error) {
 			k.chunk.buf.Release()
 		}
 		clear(r.kept)
-		r.kept = r.kept[:0]
+		clear(r.usedUp)
+		r.kept, r.usedUp = r.kept[:0], r.usedUp[:0]
 	}()
 	for _, k := range r.kept {
 		if rd.Shared.rt.Wait(ctx, k.chunk.done) != nil {
@@ -44,6 +47,7 @@ func (rd *Reader) serveAhead(ctx context.Context, r *request) ([]Piece, error) {
 		rd.Stats.AheadUsed.Add(n)
 		rd.Stats.CopiedBytes.Add(n)
 	}
+	rd.reportUsedUp(ctx, r)
 	return r.rest, nil
 }
 
@@ -79,6 +83,9 @@ func (a *readAhead) claim(r *request, isUrgent bool) {
 			}
 			c.buf.Retain()
 			r.kept = append(r.kept, keptPart{part, c})
+			if c.left == 0 && !slices.Contains(r.usedUp, c) {
+				r.usedUp = append(r.usedUp, c)
+			}
 		}
 	}
 	for i := len(a.chunks) - 1; i >= 0; i-- {
@@ -136,19 +143,18 @@ func (c *aheadChunk) holds(e extent.Extent) ([]byte, layout.BlockCount) {
 	if c.err != nil {
 		return nil, n
 	}
-	for i := range c.from {
-		f := &c.from[i]
-		switch {
-		case f.Start <= e.Start && e.Start < f.End():
-			skip := layout.BlockCount(e.Start - f.Start)
-			n = min(n, f.Count-skip)
-			if p := f.Place; p.Segment != e.Place.Segment || p.Offset != e.Place.Offset || layout.BlockCount(p.Index)+skip != layout.BlockCount(e.Place.Index) {
-				return nil, n
-			}
-			return c.buf.Bytes[f.At+int(skip.Bytes()):][:n.Bytes()], n
-		case e.Start < f.Start && f.Start < e.End():
-			n = min(n, layout.BlockCount(f.Start-e.Start))
-		}
+	i := sort.Search(len(c.from), func(i int) bool { return c.from[i].End() > e.Start })
+	if i == len(c.from) {
+		return nil, n
 	}
-	return nil, n
+	f := &c.from[i]
+	if e.Start < f.Start {
+		return nil, min(n, layout.BlockCount(f.Start-e.Start))
+	}
+	skip := layout.BlockCount(e.Start - f.Start)
+	n = min(n, f.Count-skip)
+	if p := f.Place; p.Segment != e.Place.Segment || p.Offset != e.Place.Offset || layout.BlockCount(p.Index)+skip != layout.BlockCount(e.Place.Index) {
+		return nil, n
+	}
+	return c.buf.Bytes[f.At+int(skip.Bytes()):][:n.Bytes()], n
 }

@@ -72,6 +72,8 @@ type Reader struct {
 	// when a server knows a newer one. Other handles leave both zero.
 	Epoch  layout.Epoch
 	Fenced func(error)
+	// Reorderer is set only for a handle that is open for writing, and may be nil even then.
+	Reorderer Reorderer
 
 	closed atomic.Bool
 	ahead  readAhead
@@ -217,6 +219,9 @@ func (rd *Reader) fillOnce(ctx context.Context, r *request, firstTry bool) error
 	pieces, err := rd.serveAhead(ctx, r)
 	if err != nil {
 		return err
+	}
+	if len(r.runs) == 1 && len(pieces) == len(r.pieces) && rd.reportScattered(ctx, r, r.runs[0], pieces) {
+		return rd.fetchAndKeep(ctx, r, pieces)
 	}
 	return rd.fetch(ctx, r, pieces, firstTry)
 }

@@ -23,9 +23,10 @@ type request struct {
 	padded  int      // bytes of them that are used up
 
 	plan   Plan
-	pieces []Piece    // the pieces of all runs
-	kept   []keptPart // the parts of pieces that read-ahead may hold
-	rest   []Piece    // the other parts
+	pieces []Piece       // the pieces of all runs
+	kept   []keptPart    // the parts of pieces that read-ahead may hold
+	rest   []Piece       // the other parts
+	usedUp []*aheadChunk // the chunks whose last blocks are in kept
 }
 
 var requests = sync.Pool{New: func() any { return &request{} }}

@@ -221,6 +221,7 @@ func (h *Handle) startWriter(g takeover.Grant) {
 				s.cfg.OnRound(r)
 			}
 		}})
+	h.Reader.Reorderer = h.GC.Reorderer()
 }
 
 // stopWriter ends the tasks of the writer and the collector. Writes and flushes in flight get err.

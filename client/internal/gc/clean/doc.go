@@ -5,6 +5,6 @@
 // # Which blocks are out of order
 //
 // See [Order]. Scattered blocks come from the application's writes, and a window is
-// rewritten only if they are half of it. So reordering writes at most two bytes for
-// each byte that the application wrote.
+// rewritten only if they are half of it, or a quarter if it is being read. So reordering writes at
+// most two or four bytes for each byte that the application wrote.
 package clean

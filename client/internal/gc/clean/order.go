@@ -16,7 +16,9 @@ import (
 type Order struct {
 	Window layout.BlockCount // blocks that are judged, and rewritten, together
 	// Pack also counts the blocks of small stripes as scattered. Reading one whole stripe takes k device reads.
-	Pack     bool
+	Pack bool
+	// Demanded says that the blocks are being read, so that fewer scattered ones are worth the rewriting.
+	Demanded bool
 	shortRun layout.BlockCount // blocks in shorter runs are scattered
 	k        int64
 }
@@ -27,8 +29,8 @@ func NewOrder(g layout.Geometry, rows layout.BlockCount) Order {
 }
 
 // Poor reports whether the extents of one window are worth rewriting: at least half of their blocks are
-// scattered, and the scattered blocks would not fit in two short runs. Two are allowed because a rewritten
-// window may span two segments.
+// scattered, or a quarter if they are Demanded, and the scattered blocks would not fit in two short runs. Two are
+// allowed because a rewritten window may span two segments.
 func (o Order) Poor(window []extent.Extent) bool {
 	list := slices.Clone(window)
 	slices.SortFunc(list, func(a, b extent.Extent) int {
@@ -50,8 +52,11 @@ func (o Order) Poor(window []extent.Extent) bool {
 		}
 		run = 0
 	}
-	return scattered > 0 && scattered >= 2*o.shortRun && 2*scattered >= all
+	return o.CanBePoor(scattered) && (2*scattered >= all || o.Demanded && 4*scattered >= all)
 }
+
+// CanBePoor reports whether so many blocks are enough for Poor.
+func (o Order) CanBePoor(blocks layout.BlockCount) bool { return blocks > 0 && blocks >= 2*o.shortRun }
 
 // position counts the data blocks of a segment before an extent, padding included.
 func (o Order) position(e extent.Extent) int64 {
