@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -119,6 +120,9 @@ func TestAnAttachedDeviceResizesDiscardsAndReportsADeadDaemon(t *testing.T) {
 	awaitAttachment(t, c, at.Name, "the device has grown", func(a attach.Attachment) bool { return a.Size == 16<<20 })
 	if size := tool(t, "blockdev", "--getsize64", at.Link); size != "16777216\n" {
 		t.Errorf("the device has %s bytes", size)
+	}
+	if sectors, err := strconv.Atoi(strings.TrimSpace(tool(t, "blockdev", "--getra", at.Link))); err != nil || sectors < 2048 {
+		t.Errorf("the device reads %d sectors ahead, want 1 MiB: %v", sectors, err)
 	}
 	tool(t, "dd", "if=/dev/urandom", "of="+at.Link, "bs=1M", "seek=12", "count=1", "oflag=direct", "conv=fsync")
 	tool(t, "blkdiscard", "-f", at.Link)

@@ -158,6 +158,7 @@ func (d *Daemon) resume(ctx context.Context, o Options) (resumed bool, err error
 		return false, err // the device stays paused
 	case d.info.State == Paused && d.host.ownsDevice(d.info):
 		if d.device, err = driver.Resume(ctx, d.volume, d.info.Device); err == nil {
+			d.raiseReadAhead()
 			d.host.Logger.Info("device resumed", "volume", o.Name, "device", d.info.Device)
 			d.info.Class, d.info.Job, d.info.IOTimeout, d.info.OnFull = o.Class, o.Job, o.IOTimeout, cmp.Or(o.OnFull, onFullWait)
 			return true, d.publish()
@@ -217,6 +218,7 @@ func (d *Daemon) attach(ctx context.Context, o Options) error {
 	if driver, err = d.createDevice(ctx, driver, o.Driver == ""); err != nil {
 		return errors.Join(err, d.volume.Close(ctx))
 	}
+	d.raiseReadAhead()
 	d.info = Attachment{Name: o.Name, Device: d.device.Path(), Link: filepath.Join(d.host.LinkDir, o.Name), Driver: driver.Name(),
 		Size: d.volume.Size(), ReadOnly: d.volume.ReadOnly(), Class: o.Class, Job: o.Job, IOTimeout: o.IOTimeout,
 		OnFull: cmp.Or(o.OnFull, onFullWait), Cell: d.cell.ID(), Since: time.Now()}
