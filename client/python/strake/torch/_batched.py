@@ -11,6 +11,7 @@ from typing import Any
 import torch.utils.data
 
 from .. import _dataset, _samples, errors
+from . import _parcel
 
 PLAIN_DATASETS = _dataset.Dataset, _samples.Samples  # strake's own classes that need no PyTorch
 _LISTED_DATASETS = 64  # a list with no dataset among this many items holds something else, such as samples
@@ -50,10 +51,12 @@ class BatchedDataset(torch.utils.data.Dataset[Any]):
         raise NotImplementedError
 
     def __getitem__(self, index: int) -> Any:
+        _parcel.use_in_worker()
         return (self.__getitems__ if self._overrides("__getitems__") else self._read)([index])[0]
 
     @_NotForwarded
     def __getitems__(self, indices: Sequence[int]) -> list[Any]:
+        _parcel.use_in_worker()
         if self._overrides("__getitem__") and not self._overrides("__getitems__"):
             return [self[index] for index in indices]
         return self._read(indices)

@@ -23,6 +23,7 @@ from .._frameworks.accelerate import calling_prepared, hidden_by_thread
 from .._frameworks.job import process_group
 from .._handle import integer
 from .._selection import Names, select_files
+from . import _parcel
 from ._accelerate import Division
 from ._batched import transformed
 from ._counter import EpochCounter
@@ -244,6 +245,7 @@ class ShardDataset(IterableDataset[Any]):
             self._counts[shard] = count
 
     def _read(self, shard: File) -> Iterator[Sample]:
+        _parcel.use_in_worker()
         members = _tar.members(shard, self._wanted)
         keys: dict[str, set[str]] = {}  # concatenated archives may use a key again, with the same fields
         for key, files in itertools.groupby(members, lambda member: split_key(member[0])[0]):
