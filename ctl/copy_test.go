@@ -13,6 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/zeebo/xxh3"
+
 	"strake/client"
 	"strake/ctl/commands/volumecmd"
 	"strake/internal/skiptest"
@@ -109,15 +111,18 @@ func TestHolesAndZerosReplaceOldContentAndTakeNoSpace(t *testing.T) {
 			source = pipeOf(t, image)
 		}
 		c.do("volume import " + name + " old --create")
-		r := c.result(fmt.Sprintf("volume import %s %s --offset %d --yes", name, source, offset))
+		r := c.result(fmt.Sprintf("volume import %s %s --offset %d --yes --sha256", name, source, offset))
 		if r.Bytes != int64(len(image)) || r.SHA256 != fmt.Sprintf("%x", sha256.Sum256(image)) {
 			t.Errorf("%s at %d: got %+v", source, offset, r)
 		}
 		want := bytes.Clone(old)
 		copy(want[offset:], image)
-		r = c.result("volume export " + name + " out --force")
+		r = c.result("volume export " + name + " out --force --sha256")
 		if got, _ := os.ReadFile("out"); !bytes.Equal(got, want) || r.SHA256 != fmt.Sprintf("%x", sha256.Sum256(want)) {
 			t.Errorf("%s at %d: the export or its digest differs", source, offset)
+		}
+		if r = c.result("volume export " + name + " out --force"); r.SHA256 != "" || r.XXH128 != fmt.Sprintf("%x", xxh3.Hash128(want).Bytes()) {
+			t.Errorf("%s at %d: by default, got %+v", source, offset, r)
 		}
 		if _, data := c.allocated(name); data > 3<<19 { // the last MiB is old content
 			t.Errorf("%s at %d: %d bytes are allocated", source, offset, data)
@@ -127,7 +132,7 @@ func TestHolesAndZerosReplaceOldContentAndTakeNoSpace(t *testing.T) {
 	c.refuses("volume import v0 image --skip 3000001 --yes", "does not hold")
 	c.do("volume import v0 --yes " + pipeOf(t, image[:3000001]))
 	r := c.result("volume import v0 image --skip 3000001 --yes")
-	if got, _ := c.do("volume export v0 - --bytes " + fmt.Sprint(len(image))); got != string(image) || r.SHA256 != fmt.Sprintf("%x", sha256.Sum256(image)) {
+	if got, _ := c.do("volume export v0 - --bytes " + fmt.Sprint(len(image))); got != string(image) || r.XXH128 != fmt.Sprintf("%x", xxh3.Hash128(image).Bytes()) {
 		t.Error("after --skip into a hole, the content or the digest differs")
 	}
 }
@@ -139,11 +144,11 @@ func TestHugeHolesTakeNoTime(t *testing.T) {
 		data := noise(100_000)
 		sparseImage(t, "image", 1<<40, map[int64][]byte{1 << 39: data})
 		for _, line := range []string{"volume import v image --create --overcommit", "volume export v out", "volume export v salvaged --salvage"} {
-			if out, _ := c.do(line); strings.Contains(out, "sha256") || !strings.Contains(out, "checksum omitted") {
+			if out, _ := c.do(line); strings.Contains(out, "xxh128") || !strings.Contains(out, "checksum omitted") {
 				t.Errorf("%s: %s", line, out)
 			}
 		}
-		if r := c.result("volume export v out --force --no-sha256"); r.SHA256 != "" || r.Bytes != 1<<40 || !r.Complete {
+		if r := c.result("volume export v out --force --no-sha256"); r.SHA256+r.XXH128 != "" || r.Bytes != 1<<40 || !r.Complete {
 			t.Errorf("got %+v", r)
 		}
 		for _, path := range []string{"out", "salvaged"} {
@@ -220,7 +225,7 @@ func TestDataAndMessagesNeverShareAStream(t *testing.T) {
 		t.Errorf("stdout %q, stderr %q", out, notes)
 	}
 	for _, target := range []string{"-", "/dev/stdout", "/proc/self/fd/1", "/dev/fd/1 -o json"} {
-		if out, messages := c.do("volume export v " + target); out != string(data) || !strings.Contains(messages, "sha256") {
+		if out, messages := c.do("volume export v " + target); out != string(data) || !strings.Contains(messages, "xxh128") {
 			t.Errorf("%s: %d bytes on stdout, %q on stderr", target, len(out), messages)
 		}
 	}

@@ -43,7 +43,7 @@ func TestStatusTellsHealthByExitCode(t *testing.T) {
 			check(t, c.WaitStatus(t.Context(), want, func(s client.CellStatus) bool { return int(s.ServersDown) == lost && s.Health == want }))
 		}
 		strake(t, c, lost, "status")
-		r := strake(t, c, 0, "volume", "export", "v", filepath.Join(t.TempDir(), "out"), "--bytes", fmt.Sprint(len(content)), "-o", "json")
+		r := strake(t, c, 0, "volume", "export", "v", filepath.Join(t.TempDir(), "out"), "--bytes", fmt.Sprint(len(content)), "--sha256", "-o", "json")
 		if !strings.Contains(r.Stdout, sum) {
 			t.Fatalf("%d servers lost: got %s, want %s", lost, r.Stdout, sum)
 		}

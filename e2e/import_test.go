@@ -57,7 +57,7 @@ func TestAnImportThatIsStoppedKeepsWhatItRead(t *testing.T) {
 		strake(t, c, 0, "volume", "create", name, "--size", "64MiB")
 	}
 
-	p, out := idleImport(t, c, "term", content, "-o", "json")
+	p, out := idleImport(t, c, "term", content, "--sha256", "-o", "json")
 	if err := p.Stop(); err == nil || !strings.Contains(p.Tail(5), "--skip 300001") {
 		t.Errorf("after SIGTERM: got %v, want a failure with the command that resumes:\n%s", err, p.Tail(5))
 	}

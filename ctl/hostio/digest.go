@@ -7,6 +7,8 @@ import (
 	"hash"
 	"sync"
 
+	"github.com/zeebo/xxh3"
+
 	"strake/internal/membudget"
 )
 
@@ -26,18 +28,38 @@ func reserveWindow() (bytes int, release func()) {
 	return chunks * chunk, release
 }
 
-// digest is the SHA-256 of a copy, holes included. The zero value computes nothing.
-// One SHA-256 cannot be divided among cores, but it runs on a goroutine of its own.
+// Checksum names a hash of a copy's bytes, holes included.
+type Checksum string
+
+// XXH128 keeps up with any copy, and detects accidents. SHA256 withstands forgery too, but cannot be divided among cores.
+const (
+	NoChecksum Checksum = ""
+	XXH128     Checksum = "xxh128"
+	SHA256     Checksum = "sha256"
+)
+
+// xxh128 is a hash.Hash whose sum is that of `xxhsum -H2`.
+type xxh128 struct{ *xxh3.Hasher }
+
+func (h xxh128) Sum(b []byte) []byte {
+	sum := h.Sum128().Bytes()
+	return append(b, sum[:]...)
+}
+
+// digest computes a Checksum on a goroutine of its own. The zero value computes nothing.
 type digest struct {
 	sum     hash.Hash
 	hashing sync.WaitGroup
 }
 
-func newDigest(wanted bool) digest {
-	if !wanted {
-		return digest{}
+func newDigest(kind Checksum) digest {
+	switch kind {
+	case XXH128:
+		return digest{sum: xxh128{xxh3.New()}}
+	case SHA256:
+		return digest{sum: sha256.New()}
 	}
-	return digest{sum: sha256.New()}
+	return digest{}
 }
 
 // data starts to add p, which must not change until the next call of data or wait has returned.

@@ -39,7 +39,7 @@ type Export struct {
 	Volume        Readable
 	Target        *Target // between Begin and Commit
 	Offset, Bytes int64
-	SHA256        bool
+	Checksum      Checksum
 	// Boundary is an offset that no write crosses, so that Progress shows whether all
 	// bytes before it were written.
 	Boundary int64
@@ -48,12 +48,12 @@ type Export struct {
 	Unreadable func([]client.Span) // receives the ranges that were replaced by zeros, in order
 }
 
-// Run copies the range and returns its SHA-256 in hex, or "" if none was asked for.
-func (o Export) Run(ctx context.Context) (sha256 string, err error) {
+// Run copies the range and returns its checksum in hex, or "" if none was asked for.
+func (o Export) Run(ctx context.Context) (sum string, err error) {
 	window, release := reserveWindow()
 	defer release()
 	ctx, cancel := context.WithCancel(ctx)
-	c := &exporter{Export: o, sum: newDigest(o.SHA256), at: o.Offset}
+	c := &exporter{Export: o, sum: newDigest(o.Checksum), at: o.Offset}
 	defer func() {
 		cancel()
 		for _, r := range c.reads {

@@ -20,7 +20,7 @@ type Import struct {
 	Unread     int64 // the first of the skipped bytes, for which the source has only a hole
 	Preserve   bool  // fail instead of changing a byte of the volume that is not zero
 	FlushEvery int64 // bytes read between two flushes
-	SHA256     bool
+	Checksum   Checksum
 
 	// Grow is called for bytes that end beyond the volume's size. It enlarges the
 	// volume to at least end bytes, or returns why not.
@@ -32,8 +32,8 @@ type Import struct {
 
 // Durable is the part of an import that survives a crash.
 type Durable struct {
-	Bytes  int64  // durable bytes, not counting the skipped ones
-	SHA256 string // the digest of the source up to that point, skipped bytes included; "" if not computed
+	Bytes int64  // durable bytes, not counting the skipped ones
+	Sum   string // the checksum of the source up to that point, skipped bytes included; "" if not computed
 }
 
 // Run copies until the source ends or fails, or ctx ends. In each case it then flushes what
@@ -42,8 +42,8 @@ type Durable struct {
 func (o Import) Run(ctx, work context.Context) (Durable, error) {
 	window, release := reserveWindow()
 	defer release()
-	c := &importer{Import: o, sum: newDigest(o.SHA256), out: writer{vol: o.Volume, window: window}}
-	c.durable.SHA256 = c.sum.String()
+	c := &importer{Import: o, sum: newDigest(o.Checksum), out: writer{vol: o.Volume, window: window}}
+	c.durable.Sum = c.sum.String()
 	// Submitting a write blocks without a context while the client's memory cap is reached.
 	err := Do(work, func() error { return c.run(ctx, work) })
 	c.mu.Lock()
@@ -148,7 +148,7 @@ func (c *importer) flush(ctx context.Context) error {
 	if err := c.awaitFlush(); err != nil {
 		return err
 	}
-	pending, reached := c.out.take(), Durable{Bytes: max(0, c.at-c.Skip), SHA256: c.sum.String()}
+	pending, reached := c.out.take(), Durable{Bytes: max(0, c.at-c.Skip), Sum: c.sum.String()}
 	done := make(chan error, 1)
 	c.flushing, c.unflushed = done, 0
 	go func() { done <- c.flushNow(ctx, pending, reached) }()

@@ -66,7 +66,7 @@ var importedLine = regexp.MustCompile(`imported (\d+) bytes .* in ([0-9.]+) s, .
 // importTo imports a file or a tree with the command.
 func (s *show) importTo(ctx context.Context, volume, source string) (transfer, error) {
 	var out bytes.Buffer
-	if err := s.exec(ctx, nil, io.MultiWriter(os.Stdout, &out), "volume", "import", volume, source); err != nil {
+	if err := s.exec(ctx, nil, io.MultiWriter(os.Stdout, &out), "volume", "import", volume, source, "--sha256"); err != nil {
 		return transfer{}, err
 	}
 	m := importedLine.FindStringSubmatch(out.String())
@@ -85,7 +85,7 @@ func (s *show) importNoise(ctx context.Context, volume string, at int64) (transf
 	noise := rand.NewChaCha8([32]byte{1, 2, 3})
 	begun := time.Now()
 	err := s.exec(ctx, io.TeeReader(io.LimitReader(noise, lateBytes), sum), os.Stdout,
-		"volume", "import", volume, "-", "--offset", strconv.FormatInt(at, 10))
+		"volume", "import", volume, "-", "--sha256", "--offset", strconv.FormatInt(at, 10))
 	return finish(lateBytes, begun, sum), err
 }
 
@@ -115,7 +115,7 @@ func (s *show) exportSum(ctx context.Context, volume string, at, n int64) (trans
 	sum := sha256.New()
 	count := &counter{to: sum}
 	begun := time.Now()
-	err := s.exec(ctx, nil, count, "volume", "export", volume, "-", "--offset", strconv.FormatInt(at, 10), "--bytes", strconv.FormatInt(n, 10))
+	err := s.exec(ctx, nil, count, "volume", "export", volume, "-", "--sha256", "--offset", strconv.FormatInt(at, 10), "--bytes", strconv.FormatInt(n, 10))
 	return finish(count.n, begun, sum), err
 }
 
@@ -147,13 +147,13 @@ func (s *show) importAndKill(ctx context.Context, volume string) (flushed int64,
 	lines := bufio.NewScanner(r)
 	for killed := false; lines.Scan(); {
 		var line struct {
-			Flushed int64  `json:"flushed_bytes"`
-			SHA256  string `json:"sha256"`
+			Flushed  int64 `json:"flushed_bytes"`
+			Complete bool  `json:"complete"`
 		}
 		if json.Unmarshal(lines.Bytes(), &line) != nil {
 			continue // truncated by the kill
 		}
-		if line.SHA256 != "" {
+		if line.Complete {
 			return 0, fmt.Errorf("the importer was done before it was killed; the tree has to be larger than %s", text(killAfter))
 		}
 		flushed = line.Flushed

@@ -19,10 +19,11 @@ import (
 
 // exportOptions say what is copied out.
 type exportOptions struct {
-	offset, bytes            cli.Size
-	all                      bool // to the volume's end
-	force, salvage, noSHA256 bool
-	class                    string
+	offset, bytes  cli.Size
+	all            bool // to the volume's end
+	force, salvage bool
+	checksum       checksumFlags
+	class          string
 }
 
 func (a *app) volumeExport() *cobra.Command {
@@ -37,8 +38,9 @@ fails once garbage collection has freed data that it needs.
 
 A file is sparse, takes time in proportion to the volume's data, and appears under its name only
 when it is complete. A block device must be large enough and not mounted. If the data goes to
-standard output, the result is printed on standard error. Text output omits the SHA-256 when
-holes exceed 16 GiB; -o json includes it unless --no-sha256 is given.
+standard output, the result is printed on standard error.
+
+` + checksumHelp + `
 
 --salvage copies what is left of a volume that has lost more shards than parity covers. Unreadable
 ranges become zeros and are listed by their offset in the volume. If part of the log is unreadable,
@@ -60,7 +62,7 @@ An incomplete copy is kept, and the exit code is 1.`,
 	c.Flags().Var(&o.bytes, "bytes", "how much to copy (default: up to the volume's end)")
 	c.Flags().BoolVar(&o.force, "force", false, "overwrite an existing file")
 	c.Flags().BoolVar(&o.salvage, "salvage", false, "continue past unreadable ranges, and list them")
-	c.Flags().BoolVar(&o.noSHA256, "no-sha256", false, noSHA256Help)
+	o.checksum.add(c)
 	cli.JobFlag(c)
 	c.Flags().StringVar(&o.class, "class", "", "class of its reads (default: the volume's)")
 	return a.WithMetrics(c)
@@ -112,7 +114,7 @@ func (a *app) exportRange(ctx context.Context, vol exportable, to *hostio.Target
 	bar := a.NewProgress("exporting", n)
 	defer bar.Finish()
 	job := hostio.Export{Volume: vol, Target: to, Offset: at, Bytes: n, Unreadable: r.gaps.add}
-	job.SHA256, r.unhashed = a.wantsSHA256(o.noSHA256, n-data)
+	job.Checksum, r.unhashed = o.checksum.choose(n - data)
 	if to.IsPipe() {
 		job.Boundary = datasetTarEnd(ctx, vol)
 	}
@@ -121,7 +123,8 @@ func (a *app) exportRange(ctx context.Context, vol exportable, to *hostio.Target
 	}
 	written := int64(0)
 	job.Progress = func(n int64) { written += n; bar.Add(n) }
-	r.SHA256, err = job.Run(ctx)
+	sum, err := job.Run(ctx)
+	r.setChecksum(job.Checksum, sum)
 	if errors.Is(err, syscall.EPIPE) && at < job.Boundary && at+written >= job.Boundary {
 		n = written // tar closed the pipe after the last member, and does not need the index
 	} else if err != nil {

@@ -23,7 +23,8 @@ import (
 // importOptions holds the flags of volume import.
 type importOptions struct {
 	offset, flushEvery, skip cli.Size
-	force, yes, noSHA256     bool
+	force, yes               bool
+	checksum                 checksumFlags
 	allowChanges             bool
 	class                    string
 	stopTimeout              time.Duration
@@ -38,8 +39,9 @@ compressed file is copied as it is, not converted.
 If the volume holds data where the source would go, the command needs --yes. The rest of the volume
 keeps its content. Holes and zero blocks take no space, and still replace the old content.
 
---create creates the volume at the size needed. Text output omits the SHA-256 when holes exceed 16 GiB;
--o json includes it unless --no-sha256 is given, and prints {"flushed_bytes":N} after each flush.
+--create creates the volume at the size needed. -o json prints {"flushed_bytes":N} after each flush.
+
+` + checksumHelp + `
 
 SIGTERM and Ctrl-C stop the import within a second: it flushes what it has read if the cell
 responds in time, releases the volume, and prints the command that resumes (--skip). The exit code
@@ -72,7 +74,7 @@ func (a *app) volumeImport() *cobra.Command {
 	c.Flags().BoolVar(&o.force, "force", false, "take the volume over from a live writer, which is fenced")
 	c.Flags().BoolVar(&o.yes, "yes", false, "confirm that data in the volume is overwritten")
 	c.Flags().BoolVar(&o.allowChanges, "allow-changes", false, "accept files that change while they are read, and a device that is mounted")
-	c.Flags().BoolVar(&o.noSHA256, "no-sha256", false, noSHA256Help)
+	o.checksum.add(c)
 	cli.JobFlag(c)
 	c.Flags().StringVar(&o.class, "class", "", "class of its writes (default: the volume's)")
 	c.Flags().DurationVar(&o.stopTimeout, "stop-timeout", cli.DefaultStopTimeout, "how long to wait for the last flush after a signal")
@@ -244,9 +246,12 @@ func (j *importJob) copy(ctx, work context.Context, vol *client.Volume) (CopyRes
 	bar := j.app.NewProgress("importing", max(0, j.source.Size))
 	defer bar.Finish()
 	begun := time.Now()
-	hashed, unhashed := j.app.wantsSHA256(j.noSHA256, j.source.Holes)
+	checksum, unhashed := j.checksum.choose(j.source.Holes)
+	if j.unread > 0 { // The bytes of an object that were not downloaded cannot be hashed.
+		checksum, unhashed = hostio.NoChecksum, 0
+	}
 	durable, err := hostio.Import{
-		Volume: vol, Source: j.source, Offset: int64(j.offset), Skip: int64(j.skip), FlushEvery: int64(j.flushEvery), SHA256: hashed,
+		Volume: vol, Source: j.source, Offset: int64(j.offset), Skip: int64(j.skip), FlushEvery: int64(j.flushEvery), Checksum: checksum,
 		Unread: j.unread, Preserve: j.skip > 0 && !j.yes, // without --skip, prepareVolume has checked the volume
 		Grow:     func(ctx context.Context, end int64) error { return j.grow(ctx, vol, end) },
 		Progress: bar.Add, Flushed: j.app.flushed,
@@ -256,8 +261,9 @@ func (j *importJob) copy(ctx, work context.Context, vol *client.Volume) (CopyRes
 			}
 		},
 	}.Run(ctx, work)
-	return CopyResult{Volume: vol.Name(), Bytes: durable.Bytes, Flushed: durable.Bytes, SHA256: durable.SHA256,
-		Seconds: time.Since(begun).Seconds(), unhashed: unhashed}, err
+	r := CopyResult{Volume: vol.Name(), Bytes: durable.Bytes, Flushed: durable.Bytes, Seconds: time.Since(begun).Seconds(), unhashed: unhashed}
+	r.setChecksum(checksum, durable.Sum)
+	return r, err
 }
 
 // print prints the result. As JSON it is one line, after the lines of the flushes.
@@ -300,6 +306,9 @@ func (j *importJob) resumeCommand(r CopyResult) string {
 	}
 	if j.allowChanges {
 		command += " --allow-changes"
+	}
+	if j.checksum.sha256 {
+		command += " --sha256"
 	}
 	return command + j.object.resumeFlags(skip > 0)
 }

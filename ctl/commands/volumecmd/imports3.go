@@ -63,6 +63,6 @@ func (j *importJob) openObject(ctx context.Context) (*hostio.Source, error) {
 		return nil, errs.New(errs.Conflict, "", "%s has changed: its ETag is %s", u, o.ETag).WithHint("import it from the start, without --skip and --if-match")
 	}
 	j.unread = max(0, min(int64(j.skip), o.Size)-comparedBytes)
-	j.object.etag, j.noSHA256 = o.ETag, j.noSHA256 || j.skip > 0
+	j.object.etag = o.ETag
 	return hostio.NewStream(u.String(), o.Size, j.unread, bucket.Stream(ctx, o, j.unread)), nil
 }

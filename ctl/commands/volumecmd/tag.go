@@ -86,7 +86,7 @@ func (a *app) tagHold(verb string, release bool) *cobra.Command {
 	return c
 }
 
-// maxHashedHoles is the most bytes in holes for which text output includes the SHA-256.
+// maxHashedHoles is the most bytes in holes for which a checksum is computed unless it is asked for.
 const maxHashedHoles = 16 << 30
 
 func (a *app) tagVerify() *cobra.Command {
