@@ -103,12 +103,16 @@ func (r *request) wantsCRCs() bool { return r.Flags&(frame.NoCRCs|frame.Headers)
 // usesSource reports whether the read goes through a store.Source. Recovery reads do not: they are rare,
 // and must bypass the cache to see what is on the device.
 func (r *request) usesSource() bool {
-	return r.dev.sources != nil && r.Flags&(frame.Recovery|frame.Headers) == 0
+	return r.dev.sources != nil && r.Flags&frame.Recovery == 0
 }
+
+// verifies reports whether the client checks the blocks, by their sums or by their stripes' headers.
+func (r *request) verifies() bool { return r.Flags&frame.NoCRCs == 0 }
 
 // tryOpen is like open, but returns false if opening needs I/O or fails.
 func (r *request) tryOpen() bool {
-	return r.usesSource() && r.permitted() == nil && r.dev.sources.TryOpenSource(&r.source, r.read.Shard, r.read.Ranges, r.wantsCRCs())
+	return r.usesSource() && r.Flags&frame.Headers == 0 && r.permitted() == nil &&
+		r.dev.sources.TryOpenSource(&r.source, r.read.Shard, r.read.Ranges, r.verifies())
 }
 
 // open finds the read's data file, and the checksums or headers of its reply. It may wait for
@@ -126,7 +130,7 @@ func (r *request) open() (err error) {
 	r.source.Sums = r.source.Sums[:0]
 	switch {
 	case r.dev.sources != nil:
-		err = r.dev.sources.OpenSource(&r.source, r.read.Shard, r.read.Ranges, r.wantsCRCs())
+		err = r.dev.sources.OpenSource(&r.source, r.read.Shard, r.read.Ranges, r.verifies())
 		if !r.usesSource() {
 			r.source.Close() // only its sums are needed
 		}

@@ -258,3 +258,19 @@ func TestLargeAppendsOfOneConnectionAreAtTheDeviceTogether(t *testing.T) {
 		}
 	}
 }
+
+// A degraded read asks one shard for headers. If that request alone went to the drive, it would set the read's latency.
+func TestAReadWithHeadersUsesTheCache(t *testing.T) {
+	s := openStoreWith(t, memfs.New(memfs.Options{}), cached())
+	data, c := sealedShard(t, s, ref(9, 0), 1), start(t, Limits{}, s)
+	p := c.connect(t)
+	for range 3 {
+		rep, headers, got := p.call(frame.Request{Kind: frame.Read, Flags: frame.Headers}, readMeta(ref(9, 0), frame.ReadRange{Length: 4096}), nil)
+		if rep.Status != errs.OK || len(headers) <= 4 || !bytes.Equal(got, data[:4096]) {
+			t.Fatalf("%v, %d bytes of headers, or wrong bytes", rep.Status, len(headers))
+		}
+	}
+	if s.Counters().CacheHitBytes == 0 {
+		t.Error("the third read did not come from the cache")
+	}
+}
