@@ -11,6 +11,12 @@ bench-trainer: build ## a DataLoader, small files, a stream, a mapped model, lis
 	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=client/python:examples python3 -B e2e/python/bench_trainer.py \
 	  $(if $(TLS),--tls) $(if $(OTHER),--other $(OTHER)) $(if $(FILES),--files $(FILES)) $(if $(CASES),--cases '$(CASES)')
 
+bench-interfaces: build capi ## reads and writes through every interface, as shares of the Go library's; needs root and fio: [MIB="256 2560"] [ROUNDS=3] [ROWS=pattern]
+	$(BUILD) -o bin/interfaces-go ./e2e/interfaces
+	$(CC) -O2 -Wall -Wextra -Werror -Ibin/capi/include -o bin/interfaces-c e2e/interfaces/c/driver.c bin/capi/lib/libstrake.a
+	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=client/python:examples OMP_NUM_THREADS=1 python3 -B e2e/python/bench_interfaces.py --go bin/interfaces-go --c bin/interfaces-c \
+	  $(if $(MIB),--mib $(MIB)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(ROWS),--rows '$(ROWS)')
+
 bench-versions: build ## what the digest and the diff of a new version read, and a mapped model through a default mount; needs root: [MIB=10240]
 	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=client/python:examples python3 -B e2e/python/bench_versions.py $(if $(MIB),--mib $(MIB))
 

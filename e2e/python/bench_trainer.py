@@ -220,22 +220,23 @@ def from_node_cache(work: Path, point: Path) -> Iterator[Path]:
             sys.exit("the second job did not read the whole model from the node cache")
 
 
-def start_cell(stack: contextlib.ExitStack, work: Path, options: argparse.Namespace) -> None:
+def start_cell(stack: contextlib.ExitStack, work: Path, options: argparse.Namespace, log: Any = None) -> None:
+    serve = functools.partial(daemon, stderr=log)
     os.environ["STRAKE_CREDENTIALS"] = str(work / "credentials") if options.tls else "none"
     if options.tls:
         command("ca", "init")
     with socket.create_server(("127.0.0.1", 0)) as free:
         address = os.environ["STRAKE_CELL"] = f"127.0.0.1:{free.getsockname()[1]}"
-    stack.enter_context(daemon("meta", "serve", "--dir", f"{work}/meta", "--listen", address))
+    stack.enter_context(serve("meta", "serve", "--dir", f"{work}/meta", "--listen", address))
     for i in range(SERVERS):
         (work / f"device{i}").mkdir()
-        stack.enter_context(daemon(
+        stack.enter_context(serve(
             "chunkd", "serve", "--device", f"{work}/device{i}", "--domain", f"z/r/h{i}", "--listen", "127.0.0.1:0",
             "--control", "127.0.0.1:0", "--read-cache", "0", "--scrub-cycle", "0",
         ))
     wait_until(lambda: sum(s["state"] == "up" for s in command("server", "ls")["servers"]) == SERVERS, "all are up")
     agent = os.environ["STRAKE_AGENT"] = f"{work}/agent.sock"
-    stack.enter_context(daemon("agent", "serve", "--socket", agent))
+    stack.enter_context(serve("agent", "serve", "--socket", agent))
     wait_until(lambda: os.path.exists(agent), "the agent is up")
 
 
