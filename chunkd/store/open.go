@@ -98,12 +98,12 @@ func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error)
 		wake: make(chan struct{}, 1), stop: make(chan struct{}),
 	}
 	_, dataFiles := divideFiles(opts.OpenFiles)
-	s.files = datafile.NewCache(s.data, dataFiles)
+	s.ballast = device.NewBallast(s.data, s.logger, sb.UUID, opts.ReserveBytes)
+	s.files = datafile.NewCache(s.ballast.DataFiles(), dataFiles)
 	s.reader = &shardread.Reader{Device: dev, Table: s.table, Files: s.files, Checksums: crccache.New(opts.HeaderCacheBytes), Cache: opts.Cache}
 	dev.CloseIdle = s.files.CloseIdle
 	s.log = applog.New(dev.Guard(fsys, device.LogTraffic, nil), dev, opts.Queue, sb.LogKey, s.wakeMover)
 	s.deleted = newReclaimQueue(s.data, s.logger, s.pacesDeletion)
-	s.ballast = device.NewBallast(s.data, s.logger, sb.UUID, opts.ReserveBytes)
 	if sb, err = Inspect(fsys); err != nil { // reread, now that the lock is held
 		s.abandon()
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs/memfs"
+	"strake/proto/frame"
 )
 
 // fill writes a foreign file until the disk is full.
@@ -141,4 +142,71 @@ func TestLogKeepsWithinItsBound(t *testing.T) {
 	}
 	ok(t, s.Check())
 	ok(t, s.Close())
+}
+
+// useUpIndexRoom deletes absent shards, which frees nothing, until the index has needed some new blocks.
+func useUpIndexRoom(t *testing.T, s *Store, first int) {
+	t.Helper()
+	for id := range 200 {
+		is(t, s.Delete(testRef(segment(first+id))), errs.NotHere)
+	}
+}
+
+func TestOnlyTheIndexUsesTheReleasedReserve(t *testing.T) {
+	const units, unit = 32, 8 << 10 // more than the reserve
+	unitAt := func(id, i int) Append {
+		return unitOf(segment(id), 5, layout.Seq(i+1), layout.ShardOffset(i*unit), unit)
+	}
+	// Shard 1 has units in the log, shard 2 has unsynced units in memory, and shard 3 is empty.
+	for name, write := range map[string]func(*Store) error{
+		"the mover": func(s *Store) error { return device.Wrap(s.moveAll(), "move") },
+		"a fence": func(s *Store) error {
+			_, err := s.Fence(testRef(1), 6)
+			return err
+		},
+		"a sync that bypasses the log": func(s *Store) error { return s.Sync(5, s.Incarnation(), []frame.ShardRef{testRef(2)}) },
+		"a rebuild": func(s *Store) error {
+			a := unitOf(3, 5, 1, 0, units*unit)
+			rebuilt := []Unit{{Header: a.Header, Payload: a.Payload}}
+			if err := s.Fill(testRef(3), rebuilt, nil); err != nil {
+				return err
+			}
+			return s.Record(testRef(3), rebuilt)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			mem, opts := memfs.New(memfs.Options{Capacity: 48 << 20}), testOptions
+			opts.LogBytes, opts.ReserveBytes = 8<<20, 128<<10
+			s, err := Open(formatted(t, mem), testID, opts)
+			ok(t, err)
+			defer s.Close()
+			for id := range 3 {
+				ok(t, s.Create(testSpec(segment(id+1))))
+			}
+			for i := range units {
+				ok(t, s.Append(unitAt(1, i)))
+				synced(t, s, 1)
+				ok(t, s.Append(unitAt(2, i)))
+			}
+			fill(t, mem)
+			useUpIndexRoom(t, s, 1000)
+			if _, err := mem.Stat(device.ReserveFile); err == nil {
+				t.Fatal("the reserve was not released")
+			}
+
+			if err := write(s); err != nil {
+				is(t, err, errs.NoSpace)
+			}
+			useUpIndexRoom(t, s, 2000)
+			checkUnitReads(t, s, unitAt(1, 0), 0)
+
+			ok(t, mem.Remove("foreign"))
+			ok(t, write(s))
+			ok(t, s.Append(unitAt(2, units)))
+			_, err = mem.Stat(device.ReserveFile)
+			ok(t, err)
+			checkUnitReads(t, s, unitAt(1, units-1), (units-1)*unit)
+			ok(t, s.Check())
+		})
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -16,7 +17,8 @@ import (
 
 // Ballast is a file of incompressible bytes. It is removed when the index finds the disk full,
 // so that deletes, fences and seals still have room for their records. While it is gone,
-// appends fail with NoSpace. It is recreated once the free space is twice its size.
+// appends and all writes to data files fail with NoSpace, so that only the index uses that room.
+// It is recreated once the free space is twice its size.
 type Ballast struct {
 	data   *FS
 	logger *slog.Logger
@@ -25,11 +27,16 @@ type Ballast struct {
 	size int64
 	mu   sync.Mutex // held across the I/O, so that the file is released only once
 	gone atomic.Bool
+	// writing counts the writes to data files that are in flight. A write adds itself before it
+	// reads gone, and release sets gone before it reads writing, so one of them sees the other.
+	writing atomic.Int32
 }
 
 const (
 	maxBallast     = 16 << 20
 	ballastDivisor = 128 // of the device's size
+	// writePoll is how often release looks whether the writes in flight have ended.
+	writePoll = time.Millisecond
 )
 
 // NewBallast returns a device's ballast, and lets the device release it. limit bounds its
@@ -57,16 +64,49 @@ func (b *Ballast) Prepare() error {
 	return nil
 }
 
-// release removes the file, and returns false if it was already gone. It bypasses the FS,
-// because it runs inside one of its calls.
+// DataFiles returns the FS for data files, whose writes fail while the ballast is gone.
+func (b *Ballast) DataFiles() *FS {
+	files := *b.data
+	files.ballast = b
+	return &files
+}
+
+// release removes the file, once no write to a data file can take its place. It reports whether a call that
+// found the disk full may succeed now. That is also so if a concurrent call has just removed the file. It
+// bypasses the FS, because it runs inside one of its calls.
 func (b *Ballast) release() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.gone.Swap(true) {
-		return false
+		return true
 	}
 	b.logger.Error("the disk is full: released the reserve for deletes, refusing appends")
+	for b.writing.Load() > 0 {
+		time.Sleep(writePoll)
+	}
 	return b.data.Below.Remove(ReserveFile) == nil
+}
+
+// beginWrite admits a write, or returns the error of Check. After nil, the caller calls endWrite. A nil
+// Ballast admits every write.
+func (b *Ballast) beginWrite() error {
+	for b != nil {
+		b.writing.Add(1)
+		if !b.gone.Load() {
+			break
+		}
+		b.endWrite()
+		if err := b.restore(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *Ballast) endWrite() {
+	if b != nil {
+		b.writing.Add(-1)
+	}
 }
 
 // Check refuses appends while the reserve is gone and can't be rebuilt.

@@ -57,6 +57,10 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	if drop, err := f.fsys.dropped(); drop {
 		return len(p), err
 	}
+	if err := f.fsys.ballast.beginWrite(); err != nil {
+		return 0, err
+	}
+	defer f.fsys.ballast.endWrite()
 	n, err := f.File.WriteAt(p, off)
 	if err != nil && f.fsys.retryWithReserve(err) {
 		n, err = f.File.WriteAt(p, off)
@@ -77,6 +81,10 @@ func (f *file) WritevAt(bufs [][]byte, off int64) (int, error) {
 	if drop, err := f.fsys.dropped(); drop {
 		return 0, err // only Pebble needs a faked success, and it does not call WritevAt
 	}
+	if err := f.fsys.ballast.beginWrite(); err != nil {
+		return 0, err
+	}
+	defer f.fsys.ballast.endWrite()
 	n, err := f.File.WritevAt(bufs, off)
 	f.fsys.dev.Written[f.fsys.kind].Add(uint64(n))
 	return n, err
@@ -86,6 +94,10 @@ func (f *file) WriteDirect(p []byte, off int64, durable bool) (n int, err error)
 	if drop, err := f.fsys.dropped(); drop {
 		return 0, err
 	}
+	if err := f.fsys.ballast.beginWrite(); err != nil {
+		return 0, err
+	}
+	defer f.fsys.ballast.endWrite()
 	err = f.fsys.withFiles(func() (err error) {
 		n, err = f.File.WriteDirect(p, off, durable)
 		return err
@@ -118,6 +130,10 @@ func (f *file) WriteScattered(extents []vfs.Extent) error {
 	if drop, err := f.fsys.dropped(); drop {
 		return err
 	}
+	if err := f.fsys.ballast.beginWrite(); err != nil {
+		return err
+	}
+	defer f.fsys.ballast.endWrite()
 	for _, e := range extents {
 		f.fsys.dev.Written[f.fsys.kind].Add(uint64(len(e.Buf)))
 	}

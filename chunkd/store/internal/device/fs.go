@@ -26,6 +26,8 @@ type FS struct {
 	kind  traffic
 	// queue, if not nil, schedules syncs. It is set for the index, because Pebble is unaware of the scheduler.
 	queue Queue
+	// ballast, if not nil, admits writes. It is set for data files.
+	ballast *Ballast
 }
 
 // Guard returns fsys behind the device's latch, with its writes counted as kind. If queue is
