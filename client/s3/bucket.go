@@ -188,7 +188,8 @@ func (b *Bucket) Delete(ctx context.Context, key string) error {
 
 // List returns the objects whose keys start with prefix, a page at a time. Unless recursive is
 // set, it treats slashes as separators and returns each subdirectory as a key that ends in one.
-// An error ends the sequence.
+// An error ends the sequence. A recursive listing is sorted by key, and fails with InvalidArgument
+// if the store does not sort it.
 func (b *Bucket) List(ctx context.Context, prefix string, recursive bool) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
 		for after, more := "", true; more; {
@@ -222,10 +223,19 @@ func (b *Bucket) listPage(ctx context.Context, prefix, after string, recursive b
 		if o.Err != nil {
 			return nil, false, o.Err
 		}
-		page = append(page, objectOf(o))
+		if recursive && o.Key <= after {
+			return nil, false, errUnsorted(o.Key, after)
+		}
+		page, after = append(page, objectOf(o)), o.Key
 		if recursive && len(page) == pageObjects {
 			return page, true, nil
 		}
 	}
 	return page, false, ctx.Err() // minio-go ends a canceled listing as if it were complete
+}
+
+// errUnsorted refuses a listing in which the next page, which starts after the last key, would miss objects.
+func errUnsorted(key, previous string) error {
+	return errs.New(errs.InvalidArgument, "", "the store lists %q after %q: its keys are not sorted, as in a directory bucket of Amazon S3 Express, so objects could be missed", key, previous).
+		WithHint("use a general purpose bucket, or another store that lists keys in order")
 }

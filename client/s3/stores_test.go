@@ -125,3 +125,33 @@ func TestProfileChoosesVirtualHosts(t *testing.T) {
 		t.Errorf("got %v, %v", u, err)
 	}
 }
+
+// Amazon's directory buckets return keys in any order, so a page that starts after the last key would miss objects.
+func TestAnUnsortedListingIsRefused(t *testing.T) {
+	var full []string
+	for i := range pageObjects {
+		full = append(full, fmt.Sprintf("k%04d", i))
+	}
+	for name, c := range map[string]struct {
+		keys   []string
+		listed int
+	}{
+		"within a page": {[]string{"a", "c", "b"}, 0},
+		"between pages": {full, pageObjects}, // The store ignores start-after.
+	} {
+		b, _ := serve(t, "", func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, "<ListBucketResult><Contents><Key>%s</Key></Contents></ListBucketResult>", strings.Join(c.keys, "</Key></Contents><Contents><Key>"))
+		})
+		listed, failure := 0, error(nil)
+		for _, err := range b.List(t.Context(), "", true) {
+			failure = err
+			if err != nil || listed > c.listed {
+				break
+			}
+			listed++
+		}
+		if listed != c.listed || !errors.Is(failure, errs.InvalidArgument) || !strings.Contains(failure.Error(), "directory bucket") {
+			t.Errorf("%s: got %d objects and %v, want %d and a refusal", name, listed, failure, c.listed)
+		}
+	}
+}
