@@ -20,11 +20,22 @@ func scopeCommand(ctx context.Context) []string {
 	if os.Geteuid() != 0 || !inService(string(groups)) {
 		return nil
 	}
+	return probeScope(ctx)
+}
+
+// probeScope returns the command prefix with all options that this version of systemd has, or nil if none works.
+func probeScope(ctx context.Context) []string {
 	// At shutdown, the mount is stopped before the network.
 	plain := []string{"systemd-run", "--scope", "--quiet", "--collect", "--description=strake mount", "--property=After=network.target"}
-	// If the kernel kills the mount for memory, its standby must survive. Before version 253, systemd does
-	// not have this setting for scopes, and does not need it.
-	for _, words := range [][]string{append(slices.Clone(plain), "--property=OOMPolicy=continue"), plain} {
+	options := []string{
+		// If the kernel kills the mount for memory, its standby must survive. Before version 253, systemd does
+		// not have this setting for scopes, and does not need it.
+		"--property=OOMPolicy=continue",
+		// From version 258, systemd would replace ${NAME} and $$ in the mount's paths. Version 254 added the option.
+		"--expand-environment=no",
+	}
+	for known := len(options); known >= 0; known-- {
+		words := slices.Concat(plain, options[:known])
 		if exec.CommandContext(ctx, words[0], slices.Concat(words[1:], []string{"true"})...).Run() == nil {
 			return append(words, "--unit=strake-mount-"+strings.ToLower(rand.Text()), "--")
 		}
