@@ -52,3 +52,20 @@ func TestAnImageGetsTheProgramOfItsArchitecture(t *testing.T) {
 		}
 	}
 }
+
+// Go lists the network interfaces over netlink. A server that cannot find its own reports no traffic on its link.
+func TestUnitsAllowNetlink(t *testing.T) {
+	paths, err := filepath.Glob("../../deploy/systemd/*.service")
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("found the units %v: %v", paths, err)
+	}
+	for _, path := range paths {
+		unit, err := os.ReadFile(path)
+		must(t, err)
+		for line := range strings.Lines(string(unit)) {
+			if strings.HasPrefix(line, "RestrictAddressFamilies=") && !strings.Contains(line, "AF_NETLINK") {
+				t.Errorf("%s has %s", path, line)
+			}
+		}
+	}
+}
