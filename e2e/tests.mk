@@ -94,11 +94,11 @@ test-dashboards: build ## every dashboard query against Prometheus scraping a li
 
 test-kernel: ## ublk, nbd, NVMe over Fabrics, RDMA and systemd on a real kernel in QEMU: [SHORT=1] [RUN=test] [GUEST=directory]
 	e2e/guest/build.sh $(or $(GUEST),bin/guest)
-	$(GO) test ./e2e/guest -count=1 -timeout 40m -v $(if $(SHORT),-short) $(if $(RUN),-run $(RUN)) -args -guest=$(abspath $(or $(GUEST),bin/guest))
+	$(GO) test ./e2e/guest -count=1 -timeout 40m -v $(if $(SHORT),-short) $(if $(RUN),-run '$(RUN)') -args -guest=$(abspath $(or $(GUEST),bin/guest))
 
-test-old-kernels: ## both kinds of mount on the kernels of Debian 12 (6.1) and Debian 11 (5.10), in QEMU
-	GUEST_KERNEL=linux-image-amd64 $(MAKE) test-kernel RUN=TestMounts GUEST=bin/guest-bookworm
-	GUEST_KERNEL=linux-image-amd64 GUEST_KERNEL_SUITE=bullseye $(MAKE) test-kernel RUN=TestMounts GUEST=bin/guest-bullseye
+test-old-kernels: ## both kinds of mount, and limits on TCP windows, on the kernels of Debian 12 (6.1) and Debian 11 (5.10), in QEMU
+	GUEST_KERNEL=linux-image-amd64 $(MAKE) test-kernel RUN='TestMounts|TestWindows' GUEST=bin/guest-bookworm
+	GUEST_KERNEL=linux-image-amd64 GUEST_KERNEL_SUITE=bullseye $(MAKE) test-kernel RUN='TestMounts|TestWindows' GUEST=bin/guest-bullseye
 
 .PHONY: rdma-programs
 rdma-programs: # what the RDMA tests of test-kernel put into the guests

@@ -2,9 +2,6 @@ package guest_test
 
 import (
 	"flag"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -16,20 +13,11 @@ var stressDuration = flag.Duration("stress.duration", 0, "how long TestMounts ru
 // TestMounts runs the tests of both kinds of mount on the guest's kernel, whose FUSE may be much older than the host's.
 func TestMounts(t *testing.T) {
 	cell, dir := newCell(t), t.TempDir()
-	build := func(name string, args ...string) string {
-		path := filepath.Join(dir, name)
-		cmd := exec.CommandContext(t.Context(), "go", append(args[:len(args)-1:len(args)-1], "-ldflags=-s", "-o", path, args[len(args)-1])...)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if output, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, output)
-		}
-		return path
-	}
 	withTests, err := image.With(t.Context(), dir,
-		build("filestress", "build", "strake/e2e/filestress/run"),
-		build("filesystems.test", "test", "-c", "strake/e2e/filesystems"),
-		build("mount.test", "test", "-c", "strake/files/mount"),
-		build("dataset.test", "test", "-c", "strake/node/datasetmount"))
+		build(t, dir, "filestress", "build", "strake/e2e/filestress/run"),
+		build(t, dir, "filesystems.test", "test", "-c", "strake/e2e/filesystems"),
+		build(t, dir, "mount.test", "test", "-c", "strake/files/mount"),
+		build(t, dir, "dataset.test", "test", "-c", "strake/node/datasetmount"))
 	must(t, err)
 	strake(t, cell, "fs", "create", "files", "--size", "1GiB")
 	m := bootAll(t, cell, guest.Options{Image: withTests})[0]

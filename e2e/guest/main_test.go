@@ -74,6 +74,18 @@ func newCell(t *testing.T) *localcell.Cluster {
 	return testcell.New(t, localcell.Options{Binary: binary, AdvertiseHost: "localhost"})
 }
 
+// build makes a static program for the guests with the go command, whose last argument is the package.
+func build(t *testing.T, dir, name string, args ...string) string {
+	t.Helper()
+	path := filepath.Join(dir, name)
+	cmd := exec.CommandContext(t.Context(), "go", append(args[:len(args)-1:len(args)-1], "-ldflags=-s", "-o", path, args[len(args)-1])...)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	return path
+}
+
 // strake runs a command on the host.
 func strake(t *testing.T, cell *localcell.Cluster, args ...string) {
 	t.Helper()

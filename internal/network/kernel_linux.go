@@ -20,6 +20,7 @@ var kernelClampsSafely = sync.OnceValue(func() bool {
 // clampIsSafe reports whether a kernel is known to handle TCP_WINDOW_CLAMP on a busy connection.
 // The arguments are what uname -r and uname -v print.
 //
+// Linux 5.10 only stores the option, and never shrinks a window that has grown.
 // Linux 5.15 never opens a window again that was zero when the option was set. The patch "tcp: fix
 // mid stream window clamp" corrects that in 6.7, and the stable series 6.1 and 6.6 have it too.
 // Vendors port both the fault and the fix to other versions, so those count as unsafe.
@@ -33,8 +34,6 @@ func clampIsSafe(release, build string) bool {
 		_, _ = fmt.Sscanf(level, "%d", &patch) // Otherwise the release's level stands.
 	}
 	switch {
-	case major == 5:
-		return minor == 10
 	case major == 6 && minor == 1:
 		return patch >= 76
 	case major == 6 && minor == 6:

@@ -16,7 +16,7 @@ func TestOnlyKernelsThatAreKnownToBeSafeClampWindows(t *testing.T) {
 		{"6.8.0-31-generic", "#31-Ubuntu SMP", true},
 		{"5.14.0-427.el9.x86_64", "#1 SMP", false},
 		{"4.18.0-553.el8.x86_64", "#1 SMP", false},
-		{"5.10.0-32-amd64", "#1 SMP Debian 5.10.223-1 (2024-08-10)", true},
+		{"5.10.0-32-amd64", "#1 SMP Debian 5.10.223-1 (2024-08-10)", false},
 		{"6.1.0-9-amd64", "#1 SMP PREEMPT_DYNAMIC Debian 6.1.27-1 (2023-05-08)", false},
 		{"6.1.0-37-amd64", "#1 SMP PREEMPT_DYNAMIC Debian 6.1.140-1 (2025-05-22)", true},
 		{"6.6.1", "", false},
