@@ -36,6 +36,7 @@ type Planner struct {
 	heard     map[layout.ServerID]heartbeats
 	firstSeen map[layout.ServerID]time.Duration // when each server without a heartbeat in this term was first seen
 	renewedAt map[layout.SessionID]time.Duration
+	returning returning
 	figures   map[layout.DeviceID]placement.Figures
 
 	survey Survey
@@ -135,7 +136,10 @@ func (p *Planner) figuresOf(id layout.DeviceID) (placement.Figures, bool) {
 }
 
 // Kept records that a session was renewed.
-func (p *Planner) Kept(id layout.SessionID, now time.Duration) { p.renewedAt[id] = now }
+func (p *Planner) Kept(id layout.SessionID, now time.Duration) {
+	p.renewedAt[id] = now
+	p.returning.renewed(id, now)
+}
 
 // Done reports the outcome of a task that ended at now. Every task that was issued must be reported, even one that
 // the caller abandoned.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/meta/state"
 )
 
 // servers marks servers up or down. A server that was marked down without having restarted is marked up after steady
@@ -27,9 +28,12 @@ func (pl *plan) servers() {
 // sessions expires the sessions that were not renewed in time, and forgets those that have ended.
 func (pl *plan) sessions() {
 	open := make(map[layout.SessionID]bool)
-	for _, s := range pl.view.Sessions() {
+	sessions := pl.view.Sessions()
+	pl.p.returning.begin(sessions, pl.now)
+	waiting := pl.p.returning.continues(pl.now, pl.p.limits.SessionTTL)
+	for _, s := range sessions {
 		open[s.ID] = true
-		if silent := pl.now - first(pl.p.renewedAt, s.ID, pl.now); silent > pl.p.limits.SessionTTL {
+		if silent := pl.now - first(pl.p.renewedAt, s.ID, pl.now); silent > pl.p.limits.SessionTTL && !waiting {
 			pl.add(ExpireSession{Session: s.ID, Silent: silent})
 		}
 	}
@@ -38,6 +42,43 @@ func (pl *plan) sessions() {
 			delete(pl.p.renewedAt, id)
 		}
 	}
+}
+
+// In units of a session's time to live: clients are still returning if one did in the last 1/returnGapDivisor, and
+// a new leader waits for them for at most maxReturnTime.
+const (
+	returnGapDivisor = 3
+	maxReturnTime    = 5
+)
+
+// returning follows the clients that reconnect to a new leader. In a large cell their handshakes can take longer than
+// a session lasts, so no session expires while they keep arriving.
+type returning struct {
+	away        map[layout.SessionID]bool // the sessions of earlier terms that were not renewed yet; nil before the first plan
+	began, last time.Duration             // the first plan, and the latest return
+}
+
+// begin notes the sessions of the term's first plan. Later calls do nothing.
+func (r *returning) begin(sessions []state.Session, now time.Duration) {
+	if r.away != nil {
+		return
+	}
+	r.away, r.began, r.last = make(map[layout.SessionID]bool), now, now
+	for _, s := range sessions {
+		r.away[s.ID] = true
+	}
+}
+
+func (r *returning) renewed(id layout.SessionID, now time.Duration) {
+	if r.away[id] {
+		delete(r.away, id)
+		r.last = now
+	}
+}
+
+// continues reports whether more clients are likely to return.
+func (r *returning) continues(now, ttl time.Duration) bool {
+	return now-r.last <= ttl/returnGapDivisor && now-r.began <= maxReturnTime*ttl
 }
 
 // first returns the time recorded for id. If there is none, it records now.
