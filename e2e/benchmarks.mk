@@ -63,3 +63,6 @@ bench-archive: build ## import, archive and restore against the S3 server and th
 
 bench-slurm: build ## how long slurmctld waits for the synchronous hooks, with the cell up and down; needs root
 	$(GO) test ./e2e/slurm -run '^$$' -bench . -benchtime 1x -args -strake=$(abspath bin/strake)
+
+bench-reconnect: build ## handshakes, lost sessions and lost locks when clients reconnect with TLS to a throttled leader: [CLIENTS=200] [COUNT=1]
+	$(GO) test ./e2e/reconnect -run '^$$' -bench . -benchtime 1x -count $(or $(COUNT),1) -args -strake=$(abspath bin/strake) -clients=$(or $(CLIENTS),200)

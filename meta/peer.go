@@ -32,10 +32,10 @@ func (s *Server) dialPeer(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // checkPeer queries the peer over a new connection, because a pooled one that failed recently would fail immediately.
+// It waits for as long as raft's dial may take.
 func (s *Server) checkPeer(ctx context.Context, addr string) error {
-	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
-	defer cancel()
 	pool := rpc.NewPool(s.cfg.Policy)
+	pool.Patient = true
 	defer pool.Close()
 	p, err := peekAt(ctx, pool, addr)
 	if own := s.cell(); own != 0 && p.GetCell() != 0 && p.GetCell() != own {
@@ -46,6 +46,9 @@ func (s *Server) checkPeer(ctx context.Context, addr string) error {
 	}
 	if err != nil {
 		return err
+	}
+	if p.GetId() != addr { // The name has an outdated address. Raft would count that server's vote twice.
+		return errs.New(errs.Unavailable, "", "the metadata server %s answers at %s", p.GetId(), addr)
 	}
 	return cmp.Or(consensus.CheckRelease(addr, p), s.checkRestoration(addr, p))
 }

@@ -11,17 +11,16 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"golang.org/x/sync/singleflight"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
 
 	"strake/internal/errs"
+	"strake/internal/network"
 )
 
 const (
 	// callTimeout bounds one call to etcd.
 	callTimeout = 3 * time.Second
-	// connectTimeout bounds the lookup of etcd's name and the TCP connection to it.
-	connectTimeout = time.Second
 	// minBackoff and maxBackoff are the shortest and longest delay after a failure. The delay doubles each time. The
 	// longest is short because the servers and etcd may start together.
 	minBackoff = 200 * time.Millisecond
@@ -30,18 +29,9 @@ const (
 	prefix = "/strake/cells/"
 )
 
-// reconnect is the backoff for reconnecting to etcd. gRPC's defaults would wait one second between the first
-// attempts, and two minutes between later ones.
-var reconnect = grpc.ConnectParams{
-	Backoff:           backoff.Config{BaseDelay: minBackoff / 2, Multiplier: 1.6, Jitter: 0.2, MaxDelay: maxBackoff},
-	MinConnectTimeout: callTimeout,
-}
-
-// dial connects to etcd. Its short timeout ends a name lookup that hangs.
+// dial makes the TCP connection to etcd.
 func (a Address) dial(ctx context.Context, addr string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
-	defer cancel()
-	return a.Policy.Dial(ctx, addr)
+	return a.Policy.ConnectWithin(network.RPCConnectWait).Dial(ctx, addr)
 }
 
 // The keys of a cell.
@@ -56,9 +46,9 @@ func config(a Address) (cfg clientv3.Config, err error) {
 		return cfg, err
 	}
 	cfg = clientv3.Config{
-		Username: a.User, Password: password, Logger: zap.NewNop(), DialTimeout: callTimeout,
+		Username: a.User, Password: password, Logger: zap.NewNop(), DialTimeout: network.AttemptTimeout,
 		DialKeepAliveTime: 2 * callTimeout, DialKeepAliveTimeout: callTimeout,
-		DialOptions: []grpc.DialOption{grpc.WithConnectParams(reconnect), grpc.WithContextDialer(a.dial), grpc.WithNoProxy()},
+		DialOptions: []grpc.DialOption{network.ReconnectOption(), grpc.WithContextDialer(a.dial), grpc.WithNoProxy()},
 	}
 	web := "http://"
 	if a.CA != "" || a.Cert != "" {
@@ -74,43 +64,51 @@ func config(a Address) (cfg clientv3.Config, err error) {
 	return cfg, nil
 }
 
-// open creates a client. With a password, the client authenticates immediately, and etcd must respond within
-// callTimeout. Otherwise it connects on first use.
-func open(cfg clientv3.Config) (*clientv3.Client, error) {
-	c, err := clientv3.New(cfg)
-	return c, failed(err, "connect to etcd")
-}
-
 // handle opens a client on first use. It is safe for concurrent use.
 type handle struct {
-	cfg clientv3.Config
+	cfg     clientv3.Config
+	cancel  context.CancelFunc // ends cfg.Context
+	opening singleflight.Group
 
-	mu     sync.Mutex       // held while the client is opened, so that only one is created
+	mu     sync.Mutex       // held while the client is opened, so that close waits for that
 	client *clientv3.Client // guarded by mu
-	closed bool             // guarded by mu
 }
 
+func newHandle(cfg clientv3.Config) *handle {
+	h := &handle{cfg: cfg}
+	h.cfg.Context, h.cancel = context.WithCancel(context.Background())
+	return h
+}
+
+// get returns the client. With a password, opening it connects and authenticates. That goes on in the
+// background if it takes longer than callTimeout. Otherwise the client connects on first use.
 func (h *handle) get() (*clientv3.Client, error) {
+	select {
+	case opened := <-h.opening.DoChan("", h.open):
+		client, _ := opened.Val.(*clientv3.Client)
+		return client, failed(opened.Err, "connect to etcd")
+	case <-time.After(callTimeout):
+		return nil, failed(context.DeadlineExceeded, "connect to etcd")
+	}
+}
+
+func (h *handle) open() (_ any, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.closed {
-		return nil, errs.New(errs.Canceled, "connect to etcd", "the client is closed")
+	if h.cfg.Context.Err() != nil {
+		return nil, errs.New(errs.Canceled, "", "the client is closed")
 	}
-	if h.client != nil {
-		return h.client, nil
+	if h.client == nil {
+		h.client, err = clientv3.New(h.cfg)
 	}
-	c, err := open(h.cfg)
-	if err == nil {
-		h.client = c
-	}
-	return c, err
+	return h.client, err
 }
 
 // close closes the client, which ends any calls that are blocked on it.
 func (h *handle) close() {
+	h.cancel()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.closed = true
 	if h.client != nil {
 		h.client.Close()
 	}

@@ -30,11 +30,12 @@ func Cells(ctx context.Context, a Address) ([]Cell, error) {
 	if err != nil {
 		return nil, err
 	}
-	client, err := open(cfg)
+	etcd := newHandle(cfg)
+	defer etcd.close()
+	client, err := etcd.get()
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	reply, err := client.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithLimit(maxKeys))

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/serviceconfig"
 
 	"strake/internal/errs"
+	"strake/internal/network"
 	"strake/internal/task"
 )
 
@@ -22,7 +23,7 @@ const renewEvery = 2 * time.Second
 // Follower tracks the metadata servers of a cell through etcd's gRPC resolver. It is safe for concurrent use.
 type Follower struct {
 	addr Address
-	etcd handle
+	etcd *handle
 	stop context.CancelFunc
 	done sync.WaitGroup
 	kick chan struct{} // capacity 1
@@ -42,7 +43,7 @@ func Follow(a Address) (*Follower, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Follower{addr: a, etcd: handle{cfg: cfg}, kick: make(chan struct{}, 1), changed: make(chan struct{})}
+	f := &Follower{addr: a, etcd: newHandle(cfg), kick: make(chan struct{}, 1), changed: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
 	f.stop = cancel
 	f.done.Go(func() { f.run(ctx) })
@@ -56,7 +57,7 @@ func (f *Follower) run(ctx context.Context) {
 		r, err := f.resolver(ctx)
 		if err != nil {
 			f.fail(err)
-			_ = task.Real.Sleep(ctx, wait) // the loop checks ctx
+			_ = task.Real.Sleep(ctx, network.Jitter(wait)) // the loop checks ctx
 			wait = min(2*wait, maxBackoff)
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/client/v3/naming/endpoints"
 
 	"strake/internal/errs"
+	"strake/internal/network"
 	"strake/internal/task"
 )
 
@@ -27,7 +28,7 @@ const (
 
 // Registrar keeps one metadata server registered in etcd while it runs.
 type Registrar struct {
-	etcd handle
+	etcd *handle
 	cell string
 	self string
 	log  *slog.Logger
@@ -51,7 +52,7 @@ func Register(a Address, self string, log *slog.Logger) (*Registrar, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Registrar{etcd: handle{cfg: cfg}, cell: a.Cell, self: self, log: log, known: make(chan struct{})}
+	r := &Registrar{etcd: newHandle(cfg), cell: a.Cell, self: self, log: log, known: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
 	r.stop = cancel
 	r.done.Go(func() { r.run(ctx) })
@@ -73,7 +74,7 @@ func (r *Registrar) run(ctx context.Context) {
 			r.log.Warn("etcd registration failed, retrying; the cell keeps serving", "cell", r.cell, "err", err)
 			warned = true
 		}
-		_ = task.Real.Sleep(ctx, wait) // the loop checks ctx
+		_ = task.Real.Sleep(ctx, network.Jitter(wait)) // the loop checks ctx
 	}
 }
 

@@ -36,15 +36,16 @@ func (p Policy) ServerOptions() []grpc.ServerOption {
 		grpc.StaticStreamWindowSize(rpcWindow), grpc.StaticConnWindowSize(rpcWindow)}
 }
 
-// DialOptions are the gRPC client's credentials and dialer. They ignore any proxy that the
+// DialOptions are the gRPC client's credentials, dialer and backoff. They ignore any proxy that the
 // environment names.
 func (p Policy) DialOptions() []grpc.DialOption {
 	return []grpc.DialOption{grpc.WithTransportCredentials(p.transport()), grpc.WithNoProxy(), grpc.WithContextDialer(p.RPCDialer(false)),
-		grpc.WithStaticStreamWindowSize(rpcWindow), grpc.WithStaticConnWindowSize(rpcWindow)}
+		ReconnectOption(), grpc.WithStaticStreamWindowSize(rpcWindow), grpc.WithStaticConnWindowSize(rpcWindow)}
 }
 
 // RPCDialer returns a gRPC client's dialer; if control is set, the dialer uses DialControl.
 func (p Policy) RPCDialer(control bool) func(context.Context, string) (net.Conn, error) {
+	p = p.ConnectWithin(RPCConnectWait)
 	dial := p.Dial
 	if control {
 		dial = p.DialControl

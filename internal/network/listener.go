@@ -3,6 +3,7 @@ package network
 import (
 	"context"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -145,6 +146,19 @@ func (l *listener) run() {
 		if c := l.hold(raw, source); c != nil {
 			l.done.Go(func() { l.deliver(c) })
 		}
+		l.yieldIfBehind()
+	}
+}
+
+// yieldIfBehind lets the pending handshakes run before the next connection is accepted. A crowd of clients then waits
+// in the kernel's queue. If it were accepted at once, makeRoom would close connections in the middle of their
+// handshakes, and the server's other work would wait for all of them. Idle connections delay nothing.
+func (l *listener) yieldIfBehind() {
+	l.mu.Lock()
+	behind := len(l.pending) > runtime.GOMAXPROCS(0)
+	l.mu.Unlock()
+	if behind {
+		runtime.Gosched()
 	}
 }
 

@@ -36,6 +36,8 @@ type Policy struct {
 	Network Network
 	// RDMA lets data connections move there after their first hello. If it is nil, they stay on TCP.
 	RDMA *rdma.Host
+
+	connectLimit time.Duration // see ConnectWithin; 0 means none
 }
 
 // Listen opens a TCP listener without TLS or limits. Errors: PermissionDenied for an address beyond
@@ -81,32 +83,9 @@ func (p Policy) allow(ctx context.Context, addr string) error {
 	return nil
 }
 
-// Dial connects without TLS. Errors: Unavailable when the peer refuses or cannot be
-// reached, Deadline or Canceled when ctx ends first. The message names the address.
-func (p Policy) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	return p.dial(ctx, addr, ackTimeout)
-}
-
-// DialControl is Dial for calls to the metadata service, which are short and can be
-// retried: it times out sooner on a peer that acknowledges nothing.
-func (p Policy) DialControl(ctx context.Context, addr string) (net.Conn, error) {
-	return p.dial(ctx, addr, controlAckTimeout)
-}
-
 func (p Policy) network(timeout time.Duration) Network {
 	if p.Network != nil {
 		return p.Network
 	}
 	return tcp{timeout}
-}
-
-func (p Policy) dial(ctx context.Context, addr string, timeout time.Duration) (net.Conn, error) {
-	c, err := p.network(timeout).Dial(ctx, addr)
-	if err == nil {
-		return c, nil
-	}
-	if kind := errs.KindOf(ctx.Err()); kind != errs.OK {
-		return nil, errs.As(err, kind, "connect to %s", addr)
-	}
-	return nil, errs.As(err, errs.Unavailable, "connect to %s", addr)
 }

@@ -26,11 +26,8 @@ func (t tcp) Listen(ctx context.Context, address string) (net.Listener, error) {
 	return (&net.ListenConfig{Control: prepare(t.timeout), KeepAliveConfig: probes(t.timeout)}).Listen(ctx, "tcp", address)
 }
 
-// Dial uses a resolver of its own. The default resolver shares a lookup between callers,
-// so one that hangs (for 10 s, on the name of a container that has not started) would
-// block them all.
 func (t tcp) Dial(ctx context.Context, address string) (net.Conn, error) {
-	return (&net.Dialer{Control: prepare(t.timeout), KeepAliveConfig: probes(t.timeout), Resolver: &net.Resolver{}}).DialContext(ctx, "tcp", address)
+	return (&net.Dialer{Control: prepare(t.timeout), KeepAliveConfig: probes(t.timeout)}).DialContext(ctx, "tcp", address)
 }
 
 // probes detect a peer that acknowledged a request and then vanished. The kernel checks

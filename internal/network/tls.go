@@ -51,8 +51,6 @@ func (p Policy) DialServer(ctx context.Context, addr string, roles identity.Role
 	return p.dialServer(ctx, addr, roles, p.Dial)
 }
 
-type dialFunc = func(context.Context, string) (net.Conn, error)
-
 func (p Policy) dialServer(ctx context.Context, addr string, roles identity.Role, dial dialFunc) (net.Conn, error) {
 	raw, err := dial(ctx, addr)
 	if err != nil || !p.DialsTLS() {

@@ -46,6 +46,7 @@ func (r *Replica) stop(rf *raft.Raft) error {
 			r.log.Info("leadership transfer failed", "err", err)
 		}
 	}
+	r.net.stream.stopDialing()   // Shutdown would wait for the handshake with a hung peer
 	err := rf.Shutdown().Error() // closes the transport's listener too
 	r.net.Close()
 	r.net.CloseStreams()

@@ -123,12 +123,13 @@ func (r *Replica) Start(members []string) error {
 			return errs.As(err, errs.Internal, "form the cell")
 		}
 	}
+	stream := newStream(r.opts)
 	r.net = &transport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-			Stream: &stream{Listener: r.opts.Listener, id: r.opts.ID, dial: r.opts.Dial},
+			Stream: stream,
 			Logger: config.Logger, MaxPool: connsPerPeer, Timeout: r.opts.Timing.RPC, MaxRPCsInFlight: rpcsInFlight,
 		}),
-		peers: r.peers,
+		stream: stream, peers: r.peers,
 	}
 	rf, err := r.newRaft(config)
 	if err != nil {

@@ -16,13 +16,22 @@ type stream struct {
 	net.Listener
 	id   string
 	dial func(ctx context.Context, addr string) (net.Conn, error)
+
+	dialing     context.Context // the parent of every dial, because raft passes no context
+	stopDialing context.CancelFunc
+}
+
+func newStream(opts Options) *stream {
+	s := &stream{Listener: opts.Listener, id: opts.ID, dial: opts.Dial}
+	s.dialing, s.stopDialing = context.WithCancel(context.Background())
+	return s
 }
 
 var _ raft.StreamLayer = (*stream)(nil)
 
 // Dial implements raft.StreamLayer.
 func (s *stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(s.dialing, timeout)
 	defer cancel()
 	return s.dial(ctx, string(addr))
 }
@@ -38,6 +47,7 @@ func (a advertised) String() string { return string(a) }
 // transport wraps raft's network transport and records the followers' responses.
 type transport struct {
 	*raft.NetworkTransport
+	stream     *stream
 	peers      *peers
 	mutedUntil atomic.Pointer[time.Time] // see Replica.resign
 }

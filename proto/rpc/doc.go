@@ -9,6 +9,8 @@
 //
 //   - There is one connection per metadata server and no gRPC balancer: calls must reach
 //     the leader, and the last known addresses must outlive etcd.
+//   - A handshake outlives the call that began it. After a failover all clients connect at once,
+//     and if they abandoned their handshakes, the leader would never finish one.
 //   - A call does not start at the server where the previous one timed out. One hung server
 //     could otherwise consume several heartbeats in a row and make the whole cell look
 //     down.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
 
 	"strake/internal/discovery"
 	"strake/internal/errs"
@@ -28,11 +27,6 @@ const (
 	// maxReasons bounds the addresses that an error names.
 	maxReasons = 9
 )
-
-var connectParams = grpc.ConnectParams{
-	Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
-	MinConnectTimeout: time.Second,
-}
 
 // Meta calls the metadata leader. Safe for concurrent use.
 type Meta struct {
@@ -133,9 +127,10 @@ func (m *Meta) do(ctx context.Context, attempt time.Duration, call connCall) err
 	}
 	addr := m.first(addresses)
 	var foreign []string
+	var others followers
 	for tries := 0; ; tries++ {
 		begun := time.Now()
-		err := m.try(ctx, attempt, addr, call)
+		err := others.ask(ctx, addr, func() error { return m.try(ctx, attempt, addr, call) })
 		kind := errs.KindOf(err)
 		switch {
 		case kind == errs.OK:
@@ -345,7 +340,7 @@ func roundEnds(tries, round int) bool { return (tries+1)%max(round, 2) == 0 }
 
 // pause waits after each full round; it reports false when ctx ended.
 func pause(ctx context.Context, tries, round int) bool {
-	return !roundEnds(tries, round) || task.Real.Sleep(ctx, retryPause) == nil && !task.Expired(ctx, task.Real)
+	return !roundEnds(tries, round) || task.Real.Sleep(ctx, network.Jitter(retryPause)) == nil && !task.Expired(ctx, task.Real)
 }
 
 func leaderOf(err error) string {

@@ -19,6 +19,10 @@ const maxMessage = 64 << 20
 
 // Pool is a set of gRPC connections by address. Safe for concurrent use.
 type Pool struct {
+	// Patient, if it is set before the first call, lets calls wait for as long as an attempt to connect lasts. It is
+	// for a pool that is closed after one call, which would end the attempt.
+	Patient bool
+
 	policy network.Policy
 	cell   atomic.Uint64
 
@@ -64,9 +68,11 @@ func (p *Pool) get(to target) (*grpc.ClientConn, error) {
 	}
 	options := append(append(p.policy.DialOptions(), pb.CallOptions(p.cell.Load)...),
 		grpc.WithChainUnaryInterceptor(ReceiveNotices),
-		grpc.WithConnectParams(connectParams),
 		grpc.WithContextDialer(p.dialer(to)), // resolves the name again, and times out on an unresponsive peer
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)))
+	if !p.Patient {
+		options = append(options, (&gate{addr: addr}).options()...)
+	}
 	if p.policy.DialsTLS() {
 		options = append(options, grpc.WithPerRPCCredentials(serverCheck{}))
 	}

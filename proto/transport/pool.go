@@ -14,9 +14,9 @@ const (
 	// maxConns is the default limit on a pool's connections. Half of it is enough for the built-in classes and for
 	// pings to each of 1,000 servers.
 	maxConns = 10240
-	// dialTimeout bounds one attempt to connect; a caller's context may end its
-	// own wait earlier.
-	dialTimeout = 2 * time.Second
+	// connectWait is how long callers wait for an attempt to connect, from its start, and how long its TCP
+	// connection may take. The attempt's handshakes go on without them.
+	connectWait = 2 * time.Second
 	// firstPause and longestPause bound the wait after failed attempts.
 	firstPause   = 50 * time.Millisecond
 	longestPause = 2 * time.Second
@@ -63,6 +63,7 @@ type laneKey struct {
 type lane struct {
 	conn    Conn          // nil before the first success
 	dialing chan struct{} // closed when the attempt in flight has ended; nil means none
+	began   time.Time     // when the last attempt began
 	cancel  func()        // ends the attempt
 	err     error         // the error of the last attempt
 	pause   time.Duration // the backoff after the last attempt
@@ -94,9 +95,9 @@ func (p *Pool) Get(ctx context.Context, addr string) (Conn, error) {
 // GetLane returns the connection of an address and lane. Lanes other than Shared may fill at most half of the
 // pool.
 //
-// During the backoff after a failure, it returns Unavailable at once, with the cause. It returns Overloaded if the
-// pool is full of connections in use. Other errors are Deadline, Canceled, Closed, and the error with which the
-// server refused the hello.
+// During the backoff after a failure, it returns Unavailable at once, with the cause. It returns Deadline at
+// once while an attempt is older than connectWait, and Overloaded if the pool is full of connections in use. Other
+// errors are Canceled, Closed, and the error with which the server refused the hello.
 func (p *Pool) GetLane(ctx context.Context, addr string, lane Lane) (Conn, error) {
 	for {
 		p.mu.Lock()
@@ -117,10 +118,12 @@ func (p *Pool) GetLane(ctx context.Context, addr string, lane Lane) (Conn, error
 			return nil, errs.Wrap(l.err, "backing off after a failure")
 		}
 		p.dial(l, laneKey{addr, lane})
-		dialing := l.dialing
+		dialing, deadline := l.dialing, l.began.Add(connectWait)
 		p.mu.Unlock()
 		select {
 		case <-dialing:
+		case <-time.After(time.Until(deadline)):
+			return nil, network.StillConnecting(addr, connectWait)
 		case <-ctx.Done():
 			return nil, errs.Wrap(ctx.Err(), "connect to %s", addr)
 		}
@@ -182,10 +185,10 @@ func (p *Pool) dial(l *lane, key laneKey) {
 		return
 	}
 	p.dropReplacement(l)
-	l.dialing = make(chan struct{})
+	l.dialing, l.began = make(chan struct{}), time.Now()
 	old := l.conn
 	l.conn = nil
-	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), network.AttemptTimeout)
 	l.cancel = cancel
 	p.dials.Go(func() {
 		defer cancel()
@@ -208,7 +211,7 @@ func (p *Pool) settle(l *lane, conn Conn, err error) {
 	l.err = err
 	if err != nil {
 		l.pause = min(max(2*l.pause, firstPause), longestPause)
-		l.retry = time.Now().Add(l.pause)
+		l.retry = time.Now().Add(network.Jitter(l.pause))
 	} else {
 		l.conn, l.pause = conn, 0
 	}

@@ -192,3 +192,75 @@ func TestIdleConnectionClosesAndIsReplaced(t *testing.T) {
 		t.Fatalf("the closed connection was not replaced: %v", err)
 	}
 }
+
+func TestAHandshakeOutlivesTheCallsThatWaitedForIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var hellos atomic.Int32
+		answer := make(chan struct{})
+		m := newServers(t)
+		m.Serve("a", func(r frame.Request, meta, payload []byte, reply transporttest.ReplyFunc) {
+			hellos.Add(1)
+			<-answer
+			hello(r, meta, payload, reply)
+		})
+		p := transport.NewPool(m, transport.PoolOptions{})
+		defer p.Close()
+		began := time.Now()
+		for range 3 {
+			if _, err := p.Get(t.Context(), "a"); errs.KindOf(err) != errs.Deadline {
+				t.Errorf("got %v, want deadline", err)
+			}
+		}
+		if waited := time.Since(began); waited > 2*time.Second {
+			t.Errorf("the calls waited for %v in all, want at most 2 s", waited)
+		}
+		time.Sleep(6 * time.Second)
+		close(answer)
+		synctest.Wait()
+		if _, err := p.Get(t.Context(), "a"); err != nil || hellos.Load() != 1 {
+			t.Errorf("got %v after %d hellos, want a connection after one", err, hellos.Load())
+		}
+	})
+}
+
+// cutNetwork drops all attempts to connect that begin before a time, and records them.
+type cutNetwork struct {
+	network.Network
+	until    time.Time
+	attempts []time.Time
+}
+
+func (n *cutNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	n.attempts = append(n.attempts, time.Now())
+	if time.Now().Before(n.until) {
+		<-ctx.Done()
+	}
+	return n.Network.Dial(ctx, address)
+}
+
+func TestAnUnreachableServerIsRetriedWithJitterAndFoundSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newServers(t)
+		m.Serve("a", hello)
+		n := &cutNetwork{Network: m.policy.Network, until: time.Now().Add(5 * time.Minute)}
+		p := transport.NewPool(transport.NewTCP(network.Policy{Network: n}, transport.Settings{}), transport.PoolOptions{})
+		defer p.Close()
+		for _, err := p.Get(t.Context(), addressOf("a")); err != nil; _, err = p.Get(t.Context(), addressOf("a")) {
+			if errs.KindOf(err) != errs.Deadline {
+				t.Fatalf("got %v, want deadline", err)
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+		intervals := map[time.Duration]bool{}
+		for i := len(n.attempts) / 2; i < len(n.attempts); i++ {
+			interval := n.attempts[i].Sub(n.attempts[i-1])
+			intervals[interval] = true
+			if interval > 4020*time.Millisecond {
+				t.Errorf("attempt %d came %v after the one before", i, interval)
+			}
+		}
+		if len(intervals) < 3 {
+			t.Errorf("the attempts came in step, at the intervals %v", intervals)
+		}
+	})
+}

@@ -3,6 +3,8 @@ package transport
 import (
 	"context"
 	"time"
+
+	"strake/internal/network"
 )
 
 const (
@@ -57,7 +59,7 @@ func (p *Pool) refresh(l *lane, key laneKey) {
 
 // dialReplacement dials in the background. With forRDMA, it keeps the new connection only if that uses RDMA. mu is held.
 func (p *Pool) dialReplacement(r *replacement, key laneKey, forRDMA bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), network.AttemptTimeout)
 	if forRDMA {
 		ctx = context.WithValue(ctx, retryKey{}, true)
 	}

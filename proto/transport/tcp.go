@@ -52,6 +52,7 @@ func NewTCP(policy network.Policy, s Settings) *TCP {
 
 // Dialer returns the function that connects to chunk servers' data addresses.
 func Dialer(policy network.Policy) func(ctx context.Context, addr string) (net.Conn, error) {
+	policy = policy.ConnectWithin(connectWait)
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		return policy.DialServer(ctx, addr, identity.Chunk)
 	}

@@ -57,7 +57,7 @@ func (t *TCP) upgrade(ctx context.Context, c net.Conn, addr string, hello frame.
 	}
 	var moved *rdma.Conn
 	if err == nil {
-		moved, r.why, err = r.host.Offer(l, addr, ctx.Value(retryKey{}) != nil)
+		moved, r.why, err = offer(r.host, l, addr, ctx.Value(retryKey{}) != nil)
 	}
 	if moved != nil {
 		c, r.dscp = network.Move(c, moved), moved.DSCP()
@@ -73,6 +73,17 @@ func (t *TCP) upgrade(ctx context.Context, c net.Conn, addr string, hello frame.
 		}
 	}
 	return c, peer, errs.Wrap(err, "handshake with %s", addr)
+}
+
+// offer negotiates RDMA within connectWait. The server has just answered the hello, so a longer wait points to the
+// fabric, and the next attempt should stay on TCP. The caller closes a connection that comes with an error.
+func offer(host *rdma.Host, l rdma.Link, addr string, retry bool) (*rdma.Conn, *rdma.Fallback, error) {
+	timeout := time.AfterFunc(connectWait, func() { l.TCP.SetDeadline(time.Unix(1, 0)) })
+	moved, why, err := host.Offer(l, addr, retry)
+	if !timeout.Stop() {
+		err = context.DeadlineExceeded
+	}
+	return moved, why, err
 }
 
 // exchangeHello makes the first call. A server that knows frame.Upgrade appends rdma.Version to its reply.

@@ -213,7 +213,7 @@ func (s *Session) renew(seen uint64) (*pb.KeepSessionReply, error) {
 	defer cancel()
 	request := &pb.KeepSessionRequest{Session: s.id.Load(), WaitMs: uint32(wait.Milliseconds()), SeenEvent: seen, Stalls: s.stalls.take(), FollowsCompaction: true,
 		Calls: s.callReport.next(&s.Calls), TimesCalls: true, Release: version.Release, Host: s.Host}
-	return DoWithin(ctx, s.Meta, wait+s.ttlPart(4), pb.MetaClient.KeepSession, request)
+	return DoWithin(rpc.Unhurried(ctx, s.ttlPart(6)), s.Meta, wait+s.ttlPart(4), pb.MetaClient.KeepSession, request)
 }
 
 func (s *Session) deliver(e *pb.SessionEvent) {

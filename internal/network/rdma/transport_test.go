@@ -6,12 +6,15 @@ import (
 	"io"
 	"net"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"go.uber.org/goleak"
 
 	"strake/internal/identity"
 	"strake/internal/identity/identitytest"
 	"strake/internal/network"
+	"strake/internal/network/memnet"
 	"strake/internal/network/rdma"
 	"strake/internal/network/rdma/rdmatest"
 	"strake/proto/frame"
@@ -113,4 +116,32 @@ func TestTransport(t *testing.T) {
 	t.Run("TLS", func(t *testing.T) { transporttest.Run(t, overRDMA(client, server)) })
 	client.TrustedFabric, server.TrustedFabric = true, true
 	t.Run("TrustedFabric", func(t *testing.T) { transporttest.Run(t, overRDMA(client, server)) })
+}
+
+// A pool is patient with handshakes, but must not wait as long for RDMA, because TCP may work.
+func TestANegotiationThatHangsTimesOutSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		policy := network.Policy{Network: memnet.New(), RDMA: new(rdmatest.Fabric).Host(rdma.Settings{Mode: rdma.Auto})}
+		l, err := policy.Listen(t.Context(), "127.0.0.1:0")
+		must(t, err)
+		defer l.Close()
+		pool := transport.NewPool(transport.NewTCP(policy, transport.Settings{}), transport.PoolOptions{})
+		defer pool.Close()
+		go pool.Get(t.Context(), l.Addr().String())
+
+		c, err := l.Accept()
+		must(t, err)
+		defer c.Close()
+		header := make([]byte, frame.HeaderLen)
+		_, err = io.ReadFull(c, header)
+		must(t, err)
+		hello, err := frame.DecodeRequest(header)
+		must(t, err)
+		_, err = c.Write(transporttest.Encode(hello, frame.Reply{}, append(new(frame.HelloReply).AppendTo(nil), rdma.Version)))
+		must(t, err)
+		time.Sleep(2100 * time.Millisecond)
+		if why := policy.RDMA.Failure(l.Addr().String()); why == nil || why.Reason != rdma.TimedOut {
+			t.Errorf("the next connection would fall back because of %v, want a timeout", why)
+		}
+	})
 }
