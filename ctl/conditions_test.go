@@ -102,10 +102,7 @@ func TestAVolumeThatOneHostWouldBreakIsReported(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "in")
 		must(t, os.WriteFile(file, []byte(strings.Repeat("data", 1024)), 0o644))
 		c.says("volume import v "+file, 0)
-		c.addServer("c") // new segments are safe, those that exist are not
-		c.comesToSay("status", 1, risk, "on host z/r/a", "strake server drain")
-		c.says("explain volume v", 0, "not healthy", "on host z/r/a")
-		c.says("server drain 1", 0)
+		c.addServer("c") // The segments that exist then move by themselves.
 		c.comesToSay("status", 0, "!survive")
 		c.exports("strake_cell_conditions", "host_loss", 0)
 	})

@@ -6,13 +6,13 @@ import (
 	"strake/meta/state/table"
 )
 
-// This file stores whether an operator has paused the moves that spread segments over zones and racks.
-// Package reconcile plans the moves.
+// This file stores whether an operator has paused the moves that spread segments over zones and racks, and the
+// automatic rebalances. Package reconcile plans the moves.
 
 // rackMoveSettings has one row while the moves are paused, and none otherwise.
 const rackMoveSettings table.Table[rackMoveSetting] = "rack-moves"
 
-// rackMovesRow is the key of that rackMovesRow.
+// rackMovesRow is the key of that row.
 const rackMovesRow = "cell"
 
 type rackMoveSetting struct {

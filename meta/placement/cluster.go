@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"strake/internal/layout"
+	"strake/meta/placement/topology"
 	"strake/meta/state"
 )
 
@@ -39,6 +40,11 @@ func (d *Device) free(p layout.Purpose) uint64 {
 
 // Free returns the device's free bytes, including the reserve.
 func (d *Device) Free() uint64 { return d.Total - min(d.Total, d.Used+d.Reserved+d.Other) }
+
+// Space returns the device's size and usage.
+func (d *Device) Space() topology.Space {
+	return topology.Space{Total: d.Total, Taken: d.Used + d.Reserved, Other: d.Other}
+}
 
 // weight returns the free MiB times the idleness. It is at least 1, because only usable devices are weighed. It has
 // at most 34 bits, so a sum over all groups does not overflow.
@@ -93,6 +99,13 @@ func Of(view *state.View, up func(layout.ServerID) bool, figures func(layout.Dev
 		c.Devices = append(c.Devices, out)
 	}
 	return c
+}
+
+// Away reports whether a device is missing with its server, and may return with it. That stays so after the
+// device is declared dead, until an operator replaces or drains it.
+func Away(view *state.View, d *state.Device) bool {
+	server, _ := view.Server(d.Server)
+	return !server.Up && d.Wish == state.WishNone
 }
 
 // In returns the part of the cluster that is in a tier.

@@ -126,10 +126,14 @@ func (p *Placer) overfull(shard layout.ShardOffset, counts func(*Device) bool) [
 	spaces := make([]topology.Space, len(p.c.Devices))
 	for i := range spaces {
 		if d := &p.c.Devices[i]; counts(d) {
-			spaces[i] = topology.Space{Total: d.Total, Taken: d.Used + d.Reserved, Other: d.Other}
+			spaces[i] = d.Space()
 		}
 	}
-	return topology.Overfull(spaces, shard)
+	marks, meanFill := make([]bool, len(spaces)), topology.MeanFill(spaces)
+	for i, s := range spaces {
+		marks[i] = s.Overfull(meanFill, shard)
+	}
+	return marks
 }
 
 // withoutOverfull removes the overfull devices from the usable ones, if the cap per zone or rack would force

@@ -170,3 +170,27 @@ func TestASmallRackRaisesNoAlarmWhileTheCellHasMuchRoom(t *testing.T) {
 		}
 	}
 }
+
+// Holds is an estimate, so it may err for a fill within a few percent of where placement first gives up the cap.
+func TestHoldsPredictsWhenPlacementGivesUpTheCap(t *testing.T) {
+	const shard, margin = 1 << 32, 0.06
+	for _, racks := range [][]int{{3, 3, 3}, {2, 3, 3}, {3, 2, 2}, {5, 2, 2}, {8, 8, 2}, {4, 3, 3, 1}, {3, 3, 1}} {
+		p, rnd := New(inRacks(1, racks...)), rand.New(rand.NewSource(1))
+		var spaces []topology.Space
+		var total, placed float64
+		for _, d := range p.c.Devices {
+			spaces, total = append(spaces, d.Space()), total+float64(d.Total)
+		}
+		for {
+			ids, g, err := p.Place(Request{Geometry: fourPlusTwo, ShardLength: shard}, rnd)
+			if err != nil || g != fourPlusTwo || p.tree.Most(topology.Rack, p.positions(ids)) > 2 {
+				break
+			}
+			placed += 6 * shard
+		}
+		holds := func(bytes float64) bool { return p.tree.Holds(topology.Rack, fourPlusTwo, spaces, uint64(bytes)) }
+		if placed > 0 && !holds(placed-margin*total) || holds(placed+margin*total) {
+			t.Errorf("racks %v survive until they are %.0f %% full, which Holds does not predict", racks, 100*placed/total)
+		}
+	}
+}

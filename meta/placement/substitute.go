@@ -23,6 +23,8 @@ type Substitution struct {
 	Tier layout.Tier
 	// KeepReserve refuses a device on which the shard would take space that is kept for rebuilds.
 	KeepReserve bool
+	// KeepPermille refuses a device of which the shard would leave fewer thousandths free.
+	KeepPermille uint64
 	// Keep is the shard's current device if the shard is only being moved, and 0 if it is lost. A move keeps the
 	// shards in distinct domains of the widest level at which they are now.
 	Keep layout.DeviceID
@@ -100,6 +102,9 @@ func (req *Substitution) allows(d *Device) bool {
 
 // fits reports whether a device has room for the shard.
 func (req *Substitution) fits(d *Device) bool {
+	if d.Free() < uint64(req.Length)+d.Total/1000*req.KeepPermille {
+		return false
+	}
 	if req.KeepReserve {
 		return d.free(layout.ForData) >= uint64(req.Length)
 	}

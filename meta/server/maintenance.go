@@ -117,9 +117,9 @@ func (o operations) PauseRackMoves(ctx context.Context, r *pb.PauseRackMovesRequ
 	}
 	o.s.leader.Planner.TierChanged()
 	if changed && r.GetPaused() {
-		o.s.leader.EventLog.Add("rack-moves", "the moves between zones and racks are paused")
+		o.s.leader.EventLog.Add("rack-moves", "the automatic moves are paused")
 	} else if changed {
-		o.s.leader.EventLog.Add("rack-moves", "the moves between zones and racks are resumed")
+		o.s.leader.EventLog.Add("rack-moves", "the automatic moves are resumed")
 	}
 	return &pb.PauseRackMovesReply{}, nil
 }

@@ -7,6 +7,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/placement"
+	"strake/meta/placement/topology"
 	"strake/meta/repair/reconcile"
 	"strake/meta/space"
 	"strake/meta/state"
@@ -107,12 +108,12 @@ func (rp *Reporter) checkEmergencies(view *state.View, c *conditions) {
 }
 
 // checkCrowded reports shards that share a host with another shard of their segment.
-func (rp *Reporter) checkCrowded(c *conditions) {
+func (rp *Reporter) checkCrowded(view *state.View, c *conditions) {
 	var n int
 	rp.Planner.With(func(p *reconcile.Planner, _ time.Duration) { n = p.Crowded() })
 	if n > 0 {
-		c.warning(kindSharedHost, "%s on the same host as another shard of the same segment, so losing that host would lose both"+
-			"\nthey are moved apart automatically once a host without a shard of that segment is up and has room", layout.CountText(n, "shard is", "shards are"))
+		c.warning(kindSharedHost, "%s on the same host as another shard of the same segment, so losing that host would lose both\n%s",
+			layout.CountText(n, "shard is", "shards are"), rp.movesText(view, topology.Host))
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"strake/internal/layout"
-	"strake/meta/fleet"
 	"strake/meta/placement"
 	"strake/meta/placement/topology"
 	"strake/meta/state"
@@ -17,7 +16,7 @@ import (
 )
 
 // checkDomains warns if data would not survive the loss of one of the named zones or racks, and says why. found may be nil.
-func checkDomains(view *state.View, sh *shape, found *survival, c *conditions) {
+func (rp *Reporter) checkDomains(view *state.View, sh *shape, found *survival, c *conditions) {
 	for l := range topology.Host {
 		if !sh.tree.Named(l) {
 			continue
@@ -25,14 +24,30 @@ func checkDomains(view *state.View, sh *shape, found *survival, c *conditions) {
 		for _, tier := range layout.Tiers {
 			for _, g := range geometries(view, tier) {
 				if text := sh.shortage(l, tier, g); text != "" {
-					c.warning(kindDomainLoss, "%v volumes%s would not survive the loss of one %v: %s", g, inTier(view, tier), l, text)
+					c.warning(kindDomainLoss, "%v volumes%s would not survive the loss of one %v: %s", g, inTier(view, tier), l, text+regained(view, tier))
 				}
 			}
 		}
 		if found != nil {
-			checkCrowdedDomains(view, found, l, c)
+			rp.checkCrowdedDomains(view, found, l, c)
 		}
 	}
+}
+
+// regained returns the end of a hint that names the servers which a tier has, but cannot count on.
+func regained(view *state.View, tier layout.Tier) string {
+	var dead, drained bool
+	for d := range view.AllDevices() {
+		dead = dead || d.Tier == tier && d.State == state.DeviceDead && placement.Away(view, &d)
+		drained = drained || d.Tier == tier && d.State == state.DeviceDraining
+	}
+	switch {
+	case dead:
+		return "; the servers that are down count again once they are back"
+	case drained:
+		return "; drained servers count again after: strake server undrain ID"
+	}
+	return ""
 }
 
 func inTier(view *state.View, tier layout.Tier) string {
@@ -42,12 +57,11 @@ func inTier(view *state.View, tier layout.Tier) string {
 	return " in " + tierName(view, tier)
 }
 
-// room returns how many shards of a segment some devices of a tier can hold, with at most m in each domain of a level.
-func (s *shape) room(l topology.Level, tier layout.Tier, m uint8, usable func(*placement.Device) bool) int {
+// room returns how many shards of a segment a tier can hold, with at most m in each domain of a level.
+func (s *shape) room(l topology.Level, tier layout.Tier, m uint8) int {
 	marks := make([]bool, len(s.devices))
-	for i := range s.devices {
-		d := &s.devices[i]
-		marks[i] = d.Tier == tier && d.State != state.DeviceDraining && usable(d)
+	for i, d := range s.devices {
+		marks[i] = d.Tier == tier && d.State != state.DeviceDraining
 	}
 	return s.tree.Room(topology.Spacing{Apart: topology.Server, Capped: l, Most: int(m)}, marks)
 }
@@ -56,7 +70,7 @@ func (s *shape) room(l topology.Level, tier layout.Tier, m uint8, usable func(*p
 // domain at level l. It returns "" if there are enough.
 func (s *shape) shortage(l topology.Level, tier layout.Tier, g layout.Geometry) string {
 	m := int(g.M)
-	room := s.room(l, tier, g.M, func(*placement.Device) bool { return true })
+	room := s.room(l, tier, g.M)
 	if room >= g.Shards() {
 		return ""
 	}
@@ -91,45 +105,17 @@ func (s *shape) smallestDomains(l topology.Level) string {
 
 // checkCrowdedDomains reports the segments that have too many shards in one domain, although the cell has
 // enough domains to spread them.
-func checkCrowdedDomains(view *state.View, found *survival, l topology.Level, c *conditions) {
+func (rp *Reporter) checkCrowdedDomains(view *state.View, found *survival, l topology.Level, c *conditions) {
 	var segments int
-	var lacksServers, lacksRoom bool
 	for key, n := range found.crowded {
-		sh := found.shape
-		if key.level != l || sh.shortage(l, key.tier, key.geometry) != "" {
-			continue
-		}
-		segments += n
-		lacksServers = lacksServers || sh.room(l, key.tier, key.geometry.M, isHealthy) < key.geometry.Shards()
-		lacksRoom = lacksRoom || !sh.hasRoomToMove(view, key)
-	}
-	why := "they are being moved into place in the background, after any rebuild"
-	switch {
-	case segments == 0:
-		return
-	case fleet.RackMovesPaused(view):
-		why = "their moves are paused; resume them: strake rebalance resume"
-	case lacksServers:
-		why = "they can move into place once the servers and devices that are down or slow are back"
-	case lacksRoom:
-		why = fmt.Sprintf("the smaller %vs have too little free space to take their share; add drives there, or delete data", l)
-	}
-	c.warning(kindDomainLoss, "%s would not survive the loss of one %v, which has more of their shards than parity covers\n%s",
-		layout.CountText(segments, "segment", "segments"), l, why)
-}
-
-func isHealthy(d *placement.Device) bool { return d.Up && d.State == state.DeviceUp }
-
-// hasRoomToMove reports whether the planner would move the crowded segments that key describes.
-func (s *shape) hasRoomToMove(view *state.View, key crowdedKey) bool {
-	spaces := make([]topology.Space, len(s.devices))
-	for i := range s.devices {
-		if d := &s.devices[i]; d.Tier == key.tier && isHealthy(d) {
-			spaces[i] = topology.Space{Total: d.Total, Taken: d.Used + d.Reserved, Other: d.Other}
+		if key.level == l && found.shape.shortage(l, key.tier, key.geometry) == "" {
+			segments += n
 		}
 	}
-	goal, exists := s.tree.Goal(key.geometry, topology.RoomForMoves(spaces, view.Cell().ShardLength))
-	return exists && goal.Capped <= key.level || !s.tree.Groups(key.level)
+	if segments > 0 {
+		c.warning(kindDomainLoss, "%s would not survive the loss of one %v, which has more of their shards than parity covers\n%s",
+			layout.CountText(segments, "segment", "segments"), l, rp.movesText(view, l))
+	}
 }
 
 // metadataCover says whether the metadata majority survives the loss of any one domain of a level: yes, no or unknown.

@@ -10,6 +10,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/placement"
+	"strake/meta/placement/topology"
 	"strake/meta/state"
 	"strake/meta/wire"
 )
@@ -96,7 +97,7 @@ func (rp *Reporter) checkHosts(view *state.View, o *overview, c *conditions) {
 		misplaced = append(misplaced, checkHostsIn(view, tier, o.tiers[tier].hosts, found, c)...)
 	}
 	if len(misplaced) > 0 {
-		c.problem(kindHostLoss, "%s", misplacedText(names(view, misplaced), found))
+		c.problem(kindHostLoss, "%s", rp.misplacedText(view, names(view, misplaced), found))
 	}
 }
 
@@ -156,7 +157,7 @@ func (rp *Reporter) checkHostsOf(view *state.View, o *overview, v *state.Volume,
 		c.problem(kindHostLoss, "%s", tooWideText(wire.Subject(view, v), v.Geometry, own))
 	case v.Segments > 0 || v.Origin != 0:
 		if found := rp.exposureCache.exposure(view, hosts); found.volumes[v.ID] > 0 {
-			c.problem(kindHostLoss, "%s", misplacedText(wire.Subject(view, v), found))
+			c.problem(kindHostLoss, "%s", rp.misplacedText(view, wire.Subject(view, v), found))
 		}
 	}
 }
@@ -182,7 +183,7 @@ func tooWideText(volumes string, g layout.Geometry, hosts placement.Hosts) strin
 	return text
 }
 
-func misplacedText(volumes string, found exposure) string {
-	return fmt.Sprintf("%s would not survive the loss of one host: segments have more shards than parity covers on %s\n"+
-		"move them by draining the servers there, one at a time: strake server drain ID, then strake server undrain ID", volumes, listed("host", found.hosts))
+func (rp *Reporter) misplacedText(view *state.View, volumes string, found exposure) string {
+	return fmt.Sprintf("%s would not survive the loss of one host: segments have more shards than parity covers on %s\n%s",
+		volumes, listed("host", found.hosts), rp.movesText(view, topology.Host))
 }

@@ -25,7 +25,21 @@ func (rp *Reporter) Rebuilds(view *state.View) *pb.RebuildStatusReply {
 	} else if r.LostShards+r.Running == 0 {
 		r.HeldUpBy = rp.awaitedRewrite(view)
 	}
+	if text := rp.roomForWriters(); text != "" && r.Homeless > 0 {
+		r.Waiting = append(r.Waiting, text)
+	}
 	return r
+}
+
+// roomForWriters says that the rebuild leaves room for the writers during an outage, or returns "".
+func (rp *Reporter) roomForWriters() (text string) {
+	rp.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
+		if p.LeavesRoom() {
+			text = "the rebuild leaves the remaining room to writes while several servers are down\n" +
+				"bring them back, or add servers; if they are gone for good, let the rebuild use that room: strake device replace ID --yes"
+		}
+	})
+	return text
 }
 
 // rebuildProgress returns what is done and what is left. It reads only counters.
@@ -122,10 +136,10 @@ func notBegun(health state.Health) string {
 
 // Rebalance returns the progress of rebalancing.
 func (rp *Reporter) Rebalance(view *state.View) *pb.RebalanceReply {
-	out := &pb.RebalanceReply{Running: view.Cell().Rebalancing != 0, GoalPermille: reconcile.BalanceGoal, RackMovesPaused: fleet.RackMovesPaused(view)}
+	out := &pb.RebalanceReply{GoalPermille: reconcile.BalanceGoal, RackMovesPaused: fleet.RackMovesPaused(view)}
 	var inFlight uint64
 	rp.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
-		inFlight = p.Moving()
+		out.Running, inFlight = p.Rebalancing(view), p.Moving()
 		fills := p.Fills(view)
 		b := reconcile.BalanceOf(fills)
 		out.SpreadPermille, out.LeftBytes, out.Tasks = uint64(b.Spread), b.Bytes+inFlight, uint64(p.Moves())

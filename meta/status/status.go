@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -82,7 +83,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 		c.problem(kindAtRisk, "%s%s", atRiskText(int(r.SegmentsAtRisk)), inVolumes(view, rp.damage(view).atRisk))
 	}
 	if n := rp.unplaceable(); n > 0 && r.SegmentsDegraded > 0 { // the planner's count is from its last round
-		c.problem(kindRebuildStuck, "the rebuild is stuck: no device can take the missing shards of %s; add servers or devices", layout.CountText(n, "segment", "segments"))
+		c.problem(kindRebuildStuck, "the rebuild is stuck: no device can take the missing shards of %s; %s", layout.CountText(n, "segment", "segments"), cmp.Or(rp.roomForWriters(), "add servers or devices"))
 	}
 	for _, tier := range layout.Tiers {
 		rp.checkRoom(view, o, tier, geometries(view, tier), c)
@@ -103,7 +104,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 	rp.checkHosts(view, o, c)
 	rp.checkSurvival(view, o, r, c)
 	rp.checkFileSystems(view, c)
-	rp.checkCrowded(c)
+	rp.checkCrowded(view, c)
 	if n := rp.Reports.Count(); n > 0 {
 		c.problem(kindBadShards, "clients and scrubs found %s missing or corrupt since this server became leader", layout.CountText(n, "shard", "shards"))
 	}

@@ -138,7 +138,7 @@ func (c *survivalCache) renew(view *state.View, sh *shape) {
 // survive the loss of a zone or a rack.
 func (rp *Reporter) checkSurvival(view *state.View, o *overview, r *pb.StatusReply, c *conditions) {
 	found := rp.survivals.of(view, o.shape)
-	checkDomains(view, o.shape, found, c)
+	rp.checkDomains(view, o.shape, found, c)
 	if found == nil {
 		r.CanLoseText = "not known yet, because the segments are still being surveyed"
 		return

@@ -20,8 +20,8 @@ func (a *app) rebalanceCommand() *cobra.Command {
 	return cli.Group("rebalance", "move sealed segments from full devices to empty ones",
 		a.rebalanceVerb("start", "move shards in the background until devices are evenly filled", client.StartRebalance),
 		a.rebalanceVerb("status", "show device fill, the data left to move and the time left", 0),
-		a.rebalanceVerb("stop", "stop scheduling new moves", client.StopRebalance),
-		a.rackMovesVerb("pause", "pause the moves that spread segments over zones and racks", true),
+		a.rebalanceVerb("stop", "stop a rebalance that you have started", client.StopRebalance),
+		a.rackMovesVerb("pause", "pause the automatic moves, which spread segments over zones and racks and even out the devices", true),
 		a.rackMovesVerb("resume", "resume those moves", false))
 }
 
@@ -29,16 +29,17 @@ func (a *app) rackMovesVerb(verb, short string, paused bool) *cobra.Command {
 	return &cobra.Command{
 		Use: verb, Short: short, Args: cli.ExactArgs(0), Example: "  strake rebalance " + verb,
 		Long: `The cell moves shards by itself if a segment could survive the loss of a zone or rack, but does not as
-it lies. "pause" stops that until "resume", also across restarts. New segments are still placed well,
-and rebuilds, drains, tier moves and a rebalance that you have started go on. "strake status" counts the
-segments that are left, and says whether their moves are paused.`,
+it lies, and if its devices are unevenly filled. "pause" stops both until "resume", also across restarts.
+New segments are still placed well. Rebuilds, drains, tier moves, the moves that separate shards on one
+host, and a rebalance that you have started go on. "strake status" counts the segments that are left,
+and says whether their moves are paused.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				_, err := pb.NewOperationsClient(cell.Internal().Leader()).PauseRackMoves(ctx, &pb.PauseRackMovesRequest{Paused: paused})
 				if err != nil {
-					return errs.Wrap(err, "%s the moves between zones and racks", verb)
+					return errs.Wrap(err, "%s the automatic moves", verb)
 				}
-				return a.Print(map[string]bool{"paused": paused}, func(w io.Writer) { fmt.Fprintf(w, "the moves between zones and racks are %sd\n", verb) })
+				return a.Print(map[string]bool{"paused": paused}, func(w io.Writer) { fmt.Fprintf(w, "the automatic moves are %sd\n", verb) })
 			})
 		},
 	}
@@ -54,7 +55,12 @@ func (a *app) rebalanceVerb(verb, short string, change client.RebalanceChange) *
 				if err != nil {
 					return err
 				}
-				return a.Print(r, func(w io.Writer) { rebalanceText(w, &r) })
+				return a.Print(r, func(w io.Writer) {
+					rebalanceText(w, &r)
+					if change == client.StopRebalance && r.Running {
+						fmt.Fprintln(w, "\nthe cell is rebalancing by itself; to stop that too:  strake rebalance pause")
+					}
+				})
 			})
 		},
 	}
@@ -84,7 +90,7 @@ func rebalanceText(w io.Writer, r *client.RebalanceInfo) {
 		{"eta", eta},
 	})
 	if r.RackMovesPaused {
-		fmt.Fprintln(w, "\nthe moves between zones and racks are paused; resume them:  strake rebalance resume")
+		fmt.Fprintln(w, "\nthe automatic moves are paused; resume them:  strake rebalance resume")
 	}
 	var rows [][]string
 	for _, d := range r.Devices {

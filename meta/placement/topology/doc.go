@@ -16,5 +16,10 @@
 // Using the capacity takes priority over the cap. Where the racks differ in size, the cap fills the small
 // ones first. Once some servers have so much free space that the others would fill up first, each segment
 // must use those servers. Otherwise no full-width segment could use that space; see [Unmatched]. The cap
-// also never forces a shard onto a device that is [Overfull].
+// also never forces a shard onto a device that is [Space.Overfull].
+//
+// # Moves
+//
+// [Tree.Best] is the spacing that the devices in service allow, whether or not they are up or have room at the
+// moment. [Crowding] ranks the places for a shard by that spacing, so every move is a step towards one fixed goal.
 package topology

@@ -1,10 +1,6 @@
 package topology
 
-import (
-	"slices"
-
-	"strake/internal/layout"
-)
+import "strake/internal/layout"
 
 // Spacing says how far apart the shards of a segment are: no two share a domain of the level Apart, and at most Most
 // share one of the level Capped. With a Most of 0, there is no cap.
@@ -13,6 +9,9 @@ type Spacing struct {
 	Capped Level
 	Most   int
 }
+
+// Caps reports whether the spacing limits the shards in each domain of a level to Most.
+func (s Spacing) Caps(l Level) bool { return s.Most > 0 && l >= s.Capped }
 
 // Widest returns the spacing with which a segment on usable places survives the loss of a zone, or else of a rack.
 // It returns false if there is none, or if the cell has no such groups.
@@ -41,29 +40,15 @@ func (t *Tree) Room(s Spacing, usable []bool) (shards int) {
 	return shards
 }
 
-// Goal is the spacing that stored segments should be moved to.
-type Goal struct {
-	Spacing
-	// Needed has the numbers of the Unmatched servers. Their shards must stay.
-	Needed []int
-}
-
-// Goal is like Widest, but takes the free bytes of each place. A place with 0 free bytes is unusable. It
-// returns false if the cap would leave free space that no segment of this width could use.
-func (t *Tree) Goal(g layout.Geometry, free []uint64) (Goal, bool) {
-	usable, ofServer := make([]bool, len(free)), make([]uint64, len(t.Domains[Server]))
-	for i, bytes := range free {
-		usable[i] = bytes > 0
-		ofServer[t.Of[Server][i]] += bytes
+// Best returns the spacing that stored segments are moved to. It is that of Widest, or else the one with which a
+// segment survives the loss of a host, or else distinct servers.
+func (t *Tree) Best(g layout.Geometry, usable []bool) Spacing {
+	for capped := range Server {
+		for apart := capped; apart <= Server; apart++ {
+			if s := (Spacing{Apart: apart, Capped: capped, Most: int(g.M)}); t.Room(s, usable) >= g.Shards() {
+				return s
+			}
+		}
 	}
-	spacing, ok := t.Widest(g, usable)
-	if !ok {
-		return Goal{}, false
-	}
-	goal := Goal{spacing, Unmatched(ofServer, g.Shards())}
-	var places []int
-	for _, server := range goal.Needed {
-		places = append(places, slices.Index(t.Of[Server], server))
-	}
-	return goal, t.Most(spacing.Capped, places) <= spacing.Most
+	return Spacing{Apart: Server}
 }

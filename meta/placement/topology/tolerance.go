@@ -45,7 +45,7 @@ func (s Spacing) Tolerance(m int) (tolerance Tolerance) {
 	for l := range Level(Levels) {
 		if l >= s.Apart {
 			tolerance[l] = m
-		} else if s.Most > 0 && l >= s.Capped {
+		} else if s.Caps(l) {
 			tolerance[l] = m / s.Most
 		}
 	}

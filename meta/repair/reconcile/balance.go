@@ -3,6 +3,7 @@ package reconcile
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"strake/internal/layout"
 	"strake/meta/state"
@@ -12,6 +13,11 @@ const (
 	// BalanceGoal is the largest difference between the fullest and the emptiest device at the end of a rebalance, in
 	// thousandths of a device's capacity.
 	BalanceGoal = 50
+	// BalanceStart is the difference beyond which a rebalance starts by itself.
+	BalanceStart = 2 * BalanceGoal
+	// balanceCheck is the time between two checks of that difference. Two in a row must find it, because the
+	// collection of garbage and orphans often evens the devices out by itself.
+	balanceCheck = 10 * time.Second
 	// balanceMoves limits the moves in flight from one device.
 	balanceMoves = 2
 )
@@ -19,15 +25,38 @@ const (
 // balancing is the state of a running rebalance: the bytes on each device according to its last heartbeat and the
 // moves since, and where the scan for segments resumes.
 type balancing struct {
-	holds     map[layout.DeviceID]uint64 // bytes stored
-	moving    map[layout.DeviceID]int64  // net bytes that moves in flight add to the device
-	leaves    map[layout.DeviceID]int    // number of moves in flight from the device
+	holds  map[layout.DeviceID]uint64 // bytes stored
+	moving map[layout.DeviceID]int64  // net bytes that moves in flight add to the device
+	leaves map[layout.DeviceID]int    // number of moves in flight from the device
+	round  round
+
+	automatic bool          // a rebalance that no operator has started is running
+	wasUneven bool          // the last check found more than BalanceStart
+	checkAt   time.Duration // when the next check is due
+}
+
+// round is one scan of the fuller devices for segments that can move.
+type round struct {
 	after     map[layout.DeviceID]layout.SegmentID
-	exhausted map[layout.DeviceID]bool // scanned completely without finding a movable segment
+	exhausted map[layout.DeviceID]bool // scanned to the end
+	moved     bool                     // a move has ended, so another round may find more
+	read      int                      // records read
+	// A rebalance first moves shards from above the mean to below it, so that none moves twice. The failure domains may
+	// keep a whole rack on one side of the mean, so it then evens out any two devices.
+	anyPair bool
+}
+
+func newRound(anyPair bool) round {
+	return round{after: map[layout.DeviceID]layout.SegmentID{}, exhausted: map[layout.DeviceID]bool{}, anyPair: anyPair}
 }
 
 func newBalancing() balancing {
-	return balancing{map[layout.DeviceID]uint64{}, map[layout.DeviceID]int64{}, map[layout.DeviceID]int{}, map[layout.DeviceID]layout.SegmentID{}, map[layout.DeviceID]bool{}}
+	return balancing{holds: map[layout.DeviceID]uint64{}, moving: map[layout.DeviceID]int64{}, leaves: map[layout.DeviceID]int{}, round: newRound(false)}
+}
+
+// Rebalancing reports whether a rebalance is running, at an operator's request or by itself.
+func (p *Planner) Rebalancing(view *state.View) bool {
+	return view.Cell().Rebalancing != 0 || p.balance.automatic
 }
 
 // Holds records the number of bytes that a device reports as stored.
@@ -54,7 +83,7 @@ type Fill struct {
 	Device layout.DeviceID
 	Server layout.ServerID
 	Tier   layout.Tier
-	Total  uint64 // bytes, above 0
+	Total  uint64 // bytes that other files leave to shards, above 0
 	Holds  int64  // bytes stored, as if all moves in flight had finished
 }
 
@@ -67,8 +96,9 @@ func (p *Planner) Fills(view *state.View) (list []Fill) {
 	for d := range view.AllDevices() {
 		server, _ := view.Server(d.Server)
 		holds, known := p.balance.holds[d.ID]
-		if known && d.State == state.DeviceUp && server.Up && d.Total > 0 {
-			list = append(list, Fill{Device: d.ID, Server: d.Server, Tier: d.Tier, Total: d.Total, Holds: max(0, int64(holds)+p.balance.moving[d.ID])})
+		total := d.Total - min(d.Total, p.figures[d.ID].Other)
+		if known && d.State == state.DeviceUp && server.Up && total > 0 {
+			list = append(list, Fill{Device: d.ID, Server: d.Server, Tier: d.Tier, Total: total, Holds: max(0, int64(holds)+p.balance.moving[d.ID])})
 		}
 	}
 	slices.SortStableFunc(list, func(a, b Fill) int { return cmp.Compare(b.share(), a.share()) })
@@ -123,17 +153,17 @@ func balanceOfTier(fills []Fill) (b Balance) {
 	return b
 }
 
-// rebalance moves sealed segments from full devices to empty ones while a rebalance is requested. It pauses while
-// shards are lost or draining, or while awaitsDevice is true. It ends the rebalance when the devices are
-// even, or when no segment of a full device can move.
+// rebalance moves sealed segments from full devices to empty ones. It pauses while shards are lost, draining or
+// moving apart, or while awaitsDevice is true. It ends the rebalance when the devices are even, or when no segment
+// of a fuller device can move.
 func (pl *plan) rebalance() {
-	b, began := &pl.p.balance, pl.view.Cell().Rebalancing
-	if began == 0 {
-		clear(b.after)
-		clear(b.exhausted)
+	b := &pl.p.balance
+	pl.checkBalance()
+	if !pl.p.Rebalancing(pl.view) {
+		b.round = newRound(false)
 		return
 	}
-	if totals, _ := pl.p.Progress(); pl.p.rebuilds.waiting.count() > 0 || totals.Shards+totals.Moving > 0 {
+	if totals, _ := pl.p.Progress(); pl.p.rebuilds.waiting.count() > 0 || totals.Shards+totals.Moving+pl.p.spreading.inFlight > 0 {
 		return
 	}
 	fills := pl.p.Fills(pl.view)
@@ -141,25 +171,43 @@ func (pl *plan) rebalance() {
 		return
 	}
 	if BalanceOf(fills).Spread <= BalanceGoal {
-		if len(b.leaves) == 0 {
-			pl.add(EndRebalance{Began: began, Why: "devices are even"})
-		}
+		pl.endRebalance("devices are even")
 		return
 	}
 	mover := &mover{builder: builder{pl: pl}, scan: pl.p.limits.Scan}
-	open := false
-	for _, tier := range layout.Tiers {
-		own := fillsIn(fills, tier)
-		mover.selectTier(own)
-		for _, from := range own {
-			if mover.goal.Spread > BalanceGoal && from.share() > mover.goal.Mean && !b.exhausted[from.Device] {
-				mover.empty(from)
-				open = open || !b.exhausted[from.Device]
-			}
-		}
+	if !mover.continueRound(fills) || len(b.leaves) > 0 {
+		return
 	}
-	if !open && len(b.leaves) == 0 {
-		pl.add(EndRebalance{Began: began, Why: "no other segment can move: its failure domains leave no choice, or it is larger than the gap"})
+	if b.round.moved || !b.round.anyPair {
+		b.round = newRound(b.round.anyPair || !b.round.moved)
+		mover.continueRound(fills)
+		return
+	}
+	pl.endRebalance("no other segment can move: its failure domains leave no choice, or it is larger than the gap")
+}
+
+// checkBalance starts an automatic rebalance if the devices stay uneven.
+func (pl *plan) checkBalance() {
+	switch b := &pl.p.balance; {
+	case pl.movesPaused():
+		b.automatic, b.wasUneven = false, false
+	case !b.automatic && pl.now >= b.checkAt:
+		uneven := BalanceOf(pl.p.Fills(pl.view)).Spread > BalanceStart
+		b.automatic = uneven && b.wasUneven
+		b.wasUneven, b.checkAt = uneven, pl.now+balanceCheck
+	}
+}
+
+// endRebalance ends the rebalance once its moves have ended. The failure domains may keep the devices uneven for
+// good, so the next check waits the longer the more the last round has read.
+func (pl *plan) endRebalance(why string) {
+	b := &pl.p.balance
+	if len(b.leaves) > 0 {
+		return
+	}
+	b.automatic, b.wasUneven, b.checkAt = false, false, pl.now+rest(b.round.read)
+	if began := pl.view.Cell().Rebalancing; began != 0 {
+		pl.add(EndRebalance{Began: began, Why: why})
 	}
 }
 
@@ -190,7 +238,7 @@ func (b *balancing) done(t *Rebuild, ok bool) {
 			delete(b.moving, device)
 		}
 	}
-	clear(b.exhausted) // a target may have a free slot now
+	b.round.moved = true
 	b.leaves[t.Old.Device]--
 	if b.leaves[t.Old.Device] == 0 {
 		delete(b.leaves, t.Old.Device)

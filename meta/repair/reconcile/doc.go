@@ -19,6 +19,8 @@
 //	    listing. The next plan resumes where it stopped, so blocked work does not starve the work behind it.
 //	I4  Plans converge. If all servers stay up and tasks succeed, the plans become empty, and nothing is then
 //	    left to finalize, drop, delete or recover.
+//	    Each segment then has the best spacing that the devices allow, unless Planner.Obstacle says why not. No move
+//	    for balance worsens a spacing, so the two kinds of move never undo each other.
 //	I5  The same calls produce the same plans.
 //
 // A Planner is not safe for concurrent use.

@@ -24,6 +24,8 @@ type rebuilds struct {
 
 	pass Progress // totals of the current pass
 	last Progress // totals of the last complete pass
+	// These are the bytes that the same two passes have found on the dead devices of each tier.
+	passDead, lastDead [len(layout.Tiers)]uint64
 }
 
 // listing is a position in the segments on a device, or in the damaged ones if device is 0.
@@ -110,6 +112,8 @@ func (pl *plan) scanLost() {
 	}
 	if len(r.listings) == 0 {
 		r.last, r.pass = r.pass, Progress{}
+		r.lastDead = r.passDead
+		clear(r.passDead[:])
 	}
 }
 

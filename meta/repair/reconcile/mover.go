@@ -15,17 +15,36 @@ const moverPage = 4
 type mover struct {
 	builder
 	goal    Balance // the balance of the tier whose devices are being emptied
-	targets []Fill  // its devices below the mean whose servers can start another move
+	targets []Fill  // its emptier devices whose servers can start another move
 	scan    int     // records that may still be read
 	waits   bool    // a segment waits after a failed move, or a server is busy
 
 	suitable []layout.DeviceID // reused by target
 }
 
-// selectTier selects the tier whose devices are balanced next.
-func (m *mover) selectTier(fills []Fill) {
-	m.goal = balanceOfTier(fills)
-	m.targets = slices.DeleteFunc(slices.Clone(fills), func(f Fill) bool { return f.share() >= m.goal.Mean || m.pl.faultyLink(f.Server) || m.busy(f.Server) })
+// continueRound issues moves from the fuller devices of each tier, and reports whether the round is complete.
+func (m *mover) continueRound(fills []Fill) (complete bool) {
+	r := &m.pl.p.balance.round
+	complete = true
+	for _, tier := range layout.Tiers {
+		own := fillsIn(fills, tier)
+		m.goal = balanceOfTier(own)
+		if m.goal.Spread <= BalanceGoal {
+			continue
+		}
+		sourcesAbove, targetsBelow := m.goal.Mean, m.goal.Mean
+		if r.anyPair {
+			sourcesAbove, targetsBelow = own[len(own)-1].share()+BalanceGoal, own[0].share()-BalanceGoal
+		}
+		m.targets = slices.DeleteFunc(slices.Clone(own), func(f Fill) bool { return f.share() >= targetsBelow || m.pl.faultyLink(f.Server) || m.busy(f.Server) })
+		for _, from := range own {
+			if from.share() > sourcesAbove && !r.exhausted[from.Device] {
+				m.empty(from)
+				complete = complete && r.exhausted[from.Device]
+			}
+		}
+	}
+	return complete
 }
 
 // busy reports whether a server runs too many moves and rebuilds for a rebalance to add one. No data is
@@ -43,25 +62,30 @@ func (m *mover) canStart(from layout.DeviceID) bool {
 
 // empty issues moves from a device. It resumes the scan of its segments where the last plan stopped.
 func (m *mover) empty(from Fill) {
-	b := &m.pl.p.balance
+	r := &m.pl.p.balance.round
 	for m.scan > 0 && m.canStart(from.Device) {
-		page, more := m.pl.view.SegmentsOnDevice(from.Device, b.after[from.Device], min(m.scan, moverPage))
-		m.scan -= max(1, len(page))
+		page, more := m.pl.view.SegmentsOnDevice(from.Device, r.after[from.Device], min(m.scan, moverPage))
+		m.spend(max(1, len(page)))
 		for i := range page {
-			b.after[from.Device] = page[i].ID
-			if m.move(&page[i], &from) {
-				clear(b.exhausted)
-				if !m.canStart(from.Device) {
-					return
-				}
+			r.after[from.Device] = page[i].ID
+			if !m.move(&page[i], &from) {
+				m.spend(len(m.targets) / devicesPerRecord)
+			} else if !m.canStart(from.Device) {
+				return
 			}
 		}
 		if !more {
-			b.exhausted[from.Device] = b.leaves[from.Device] == 0 && !m.waits
-			b.after[from.Device] = 0
+			r.exhausted[from.Device] = m.pl.p.balance.leaves[from.Device] == 0 && !m.waits
+			r.after[from.Device] = 0
 			return
 		}
 	}
+}
+
+// spend counts work against the plan's limit.
+func (m *mover) spend(records int) {
+	m.scan -= records
+	m.pl.p.balance.round.read += records
 }
 
 // move issues the move of a segment's shard from a device to one that will still be emptier afterwards.
@@ -96,21 +120,24 @@ func (m *mover) move(s *state.Segment, from *Fill) bool {
 	return true
 }
 
-// target chooses a shard's new device among the targets. It must be below the mean, still be emptier
+// target chooses a shard's new device among the targets. It must still be emptier
 // than the source after the move, and be no closer to the segment's other shards in failure domains.
 // target returns nil if no device qualifies.
 func (m *mover) target(s *state.Segment, t *Rebuild, from Fill) *Fill {
 	below := m.goal.Mean
-	if from.share() <= m.goal.Mean+BalanceGoal/2 {
+	if m.pl.p.balance.round.anyPair {
+		below = from.share() - BalanceGoal
+	} else if from.share() <= m.goal.Mean+BalanceGoal/2 {
 		below -= BalanceGoal / 2 // the source is near the mean, so move only to devices that are well below it
 	}
 	from.Holds -= t.Bytes
 	m.suitable = m.suitable[:0]
-	exposes := m.pl.p.racks.exposing(s, from.Device)
+	crowding := m.pl.p.domains.crowding(s, from.Tier, t.Shard)
+	now := crowding(from.Device)
 	for _, f := range m.targets {
 		before := f.share()
 		f.Holds += t.Bytes
-		if before < below && f.share() <= from.share() && !exposes(f.Device) {
+		if before < below && f.share() <= from.share() && crowding(f.Device)&^now == 0 {
 			m.suitable = append(m.suitable, f.Device)
 		}
 	}

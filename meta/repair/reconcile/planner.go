@@ -24,10 +24,11 @@ type Planner struct {
 	// shard only if no other server can take it. Its shards still count as intact.
 	FaultyLink func(layout.ServerID) bool
 
-	// MovesPaused, if set, reports whether shards should stay in zones and racks that have too many of them.
+	// MovesPaused, if set, reports whether the moves that spread shards over zones and racks are paused, and with
+	// them the rebalances that no operator has started.
 	MovesPaused func(*state.View) bool
 
-	// Vacate, if set, gets the open segments that have too many shards in a zone or rack. They can move once they are sealed.
+	// Vacate, if set, gets the open segments whose shards are too close together. They can move once they are sealed.
 	Vacate func(*state.View, layout.SegmentID)
 
 	limits Limits
@@ -38,6 +39,7 @@ type Planner struct {
 	renewedAt map[layout.SessionID]time.Duration
 	returning returning
 	figures   map[layout.DeviceID]placement.Figures
+	incoming  map[layout.DeviceID]uint64 // the bytes that the rebuilds in flight may write to each device
 
 	survey Survey
 	placer *placement.Placer // nil until a task needs one
@@ -59,9 +61,10 @@ type Planner struct {
 	cleaning    cleaning
 	losses      map[layout.VolumeID]Loss
 
+	domains   domains
+	search    search
 	spreading spreading
-	tiering   tiering
-	racks     racks
+	outages   [len(layout.Tiers)]outage
 
 	// Where the next plan resumes in each listing.
 	allocatedAfter   layout.SegmentID
@@ -104,6 +107,7 @@ func New(limits Limits) *Planner {
 		firstSeen:   make(map[layout.ServerID]time.Duration),
 		renewedAt:   make(map[layout.SessionID]time.Duration),
 		figures:     make(map[layout.DeviceID]placement.Figures),
+		incoming:    make(map[layout.DeviceID]uint64),
 		tries:       make(map[key]try),
 		allocated:   newAgeTracker[layout.SegmentID](),
 		orphaned:    newAgeTracker[layout.VolumeID](),
@@ -127,8 +131,12 @@ func (p *Planner) Heard(id layout.ServerID, now time.Duration) {
 }
 
 // Figures records the usage that a device reports. The replicated record is coarse and omits data other than shards,
-// so relying on it alone would send rebuilds to full devices.
-func (p *Planner) Figures(id layout.DeviceID, f placement.Figures) { p.figures[id] = f }
+// so relying on it alone would send rebuilds to full devices. A report may predate the rebuilds in flight, so their
+// shards are added to it.
+func (p *Planner) Figures(id layout.DeviceID, f placement.Figures) {
+	f.Reserved += p.incoming[id]
+	p.figures[id] = f
+}
 
 func (p *Planner) figuresOf(id layout.DeviceID) (placement.Figures, bool) {
 	f, ok := p.figures[id]
@@ -150,6 +158,7 @@ func (p *Planner) Done(t Task, ok bool, now time.Duration) {
 		p.inFlight[k.kind]--
 		if r, is := t.(Rebuild); is {
 			p.freeSlots(&r)
+			p.spreading.done(&r, ok, now)
 			if r.Balance {
 				p.balance.done(&r, ok)
 			}
@@ -190,9 +199,9 @@ func (p *Planner) Plan(view *state.View, now time.Duration) []Task {
 	pl.recoveries()
 	pl.dropUnopened()
 	pl.finalizes()
+	pl.onFullScan(pl.noteDomains)
 	pl.rebuild()
-	pl.onFullScan(pl.noteRacks, pl.spread)
-	pl.moveToTiers()
+	pl.moveMisplaced()
 	pl.onFullScan(pl.rebalance)
 	pl.frees()
 	pl.digests()

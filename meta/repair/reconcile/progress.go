@@ -39,6 +39,9 @@ func (pl *plan) addToProgress(s *state.Segment, j *segmentHealth, listing layout
 		i, _ := m.Nth(0)
 		r.pass.Shards++
 		r.pass.Bytes += uint64(s.Seal.Shards[i].Length)
+		if d, _ := pl.view.Device(s.Placements[i].Device); d.State == state.DeviceDead {
+			r.passDead[d.Tier] += uint64(s.Seal.Shards[i].Length)
+		}
 	}
 	for m := j.moving; m != 0; m &= m - 1 {
 		i, _ := m.Nth(0)

@@ -8,6 +8,7 @@ import (
 
 	"strake/internal/layout"
 	"strake/meta/placement"
+	"strake/meta/placement/topology"
 	"strake/meta/state"
 )
 
@@ -99,6 +100,7 @@ func (pl *plan) rebuild() {
 	pl.onFullScan(pl.recordUnreachable)
 	pl.scanUnreachable()
 	pl.scanLost()
+	pl.onFullScan(pl.noteOutages)
 	b := &builder{pl: pl}
 	for priority := range priorityLevels {
 		b.serve(priority)
@@ -170,7 +172,7 @@ func (b *builder) task(s *state.Segment, j *segmentHealth) bool {
 		}
 		return true
 	}
-	t.Move = !j.lost.Has(t.Shard)
+	t.Move, t.Bytes = !j.lost.Has(t.Shard), int64(s.Seal.Shards[t.Shard].Length)
 	t.Sources = b.pl.sources(s, j, &t)
 	return b.pl.startRebuild(t) || !t.Move && !b.anyRack && b.taskInAnyRack(s, j)
 }
@@ -179,7 +181,7 @@ func (b *builder) task(s *state.Segment, j *segmentHealth) bool {
 // redundancy comes first, and the shard is moved to the preferred rack later.
 func (b *builder) taskInAnyRack(s *state.Segment, j *segmentHealth) bool {
 	v, _ := b.pl.view.Volume(s.Volume)
-	if goal := b.pl.p.racks.goalOf(v.Tier, s.Geometry); goal.Apart == goal.Capped { // No cap has narrowed the choice.
+	if goal := b.pl.p.domains.goalOf(v.Tier, s.Geometry); !goal.Caps(topology.Rack) || goal.Apart == goal.Capped { // No cap has narrowed the choice.
 		return false
 	}
 	return (&builder{pl: b.pl, anyRack: true}).task(s, j)
@@ -229,8 +231,8 @@ func (b *builder) place(t *Rebuild, s *state.Segment, j *segmentHealth) bool {
 	}
 	d, _ := b.pl.view.Device(t.Device)
 	t.Server = d.Server
-	if v, _ := b.pl.view.Volume(s.Volume); v.Tier != d.Tier || b.pl.p.racks.exposing(s, t.Old.Device)(t.Device) {
-		b.pl.p.tiering.revisit(v.ID)
+	if v, _ := b.pl.view.Volume(s.Volume); v.Tier != d.Tier || b.pl.p.domains.crowding(s, v.Tier, t.Shard)(t.Device) != 0 {
+		b.pl.p.search.revisit(s)
 	}
 	return true
 }
@@ -242,6 +244,13 @@ func (b *builder) elsewhere(t *Rebuild, s *state.Segment, failures int) (layout.
 	req := b.substitution(s, t)
 	if b.anyRack {
 		req.Geometry = layout.Geometry{}
+	}
+	if old, _ := b.pl.view.Device(t.Old.Device); placement.Away(b.pl.view, &old) {
+		o := b.pl.p.outages[old.Tier]
+		if o.keepPermille > 0 && uint64(req.Length) > o.longestShard {
+			return 0, false
+		}
+		req.KeepPermille = o.keepPermille
 	}
 	if suspects := b.pl.p.tries[t.key()].suspects; len(suspects) > 0 {
 		safer := req
@@ -284,6 +293,14 @@ func (b *builder) substitution(s *state.Segment, t *Rebuild) placement.Substitut
 		}
 	}
 	return req
+}
+
+// livesOn matches the devices of a server that are not dead.
+func (b *builder) livesOn(server layout.ServerID) func(layout.DeviceID) bool {
+	return func(id layout.DeviceID) bool {
+		d, _ := b.pl.view.Device(id)
+		return d.Server == server && d.State != state.DeviceDead
+	}
 }
 
 // sources returns the shards that can be read, intact ones first.

@@ -37,14 +37,26 @@ func (pl *plan) startRebuild(t Rebuild) bool {
 	if t.Urgent {
 		pl.p.urgentSlots.Add(claim)
 	}
+	pl.p.charge(&t)
 	pl.issue(t)
 	return true
+}
+
+// charge counts a task's shard as taken on its target. Many rebuilds can end between two heartbeats, and would
+// otherwise fill a device beyond its floor.
+func (p *Planner) charge(t *Rebuild) {
+	p.incoming[t.Device] += t.growth()
+	if f, known := p.figures[t.Device]; known {
+		f.Reserved += t.growth()
+		p.figures[t.Device] = f
+	}
 }
 
 // freeSlots releases the slots that startRebuild took.
 func (p *Planner) freeSlots(t *Rebuild) {
 	claim := claimOf(t)
 	p.slots.Remove(claim)
+	p.incoming[t.Device] -= t.growth()
 	if t.Urgent {
 		p.urgentSlots.Remove(claim)
 	}

@@ -2,193 +2,179 @@ package reconcile
 
 import (
 	"cmp"
-	"fmt"
-	"math/rand/v2"
 	"slices"
-	"time"
 
 	"strake/internal/layout"
 	"strake/meta/placement/topology"
 	"strake/meta/state"
 )
 
-// spreadPause is the wait between two passes while shards still share a host.
-const spreadPause = 2 * time.Second
+const (
+	// enoughTargets ends the search for a shard's new device in a large cell.
+	enoughTargets = 32
+	// stride is a prime above any number of devices. Steps of that size visit each device once, and spread the first
+	// few over the cell.
+	stride = 1_000_003
+)
 
-// spreading is the search for shards that share a host with another shard of their
-// segment, as happens when a drive is moved. A pass over the devices runs when their
-// arrangement changes, and again for as long as it finds any.
-type spreading struct {
-	seen   []location    // the arrangement at the last plan
-	due    bool          // another pass is needed
-	notYet time.Duration // the earliest time for the next pass
-
-	device      layout.DeviceID // where the current pass continues; 0 means that none is running
-	after       layout.SegmentID
-	found, last int // crowded shards found in the current and in the last complete pass
-}
-
-// location is where a device is.
-type location struct {
-	device    layout.DeviceID
-	server    layout.ServerID
-	host      string
-	reachable bool
-}
-
-// Crowded counts the shards that share a host with another shard of their segment although
-// the cell has enough hosts, or that share a server although the cell has more than one server.
-func (p *Planner) Crowded() int { return max(p.spreading.last, p.spreading.found) }
-
-// spreader is the part of a plan that separates such shards.
+// spreader is the part of a plan that moves crowded shards apart. Each move lowers a shard's topology.Crowding.
 type spreader struct {
 	builder
-	locations      []location // the locations of the devices that are not dead, by id
-	hosts, servers int        // how many hosts and servers have such a device
+	paused bool // only the moves that help a segment survive the loss of a host may start
 }
 
-// spread continues the pass by at most Scan records.
-func (pl *plan) spread() {
-	s, sp := &pl.p.spreading, pl.newSpreader()
-	if !slices.Equal(s.seen, sp.locations) {
-		s.seen, s.due, s.notYet = sp.locations, true, 0
+// crowdedShard is a shard that breaks a limit of its segment's goal.
+type crowdedShard struct {
+	index    layout.ShardIndex
+	device   int   // its position in domains
+	others   []int // those of the segment's other shards
+	crowding topology.Crowding
+}
+
+// step is the move of a shard to any one of some devices. Without targets, it is no move.
+type step struct {
+	shard    layout.ShardIndex
+	targets  []layout.DeviceID
+	relieves topology.Crowding // the limits that the shard then no longer breaks
+}
+
+// moveApart starts a move for a crowded segment, or returns what prevents one. proceed is false if the pass must wait
+// for running moves to end.
+func (sp *spreader) moveApart(s *state.Segment, tier layout.Tier) (_ Obstacle, proceed bool) {
+	pl := sp.pl
+	j, needs := pl.healthOf(s)
+	_, reachable := pl.shards(s)
+	switch {
+	case !reachable:
+		return Obstacle{Reason: ServersDown}, true
+	case needs:
+		return Obstacle{Reason: RebuildsFirst}, true
+	case pl.p.Rebuilds(s.ID):
+		return Obstacle{}, true
+	case pl.waits(key{kindRebuild, uint64(s.ID)}):
+		return Obstacle{Reason: MovesFail}, true
 	}
-	if s.device == 0 {
-		if !s.due || pl.now < s.notYet {
-			return
-		}
-		s.due, s.device = false, sp.nextShared(0)
+	first, obstacle := sp.firstStep(s, tier)
+	if len(first.targets) == 0 {
+		return obstacle, true
 	}
-	for left := pl.p.limits.Scan; s.device != 0; {
-		if left <= 0 {
-			return
+	if s.State != state.Finalized {
+		sp.vacate(s)
+		return Obstacle{Reason: StillOpen}, true
+	}
+	t := newMove(s, &j, first.shard)
+	t.Relieves = first.relieves
+	req := sp.substitution(s, &t)
+	req.Only, req.Geometry = first.targets, layout.Geometry{}
+	if !sp.aim(&t, s, &j, req) { // Other moves of this plan have taken the room.
+		return Obstacle{}, true
+	}
+	if pl.full(kindRebuild) || !pl.startRebuild(t) {
+		return Obstacle{}, false
+	}
+	pl.p.spreading.begin(&t)
+	return Obstacle{}, true
+}
+
+// firstStep returns the first of the moves after which a segment keeps a limit that it breaks now. If it cannot get
+// that far, it returns why, because moves that end halfway would gain nothing.
+func (sp *spreader) firstStep(s *state.Segment, tier layout.Tier) (first step, why Obstacle) {
+	before, _ := sp.pl.p.domains.broken(s, tier)
+	trial := *s
+	trial.Placements = slices.Clone(s.Placements)
+	for range trial.Placements {
+		var next step
+		next, why = sp.nextStep(&trial, tier)
+		if len(next.targets) == 0 {
+			break
 		}
-		page, more := pl.view.SegmentsOnDevice(s.device, s.after, left)
-		left -= len(page) + 1
-		for i := range page {
-			s.after = page[i].ID
-			if sp.crowds(&page[i], s.device) {
-				s.found++
-				sp.move(&page[i], s.device)
-			}
+		if len(first.targets) == 0 {
+			first = next
 		}
-		if !more {
-			s.device, s.after = sp.nextShared(s.device), 0
+		trial.Placements[next.shard].Device = next.targets[0]
+		if after, _ := sp.pl.p.domains.broken(&trial, tier); after < before {
+			return first, Obstacle{}
 		}
 	}
-	s.last, s.found = s.found, 0
-	if s.last > 0 {
-		s.due, s.notYet = true, pl.now+spreadPause
+	return step{}, why
+}
+
+// nextStep returns a move that makes one of a segment's shards less crowded, or why there is none.
+func (sp *spreader) nextStep(s *state.Segment, tier layout.Tier) (_ step, obstacle Obstacle) {
+	for _, shard := range sp.crowdedShards(s, tier) {
+		next, why := sp.stepOf(s, tier, &shard)
+		if len(next.targets) > 0 {
+			return next, Obstacle{}
+		}
+		obstacle = cmp.Or(obstacle, why)
+	}
+	return step{}, obstacle
+}
+
+// vacate asks the writer of an open segment to seal it, if the pass does that.
+func (sp *spreader) vacate(s *state.Segment) {
+	if p := sp.pl.p; s.State == state.Open && p.search.pass.vacates && p.Vacate != nil {
+		p.Vacate(sp.pl.view, s.ID)
+		p.search.vacateAt = sp.pl.now + vacateEvery
 	}
 }
 
-func (pl *plan) newSpreader() *spreader {
-	_, devices := pl.view.FleetSize()
-	sp := &spreader{builder: builder{pl: pl}, locations: make([]location, 0, devices)}
-	hosts, servers := map[string]bool{}, map[layout.ServerID]bool{}
-	for d := range pl.view.AllDevices() {
-		if d.State == state.DeviceDead {
+// crowdedShards lists the shards of a segment whose move may help: the most crowded first, and then those on the
+// fullest devices, so that the moves also even the devices out.
+func (sp *spreader) crowdedShards(s *state.Segment, tier layout.Tier) (list []crowdedShard) {
+	d := &sp.pl.p.domains
+	for at, p := range s.Placements {
+		i, alive := d.index[p.Device]
+		if !alive {
 			continue
 		}
-		srv, _ := pl.view.Server(d.Server)
-		at := location{device: d.ID, server: srv.ID, host: layout.CleanDomain(srv.Domain), reachable: pl.reachable(&d)}
-		if at.host == "" {
-			at.host = fmt.Sprint("/", srv.ID)
-		}
-		sp.locations = append(sp.locations, at)
-		hosts[at.host], servers[at.server] = true, true
-	}
-	sp.hosts, sp.servers = len(hosts), len(servers)
-	return sp
-}
-
-func (sp *spreader) locationOf(id layout.DeviceID) (location, bool) {
-	i, ok := slices.BinarySearchFunc(sp.locations, id, func(s location, id layout.DeviceID) int { return cmp.Compare(s.device, id) })
-	if !ok {
-		return location{}, false
-	}
-	return sp.locations[i], true
-}
-
-// nextShared returns the next device that shares its host with a device of a lower id, or 0 if there is none.
-func (sp *spreader) nextShared(after layout.DeviceID) layout.DeviceID {
-	if servers, _ := sp.pl.view.FleetSize(); servers == 1 {
-		return 0 // its devices are the failure domains
-	}
-	taken := map[string]bool{}
-	for _, at := range sp.locations {
-		if at.device > after && taken[at.host] {
-			return at.device
-		}
-		taken[at.host] = true
-	}
-	return 0
-}
-
-// together reports whether two devices are too close for shards of one segment.
-func (sp *spreader) together(s *state.Segment, a, b location) bool {
-	return a.server == b.server || a.host == b.host && sp.hosts >= s.Geometry.Shards() && !sp.sharesHostsForRacks(s)
-}
-
-// sharesHostsForRacks reports whether a segment can survive the loss of a zone or a rack only with two
-// shards on one host.
-func (sp *spreader) sharesHostsForRacks(s *state.Segment) bool {
-	v, _ := sp.pl.view.Volume(s.Volume)
-	goal := sp.pl.p.racks.goalOf(v.Tier, s.Geometry)
-	return goal.exists && goal.Apart == topology.Server
-}
-
-// crowds reports whether a segment's shard on a device is too close to one on a device with
-// a lower id. Of each such pair only one has to move.
-func (sp *spreader) crowds(s *state.Segment, id layout.DeviceID) bool {
-	own, ok := sp.locationOf(id)
-	return ok && slices.ContainsFunc(s.Placements, func(p state.Placement) bool {
-		other, ok := sp.locationOf(p.Device)
-		return ok && other.device < id && sp.together(s, own, other)
-	}) && sp.pl.view.Needed(s)
-}
-
-// move issues the move of a shard, if its segment has all its shards and there is a place for it.
-func (sp *spreader) move(s *state.Segment, from layout.DeviceID) {
-	pl := sp.pl
-	if s.State != state.Finalized || sp.servers < s.Geometry.Shards() || pl.full(kindRebuild) || pl.waits(key{kindRebuild, uint64(s.ID)}) {
-		return
-	}
-	j, needs := pl.healthOf(s)
-	if needs || j.spare < int(s.Geometry.M) {
-		return
-	}
-	at := layout.ShardIndex(slices.IndexFunc(s.Placements, func(p state.Placement) bool { return p.Device == from }))
-	t := Rebuild{Segment: s.ID, Shard: at, Old: s.Placements[at], Spare: j.spare, Move: true}
-	req := sp.substitution(s, &t)
-	var held []location // one for each place that has a shard
-	req.Others = nil
-	for _, p := range s.Placements {
-		own, _ := sp.locationOf(p.Device)
-		if !slices.ContainsFunc(held, func(o location) bool { return sp.together(s, own, o) }) {
-			held, req.Others = append(held, own), append(req.Others, own.device)
+		shard := crowdedShard{index: layout.ShardIndex(at), device: i, others: d.others(s, layout.ShardIndex(at))}
+		shard.crowding = d.tree.Crowding(d.goalOf(tier, s.Geometry), shard.others, i)
+		if shard.crowding != 0 {
+			list = append(list, shard)
 		}
 	}
-	exposes := pl.p.racks.exposing(s, from)
-	for _, other := range sp.locations {
-		if exposes(other.device) || slices.ContainsFunc(held, func(o location) bool { return sp.together(s, other, o) }) {
-			req.AvoidDevices = append(req.AvoidDevices, other.device)
-		}
-	}
-	device, err := sp.placerNow().Substitute(req, rand.NewPCG(uint64(s.ID), uint64(at)<<32+uint64(pl.failures(t))))
-	if err != nil {
-		return
-	}
-	target, _ := sp.locationOf(device)
-	t.Device, t.Server = device, target.server
-	t.Sources = pl.sources(s, &j, &t)
-	pl.startRebuild(t) // If no slot is free, the next pass finds the segment again.
+	free := func(i int) float64 { return float64(d.devices[i].Free()) / float64(max(1, d.devices[i].Total)) }
+	slices.SortStableFunc(list, func(a, b crowdedShard) int {
+		return cmp.Or(cmp.Compare(b.crowding, a.crowding), cmp.Compare(free(a.device), free(b.device)))
+	})
+	return list
 }
 
-// livesOn matches the devices of a server that are not dead.
-func (b *builder) livesOn(server layout.ServerID) func(layout.DeviceID) bool {
-	return func(id layout.DeviceID) bool {
-		d, _ := b.pl.view.Device(id)
-		return d.Server == server && d.State != state.DeviceDead
+// stepOf returns the move of a shard to the devices on which it would be least crowded, among those that may take it
+// now. If there is no such device, it returns why.
+//
+// A move that helps the segment survive the loss of a host needs only room. One for a zone or rack gives up no
+// capacity, just as placement does not: it neither leaves an unmatched server nor goes to an overfull device.
+func (sp *spreader) stepOf(s *state.Segment, tier layout.Tier, shard *crowdedShard) (move step, why Obstacle) {
+	d := &sp.pl.p.domains
+	goal, room, length := d.goalOf(tier, s.Geometry), d.roomFor(tier, s.Geometry), s.ShardLength
+	if s.State == state.Finalized {
+		length = s.Seal.Shards[s.Geometry.K].Length
 	}
+	unmatched := slices.Contains(room.unmatched, d.tree.Of[topology.Server][shard.device])
+	move.shard, why = shard.index, Obstacle{Reason: TooFewServers}
+	least, n := shard.crowding, 0
+	for ; n < len(d.devices) && len(move.targets) < enoughTargets; n++ {
+		i := (int(s.ID%stride) + n*stride) % len(d.devices)
+		crowding := d.tree.Crowding(goal, shard.others, i)
+		if !d.serves(i, tier) || crowding >= shard.crowding || crowding > least || crowding&topology.Shares(topology.Server) != 0 {
+			continue
+		}
+		space, gain := d.devices[i].Space(), shard.crowding&^crowding
+		switch forHosts := gain.OnHosts() != 0; {
+		case !forHosts && sp.paused:
+			why = why.or(Obstacle{Reason: Paused})
+		case !d.healthy(i):
+			why = why.or(Obstacle{Reason: ServersDown})
+		case space.Room() < uint64(length) || !forHosts && (unmatched || space.Overfull(room.meanFill, length)):
+			why = why.or(Obstacle{Reason: NoRoom, Full: d.tree.Domains[gain.Level()][d.tree.Of[gain.Level()][i]]})
+		case crowding < least:
+			move.targets, move.relieves, least = []layout.DeviceID{d.devices[i].ID}, gain, crowding
+		default:
+			move.targets = append(move.targets, d.devices[i].ID)
+		}
+	}
+	sp.pl.p.search.pass.read += n / devicesPerRecord
+	return move, why
 }

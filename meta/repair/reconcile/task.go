@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/meta/placement/topology"
 	"strake/meta/state"
 )
 
@@ -122,12 +123,23 @@ type Rebuild struct {
 	Server  layout.ServerID // the target's server, which does the work
 	Spare   int             // shards that the segment can still lose; negative if too few are left
 	Urgent  bool            // a shard is lost, and the segment has little redundancy left; see Urgent
-	Move    bool            // the shard is not lost; it moves for a drain or a rebalance
+	Move    bool            // the shard is not lost; it only moves
 	Balance bool            // the move is for a rebalance
-	Bytes   int64           // with Balance: the most bytes that the shard may hold
+	Bytes   int64           // the most bytes that the shard may hold
+	// Relieves has the limits of the segment's spacing that the shard no longer breaks after the move, if that is
+	// the reason for the move.
+	Relieves topology.Crowding
 	// Sources lists the shards that can be read. Intact shards come first, including the old copy if it is intact.
 	// Shards that are marked lost follow, because parts of them may be good.
 	Sources []Source
+}
+
+// growth returns the most bytes by which the task fills its target.
+func (t *Rebuild) growth() uint64 {
+	if t.InPlace {
+		return 0
+	}
+	return uint64(t.Bytes)
 }
 
 // Source is one shard that may be read.

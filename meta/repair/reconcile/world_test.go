@@ -19,6 +19,8 @@ type world struct {
 	id      state.CommandID
 	session layout.SessionID
 	cleaned []Clean
+	// unchecked skips the check of the state after each command, which takes too long in a large one.
+	unchecked bool
 }
 
 func newWorld(t testing.TB, limits Limits, servers int) *world {
@@ -37,6 +39,9 @@ func (w *world) next() state.CommandID { w.id++; return w.id }
 
 func (w *world) apply(c state.Command) state.Result {
 	r := w.state.Apply(w.state.View().Applied()+1, c)
+	if w.unchecked {
+		return r
+	}
 	if err := w.state.View().Check(); err != nil {
 		w.t.Fatalf("%T%+v: %v", c, c, err)
 	}
