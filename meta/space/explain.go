@@ -39,7 +39,7 @@ func (g *Governor) Slowdown(view *state.View, v *state.Volume) (text, hint strin
 	where, hint := "the cell", "for more speed, delete data or add devices"
 	if name := limits.Tightest().Scope.Tenant; name != "" {
 		where, hint = "the quota of tenant "+name, "for more speed, delete data or have the quota raised"
-	} else if limits.Tier.Down > 0 {
+	} else if limits.Tier.Missing() > 0 {
 		hint = "start the servers that are down; " + hint
 	}
 	how, why := "are slowed to "+layout.SizeText(uint64(r.WriteLimit))+"/s", ""

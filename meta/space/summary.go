@@ -44,6 +44,7 @@ func (g *Governor) usageSummary(view *state.View) *usageSummary {
 			s.tiers[tier].Pool = s.pools[govern.Scope{Tier: tier}]
 			g.countDevices(&s.tiers[tier], cluster, tier, pendingFree)
 		}
+		g.countDead(s, view)
 		return s
 	})
 }
@@ -90,6 +91,22 @@ func (g *Governor) countDevices(t *govern.Tier, cluster placement.Cluster, tier 
 		}
 	}
 	t.Servers = withDown.Servers()
+}
+
+// countDead records the devices that were declared dead because their servers are down. Their return adds room like
+// that of any device which is down, so writers wait for them too.
+func (g *Governor) countDead(s *usageSummary, view *state.View) {
+	for d := range view.AllDevices() {
+		if d.State != state.DeviceDead || !placement.Away(view, &d) {
+			continue
+		}
+		g.core.SawDown(g.now(), d.Tier)
+		if t := &s.tiers[d.Tier]; view.Empty(d.ID) {
+			t.Rebuilt += int64(d.Total)
+		} else {
+			t.Down += int64(d.Total)
+		}
+	}
 }
 
 // countPending counts the segments that wait to be deleted, and the unused tails of those that wait

@@ -19,9 +19,11 @@ type Tier struct {
 	Coming []int64
 	// Work is the accepted work for which room is kept, or nil if there is none.
 	Work *Work
-	// Down is the size of the devices that are down but not yet marked lost.
+	// Down is the size of the devices that are down, hold shards, and may return.
 	Down int64
-	// Servers counts the servers of Cell and those that are down.
+	// Rebuilt is the size of the devices that may return too, but whose shards have all been rebuilt elsewhere.
+	Rebuilt int64
+	// Servers counts the servers of Cell, and those that are down but not yet marked lost.
 	Servers int
 
 	rooms map[roomKey]rooms
@@ -161,6 +163,9 @@ func (t *Tier) capParity(g layout.Geometry) layout.Geometry {
 	g.M = uint8(min(int(g.M), max(t.Cell.Servers()-1, 0)))
 	return g
 }
+
+// Missing returns the size of the devices whose return would add room.
+func (t *Tier) Missing() int64 { return t.Down + t.Rebuilt }
 
 // Size returns the size of the devices that take shards.
 func (t *Tier) Size() (bytes int64) {

@@ -27,7 +27,7 @@ const (
 // writer is stuck if its writes wait for space that its own collector cannot free.
 func (c *Core) expectsRoom(now time.Time, all *Limits) bool {
 	v, l := &all.Volume, all.Refusing()
-	sweeping := all.Tier.Down == 0 && now.Sub(c.scope(l.Scope).downAt) < sweepDuration
+	sweeping := all.Tier.Missing() == 0 && now.Sub(c.scope(l.Scope).downAt) < sweepDuration
 	measuredOtherWidth := c.reports[v.ID].DataShards != all.Tier.Cell.Geometry(v.Geometry).K
 	return sweeping || measuredOtherWidth || l.freesSegment(v.Geometry) || c.workProceeds(now, l)
 }
@@ -43,12 +43,12 @@ type Writer struct {
 // back. The garbage on those servers cannot be reclaimed until then. stored is what the volumes of the
 // refusing scope store.
 func (all *Limits) fitsOnReturn(stored int64) bool {
-	l, size := all.Refusing(), all.Tier.Size()+all.Tier.Down
+	l, size := all.Refusing(), all.Tier.Size()+all.Tier.Missing()
 	spare := l.collected
 	if l.Scope.Tenant == "" {
 		spare = usable(size) - (stored - l.Pool.Garbage) - (l.Pool.Reserved - all.Volume.Unused)
 	}
-	return all.Tier.Down > 0 && spare >= l.minSegment(all.Volume.Geometry)
+	return all.Tier.Missing() > 0 && spare >= l.minSegment(all.Volume.Geometry)
 }
 
 // Exhausted reports whether a volume would be refused a segment, and neither collectors nor the return of servers
