@@ -83,12 +83,15 @@ type DrainOptions struct {
 	Server, Device uint64
 	// Narrow lowers k of the volumes that would be too wide for the rest of the cell.
 	Narrow bool
+	// AtRisk accepts that data no longer survives the loss of a zone, a rack or a host. Without it, such a drain is
+	// refused with ErrConflict.
+	AtRisk bool
 }
 
 // Drain is equivalent to ChangeServer or ChangeDevice with DrainDevices, but also describes the geometries
 // that it has changed.
 func (c *Client) Drain(ctx context.Context, o DrainOptions) (devices []uint64, narrowed []string, _ error) {
-	r := &pb.ChangeDevicesRequest{Command: c.session.NewCommand(), Change: pb.ChangeDevicesRequest_DRAIN, Server: o.Server, Narrow: o.Narrow}
+	r := &pb.ChangeDevicesRequest{Command: c.session.NewCommand(), Change: pb.ChangeDevicesRequest_DRAIN, Server: o.Server, Narrow: o.Narrow, AtRisk: o.AtRisk}
 	if o.Server == 0 {
 		r.Devices = []uint64{o.Device}
 	}

@@ -123,8 +123,11 @@ func placeable(view *state.View, g layout.Geometry, tier layout.Tier) bool {
 
 // narrow lowers k of the volumes that are too wide for the cell without some devices, and names them.
 // It changes none unless all of them fit afterwards. The caller holds s.reserving.
-func (s *Server) narrow(ctx context.Context, view *state.View, ids []layout.DeviceID) (narrowed []string, _ error) {
+func (s *Server) narrow(ctx context.Context, view *state.View, r *pb.ChangeDevicesRequest, ids []layout.DeviceID) (narrowed []string, _ error) {
 	changes, err := s.status.Narrowing(view, ids)
+	if err == nil {
+		err = s.checkSurvival(view, r, ids)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -66,7 +66,7 @@ func (s *Server) ChangeDevices(ctx context.Context, r *pb.ChangeDevicesRequest) 
 	}
 	reply := &pb.ChangeDevicesReply{}
 	if r.GetNarrow() && r.GetChange() == pb.ChangeDevicesRequest_DRAIN {
-		if reply.Narrowed, err = s.narrow(ctx, view, ids); err != nil {
+		if reply.Narrowed, err = s.narrow(ctx, view, r, ids); err != nil {
 			return nil, err
 		}
 		view = s.store.View()
@@ -104,6 +104,9 @@ func (s *Server) safeChange(view *state.View, r *pb.ChangeDevicesRequest, ids []
 	switch r.GetChange() {
 	case pb.ChangeDevicesRequest_DRAIN:
 		cmd.Change, err = state.DrainDevice, s.status.MayDrain(view, ids)
+		if err == nil && !r.GetNarrow() { // narrow has asked before it changed the geometries.
+			err = s.checkSurvival(view, r, ids)
+		}
 	case pb.ChangeDevicesRequest_UNDRAIN:
 		cmd.Change = state.UndrainDevice
 	case pb.ChangeDevicesRequest_REMOVE:
@@ -112,6 +115,14 @@ func (s *Server) safeChange(view *state.View, r *pb.ChangeDevicesRequest, ids []
 		err = errs.New(errs.InvalidArgument, "change devices", "unknown change %d", r.GetChange())
 	}
 	return cmd, err
+}
+
+// checkSurvival refuses a drain that gives up the survival of a failure domain, unless the request accepts that.
+func (s *Server) checkSurvival(view *state.View, r *pb.ChangeDevicesRequest, ids []layout.DeviceID) error {
+	if r.GetAtRisk() {
+		return nil
+	}
+	return s.status.CheckDrainKeepsSurvival(view, ids)
 }
 
 // devicesIn returns the devices that a request names, directly or by their server.

@@ -8,7 +8,9 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/space/govern"
 	"strake/meta/fleet"
+	"strake/meta/placement/topology"
 	"strake/meta/state"
 )
 
@@ -62,6 +64,57 @@ func (rp *Reporter) Narrowing(view *state.View, ids []layout.DeviceID) (list []N
 		narrowed = append(narrowed, v)
 	}
 	return list, rp.checkDrainRoom(view, ids, narrowed)
+}
+
+// CheckDrainKeepsSurvival refuses a drain after which data would no longer survive the loss of a zone, a rack or a
+// host, because too few servers or too little space would be left in the others. Error: Conflict.
+func (rp *Reporter) CheckDrainKeepsSurvival(view *state.View, ids []layout.DeviceID) error {
+	sh := shapeOf(rp.allUp(view), nil)
+	for l := range topology.Server {
+		for _, tier := range layout.Tiers {
+			for _, g := range geometriesAtStake(view, tier, ids) {
+				if sh.tree.Named(l) && sh.survives(l, tier, g, nil) && !sh.survives(l, tier, g, ids) {
+					return errs.New(errs.Conflict, "drain", "%v volumes%s would no longer survive the loss of one %v, because too few servers or too little space would be left in some %[3]vs",
+						g, inTier(view, tier), l).WithHint("first add a server to the same %v, or accept that with --yes", l)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// geometriesAtStake returns the geometries of a tier's volumes, and those of their segments on some devices.
+func geometriesAtStake(view *state.View, tier layout.Tier, ids []layout.DeviceID) []layout.Geometry {
+	list := geometries(view, tier)
+	for _, id := range ids {
+		if d, _ := view.Device(id); d.Tier != tier {
+			continue
+		}
+		for seg := range view.AllOnDevice(id, 0) {
+			if !slices.Contains(list, seg.Geometry) && view.Needed(seg) {
+				list = append(list, seg.Geometry)
+			}
+		}
+	}
+	return list
+}
+
+// survives reports whether a tier without some devices can hold its data such that segments of a geometry survive
+// the loss of one domain of a level. With too few servers, the segments are narrower.
+func (s *shape) survives(l topology.Level, tier layout.Tier, g layout.Geometry, without []layout.DeviceID) bool {
+	spaces, servers := make([]topology.Space, len(s.devices)), map[layout.ServerID]bool{}
+	var data uint64
+	for i, d := range s.devices {
+		if d.Tier != tier {
+			continue
+		}
+		data += d.Used
+		if d.State != state.DeviceDraining && !slices.Contains(without, d.ID) {
+			spaces[i], servers[d.Server] = d.Space(), true
+		}
+	}
+	g.K = govern.DataShards(g, len(servers))
+	return s.tree.Holds(l, g, spaces, data)
 }
 
 // maintenanceNote says what a server's maintenance means for its rebuild, or returns "".

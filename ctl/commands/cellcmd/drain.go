@@ -60,6 +60,7 @@ func (a *app) drain(what string) *cobra.Command {
 			})
 		})
 	c.Flags().BoolVar(&o.Narrow, "narrow", false, "lower k of the volumes that would be too wide for the rest of the cell; they then take more space")
+	c.Flags().BoolVar(&o.AtRisk, "yes", false, "drain even if data then no longer survives the loss of a zone, a rack or a host")
 	return c
 }
 
