@@ -58,6 +58,9 @@ bench-qos: ## inference beside training, checkpoints, a hot start and a rebuild 
 bench-faults: ## what one slow part costs in simulated cells, as one table: [CASES=pattern] [SEED=1] [DRAWN=10]
 	$(FAULTS_TEST) -run 'Scenes/$(CASES)' -args -report -seed=$(or $(SEED),1) -drawn=$(or $(DRAWN),10)
 
+bench-outage: ## a rack of a cell that is 75 % full stays away beyond the rebuild delay and returns, beside writers: [MIB=256]
+	$(GO) test ./e2e -run '^$$' -bench RackOutage -benchtime 1x -timeout 30m -v -args -outage.device=$(or $(MIB),256)
+
 bench-archive: build ## import, archive and restore against the S3 server and the cell alone: [MIB=1024]
 	$(GO) test ./e2e/archive -run '^$$' -bench . -benchtime 1x -timeout 60m -args -archive -strake=$(abspath bin/strake) -mib=$(or $(MIB),1024)
 

@@ -3,11 +3,13 @@ package inprocess
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/meta/server"
 	"strake/proto/pb"
 )
 
@@ -82,6 +84,89 @@ func TestDataFromAnOutageStaysWhereItIsWhileTheMovesArePaused(t *testing.T) {
 		comesToLose(t, c, cell, "any 2 servers", "strake rebalance resume")
 		pause(false)
 		comesToLose(t, c, cell, threeRacks, "")
+	})
+}
+
+// The writer first overwrites a tenth of its data, for which the rebuild leaves room, and then more than fits.
+func TestWritersOutlastALongOutageOfARackAndTheCellRecovers(t *testing.T) {
+	long(t)
+	bubble(t, func(t *testing.T) {
+		const size = 9 * smallDisk * 3 / 4 * 4 / 6
+		c := start(t, Options{Chunkds: 9, Racks: 3, DiskBytes: smallDisk + diskOverhead, Timing: server.Timing{RebuildAfter: 10 * time.Second}})
+		cell, v := volume(t, c, size, 4, 2)
+		write(t, v, pattern(1, size), 0)
+		flush(t, v)
+		comesToLose(t, c, cell, threeRacks, "")
+		for _, s := range inRack(c, 0) {
+			s.Kill()
+		}
+		c.Within(time.Minute, "the rebuild leaves room", func() error {
+			s, err := cell.Status(t.Context())
+			if !anyContains(s.Problems, "leaves the remaining room to writes") {
+				return fmt.Errorf("the problems are %q (%v)", s.Problems, err)
+			}
+			return nil
+		})
+		want, done := pattern(2, size), make(chan error)
+		write(t, v, want[:size/10/mib*mib], 0)
+		flush(t, v)
+		go func() { done <- errOf(v.WriteAt(want, 0)) }()
+		select {
+		case err := <-done:
+			t.Fatalf("an overwrite for which two racks have no room has not waited for the third: %v", err)
+		case <-time.After(2 * time.Minute): // fake time
+		}
+		for _, s := range inRack(c, 0) {
+			s.Restart()
+		}
+		succeeds(t, <-done)
+		flush(t, v)
+		comesToLose(t, c, cell, threeRacks, "")
+		holds(t, v, want, 0)
+	})
+}
+
+func TestADrainThatGivesUpARackMustBeAccepted(t *testing.T) {
+	drainNeedsConsent(t, Options{Chunkds: 8, Racks: 3}, "rack", 2)
+}
+
+func TestADrainThatGivesUpAHostMustBeAccepted(t *testing.T) {
+	drainNeedsConsent(t, Options{Chunkds: 8, ServersPerHost: 3}, "host", 7)
+}
+
+// drainNeedsConsent drains a server of a domain that has only two. The first server's domain has three.
+func drainNeedsConsent(t *testing.T, o Options, domain string, number int) {
+	bubble(t, func(t *testing.T) {
+		c := start(t, o)
+		cell, v := volume(t, c, mib, 4, 2)
+		write(t, v, pattern(1, mib), 0)
+		closed(t, v)
+		id := uint64(c.Chunkds[number].ID())
+		for _, narrow := range []bool{false, true} {
+			_, _, err := cell.Drain(t.Context(), client.DrainOptions{Server: id, Narrow: narrow})
+			if !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "loss of one "+domain) || !strings.Contains(errs.HintOf(err), "--yes") {
+				t.Fatalf("a drain in the smallest %s: %v", domain, err)
+			}
+		}
+		succeeds(t, cell.MayChangeServer(t.Context(), uint64(c.Chunkds[0].ID()), client.DrainDevices))
+		_, _, err := cell.Drain(t.Context(), client.DrainOptions{Server: id, AtRisk: true})
+		succeeds(t, err)
+	})
+}
+
+func TestDataFromTheOutageOfAHostMovesOffTheOtherHosts(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 9, ServersPerHost: 3})
+		cell, v := volume(t, c, 8*mib, 4, 2)
+		for _, s := range c.Chunkds[:3] {
+			s.Kill()
+		}
+		write(t, v, pattern(1, 8*mib), 0)
+		flush(t, v)
+		for _, s := range c.Chunkds[:3] {
+			s.Restart()
+		}
+		comesToLose(t, c, cell, "any 1 host, or any 2 servers", "")
 	})
 }
 

@@ -34,6 +34,7 @@ type Options struct {
 	Dir     string // where data and logs go; must exist
 	Meta    int    // metadata servers: 1 (default) or 3
 	Chunkds int    // chunk servers, default 6
+	Racks   int    // if above 1, the chunk servers are spread over that many racks in turn
 	// ChunkdArgs are added to every chunk server's command line, MetaArgs to every
 	// metadata server's.
 	ChunkdArgs, MetaArgs []string
@@ -125,8 +126,12 @@ func (c *Cluster) define() error {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return err
 		}
+		rack := "rack"
+		if c.opts.Racks > 1 {
+			rack = fmt.Sprintf("rack-%d", i%c.opts.Racks+1)
+		}
 		args := []string{"chunkd", "serve", "--cell", c.Cell, "--listen", data, "--control", control,
-			"--device", dir, "--domain", "zone/rack/" + name, "--calibrate=false"}
+			"--device", dir, "--domain", "zone/" + rack + "/" + name, "--calibrate=false"}
 		if host := c.opts.AdvertiseHost; host != "" {
 			args = append(args, "--advertise", strings.Replace(data, "127.0.0.1", host, 1), "--advertise-control", strings.Replace(control, "127.0.0.1", host, 1))
 		}
