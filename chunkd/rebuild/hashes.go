@@ -78,10 +78,24 @@ func AddHashes(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, bu
 	return added, nil
 }
 
-// LacksHashes reports whether a finalized shard still needs AddHashes. It checks only two stripes. The
-// first stripe lacks hashes if any stripe was written without them. The last stripe lacks them if AddHashes
-// was interrupted.
+// hashWindow is how much of a shard LacksHashes looks up at once.
+const hashWindow = 4 << 20
+
+// LacksHashes reports whether a finalized shard still needs AddHashes. It reads all of the shard's records.
 func LacksHashes(st Store, shard store.Stat) (bool, error) {
+	sums, ok := st.(sumStore)
+	for at := layout.ShardOffset(0); ok && at < shard.Length; at += hashWindow {
+		window := frame.ReadRange{Offset: at, Length: uint32(min(hashWindow, shard.Length-at))}
+		if lacks, err := rangeLacksHashes(sums, shard.Ref, window); lacks || err != nil {
+			return lacks, err
+		}
+	}
+	return false, nil
+}
+
+// EndsLackHashes is a quick LacksHashes that checks only two stripes. The first stripe lacks hashes if the shard
+// is from before they were permitted. The last stripe lacks them if AddHashes was interrupted.
+func EndsLackHashes(st Store, shard store.Stat) (bool, error) {
 	sums, ok := st.(sumStore)
 	if !ok || shard.Stored == 0 {
 		return false, nil
@@ -113,5 +127,5 @@ func rangeLacksHashes(sums sumStore, ref frame.ShardRef, r frame.ReadRange) (boo
 	var src store.Source
 	defer src.Close()
 	err := sums.OpenSource(&src, ref, []frame.ReadRange{r}, false)
-	return slices.ContainsFunc(src.Sums, func(s blocksum.Sum) bool { return s.Hash == blocksum.NoHash }), err
+	return slices.ContainsFunc(src.Sums, func(s blocksum.Sum) bool { return s.Hash == blocksum.NoHash && !s.IsHole() }), err
 }

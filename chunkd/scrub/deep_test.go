@@ -145,3 +145,15 @@ func TestAnOrdinaryCycleAddsTheHashesThatAreCounted(t *testing.T) {
 	s.cycle(t.Context())
 	expectFindings(r, s, heard, "corrupt 5/0.1 device 1 at 4096")
 }
+
+// The count at a server's start looks only at the ends of each shard, and is never repeated once it was zero.
+func TestAnOrdinaryCycleAddsTheHashesThatWereNotCounted(t *testing.T) {
+	r := olderSegment(t)
+	r.Hashes.Store(true)
+	s, heard := scrubOf(r, 0, &shardtest.Scheduler{Bytes: 1 << 20})
+	s.hashed.Store(true)
+	s.cycle(t.Context())
+	misdirect(r)
+	s.cycle(t.Context())
+	expectFindings(r, s, heard, "corrupt 5/0.1 device 1 at 4096")
+}

@@ -13,10 +13,10 @@ import (
 	"strake/proto/frame"
 )
 
-// Shards written before a cell's upgrade was finalized lack block hashes. Once hashes are permitted, a scan
-// finds those shards in the index, and each cycle adds hashes to the ones that it reads. No new shard lacks
-// them, so once all of a device's shards have hashes, its history records that, and it is never scanned
-// again.
+// Shards written before a cell's upgrade was finalized lack block hashes. Once hashes are permitted, a quick scan
+// counts those shards for status. When the count reaches zero, the device's history records that, and it is never
+// scanned again. Each cycle adds the missing hashes of every shard that it reads, counted or not, because releases
+// 0.5.0 and 0.6.0 stored some runs of small units without them.
 
 const (
 	// permitPoll is how often a device checks whether hashes are permitted yet.
@@ -75,7 +75,7 @@ func (s *deviceScrub) findUnhashed(ctx context.Context) (done bool) {
 		}
 		if st.State != store.StateFinalized {
 			left[st.Ref.ShardKey] = false
-		} else if lacks, err := rebuild.LacksHashes(s.dev.Store, st); lacks || err != nil {
+		} else if lacks, err := rebuild.EndsLackHashes(s.dev.Store, st); lacks || err != nil {
 			left[st.Ref.ShardKey] = lacks
 			count += countOf(lacks)
 		}
@@ -104,11 +104,14 @@ func (s *deviceScrub) publishUnhashed() {
 	}
 }
 
-// lacksHashes reports whether the last scan found a shard without hashes.
+// lacksHashes reports whether a finalized shard has a block without a hash, although the cell stores them.
 func (s *deviceScrub) lacksHashes(ref frame.ShardRef) bool {
-	s.unhashed.mu.Lock()
-	defer s.unhashed.mu.Unlock()
-	return s.unhashed.shards[ref.ShardKey]
+	st, err := s.dev.Store.Stat(ref)
+	if err != nil || st.State != store.StateFinalized || !s.hashesPermitted() {
+		return false
+	}
+	lacks, _ := rebuild.LacksHashes(s.dev.Store, st) // The verification that follows reports an unreadable record.
+	return lacks
 }
 
 // addHashes gives a finalized shard the block hashes that it lacks, if the cell stores them.

@@ -8,6 +8,7 @@ import (
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/layout"
+	"strake/proto/blocksum"
 )
 
 const (
@@ -42,7 +43,7 @@ func (s *Store) bypass(w *shardtable.SyncWork) {
 		return
 	}
 	for _, r := range w.Small {
-		w.Filed = append(w.Filed, shardtable.Entry{Offset: r.Head.Offset, Seq: r.Head.Seq, Record: r})
+		w.Filed = append(w.Filed, shardtable.Entry{Offset: r.Head.Offset, Seq: r.Head.Seq, Record: r, Hashes: blocksum.AppendHashes(nil, r.Payload())})
 	}
 	slices.SortFunc(w.Filed, shardtable.ByPlace)
 	w.Small = nil

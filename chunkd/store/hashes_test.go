@@ -52,6 +52,27 @@ func TestHashesAreStoredOnlyOnceTheyArePermittedAndThenAlways(t *testing.T) {
 	ok(t, s.Close())
 }
 
+func TestSmallUnitsThatBypassTheLogKeepTheirHashes(t *testing.T) {
+	const units = 256
+	opts := testOptions
+	opts.BlockHashes = func() bool { return true }
+	s, err := Open(formatted(t, newMem()), format.Superblock{}, opts)
+	ok(t, err)
+	ok(t, s.Create(testSpec(1)))
+	var run []Append
+	for i := range units {
+		run = append(run, unitOf(1, 5, layout.Seq(i+1), layout.ShardOffset(i)*layout.BlockSize, layout.BlockSize))
+		ok(t, s.Append(run[i]))
+	}
+	ok(t, s.Sync(run[0].Epoch, s.Incarnation(), []frame.ShardRef{run[0].Ref}))
+	for i, a := range run {
+		if !hashed(t, s, a, layout.ShardOffset(i)*layout.BlockSize) {
+			t.Fatalf("unit %d of a long run has no hash", i)
+		}
+	}
+	ok(t, s.Close())
+}
+
 func TestAnAppendMustHaveTheWritersHashes(t *testing.T) {
 	s := opened(t, formatted(t, newMem()))
 	ok(t, s.Create(testSpec(1)))
