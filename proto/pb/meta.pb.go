@@ -10483,7 +10483,7 @@ type ChangeDevicesRequest struct {
 	Devices       []uint64                    `protobuf:"varint,2,rep,packed,name=devices,proto3" json:"devices,omitempty"`
 	Server        uint64                      `protobuf:"varint,3,opt,name=server,proto3" json:"server,omitempty"` // all devices of this server
 	Change        ChangeDevicesRequest_Change `protobuf:"varint,4,opt,name=change,proto3,enum=strake.v1.ChangeDevicesRequest_Change" json:"change,omitempty"`
-	AtRisk        bool                        `protobuf:"varint,5,opt,name=at_risk,json=atRisk,proto3" json:"at_risk,omitempty"` // REMOVE though segments can lose no more shard then, or have no other place
+	AtRisk        bool                        `protobuf:"varint,5,opt,name=at_risk,json=atRisk,proto3" json:"at_risk,omitempty"` // REMOVE though segments can lose no more shard then, or have no other place; DRAIN though data no longer survives a failure domain
 	Narrow        bool                        `protobuf:"varint,6,opt,name=narrow,proto3" json:"narrow,omitempty"`               // DRAIN: lower k of the volumes that would be too wide
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
