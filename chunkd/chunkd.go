@@ -315,6 +315,7 @@ func (c *control) ChunkStatus(ctx context.Context, r *pb.ChunkStatusRequest) (*p
 	for i, out := range reply.Devices {
 		u := c.devices[i].usage.Load()
 		out.Shards, out.StoredBytes, out.ReservedBytes, out.TotalBytes = u.Shards, u.Stored, u.Reserved, u.Total
+		out.Inventory = c.Inventory(layout.DeviceID(out.Device))
 	}
 	addr, ago := c.meta.Heard()
 	reply.Meta, reply.MetaMs = addr, uint64(ago.Milliseconds())

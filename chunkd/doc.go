@@ -18,7 +18,8 @@
 // Startup. Listen (so that addresses are known) → read the superblocks → get the cell's ID from them or from
 // the metadata service → have the leader check the directories → format the empty ones → open the stores →
 // register → serve. Each step runs on all disks in parallel, and leaves out those that fail or hang. If the
-// metadata service is unreachable, startup retries until its context ends.
+// metadata service is unreachable, startup retries until its context ends. Once the server is serving, the janitor
+// takes each device's inventory, for which the leader waits before it counts the device as redundancy.
 //
 // Concurrency. Close stops and waits for the goroutines that Server.serve starts. The main ones are the data
 // plane's accept loop, the gRPC server, the janitor, the heartbeat loop, and a prober and a failure watcher

@@ -67,6 +67,11 @@ func (j *Janitor) Scrub(ctx context.Context, req *pb.ScrubRequest) (*pb.ScrubRep
 	return j.scrubber.Scrub(ctx, req)
 }
 
+// Inventory returns the state of the search for missing shards that follows a device's start.
+func (j *Janitor) Inventory(device layout.DeviceID) *pb.Inventory {
+	return j.scrubber.Inventory(device)
+}
+
 // SweepSoon starts a sweep of all devices.
 func (j *Janitor) SweepSoon() { j.scrubber.SweepSoon() }
 

@@ -65,6 +65,7 @@ func newChunk(t *testing.T, c *apiClient, n byte) *fakeChunk {
 	f := &fakeChunk{control: l.Addr().String(), c: c, total: 1 << 40, shards: map[[2]uint64]string{}, uuid: append(make([]byte, 15), n)}
 	g := grpc.NewServer()
 	pb.RegisterChunkServer(g, f)
+	pb.RegisterLinksServer(g, fakeWitness{})
 	var wg sync.WaitGroup
 	wg.Go(func() { g.Serve(l) })
 	f.stop = func() { g.Stop(); wg.Wait() }
@@ -72,11 +73,24 @@ func newChunk(t *testing.T, c *apiClient, n byte) *fakeChunk {
 	return f
 }
 
+// fakeWitness reaches any one server that it is asked about. It takes no part in the other probes, because a leader
+// that reaches a silenced server suspects its own link.
+type fakeWitness struct{ pb.UnimplementedLinksServer }
+
+func (w fakeWitness) Probe(ctx context.Context, r *pb.ProbeRequest) (*pb.ProbeReply, error) {
+	if len(r.Targets) != 1 {
+		return w.UnimplementedLinksServer.Probe(ctx, r)
+	}
+	return &pb.ProbeReply{Results: []*pb.Result{{Outcome: pb.Outcome_REACHED}}}, nil
+}
+
 func (f *fakeChunk) register() {
 	f.c.t.Helper()
-	f.life = max(f.life+1, uint64(time.Now().UnixNano()))
-	r := must(f.c, pb.MetaClient.RegisterServer, f.registration(f.life))
-	f.id, f.device = r.Server, r.Devices[0].Id
+	life := max(f.life+1, uint64(time.Now().UnixNano()))
+	r := must(f.c, pb.MetaClient.RegisterServer, f.registration(life))
+	f.mu.Lock() // The leader may be asking for the status.
+	defer f.mu.Unlock()
+	f.id, f.device, f.life = r.Server, r.Devices[0].Id, life
 }
 
 func (f *fakeChunk) registration(life uint64) *pb.RegisterServerRequest {

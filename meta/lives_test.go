@@ -15,7 +15,8 @@ import (
 func (f *fakeChunk) ChunkStatus(context.Context, *pb.ChunkStatusRequest) (*pb.ChunkStatusReply, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return &pb.ChunkStatusReply{Server: f.id, Devices: []*pb.DeviceStatus{{Device: f.device, State: "up"}}, Restored: f.restored, Meta: f.heard, MetaMs: uint64(f.heardAgo.Milliseconds())}, nil
+	device := &pb.DeviceStatus{Device: f.device, State: "up", Incarnation: f.life, Inventory: &pb.Inventory{Done: true}}
+	return &pb.ChunkStatusReply{Server: f.id, Devices: []*pb.DeviceStatus{device}, Restored: f.restored, Meta: f.heard, MetaMs: uint64(f.heardAgo.Milliseconds())}, nil
 }
 
 // TestADeviceHasOneLife copies a running device: the copy is refused while the

@@ -38,6 +38,7 @@ type Store interface {
 	Stat(ref frame.ShardRef) (store.Stat, error)
 	Each(visit func(store.Stat) bool)
 	CheckFile(ref frame.ShardRef) error
+	CheckLength(ref frame.ShardRef) error
 	Reopen(ref frame.ShardRef) error
 	CheckDirectory()
 	MoveLog()

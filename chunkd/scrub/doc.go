@@ -2,7 +2,8 @@
 // once per cycle and verifies its checksums; a deep scrub also compares parity with data. Both
 // add block hashes to older shards, and compare parity with data in those shards' segments.
 // A sweep compares a device's shards with the metadata, removes orphans and reports missing
-// shards. Findings go to the metadata leader, which orders the repairs.
+// shards. An inventory, right after the start, only reports missing shards. Findings go to the
+// metadata leader, which orders the repairs.
 //
 // # Invariants
 //
@@ -15,10 +16,12 @@
 //	    is therefore lost, whatever ran in the meantime.
 //	I4  A stray shard is offered to the leader only if it is finalized, its list is the sealed
 //	    one and every byte was verified. One that fails is left as it is.
+//	I5  An inventory is done only once the leader has accepted a report of every shard that is
+//	    placed on the device and is absent, or whose data file is missing or truncated.
 //
 // A cycle reads as fast as it must to end in time, or at Config.Rate when an operator
 // requested it, always in the background class.
 //
-// Each device has one goroutine that scrubs, one that resends its reports, and one that counts
-// its shards without hashes. One more sweeps all devices. Close cancels them and waits.
+// Each device has one goroutine that scrubs, one that resends its reports, one that takes its
+// inventory, and one that counts its shards without hashes. One more sweeps all devices. Close cancels them and waits.
 package scrub

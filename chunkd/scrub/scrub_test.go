@@ -116,6 +116,7 @@ func TestASweepMissesADataFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := shardtest.New(t)
 		s, heard := scrubOf(r, 0, &shardtest.Scheduler{Bytes: 1 << 20})
+		synctest.Wait() // for the inventory
 		r.Must(r.Disks[0].Remove("shards/" + format.ShardFileName(r.Ref(0, 1).ShardKey, 1)))
 		time.Sleep(2 * firstSweep)
 		s.owner.Close()

@@ -51,6 +51,8 @@ type Scrubber struct {
 	log    *slog.Logger
 	scrubs []*deviceScrub
 
+	inventories sync.Map // the *pb.Inventory of each layout.DeviceID whose inventory is done
+
 	restored atomic.Uint64 // number of the cell's last restore
 	askAgain atomic.Bool   // the last sweep found orphans that a rebuild may need
 	sweepNow chan struct{} // requests a sweep
@@ -69,6 +71,7 @@ func New(cfg Config) *Scrubber {
 		s := newScrub(sc, d)
 		sc.scrubs = append(sc.scrubs, s)
 		sc.done.Go(s.run)
+		sc.done.Go(func() { sc.takeInventory(&d) })
 	}
 	sc.done.Go(sc.sweeps)
 	return sc

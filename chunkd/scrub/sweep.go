@@ -81,7 +81,8 @@ func (sc *Scrubber) sweepAll(calls []task.BoundedCall) bool {
 			case err != nil && sc.ctx.Err() == nil:
 				sc.log.Warn("cannot scan for orphan shards", "device", d.ID, "err", err)
 			}
-			missed(missingFiles(d))
+			reports, _ := missingFiles(d) // The next sweep checks the other files again.
+			missed(reports)
 		})
 	}
 	return int(settled.Load()) == len(calls)
@@ -139,26 +140,31 @@ func (sc *Scrubber) checkShards(ctx context.Context, req *pb.CheckShardsRequest)
 	return reply, err
 }
 
-// missingFiles returns a report for each shard whose data file is gone. The check reads no data, so it need not
-// wait for a scrub.
-func missingFiles(d *rebuild.Device) (reports []*pb.ShardReport) {
+// missingFiles returns a report for each shard whose data file is gone or truncated. The check reads no data, so it
+// need not wait for a scrub. The error says that some file could not be checked.
+func missingFiles(d *rebuild.Device) (reports []*pb.ShardReport, failure error) {
 	d.Store.Each(func(st store.Stat) bool {
-		if err := d.Store.CheckFile(st.Ref); errs.KindOf(err) == errs.Corrupt {
+		switch err := d.Store.CheckLength(st.Ref); errs.KindOf(err) {
+		case errs.Corrupt:
 			reports = append(reports, &pb.ShardReport{Shard: rebuild.RefToPB(st.Ref, d.ID), Kind: uint32(errs.Corrupt), Detail: "sweep: " + err.Error()})
+		case errs.Unavailable:
+			failure = err
 		}
 		return true
 	})
-	return reports
+	return reports, failure
 }
 
-// reportMissing reports shards that a device should have, and does not.
-func (sc *Scrubber) reportMissing(ctx context.Context, d *rebuild.Device, reports []*pb.ShardReport) {
+// reportMissing reports shards that a device should have, and does not. It returns whether the leader has accepted
+// all reports.
+func (sc *Scrubber) reportMissing(ctx context.Context, d *rebuild.Device, reports []*pb.ShardReport) (accepted bool) {
 	for _, r := range reports {
 		sc.log.Warn("shard is missing", "segment", r.Shard.Segment, "shard", r.Shard.Shard, "device", d.ID, "err", r.Detail)
 	}
-	for len(reports) > 0 && d.Store.Err() == nil {
-		n := min(sweepPage, len(reports))
-		sc.send(ctx, &pb.ReportShardsRequest{Reports: reports[:n]})
-		reports = reports[n:]
+	for page := range slices.Chunk(reports, sweepPage) {
+		if d.Store.Err() != nil || !sc.send(ctx, &pb.ReportShardsRequest{Reports: page}) {
+			return false
+		}
 	}
+	return true
 }

@@ -22,11 +22,12 @@ type empty struct {
 	listed func()
 }
 
-func (empty) CheckFile(frame.ShardRef) error { return nil }
-func (empty) CheckDirectory()                {}
-func (empty) MoveLog()                       {}
-func (e empty) Each(func(store.Stat) bool)   { e.listed() }
-func (empty) Err() error                     { return nil }
+func (empty) CheckFile(frame.ShardRef) error   { return nil }
+func (empty) CheckLength(frame.ShardRef) error { return nil }
+func (empty) CheckDirectory()                  {}
+func (empty) MoveLog()                         {}
+func (e empty) Each(func(store.Stat) bool)     { e.listed() }
+func (empty) Err() error                       { return nil }
 
 func TestADiskThatHangsHoldsNoOthersSweepUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -39,8 +40,8 @@ func TestADiskThatHangsHoldsNoOthersSweepUp(t *testing.T) {
 		defer sc.Close()
 		defer close(answers)
 		time.Sleep(150 * time.Minute)
-		if hung.Load() != 1 || sound.Load() != 3*2 { // a sweep lists twice
-			t.Errorf("%d listings of the disk that hangs and %d of the other, want 1 and 6", hung.Load(), sound.Load())
+		if hung.Load() != 2 || sound.Load() != 1+3*2 { // The inventory lists once, and a sweep twice.
+			t.Errorf("%d listings of the disk that hangs and %d of the other, want 2 and 7", hung.Load(), sound.Load())
 		}
 	})
 }
@@ -54,8 +55,8 @@ func TestEachRestoreIsFollowedByOneSweep(t *testing.T) {
 			sc.Restored(number)
 			time.Sleep(time.Minute)
 		}
-		if sweeps.Load() != 3*2 {
-			t.Errorf("%d listings, want two by the first sweep and two after each of two restores", sweeps.Load())
+		if sweeps.Load() != 1+3*2 {
+			t.Errorf("%d listings, want one by the inventory, two by the first sweep and two after each of two restores", sweeps.Load())
 		}
 	})
 }

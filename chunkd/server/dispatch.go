@@ -6,6 +6,7 @@ import (
 	"strake/internal/network"
 	"strake/internal/qos"
 	"strake/proto/frame"
+	"strake/proto/linkprobe"
 )
 
 // dispatch serves one request. A returned error closes the connection; a refused request gets an error reply.
@@ -93,6 +94,7 @@ func (c *conn) echo(r *request) error {
 	if err := c.room(frame.HeaderLen + len(r.meta)); err != nil {
 		return err
 	}
+	linkprobe.Sign(r.meta, c.srv.cell, c.srv.id)
 	c.out.add(&r.reply, r.meta, nil)
 	return nil
 }

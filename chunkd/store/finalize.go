@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -57,6 +58,10 @@ func (s *Store) finalize(ref frame.ShardRef, last layout.Seq, seal stripe.ShardS
 	}
 	if err := s.flushShard(sh, func(*pebble.Batch) error { return nil }); err != nil {
 		return err
+	}
+	if _, truncated := s.truncated.Load(ref); truncated { // Trimming would fill the file with zeros, and hide the loss.
+		rec.State = format.ShardIncomplete
+		return cmp.Or(s.saveState(sh, &rec), incomplete("its data file was truncated"))
 	}
 	return s.match(sh, &rec, last, seal)
 }

@@ -146,7 +146,7 @@ func (s *Store) sweepShards(present map[layout.ShardKey]bool) error {
 	return nil
 }
 
-// clean discards the bytes of one data file that no stripe covers.
+// clean discards the bytes of one data file that no stripe covers, and notes a file that lacks some that they do.
 func (s *Store) clean(i shardtable.Slot, r *shardtable.Row) error {
 	name := datafile.Name{Key: r.Key(), Generation: r.Generation}
 	if r.State == format.ShardFinalized {
@@ -162,7 +162,7 @@ func (s *Store) clean(i shardtable.Slot, r *shardtable.Row) error {
 	}
 	defer s.files.Release(file)
 	size, err := file.Size()
-	if err != nil || size == 0 {
+	if err != nil || size == 0 && r.Stored == 0 {
 		return err
 	}
 	end := layout.ShardOffset(0)
@@ -183,6 +183,10 @@ func (s *Store) clean(i shardtable.Slot, r *shardtable.Row) error {
 	})
 	if err == nil && size > int64(end) {
 		err = file.Truncate(int64(end))
+	}
+	if size < int64(end) && r.Generation == 1 { // A later generation is a rebuild's, which may end with a hole.
+		s.logger.Error("a data file is truncated", "segment", r.Segment, "shard", r.Shard)
+		s.truncated.Store(r.Ref(), nil)
 	}
 	if errors.Is(err, errSkip) {
 		return nil

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"io/fs"
 
+	"strake/chunkd/format"
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/shardtable"
+	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/proto/frame"
 )
@@ -19,20 +22,54 @@ import (
 // has open. The open file keeps serving reads, because it may be needed to repair other shards.
 // Other errors: NotHere, StaleGeneration, Unavailable.
 func (s *Store) CheckFile(ref frame.ShardRef) error {
-	err := s.findFile(datafile.Name{Key: ref.ShardKey, Generation: ref.Generation})
+	_, err := s.fileSize(datafile.Name{Key: ref.ShardKey, Generation: ref.Generation})
+	return s.fileError(ref, err)
+}
+
+// CheckLength is like CheckFile, but also returns Corrupt if the file is truncated. For a shard that is not
+// finalized, it reports what Open found.
+func (s *Store) CheckLength(ref frame.ShardRef) error {
+	_, r, err := s.table.Find(ref)
+	if err != nil {
+		return s.fileError(ref, err)
+	}
+	size, err := s.fileSize(datafile.Name{Key: ref.ShardKey, Generation: ref.Generation})
+	if err == nil && s.isTruncated(&r, size) {
+		err = errs.New(errs.Corrupt, "", "it was truncated")
+	}
+	return s.fileError(ref, err)
+}
+
+func (s *Store) isTruncated(r *shardtable.Row, size int64) bool {
+	if r.State == format.ShardFinalized {
+		return r.Flags&format.FlagUntrimmed == 0 && size < int64(r.End)*layout.BlockSize
+	}
+	_, truncated := s.truncated.Load(r.Ref())
+	return truncated
+}
+
+// fileError returns the result of a check of a shard's data file, unless the shard is gone.
+func (s *Store) fileError(ref frame.ShardRef, err error) error {
 	if _, _, gone := s.table.Find(ref); gone != nil { // checked second: a delete removes the row first
 		err = gone
 	}
 	return device.Wrap(err, "look for the data file of shard %v", ref.ShardKey)
 }
 
-func (s *Store) findFile(name datafile.Name) error {
+// fileSize fails unless a shard's data file exists, and is the file that the store has open.
+func (s *Store) fileSize(name datafile.Name) (int64, error) {
 	if file := s.files.Share(name); file != nil {
 		defer s.files.Release(file)
-		return checkLinked(file)
+		if err := checkLinked(file); err != nil {
+			return 0, err
+		}
+		return file.Size()
 	}
-	_, err := s.data.Stat(name.Path())
-	return err
+	info, err := s.data.Stat(name.Path())
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
 }
 
 func checkLinked(f vfs.File) error {

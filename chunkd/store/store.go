@@ -41,6 +41,9 @@ type Store struct {
 	creating [64]shardtable.SyncLock // by key; see Create
 	quiet    lastAppends             // see byclock.go
 	trials   sync.Mutex              // see NewTrial
+	// truncated holds the frame.ShardRef of each unfinalized shard whose data file Open found too short. The
+	// file's size does not show that for long, because the next write extends it.
+	truncated sync.Map
 
 	superMu sync.Mutex // serializes superblock writes; held across the I/O
 	super   atomic.Pointer[format.Superblock]

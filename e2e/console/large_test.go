@@ -89,9 +89,11 @@ func startLargeCell(t *testing.T) (address string) {
 	return address
 }
 
-// stub answers what the console asks a chunk server.
+// stub answers what the console and the leader ask a chunk server.
 type stub struct {
 	pb.UnimplementedChunkServer
+	pb.UnimplementedLinksServer
+	id      uint64
 	devices []*pb.Device
 	started time.Time
 }
@@ -114,21 +116,27 @@ func startStub(t *testing.T, leader pb.MetaClient, i int) error {
 		return err
 	}
 	s := grpc.NewServer()
-	pb.RegisterChunkServer(s, &stub{devices: reply.Devices, started: time.Now()})
+	server := &stub{id: reply.Server, devices: reply.Devices, started: time.Now()}
+	pb.RegisterChunkServer(s, server)
+	pb.RegisterLinksServer(s, server)
 	go s.Serve(l)
 	t.Cleanup(s.Stop)
 	_, err = leader.Heartbeat(t.Context(), &pb.HeartbeatRequest{Server: reply.Server, NewestLevel: uint32(version.Newest), Devices: reply.Devices})
 	return err
 }
 
+func (s *stub) Probe(_ context.Context, r *pb.ProbeRequest) (*pb.ProbeReply, error) {
+	return &pb.ProbeReply{Results: slices.Repeat([]*pb.Result{{Outcome: pb.Outcome_REACHED}}, len(r.Targets))}, nil
+}
+
 func (s *stub) ChunkStatus(context.Context, *pb.ChunkStatusRequest) (*pb.ChunkStatusReply, error) {
 	const buckets = 48
-	reply, requests := &pb.ChunkStatusReply{}, uint64(time.Since(s.started).Milliseconds())
+	reply, requests := &pb.ChunkStatusReply{Server: s.id}, uint64(time.Since(s.started).Milliseconds())
 	for i := range uint64(buckets) {
 		reply.BucketNs = append(reply.BucketNs, 1000*(i+1)*(i+1))
 	}
 	for _, d := range s.devices {
-		reply.Devices = append(reply.Devices, &pb.DeviceStatus{Device: d.Id})
+		reply.Devices = append(reply.Devices, &pb.DeviceStatus{Device: d.Id, Incarnation: d.Incarnation, Inventory: &pb.Inventory{Done: true}})
 		for class := range uint32(4) {
 			times := make([]uint64, buckets)
 			times[10+5*class] = requests

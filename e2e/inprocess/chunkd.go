@@ -1,6 +1,7 @@
 package inprocess
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,7 @@ type Chunkd struct {
 	Disks  []vfs.FS
 	Policy network.Policy // used at its next start
 	Tier   layout.Tier    // tier of its devices at its next start
+	Domain string         // if set, its failure domain at its next start
 
 	cell          *Cell
 	number        int
@@ -89,7 +91,7 @@ func (s *Chunkd) domain() string {
 
 func (s *Chunkd) start() (err error) {
 	jobs := s.cell.o.Recoverer(s.janitor())
-	cfg := chunkd.Config{Cell: s.cell.Address, Domain: s.domain(), Devices: []string{fmt.Sprintf("device-%d", s.number)},
+	cfg := chunkd.Config{Cell: s.cell.Address, Domain: cmp.Or(s.Domain, s.domain()), Devices: []string{fmt.Sprintf("device-%d", s.number)},
 		Recoverer: jobs, ServeNames: jobs.ServeNames, Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
 		Tier: s.Tier, Policy: s.Policy, Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
 	cfg.Tuning.ReadCache = s.cell.o.ReadCache

@@ -170,6 +170,30 @@ func TestDataFromTheOutageOfAHostMovesOffTheOtherHosts(t *testing.T) {
 	})
 }
 
+// A cell in Kubernetes does this in the upgrade that gives it its nodes' labels.
+func TestServersThatComeBackInZonesSpreadTheirData(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 8})
+		cell, v := volume(t, c, 64*mib, 4, 2)
+		want := pattern(1, 64*mib)
+		write(t, v, want, 0)
+		closed(t, v)
+		for i, s := range c.Chunkds {
+			c.Eventually("the server can stop", func() error { return mayStop(t, cell, false, s) })
+			id := s.ID()
+			s.Kill()
+			s.Domain = fmt.Sprintf("zone-%d/rack/host-%d", i%3, i)
+			s.Restart()
+			if s.ID() != id {
+				t.Fatalf("server %d came back as server %d", id, s.ID())
+			}
+		}
+		comesToLose(t, c, cell, "any 1 zone, or any 2 servers", "")
+		KillAll(c.Chunkds[0], c.Chunkds[3], c.Chunkds[6])
+		holds(t, open(t, c.Dial(), "v", client.OpenOptions{}), want, 0)
+	})
+}
+
 func TestStatusSaysWhyTwoRacksAreTooFew(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := start(t, Options{Chunkds: 8, Racks: 2})
@@ -188,22 +212,14 @@ func TestNoServerMayStopRightAfterAnotherWasKilled(t *testing.T) {
 		c := start(t, Options{})
 		cell, v := volume(t, c, mib, 4, 2)
 		write(t, v, pattern(1, 4096), 0)
-		mayStop := func(atRisk bool, servers ...*Chunkd) error {
-			request := &pb.MayStopRequest{AtRisk: atRisk}
-			for _, s := range servers {
-				request.Servers = append(request.Servers, uint64(s.ID()))
-			}
-			_, err := pb.NewOperationsClient(cell.Internal().Leader()).MayStop(t.Context(), request)
-			return err
-		}
-		if err := errors.Join(mayStop(false, c.Chunkds[0]), mayStop(true, c.Chunkds[:2]...)); err != nil {
+		if err := errors.Join(mayStop(t, cell, false, c.Chunkds[0]), mayStop(t, cell, true, c.Chunkds[:2]...)); err != nil {
 			t.Fatal(err)
 		}
-		if err := mayStop(true, c.Chunkds[:3]...); !errors.Is(err, errs.Conflict) {
+		if err := mayStop(t, cell, true, c.Chunkds[:3]...); !errors.Is(err, errs.Conflict) {
 			t.Errorf("three of six servers: %v", err)
 		}
 		c.Chunkds[1].Kill()
-		if err := mayStop(false, c.Chunkds[0]); !errors.Is(err, errs.Conflict) {
+		if err := mayStop(t, cell, false, c.Chunkds[0]); !errors.Is(err, errs.Conflict) {
 			t.Errorf("right after a kill: %v", err)
 		}
 	})

@@ -199,14 +199,15 @@ func (cl *Client) Statuses(ctx context.Context, view *state.View, ids []layout.S
 	ids = slices.Compact(slices.Sorted(slices.Values(ids)))
 	replies := make([]*pb.ChunkStatusReply, len(ids))
 	cl.parallel(len(ids), func(i int) {
-		if reply, err := cl.status(ctx, view, ids[i]); err == nil && layout.ServerID(reply.GetServer()) == ids[i] {
+		if reply, err := cl.Status(ctx, view, ids[i]); err == nil && layout.ServerID(reply.GetServer()) == ids[i] {
 			replies[i] = reply
 		}
 	})
 	return slices.DeleteFunc(replies, func(r *pb.ChunkStatusReply) bool { return r == nil })
 }
 
-func (cl *Client) status(ctx context.Context, view *state.View, id layout.ServerID) (*pb.ChunkStatusReply, error) {
+// Status returns the status of whichever server answers at a server's control address.
+func (cl *Client) Status(ctx context.Context, view *state.View, id layout.ServerID) (*pb.ChunkStatusReply, error) {
 	chunk, err := cl.Chunk(view, id)
 	if err != nil {
 		return nil, errs.As(err, errs.Unavailable, "")

@@ -109,7 +109,7 @@ func (r *Prober) Run(ctx context.Context, newest func() *state.View) {
 		r.chunks.parallel(len(due), func(i int) {
 			ctx, cancel := r.rt.WithTimeout(ctx, r.alive.timeout)
 			defer cancel()
-			_, err := r.chunks.status(ctx, view, due[i])
+			_, err := r.chunks.Status(ctx, view, due[i])
 			r.probed(due[i], err)
 		})
 	}

@@ -79,6 +79,7 @@ func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
 	l.Alive.SetLevels(srv.ID, r)
 	l.Links.Heartbeat(srv.ID, r)
 	l.recordHeartbeat(srv.ID, append(updates, omitted(view, &srv, updates)...))
+	l.Readiness.Heartbeat(view, &srv)
 	if !srv.Up {
 		l.Wake()
 	}

@@ -18,6 +18,7 @@ import (
 	"strake/meta/eventlog"
 	"strake/meta/fleet"
 	"strake/meta/fleet/links"
+	"strake/meta/fleet/readiness"
 	"strake/meta/qos/objective"
 	"strake/meta/qos/share"
 	"strake/meta/repair"
@@ -53,6 +54,7 @@ type Leader struct {
 	Slow       *fleet.SlowDevices
 	Prober     *fleet.Prober
 	Links      *links.Monitor
+	Readiness  *readiness.Tracker
 	Rejections fleet.Rejections
 	Sessions   *session.Table
 	Barriers   *session.Barriers
@@ -101,6 +103,8 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l.Chunks = &fleet.Client{Runtime: rt, Dial: store.Dial, Timeout: t.ChunkCall}
 	l.Slow = fleet.NewSlowDevices(t.LimpingHold, l.Planner.Now, l.Links)
 	l.Prober = fleet.NewProber(l.Alive, l.Chunks)
+	l.Readiness = readiness.New(readiness.Config{Runtime: rt, View: store.View, Alive: l.Alive, Timeout: t.ServerSilence,
+		Status: l.Chunks.Status, Probe: l.Links.ProbeServer, Missing: l.Reports.TakeUnfinalized, Disabled: !l.probesLinks})
 	l.Sessions = session.NewTable(rt, t.SessionTTL, l.Planner.Renewed)
 	l.Blocked.View = store.View
 	l.Barriers = session.NewBarriers(store, l.Sessions)
@@ -136,6 +140,7 @@ func (l *Leader) Lead(ctx context.Context, term uint64) {
 		p.MovesPaused, p.Vacate = fleet.RackMovesPaused, l.Vacating.Add
 	})
 	l.Alive.Begin()
+	l.Readiness.Begin()
 	l.Space.Begin()
 	l.Slow.Begin()
 	l.Moves.Begin(l.rt.Now())

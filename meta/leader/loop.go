@@ -35,6 +35,7 @@ func (l *Leader) run(ctx context.Context) {
 	})
 	if l.probesLinks {
 		spawn(func() { l.Links.Run(ctx) })
+		spawn(func() { l.Readiness.Run(ctx) })
 	}
 	var nextScan, nextSpace time.Time
 	var survey reconcile.Survey

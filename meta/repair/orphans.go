@@ -44,7 +44,7 @@ func (o *Orphans) CheckShards(ctx context.Context, r *pb.CheckShardsRequest) (*p
 	}
 	reply := &pb.CheckShardsReply{Strays: strays(o.store.View(), r), AskAgain: o.copies.note(o.store.View(), r.GetShards())}
 	if r.GetDevice() != 0 {
-		reply.Missing = Missing(o.store.View(), r)
+		reply.Missing, reply.Unfinalized = missing(o.store.View(), r)
 	}
 	asked := o.withStanding(r.GetServer(), r.GetShards(), Orphan, Abandoned)
 	if len(asked) == 0 {
@@ -58,31 +58,39 @@ func (o *Orphans) CheckShards(ctx context.Context, r *pb.CheckShardsRequest) (*p
 	return reply, nil
 }
 
-// Missing returns up to maxChecked finalized shards that are placed on the request's device
-// and are not in the request. The caller then looks for each of them on the device. A shard is written
-// before its placement is committed, and deleted only after its placement has changed, so a shard that the
-// caller does not find is lost.
-func Missing(view *state.View, r *pb.CheckShardsRequest) (list []*pb.ShardRef) {
+// missing returns the finalized shards that are placed on the request's device and are not in the request. If the
+// request names no shards, it returns those of open and sealed segments too. It stops when either list has
+// maxChecked shards. The caller then looks for each of them on the device. A shard is written
+// before its placement is committed or its segment is opened, and deleted only after its placement has changed, so
+// a shard that the caller does not find is lost.
+func missing(view *state.View, r *pb.CheckShardsRequest) (finalized, unfinalized []*pb.ShardRef) {
 	dev := layout.DeviceID(r.GetDevice())
 	if d, ok := view.Device(dev); !ok || d.Server != layout.ServerID(r.GetServer()) || d.State == state.DeviceDead {
-		return nil
+		return nil, nil
 	}
 	held := map[state.ShardAt]bool{}
 	for _, ref := range r.GetShards() {
 		held[wire.ShardAt(ref)] = true
 	}
 	for seg := range view.AllOnDevice(dev, layout.SegmentID(r.GetAfter())) {
-		if uint64(seg.ID) > r.GetThrough() || len(list) >= maxChecked {
+		if uint64(seg.ID) > r.GetThrough() || max(len(finalized), len(unfinalized)) >= maxChecked {
 			break
 		}
 		for n, p := range seg.Placements {
 			at := state.ShardAt{Segment: seg.ID, Shard: layout.ShardIndex(n), Generation: p.Generation}
-			if p.Device == dev && seg.State == state.Finalized && !seg.Lost.Has(at.Shard) && view.Needed(seg) && !held[at] {
-				list = append(list, &pb.ShardRef{Segment: uint64(seg.ID), Shard: uint32(n), Generation: uint32(p.Generation), Device: uint64(dev)})
+			if p.Device != dev || seg.Lost.Has(at.Shard) || held[at] || !view.Needed(seg) {
+				continue
+			}
+			ref := &pb.ShardRef{Segment: uint64(seg.ID), Shard: uint32(n), Generation: uint32(p.Generation), Device: uint64(dev)}
+			switch {
+			case seg.State == state.Finalized:
+				finalized = append(finalized, ref)
+			case len(held) == 0 && (seg.State == state.Open || seg.State == state.Sealed):
+				unfinalized = append(unfinalized, ref)
 			}
 		}
 	}
-	return list
+	return finalized, unfinalized
 }
 
 // withStanding returns those of a server's shards whose Standing is one of wanted.

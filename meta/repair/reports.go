@@ -29,6 +29,17 @@ func (r *Reports) Take(view *state.View, report *pb.ShardReport) bool {
 	return ok && r.note(&seg, wire.ShardAt(report.GetShard()).Shard, errs.Kind(report.GetKind()))
 }
 
+// TakeUnfinalized records missing shards whose segments are not finalized yet. It ignores the others, because
+// finalization has marked them lost, and they may have been repaired since.
+func (r *Reports) TakeUnfinalized(view *state.View, shards []*pb.ShardRef) {
+	for _, shard := range shards {
+		seg, placed := placedIn(view, shard)
+		if placed && (seg.State == state.Open || seg.State == state.Sealed) {
+			r.note(&seg, wire.ShardAt(shard).Shard, errs.Corrupt)
+		}
+	}
+}
+
 // note records one report, and reports whether it is new. A report of corruption is never
 // replaced, because the repair may depend on it.
 func (r *Reports) note(seg *state.Segment, index layout.ShardIndex, kind errs.Kind) bool {
@@ -63,6 +74,17 @@ func (r *Reports) Corrupt(seg *state.Segment) (list []state.ShardAt) {
 		}
 	}
 	return list
+}
+
+// Lost returns the shards of a segment that are marked lost, or that its finalization will mark.
+func (r *Reports) Lost(seg *state.Segment) layout.Mask {
+	lost := seg.Lost
+	if seg.State != state.Finalized {
+		for _, at := range r.Corrupt(seg) {
+			lost = lost.With(at.Shard)
+		}
+	}
+	return lost
 }
 
 // Forget drops the report of a shard that was repaired or deleted.

@@ -82,8 +82,8 @@ func (o operations) MayStop(ctx context.Context, r *pb.MayStopRequest) (*pb.MayS
 }
 
 // freshView returns the state once each chunk server that counts as up has sent a new heartbeat. A server
-// that was killed would otherwise count as up for a few more seconds. It also checks that the servers in
-// ids exist.
+// that was killed would otherwise count as up for a few more seconds. It waits briefly for the servers that have just
+// started to become ready. It also checks that the servers in ids exist.
 func (o operations) freshView(ctx context.Context, ids ...uint64) (view *state.View, servers []layout.ServerID, err error) {
 	var all []layout.ServerID
 	for _, s := range o.s.store.View().Servers() {
@@ -92,6 +92,7 @@ func (o operations) freshView(ctx context.Context, ids ...uint64) (view *state.V
 	if err := o.s.leader.Alive.AwaitNews(ctx, all); err != nil {
 		return nil, nil, errs.As(err, errs.Deadline, "wait for the chunk servers' heartbeats")
 	}
+	o.s.leader.Readiness.Await(ctx)
 	view, err = o.s.store.Read(ctx)
 	if err != nil {
 		return nil, nil, err

@@ -19,6 +19,7 @@ var (
 	kindServerDown            = problemKind("server_down")
 	kindServerRejected        = problemKind("server_rejected")
 	kindServerUnreachable     = problemKind("server_unreachable")
+	kindServerNotReady        = problemKind("server_not_ready")
 	kindLinkFaulty            = problemKind("link_faulty")
 	kindPathsBlocked          = problemKind("paths_blocked")
 	kindDeviceFailed          = problemKind("device_failed")

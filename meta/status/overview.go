@@ -30,7 +30,7 @@ type tierOverview struct {
 func (rp *Reporter) overview(view *state.View) *overview {
 	return rp.summary.Get(view, rp.Store.Runtime.Now(), func() *overview {
 		cluster := placement.Of(view, rp.Alive.Present, rp.Alive.Usage)
-		o := &overview{hosts: cluster.Hosts(), shape: shapeOf(cluster, rp.Links.FaultyServers()), tiered: view.Tiered()}
+		o := &overview{hosts: cluster.Hosts(), shape: shapeOf(cluster, rp.Links.FaultyServers()).awaiting(rp.awaitedDevices(view)), tiered: view.Tiered()}
 		for _, tier := range layout.Tiers {
 			t, own := &o.tiers[tier], cluster.In(tier)
 			placer := placement.New(own)

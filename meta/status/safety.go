@@ -110,10 +110,11 @@ func (rp *Reporter) lossOn(view *state.View, ids []layout.DeviceID) string {
 
 // missing counts a segment's unreadable shards, now and without the given devices.
 func (rp *Reporter) missing(view *state.View, seg *state.Segment, ids []layout.DeviceID) (before, after int) {
+	lost := rp.Reports.Lost(seg)
 	for i, p := range seg.Placements {
 		d, _ := view.Device(p.Device)
 		srv, _ := view.Server(d.Server)
-		if d.State == state.DeviceDead || d.State == state.DeviceDown || !srv.Up || !rp.Alive.Up(srv.ID) || seg.Lost.Has(layout.ShardIndex(i)) {
+		if d.State == state.DeviceDead || d.State == state.DeviceDown || !srv.Up || !rp.Alive.Up(srv.ID) || lost.Has(layout.ShardIndex(i)) {
 			before++
 			after++
 		} else if slices.Contains(ids, d.ID) {

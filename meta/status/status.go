@@ -99,6 +99,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 	rp.checkParity(view, c)
 	rp.checkRejections(view, c)
 	rp.checkRefusals(view, c)
+	rp.checkReadiness(view, c)
 	rp.checkBlocked(view, c)
 	rp.checkEmergencies(view, c)
 	rp.checkHosts(view, o, c)

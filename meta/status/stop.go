@@ -9,6 +9,7 @@ import (
 	"strake/internal/layout"
 	"strake/internal/space/fit"
 	"strake/meta/fleet"
+	"strake/meta/fleet/readiness"
 	"strake/meta/placement"
 	"strake/meta/replica"
 	"strake/meta/state"
@@ -18,7 +19,7 @@ import (
 const namedAtMost = 6
 
 // MayStop refuses servers whose absence would make data unreadable. Servers that are in maintenance, about to stop,
-// or behind a faulty link count as absent too. Unless atRisk is set, it also refuses if data would have no redundancy.
+// or behind a faulty link count as absent too, and so do devices that are not ready. Unless atRisk is set, it also refuses if data would have no redundancy.
 // Open segments count too.
 func (rp *Reporter) MayStop(view *state.View, servers []layout.ServerID, atRisk bool) error {
 	var own []layout.DeviceID
@@ -42,6 +43,12 @@ func (rp *Reporter) MayStop(view *state.View, servers []layout.ServerID, atRisk 
 			away, absent = append(away, other.Devices...), append(absent, uint64(other.ID))
 		}
 	}
+	var awaited []readiness.Wait
+	for _, w := range rp.awaitedDevices(view) {
+		if !slices.Contains(own, w.Device) {
+			away, awaited = append(away, w.Device), append(awaited, w)
+		}
+	}
 	bringBack := "bring back what is down"
 	if len(absent) > 0 {
 		bringBack += fmt.Sprintf(" or cut off (chunk servers %v)", strings.Trim(fmt.Sprint(absent[:min(len(absent), namedAtMost)]), "[]"))
@@ -56,6 +63,7 @@ func (rp *Reporter) MayStop(view *state.View, servers []layout.ServerID, atRisk 
 	if len(servers) > 1 {
 		while, hint = "while those servers are down", "stop fewer at once, "+hint
 	}
+	while += waitText(awaited)
 	if list := beyond(0); len(list) > 0 {
 		return errs.New(errs.Conflict, "", "%s would be unreadable %s", names(view, list), while).WithHint("%s", hint)
 	}

@@ -1,13 +1,16 @@
 package status
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"strake/internal/layout"
+	"strake/meta/fleet/readiness"
 	"strake/meta/placement"
 	"strake/meta/placement/topology"
+	"strake/meta/repair"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -21,6 +24,17 @@ type shape struct {
 	index   map[layout.DeviceID]int // in devices, and in tree
 	tree    *topology.Tree
 	cutOff  []layout.ServerID // the servers whose links are faulty
+	unready map[layout.DeviceID]bool
+	waiting string // what those devices wait for; see waitText
+}
+
+// awaiting leaves out devices that are not ready.
+func (s *shape) awaiting(waits []readiness.Wait) *shape {
+	s.unready, s.waiting = map[layout.DeviceID]bool{}, waitText(waits)
+	for _, w := range waits {
+		s.unready[w.Device] = true
+	}
+	return s
 }
 
 func shapeOf(cluster placement.Cluster, cutOff []layout.ServerID) *shape {
@@ -36,12 +50,12 @@ func shapeOf(cluster placement.Cluster, cutOff []layout.ServerID) *shape {
 // reachable reports whether the shards of a device can be read.
 func (s *shape) reachable(i int) bool {
 	d := &s.devices[i]
-	return d.Up && d.State != state.DeviceDown && !slices.Contains(s.cutOff, d.Server)
+	return d.Up && d.State != state.DeviceDown && !slices.Contains(s.cutOff, d.Server) && !s.unready[d.ID]
 }
 
 // sameOutage reports whether two shapes have the same devices, and the same ones are reachable.
 func (s *shape) sameOutage(other *shape) bool {
-	return slices.Equal(s.cutOff, other.cutOff) && slices.EqualFunc(s.devices, other.devices, func(a, b placement.Device) bool {
+	return slices.Equal(s.cutOff, other.cutOff) && maps.Equal(s.unready, other.unready) && slices.EqualFunc(s.devices, other.devices, func(a, b placement.Device) bool {
 		return a.ID == b.ID && a.Domain == b.Domain && a.Up == b.Up && (a.State == state.DeviceDown) == (b.State == state.DeviceDown)
 	})
 }
@@ -61,7 +75,7 @@ type crowdedKey struct {
 	geometry layout.Geometry
 }
 
-func scanSurvival(view *state.View, sh *shape) *survival {
+func scanSurvival(view *state.View, sh *shape, reports *repair.Reports) *survival {
 	found := &survival{shape: sh, crowded: map[crowdedKey]int{}}
 	var all, readable []int
 	for _, id := range view.VolumeIDs() {
@@ -71,12 +85,13 @@ func scanSurvival(view *state.View, sh *shape) *survival {
 				continue
 			}
 			all, readable = all[:0], readable[:0]
+			lost := reports.Lost(s)
 			for shard, p := range s.Placements {
 				i, known := sh.index[p.Device]
 				if known {
 					all = append(all, i)
 				}
-				if known && sh.reachable(i) && !s.Lost.Has(layout.ShardIndex(shard)) {
+				if known && sh.reachable(i) && !lost.Has(layout.ShardIndex(shard)) {
 					readable = append(readable, i)
 				}
 			}
@@ -109,16 +124,16 @@ type survivalCache struct {
 }
 
 // of returns a scan of a view, or in a large cell an earlier one with the same outage. It returns nil if there is none yet.
-func (c *survivalCache) of(view *state.View, sh *shape) *survival {
+func (c *survivalCache) of(view *state.View, sh *shape, reports *repair.Reports) *survival {
 	if view.Counts().Segments <= inlineSegments {
-		return scanSurvival(view, sh)
+		return scanSurvival(view, sh, reports)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	current := c.last != nil && c.last.shape.sameOutage(sh)
 	if !c.running && (!current || time.Now().After(c.next)) {
 		c.running = true
-		go c.renew(view, sh)
+		go c.renew(view, sh, reports)
 	}
 	if !current {
 		return nil
@@ -126,9 +141,9 @@ func (c *survivalCache) of(view *state.View, sh *shape) *survival {
 	return c.last
 }
 
-func (c *survivalCache) renew(view *state.View, sh *shape) {
+func (c *survivalCache) renew(view *state.View, sh *shape, reports *repair.Reports) {
 	began := time.Now()
-	found := scanSurvival(view, sh)
+	found := scanSurvival(view, sh, reports)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.last, c.next, c.running = found, time.Now().Add(scanPauseFactor*time.Since(began)), false
@@ -137,7 +152,7 @@ func (c *survivalCache) renew(view *state.View, sh *shape) {
 // checkSurvival adds to a status how many failure domains the cell can lose now. It warns if data would not
 // survive the loss of a zone or a rack.
 func (rp *Reporter) checkSurvival(view *state.View, o *overview, r *pb.StatusReply, c *conditions) {
-	found := rp.survivals.of(view, o.shape)
+	found := rp.survivals.of(view, o.shape, &rp.Reports)
 	rp.checkDomains(view, o.shape, found, c)
 	if found == nil {
 		r.CanLoseText = "not known yet, because the segments are still being surveyed"
@@ -155,7 +170,7 @@ func (rp *Reporter) checkSurvival(view *state.View, o *overview, r *pb.StatusRep
 	if r.SegmentsAtRisk > 0 { // The scan of a large cell may be older than a shard's loss.
 		tolerance = topology.Tolerance{}
 	}
-	r.CanLose, r.CanLoseText = tree.ByName(tolerance), tree.Describe(tolerance)
+	r.CanLose, r.CanLoseText = tree.ByName(tolerance), tree.Describe(tolerance)+o.shape.waiting
 	r.MetadataCovered, r.MetadataCoverText = metadataCover(view, r.Members, widestSurvived(tree, tolerance))
 }
 

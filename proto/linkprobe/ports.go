@@ -2,6 +2,7 @@ package linkprobe
 
 import (
 	"context"
+	"encoding/binary"
 	"io"
 	"net"
 	"sync"
@@ -69,6 +70,20 @@ type dataPort struct {
 	policy  network.Policy
 	address string
 	conn    net.Conn // nil before the first echo
+	// The server that answered. Both are 0 until it has signed a reply.
+	cell   layout.CellID
+	server layout.ServerID
+}
+
+// signatureLen is the length of the IDs that Sign writes.
+const signatureLen = 16
+
+// Sign writes a chunk server's identity into the padding of a ping that it is about to return, if there is room.
+func Sign(padding []byte, cell layout.CellID, server layout.ServerID) {
+	if len(padding) >= signatureLen {
+		binary.LittleEndian.PutUint64(padding, uint64(cell))
+		binary.LittleEndian.PutUint64(padding[8:], uint64(server))
+	}
 }
 
 func (p *dataPort) echo(ctx context.Context, n int) (time.Duration, error) {
@@ -91,12 +106,27 @@ func (p *dataPort) echo(ctx context.Context, n int) (time.Duration, error) {
 			_, _ = p.conn.Write(batch) // After a failure, the read fails too.
 		}
 	})
-	// Each reply is as long as its request.
-	if _, err := io.CopyN(io.Discard, p.conn, int64(writes*len(batch))); err != nil {
+	if err := p.receive(writes * len(batch)); err != nil { // Each reply is as long as its request.
 		p.close()
 		return 0, errs.As(err, errs.Unavailable, "ping %s", p.address)
 	}
 	return time.Since(began), nil
+}
+
+// receive reads n bytes of replies, and notes the signature in the first.
+func (p *dataPort) receive(n int) error {
+	var first [frame.HeaderLen + signatureLen]byte
+	if n >= len(first) {
+		if _, err := io.ReadFull(p.conn, first[:]); err != nil {
+			return err
+		}
+		signature := first[frame.HeaderLen:]
+		p.cell = layout.CellID(binary.LittleEndian.Uint64(signature))
+		p.server = layout.ServerID(binary.LittleEndian.Uint64(signature[8:]))
+		n -= len(first)
+	}
+	_, err := io.CopyN(io.Discard, p.conn, int64(n))
+	return err
 }
 
 // encodePings returns a batch of pings, and how many times to write it in order to send about n bytes.

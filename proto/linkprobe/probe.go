@@ -49,6 +49,7 @@ func probe(ctx context.Context, policy network.Policy, cell layout.CellID, targe
 		data := &dataPort{policy: policy, address: target.GetDataAddress()}
 		defer data.close()
 		result.Outcome = reachBoth(ctx, control, data)
+		result.DataCell, result.DataServer = uint64(data.cell), uint64(data.server)
 		timed = data
 	}
 	if result.Outcome == pb.Outcome_REACHED && target.GetTransfers() > 0 {

@@ -1823,6 +1823,7 @@ type DeviceStatus struct {
 	Width         uint32                 `protobuf:"varint,12,opt,name=width,proto3" json:"width,omitempty"` // requests that may be at the device at once
 	Running       uint32                 `protobuf:"varint,13,opt,name=running,proto3" json:"running,omitempty"`
 	Waiting       uint32                 `protobuf:"varint,14,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Inventory     *Inventory             `protobuf:"bytes,15,opt,name=inventory,proto3" json:"inventory,omitempty"` // absent from a server of release 0.6.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1955,6 +1956,67 @@ func (x *DeviceStatus) GetWaiting() uint32 {
 	return 0
 }
 
+func (x *DeviceStatus) GetInventory() *Inventory {
+	if x != nil {
+		return x.Inventory
+	}
+	return nil
+}
+
+// Inventory is the search for missing and truncated shards that follows a device's start.
+type Inventory struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Done  bool                   `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"` // the metadata leader has accepted the reports of all such shards
+	// Those of them that were not finalized. A leader can keep these only in memory, so each new one reads them here.
+	Unfinalized   []*ShardRef `protobuf:"bytes,2,rep,name=unfinalized,proto3" json:"unfinalized,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Inventory) Reset() {
+	*x = Inventory{}
+	mi := &file_chunk_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Inventory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Inventory) ProtoMessage() {}
+
+func (x *Inventory) ProtoReflect() protoreflect.Message {
+	mi := &file_chunk_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
+func (*Inventory) Descriptor() ([]byte, []int) {
+	return file_chunk_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *Inventory) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+func (x *Inventory) GetUnfinalized() []*ShardRef {
+	if x != nil {
+		return x.Unfinalized
+	}
+	return nil
+}
+
 type RebuildShardsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shards        []*RebuildShard        `protobuf:"bytes,1,rep,name=shards,proto3" json:"shards,omitempty"`
@@ -1964,7 +2026,7 @@ type RebuildShardsRequest struct {
 
 func (x *RebuildShardsRequest) Reset() {
 	*x = RebuildShardsRequest{}
-	mi := &file_chunk_proto_msgTypes[27]
+	mi := &file_chunk_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1976,7 +2038,7 @@ func (x *RebuildShardsRequest) String() string {
 func (*RebuildShardsRequest) ProtoMessage() {}
 
 func (x *RebuildShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_chunk_proto_msgTypes[27]
+	mi := &file_chunk_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1989,7 +2051,7 @@ func (x *RebuildShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildShardsRequest.ProtoReflect.Descriptor instead.
 func (*RebuildShardsRequest) Descriptor() ([]byte, []int) {
-	return file_chunk_proto_rawDescGZIP(), []int{27}
+	return file_chunk_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RebuildShardsRequest) GetShards() []*RebuildShard {
@@ -2014,7 +2076,7 @@ type RebuildShard struct {
 
 func (x *RebuildShard) Reset() {
 	*x = RebuildShard{}
-	mi := &file_chunk_proto_msgTypes[28]
+	mi := &file_chunk_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2088,7 @@ func (x *RebuildShard) String() string {
 func (*RebuildShard) ProtoMessage() {}
 
 func (x *RebuildShard) ProtoReflect() protoreflect.Message {
-	mi := &file_chunk_proto_msgTypes[28]
+	mi := &file_chunk_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2101,7 @@ func (x *RebuildShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildShard.ProtoReflect.Descriptor instead.
 func (*RebuildShard) Descriptor() ([]byte, []int) {
-	return file_chunk_proto_rawDescGZIP(), []int{28}
+	return file_chunk_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RebuildShard) GetTarget() *ShardSpec {
@@ -2106,7 +2168,7 @@ type RebuildSource struct {
 
 func (x *RebuildSource) Reset() {
 	*x = RebuildSource{}
-	mi := &file_chunk_proto_msgTypes[29]
+	mi := &file_chunk_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2118,7 +2180,7 @@ func (x *RebuildSource) String() string {
 func (*RebuildSource) ProtoMessage() {}
 
 func (x *RebuildSource) ProtoReflect() protoreflect.Message {
-	mi := &file_chunk_proto_msgTypes[29]
+	mi := &file_chunk_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2131,7 +2193,7 @@ func (x *RebuildSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildSource.ProtoReflect.Descriptor instead.
 func (*RebuildSource) Descriptor() ([]byte, []int) {
-	return file_chunk_proto_rawDescGZIP(), []int{29}
+	return file_chunk_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RebuildSource) GetShard() uint32 {
@@ -2178,7 +2240,7 @@ type RebuildShardsReply struct {
 
 func (x *RebuildShardsReply) Reset() {
 	*x = RebuildShardsReply{}
-	mi := &file_chunk_proto_msgTypes[30]
+	mi := &file_chunk_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2190,7 +2252,7 @@ func (x *RebuildShardsReply) String() string {
 func (*RebuildShardsReply) ProtoMessage() {}
 
 func (x *RebuildShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_chunk_proto_msgTypes[30]
+	mi := &file_chunk_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2203,7 +2265,7 @@ func (x *RebuildShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildShardsReply.ProtoReflect.Descriptor instead.
 func (*RebuildShardsReply) Descriptor() ([]byte, []int) {
-	return file_chunk_proto_rawDescGZIP(), []int{30}
+	return file_chunk_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RebuildShardsReply) GetResults() []*RebuiltShard {
@@ -2229,7 +2291,7 @@ type RebuiltShard struct {
 
 func (x *RebuiltShard) Reset() {
 	*x = RebuiltShard{}
-	mi := &file_chunk_proto_msgTypes[31]
+	mi := &file_chunk_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2241,7 +2303,7 @@ func (x *RebuiltShard) String() string {
 func (*RebuiltShard) ProtoMessage() {}
 
 func (x *RebuiltShard) ProtoReflect() protoreflect.Message {
-	mi := &file_chunk_proto_msgTypes[31]
+	mi := &file_chunk_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2254,7 +2316,7 @@ func (x *RebuiltShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuiltShard.ProtoReflect.Descriptor instead.
 func (*RebuiltShard) Descriptor() ([]byte, []int) {
-	return file_chunk_proto_rawDescGZIP(), []int{31}
+	return file_chunk_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RebuiltShard) GetResult() *ShardResult {
@@ -2310,7 +2372,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_chunk_proto_msgTypes[32]
+	mi := &file_chunk_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2322,7 +2384,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_chunk_proto_msgTypes[32]
+	mi := &file_chunk_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2335,7 +2397,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_chunk_proto_rawDescGZIP(), []int{32}
+	return file_chunk_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ScrubRequest) GetStart() bool {
@@ -2368,7 +2430,7 @@ type ScrubReply struct {
 
 func (x *ScrubReply) Reset() {
 	*x = ScrubReply{}
-	mi := &file_chunk_proto_msgTypes[33]
+	mi := &file_chunk_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2380,7 +2442,7 @@ func (x *ScrubReply) String() string {
 func (*ScrubReply) ProtoMessage() {}
 
 func (x *ScrubReply) ProtoReflect() protoreflect.Message {
-	mi := &file_chunk_proto_msgTypes[33]
+	mi := &file_chunk_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2393,7 +2455,7 @@ func (x *ScrubReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubReply.ProtoReflect.Descriptor instead.
 func (*ScrubReply) Descriptor() ([]byte, []int) {
-	return file_chunk_proto_rawDescGZIP(), []int{33}
+	return file_chunk_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ScrubReply) GetDevices() []*ScrubDevice {
@@ -2430,7 +2492,7 @@ type ScrubDevice struct {
 
 func (x *ScrubDevice) Reset() {
 	*x = ScrubDevice{}
-	mi := &file_chunk_proto_msgTypes[34]
+	mi := &file_chunk_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2442,7 +2504,7 @@ func (x *ScrubDevice) String() string {
 func (*ScrubDevice) ProtoMessage() {}
 
 func (x *ScrubDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_chunk_proto_msgTypes[34]
+	mi := &file_chunk_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2455,7 +2517,7 @@ func (x *ScrubDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubDevice.ProtoReflect.Descriptor instead.
 func (*ScrubDevice) Descriptor() ([]byte, []int) {
-	return file_chunk_proto_rawDescGZIP(), []int{34}
+	return file_chunk_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ScrubDevice) GetDevice() uint64 {
@@ -2605,7 +2667,7 @@ type ScrubFinding struct {
 
 func (x *ScrubFinding) Reset() {
 	*x = ScrubFinding{}
-	mi := &file_chunk_proto_msgTypes[35]
+	mi := &file_chunk_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2617,7 +2679,7 @@ func (x *ScrubFinding) String() string {
 func (*ScrubFinding) ProtoMessage() {}
 
 func (x *ScrubFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_chunk_proto_msgTypes[35]
+	mi := &file_chunk_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2630,7 +2692,7 @@ func (x *ScrubFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubFinding.ProtoReflect.Descriptor instead.
 func (*ScrubFinding) Descriptor() ([]byte, []int) {
-	return file_chunk_proto_rawDescGZIP(), []int{35}
+	return file_chunk_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ScrubFinding) GetShard() *ShardRef {
@@ -2685,7 +2747,7 @@ type CalibrateRequest struct {
 
 func (x *CalibrateRequest) Reset() {
 	*x = CalibrateRequest{}
-	mi := &file_chunk_proto_msgTypes[36]
+	mi := &file_chunk_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2697,7 +2759,7 @@ func (x *CalibrateRequest) String() string {
 func (*CalibrateRequest) ProtoMessage() {}
 
 func (x *CalibrateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_chunk_proto_msgTypes[36]
+	mi := &file_chunk_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2710,7 +2772,7 @@ func (x *CalibrateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CalibrateRequest.ProtoReflect.Descriptor instead.
 func (*CalibrateRequest) Descriptor() ([]byte, []int) {
-	return file_chunk_proto_rawDescGZIP(), []int{36}
+	return file_chunk_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CalibrateRequest) GetDevices() []uint64 {
@@ -2736,7 +2798,7 @@ type CalibrateReply struct {
 
 func (x *CalibrateReply) Reset() {
 	*x = CalibrateReply{}
-	mi := &file_chunk_proto_msgTypes[37]
+	mi := &file_chunk_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2748,7 +2810,7 @@ func (x *CalibrateReply) String() string {
 func (*CalibrateReply) ProtoMessage() {}
 
 func (x *CalibrateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_chunk_proto_msgTypes[37]
+	mi := &file_chunk_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2761,7 +2823,7 @@ func (x *CalibrateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CalibrateReply.ProtoReflect.Descriptor instead.
 func (*CalibrateReply) Descriptor() ([]byte, []int) {
-	return file_chunk_proto_rawDescGZIP(), []int{37}
+	return file_chunk_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CalibrateReply) GetDevices() []*Calibration {
@@ -2788,7 +2850,7 @@ type Calibration struct {
 
 func (x *Calibration) Reset() {
 	*x = Calibration{}
-	mi := &file_chunk_proto_msgTypes[38]
+	mi := &file_chunk_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2800,7 +2862,7 @@ func (x *Calibration) String() string {
 func (*Calibration) ProtoMessage() {}
 
 func (x *Calibration) ProtoReflect() protoreflect.Message {
-	mi := &file_chunk_proto_msgTypes[38]
+	mi := &file_chunk_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2813,7 +2875,7 @@ func (x *Calibration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Calibration.ProtoReflect.Descriptor instead.
 func (*Calibration) Descriptor() ([]byte, []int) {
-	return file_chunk_proto_rawDescGZIP(), []int{38}
+	return file_chunk_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Calibration) GetDevice() uint64 {
@@ -3018,7 +3080,7 @@ const file_chunk_proto_rawDesc = "" +
 	"\tjudged_1h\x18\x04 \x01(\x04R\bjudged1h\x12\x17\n" +
 	"\alate_1h\x18\x05 \x01(\x04R\x06late1h\x12\x16\n" +
 	"\x06judged\x18\x06 \x01(\x04R\x06judged\x12\x12\n" +
-	"\x04late\x18\a \x01(\x04R\x04late\"\xa2\x03\n" +
+	"\x04late\x18\a \x01(\x04R\x04late\"\xd6\x03\n" +
 	"\fDeviceStatus\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12 \n" +
@@ -3037,7 +3099,11 @@ const file_chunk_proto_rawDesc = "" +
 	"bad_frames\x18\v \x01(\x04R\tbadFrames\x12\x14\n" +
 	"\x05width\x18\f \x01(\rR\x05width\x12\x18\n" +
 	"\arunning\x18\r \x01(\rR\arunning\x12\x18\n" +
-	"\awaiting\x18\x0e \x01(\rR\awaiting\"G\n" +
+	"\awaiting\x18\x0e \x01(\rR\awaiting\x122\n" +
+	"\tinventory\x18\x0f \x01(\v2\x14.strake.v1.InventoryR\tinventory\"V\n" +
+	"\tInventory\x12\x12\n" +
+	"\x04done\x18\x01 \x01(\bR\x04done\x125\n" +
+	"\vunfinalized\x18\x02 \x03(\v2\x13.strake.v1.ShardRefR\vunfinalized\"G\n" +
 	"\x14RebuildShardsRequest\x12/\n" +
 	"\x06shards\x18\x01 \x03(\v2\x17.strake.v1.RebuildShardR\x06shards\"\x94\x02\n" +
 	"\fRebuildShard\x12,\n" +
@@ -3143,7 +3209,7 @@ func file_chunk_proto_rawDescGZIP() []byte {
 	return file_chunk_proto_rawDescData
 }
 
-var file_chunk_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_chunk_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_chunk_proto_goTypes = []any{
 	(*ShardSpec)(nil),            // 0: strake.v1.ShardSpec
 	(*ShardResult)(nil),          // 1: strake.v1.ShardResult
@@ -3172,86 +3238,89 @@ var file_chunk_proto_goTypes = []any{
 	(*VolumeStatus)(nil),         // 24: strake.v1.VolumeStatus
 	(*SloStatus)(nil),            // 25: strake.v1.SloStatus
 	(*DeviceStatus)(nil),         // 26: strake.v1.DeviceStatus
-	(*RebuildShardsRequest)(nil), // 27: strake.v1.RebuildShardsRequest
-	(*RebuildShard)(nil),         // 28: strake.v1.RebuildShard
-	(*RebuildSource)(nil),        // 29: strake.v1.RebuildSource
-	(*RebuildShardsReply)(nil),   // 30: strake.v1.RebuildShardsReply
-	(*RebuiltShard)(nil),         // 31: strake.v1.RebuiltShard
-	(*ScrubRequest)(nil),         // 32: strake.v1.ScrubRequest
-	(*ScrubReply)(nil),           // 33: strake.v1.ScrubReply
-	(*ScrubDevice)(nil),          // 34: strake.v1.ScrubDevice
-	(*ScrubFinding)(nil),         // 35: strake.v1.ScrubFinding
-	(*CalibrateRequest)(nil),     // 36: strake.v1.CalibrateRequest
-	(*CalibrateReply)(nil),       // 37: strake.v1.CalibrateReply
-	(*Calibration)(nil),          // 38: strake.v1.Calibration
-	(*ShardRef)(nil),             // 39: strake.v1.ShardRef
-	(*Geometry)(nil),             // 40: strake.v1.Geometry
-	(*ShardSeal)(nil),            // 41: strake.v1.ShardSeal
-	(*Seal)(nil),                 // 42: strake.v1.Seal
+	(*Inventory)(nil),            // 27: strake.v1.Inventory
+	(*RebuildShardsRequest)(nil), // 28: strake.v1.RebuildShardsRequest
+	(*RebuildShard)(nil),         // 29: strake.v1.RebuildShard
+	(*RebuildSource)(nil),        // 30: strake.v1.RebuildSource
+	(*RebuildShardsReply)(nil),   // 31: strake.v1.RebuildShardsReply
+	(*RebuiltShard)(nil),         // 32: strake.v1.RebuiltShard
+	(*ScrubRequest)(nil),         // 33: strake.v1.ScrubRequest
+	(*ScrubReply)(nil),           // 34: strake.v1.ScrubReply
+	(*ScrubDevice)(nil),          // 35: strake.v1.ScrubDevice
+	(*ScrubFinding)(nil),         // 36: strake.v1.ScrubFinding
+	(*CalibrateRequest)(nil),     // 37: strake.v1.CalibrateRequest
+	(*CalibrateReply)(nil),       // 38: strake.v1.CalibrateReply
+	(*Calibration)(nil),          // 39: strake.v1.Calibration
+	(*ShardRef)(nil),             // 40: strake.v1.ShardRef
+	(*Geometry)(nil),             // 41: strake.v1.Geometry
+	(*ShardSeal)(nil),            // 42: strake.v1.ShardSeal
+	(*Seal)(nil),                 // 43: strake.v1.Seal
 }
 var file_chunk_proto_depIdxs = []int32{
-	39, // 0: strake.v1.ShardSpec.shard:type_name -> strake.v1.ShardRef
-	40, // 1: strake.v1.ShardSpec.geometry:type_name -> strake.v1.Geometry
-	39, // 2: strake.v1.ShardResult.shard:type_name -> strake.v1.ShardRef
+	40, // 0: strake.v1.ShardSpec.shard:type_name -> strake.v1.ShardRef
+	41, // 1: strake.v1.ShardSpec.geometry:type_name -> strake.v1.Geometry
+	40, // 2: strake.v1.ShardResult.shard:type_name -> strake.v1.ShardRef
 	0,  // 3: strake.v1.CreateShardsRequest.shards:type_name -> strake.v1.ShardSpec
 	1,  // 4: strake.v1.CreateShardsReply.results:type_name -> strake.v1.ShardResult
-	39, // 5: strake.v1.FenceRequest.shards:type_name -> strake.v1.ShardRef
-	39, // 6: strake.v1.FenceReply.shard:type_name -> strake.v1.ShardRef
+	40, // 5: strake.v1.FenceRequest.shards:type_name -> strake.v1.ShardRef
+	40, // 6: strake.v1.FenceReply.shard:type_name -> strake.v1.ShardRef
 	6,  // 7: strake.v1.FenceReply.stripes:type_name -> strake.v1.FencedStripe
 	8,  // 8: strake.v1.FinalizeRequest.shards:type_name -> strake.v1.FinalizeShard
-	39, // 9: strake.v1.FinalizeShard.shard:type_name -> strake.v1.ShardRef
-	41, // 10: strake.v1.FinalizeShard.seal:type_name -> strake.v1.ShardSeal
+	40, // 9: strake.v1.FinalizeShard.shard:type_name -> strake.v1.ShardRef
+	42, // 10: strake.v1.FinalizeShard.seal:type_name -> strake.v1.ShardSeal
 	1,  // 11: strake.v1.FinalizeReply.results:type_name -> strake.v1.ShardResult
-	39, // 12: strake.v1.DeleteShardsRequest.shards:type_name -> strake.v1.ShardRef
+	40, // 12: strake.v1.DeleteShardsRequest.shards:type_name -> strake.v1.ShardRef
 	1,  // 13: strake.v1.DeleteShardsReply.results:type_name -> strake.v1.ShardResult
-	39, // 14: strake.v1.StatShardsRequest.shards:type_name -> strake.v1.ShardRef
-	39, // 15: strake.v1.ShardStat.shard:type_name -> strake.v1.ShardRef
+	40, // 14: strake.v1.StatShardsRequest.shards:type_name -> strake.v1.ShardRef
+	40, // 15: strake.v1.ShardStat.shard:type_name -> strake.v1.ShardRef
 	13, // 16: strake.v1.StatShardsReply.shards:type_name -> strake.v1.ShardStat
 	26, // 17: strake.v1.ChunkStatusReply.devices:type_name -> strake.v1.DeviceStatus
 	23, // 18: strake.v1.ChunkStatusReply.classes:type_name -> strake.v1.ClassStatus
 	24, // 19: strake.v1.ChunkStatusReply.volumes:type_name -> strake.v1.VolumeStatus
 	25, // 20: strake.v1.ChunkStatusReply.slos:type_name -> strake.v1.SloStatus
-	28, // 21: strake.v1.RebuildShardsRequest.shards:type_name -> strake.v1.RebuildShard
-	0,  // 22: strake.v1.RebuildShard.target:type_name -> strake.v1.ShardSpec
-	42, // 23: strake.v1.RebuildShard.seal:type_name -> strake.v1.Seal
-	29, // 24: strake.v1.RebuildShard.sources:type_name -> strake.v1.RebuildSource
-	29, // 25: strake.v1.RebuildShard.copies:type_name -> strake.v1.RebuildSource
-	31, // 26: strake.v1.RebuildShardsReply.results:type_name -> strake.v1.RebuiltShard
-	1,  // 27: strake.v1.RebuiltShard.result:type_name -> strake.v1.ShardResult
-	39, // 28: strake.v1.RebuiltShard.bad:type_name -> strake.v1.ShardRef
-	34, // 29: strake.v1.ScrubReply.devices:type_name -> strake.v1.ScrubDevice
-	35, // 30: strake.v1.ScrubDevice.findings:type_name -> strake.v1.ScrubFinding
-	39, // 31: strake.v1.ScrubFinding.shard:type_name -> strake.v1.ShardRef
-	38, // 32: strake.v1.CalibrateReply.devices:type_name -> strake.v1.Calibration
-	2,  // 33: strake.v1.Chunk.CreateShards:input_type -> strake.v1.CreateShardsRequest
-	4,  // 34: strake.v1.Chunk.Fence:input_type -> strake.v1.FenceRequest
-	7,  // 35: strake.v1.Chunk.Finalize:input_type -> strake.v1.FinalizeRequest
-	10, // 36: strake.v1.Chunk.DeleteShards:input_type -> strake.v1.DeleteShardsRequest
-	12, // 37: strake.v1.Chunk.StatShards:input_type -> strake.v1.StatShardsRequest
-	15, // 38: strake.v1.Chunk.RecoverVolume:input_type -> strake.v1.RecoverVolumeRequest
-	16, // 39: strake.v1.Chunk.DigestTag:input_type -> strake.v1.DigestTagRequest
-	18, // 40: strake.v1.Chunk.CleanVolume:input_type -> strake.v1.CleanVolumeRequest
-	27, // 41: strake.v1.Chunk.RebuildShards:input_type -> strake.v1.RebuildShardsRequest
-	32, // 42: strake.v1.Chunk.Scrub:input_type -> strake.v1.ScrubRequest
-	36, // 43: strake.v1.Chunk.Calibrate:input_type -> strake.v1.CalibrateRequest
-	21, // 44: strake.v1.Chunk.ChunkStatus:input_type -> strake.v1.ChunkStatusRequest
-	3,  // 45: strake.v1.Chunk.CreateShards:output_type -> strake.v1.CreateShardsReply
-	5,  // 46: strake.v1.Chunk.Fence:output_type -> strake.v1.FenceReply
-	9,  // 47: strake.v1.Chunk.Finalize:output_type -> strake.v1.FinalizeReply
-	11, // 48: strake.v1.Chunk.DeleteShards:output_type -> strake.v1.DeleteShardsReply
-	14, // 49: strake.v1.Chunk.StatShards:output_type -> strake.v1.StatShardsReply
-	20, // 50: strake.v1.Chunk.RecoverVolume:output_type -> strake.v1.RecoverVolumeReply
-	17, // 51: strake.v1.Chunk.DigestTag:output_type -> strake.v1.DigestTagReply
-	19, // 52: strake.v1.Chunk.CleanVolume:output_type -> strake.v1.CleanVolumeReply
-	30, // 53: strake.v1.Chunk.RebuildShards:output_type -> strake.v1.RebuildShardsReply
-	33, // 54: strake.v1.Chunk.Scrub:output_type -> strake.v1.ScrubReply
-	37, // 55: strake.v1.Chunk.Calibrate:output_type -> strake.v1.CalibrateReply
-	22, // 56: strake.v1.Chunk.ChunkStatus:output_type -> strake.v1.ChunkStatusReply
-	45, // [45:57] is the sub-list for method output_type
-	33, // [33:45] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	27, // 21: strake.v1.DeviceStatus.inventory:type_name -> strake.v1.Inventory
+	40, // 22: strake.v1.Inventory.unfinalized:type_name -> strake.v1.ShardRef
+	29, // 23: strake.v1.RebuildShardsRequest.shards:type_name -> strake.v1.RebuildShard
+	0,  // 24: strake.v1.RebuildShard.target:type_name -> strake.v1.ShardSpec
+	43, // 25: strake.v1.RebuildShard.seal:type_name -> strake.v1.Seal
+	30, // 26: strake.v1.RebuildShard.sources:type_name -> strake.v1.RebuildSource
+	30, // 27: strake.v1.RebuildShard.copies:type_name -> strake.v1.RebuildSource
+	32, // 28: strake.v1.RebuildShardsReply.results:type_name -> strake.v1.RebuiltShard
+	1,  // 29: strake.v1.RebuiltShard.result:type_name -> strake.v1.ShardResult
+	40, // 30: strake.v1.RebuiltShard.bad:type_name -> strake.v1.ShardRef
+	35, // 31: strake.v1.ScrubReply.devices:type_name -> strake.v1.ScrubDevice
+	36, // 32: strake.v1.ScrubDevice.findings:type_name -> strake.v1.ScrubFinding
+	40, // 33: strake.v1.ScrubFinding.shard:type_name -> strake.v1.ShardRef
+	39, // 34: strake.v1.CalibrateReply.devices:type_name -> strake.v1.Calibration
+	2,  // 35: strake.v1.Chunk.CreateShards:input_type -> strake.v1.CreateShardsRequest
+	4,  // 36: strake.v1.Chunk.Fence:input_type -> strake.v1.FenceRequest
+	7,  // 37: strake.v1.Chunk.Finalize:input_type -> strake.v1.FinalizeRequest
+	10, // 38: strake.v1.Chunk.DeleteShards:input_type -> strake.v1.DeleteShardsRequest
+	12, // 39: strake.v1.Chunk.StatShards:input_type -> strake.v1.StatShardsRequest
+	15, // 40: strake.v1.Chunk.RecoverVolume:input_type -> strake.v1.RecoverVolumeRequest
+	16, // 41: strake.v1.Chunk.DigestTag:input_type -> strake.v1.DigestTagRequest
+	18, // 42: strake.v1.Chunk.CleanVolume:input_type -> strake.v1.CleanVolumeRequest
+	28, // 43: strake.v1.Chunk.RebuildShards:input_type -> strake.v1.RebuildShardsRequest
+	33, // 44: strake.v1.Chunk.Scrub:input_type -> strake.v1.ScrubRequest
+	37, // 45: strake.v1.Chunk.Calibrate:input_type -> strake.v1.CalibrateRequest
+	21, // 46: strake.v1.Chunk.ChunkStatus:input_type -> strake.v1.ChunkStatusRequest
+	3,  // 47: strake.v1.Chunk.CreateShards:output_type -> strake.v1.CreateShardsReply
+	5,  // 48: strake.v1.Chunk.Fence:output_type -> strake.v1.FenceReply
+	9,  // 49: strake.v1.Chunk.Finalize:output_type -> strake.v1.FinalizeReply
+	11, // 50: strake.v1.Chunk.DeleteShards:output_type -> strake.v1.DeleteShardsReply
+	14, // 51: strake.v1.Chunk.StatShards:output_type -> strake.v1.StatShardsReply
+	20, // 52: strake.v1.Chunk.RecoverVolume:output_type -> strake.v1.RecoverVolumeReply
+	17, // 53: strake.v1.Chunk.DigestTag:output_type -> strake.v1.DigestTagReply
+	19, // 54: strake.v1.Chunk.CleanVolume:output_type -> strake.v1.CleanVolumeReply
+	31, // 55: strake.v1.Chunk.RebuildShards:output_type -> strake.v1.RebuildShardsReply
+	34, // 56: strake.v1.Chunk.Scrub:output_type -> strake.v1.ScrubReply
+	38, // 57: strake.v1.Chunk.Calibrate:output_type -> strake.v1.CalibrateReply
+	22, // 58: strake.v1.Chunk.ChunkStatus:output_type -> strake.v1.ChunkStatusReply
+	47, // [47:59] is the sub-list for method output_type
+	35, // [35:47] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_chunk_proto_init() }
@@ -3266,7 +3335,7 @@ func file_chunk_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_chunk_proto_rawDesc), len(file_chunk_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

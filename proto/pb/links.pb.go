@@ -387,11 +387,14 @@ func (x *Port) GetConfigured() int64 {
 }
 
 type Result struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Outcome       Outcome                `protobuf:"varint,1,opt,name=outcome,proto3,enum=strake.links.v1.Outcome" json:"outcome,omitempty"`
-	RoundTripNs   int64                  `protobuf:"varint,2,opt,name=round_trip_ns,json=roundTripNs,proto3" json:"round_trip_ns,omitempty"` // of the fastest small message
-	TransferNs    int64                  `protobuf:"varint,3,opt,name=transfer_ns,json=transferNs,proto3" json:"transfer_ns,omitempty"`      // of the fastest large transfer; 0: none was timed
-	Traffic       uint64                 `protobuf:"varint,4,opt,name=traffic,proto3" json:"traffic,omitempty"`                              // see EchoReply
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Outcome     Outcome                `protobuf:"varint,1,opt,name=outcome,proto3,enum=strake.links.v1.Outcome" json:"outcome,omitempty"`
+	RoundTripNs int64                  `protobuf:"varint,2,opt,name=round_trip_ns,json=roundTripNs,proto3" json:"round_trip_ns,omitempty"` // of the fastest small message
+	TransferNs  int64                  `protobuf:"varint,3,opt,name=transfer_ns,json=transferNs,proto3" json:"transfer_ns,omitempty"`      // of the fastest large transfer; 0: none was timed
+	Traffic     uint64                 `protobuf:"varint,4,opt,name=traffic,proto3" json:"traffic,omitempty"`                              // see EchoReply
+	// The chunk server that answered at the data address. Both are 0 if it or the witness is of release 0.6.0.
+	DataCell      uint64 `protobuf:"varint,5,opt,name=data_cell,json=dataCell,proto3" json:"data_cell,omitempty"`
+	DataServer    uint64 `protobuf:"varint,6,opt,name=data_server,json=dataServer,proto3" json:"data_server,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -454,6 +457,20 @@ func (x *Result) GetTraffic() uint64 {
 	return 0
 }
 
+func (x *Result) GetDataCell() uint64 {
+	if x != nil {
+		return x.DataCell
+	}
+	return 0
+}
+
+func (x *Result) GetDataServer() uint64 {
+	if x != nil {
+		return x.DataServer
+	}
+	return 0
+}
+
 var File_links_proto protoreflect.FileDescriptor
 
 const file_links_proto_rawDesc = "" +
@@ -478,13 +495,16 @@ const file_links_proto_rawDesc = "" +
 	"\x05speed\x18\x01 \x01(\x03R\x05speed\x12\x1e\n" +
 	"\n" +
 	"configured\x18\x02 \x01(\x03R\n" +
-	"configured\"\x9b\x01\n" +
+	"configured\"\xd9\x01\n" +
 	"\x06Result\x122\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x18.strake.links.v1.OutcomeR\aoutcome\x12\"\n" +
 	"\rround_trip_ns\x18\x02 \x01(\x03R\vroundTripNs\x12\x1f\n" +
 	"\vtransfer_ns\x18\x03 \x01(\x03R\n" +
 	"transferNs\x12\x18\n" +
-	"\atraffic\x18\x04 \x01(\x04R\atraffic*e\n" +
+	"\atraffic\x18\x04 \x01(\x04R\atraffic\x12\x1b\n" +
+	"\tdata_cell\x18\x05 \x01(\x04R\bdataCell\x12\x1f\n" +
+	"\vdata_server\x18\x06 \x01(\x04R\n" +
+	"dataServer*e\n" +
 	"\aOutcome\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\v\n" +
 	"\aREACHED\x10\x01\x12\x0e\n" +

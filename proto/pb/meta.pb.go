@@ -9351,6 +9351,7 @@ type CheckShardsReply struct {
 	Missing       []*ShardRef            `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`     // placed on the device and not among those asked about: the server looks, and reports those that it doesn't have
 	Strays        []*StrayShard          `protobuf:"bytes,4,rep,name=strays,proto3" json:"strays,omitempty"`
 	AskAgain      bool                   `protobuf:"varint,5,opt,name=ask_again,json=askAgain,proto3" json:"ask_again,omitempty"` // some may supply blocks for a rebuild, and a new leader must hear of them soon
+	Unfinalized   []*ShardRef            `protobuf:"bytes,6,rep,name=unfinalized,proto3" json:"unfinalized,omitempty"`            // like missing, for open and sealed segments; only if the request names no shards
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9418,6 +9419,13 @@ func (x *CheckShardsReply) GetAskAgain() bool {
 		return x.AskAgain
 	}
 	return false
+}
+
+func (x *CheckShardsReply) GetUnfinalized() []*ShardRef {
+	if x != nil {
+		return x.Unfinalized
+	}
+	return nil
 }
 
 // StrayShard is a shard of a restored cell that is newer than the placed one.
@@ -12848,13 +12856,14 @@ const file_meta_proto_rawDesc = "" +
 	"\x06shards\x18\x02 \x03(\v2\x13.strake.v1.ShardRefR\x06shards\x12\x16\n" +
 	"\x06device\x18\x03 \x01(\x04R\x06device\x12\x14\n" +
 	"\x05after\x18\x04 \x01(\x04R\x05after\x12\x18\n" +
-	"\athrough\x18\x05 \x01(\x04R\athrough\"\xf3\x01\n" +
+	"\athrough\x18\x05 \x01(\x04R\athrough\"\xaa\x02\n" +
 	"\x10CheckShardsReply\x121\n" +
 	"\tleftovers\x18\x01 \x03(\v2\x13.strake.v1.ShardRefR\tleftovers\x121\n" +
 	"\tabandoned\x18\x02 \x03(\v2\x13.strake.v1.ShardRefR\tabandoned\x12-\n" +
 	"\amissing\x18\x03 \x03(\v2\x13.strake.v1.ShardRefR\amissing\x12-\n" +
 	"\x06strays\x18\x04 \x03(\v2\x15.strake.v1.StrayShardR\x06strays\x12\x1b\n" +
-	"\task_again\x18\x05 \x01(\bR\baskAgain\"a\n" +
+	"\task_again\x18\x05 \x01(\bR\baskAgain\x125\n" +
+	"\vunfinalized\x18\x06 \x03(\v2\x13.strake.v1.ShardRefR\vunfinalized\"a\n" +
 	"\n" +
 	"StrayShard\x12)\n" +
 	"\x05shard\x18\x01 \x01(\v2\x13.strake.v1.ShardRefR\x05shard\x12(\n" +
@@ -13420,158 +13429,159 @@ var file_meta_proto_depIdxs = []int32{
 	168, // 104: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
 	168, // 105: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
 	121, // 106: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
-	168, // 107: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
-	169, // 108: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
-	121, // 109: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
-	50,  // 110: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
-	126, // 111: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
-	127, // 112: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
-	1,   // 113: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
-	136, // 114: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
-	2,   // 115: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
-	143, // 116: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
-	39,  // 117: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
-	39,  // 118: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
-	39,  // 119: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
-	31,  // 120: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
-	31,  // 121: strake.v1.Reservation.served:type_name -> strake.v1.Rate
-	31,  // 122: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
-	31,  // 123: strake.v1.Reservation.checkpoint_delivered:type_name -> strake.v1.Rate
-	150, // 124: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
-	150, // 125: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
-	31,  // 126: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
-	31,  // 127: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
-	31,  // 128: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
-	38,  // 129: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
-	150, // 130: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
-	150, // 131: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
-	31,  // 132: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
-	38,  // 133: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
-	31,  // 134: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
-	50,  // 135: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
-	3,   // 136: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
-	5,   // 137: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
-	9,   // 138: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
-	11,  // 139: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
-	17,  // 140: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
-	21,  // 141: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
-	23,  // 142: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
-	40,  // 143: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
-	42,  // 144: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
-	44,  // 145: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
-	48,  // 146: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
-	52,  // 147: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
-	54,  // 148: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
-	56,  // 149: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
-	58,  // 150: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
-	60,  // 151: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
-	62,  // 152: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
-	65,  // 153: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
-	67,  // 154: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
-	69,  // 155: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
-	71,  // 156: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
-	73,  // 157: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
-	75,  // 158: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
-	77,  // 159: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
-	79,  // 160: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
-	81,  // 161: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
-	159, // 162: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
-	83,  // 163: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
-	85,  // 164: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
-	92,  // 165: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
-	95,  // 166: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
-	97,  // 167: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
-	99,  // 168: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
-	101, // 169: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
-	103, // 170: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
-	105, // 171: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
-	109, // 172: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
-	111, // 173: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
-	113, // 174: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
-	117, // 175: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
-	119, // 176: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
-	122, // 177: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
-	132, // 178: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
-	134, // 179: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
-	137, // 180: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	139, // 181: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	137, // 182: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	139, // 183: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
-	141, // 184: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	144, // 185: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	146, // 186: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	148, // 187: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	151, // 188: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	153, // 189: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	155, // 190: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	157, // 191: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	124, // 192: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	128, // 193: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	130, // 194: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 195: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	7,   // 196: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	10,  // 197: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	12,  // 198: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	19,  // 199: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
-	22,  // 200: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	29,  // 201: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	41,  // 202: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	43,  // 203: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	47,  // 204: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	49,  // 205: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	53,  // 206: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	55,  // 207: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	57,  // 208: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	59,  // 209: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	61,  // 210: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	63,  // 211: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	66,  // 212: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	68,  // 213: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	70,  // 214: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	72,  // 215: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	74,  // 216: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	76,  // 217: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	78,  // 218: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	80,  // 219: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	82,  // 220: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	160, // 221: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	84,  // 222: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	86,  // 223: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	93,  // 224: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	96,  // 225: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	98,  // 226: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	100, // 227: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	102, // 228: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	104, // 229: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	108, // 230: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	110, // 231: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	112, // 232: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	114, // 233: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	118, // 234: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	120, // 235: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	123, // 236: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
-	133, // 237: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	135, // 238: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	138, // 239: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	140, // 240: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	138, // 241: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	140, // 242: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
-	142, // 243: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	145, // 244: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	147, // 245: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	149, // 246: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	152, // 247: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	154, // 248: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	156, // 249: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	158, // 250: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	125, // 251: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	129, // 252: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	131, // 253: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	195, // [195:254] is the sub-list for method output_type
-	136, // [136:195] is the sub-list for method input_type
-	136, // [136:136] is the sub-list for extension type_name
-	136, // [136:136] is the sub-list for extension extendee
-	0,   // [0:136] is the sub-list for field type_name
+	168, // 107: strake.v1.CheckShardsReply.unfinalized:type_name -> strake.v1.ShardRef
+	168, // 108: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
+	169, // 109: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
+	121, // 110: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
+	50,  // 111: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
+	126, // 112: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
+	127, // 113: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
+	1,   // 114: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
+	136, // 115: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
+	2,   // 116: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
+	143, // 117: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
+	39,  // 118: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
+	39,  // 119: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
+	39,  // 120: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
+	31,  // 121: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
+	31,  // 122: strake.v1.Reservation.served:type_name -> strake.v1.Rate
+	31,  // 123: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
+	31,  // 124: strake.v1.Reservation.checkpoint_delivered:type_name -> strake.v1.Rate
+	150, // 125: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
+	150, // 126: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
+	31,  // 127: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
+	31,  // 128: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
+	31,  // 129: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
+	38,  // 130: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
+	150, // 131: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
+	150, // 132: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
+	31,  // 133: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
+	38,  // 134: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
+	31,  // 135: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
+	50,  // 136: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
+	3,   // 137: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
+	5,   // 138: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
+	9,   // 139: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
+	11,  // 140: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
+	17,  // 141: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
+	21,  // 142: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
+	23,  // 143: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
+	40,  // 144: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
+	42,  // 145: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
+	44,  // 146: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
+	48,  // 147: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
+	52,  // 148: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
+	54,  // 149: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
+	56,  // 150: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
+	58,  // 151: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
+	60,  // 152: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
+	62,  // 153: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
+	65,  // 154: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
+	67,  // 155: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
+	69,  // 156: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
+	71,  // 157: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
+	73,  // 158: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
+	75,  // 159: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
+	77,  // 160: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
+	79,  // 161: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
+	81,  // 162: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
+	159, // 163: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
+	83,  // 164: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
+	85,  // 165: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
+	92,  // 166: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
+	95,  // 167: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
+	97,  // 168: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
+	99,  // 169: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
+	101, // 170: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
+	103, // 171: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
+	105, // 172: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
+	109, // 173: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
+	111, // 174: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
+	113, // 175: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
+	117, // 176: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
+	119, // 177: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
+	122, // 178: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
+	132, // 179: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
+	134, // 180: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
+	137, // 181: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	139, // 182: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
+	137, // 183: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	139, // 184: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	141, // 185: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	144, // 186: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	146, // 187: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	148, // 188: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	151, // 189: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	153, // 190: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	155, // 191: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	157, // 192: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	124, // 193: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	128, // 194: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	130, // 195: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 196: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	7,   // 197: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	10,  // 198: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	12,  // 199: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	19,  // 200: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
+	22,  // 201: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	29,  // 202: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	41,  // 203: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	43,  // 204: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	47,  // 205: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	49,  // 206: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	53,  // 207: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	55,  // 208: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	57,  // 209: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	59,  // 210: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	61,  // 211: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	63,  // 212: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	66,  // 213: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	68,  // 214: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	70,  // 215: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	72,  // 216: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	74,  // 217: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	76,  // 218: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	78,  // 219: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	80,  // 220: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	82,  // 221: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	160, // 222: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	84,  // 223: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	86,  // 224: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	93,  // 225: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	96,  // 226: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	98,  // 227: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	100, // 228: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	102, // 229: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	104, // 230: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	108, // 231: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	110, // 232: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	112, // 233: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	114, // 234: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	118, // 235: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	120, // 236: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	123, // 237: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
+	133, // 238: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	135, // 239: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	138, // 240: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	140, // 241: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	138, // 242: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	140, // 243: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	142, // 244: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	145, // 245: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	147, // 246: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	149, // 247: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	152, // 248: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	154, // 249: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	156, // 250: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	158, // 251: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	125, // 252: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	129, // 253: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	131, // 254: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	196, // [196:255] is the sub-list for method output_type
+	137, // [137:196] is the sub-list for method input_type
+	137, // [137:137] is the sub-list for extension type_name
+	137, // [137:137] is the sub-list for extension extendee
+	0,   // [0:137] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }

@@ -37,7 +37,9 @@ A domain, such as zone1/rack7, names all servers in it. For a host or a domain, 
 that run there must not be needed for their majority either.
 
 The check waits for a new heartbeat from every server, and counts those in maintenance or behind
-a faulty link as down. It fails if it cannot be sure. It reserves nothing, so run only one rollout at a time.`,
+a faulty link as down. A server that has started counts only once it has been reached at its advertised
+addresses, and has reported its missing shards. The check fails if it cannot be sure. It reserves nothing,
+so run only one rollout at a time.`,
 		Example: "  strake server ok-to-stop host7 --wait && ssh host7 systemctl restart strake-chunkd\n  strake server ok-to-stop zone1/rack7 --at-risk",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if len(names) == 0 {

@@ -161,6 +161,16 @@ func (m *Monitor) askAll(ctx context.Context, view *state.View, plan []verdict.P
 	return found
 }
 
+// ProbeServer has a witness probe another chunk server's addresses. The result does not affect any verdict.
+func (m *Monitor) ProbeServer(ctx context.Context, witness, srv *state.Server) (*pb.Result, error) {
+	to := &pb.Target{ControlAddress: srv.ControlAddress, DataAddress: srv.DataAddress}
+	reply, err := m.ask(ctx, witness.ControlAddress, &pb.ProbeRequest{Targets: []*pb.Target{to}})
+	if err != nil || len(reply.GetResults()) == 0 {
+		return nil, err
+	}
+	return reply.Results[0], nil
+}
+
 func target(view *state.View, n, leader verdict.Node) *pb.Target {
 	if srv, ok := view.Server(n.Server); ok {
 		return &pb.Target{ControlAddress: srv.ControlAddress, DataAddress: srv.DataAddress}
