@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -160,6 +161,10 @@ func (c *Config) check() error {
 	}
 	if c.Domain == "" {
 		c.Domain, _ = os.Hostname()
+	}
+	if strings.Contains(c.Domain, "$(") {
+		return errs.New(errs.InvalidArgument, op, "the failure domain %q contains a variable that was not expanded", c.Domain).
+			WithHint("Kubernetes expands $(NAME) only if NAME is defined earlier in the container's env; define it there, or write its value")
 	}
 	if c.Drain <= 0 {
 		c.Drain = defaultDrain

@@ -8,6 +8,7 @@ resources:
   - csi/quota.yaml
   - config.yaml
   - meta.yaml
+  - zones.yaml
   - chunkd.yaml
   - csi/driver.yaml
   - csi/rbac.yaml

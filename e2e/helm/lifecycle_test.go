@@ -1,6 +1,7 @@
 package helm
 
 import (
+	"strings"
 	"testing"
 
 	"strake/internal/skiptest"
@@ -54,6 +55,11 @@ func testUpgrade(r *release) {
 		r.expectNote(notes, "-n upgrade strake-meta-0 -- /strake cell finalize")
 		r.expect("the launcher's image", r.image(launcher), "strake-csi:"+tag)
 		r.expect("the chunk servers' image", r.image("statefulset/strake-chunkd"), "strake:"+tag)
+	}
+	const moves = "may come back in another zone or rack"
+	r.expectNote(r.apply("--dry-run=server", "--set=topology.rackLabel=example.com/rack"), moves)
+	if notes := r.apply("--dry-run=server"); strings.Contains(notes[strings.LastIndex(notes, "NOTES:"):], moves) {
+		r.t.Errorf("the notes announce moves although the labels are the same:\n%s", notes)
 	}
 	for _, revision := range []string{"2", "1"} {
 		_, err := r.tryHelm("rollback", "storage", revision, "--wait")

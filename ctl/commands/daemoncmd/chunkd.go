@@ -28,6 +28,7 @@ func (a *app) chunkdServe() *cobra.Command {
 	var insecure bool
 	var stale []uint
 	var capacity cli.Size
+	var node kubernetesNode
 	maintenance := newMaintenanceFlags()
 	c := &cobra.Command{
 		Use: "serve --device DIR", Short: "run a chunk server", Args: cli.ExactArgs(0),
@@ -47,6 +48,9 @@ func (a *app) chunkdServe() *cobra.Command {
 			}
 			if err := limitCapacity(&cfg, capacity); err != nil {
 				return cli.Usage(err)
+			}
+			if cfg.Domain, err = node.domain(cmd.Context(), cfg.Domain, cfg.Logger); err != nil {
+				return err
 			}
 			for _, id := range stale {
 				cfg.AcceptStale = append(cfg.AcceptStale, uint64(id))
@@ -70,6 +74,7 @@ func (a *app) chunkdServe() *cobra.Command {
 	f.StringVar(&cfg.AdvertiseControl, "advertise-control", "", "control address to advertise (default: --control)")
 	f.Var((*cli.Tier)(&cfg.Tier), "tier", "tier of all its devices: hot or warm")
 	f.StringVar(&cfg.Domain, "domain", "", "failure domain, zone/rack/host (default: the host's name)")
+	node.add(f)
 	f.StringVar(&cfg.Emulate, "emulate-device", "", "throttle each device: read=60MiB,write=60MiB,iops=4000,latency=100us")
 	f.Var(&capacity, "capacity", "maximum size of each device (default 0: its whole file system)")
 	f.StringVar(&cfg.Metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: off)")
@@ -84,7 +89,7 @@ func (a *app) chunkdServe() *cobra.Command {
 		if len(cfg.Devices) == 0 {
 			cfg.Devices = []string{"one that the command line gives"}
 		}
-		return cmp.Or(maintenance.into(&cfg.Upkeep), limitCapacity(&cfg, capacity), cfg.Check(int64(capacity)), a.checkRequiredRDMA())
+		return cmp.Or(node.check(), maintenance.into(&cfg.Upkeep), limitCapacity(&cfg, capacity), cfg.Check(int64(capacity)), a.checkRequiredRDMA())
 	})
 	return a.WithPprof(c)
 }

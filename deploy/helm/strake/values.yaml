@@ -35,6 +35,12 @@ extraVolumeMounts: []
 # Whether to create the ResourceQuota without which GKE admits no pod of a system priority class.
 priorityQuota: true
 
+# The labels that name a node's zone and rack. Both kinds of server are spread over them, and the chunk servers take their
+# failure domains from them. If both are empty, the chunk servers get no access to the Kubernetes API.
+topology:
+  zoneLabel: topology.kubernetes.io/zone
+  rackLabel: ""
+
 meta:
   # 1, 3 or 5.
   replicas: 3
@@ -66,7 +72,8 @@ chunkd:
   # Each server's device. Use local volumes with ext4 or XFS.
   storage: {className: "", size: 1Ti}
   antiAffinity: true
-  # ZONE/RACK/HOST. For a trial on one node, zone/rack/$(POD_NAME) makes each server count as a host.
+  # ZONE/RACK/HOST. The node's labels replace the words zone and rack; see topology. It may use the variables of extraEnv.
+  # For a trial on one node, zone/rack/$(POD_NAME) makes each server count as a host.
   failureDomain: zone/rack/$(NODE_NAME)
   resources:
     requests: {cpu: "1", memory: 2Gi}

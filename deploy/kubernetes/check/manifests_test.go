@@ -15,6 +15,7 @@ import (
 	apps "k8s.io/api/apps/v1"
 	core "k8s.io/api/core/v1"
 	policy "k8s.io/api/policy/v1"
+	rbac "k8s.io/api/rbac/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -29,11 +30,15 @@ type manifests struct {
 	services map[string]*core.Service
 	budgets  map[string]*policy.PodDisruptionBudget
 	configs  map[string]*core.ConfigMap
+	accounts map[string]*core.ServiceAccount
+	roles    map[string]*rbac.ClusterRole
+	bindings map[string]*rbac.ClusterRoleBinding
 }
 
 func load(t *testing.T) manifests {
 	t.Helper()
-	m := manifests{map[string]*apps.StatefulSet{}, map[string]*core.Service{}, map[string]*policy.PodDisruptionBudget{}, map[string]*core.ConfigMap{}}
+	m := manifests{map[string]*apps.StatefulSet{}, map[string]*core.Service{}, map[string]*policy.PodDisruptionBudget{}, map[string]*core.ConfigMap{},
+		map[string]*core.ServiceAccount{}, map[string]*rbac.ClusterRole{}, map[string]*rbac.ClusterRoleBinding{}}
 	files, err := filepath.Glob("../*.yaml")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("files %v, %v", files, err)
@@ -55,7 +60,7 @@ func load(t *testing.T) manifests {
 func (m manifests) add(t *testing.T, file string, b []byte) {
 	t.Helper()
 	scheme := runtime.NewScheme()
-	for _, add := range []func(*runtime.Scheme) error{apps.AddToScheme, core.AddToScheme, policy.AddToScheme} {
+	for _, add := range []func(*runtime.Scheme) error{apps.AddToScheme, core.AddToScheme, policy.AddToScheme, rbac.AddToScheme} {
 		if err := add(scheme); err != nil {
 			t.Fatal(err)
 		}
@@ -85,6 +90,12 @@ func (m manifests) add(t *testing.T, file string, b []byte) {
 			m.budgets[o.Name] = o
 		case *core.ConfigMap:
 			m.configs[o.Name] = o
+		case *core.ServiceAccount:
+			m.accounts[o.Name] = o
+		case *rbac.ClusterRole:
+			m.roles[o.Name] = o
+		case *rbac.ClusterRoleBinding:
+			m.bindings[o.Name] = o
 		default:
 			t.Fatalf("%s: %T was not expected", file, o)
 		}

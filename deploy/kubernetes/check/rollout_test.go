@@ -9,16 +9,27 @@ import (
 	"testing"
 )
 
+// rollout runs the script with the stand-ins for kubectl and sleep. It returns the output, the pods that were
+// deleted, and the exit code.
+func rollout(t *testing.T, workload string, env ...string) (out, deleted string, exit int) {
+	testdata, err := filepath.Abs("testdata")
+	if err != nil {
+		t.Fatal(err)
+	}
+	log := filepath.Join(t.TempDir(), "deleted")
+	cmd := exec.Command("../rollout.sh", workload)
+	cmd.Env = append(env, "PATH="+testdata+":"+os.Getenv("PATH"), "TIMEOUT=0", "DELETED="+log)
+	output, _ := cmd.CombinedOutput()
+	list, _ := os.ReadFile(log)
+	return string(output), strings.Join(strings.Fields(string(list)), " "), cmd.ProcessState.ExitCode()
+}
+
 // This test covers the script's decisions. Package e2e/kubelet runs it against a real cluster.
 func TestARolloutPassesDeadNodesOnlyWhereThatIsSafe(t *testing.T) {
 	status := func(down, degraded int) string {
 		return fmt.Sprintf("\"reachable\": false,\n\"servers_down\": %d,\n\"segments_degraded\": %d,", down, degraded)
 	}
 	const everyChunkServer = "strake-chunkd-2 strake-chunkd-1 strake-chunkd-0"
-	testdata, err := filepath.Abs("testdata")
-	if err != nil {
-		t.Fatal(err)
-	}
 	for name, test := range map[string]struct {
 		workload, dead, status, refusal, deleted string
 		exit                                     int
@@ -36,15 +47,38 @@ func TestARolloutPassesDeadNodesOnlyWhereThatIsSafe(t *testing.T) {
 		"broken agents":                    {workload: "strake-agent", dead: "n1", status: "unreachable", deleted: "n0", exit: 1},
 		"launchers":                        {workload: "strake-csi-launcher", exit: 2},
 	} {
-		log := filepath.Join(t.TempDir(), "deleted")
-		cmd := exec.Command("../rollout.sh", test.workload)
-		cmd.Env = []string{"PATH=" + testdata + ":" + os.Getenv("PATH"), "TIMEOUT=0", "DELETED=" + log,
-			"DEAD=" + test.dead, "STATUS=" + test.status, "REFUSAL=" + test.refusal}
-		out, _ := cmd.CombinedOutput()
-		deleted, _ := os.ReadFile(log)
-		got := strings.Join(strings.Fields(string(deleted)), " ")
-		if exit := cmd.ProcessState.ExitCode(); exit != test.exit || got != test.deleted {
+		out, got, exit := rollout(t, test.workload, "DEAD="+test.dead, "STATUS="+test.status, "REFUSAL="+test.refusal)
+		if exit != test.exit || got != test.deleted {
 			t.Errorf("%s: exit %d after deleting %q, want %d after %q\n%s", name, exit, got, test.exit, test.deleted, out)
+		}
+	}
+}
+
+func TestARolloutOutlastsDNSCachesBeforeEachCheck(t *testing.T) {
+	for _, workload := range []string{"strake-meta", "strake-chunkd"} {
+		for setting, seconds := range map[string]string{"DNS_TTL=": "30", "DNS_TTL=90": "90"} {
+			out, _, _ := rollout(t, workload, setting)
+			if n := strings.Count(out, "slept "+seconds+"\nwaiting until the cell can spare"); n != 3 {
+				t.Errorf("%s with %s: %d waits of %s s, want 3\n%s", workload, setting, n, seconds, out)
+			}
+		}
+	}
+}
+
+func TestARolloutSaysWhatItWaitsFor(t *testing.T) {
+	const reason = "chunk server 6 does not count until it has been reached"
+	out, _, _ := rollout(t, "strake-chunkd", `REFUSAL={"error":{"kind":"conflict","message":"`+reason+`"}}`)
+	if !strings.Contains(out, "\n  "+reason+"\n") {
+		t.Errorf("the output lacks the reason:\n%s", out)
+	}
+}
+
+func TestARolloutSaysWhatWillMoveOnlyIfTheDomainsChange(t *testing.T) {
+	for label, want := range map[string]int{"": 0, "example.com/zone": 1} {
+		out, _, exit := rollout(t, "strake-chunkd", "ZONE_LABEL="+label)
+		before, _, _ := strings.Cut(out, "waiting until the cell can spare")
+		if exit != 0 || strings.Count(before, "will move") != want || strings.Count(out, "will move") != want {
+			t.Errorf("with the label %q: exit %d, want 0 and %d notices before the first stop\n%s", label, exit, want, out)
 		}
 	}
 }

@@ -40,6 +40,9 @@ func (ch *Checker) RegisterServer(ctx context.Context, r *pb.RegisterServerReque
 	for _, d := range arrivals {
 		ch.eventLog.Add("device-moved", fmt.Sprintf("device %d moved from server %d to server %d", d.ID, d.Server, result.Server))
 	}
+	if was, known := view.ServerByUUID(cmd.UUID); known && was.Domain != cmd.Domain {
+		ch.eventLog.Add("domain-changed", fmt.Sprintf("server %d moved from the failure domain %q to %q", was.ID, was.Domain, cmd.Domain))
+	}
 	ch.alive.SetLevels(result.Server, r)
 	view = ch.store.View()
 	reply := &pb.RegisterServerReply{Cell: uint64(result.Cell), Server: uint64(result.Server), FormatLevel: view.Version()}

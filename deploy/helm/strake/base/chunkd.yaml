@@ -49,8 +49,15 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: chunkd}
+      # The spread is not required, so that a server also starts on a node without a zone, or on the one that has its volume.
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: chunkd}
       securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
-      automountServiceAccountToken: false
+      serviceAccountName: strake-chunkd
       containers:
         - name: chunkd
           image: strake:latest
@@ -61,6 +68,11 @@ spec:
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: STRAKE_CHUNKD_ADVERTISE, value: "$(POD_NAME).strake-chunkd.$(POD_NAMESPACE).svc:7410"}
             - {name: STRAKE_CHUNKD_ADVERTISE_CONTROL, value: "$(POD_NAME).strake-chunkd.$(POD_NAMESPACE).svc:8410"}
+            # The values of the node's labels replace the words zone and rack in the domain. A word stays if
+            # the node lacks the label. To name racks, add STRAKE_CHUNKD_RACK_LABEL.
+            - {name: STRAKE_CHUNKD_KUBERNETES_NODE, value: "$(NODE_NAME)"}
+            - {name: STRAKE_CHUNKD_ZONE_LABEL, value: topology.kubernetes.io/zone}
+            - {name: STRAKE_CHUNKD_DOMAIN_FILE, value: /run/strake-domain/domain}
             - {name: STRAKE_CHUNKD_DOMAIN, value: "zone/rack/$(NODE_NAME)"}
           envFrom:
             - configMapRef: {name: strake}
@@ -80,9 +92,11 @@ spec:
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: device, mountPath: /var/lib/strake/device}
+            - {name: domain, mountPath: /run/strake-domain}
             - {name: credentials, mountPath: /etc/strake/credentials/chunk, readOnly: true}
             - {name: s3, mountPath: /etc/strake/s3, readOnly: true}
       volumes:
+        - {name: domain, emptyDir: {}}
         - {name: credentials, secret: {secretName: strake-chunk, defaultMode: 0400}}
         # The keys that policies use. It can be created or changed while the servers run.
         - {name: s3, secret: {secretName: strake-s3, optional: true, defaultMode: 0400}}

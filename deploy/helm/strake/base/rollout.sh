@@ -3,6 +3,7 @@
 # It stops a server only while the cell can spare one.
 # Usage: rollout.sh strake-meta|strake-chunkd|strake-csi-node|strake-agent [kubectl flags, such as -n NAMESPACE]
 # TIMEOUT is the limit of each wait in seconds (default 900). It is safe to run again.
+# DNS_TTL is the time in seconds for which the cluster's DNS caches may return a pod's former address (default 30).
 set -eu
 usage() { echo "usage: $0 strake-meta|strake-chunkd|strake-csi-node|strake-agent [kubectl flags]" >&2; exit 2; }
 case ${1:-} in
@@ -21,7 +22,11 @@ await() {
 	what=$1 end=$(($(date +%s) + ${TIMEOUT:-900}))
 	shift
 	echo "waiting until $what"
+	reported=
 	until said=$("$@" 2>&1); do
+		reason=$(echo "$said" | sed -n 's/.*"message": *"\([^"]*\)".*/\1/p' | head -n 1)
+		[ "$reason" = "$reported" ] || [ -z "$reason" ] || echo "  $reason"
+		reported=$reason
 		[ "$(date +%s)" -lt "$end" ] || { printf '%s\ntimed out waiting until %s\n' "$said" "$what" >&2; exit 1; }
 		sleep 2
 	done
@@ -54,8 +59,9 @@ settled() {
 		[ "$(echo "$status" | grep -c '"reachable": false')" -le "$dead_meta" ]
 }
 
-# may_stop is settled, once the cell has had a new heartbeat from each server, and has found that it can do without
-# the pod's chunk server. settled demands full redundancy, so --at-risk lets only volumes with one parity shard pass.
+# may_stop is settled, once the cell has found that it can do without the pod's chunk server. The others count only
+# if they have been reached, and have reported their missing shards.
+# settled demands full redundancy, so --at-risk lets only volumes with one parity shard pass.
 # A release before 0.6.0 has no such check, and a server that has never joined needs none.
 may_stop() {
 	if [ "$name" = strake-chunkd ] && [ -n "$node" ]; then
@@ -77,9 +83,36 @@ check_quorum() {
 
 skip() { echo "warning: skipping $name on the node $node, which is not ready; run this again when it is back" >&2; }
 
+# The cell can check only its own servers' view of DNS. The wait comes before each stop, and not after each start, so
+# that it also covers a pod that an earlier run replaced.
+outlast_dns() {
+	echo "waiting ${DNS_TTL:-30} s until no DNS cache has the former address of a server"
+	sleep "${DNS_TTL:-30}"
+}
+
+# domain_settings OBJECT PATH FLAGS... prints the variables that determine a chunk server's failure domain.
+domain_settings() {
+	object=$1 variables="{range $2.containers[0].env[*]}{.name}={.value}{\"\\n\"}{end}"
+	shift 2
+	kubectl "$@" get "$object" -o "jsonpath=$variables" | grep -E '^STRAKE_CHUNKD_(DOMAIN|ZONE_LABEL|RACK_LABEL)=.' | sort
+}
+
+# announce_domains says what will move, before the first pod whose failure domain may change is replaced.
+announce_domains() {
+	[ -z "$announced" ] || return 0
+	new=$(domain_settings "statefulset/$name" .spec.template.spec "$@")
+	[ "$new" != "$(domain_settings "pod/$pod" .spec "$@")" ] || return 0
+	announced=yes
+	echo "the chunk servers' failure domains will follow these settings:"
+	echo "$new" | sed 's/^/  /'
+	echo "if that gives enough zones or racks, each segment with more shards in one than it has parity shards will move the excess;"
+	echo "the moves run in the background, and 'strake rebalance pause' holds them"
+}
+
 server_is_updated() { [ "$(kubectl "$@" get "pod/$pod" -o "jsonpath=$revision")" = "$target" ]; }
 
 roll_statefulset() {
+	announced=
 	target=$(kubectl "$@" get "statefulset/$name" -o 'jsonpath={.status.updateRevision}')
 	i=$(kubectl "$@" get "statefulset/$name" -o 'jsonpath={.spec.replicas}')
 	while [ "$i" -gt 0 ]; do
@@ -92,6 +125,8 @@ roll_statefulset() {
 		fi
 		if ! server_is_updated "$@"; then
 			[ "$name" != strake-meta ] || check_quorum "$@"
+			announce_domains "$@"
+			outlast_dns
 			await "the cell can spare $pod" may_stop "$@"
 			kubectl "$@" delete "pod/$pod"
 			await "$pod is recreated" server_is_updated "$@"
@@ -99,6 +134,8 @@ roll_statefulset() {
 		kubectl "$@" wait "pod/$pod" --for=condition=Ready --timeout="${TIMEOUT:-900}s"
 	done
 	await "the cell has recovered" settled "$@"
+	# The status counts the segments that have yet to move. With a dead node, its exit code is not 0.
+	[ -z "$announced" ] || kubectl "$@" exec "$(pods live meta "$@" | head -n 1)" -- /strake status || true
 }
 
 daemon_is_ready() {

@@ -55,6 +55,16 @@
   {{- include "strake.put" (list (index . 0) (index . 1) $items) }}
 {{- end }}
 
+{{- /* strake.moveLast MAP KEY NAME moves the item with that name, if there is one, to the end of the list under a key. */ -}}
+{{- define "strake.moveLast" }}
+  {{- range get (index . 0) (index . 1) }}
+    {{- if eq .name (index $ 2) }}
+      {{- include "strake.remove" $ }}
+      {{- include "strake.extend" (list (index $ 0) (index $ 1) (list .)) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
 {{- /* strake.setEnv CONTAINER NAME VALUE changes a variable that the container has. */ -}}
 {{- define "strake.setEnv" }}
   {{- range (index . 0).env }}

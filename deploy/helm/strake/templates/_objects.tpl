@@ -11,6 +11,12 @@
   {{- range $object.subjects }}
     {{- $_ = set . "namespace" $release.Namespace }}
   {{- end }}
+  {{- /* A cluster can have a cell in each namespace. */}}
+  {{- if and (hasPrefix "ClusterRole" $object.kind) (eq $object.metadata.name "strake-chunkd") (ne $release.Namespace "strake") }}
+    {{- range compact (list $object.metadata $object.roleRef) }}
+      {{- $_ = set . "name" (print "strake-chunkd-" $release.Namespace) }}
+    {{- end }}
+  {{- end }}
 
   {{- /* Running pods need these to keep their mounts, and to unmount them, after an uninstall. */}}
   {{- if or (has $object.kind (list "DaemonSet" "CSIDriver")) (and (has $object.kind (list "ConfigMap" "ResourceQuota")) .root.Values.csi.enabled) }}
@@ -71,12 +77,18 @@
     {{- include "strake.setFlag" (list $main "--bootstrap" (toString (int $values.replicas))) }}
   {{- else if eq $key "chunkd" }}
     {{- include "strake.setEnv" (list $main "STRAKE_CHUNKD_DOMAIN" $values.failureDomain) }}
+    {{- include "strake.nodeLabels" (dict "root" .root "pod" $pod) }}
   {{- else if eq $key "agent" }}
     {{- include "strake.agent" (dict "root" .root "pod" $pod "values" $values) }}
   {{- else if has $key (list "controller" "nodePlugin") }}
     {{- include "strake.tenants" (dict "container" $main "values" $all.tenants) }}
   {{- end }}
   {{- include "strake.containers" (dict "root" .root "pod" $pod "values" $values) }}
+  {{- if eq .object.kind "StatefulSet" }}
+    {{- include "strake.spread" (dict "root" .root "pod" $pod) }}
+    {{- /* Kubernetes expands only the variables that come earlier. */}}
+    {{- include "strake.moveLast" (list $main "env" "STRAKE_CHUNKD_DOMAIN") }}
+  {{- end }}
 {{- end }}
 
 {{- /* In a small cluster, a percentage comes to one pod, which a single dead node would use up. It is then raised to two. */ -}}

@@ -38,6 +38,18 @@
   {{- if regexMatch "[$][^(]" $v.chunkd.failureDomain }}
     {{- fail (printf "chunkd.failureDomain is %s, but Kubernetes replaces only variables in round brackets, such as $(POD_NAME)." $v.chunkd.failureDomain) }}
   {{- end }}
+  {{- $defined := list "$(POD_NAME)" "$(POD_NAMESPACE)" "$(NODE_NAME)" }}
+  {{- range $v.chunkd.extraEnv }}
+    {{- $defined = append $defined (printf "$(%s)" .name) }}
+  {{- end }}
+  {{- range keys ($v.config | default dict) }}
+    {{- $defined = append $defined (printf "$(%s)" .) }}
+  {{- end }}
+  {{- range regexFindAll "[$][(][^)]*[)]?" $v.chunkd.failureDomain -1 }}
+    {{- if not (has . $defined) }}
+      {{- fail (printf "chunkd.failureDomain uses %s, which is not defined. Add it to chunkd.extraEnv, or write the words zone and rack, which the node's labels replace." .) }}
+    {{- end }}
+  {{- end }}
 
   {{- if and $v.cell.enabled $v.csi.enabled $v.storageClass.create }}
     {{- range $key, $server := pick $v "meta" "chunkd" }}

@@ -17,6 +17,9 @@ The Namespace is left out, because uninstalling it would delete the servers' cla
     {{- /* After --reuse-values from an earlier chart, the value is missing. */}}
     {{- $wanted = and (or $wanted $critical) (ne (toJson $.Values.priorityQuota) "false") }}
   {{- end }}
+  {{- if eq $file "zones.yaml" }}
+    {{- $wanted = and $wanted (include "strake.topology" $ | fromJson) }}
+  {{- end }}
   {{- if $wanted }}
     {{- $text := $.Files.Get (print "base/" $file) | replace "/var/lib/kubelet" (clean $.Values.csi.kubeletDir) }}
     {{- range splitList "\n---\n" $text }}

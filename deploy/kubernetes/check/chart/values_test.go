@@ -48,8 +48,8 @@ func (o objects) expectText(t *testing.T, path, want string) {
 func TestTheCellAndTheDriverInstallSeparately(t *testing.T) {
 	cell := render(t, "csi: {enabled: false}")
 	driver := render(t, `cell: {enabled: false, address: "a:7400,b:7400"}`)
-	want := []string{"ConfigMap/strake", "PodDisruptionBudget/strake-chunkd", "PodDisruptionBudget/strake-meta",
-		"Service/strake-chunkd", "Service/strake-meta", chunkd, meta}
+	want := []string{"ClusterRole/strake-chunkd", "ClusterRoleBinding/strake-chunkd", "ConfigMap/strake", "PodDisruptionBudget/strake-chunkd", "PodDisruptionBudget/strake-meta",
+		"Service/strake-chunkd", "Service/strake-meta", "ServiceAccount/strake-chunkd", chunkd, meta}
 	if got := slices.Sorted(maps.Keys(cell)); !slices.Equal(got, want) {
 		t.Errorf("the cell alone has %v, want %v", got, want)
 	}
@@ -64,7 +64,18 @@ func TestTheCellAndTheDriverInstallSeparately(t *testing.T) {
 
 func TestAnyNamespaceWorks(t *testing.T) {
 	for _, namespace := range []string{"storage", "123", "no"} {
-		want := format(t, render(t, ""))
+		usual := render(t, "")
+		for _, kind := range []string{"ClusterRole/", "ClusterRoleBinding/"} { // Their names must differ between cells.
+			object, name := usual[kind+"strake-chunkd"], "strake-chunkd-"+namespace
+			delete(usual, kind+"strake-chunkd")
+			usual[kind+name] = object
+			for _, field := range []string{"metadata", "roleRef"} {
+				if named, ok := object[field].(map[string]any); ok {
+					named["name"] = name
+				}
+			}
+		}
+		want := format(t, usual)
 		want = strings.ReplaceAll(want, "namespace: strake\n", "namespace: "+format(t, namespace))
 		if got := format(t, render(t, "", "--namespace", namespace)); got != want {
 			t.Errorf("in the namespace %s, got\n%s\nwant\n%s", namespace, got, want)
@@ -120,6 +131,32 @@ chunkd:
 	o.expect(t, chunkd+pod+"containers chunkd env STRAKE_CHUNKD_DOMAIN value", "zone/rack/$(POD_NAME)")
 	o.expect(t, chunkd+pod+"tolerations", "[{key: storage, operator: Exists}]")
 	o.expect(t, chunkd+pod+"priorityClassName", "storage")
+}
+
+func TestServersFollowTheTopology(t *testing.T) {
+	const env = chunkd + pod + "containers chunkd env "
+	o := render(t, "topology: {zoneLabel: example.com/hall, rackLabel: example.com/rack}")
+	o.expect(t, env+"STRAKE_CHUNKD_ZONE_LABEL value", "example.com/hall")
+	o.expect(t, env+"STRAKE_CHUNKD_RACK_LABEL value", "example.com/rack")
+	for _, servers := range []string{meta, chunkd} {
+		o.expectText(t, servers+pod+"topologySpreadConstraints", "topologyKey:example.com/hall whenUnsatisfiable:ScheduleAnyway")
+		o.expectText(t, servers+pod+"topologySpreadConstraints", "topologyKey:example.com/rack whenUnsatisfiable:ScheduleAnyway")
+	}
+
+	o = render(t, `topology: {zoneLabel: ""}`)
+	o.expect(t, env+"STRAKE_CHUNKD_ZONE_LABEL", "null")
+	o.expect(t, "ClusterRole/strake-chunkd kind", "null")
+	o.expect(t, chunkd+pod+"serviceAccountName", "null")
+	o.expect(t, chunkd+pod+"automountServiceAccountToken", "false")
+
+	if format(t, render(t, "topology: null")) != format(t, render(t, "")) {
+		t.Error("the values of an earlier chart, which lack topology, do not give the defaults")
+	}
+}
+
+func TestTheFailureDomainCanUseExtraVariables(t *testing.T) {
+	o := render(t, "chunkd: {failureDomain: $(HALL)/rack/$(NODE_NAME), extraEnv: [{name: HALL, value: a}]}")
+	o.expectText(t, chunkd+pod+"containers chunkd env", "map[name:HALL value:a] map[name:STRAKE_CHUNKD_DOMAIN value:$(HALL)/rack/$(NODE_NAME)]")
 }
 
 func TestTheDriverFollowsTheValues(t *testing.T) {
@@ -252,6 +289,7 @@ func TestMistakesAreRefusedWithTheirPlace(t *testing.T) {
 		"nodes: {maxUnavailable: 0}":                               "'/nodes/maxUnavailable'",
 		"chunkd: {replicas: 1}":                                    "at least 2",
 		"chunkd: {failureDomain: 'a/b/${POD_NAME}'}":               "round brackets",
+		"chunkd: {failureDomain: '$(ZONE)/b/c'}":                   "uses $(ZONE), which is not defined",
 		"image: {tag: 1.10}":                                       "'/image/tag': got number, want string",
 		"image: {repository: 'a/strake:v1'}":                       "Put the tag or digest into image.tag",
 		"chunkd: {storage: {size: 100}}":                           "chunkd.storage.size is 100. Write a positive number and a unit",
