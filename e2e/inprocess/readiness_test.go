@@ -181,7 +181,7 @@ func TestAServerCountsOnlyOnceItHasBeenReached(t *testing.T) {
 
 func TestTheGateNeedsNoSecondTryAfterARestart(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := start(t, Options{})
+		c := start(t, Options{TLS: true})
 		cell, v := volume(t, c, mib, 4, 2)
 		write(t, v, pattern(1, mib), 0)
 		closed(t, v)
