@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -70,6 +71,13 @@ func TestAnInventoryReportsEachAbsentShardOnce(t *testing.T) {
 	}
 }
 
+// cpuTime returns the processor time that the process has used.
+func cpuTime() time.Duration {
+	var usage syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // The arguments are valid.
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
 // BenchmarkInventory measures what a start with 100,000 shards on a real file system takes in addition, before the
 // device counts. The target is 1 s. The server does not wait for it before it serves.
 func BenchmarkInventory(b *testing.B) {
@@ -102,10 +110,12 @@ func BenchmarkInventory(b *testing.B) {
 	meta := placer{&listener{}, shards}
 	sc := startScrubber(Config{Meta: meta})
 	defer sc.Close()
+	before := cpuTime()
 	for b.Loop() {
 		_, err := sc.inventory(b.Context(), &rebuild.Device{ID: 1, Store: s})
 		must(err)
 	}
+	b.ReportMetric((cpuTime()-before).Seconds()/float64(b.N), "CPU-s/op")
 	if len(meta.said) > 0 {
 		b.Errorf("%d shards were reported missing", len(meta.said))
 	}
