@@ -15,7 +15,7 @@ from ._cell import Cell, resolve
 from ._diagnostics import warn
 from ._file import File
 
-# Smaller than fsspec's 5 MiB, because a request is cheap and each random read fetches a block.
+# Smaller than fsspec's 5 MiB, because a request is cheap.
 _BLOCK_BYTES = 256 << 10
 _LINE_BYTES = 1 << 10
 
@@ -39,7 +39,7 @@ class BufferedFile(_AdoptedFile, AbstractBufferedFile):  # type: ignore[misc]
         super().__init__(file)
         self.fs, self.path, self.autocommit, self.kwargs = fs, path, True, dict[str, Any]()
         self.blocksize = _BLOCK_BYTES if block_size in (None, "default") else int(block_size or 0)
-        self._cache_type, self._cache_options = cache_type, cache_options
+        self._cache_type, self._cache_options, self._last_read_at = cache_type, cache_options, 0
         self._clear_cache()
 
     def _clear_cache(self) -> None:
@@ -72,12 +72,15 @@ class BufferedFile(_AdoptedFile, AbstractBufferedFile):  # type: ignore[misc]
         return self.pread(start, max(end - start, 0))
 
     def _bypasses_cache(self, length: int) -> bool:
-        return self.cache is self._default_cache and length >= self.blocksize
+        """A block pays only for small reads that stay together, so the first read after a long seek fetches none."""
+        is_far = abs(self._position - self._last_read_at) > 2 * self.blocksize
+        return self.cache is self._default_cache and (length >= self.blocksize or is_far)
 
     def read(self, size: int | None = -1) -> bytes:
         with self._position_lock():
             length = self._clip(self._position, self.size if size is None or size < 0 else size)[1]
-            if not length or self._bypasses_cache(length):
+            bypasses, self._last_read_at = self._bypasses_cache(length), self._position
+            if not length or bypasses:
                 return super().read(length)
             data = self._read_cached(self._position, self._position + length)
             self._position += len(data)
@@ -100,6 +103,7 @@ class BufferedFile(_AdoptedFile, AbstractBufferedFile):  # type: ignore[misc]
     def readinto(self, buffer: Any) -> int:
         view = bytes_of(buffer, writable=True)
         if self._bypasses_cache(len(view)):
+            self._last_read_at = self._position
             return super().readinto(buffer)
         data = self.read(len(view))
         view[:len(data)] = data

@@ -107,6 +107,16 @@ def test_lines_are_buffered(fs, linked, data_requests):
     assert len(data_requests) == 1
 
 
+def test_small_random_reads_fetch_no_blocks(fs, blob, data_requests):
+    with fs.open(blob) as f:
+        for at in 2 << 20, 1 << 20, 5 << 19:
+            f.seek(at)
+            assert f.read(4096) == DATA[at:at + 4096]
+        assert data_requests == [4096] * 3
+        assert b"".join(f.read(4096) for _ in range(10)) == DATA[at + 4096:at + 11 * 4096]
+    assert len(data_requests) == 4
+
+
 @pytest.mark.parametrize("options", [{}, {"block_size": 100}, {"block_size": 0}, {"cache_type": "blockcache"}])
 def test_a_buffered_file_reads_like_any_other(fs, linked, options):
     pick, want = random.Random(0), io.BytesIO(LINES)
