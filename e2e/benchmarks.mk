@@ -17,6 +17,9 @@ bench-interfaces: build capi ## reads and writes through every interface, as sha
 	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=client/python:examples OMP_NUM_THREADS=1 python3 -B e2e/python/bench_interfaces.py --go bin/interfaces-go --c bin/interfaces-c \
 	  $(if $(MIB),--mib $(MIB)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(ROWS),--rows '$(ROWS)')
 
+bench-aged: ## reads of a volume after random writes, as shares of a fresh volume's, and what opening it costs: [COUNT=3]
+	$(GO) test ./e2e -run '^$$' -bench Aged -benchtime 1x -count $(or $(COUNT),3) -timeout 0
+
 bench-versions: build ## what the digest and the diff of a new version read, and a mapped model through a default mount; needs root: [MIB=10240]
 	STRAKE_BIN=$(abspath bin/strake) PYTHONPATH=client/python:examples python3 -B e2e/python/bench_versions.py $(if $(MIB),--mib $(MIB))
 
