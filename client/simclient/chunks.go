@@ -36,6 +36,9 @@ func (p pool) GetLane(_ context.Context, addr string, lane transport.Lane) (tran
 	return n, nil
 }
 
+// Reject does nothing, because the simulated network has no DNS.
+func (pool) Reject(string, transport.Lane, transport.Conn, error) {}
+
 func (pool) Close() {}
 
 // conn carries data calls to one chunk server over the simulated network. It implements

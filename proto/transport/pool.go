@@ -225,6 +225,20 @@ func (p *Pool) outcome(l *lane) error {
 	return l.err
 }
 
+// Reject closes a lane's connection because it leads to the wrong server. Callers get cause during a backoff, and the
+// next attempt looks the address up again.
+func (p *Pool) Reject(addr string, lane Lane, conn Conn, cause error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	l := p.lanes[laneKey{addr, lane}]
+	if l == nil || l.conn != conn {
+		return
+	}
+	p.dropReplacement(l)
+	p.closeLater(conn)
+	l.conn, l.err, l.retry = nil, cause, time.Now().Add(network.Jitter(longestPause))
+}
+
 // touch keeps an idle connection open for a caller that is about to use it.
 func touch(c Conn) {
 	if t, ok := c.(interface{ touch() }); ok {

@@ -154,3 +154,53 @@ func transferBurst(t *testing.T, p *Peers, kind frame.Kind) {
 		}
 	}
 }
+
+// staleName is a transport on which a server's name leads to another server until the name is corrected.
+type staleName struct {
+	tcp     *transport.TCP
+	leadsTo atomic.Pointer[transporttest.Server]
+	dials   atomic.Int64
+}
+
+func (s *staleName) Dial(ctx context.Context, _ string, hello frame.HelloBody) (transport.Conn, error) {
+	s.dials.Add(1)
+	return s.tcp.Dial(ctx, s.leadsTo.Load().Addr(), hello)
+}
+
+func TestANameThatLedToAnotherServerIsLookedUpAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		policy := network.Policy{Network: memnet.New()}
+		start := func(id layout.ServerID, addr string) *transporttest.Server {
+			listener, err := policy.Listen(t.Context(), addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			server := transporttest.Serve(listener, func(_ frame.Request, _, _ []byte, reply transporttest.ReplyFunc) {
+				reply(frame.Reply{}, (&frame.HelloReply{Server: id}).AppendTo(nil))
+			})
+			t.Cleanup(server.Close)
+			return server
+		}
+		name := &staleName{tcp: transport.NewTCP(policy, transport.Settings{})}
+		name.leadsTo.Store(start(2, "127.0.0.2:7410"))
+		p := New(session.New(task.Real, nil, session.Config{}), name, nil)
+		t.Cleanup(p.Close)
+		p.Session.Places.Learn(nil, []*pb.ServerAddress{{Server: 1, DataAddress: "chunkd-1:7410", Up: true}})
+		for range 100 {
+			_, err := p.dial(t.Context(), 1, transport.Shared)
+			if err == nil {
+				t.Fatal("server 2 was taken for server 1")
+			}
+		}
+		if name.dials.Load() != 1 {
+			t.Errorf("100 calls at one moment made %d handshakes", name.dials.Load())
+		}
+
+		name.leadsTo.Store(start(1, "127.0.0.1:7410"))
+		time.Sleep(3 * time.Second)
+		_, err := p.dial(t.Context(), 1, transport.Shared)
+		if err != nil {
+			t.Fatalf("after the name was corrected: %v", err)
+		}
+	})
+}

@@ -3,6 +3,7 @@ package peers
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -70,6 +71,7 @@ func New(s *session.Session, t transport.Transport, y *cpuyield.Yielder) *Peers 
 type Pool interface {
 	Peek(addr string, lane transport.Lane) (transport.Conn, bool)
 	GetLane(ctx context.Context, addr string, lane transport.Lane) (transport.Conn, error)
+	Reject(addr string, lane transport.Lane, conn transport.Conn, cause error)
 	Close()
 }
 
@@ -243,9 +245,11 @@ func (s *Peers) dial(ctx context.Context, server layout.ServerID, lane transport
 	if !ok {
 		return nil, errs.New(errs.Unavailable, "", "no address is known")
 	}
-	conn, err := s.pool.GetLane(ctx, a.Data, lane)
+	pool := s.pool
+	conn, err := pool.GetLane(ctx, a.Data, lane)
 	if errs.KindOf(err) == errs.Overloaded && s.overflow != nil {
-		conn, err = s.overflow.GetLane(ctx, a.Data, LaneOf(&frame.Request{Class: classOf(lane)}))
+		pool, lane = s.overflow, LaneOf(&frame.Request{Class: classOf(lane)})
+		conn, err = pool.GetLane(ctx, a.Data, lane)
 	}
 	if errs.KindOf(err) == errs.WrongCell {
 		return nil, errs.New(errs.Unavailable, "", "a server of another cell answers at %s", a.Data)
@@ -256,10 +260,22 @@ func (s *Peers) dial(ctx context.Context, server layout.ServerID, lane transport
 	if err != nil {
 		return nil, err
 	}
-	if other := conn.Peer().Server; other != server {
-		return nil, errs.New(errs.Unavailable, "", "server %d answers at %s", other, a.Data)
+	other := conn.Peer().Server
+	if other == server {
+		return conn, nil
 	}
-	return conn, nil
+	err = errs.New(errs.Unavailable, "", "server %d answers at %s", other, a.Data)
+	if s.mayBeStale(a.Data, other) {
+		pool.Reject(a.Data, lane, conn, err)
+	}
+	return nil, err
+}
+
+// mayBeStale reports whether addr is a host name that may have led to a server only because DNS was out of date.
+func (s *Peers) mayBeStale(addr string, answered layout.ServerID) bool {
+	own, _ := s.Session.Places.Address(answered)
+	_, err := netip.ParseAddrPort(addr)
+	return err != nil && own.Data != addr
 }
 
 // Do sends a call and waits for its reply, or until ctx ends. When it returns, the call's
