@@ -61,6 +61,15 @@ func (r *repaired) evictLost(ctx context.Context, fs *node.FS) {
 	r.Lost = left
 }
 
+// notMoved says why a file stays in the damaged storage.
+func notMoved(path string, err error) string {
+	problem := fmt.Sprintf("%q was not moved: %v", path, err)
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		problem += "; a move needs room for a second copy, so free space or raise the quota, and repair again"
+	}
+	return problem
+}
+
 func (a *app) repair(ctx context.Context, cell *client.Cell, name string) (err error) {
 	fs, err := a.openNode(ctx, cell, name, node.Config{Owner: "strake fs repair", NoWait: true})
 	if err != nil {
@@ -89,7 +98,7 @@ func (a *app) repair(ctx context.Context, cell *client.Cell, name string) (err e
 		} else if ctx.Err() != nil {
 			break
 		} else {
-			out.Problems = append(out.Problems, fmt.Sprintf("%q was not moved: %v", file.Path, err))
+			out.Problems = append(out.Problems, notMoved(file.Path, err))
 		}
 	}
 	bar.Finish()
